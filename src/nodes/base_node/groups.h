@@ -16,15 +16,19 @@
 
 struct store_group;
 
-/* The vote that a replica stores in its hard state when it may have forgotten its earlier votes. Recovery keeps such a
- * replica from voting (docs/internals/raft.md, "A replica that lost its disk"). */
+/* The value that a replica stores in place of its vote when it is "amnesiac", which means that it may have forgotten
+ * its earlier votes. It keeps the replica from voting after a restart too, since it could otherwise vote twice in one
+ * term (docs/internals/raft.md, "A replica that lost its disk"). */
 #define GROUP_AMNESIAC UINT32_MAX
 
-/* The payload of an entry is: u64 log time, u8 service ID, operation. Two entry types add a prefix:
+/* The payload of an entry is: u64 log time (the group's own clock, in ms), u8 service ID, operation. Two entry types
+ * put a prefix before it:
  * - ENTRY_VERSIONED: u8 cluster version.
- * - ENTRY_REQUEST (PBFT): u32 ID of the requesting node, u8 its position among the members, u64 ticket, u64 Unix time
- *   that the replicas agreed on. The ticket is the number that consensus_propose returned on that node, and its upper
- *   half identifies the node's current start. Such an entry is applied under the group's current cluster version. */
+ * - ENTRY_REQUEST (PBFT): u32 ID of the requesting node, u8 its index among the members, u64 ticket, u64 Unix time.
+ *
+ * The ticket is the number that consensus_propose returned on the requesting node; its upper half changes whenever that
+ * node restarts. The Unix time is the one that the replicas agreed on. An ENTRY_REQUEST carries no cluster version, and
+ * is applied under the group's current one. */
 enum { ENTRY_TIME_BYTES = 8 };
 
 /* A node has one of these for every group of the cluster, whether or not it hosts a replica. */
@@ -41,36 +45,44 @@ struct node_group {
     struct consensus *consensus;
     void *machine[SERVICE_IDS]; /* State machines by service ID; NULL if the group is not hosted. */
     void *priv[SERVICE_IDS];    /* Each service's private data for the group, hosted or not. */
-    struct list pending[2];     /* This node's requests to the group, indexed by request.waits. */
+    /* This node's unanswered requests to the group: [0] ordinary ones, and [1] those that may wait long for their reply
+     * (request.waits). */
+    struct list pending[2];
 
     /* The replica's role as last observed. Comparing it with the current role reveals changes. */
     bool leads;      /* The replica accepts proposals. Under PBFT every replica does. */
     bool is_primary; /* The replica is the Raft leader or the PBFT primary. */
-    /* What the protocol allows this replica to do on its own. */
+    /* What the protocol lets this replica do for the whole group, such as replying to other nodes or keeping the
+     * time. */
     struct consensus_capabilities may;
     uint64_t term, led_term; /* led_term is the latest term in which this replica was the leader. */
     uint32_t elections;      /* The number of elections that this replica has started. */
-    /* The entries being applied are from led_term, so this node counts them in its metrics on behalf of all replicas
-     * (group_update_counts). */
+    /* True while this replica applies entries of a term in which it was the leader. Only then do its metrics count
+     * them, so that a sum over all nodes counts each entry once (group_update_counts). */
     bool counts_metrics;
     /* The replica leads, has applied all entries of earlier terms, and may serve requests. */
     bool ready;
     node_id_t leader;     /* The last known leader, or 0. It is also kept for groups that are not hosted. */
     uint64_t leader_msgs; /* The number of messages that leaders have sent to this replica. */
     struct replica_retirement retirement;
-    node_id_t heard_leader; /* The leader that peers report. It is used while group_takes_part is false. */
+    /* The leader as reported by peers, and its term. It is used while this node has no replica that is part of the
+     * group (group_takes_part). */
+    node_id_t heard_leader;
     uint64_t heard_term;
     /* The nodes on which the hash ring wants the group's replicas. The first is the preferred leader. */
     struct consensus_config placement;
 
-    /* Log time is the group's own clock, in milliseconds. It never decreases (docs/internals/time.md). */
+    /* Log time is the group's own clock, in milliseconds. It stops while the group has no leader, and never decreases
+     * (docs/internals/time.md). */
     uint64_t last_time; /* The log time of the newest applied or proposed entry. A new proposal is never older. */
     /* The log time of the newest applied entry. State machines may see no other time, so that all replicas compute the
      * same results (locks.md, K12). */
     uint64_t applied_time;
-    uint64_t lead_time;       /* The log time at which this node began to lead. */
-    uint64_t lead_at_ms;      /* This node's monotonic time at that moment. */
-    struct group_clock clock; /* Replicated. Relates log time to key time and Unix time. */
+    uint64_t lead_time;  /* The log time at which this node began to lead. */
+    uint64_t lead_at_ms; /* This node's monotonic time at that moment. */
+    /* Replicated. Relates log time to Unix time, and to key time (the clock for TTLs of keys, which also counts
+     * downtime). */
+    struct group_clock clock;
     struct clock_duty clock_duty;
 
     /* The index and term of the last applied entry. */
@@ -87,14 +99,15 @@ struct node_group {
      * (membership/cluster_version.h). */
     uint32_t cluster_version;
     struct group_digests *digests; /* Digests for comparing replicas (replica/divergence.c); NULL until first needed. */
-    /* The time since which the next entry, a costly one, has waited to be applied; 0 if it is not waiting
-     * (replica/costly_entries.h). */
+    /* Since when the next entry, which runs a script, has been waiting for its share of this node's CPU time; 0 if it
+     * is not waiting (replica/costly_entries.h). */
     uint64_t waiting_since_ms;
     struct list reads; /* The queued reads (struct pending_read). */
     struct group_settled settled;
 
     uint64_t bytes_since_commit_record; /* Bytes of entries logged since the commit index was last logged. */
-    uint64_t held_bytes;                /* This group's share of node.held_bytes. */
+    /* The memory that this group's log entries and unwritten queue messages use. It is included in node.held_bytes. */
+    uint64_t held_bytes;
     struct group_space space;
     struct group_snapshot snap;
     struct group_install install;
@@ -102,12 +115,15 @@ struct node_group {
     uint64_t snapshot_index;
     uint64_t backup_ms;        /* When a backup last requested or read this group's snapshot; 0 if never. */
     uint64_t members_retry_ms; /* When the leader next compares the configuration with the placement. */
+    /* When an amnesiac replica may next ask its leader to admit it. */
     uint64_t rejoin_retry_ms;
+    /* No transfer to the preferred leader starts before this time. During shutdown, it ends the wait for a transfer. */
     uint64_t transfer_retry_ms;
     bool damaged; /* Data of this group on this node's disk was found unreadable or corrupt. */
     uint64_t damaged_retry_ms;
     bool handed_over; /* During shutdown, a leadership transfer was started in handed_term. */
     uint64_t handed_term;
+    /* The monotonic time at which this replica last became the leader. */
     uint64_t led_since_ms;
 };
 
@@ -138,8 +154,9 @@ static inline bool group_is_primary(const struct node_group *g)
 /* Returns true if this node's replica can serve linearizable reads. */
 bool group_accepts_reads(const struct node_group *g);
 
-/* Returns true if this node hosts a replica that appears to be part of the group. A removed replica knows no leader, or
- * only one from an older term, so its node routes requests as if it had no replica. */
+/* Returns true if this node hosts a replica that appears to be part of the group. A replica that was removed from the
+ * group may still exist here, but it knows no leader, or only an outdated one. The node then routes requests as if it
+ * had no replica. */
 bool group_takes_part(const struct node *n, const struct node_group *g);
 
 /* Returns the group's leader according to this node's replica, or according to peers if the replica takes no part.
@@ -149,18 +166,19 @@ node_id_t group_leader_hint(const struct node *n, const struct node_group *g);
 /* Returns group_leader_hint, or 0 if that leader is a peer to which this node has no link. */
 node_id_t group_reachable_leader(struct node *n, const struct node_group *g);
 
-/* Returns the group's current log time in milliseconds. Under Raft it advances between entries only on a ready leader.
- * Under PBFT it is an estimate of the next entry's time. */
+/* Returns the group's current log time (its own clock) in milliseconds. Under Raft it advances between entries only on
+ * a leader that is serving requests. Under PBFT it is an estimate of the next entry's time. */
 uint64_t group_log_now(const struct node *n, const struct node_group *g);
 
-/* Returns the log time against which this replica checks deadlines. Under PBFT every replica may propose the entry for
- * a deadline, so each lags behind group_log_now by DUTY_TURN_MS for every replica that comes before it. */
+/* Returns the time against which this replica checks deadlines. Under Raft it is group_log_now. Under PBFT every
+ * replica may propose the entry that processes a deadline. To avoid duplicates they act in order, the primary first:
+ * each subtracts DUTY_TURN_MS for every replica that comes before it. */
 uint64_t group_duty_now(const struct node *n, const struct node_group *g);
 
 /* Under PBFT, the delay between one replica's chance to propose a due entry and the next replica's. */
 enum { DUTY_TURN_MS = 150 };
 
-/* Returns the log time at which a service next has something to propose. UINT64_MAX: never. */
+/* Returns the services' earliest deadline on the group's clock (log time), or UINT64_MAX if there is none. */
 uint64_t group_next_due_ms(const struct node_group *g);
 
 /* Proposes `payload` (service ID and operation) with the current log time; the payload is copied. On PROPOSE_OK, *index
@@ -171,14 +189,16 @@ enum propose_result group_propose(struct node *n, struct node_group *g, slice_t 
 enum propose_result group_propose_versioned(struct node *n, struct node_group *g, uint32_t cluster_version,
                                             slice_t payload, uint64_t *index);
 
-/* Starts to hand the leadership to `to`, without losing log time. Returns false if that is not possible now. */
+/* Starts to transfer the leadership to `to`. If a deadline is pending, it first records the group's current time in an
+ * entry, so that the new leader continues from that time. Returns false if no transfer is possible now. */
 bool group_transfer(struct node *n, struct node_group *g, node_id_t to);
 
-/* Recomputes the bytes that the group's entries and unwritten messages occupy in memory, and updates
- * node.held_bytes. */
+/* Recomputes the memory used by the group's log entries and by queue messages that are not in files yet, and updates
+ * the node's total, node.held_bytes. */
 void group_weigh(struct node *n, struct node_group *g);
 
-/* Returns true if node.held_bytes exceeds `quarters` / 4 of held_bytes_max. Returns false if no limit is set. */
+/* Returns true if log entries and unwritten queue messages use more than `quarters` / 4 of their memory limit,
+ * held_bytes_max. Returns false if no limit is set. */
 bool node_memory_above(const struct node *n, uint32_t quarters);
 
 /* Collects the group's output at the end of a turn: log records, messages to peers and snapshot work. */
@@ -188,16 +208,17 @@ void group_turn(struct node *n, struct node_group *g);
 void group_deliver(struct node *n, struct node_group *g);
 
 /* These two functions send the reply to request `req`. Every replica replies to its own node, but only the leader
- * replies to other nodes (groups.c, G3). The reply is held until the group's barrier is settled
- * (replica/settled_index.h). */
+ * replies to other nodes (groups.c, G3). The reply may be delayed: if an earlier entry changed both cached keys and
+ * another service, it waits until the old cached values are invalidated (replica/settled_index.h). */
 void group_send_result(struct node *n, struct node_group *g, struct request_id req, slice_t result);
 void group_send_reply(struct node *n, struct node_group *g, struct request_id req, struct reply a);
 
-/* Refuses request `req` because its session is not registered with this group. The requesting node then registers the
- * session (services_register_session) and retries. */
+/* Refuses request `req` because this group does not know its client session yet. Sessions are created in group 0, and
+ * registered with other groups on demand. The requesting node registers it (services_register_session) and retries. */
 void group_send_unregistered(struct node *n, struct node_group *g, struct request_id req);
 
-/* Notifies the requesting node that every replica has skipped entry `e`, so that it sends request `req` again. */
+/* Tells the requesting node to send request `req` again, because all replicas skipped its entry `e` without executing
+ * it. This happens when the group has used up its work budget for scripts. */
 void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req);
 
 /* Returns the monotonic time at which the group next needs processing, or UINT64_MAX if it has no deadline. */

@@ -11,7 +11,8 @@
 #include "utils/buf.h"
 #include "utils/map.h"
 
-/* After a disconnected node has been silent for this long, its clients' waiting requests are given up. */
+/* When a disconnected node has been silent for this long, its process is presumed dead, and the waiting requests of its
+ * clients are cancelled. */
 enum { ORIGIN_GONE_MS = 5000 };
 
 /* What this node knows about another node. It outlives the links to that node. */
@@ -22,19 +23,24 @@ struct node_peer {
     struct frame_mac *macs;      /* The MAC state for outgoing frames. It is owned by the link. */
     uint8_t key[PEER_KEY_BYTES]; /* The public key with which the peer last authenticated. */
     bool hello_seen;
-    /* The ID of the peer's data directory, the highest start count seen for that directory, and the random ID of the
-     * process of that start. All three are stored in the cluster metadata. */
+    /* `uuid` identifies the peer's data directory, `incarnation` is the highest number of starts seen for that
+     * directory, and `boot_id` is the random ID of the process of that start. They are stored on disk
+     * (membership/cluster_meta.h), to detect a peer that restarts on an outdated copy of its directory. */
     uint64_t uuid, incarnation, boot_id;
-    /* Counts of durable log blocks (recovery/old_copy.c): the peer's count as last reported, the peer's count as stored
-     * in the cluster metadata, and this node's count as last sent to the peer. */
+    /* Nodes report how many log blocks they have made durable, so that a node that restarts with fewer is noticed
+     * (recovery/old_copy.c). These are the peer's count as last reported, the peer's count as stored on this node's
+     * disk, and this node's count as last sent to the peer. */
     uint64_t log_blocks, log_blocks_persisted, log_blocks_sent;
-    /* Since when the peer has been neither a member nor part of a hosted group; 0 while it is needed. */
+    /* Since when the peer has been neither a cluster member nor in the configuration of a group that this node hosts; 0
+     * while it is either. */
     uint64_t unneeded_since_ms;
     struct peer_bootstrap bootstrap;
     uint32_t configured_factor; /* The peer's REPLICATION_FACTOR setting; 0 if not reported yet. */
     uint32_t services;          /* The peer's NODE_TYPE setting, as a set of services; 0 if not reported yet. */
     uint32_t version_max;       /* The highest cluster version that the peer's program supports. */
-    uint64_t origin;            /* The origin in the peer's request IDs. Requests that may wait also set bit 0. */
+    /* The number that identifies the peer's current process in request IDs. Requests that may wait long carry it with
+     * bit 0 set. */
+    uint64_t origin;
     /* The peer started with an empty data directory. */
     bool fresh;
     char client_host[256];
@@ -62,14 +68,17 @@ struct link {
     node_id_t peer; /* On an incoming link, 0 until HELLO arrives. */
     /* The link is incoming: the peer opened it. */
     bool accepted;
+    /* This node has answered the peer's HELLO with its own. */
     bool hello_sent_back;
     bool hello_seen;
-    /* The peer's HELLO was valid except for creation settings, which one of the two nodes can adopt from the other
+    /* The peer is authenticated, but its HELLO was not accepted because the settings that are fixed at a cluster's
+     * creation, such as GROUPS, differ. The link only serves to pass them to whichever of the two nodes is empty
      * (membership/creation_settings.c). */
     bool authenticated;
-    bool layout_differs;     /* The peer's creation settings differ only in the service layout. */
+    /* The peer's creation settings differ only in how the groups are divided among the services. */
+    bool layout_differs;
     bool first_message_seen; /* The first message after HELLO, which reports the peer's cluster version, has arrived. */
-    /* The peer runs on an old copy of its data directory and has been notified. Its messages are dropped. */
+    /* The peer runs on an outdated copy of its data directory and has been notified. Its messages are dropped. */
     bool ignored;
     bool uses_old_secret;     /* This node authenticates with PEER_SECRET_OLD on this link. */
     uint64_t nonce;           /* This node's nonce for the link. The peer's authenticator must cover it. */
@@ -103,7 +112,8 @@ void links_drop_all(struct node *n, const char *why);
  * which links_send cannot be used. */
 void links_send_now(struct node *n, struct link *l, uint8_t kind, slice_t payload);
 
-/* Notifies the peer that it runs on an old copy of its data directory, and ignores further messages on its link. */
+/* Notifies the peer that it runs on an outdated copy of its data directory, and ignores further messages on its link.
+ * The peer may have forgotten its votes, so it must first rejoin under a new directory ID. */
 void links_reject_old_copy(struct node *n, struct node_peer *p);
 
 /* Adds all members to the peer table when the node starts. */
@@ -117,7 +127,8 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names);
  * accepted. */
 bool links_frame(struct node *n, link_id_t id, slice_t body);
 
-/* Records that part of a frame has arrived, which shows that the sender is alive. */
+/* Records that some bytes of an incomplete frame have arrived, so that a peer that is sending a large frame does not
+ * count as silent. */
 void links_partial_frame(struct node *n, link_id_t id);
 
 /* Frees a closed link, notifies consensus and the services, and schedules a reconnect if this node dials the peer. */

@@ -10,7 +10,8 @@ struct node_group;
 struct node_peer;
 struct request;
 
-/* The operations of SERVICE_META entries. The values are stored in the log; the comments give the payloads. */
+/* The operations of SERVICE_META entries, which concern the cluster or the group itself rather than a service. The
+ * values are stored in the log; the comments give the payloads. */
 enum {
     META_MEMBER_ADD = 1,
     META_MEMBER_REMOVE = 2,
@@ -26,8 +27,8 @@ enum {
 /* Returns true if `id` is in the current member list. */
 bool node_is_member(const struct node *n, node_id_t id);
 
-/* Does a leader's periodic membership work: assigns the ID of a new cluster, and moves the group one step towards its
- * placement. Called several times a second; does nothing on a follower. */
+/* Does a leader's periodic membership work: assigns the ID of a new cluster, and moves the group's replicas one step
+ * towards the nodes that the hash ring assigns to it. Called several times a second; does nothing on a follower. */
 void members_duty(struct node *n, struct node_group *g);
 
 /* Applies the SERVICE_META operation `op`, which is the entry at `index`. */
@@ -49,25 +50,28 @@ bool members_restore(struct node *n, struct reader *r);
 /* Sends the cluster ID and the member list to a linked peer, unless this node knows neither yet. */
 void members_announce(struct node *n, struct node_peer *to);
 
-/* Selects the next group that this node leads, for members_keepalive to report. Call it once per round of keepalives,
- * so that every peer learns about every group. */
+/* Selects which group the next keepalives report on. A keepalive names the leader of only one group, so this rotates
+ * through the groups that this node leads. Call it once per round of keepalives, so that every peer learns about all of
+ * them. */
 void members_keepalive_next(struct node *n);
 
 /* Sends a keepalive to a linked peer. It reports the leader of the group that members_keepalive_next selected. */
 void members_keepalive(struct node *n, struct node_peer *to);
 
-/* Announces to a linked peer every group that this node leads and that is not placed on that peer. */
+/* Tells a linked peer which groups this node leads, so that it can route requests. Groups that are placed on that peer
+ * are left out, because its own replicas learn their leader from consensus. */
 void members_tell_led(struct node *n, struct node_peer *to);
 
-/* Announces that this node leads `g` to all linked peers on which the group is not placed. */
+/* Announces that this node leads `g` to all linked peers that are not meant to have a replica of it. The others learn
+ * the leader from consensus. */
 void members_tell_of(struct node *n, const struct node_group *g);
 
 /* Updates a group's leader hint from a peer's announcement, unless the announced term is outdated. */
 void members_on_placement(struct node *n, const struct peer_placement *p);
 
-/* Returns true if members may be added or removed. A group starts with the cluster's initial members
- * (membership/bootstrap.c), so the list is frozen until every group has had a leader. Called on the leader of group
- * 0. */
+/* Returns true if members may be added or removed. Every group must be created with the cluster's initial members
+ * (membership/bootstrap.c), so the list may not change until every group has had a leader. Called on the leader of
+ * group 0. */
 bool members_may_change(const struct node *n);
 
 /* Writes the payload of request `r`, which adds or removes member `m`. `what` is META_MEMBER_ADD or

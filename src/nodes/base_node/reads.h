@@ -13,7 +13,8 @@ struct node_group;
 /* A read that is queued at a replica. It is owned by the list node_group.reads. */
 struct pending_read {
     struct list link;
-    /* Identifies the confirmation round that covers this read; 0 until one has started. */
+    /* Identifies the round in which consensus confirms that this replica is up to date for this read; 0 until one has
+     * started. */
     uint64_t ctx;
     bool confirmed;
     /* Once the read is confirmed, the index that must be applied before it is served. */
@@ -36,8 +37,8 @@ void reads_retry_later(struct node *n, const struct pending_read *rd);
  * true. */
 bool reads_add(struct node *n, struct node_group *g, uint64_t req, node_id_t from, slice_t query);
 
-/* Starts one confirmation round for all queued reads that have none. Returns false if there are no such reads, or if
- * consensus refuses the round. */
+/* Asks consensus for a read index, in one round for all queued reads that are not part of a round yet. Returns false if
+ * there are no such reads, or if consensus refuses the round. */
 bool reads_ask(struct node *n, struct node_group *g);
 
 /* Collects the completed rounds from consensus, and marks their reads as confirmed. */

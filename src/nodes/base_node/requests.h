@@ -41,26 +41,33 @@ struct request {
     uint32_t group;
     enum request_kind kind;
     enum request_state state;
-    /* The reply may come much later, as with WAIT. Such requests have their own origin and their own request_low. */
+    /* The reply may come much later, as for a lock request with WAIT. Duplicate detection treats such requests as
+     * coming from a separate sender, so that one long wait does not force state machines to remember the replies to all
+     * later requests (request_low). */
     bool waits;
     bool not_ready; /* The leader's last refusal was FORWARD_NOT_READY. */
     /* The number of times that this write was sent or proposed and not refused. If it is above 0, the write may have
      * taken effect. */
     uint32_t uncertain;
     uint64_t wait_ms; /* If `waits` is set, the time allowed in addition to REQUEST_TIMEOUT, or WAIT_FOREVER. */
-    /* How many more times the timeout restarts, provided that the group has a leader and a quorum is linked. */
+    /* How many more times the request gets a new timeout instead of failing. It gets one only if the group has a leader
+     * and a quorum of the members is connected. */
     uint32_t timeout_extensions;
     node_id_t sent_to;
     /* The number of retries so far. */
     uint32_t tries;
-    uint32_t items; /* The number of messages in the request, unless they are counted as pending work elsewhere. */
-    uint32_t work;  /* This request's share of node.pending_work. */
+    /* The number of queue messages that the request publishes, which is added to `work`; 0 if they are counted
+     * elsewhere. */
+    uint32_t items;
+    /* The estimated cost of this request. It is included in node.pending_work, by which clients are throttled. */
+    uint32_t work;
     uint64_t began_ms;
     struct buf payload; /* The service ID, followed by the operation or query. */
     request_done_fn done;
     conn_id_t conn; /* The client's connection; 0 for an internal request, or if the client has gone. */
-    uint64_t slot;  /* The connection's reply slot. */
-    uint64_t arg;   /* arg and arg2 are free for use by `done`. */
+    /* The position reserved for the reply, which keeps the connection's replies in the order of its commands. */
+    uint64_t slot;
+    uint64_t arg; /* arg and arg2 are free for use by `done`. */
     uint64_t arg2;
     enum metric_request_type metric;
     enum metric_operation operation;
@@ -76,7 +83,8 @@ struct request *request_find(struct node *n, uint64_t seq);
 struct request_id request_id_of(const struct node *n, const struct request *r);
 
 /* Returns the lowest sequence number that is still pending for this group and value of `waits`, or the next unused
- * number if none is. State machines may forget their replies to lower numbers. */
+ * number if none is. This node never retries a request with a lower number, so state machines may forget the replies
+ * that they keep for duplicates of those requests. */
 uint64_t request_low(const struct node *n, uint32_t group, bool waits);
 
 /* Takes ownership of `r` and routes it. The `done` callback may run before this function returns. */
@@ -112,8 +120,9 @@ void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f
  * UNCERTAIN instead. */
 void request_refuse(struct node *n, uint64_t seq, slice_t error);
 
-/* Handles the refusal of one attempt by node `from`. Depending on `status`, the request is retried or fails, or its
- * session is registered first. `leader` is the leader that `from` knows, or 0. */
+/* Handles the refusal of one attempt by node `from`. Depending on `status`, the request fails, is retried, or is
+ * retried after its client session has been registered with the group. `leader` is the leader that `from` knows, or
+ * 0. */
 void request_refused(struct node *n, uint64_t seq, enum forward_status status, node_id_t leader, node_id_t from);
 
 /* Routes request `seq` again, if it is still pending. */
@@ -128,10 +137,10 @@ bool request_group(struct node *n, uint64_t seq, uint32_t *group);
 /* Resends all of the group's pending requests, oldest first, if the group has a known leader. */
 void route_leader_changed(struct node *n, struct node_group *g);
 
-/* Parks the requests that were forwarded to `peer`, whose link is down. */
+/* Makes the requests that were forwarded to `peer`, whose link is down, wait for a retry (REQUEST_PARKED). */
 void route_peer_lost(struct node *n, node_id_t peer);
 
-/* Fails the requests that have timed out, and retries the parked ones. */
+/* Fails the requests that have timed out, and retries those that are waiting for a leader or a retry. */
 void route_timers(struct node *n);
 
 /* Returns when parked requests are retried next, or UINT64_MAX if there are none. Timeouts are not included: the timer
