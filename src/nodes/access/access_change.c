@@ -30,9 +30,9 @@ static slice_t find_password(const struct buf *list, slice_t password)
     return w;
 }
 
-/* Applies >password as #hash, and <password as !hash. Returns NULL, or the reason for a refusal. A password that the
- * user already has, or had in `before` when a file is reloaded, keeps its hash. Hashing it again would use a new salt
- * and look like a change. */
+/* Applies the rule >password, which adds a password, or <password, which removes one, by turning it into the equivalent
+ * rule #hash or !hash. Returns NULL, or the reason for a refusal. A password that the user already has, or had in
+ * `before` when a file is reloaded, keeps its hash. Hashing it again would use a new salt and look like a change. */
 static const char *apply_password(struct access_change *x, struct access_user *u, const struct buf *before,
                                   slice_t token, const struct access_name_checker *checker)
 {

@@ -18,8 +18,9 @@ struct access_change {
     enum change_kind kind;
     struct buf args; /* the arguments, each with a length prefix (buf_put_bytes) */
     struct buf file; /* for CHANGE_ALL: the file's name, for error messages */
-    /* For CHANGE_ALL: the file seeds a new cluster. It is ignored if the table has ever been changed. Otherwise it
-     * always produces a change, even if it lists no user. */
+    /* For CHANGE_ALL: true if the file provides the first users of a new cluster. The file is then ignored if the table
+     * has ever been changed. Otherwise it always produces a change, even if it lists no user, because nodes wait until
+     * the table's version is above 0 (access_is_loaded). */
     bool initial;
     bool dry_run;        /* only validates the rules, and hashes no password */
     uint8_t entropy[32]; /* random bytes from which salts are derived */
@@ -49,8 +50,8 @@ void access_change_fini(struct access_change *x);
  * `why`. */
 bool access_text_check(slice_t text, const char *path, struct buf *why);
 
-/* Returns true if a valid ACL file leaves dangerous commands to clients without a password. A file that does not
- * mention user default does. */
+/* Returns true if a valid ACL file lets clients run dangerous commands without a password. That includes a file that
+ * does not mention user default, who then has all rights and no password. */
 bool access_text_leaves_default_open(slice_t text);
 
 /* The rules of the default user until an administrator changes them. */

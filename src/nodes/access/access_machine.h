@@ -26,8 +26,8 @@ struct access_machine {
 };
 
 /* Appends an operation that deletes the users in `drops` and stores those in `puts`; either may be NULL. The format is
- * u64 origin, u64 sequence number, the u64 table version that it expects, a u32 count, and that many pairs of name and
- * rules. Empty rules delete the user. */
+ * the request ID (u64 origin, which identifies the requesting process, and u64 sequence number), the u64 table version
+ * that the operation expects, a u32 count, and that many pairs of name and rules. Empty rules delete the user. */
 void access_op_encode(struct request_id req, uint64_t version, const struct access_table *puts,
                       const struct access_table *drops, struct buf *out);
 /* The result of applying an operation. */

@@ -123,7 +123,8 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     buf_fini(&reply);
 }
 
-/* Parks a peer's poll until the table changes. It replaces the peer's earlier poll, which the peer has abandoned. */
+/* Records a peer's poll, to be answered when the table changes. It replaces the peer's earlier poll, which the peer has
+ * abandoned. */
 static void park_poll(struct access_node *state, node_id_t from, uint64_t req)
 {
     uint32_t at = 0;
@@ -179,7 +180,7 @@ static void reply_to_waiting(struct node *n)
     buf_fini(&b);
 }
 
-/* Redirects the parked polls if this node no longer leads group 0. */
+/* If this node no longer leads group 0, tells the peers whose polls wait here to send them to the new leader. */
 static void leader_changed(struct node *n, struct node_group *g)
 {
     struct access_node *state = access_node(n);

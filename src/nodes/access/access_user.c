@@ -183,8 +183,8 @@ static void put_rule(struct access_selector *s, slice_t rule)
     add_token(&s->rules, rule);
 }
 
-/* Returns the error that Redis gives for a rule with an invalid name. A rule such as +select|0 allows a command with
- * one first argument only, which is not possible for a subcommand. */
+/* Returns the error that Redis gives for a rule with an invalid name. A rule such as +select|0 allows a command only
+ * with that first argument. Using this form on a subcommand, as in +config|get|port, has an error text of its own. */
 static const char *unknown_name_error(const struct access_name_checker *checker, slice_t name, bool adds)
 {
     size_t bar = name.len;

@@ -8,7 +8,8 @@
 
 #include "utils/buf.h"
 
-/* One set of permissions. Each buffer is a list of tokens, and every token is followed by a space. */
+/* A selector, which is Redis' term for one set of permissions on commands, keys and channels. Each buffer is a list of
+ * tokens, and every token is followed by a space. */
 struct access_selector {
     bool all_keys, all_channels, all_commands;
     struct buf keys;     /* ~pattern %R~pattern %W~pattern */
@@ -20,7 +21,8 @@ struct access_selector {
 struct access_user {
     bool on, nopass;
     struct buf passwords; /* a list of #hash tokens (password.h) */
-    uint32_t n, cap;      /* the number of selectors; the first is the root selector */
+    /* The number of selectors, and the array's capacity. The first selector holds the rules outside parentheses. */
+    uint32_t n, cap;
     struct access_selector *selectors;
 };
 

@@ -134,8 +134,9 @@ static void load_table(struct node *n, const struct access_table *t)
     state->version = t->version;
 }
 
-/* Locks out the default user if it may run dangerous commands without a password and only ACL_FILE protects this node.
- * The file is checked at start-up, but the cluster's users may be older than the file, or may change later. */
+/* Disables passwordless logins as user default if that user may run dangerous commands and only ACL_FILE protects this
+ * node. The start-up check of the file is not enough, because the users that the cluster stores may be older than the
+ * file, or may change later. */
 static void guard_default(struct node *n)
 {
     struct access_node *state = access_node(n);

@@ -13,12 +13,13 @@
 struct node;
 struct node_group;
 
-/* The service's first byte, the size of a password's keyed hash, and how many verified passwords an account caches. */
+/* SERVICE_ACCESS is the ID with which the service's entries and requests begin. ACCOUNT_MAC_BYTES is the size of a
+ * password's keyed hash, and ACCOUNT_VERIFIED_MAX is how many verified passwords an account caches. */
 enum { SERVICE_ACCESS = 10, ACCOUNT_MAC_BYTES = 32, ACCOUNT_VERIFIED_MAX = 4 };
 
-/* The queries of the user table. ACCESS_READ returns the table. The others carry a u64 version: ACCESS_NEXT waits until
- * the table has a different version, and ACCESS_CONFIRM replies at once, with an empty table of version 0 if the
- * version is unchanged. */
+/* The queries of the user table. ACCESS_READ returns the table. The other two carry a u64 version. ACCESS_NEXT returns
+ * the table as soon as it has a different version. ACCESS_CONFIRM replies at once; if the table still has that version,
+ * the reply is an empty table of version 0, which saves sending the rows. */
 enum { ACCESS_READ = 1, ACCESS_NEXT = 2, ACCESS_CONFIRM = 3 };
 
 /* One user on this node. Authenticated connections point to it. */
@@ -41,18 +42,19 @@ struct access_node {
     struct access_account *default_account;
     uint64_t version; /* the version of the table from which the accounts were built */
     bool loaded;      /* the result of access_is_loaded at the last refresh */
-    /* True if this node ignores the nopass flag of the default user (node_acl_file.sole_guard). */
+    /* True if user default may not log in without a password although its rules say nopass. That happens if it may run
+     * dangerous commands and only ACL_FILE keeps other machines out (node_acl_file.sole_guard). */
     bool default_locked;
     struct freshness freshness;
     /* The table that the leader last sent. It is used if this node has no replica of group 0, or if that replica
      * lags. */
     struct access_table received;
     bool has_received;
-    uint64_t poll_seq; /* this node's pending poll for the next table; 0 if there is none */
+    uint64_t poll_seq; /* The sequence number of this node's pending poll for the next table; 0 if there is none. */
     struct {
         node_id_t from;
         uint64_t req;
-    } waiting[NODE_PEERS_MAX]; /* on the leader: the peers' parked polls */
+    } waiting[NODE_PEERS_MAX]; /* on the leader: the sender and ID of each waiting ACCESS_NEXT query */
     uint32_t n_waiting;
     bool seeding;           /* true while ACL_FILE is being loaded into a new cluster */
     uint64_t seed_retry_ms; /* the earliest time of the next attempt to load it */

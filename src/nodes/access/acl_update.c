@@ -192,7 +192,8 @@ void acl_update_start(struct node *n, struct acl_update *update)
         buf_fini(&text);
         return;
     }
-    /* Such a cluster has only the default user, and its leader may run a release that does not know the query. */
+    /* A cluster below FEATURE_ACCESS has only the default user, so there is nothing to read. Its leader may also run a
+     * release that does not know the query. */
     if (n->cluster_version < FEATURE_ACCESS) {
         finish(n, update, SLICE_NONE);
         return;

@@ -1,5 +1,5 @@
-/* Builds the command catalogue (command_catalogue.h). Most ACL categories follow from a command's flags and its group.
- * The tables in this file list the exceptions and the subcommands. */
+/* Builds the command catalogue (command_catalogue.h). Most ACL categories follow from a command's flags and from its
+ * group in COMMAND DOCS. The tables in this file list the exceptions and the subcommands. */
 #include "nodes/access/command_catalogue.h"
 
 #include "communication/resp.h"
@@ -31,8 +31,8 @@ static const struct {
               {"cache", C(CACHE)},   {"cluster", C(CLUSTER)},       {"transactions", C(TRANSACTION)},
               {"server", 0}};
 
-/* Commands whose categories are given in full here, instead of being derived. The rights to a command with subcommands
- * are decided by SUBS. */
+/* Commands whose categories are listed in full here, instead of being derived from their flags and group. Subcommands
+ * have categories of their own, in SUBS. */
 static const struct {
     const char *name;
     uint32_t categories;
@@ -201,8 +201,9 @@ static struct access_entry *add(struct access_catalogue *c, const struct command
     syn_assert(c->n < ACCESS_COMMANDS_MAX);
     struct access_entry *e = &c->entries[c->n++];
     *e = (struct access_entry){.cmd = cmd, .categories = categories, .denied_by = categories};
-    /* No ordinary category grants an administrative command of Synaxis, but -@write still denies CLUSTER.REMOVE. The
-     * commands of Redis, which have no dot in their names, keep the categories that Redis gives them. */
+    /* Synaxis' own administrative commands, which have a dot in their names, are granted only by the categories @admin
+     * and @dangerous. denied_by keeps all categories, so -@write still denies CLUSTER.REMOVE. The commands of Redis
+     * keep the categories that Redis gives them. */
     if (categories & C(ADMIN) && strchr(cmd->name, '.') != NULL) {
         e->categories = C(ADMIN) | C(DANGEROUS);
     }
@@ -279,8 +280,8 @@ bool access_category_find(slice_t name, enum access_category *out)
     return false;
 }
 
-/* Implements access_name_check_fn. As in Redis, a suffix after a command without subcommands is a first argument, which
- * a rule can allow but not deny. */
+/* Implements access_name_check_fn. As in Redis, if the command in "command|suffix" has no subcommands, the suffix is a
+ * required first argument. Such a name is valid only in a rule that allows (+select|0), not in one that denies. */
 static bool is_known(const void *arg, slice_t name, bool adds)
 {
     const struct access_catalogue *c = arg;

@@ -58,8 +58,8 @@ struct access_entry {
     const struct command *cmd;
     slice_t sub;         /* the subcommand in lower case; empty for the command itself */
     uint32_t categories; /* one bit for each category whose +@category allows it */
-    /* One bit for each category whose -@category denies it. For an administrative command these are more than
-     * `categories`. */
+    /* One bit for each category whose -@category denies it. This differs from `categories` only for Synaxis' own
+     * administrative commands: -@write denies CLUSTER.REMOVE, but +@write does not allow it. */
     uint32_t denied_by;
     uint16_t first_sub, subs;      /* the ID of the first subcommand, and how many there are */
     uint8_t first_need, rest_need; /* access_need bits for the first key, and for the other keys */

@@ -22,7 +22,8 @@ static uint64_t lease_ms(const struct node *n)
     return elections_ms > LEASE_MIN_MS ? elections_ms : LEASE_MIN_MS;
 }
 
-/* The last part of a lease is left for its renewal. It outlasts the detection of a dead leader and an election. */
+/* Returns how long before its expiry a lease may be renewed. That is long enough to detect a dead leader and elect a
+ * new one. */
 static uint64_t renewal_window_ms(const struct node *n)
 {
     return lease_ms(n) * 3 / 5;
@@ -71,8 +72,8 @@ static void on_reply(struct node *n, struct request *r, struct reply a)
     f->in_flight = false;
     f->retry_ms = n->now_ms + RETRY_MS;
     if (a.kind == REPLY_RESULT) {
-        /* A table that is older than one this node has received since is discarded, but it still confirms the newer
-         * one. */
+        /* access_receive_table() ignores the table if this node has received a newer one meanwhile. The read still
+         * counts as a confirmation, because the newer table includes all of its changes. */
         access_receive_table(n, a.bytes);
         struct reader in = reader_of(a.bytes);
         uint64_t version = reader_u64(&in);
@@ -104,7 +105,7 @@ static bool leader_predates_users(struct node *n)
 static void request_confirmation(struct node *n)
 {
     struct request *r = request_new(n, 0, REQUEST_READ, true, on_reply);
-    r->wait_ms = renewal_window_ms(n); /* A short REQUEST_TIMEOUT must not starve the renewal. */
+    r->wait_ms = renewal_window_ms(n); /* A short REQUEST_TIMEOUT must not make the renewal time out early. */
     freshness_of(n)->in_flight = true;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
     if (n->cluster_version >= FEATURE_ACCESS_CONFIRM) {
@@ -159,7 +160,8 @@ void freshness_turn(struct node *n)
 
 void freshness_duty(struct node *n)
 {
-    /* A replica notices by itself that its group has lost the leader. Other nodes find out only by asking. */
+    /* A replica of group 0 notices when the group loses its leader, so it can leave renewals to client commands until
+     * then. A node without a replica finds out only when a read fails, so it always renews. */
     const struct node_group *g = &n->groups[0];
     if (!group_takes_part(n, g) || !group_is_reachable(n) || group_reachable_leader(n, g) == 0) {
         want_confirmation(n);

@@ -177,8 +177,9 @@ void access_rights_fini(struct access_rights *r)
 
 /* --- Checking */
 
-/* Returns true if a key pattern matches a name. The name {db#3}x refers to x in database 3, so it is matched only by *
- * and by patterns that spell out that prefix. */
+/* Returns true if a key pattern matches a name. A name in a database other than 0 has a prefix: {db#3}x is x in
+ * database 3. Only the pattern * and patterns that spell out the prefix match such a name, so that no other pattern
+ * matches the prefix by accident. */
 static bool pattern_matches(slice_t pattern, slice_t name)
 {
     uint32_t database = database_of(name);
@@ -231,8 +232,8 @@ static bool allows_first_arg(const struct rights_selector *s, uint32_t command, 
     return false;
 }
 
-/* Returns true for SET with the GET option, which returns the old value. Any argument after the value counts as that
- * option. */
+/* Returns true for SET with the GET option, which returns the old value and so needs read permission. The options are
+ * not parsed: any argument after the value that equals GET counts. */
 static bool is_set_with_get(const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
     for (uint32_t i = 3; i < argc && strcmp(cmd->name, "SET") == 0; i++) {
@@ -266,8 +267,9 @@ static bool got_further(struct selector_result a, struct selector_result b)
     return a.why > b.why || (a.why == b.why && a.at > b.at);
 }
 
-/* Returns the access_need bits for a name among the arguments. A name of another kind than the command's first, such as
- * the lock after FENCE, is only checked and needs read permission. */
+/* Returns the access_need bits for a name in the range `run`; `first` is true for the command's first name. A name of a
+ * secondary kind, such as the lock in "SET key value FENCE lock token", is never modified, so it needs only read
+ * permission. */
 static uint8_t need_of(const struct checked_command *a, const struct name_range *run, bool first)
 {
     if (run->kind != a->cmd->names[0].kind) {
@@ -350,7 +352,8 @@ bool access_rights_read_all(const struct access_rights *r)
     return all;
 }
 
-/* INFO, KEYS and ROLE are in @dangerous too, but they only read. */
+/* Returns true for a command in @dangerous that administers or writes. INFO, KEYS and ROLE are in that category too,
+ * but do not count, because they only read. */
 static bool is_dangerous(const struct access_entry *e)
 {
     bool admin = e->categories >> CATEGORY_ADMIN & 1, writes = e->categories >> CATEGORY_WRITE & 1;

@@ -8,12 +8,13 @@
 /* The number of 64-bit words in a bitmap of commands. */
 enum { RIGHTS_WORDS = ACCESS_COMMANDS_MAX / 64 };
 
-/* The compiled selectors of one user. A command is allowed if a single selector allows it with all of its arguments. */
+/* The compiled selectors (sets of permissions) of one user. A command is allowed if a single selector allows it with
+ * all of its arguments. */
 struct access_rights {
     bool all; /* true if everything is allowed, so that no check is needed */
     uint32_t n;
     struct rights_selector *selectors;
-    struct buf text; /* patterns and first arguments, which the selectors point into */
+    struct buf text; /* holds the strings to which the selectors point */
 };
 
 /* Initializes `r` from a parsed user, of which it keeps no pointers. Rules about unknown commands are ignored. */
