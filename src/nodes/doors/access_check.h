@@ -11,8 +11,8 @@
 /* Returns the name of the connection's user, or an empty slice if it is not authenticated. */
 slice_t access_user(const struct conn *c);
 
-/* Returns the user to whom the IDEM ids and message IDs of this call belong (state_machine/idem.h), or 0 while the
- * cluster version is below FEATURE_SCOPED_IDS. */
+/* Returns a hash of the user's name, which keeps this call's idempotency ids (IDEM of locks, ID of messages) apart from
+ * those of other users (state_machine/idem.h). Returns 0 while the cluster version is below FEATURE_SCOPED_IDS. */
 uint64_t access_id_user(const struct call *c);
 struct access_account;
 
@@ -25,18 +25,19 @@ bool access_path_is_open(const struct http_request *r);
 /* Returns true if the path gives a short response without authentication, and a full one with it. */
 bool access_path_has_public_part(const struct http_request *r);
 
-/* Returns true if the connection's user may run `command`, which must exist, on `name`, which may be NULL. Use it for
- * web pages and push messages that reveal the same data as that command. */
+/* Returns true if the connection's user may run `command`, which must exist, on the key, topic or lock resource `name`,
+ * which may be NULL. Use it for web pages and push messages that reveal the same data as that command. */
 bool access_may(const struct node *n, const struct conn *c, const char *command, const slice_t *name);
 
-/* Like access_may, for a notification. Closes the connection if the rules have lapsed (admission.h). */
+/* Like access_may, for a push message. If this node has failed for too long to confirm its access rules with the
+ * cluster, it closes the connection and returns false (admission.h). */
 bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name);
 
 /* Returns true if the connection's user may read every key, topic and resource. */
 bool access_reads_all(const struct conn *c);
 
-/* Returns true if the connection's user has additional selectors, so that the commands it may run depend on the
- * name. */
+/* Returns true if the connection's user has more than one selector (set of permissions), so that the commands it may
+ * run depend on the key, topic or resource. */
 bool access_depends_on_names(const struct conn *c);
 
 /* Returns true if the connection's user may run every command on every name. */
@@ -52,7 +53,8 @@ enum login {
     LOGIN_NO,
     /* The connection has been logged in as that user. */
     LOGIN_YES,
-    /* A slow check has begun. The connection is not read until it ends, and the caller must then repeat the call. */
+    /* A slow password hash is being computed. The connection is paused meanwhile, and the caller must repeat the call
+     * when it is resumed. */
     LOGIN_LATER,
     /* This node has not loaded the user table yet. */
     LOGIN_UNKNOWN,
@@ -71,7 +73,8 @@ void login_users_changed(struct node *n, struct conn *c);
  * Returns false if no login is pending. */
 bool login_overdue(struct node *n, struct conn *c);
 
-/* The text of the LOADING error for a command that is refused because the access rules are unconfirmed. */
+/* The text of the LOADING error for a command that is refused because this node cannot confirm that its copy of the
+ * access rules is up to date. */
 #define ACCESS_UNCONFIRMED_TEXT ADMISSION_UNCONFIRMED "; nothing was done, retry or ask another node"
 
 /* This node's recent refusals, newest first, as ACL LOG shows them (acl_log.c). */
@@ -83,7 +86,7 @@ enum acl_reason { ACL_REASON_COMMAND, ACL_REASON_KEY, ACL_REASON_CHANNEL, ACL_RE
 /* Records a refusal. `object` is the command, key or channel that was refused. The slices are copied. */
 void acl_log_add(struct node *n, const struct conn *c, enum acl_reason why, slice_t user, slice_t object);
 
-/* Writes the reply of ACL LOG, with up to `most` entries. */
+/* Writes the reply of ACL LOG, with up to max_entries entries. */
 void acl_log_show(struct call *c, uint64_t max_entries);
 
 /* Empties the log and frees its memory. */

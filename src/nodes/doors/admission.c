@@ -1,9 +1,9 @@
-/* Holds or refuses requests while the node's access rules are unconfirmed (admission.h).
+/* Holds or refuses requests while the node cannot confirm that its access rules are up to date (admission.h).
  *
- * Drivers pipeline their handshake with the first commands, and some ignore its errors. A connection whose AUTH, HELLO,
- * SELECT or MULTI is refused here must therefore not carry on as another user, in another protocol or database, or
- * outside its transaction. It may repeat the refused command. Any command that would depend on it gets an error and
- * closes the connection, which makes the driver connect again and repeat its handshake. */
+ * Client libraries pipeline their handshake with the first commands, and some ignore its errors. A connection whose
+ * AUTH, HELLO, SELECT or MULTI is refused here must therefore not carry on as another user, in another protocol or
+ * database, or outside its transaction. It may repeat the refused command. Any command that would depend on it gets an
+ * error and closes the connection, which makes the library connect again and repeat its handshake. */
 #include "nodes/doors/admission.h"
 
 #include "nodes/access/accounts.h"
@@ -15,7 +15,8 @@
 
 enum { SELECT_POLL_MS = 20, RESUME_SLACK_MS = 1000 };
 
-/* The bits of conn_admission.unmet: what a client asked for and did not get. */
+/* The bits of conn_admission.unmet. Each stands for connection state that a refused AUTH, HELLO, SELECT or MULTI would
+ * have set. */
 enum { UNMET_LOGIN = 1, UNMET_PROTOCOL = 2, UNMET_DATABASE = 4, UNMET_MULTI = 8, UNMET_ALL = 15 };
 
 static bool is_command(const struct call *c, const char *name)
@@ -80,7 +81,8 @@ static bool only_releases_state(const struct call *c)
     return is_command(c, "QUIT") || is_command(c, "RESET") || is_command(c, "DISCARD");
 }
 
-/* REQUIREPASS is a setting of this node, so it can be checked without the cluster. */
+/* Returns true if a login as `user` depends only on REQUIREPASS. That is a setting of this node, so it can be checked
+ * without the cluster. */
 static bool logs_in_locally(const struct node *n, slice_t user)
 {
     return n->opt.requirepass[0] != '\0' && slice_eq(user, SLICE_LIT("default")) &&
@@ -112,8 +114,9 @@ static bool selects_too_early(const struct call *c)
            is_command(c, "SELECT") && database_number(c->argv[1], &database) && database != 0;
 }
 
-/* Holds the connection until the rules are confirmed, or for at most poll_ms. Returns false once it has waited for
- * REQUEST_TIMEOUT. Requests that follow soon after share that deadline, so that a pipeline waits only once. */
+/* Holds the connection's request until the access rules are confirmed, or until it is checked again after poll_ms.
+ * Returns false, without holding it, once it has waited for REQUEST_TIMEOUT. Requests that follow soon after share that
+ * deadline, so that a pipeline waits only once. */
 static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
 {
     struct conn_admission *a = &c->admission;
@@ -147,7 +150,8 @@ static void refuse_unconfirmed(struct call *c)
     }
 }
 
-/* Returns true if the command would run with other connection state than its client asked for. */
+/* Returns true if the command depends on an earlier AUTH, HELLO, SELECT or MULTI that was refused, and so would run
+ * with connection state that its client does not expect. */
 static bool depends_on_unmet(const struct call *c)
 {
     uint8_t unmet = c->conn->admission.unmet;
@@ -178,7 +182,8 @@ static bool decide(struct call *c, bool current)
     }
     bool unconfirmed = !current && !needs_no_current_rules(c);
     if (!unconfirmed && !selects_too_early(c)) {
-        /* A repeated SELECT counts only if it succeeds, so conn_select clears its bit. */
+        /* Repeating a refused command clears its UNMET bit. SELECT may still fail, so conn_select() clears that bit on
+         * success. */
         uint8_t met = is_command(c, "SELECT") ? 0 : state_set_by(c);
         conn->admission.unmet &= (uint8_t)~met;
         return true;

@@ -1,7 +1,9 @@
 /* Decides whether a client's request can be authorised now, before access_check.c checks its rights.
  *
- * A request that arrives while the node's access rules are not current (access/freshness.h) is held for up to
- * REQUEST_TIMEOUT, and is then refused. So is a SELECT while the cluster version does not allow databases. */
+ * A node must regularly confirm with group 0 that its copy of the access rules is up to date (access/freshness.h). A
+ * request that arrives while the rules are unconfirmed is held for up to REQUEST_TIMEOUT, and is then refused. The same
+ * applies to a SELECT while the cluster version does not support databases. The rules have "lapsed" if they were never
+ * confirmed, or if confirming them has been failing for too long. */
 #ifndef SYN_NODES_DOORS_ADMISSION_H
 #define SYN_NODES_DOORS_ADMISSION_H
 
@@ -25,19 +27,20 @@ enum admission { ADMISSION_YES, ADMISSION_LATER, ADMISSION_NO };
  * or the reply holds an error. */
 bool admission_allows(struct call *c);
 
-/* Decides whether an HTTP request may run. `user` is who its credentials name, or NULL if it has none. After
- * ADMISSION_LATER the caller pauses the connection, and asks again when it is resumed. */
+/* Decides whether an HTTP request may run. `user` is the user name in its credentials, or NULL if it has none. After
+ * ADMISSION_LATER the caller pauses the connection, and calls this again when it is resumed. */
 enum admission admission_of_http(struct node *n, struct conn *c, const struct http_request *r, const slice_t *user);
 
-/* For work that cannot be held, such as a command inside EXEC or a large upload. Returns true, with an error in the
- * reply, if the rules have lapsed. */
+/* Checks work that cannot be held for later, such as a command inside EXEC or a large upload. Returns true, with an
+ * error in the reply, if the access rules have lapsed. */
 bool admission_refuses(struct call *c);
 
-/* Returns true if something may be pushed to the connection. If the rules have lapsed it is closed instead, so that
- * its client knows that it misses notifications. */
+/* Returns true if a push message may be sent to the connection. If the access rules have lapsed, it closes the
+ * connection and returns false, so that the client does not miss notifications without noticing. */
 bool admission_allows_push(struct node *n, struct conn *c);
 
-/* Call when a RESP connection has logged in. A login by unconfirmed rules is checked again after the confirmation. */
+/* Call when a RESP connection has logged in. If the access rules are unconfirmed, the login is marked as provisional,
+ * and is checked again once they are confirmed. */
 void admission_logged_in(struct node *n, struct conn *c);
 
 /* Call when a connection has successfully selected a database. */

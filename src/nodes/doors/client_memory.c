@@ -10,8 +10,9 @@
 #include <stdlib.h>
 
 enum {
-    HEADROOM_SHARE = 16, /* An eviction frees this fraction more than needed, so that not every read sorts again. */
-    IDLE_SHARE = 8,      /* Empty output buffers may take this fraction of the bound in addition. */
+    /* Eviction goes 1/HEADROOM_SHARE below the bound, so that the next read does not sort all connections again. */
+    HEADROOM_SHARE = 16,
+    IDLE_SHARE = 8, /* Empty output buffers may take 1/IDLE_SHARE of the bound in addition. */
     IDLE_BYTES_MIN = 1024,
 };
 
@@ -83,7 +84,7 @@ void client_memory_enforce(struct node *n)
         }
     }
     qsort(all, count, sizeof *all, heaviest_first);
-    /* Clients that sent CLIENT NO-EVICT are closed to keep the bound, but not for headroom. */
+    /* Clients that sent CLIENT NO-EVICT are closed only to get down to the bound, not to the lower target. */
     uint64_t target = held > bound ? bound - bound / HEADROOM_SHARE : bound;
     for (; closed < count && held > (all[closed].conn->no_evict ? bound : target); closed++) {
         held -= all[closed].held;

@@ -9,8 +9,9 @@ static void put_members(const struct node *n, struct buf *out)
     }
 }
 
-/* Appends the groups that a backup must snapshot after all others, in that order. They are the first group of each
- * service class, with group 0 last, because a restore makes the other groups consistent with them. */
+/* Appends the groups that a backup must snapshot after all others, in that order. Services that run on the same nodes
+ * form a "class" and share a range of groups. The last groups to snapshot are the first of each range, ending with
+ * group 0, because a restore makes the other groups consistent with them. */
 static void put_last_groups(const struct service_layout *s, struct buf *out)
 {
     resp_array(out, s->n_classes > 0 ? s->n_classes : 1);

@@ -78,7 +78,8 @@ static void client_no_evict(struct call *c)
     }
 }
 
-/* CLIENT NO-TOUCH is accepted but has no effect: a node caches keys by how often they are read, whoever reads them. */
+/* CLIENT NO-TOUCH is accepted but has no effect. In Redis it keeps a client's reads out of the eviction statistics;
+ * here all reads count when a node decides which keys to cache. */
 static void client_no_touch(struct call *c)
 {
     on_or_off(c);

@@ -117,8 +117,8 @@ static void info_cpu(struct node *n, struct buf *b)
     buf_printf(b, "# CPU\r\nused_cpu_sys:0\r\nused_cpu_user:%.6f\r\n", (double)n->metrics.process.cpu_us / 1e6);
 }
 
-/* Some drivers check this section for Redis Cluster. It is reported as disabled, because every node accepts every
- * command. */
+/* Some client libraries check this section to detect Redis Cluster. It is reported as disabled, because every node
+ * accepts every command. */
 static void info_cluster(struct node *n, struct buf *b)
 {
     (void)n;

@@ -1,5 +1,5 @@
-/* Implements the SENTINEL command, so that drivers with Redis Sentinel support can find a working node and fail over to
- * another. Every node that is ready names itself as the master. */
+/* Implements the SENTINEL command, so that client libraries ("drivers") with Redis Sentinel support can find a working
+ * node and fail over to another. Every node that is ready names itself as the master. */
 #include "nodes/base_node/members.h"
 #include "nodes/doors/sentinel.h"
 
@@ -88,7 +88,8 @@ static void sentinel_sentinels(struct call *c)
 {
     struct node *n = c->n;
     if (!sentinel_serves(n)) {
-        /* node-redis asks the next sentinel only after an error. A master that is flagged s_down makes it wait. */
+        /* Reply with an error, because only that makes the node-redis library try the next sentinel. If it merely sees
+         * the master flagged as down (s_down), it waits. */
         call_error(c, "NOQUORUM", NOT_SERVING);
         return;
     }

@@ -33,13 +33,15 @@ enum command_flags {
     CMD_BLOCKING = 4,
     /* The command is for operators (ACL categories @admin and @dangerous). MONITOR does not show it. */
     CMD_ADMIN = 8,
-    /* The command is in ACL category @fast. If it has no names, it need not wait for earlier commands of a pipeline. */
+    /* The command is in ACL category @fast. If it uses no keys or other names, like PING, it need not wait for earlier
+     * commands of a pipeline. */
     CMD_FAST = 16,
     /* A client may send the command before it has authenticated. */
     CMD_NO_AUTH = 32,
     /* The command begins only after all earlier commands of its connection have been answered (call_alone). */
     CMD_ALONE = 64,
-    /* The reply is produced later and may be large, so the command begins only when the connection has room for it. */
+    /* The reply is produced later and may be large. The command waits while the replies in flight could exceed the
+     * connection's limit on unread output. */
     CMD_BIG_REPLY = 128,
     /* The command may have more than LIMIT_COMMAND_ARGS arguments. */
     CMD_MANY_ARGS = 256,
@@ -49,9 +51,9 @@ enum command_flags {
     CMD_NOT_QUEUED = 1024,
     /* A RESP2 connection may send the command while it is subscribed to a channel. */
     CMD_SUBSCRIBED_OK = 2048,
-    /* The command does not use up a pending CLIENT CACHING flag, which then applies to the command after it. */
+    /* CLIENT CACHING normally applies to the next command only. This command does not count as that next command. */
     CMD_KEEPS_CACHING = 4096,
-    /* If the reply is large, it is built only when the client has room for it (struct deferred_reply). */
+    /* A large reply is built only once the client has read enough of its earlier output (struct deferred_reply). */
     CMD_DEFERS_REPLY = 8192,
     /* The sender and the outcome of the command are written to the audit log (audit.h). */
     CMD_AUDITED = 16384,
@@ -63,9 +65,11 @@ enum command_flags {
     CMD_BATCHABLE = 262144,
     /* One argument, the value, may be longer than LIMIT_VALUE_BYTES (struct long_arg_ops in service_api.h). */
     CMD_LONG_ARG = 524288,
-    /* Repetitions of the command in a pipeline reach the log in order, so they may overlap (pipeline_order.c). */
+    /* Pipelined calls of this command reach the log in the order in which they were sent, so one may begin before the
+     * previous one is answered (pipeline_order.c). */
     CMD_SELF_ORDERED = 1 << 22,
-    /* The command concerns an earlier grant, as a release does, so it does not wait for a blocked command. */
+    /* The command acts on something that the client already holds, as LOCK.RELEASE and QUEUE.ACK do. It does not wait
+     * for an earlier command of the pipeline that is blocked in WAIT or BLOCK. */
     CMD_SKIPS_BLOCKED = 1 << 23,
     /* The arguments may be ACL rules that contain passwords. The audit log masks those, and MONITOR omits the
      * command. */
@@ -103,11 +107,12 @@ struct name_spec {
     /* With `keyword`: the arguments from argv[first] on are messages. Each has a payload, a count, and that many option
      * arguments. The keyword is searched for among the option arguments only. */
     bool per_message;
-    /* If true, the name gets no database prefix. It is only ever compared with names that were given with the same
-     * key. */
+    /* If true, the name gets no database prefix. That suits the lock resource after FENCE in SET: it is stored with the
+     * key, and is compared only with resources given for the same key. */
     bool no_db_prefix;
-    /* In names[0] only: where the reply contains names, whose database prefix must be removed. It is the name of a
-     * field in the reply's maps, or REPLY_NAMES_*. NULL means that only error replies contain names. */
+    /* Says where the reply contains names, whose database prefix must be removed. It is either the name of a field in
+     * the reply's maps, or REPLY_NAMES_*. NULL means that only error replies contain names. It is read only from
+     * command.names[0]. */
     const char *reply_names;
 };
 
@@ -127,8 +132,9 @@ struct command {
     const char *syntax;
     /* The Synaxis release that introduced the command. */
     const char *since;
-    /* The key positions that COMMAND INFO reports. They are 0 where Redis reports none, and where clients would mistake
-     * a topic for a key. These fields and `names` are filled by one of the NAMES macros below. */
+    /* The key positions that COMMAND INFO reports. They are 0 for commands for which Redis reports none, and for those
+     * whose topic a client would mistake for a key. These fields and `names` are filled by one of the NAMES macros
+     * below. */
     int first_key, last_key, key_step;
     struct name_spec names[2];
 };
@@ -181,11 +187,13 @@ struct call {
     struct node *n;
     struct conn *conn;
     const struct command *cmd;
-    /* The number of the reply slot that is reserved for this command (conn.h). */
+    /* The number of this command's reply slot, which is its position in the connection's sequence of replies
+     * (conn.h). */
     uint64_t slot;
     uint32_t argc;
     const slice_t *argv;
-    /* If true, `place` is the location of argv[1]. It was computed when the command was read ahead. */
+    /* If true, `place` already holds the group and hash of argv[1]. They were computed when the pipeline was parsed
+     * ahead to prefetch keys (service_api.read_ahead). */
     bool placed;
     struct name_place place;
     /* A scratch buffer for the RESP3 reply. Its content is sent when the handler returns, unless `later` or `again` is
@@ -193,12 +201,13 @@ struct call {
     struct buf *reply;
     /* The transaction to which the command's requests are added if EXEC runs it, and NULL otherwise. */
     struct transaction *transaction;
-    /* Set by a handler whose request has no names. In a transaction, that request goes to the group of the others. */
+    /* Set by a handler whose request uses no key or other name, so that any group can run it. In a transaction, it goes
+     * to the same group as the other commands. */
     bool any_group;
     /* If true, something else fills the reply slot, such as a submitted request, and `reply` is ignored. */
     bool later;
-    /* If not 0, argv[long_at] is a placeholder for a long argument that the service has already received
-     * (long_args.c). */
+    /* If not 0, argv[long_at] is a placeholder for an argument above LIMIT_VALUE_BYTES, which was streamed to the
+     * service while it arrived (long_args.c). */
     uint32_t long_at;
     /* True if the command exceeds LIMIT_COMMAND_ARGS or LIMIT_COMMAND_BYTES. */
     bool large;
@@ -241,8 +250,8 @@ void door_done(struct node *n, struct request *r, struct reply a);
 bool command_resolve(struct call *c);
 
 /* Reserves a reply slot, then checks and runs a command. The caller sets only n, conn, argc and argv, and what the
- * parser knows about the arguments (placed, place, large, long_at). Returns true if the command was not consumed and
- * must be offered again when the connection is resumed. */
+ * parser knows about the arguments (placed, place, large, long_at). Returns true if the command could not begin yet.
+ * The caller must then leave it in the input, and run it again when the connection is resumed. */
 bool command_execute(struct call *c);
 
 /* --- Databases (databases.c) */
@@ -254,7 +263,8 @@ void call_run(struct call *c);
  * or is valid until the next call. */
 slice_t reply_strip_db_prefix(struct node *n, const struct door_slot *slot, slice_t reply);
 
-/* Returns a stored name as this client knows it, for use in a push message. The result points into `stored`. */
+/* Removes the database prefix from a stored name, for use in a push message to this client. The result points into
+ * `stored`. */
 slice_t name_strip_db_prefix(const struct conn *c, slice_t stored);
 
 /* Returns the length of the database prefix that call_run() added to a name, which is 0 in database 0. */
@@ -290,7 +300,8 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max);
 bool arg_needs_version(struct call *c, const char *what, uint32_t version);
 
 /* Creates a request to a group's leader on behalf of this call. `waits` is true if the request may wait for other
- * clients. The caller writes the payload, service byte first, and then calls call_submit() or call_send(). */
+ * clients. The caller writes the payload, starting with the service's one-byte ID, and then calls call_submit() or
+ * call_send(). */
 struct request *call_request(struct call *c, uint32_t group, enum request_kind kind, bool waits);
 
 /* Takes ownership of the request, submits it and sets c->later. Its reply fills the call's reply slot, possibly before

@@ -2,7 +2,7 @@
  *
  * Each command reserves a reply slot when it begins. Slots may be filled in any order, but replies are written in slot
  * order. Reply bytes that the client has not read yet are said to be "owed". A "turn" is one iteration of the event
- * loop; output is handed to the I/O driver at its end. */
+ * loop. At its end, output is handed to the "driver", the I/O layer that owns the sockets. */
 #ifndef SYN_NODES_DOORS_CONN_H
 #define SYN_NODES_DOORS_CONN_H
 
@@ -21,9 +21,9 @@ struct watcher;
 /* Converts a successful RESP3 reply to an HTTP response. */
 typedef void (*http_view_fn)(struct http_answer *a, slice_t resp3);
 
-/* A large reply that is built only when its client has room for it (conn_output.c). A service makes this the first
- * member of a struct that holds what it needs to build the reply. Exactly one of the two callbacks is called, and it
- * takes ownership of that struct. */
+/* A large reply that is built only once its client has read enough of its earlier output (conn_output.c). A service
+ * makes this the first member of a struct that holds what it needs to build the reply. Exactly one of the two callbacks
+ * is called, and it takes ownership of that struct. */
 struct deferred_reply {
     struct list link; /* in doors.parts, if this is one part of a combined reply */
     conn_id_t conn;
@@ -44,13 +44,15 @@ struct door_slot {
     /* HTTP only: converts the reply to a response. If NULL, the reply already is the complete response. */
     http_view_fn view;
     const char *reply_names; /* the command's name_spec.reply_names; set only if db is not 0 */
-    /* The reply that is waiting for the client to have room, or NULL. */
+    /* The reply that will be built once the client has read enough earlier output, or NULL. */
     struct deferred_reply *deferred;
-    /* If not NULL, the reply is passed to this gather instead of the client (conn_alloc_part_slot). */
+    /* If not NULL, the reply is one part of a combined reply. It is passed to this scatter-gather operation (gather.h)
+     * instead of the client. */
     struct gather *part_of;
     uint32_t part; /* the number under which part_of receives the reply */
-    /* These fields record the names that the command uses, so that later commands of the pipeline can be ordered after
-     * it. name_hash identifies the name, unless writes_many or reads_many says that there are several. */
+    /* These fields record the keys, topics or lock resources that the command reads and writes, so that later commands
+     * of the pipeline can be ordered after it. name_hash is the hash of the one name, unless writes_many or reads_many
+     * says that there are several. */
     uint32_t name_hash;
     bool writes, writes_many;
     bool reads, reads_many;
@@ -61,7 +63,8 @@ struct door_slot {
      * suppressed by CLIENT REPLY. */
     bool silent;
     bool blocks; /* the command has WAIT or BLOCK (pipeline_order.c) */
-    /* If true, the request may be sent twice even without a failure, so CMD_SELF_ORDERED does not apply. */
+    /* If true, the request may have to be resent even without a failure, because its session may not be registered with
+     * the group yet. A later call could then overtake it, so CMD_SELF_ORDERED does not apply. */
     bool may_retry;
     bool big_reply;  /* the reply may be large, and counts in conn.n_big_replies */
     bool http_close; /* HTTP: the response says "Connection: close" */
@@ -73,10 +76,11 @@ struct conn_pipeline {
     uint64_t end;                       /* the slot after the newest of these commands */
     uint64_t blocking_end;              /* the slot after the newest one with WAIT or BLOCK */
     uint64_t turn;                      /* the turn in which the first of these commands began */
-    const struct command *same_command; /* NULL unless all of them are the same command */
-    /* The class of commands that is in flight (enum lane in pipeline_order.c). */
+    const struct command *same_command; /* the command that all of them run; NULL if they differ */
+    /* The kind of these commands, such as key commands or lock commands (enum lane in pipeline_order.c). */
     uint8_t lane;
-    bool recheck; /* the paused command is checked again after each reply */
+    /* If true, the next command is checked again after each reply. Normally a paused command waits for all replies. */
+    bool recheck;
 };
 
 /* The state of a slow password check for one connection (login.c). */
@@ -89,9 +93,10 @@ struct conn_login {
     uint8_t mac[32];     /* MAC of the password (account_mac) */
 };
 
-/* The per-connection state of admission.c, which holds requests while the node's access rules are unconfirmed. */
+/* The per-connection state of admission.c, which holds requests back until the node has confirmed with group 0 that its
+ * copy of the access rules is up to date. */
 struct conn_admission {
-    uint8_t unmet;    /* UNMET_* bits: connection state that the client requested and was refused */
+    uint8_t unmet;    /* UNMET_* bits: which of AUTH, HELLO, SELECT and MULTI were refused */
     bool held;        /* the next request is held, and the connection is not read */
     bool provisional; /* the client logged in while the access rules were unconfirmed */
     uint64_t wake_ms; /* when the held request is checked again */
@@ -114,8 +119,8 @@ struct conn {
     bool paused;             /* no further commands are taken from the input */
     bool reads_while_paused; /* paused, but the driver still reads, to notice that the client hangs up */
     bool input_ended;        /* the client has closed its side, but paused commands remain */
-    /* True while an unconsumed command waits for something, such as the connection's session or room for its reply. The
-     * code that ends the wait clears this and calls conn_resume(). */
+    /* True while a command stays in the input because it waits for something, such as the connection's session or
+     * output space for its reply. The code that ends the wait clears this and calls conn_resume(). */
     bool retry;
     /* If true, no further command begins until all reply slots have been filled and written (call_alone). */
     bool alone;
@@ -141,14 +146,14 @@ struct conn {
     /* When the connection was opened, and when its input was last processed. */
     uint64_t opened_ms, last_ms;
     uint64_t unauthenticated_since_ms; /* valid while the client is not authenticated */
-    /* If not 0, the connection is not read until this time, when a failed login is answered in login_slot. It is
-     * UINT64_MAX while a password check is running. */
+    /* If not 0, a login is delayed and the connection is not read. At this time a failed login is answered in the reply
+     * slot login_slot; the delay slows down guessing. It is UINT64_MAX while a password check is running. */
     uint64_t login_answer_ms;
     uint64_t login_slot;
     uint64_t commands;
-    uint64_t output_max;     /* no further command begins once this many bytes are owed */
-    uint64_t unsent_bytes;   /* handed to the driver and not drained yet */
-    uint64_t notified_bytes; /* bytes of push messages since the output last drained */
+    uint64_t output_max;     /* no command begins while this many bytes are unread */
+    uint64_t unsent_bytes;   /* handed to the driver, and not yet reported as sent */
+    uint64_t notified_bytes; /* bytes of push messages since all output was last sent */
     uint64_t held_bytes;     /* replies, or parts of a reply, that wait for an earlier one */
     /* The number of CMD_BIG_REPLY commands in flight, and the estimated size of one of their replies. */
     uint64_t n_big_replies, big_reply_bytes;
@@ -157,11 +162,11 @@ struct conn {
     /* The number of deferred replies (struct deferred_reply) that have not been built yet. */
     uint32_t n_deferred;
     struct conn_pipeline order;
-    /* Links the connection into doors.ready when a deferred reply or a CMD_BIG_REPLY command waits only for a turn that
-     * may copy more large values. */
+    /* Each turn may copy only a limited amount of large values. This links the connection into doors.ready if its
+     * deferred reply or CMD_BIG_REPLY command waits for nothing but that budget. */
     struct list ready;
-    struct list throttled; /* in throttle.waiting while its next command waits for capacity (throttle.c) */
-    uint64_t wanted_work;  /* the cost of the throttled command */
+    struct list throttled; /* in throttle.waiting while the node is too busy for its next command (throttle.c) */
+    uint64_t wanted_work;  /* the cost of that command (command_work) */
     uint64_t credit;       /* units of work that it may begin although the node is at capacity */
     struct list at_gate;   /* in input_gate.waiting or .admitted, as gate_state says (input_gate.c) */
     /* The connection's state at the input gate, which pauses long commands while client memory is scarce. */
@@ -170,7 +175,7 @@ struct conn {
     uint64_t admitted_ms;
     bool evicted;            /* being closed to enforce CLIENT_MEMORY (client_memory.c) */
     uint64_t evicted_bytes;  /* the memory that it held when it was evicted */
-    size_t seen_bytes;       /* unconsumed input in the driver's buffer, already counted */
+    size_t seen_bytes;       /* unconsumed input in the driver's buffer; part of conn_held() */
     size_t argv_bytes;       /* memory that the parser holds for a command with many arguments */
     void *priv[SERVICE_IDS]; /* per-connection state of each service (service_api.h), by service id */
     bool subscribed;         /* subscribed to __redis__:invalidate */
@@ -187,13 +192,13 @@ struct conn {
     bool no_evict;                   /* CLIENT NO-EVICT: closed last when CLIENT_MEMORY is exceeded */
     bool mute;                       /* CLIENT REPLY OFF: commands get no reply */
     uint64_t skipped_slot;           /* CLIENT REPLY SKIP: the slot that gets no reply, or 0 */
-    /* The number of commands that have run, except CLIENT and those inside MULTI. CLIENT CACHING applies until this
-     * changes. */
+    /* The number of commands that have run, not counting the CLIENT command or commands inside MULTI. CLIENT CACHING
+     * stays in effect until this number changes. */
     uint64_t non_client_commands;
     const struct command *last_command; /* NULL until the first command begins */
     uint32_t last_table_index;          /* index in doors.table of the command that was looked up last */
-    /* The receiver of the long argument that is arriving (long_args.c). NULL if there is none, or if it is being
-     * discarded. */
+    /* The service that receives the argument above LIMIT_VALUE_BYTES that is arriving (long_args.c). NULL if there is
+     * no such argument, or if it is being discarded. */
     const struct long_arg_ops *long_arg_ops;
     struct buf long_error; /* if not empty, the error reply to the command with the long argument */
     struct buf long_tail;  /* HTTP: the arguments after the long one, as RESP (http_long_body.c) */
@@ -240,7 +245,8 @@ void conn_log_in_default(struct node *n, struct conn *c);
 struct conn *conn_find(const struct node *n, conn_id_t id);
 
 /* Fills a reply slot with a copy of a RESP3 reply. Each slot must be filled exactly once. Database prefixes are removed
- * from the reply, and an error is counted. The reply of a part slot goes to its gather. */
+ * from the reply, and an error is counted. If the slot comes from conn_alloc_part_slot(), the reply goes to its gather
+ * instead of the client. */
 void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3);
 
 /* Fills a reply slot with exactly these bytes. Unlike conn_reply(), it removes no database prefixes, does not count an
@@ -250,7 +256,8 @@ void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3);
 /* Completes the oldest slot, whose reply the caller has appended directly to c->out, starting at offset `from`. */
 void conn_written(struct node *n, struct conn *c, uint64_t slot, size_t from);
 
-/* Makes a slot send nothing, whether or not it has been filled. An older slot must still be unfilled. */
+/* Makes a slot send nothing, whether or not it has been filled. An older slot must still be unfilled, which guarantees
+ * that this slot's reply has not been written yet. */
 void conn_discard_reply(struct node *n, struct conn *c, uint64_t slot);
 
 /* Sends the error "word text" as the connection's last reply and closes it. The refusal is counted in the metrics under
@@ -279,7 +286,8 @@ void conn_end(struct node *n, struct conn *c);
 /* Tells the driver to stop reading from the connection. */
 void conn_pause(struct node *n, struct conn *c);
 
-/* Tells the driver to read again and to offer the unconsumed input. Does nothing while any reason to pause remains. */
+/* Tells the driver to resume reading and to deliver the unconsumed input again. Does nothing while any reason to pause
+ * remains. */
 void conn_resume(struct node *n, struct conn *c);
 
 /* Marks the connection to be flushed at the end of this turn. */

@@ -1,15 +1,16 @@
-/* Limits the memory that unread ("owed") replies take, and flushes the connections' output. client_memory.c enforces
- * the bound on all connections together.
+/* Limits the memory that replies take until their client reads them, and flushes the connections' output.
+ * client_memory.c enforces the bound on all connections together.
  *
- * A connection that is owed OUTPUT_BYTES (bounds.h) or more begins no further command. It begins no CMD_BIG_REPLY
- * command if the big replies in flight could together exceed that limit. Their size is estimated from recent replies,
- * and that estimate also limits how many begin in one turn. Commands with BLOCK do not count as in flight.
+ * A connection with OUTPUT_BYTES (bounds.h) or more of unread ("owed") replies begins no further command. It begins no
+ * CMD_BIG_REPLY command if the big replies in flight could together exceed that limit. Their size is estimated from
+ * recent replies, and that estimate also limits how many begin in one turn. Commands with BLOCK do not count as in
+ * flight.
  *
- * A large value is not copied while its client has no room for it. The reply is deferred, and deferred_turn() builds it
- * later. Clients therefore hold no more memory than they are owed, whatever they have requested.
+ * A large value is not copied while its client is at that limit. The reply is deferred, and deferred_turn() builds it
+ * later. A client that requests many large values and reads none therefore costs little memory.
  *
- * Most client libraries send a whole pipeline before they read. If such a client stalls, its limit is raised to
- * OWED_TIMES what it is owed, repeatedly, until it reads.
+ * Most client libraries send a whole pipeline before they read, so the limit could deadlock them. If such a client
+ * stalls, its limit is raised to OWED_TIMES its unread bytes, repeatedly, until it reads.
  *
  * A deferred read returns the value at the time when the reply is built, which is still between request and reply. It
  * must not see a later write to its key from the same pipeline, so a read that such a write follows is not deferred. */
@@ -25,7 +26,8 @@ enum {
     BIG_REPLY_BYTES_MIN = 1024,
     OWED_TIMES = 8,
     KEEP_BYTES = 128 * 1024, /* A buffer that has grown larger is freed after use. */
-    /* The pause after a turn that used up its budget for copying large values, if log entries are being replicated. */
+    /* After a turn has used up its budget for copying large values, no more are copied for up to this long while log
+     * entries are being replicated. Copying would delay their commit. */
     PAUSE_MS = 10,
     /* The approximate time that an entry needs to reach a majority. */
     ENTRY_MS = 4,
@@ -139,7 +141,7 @@ void door_buf_used(struct buf *b)
     buf_clear(b);
 }
 
-/* --- Deferred replies, and the names that pipelined commands use */
+/* --- Deferred replies, and the keys and other names that pipelined commands read and write */
 
 void conn_writes(struct conn *c, uint64_t slot, uint32_t hash)
 {
@@ -216,7 +218,7 @@ void conn_defer(struct node *n, struct conn *c, uint64_t slot, bool part, struct
     }
 }
 
-/* Builds a deferred reply without checking again for room, so that no reply waits forever. */
+/* Builds a deferred reply without checking the output limit again, so that no reply waits forever. */
 static void build_deferred_reply(struct node *n, struct deferred_reply *d)
 {
     struct conn *c = conn_find(n, d->conn);
@@ -234,7 +236,8 @@ void deferred_turn(struct node *n)
         list_remove(&part->link);
         build_deferred_reply(n, part);
     }
-    /* The expected reply bytes of the commands that are resumed here. The driver offers them again after this turn. */
+    /* The expected reply bytes of the CMD_BIG_REPLY commands that are resumed here. They run only after this turn, so
+     * turn_bytes does not include them yet. */
     uint64_t resumed = 0;
     while (!list_empty(&d->ready) && d->turn_bytes + resumed < d->turn_max) {
         struct conn *c = CONTAINER_OF(d->ready.next, struct conn, ready);
@@ -354,8 +357,8 @@ static bool entries_in_flight(const struct node *n)
     return n->log_done < n->log_seq || n->now_ms <= n->log_began_ms + ENTRY_MS;
 }
 
-/* Several turns may follow one poll of the sockets. They share one budget, because no other client is served between
- * them. */
+/* Several turns may follow one poll of the sockets. They share one budget for beginning commands and copying large
+ * values, because no other client is served between them. */
 void doors_turn_begins(struct node *n, uint64_t poll_no)
 {
     struct doors *d = n->doors;

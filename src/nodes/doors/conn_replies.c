@@ -145,8 +145,9 @@ static inline struct door_slot *slot_complete(struct node *n, struct conn *c, ui
     return s;
 }
 
-/* Returns how many bytes it took to produce a reply. That is unknown for an error, which counts as 0, except that LIMIT
- * in place of a big reply means that the result overflowed a frame. */
+/* Returns the size with which a reply enters the estimate of big replies and the turn's budget (conn_output.c). An
+ * error does not show how much data was collected, and counts as 0. The exception is a LIMIT error of a CMD_BIG_REPLY
+ * command, which means that the result exceeded LIMIT_FRAME_BYTES. */
 static uint64_t reply_cost_bytes(const struct conn *c, uint64_t slot, slice_t resp3)
 {
     if (resp3.len == 0 || resp3.ptr[0] != '-') {

@@ -49,7 +49,7 @@ static void prefix_names(struct call *c)
         }
     }
     c->argv = argv_copy;
-    c->placed = false; /* The location was computed for the name without its prefix. */
+    c->placed = false; /* c->place was computed for the name without its prefix. */
 }
 
 void call_run(struct call *c)

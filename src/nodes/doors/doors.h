@@ -1,5 +1,6 @@
 /* The interface through which the node drives its doors, the layer that serves RESP and HTTP clients. Most functions
- * handle one event of node.h. A "turn" is one iteration of the event loop. */
+ * handle one event of node.h. A "turn" is one iteration of the event loop, and the "driver" is the I/O layer that owns
+ * the sockets. */
 #ifndef SYN_NODES_DOORS_DOORS_H
 #define SYN_NODES_DOORS_DOORS_H
 
@@ -17,7 +18,7 @@ void doors_free(struct node *n);
 void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char *remote, slice_t local);
 
 /* Runs the commands in a connection's input (EV_CONN_DATA), and returns the number of bytes consumed. The driver must
- * offer the remaining bytes again. */
+ * keep the remaining bytes and deliver them again. */
 size_t doors_data(struct node *n, conn_id_t id, slice_t data);
 
 /* Cancels what a closed connection was waiting for, and frees it (EV_CONN_CLOSED). */
@@ -34,24 +35,28 @@ void doors_users_changed(struct node *n);
  * closes. Returns true if one of those commands may block on other clients. */
 bool doors_input_ended(struct node *n, conn_id_t id);
 
-/* Records that all output of a connection has been sent (EV_CONN_DRAINED). Returns true if a turn must follow. */
+/* Records that all output of a connection has been sent (EV_CONN_DRAINED). Returns true if that leaves work to do, so
+ * that the event loop must run another turn. */
 bool doors_drained(struct node *n, conn_id_t id);
 
 /* Handles a client that will not read replies until it has sent the rest of its pipeline (EV_CONN_STUCK), by allowing
  * more replies to be buffered for it. */
 void doors_client_stalled(struct node *n, conn_id_t id);
 
-/* Resets the per-turn budgets, unless the previous turn belonged to the same poll of the sockets. poll_no is the value
- * of EV_TURN_END; 0 means that the turn has a poll of its own. */
+/* Resets the per-turn limits on commands begun and on large values copied. poll_no, the value of EV_TURN_END, numbers
+ * the driver's polls of the sockets. Turns with the same number share one budget; 0 means that the turn has a poll of
+ * its own. */
 void doors_turn_begins(struct node *n, uint64_t poll_no);
 
-/* Lets the services submit the requests that they batched in this turn, and builds deferred replies that have room. */
+/* Lets the services submit the requests that they batched in this turn, and builds the large replies that were deferred
+ * and can be sent now. */
 void doors_turn(struct node *n);
 
 /* Emits one EF_REPLY for each connection that has output, and enforces CLIENT_MEMORY. */
 void doors_flush(struct node *n);
 
-/* Resumes throttled connections as far as there is capacity. Call it at the end of a turn. */
+/* Resumes connections that were paused because the node was overloaded, as far as capacity allows. Call it at the end
+ * of a turn. */
 void doors_resume_throttled(struct node *n);
 
 /* Runs the timers of connections and services, if any is due. */
@@ -64,7 +69,8 @@ void doors_check(const struct node *n);
 /* Call several times a second: sends new events to the clients of GET /events (http_events.c). */
 void doors_update_watchers(struct node *n);
 
-/* Call several times a second: tells Sentinel drivers to leave this node, or a peer, that has failed. */
+/* Call several times a second: moves clients that use Redis Sentinel to another node if this node or a peer has
+ * failed. */
 void doors_failover(struct node *n);
 
 /* Returns the time at which the doors next need a turn: 0 for at once, UINT64_MAX for never. */

@@ -13,7 +13,8 @@
 
 #include <stdlib.h>
 
-/* The destination of one operation's result, as its struct transaction_step gave it, and the expected format. */
+/* One operation of the transaction: where its result goes (see struct transaction_step), and the format that the result
+ * must have. */
 struct part {
     uint64_t slot;
     struct gather *join;
@@ -39,7 +40,8 @@ struct transaction {
      * operations require different groups. */
     bool has_ops, has_group, cross_group;
     bool unsupported; /* a command has arguments that a transaction does not support */
-    /* If not empty, the error of a command that could not be prepared, now or on this node. Nothing is submitted. */
+    /* If not empty, the error that aborted the transaction while it was prepared (transaction_abort). Nothing is
+     * submitted. */
     struct buf error;
     struct buf all[SERVICE_IDS]; /* the encoded operations of each service, by service id */
     struct part *parts;
@@ -159,8 +161,8 @@ static void reply_as_array(struct node *n, struct conn *c, const struct transact
     buf_fini(&all);
 }
 
-/* Handles a transaction that committed after its client had gone. The services release grants that only a connected
- * client can use, such as locks. */
+/* Handles a transaction that committed after its client had disconnected. The services release what it acquired and
+ * only a connected client can use, such as locks. */
 static void release_orphaned_grants(struct node *n, struct transaction *t)
 {
     for (uint32_t i = 0; i < t->n_parts; i++) {
@@ -237,8 +239,8 @@ static void retry(struct node *n, struct conn *c, struct transaction *t)
     exec_put_off(n, c, t->slot, &t->multi_state);
 }
 
-/* Tells the services that the transaction did not commit, because what this node has cached about its names may be
- * stale. */
+/* Tells the services that the transaction did not commit, because the cause may be stale information that this node has
+ * cached, such as about a topic. */
 static void notify_refused(struct node *n, const struct transaction *t)
 {
     for (uint32_t id = 0; id < SERVICE_IDS; id++) {
@@ -303,8 +305,9 @@ void transaction_abort(struct transaction *t, slice_t error)
     if (t->error.len > 0) {
         return;
     }
-    /* Only a preparatory request is uncertain. The transaction itself was never submitted, so the client can safely
-     * retry. */
+    /* UNCERTAIN would tell the client that the transaction may have been applied. Here it concerns only an earlier
+     * request, such as the lookup or creation of a topic. The transaction itself was never submitted, so the client can
+     * safely retry. */
     if (error_find(error, &w) && w == ERROR_UNCERTAIN) {
         resp_error(&t->error, "LOADING",
                    "a leader did not answer in time while the transaction was prepared: "
@@ -341,7 +344,8 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
     conn_slot(c.conn, c.slot)->began_ms = c.n->now_ms;
     t->commands++;
     buf_clear(c.reply);
-    /* As in Redis, a command whose right was revoked since it was queued fails, and the others still run. */
+    /* Rights are checked again, because they may have been revoked since the command was queued. As in Redis, only that
+     * command then fails, and the others still run. */
     if (!access_refuses(&c)) {
         call_run(&c);
     }
@@ -453,8 +457,8 @@ void exec_begin(struct call *c, struct multi_state *m)
     if (!run_all(c, t, m)) {
         discard_replies(c->n, c->conn, t);
         c->conn->next_slot = t->first;
-        /* A right that is missing now was present when the command was queued, so it must not abort the next
-         * attempt. */
+        /* EXEC will run again. A failed rights check in run_one() may have set multi_refused, which would abort that
+         * attempt. Only a refusal at the time when a command is queued should do that. */
         c->conn->multi_refused = false;
         c->again = true;
         transaction_free(t);

@@ -1,5 +1,5 @@
-/* Runs the transactions that no EXEC command begins: those sent over HTTP, and those that are retried because this
- * node's copy of a topic was stale. */
+/* Runs transactions outside the handler of EXEC: those sent over HTTP, and those that are retried because this node's
+ * cached information about a topic was stale. */
 #include "nodes/doors/multi.h"
 
 #include "nodes/doors/parked_call.h"

@@ -77,7 +77,7 @@ static void count_answer(struct node *n, struct gather *g)
     syn_assert(g->awaited > 0);
     for (uint32_t asked = g->asked - 1;
          g->awaited == 1 && g->asked != asked && g->error.len == 0 && gather_is_wanted(n, g);) {
-        /* If end() sends further requests that are answered immediately, it must be called again. */
+        /* end() may send further requests. If they are all answered before it returns, the loop calls it again. */
         asked = g->asked;
         buf_clear(&reply);
         g->kind->end(n, g, &reply);

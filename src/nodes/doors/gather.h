@@ -38,25 +38,29 @@ struct gather {
     uint64_t began_ms;
     enum metric_request_type metric;
     enum metric_operation operation;
-    uint32_t awaited, asked; /* answers still outstanding, and the total ever awaited */
-    bool over;               /* the reply slot has been filled or handed over */
+    uint32_t awaited, asked; /* answers still outstanding, and all answers requested so far */
+    bool over;               /* the reply was sent, or gather_leave() was called */
     struct buf error;        /* the first error */
 };
 
-/* Allocates a struct of kind->size bytes, whose other members are zero. The gather takes over the reply slot of `c`,
- * which is NULL if there is no client. It does not end before gather_go(), and frees itself when it ends. */
+/* Allocates a struct of kind->size bytes, whose other members are zero. The gather becomes responsible for replying to
+ * the call `c`, which is NULL if there is no client. It cannot end before gather_go(). It ends when all answers have
+ * arrived, and then replies and frees itself. */
 void *gather_new(struct node *n, const struct gather_kind *kind, struct call *c);
-/* Returns an awaited read request to a group. The caller writes the payload, service byte first, and submits it. */
+/* Creates a read request to a group, whose answer the gather awaits under `number`. The caller writes the payload,
+ * starting with the service's one-byte ID, and submits the request. */
 struct request *gather_ask(struct node *n, struct gather *g, uint32_t group, uint32_t number);
 /* Awaits a request that the caller has created with gather_done() as its callback. */
 void gather_await(struct gather *g, struct request *r, uint32_t number);
-/* Passes the answer of an awaited request to its gather, which may end. */
+/* The `done` callback of an awaited request: passes its answer to the gather. After the last answer, the gather replies
+ * and is freed. */
 void gather_done(struct node *n, struct request *r, struct reply a);
 /* Awaits answers that do not come from requests. Each must be passed to gather_answer() or gather_cancel(). */
 void gather_expect(struct gather *g, uint32_t answers);
-/* Delivers one answer that gather_expect() announced. The gather may end. */
+/* Delivers one of the answers counted by gather_expect(). After the last answer, the gather replies and is freed. */
 void gather_answer(struct node *n, struct gather *g, uint32_t number, slice_t result);
-/* Stops waiting for some of the answers that gather_expect() announced. The gather may end. */
+/* Stops waiting for some of the answers counted by gather_expect(). If no others are outstanding, the gather replies
+ * and is freed. */
 void gather_cancel(struct node *n, struct gather *g, uint32_t answers);
 /* Does nothing. Use it as `take` or `refused` if only the arrival of an answer matters. */
 void gather_ignore(struct node *n, struct gather *g, uint32_t number, slice_t answer);
@@ -64,11 +68,13 @@ void gather_ignore(struct node *n, struct gather *g, uint32_t number, slice_t an
 void gather_fail(struct gather *g, slice_t error);
 /* Sends the reply at once. Results that arrive later are dropped. */
 void gather_reply(struct node *n, struct gather *g, slice_t reply);
-/* Hands the reply slot over to the caller. Results that arrive later are dropped. */
+/* Makes the caller responsible for replying to the client; the gather sends nothing. Later results are dropped. */
 void gather_leave(struct gather *g);
-/* Returns false if the client has gone or the slot is given up, so that further requests would be useless. */
+/* Returns false if the client has gone, or after gather_reply() or gather_leave(). Further requests would then be
+ * useless. */
 bool gather_is_wanted(const struct node *n, const struct gather *g);
-/* Declares that the first requests have all been sent. The gather may end. */
+/* Declares that the initial requests have all been sent. If no answer is outstanding, the gather may reply and be freed
+ * before this returns. */
 void gather_go(struct node *n, struct gather *g);
 /* Frees all gathers without answering them. Call it only when the node stops. */
 void gathers_free(struct doors *d);

@@ -1,8 +1,9 @@
 /* Implements GET /events, which streams the console's data as server-sent events (HTML standard, section 9.2). A client
  * of this stream is called a watcher.
  *
- * Views and protocol events are built once for all watchers (console_views.h and protocol_trace.h in
- * base_node/observability). This file sends each watcher what it has not seen.
+ * The data consists of views, which are JSON documents about the cluster's state, and of traced protocol events. Both
+ * are built once for all watchers (console_views.h and protocol_trace.h in base_node/observability). This file sends
+ * each watcher what it has not seen.
  *
  * Invariant: a watcher is sent nothing more until its previous output has drained. A slow reader therefore holds only
  * one batch of memory, and the events that it misses are reported as "lost".
@@ -199,8 +200,8 @@ static uint32_t all_views(void)
     return ((1u << count) - 1) | VIEW_PROTOCOL_BIT;
 }
 
-/* Returns the subset of `views` that the client may see. Protocol events can contain any name, so they require the
- * right to read all names. */
+/* Returns the subset of `views` that the client may see. Protocol events can mention any key, topic or lock, so they
+ * require the right to read all of them. */
 static uint32_t allowed_views(const struct node *n, const struct conn *c, uint32_t views)
 {
     const struct view *v;

@@ -36,8 +36,8 @@ void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, 
                     "a value may have at most 512 MiB, or 1 MiB until the cluster is upgraded (CLUSTER.UPGRADE)");
         return;
     }
-    /* Set the view only now. It converts the command's reply, whereas the refusal above is already a complete
-     * response. */
+    /* The view converts the command's RESP reply to an HTTP response. It is set only here, because the refusal above is
+     * already a complete response and must not be converted. */
     conn_slot(c, h->slot)->view = view;
     if (h->req->expect_continue && h->slot == c->first_slot) {
         conn_bytes(h->n, c, SLICE_LIT("HTTP/1.1 100 Continue\r\n\r\n"));
@@ -71,8 +71,8 @@ size_t http_long_data(struct node *n, struct conn *c, slice_t data)
             }
             return at;
         }
-        /* Leave the last byte unconsumed, so that the driver offers it again when the connection is resumed after the
-         * value has been stored. */
+        /* Leave the body's last byte unconsumed. If the connection has to pause until the value is stored, that byte is
+         * delivered again on resuming, which calls this function again. */
         at--;
     }
     struct call call = {.n = n, .conn = c};

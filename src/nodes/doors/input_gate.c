@@ -1,9 +1,10 @@
-/* Lets clients take turns with long commands while client memory is scarce. If all were read at once, each would hold a
- * part of its command, none could finish, and most would be closed for CLIENT_MEMORY.
+/* Limits how many long commands are read at the same time while client memory is scarce. If all were read at once, each
+ * connection would hold a part of its command, none could finish, and most would be closed for exceeding CLIENT_MEMORY.
  *
- * A connection in the middle of a long command is paused, and admitted when room can be reserved for the rest. If it
- * then stalls, it loses the reservation and two others are admitted regardless of room. Stalled senders thus reach
- * CLIENT_MEMORY and are closed, instead of holding up the others. */
+ * A connection in the middle of a long command is paused. It is "admitted", that is, resumed, when memory can be
+ * reserved for the rest. If it then stalls, it loses the reservation, and two others are admitted even if memory is
+ * short. Stalled senders therefore cannot hold up the others: memory use rises to CLIENT_MEMORY, and they are
+ * closed. */
 #include "nodes/doors/overload.h"
 
 #include "utils/limits.h"
@@ -30,8 +31,8 @@ void input_gate_check(struct node *n, struct conn *c, bool consumed)
     if (consumed && c->gate_state != GATE_NONE) {
         input_gate_leave(n, c);
     }
-    /* The upload of a large value does its own waiting for memory, and unauthenticated clients have tight limits of
-     * their own. */
+    /* Two kinds of connections are exempt: the upload of a large value waits for memory in its own way (long_args.c),
+     * and unauthenticated clients have tight limits of their own. */
     if (c->seen_bytes < LONG_INPUT_BYTES || c->gate_state != GATE_NONE || c->paused || c->closing ||
         c->resp.long_at > 0 || !c->authenticated) {
         return;

@@ -92,7 +92,8 @@ static void on_user_table(struct node *n, struct request *r, struct reply a)
         refuse(n, c);
     } else if (newest == access_node(n)->version) {
         resume(n, c);
-    } else { /* access_refresh() installs the newer table in this turn. The timer is only a fallback. */
+    } else {
+        /* access_refresh() installs the newer table in this turn and resumes the login. The timer is a fallback. */
         c->login_answer_ms = n->now_ms + n->opt.request_timeout_ms;
         doors_wake(n, c->login_answer_ms);
     }

@@ -23,7 +23,7 @@ struct multi_state {
 };
 
 /* One operation that a service adds to a transaction. Its result goes to `request` if that is set, otherwise to the
- * gather `join` if that is set, and otherwise to the reply slot `slot`. */
+ * scatter-gather operation `join` (gather.h) if that is set, and otherwise to the reply slot `slot`. */
 struct transaction_step {
     uint8_t service;
     /* True if the operation only reads. */
@@ -35,7 +35,7 @@ struct transaction_step {
     struct gather *join;
     /* The number under which `join` receives the result. */
     uint32_t number;
-    struct request *request; /* a detached request, which the transaction then owns */
+    struct request *request; /* never submitted itself (request_detach); the transaction owns it */
 };
 
 /* --- Queueing (multi.c) */
@@ -69,7 +69,8 @@ void transaction_join(struct transaction *t, const struct transaction_step *s);
 /* Adds a handler's request to c->transaction instead of submitting it, and takes ownership of the request. */
 void transaction_add_request(struct call *c, struct request *r);
 
-/* Makes EXEC do nothing and answer with this RESP error, or with an earlier one. */
+/* Aborts the transaction before it is submitted. EXEC replies with this RESP error, unless the transaction was already
+ * aborted with another one. */
 void transaction_abort(struct transaction *t, slice_t error);
 
 /* Frees all transactions in flight without answering them. Call it only when the node stops. */
@@ -80,7 +81,8 @@ void transactions_free(struct doors *d);
 /* Runs the transaction as EXEC would, and answers in the given reply slot. Leaves *take_m empty. */
 void exec_run(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m);
 
-/* Parks the transaction in doors.put_off, so that it runs within a few milliseconds. Leaves *take_m empty. */
+/* Like exec_run(), but runs the transaction a few milliseconds later, from the list doors.put_off. Leaves *take_m
+ * empty. */
 void exec_put_off(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m);
 
 /* Frees the buffers of `m`, but not the struct itself. */

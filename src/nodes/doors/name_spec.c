@@ -9,7 +9,8 @@
 
 #include <strings.h>
 
-/* Finds the names that first, last and step describe. Returns false, because there is only one such range. */
+/* Stores in *range the names that s->first, s->last and s->step describe. Always returns false, which means that this
+ * specification has no further range. */
 static bool find_in_range(const struct name_spec *s, uint32_t argc, struct name_range *range)
 {
     uint32_t last = s->last == 0 ? s->first : s->last < 0 ? argc - (uint32_t)-s->last : (uint32_t)s->last;
@@ -19,7 +20,8 @@ static bool find_in_range(const struct name_spec *s, uint32_t argc, struct name_
     return false;
 }
 
-/* Finds the names that follow a count. Returns false, because there is only one such range. */
+/* Stores in *range the names that follow a count. Always returns false, which means that this specification has no
+ * further range. */
 static bool find_after_count(const struct name_spec *s, const slice_t *argv, uint32_t argc, struct name_range *range)
 {
     uint64_t n;
@@ -31,8 +33,8 @@ static bool find_after_count(const struct name_spec *s, const slice_t *argv, uin
     return false;
 }
 
-/* Returns how many values follow an option, which is how often `options` lists it. The caller skips those values, even
- * if one looks like the keyword. */
+/* Returns how many values follow the option `arg`. The list `options` repeats each option once per value, as in "EX
+ * FENCE FENCE". The caller skips those values, even if one looks like the keyword. */
 static uint32_t count_option_values(const char *options, slice_t arg)
 {
     uint32_t n = 0;

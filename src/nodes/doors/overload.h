@@ -17,14 +17,16 @@ static inline bool conn_is_throttled(const struct conn *c)
     return !list_empty(&c->throttled);
 }
 
-/* Called before new input of a connection is parsed. An idle connection that sent little gets a small credit. */
+/* Called before `bytes` bytes of a connection's input are parsed. If the input is short and the connection has no
+ * unanswered commands, it gets a small credit: units of work that it may begin even while the node is overloaded. */
 void throttle_input_begins(struct conn *c, size_t bytes);
 
 /* Pauses the connection and queues it until the node has capacity for a command of this cost. */
 void throttle_enqueue(struct node *n, struct conn *c, uint64_t work);
 
-/* Returns true if the connection may begin a command of this cost, and charges for it. Otherwise the connection is
- * paused, and the caller must leave the command unconsumed: it is offered again when the connection is resumed. */
+/* Returns true if the connection may begin a command that costs `work` units, and charges them to its credit or to this
+ * turn's budget. Otherwise the connection is paused, and the caller must leave the command in the input, to be parsed
+ * again when the connection is resumed. */
 static inline bool throttle_admit(struct node *n, struct conn *c, uint64_t work)
 {
     struct throttle *t = &n->doors->throttle;
@@ -41,7 +43,8 @@ static inline bool throttle_admit(struct node *n, struct conn *c, uint64_t work)
     return false;
 }
 
-/* Charges for the reply that a command has just produced. `before` is out.len + held_bytes before the command. */
+/* Counts the size of the reply that a command has just produced as further work. `before` is c->out.len + c->held_bytes
+ * before the command. */
 static inline void throttle_charge_output(struct node *n, struct conn *c, size_t before)
 {
     size_t after = c->out.len + c->held_bytes;
@@ -53,7 +56,7 @@ static inline void throttle_charge_output(struct node *n, struct conn *c, size_t
     }
 }
 
-/* Takes the connection out of the queue, if it is in it, without resuming it. */
+/* Takes the connection out of the queue of throttled connections, if it is in it, without resuming it. */
 void throttle_remove(struct node *n, struct conn *c);
 
 /* Returns when doors_resume_throttled has something to do: 0 for at once, UINT64_MAX if nobody is throttled. */
@@ -66,17 +69,19 @@ void input_gate_check(struct node *n, struct conn *c, bool consumed);
 /* Resumes as many connections that input_gate_check() paused as have room to finish their commands. */
 void input_gate_turn(struct node *n);
 
-/* Removes the connection from the input gate's waiting or admitted list, if it is in one, without resuming it. */
+/* Makes input_gate.c forget the connection, whether it was paused or had memory reserved. Does not resume it. */
 void input_gate_leave(struct node *n, struct conn *c);
 
-/* Returns the bytes that clients hold, without the connections that are being evicted. */
+/* Returns the memory that counts towards CLIENT_MEMORY, not including connections that are already being closed to
+ * enforce that limit. */
 uint64_t client_memory_used(const struct node *n);
 
 /* If clients hold more than CLIENT_MEMORY, closes those that hold the most until the rest fits. The connections stay
  * allocated until the driver reports them closed. */
 void client_memory_enforce(struct node *n);
 
-/* Frees a connection's empty buffer, unless every connection could keep one of that size at little cost. */
+/* Frees a connection's empty buffer, unless buffers of that size in all connections together would take only a small
+ * fraction of CLIENT_MEMORY. */
 void client_memory_trim(const struct node *n, struct buf *empty);
 
 #endif

@@ -1,8 +1,9 @@
-/* A parked call is a command that has begun and holds a reply slot, but must wait before it can be answered.
+/* A parked call is a command that has begun, but must wait before it can be answered.
  *
- * The parked call owns the slot and a copy of the arguments. Its service keeps it in a list, decides when the wait is
- * over, and then either runs the command again or sends a reply. It refers to its connection by id, so it may outlive
- * the client: running or answering it then only frees it.
+ * The parked call owns the command's reply slot (its position among the connection's replies) and a copy of the
+ * arguments. Its service keeps it in a list, decides when the wait is over, and then either runs the command again or
+ * sends a reply. It refers to its connection by id, so it may outlive the client: running or answering it then only
+ * frees it.
  *
  * A command that has not begun needs none of this. It sets call.again and stays in its connection's input. */
 #ifndef SYN_NODES_DOORS_PARKED_CALL_H

@@ -7,18 +7,19 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/door.h"
 
-/* For this long after a write was parked or sent again, a newer request could overtake it. */
+/* For this long after a write had to wait for a leader or was sent again, a newer request could overtake it. */
 enum { REROUTED_MS = 1000 };
 
-/* The classes of commands for ordering. Commands of different lanes are not in flight together, except for LANE_NONE
- * and the case in passes_blocked_commands(). */
+/* Commands are sorted into "lanes" by the kind of data that they use. Commands of different lanes are never in flight
+ * together, except for LANE_NONE and the case in passes_blocked_commands(). */
 enum lane {
     LANE_NONE,  /* uses no shared state, like PING */
     LANE_ALONE, /* may depend on anything, like INFO, ACL or SCAN */
-    /* In these lanes, the service itself orders the commands on each name. */
+    /* Key commands and stream commands. Their service itself orders the commands on each key or stream. */
     LANE_KEYS,
     LANE_STREAMS,
-    /* In these lanes, this file compares the names of the commands. */
+    /* Key commands that may block (CACHE.LEASE), queue commands, and lock and session commands. This file orders them,
+     * by comparing the keys, topics or resources that they use. */
     LANE_FILLS,
     LANE_MESSAGES,
     LANE_RESOURCES,
@@ -118,7 +119,8 @@ static bool may_overlap(const struct call *c, enum lane lane)
     return repeats || is_independent(c);
 }
 
-/* A release, renewal or acknowledgement must not wait for a blocked command, whatever that command waits for. */
+/* Returns true if the command is a release, renewal or acknowledgement, and all unanswered commands before it are
+ * blocked in WAIT or BLOCK. It must not wait for those, or the lock or message that it concerns could expire. */
 static bool passes_blocked_commands(const struct call *c)
 {
     bool passes = c->cmd->flags & CMD_SKIPS_BLOCKED;
@@ -141,7 +143,8 @@ bool pipeline_may_begin(struct call *c)
         return true;
     }
     if (passes_blocked_commands(c)) {
-        /* If two lanes are about to be in flight, LANE_ALONE keeps further commands from overlapping with either. */
+        /* If this command puts a second lane in flight, record the lane as LANE_ALONE, so that later commands overlap
+         * with neither. */
         o->lane = lane == o->lane ? o->lane : (uint8_t)LANE_ALONE;
         return true;
     }

@@ -8,15 +8,15 @@ struct call;
 struct conn;
 struct node;
 
-/* Returns true if the command may begin now. Otherwise it sets c->again, and the connection offers the command again
- * when all earlier ones are answered. */
+/* Returns true if the command may begin now. Otherwise it sets c->again, and the command stays in the input until all
+ * earlier ones are answered. */
 bool pipeline_may_begin(struct call *c);
 /* Records a command whose handler has run and left its reply for later. */
 void pipeline_begun(const struct call *c);
-/* Call it when a reply is ready but waits behind an older one. The paused command may have depended only on this reply,
- * and must not wait for an unrelated command that is blocked. */
+/* Call it when a reply is ready but cannot be sent yet because an older command is unanswered. If an earlier command is
+ * blocked in WAIT or BLOCK, this rechecks the connection's next command, which may have depended only on this reply. */
 void pipeline_on_reply(struct node *n, struct conn *c);
-/* Returns true if a command with WAIT or BLOCK is among those whose replies have not left. */
+/* Returns true if the connection has a command with WAIT or BLOCK whose reply has not been written yet. */
 bool pipeline_is_blocked(const struct conn *c);
 
 #endif

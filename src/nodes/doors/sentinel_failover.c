@@ -1,11 +1,12 @@
-/* Moves Sentinel drivers away from a node that has failed.
+/* Moves client libraries that use Redis Sentinel ("drivers") away from a node that has failed.
  *
  * Every node is a sentinel that names itself as the master. A node that has not been ready for longer than an election
  * takes is "down": it reports the role of a replica, and it disconnects Sentinel drivers so that they ask the next
- * sentinel. A frozen node can do neither, so each node that serves publishes +switch-master when it loses a peer.
+ * sentinel. A frozen node can do neither, so each node that is ready publishes +switch-master when it loses a peer.
  *
- * A driver's data connection sends nothing that tells it from a plain client, which is promised error replies instead
- * of a closed connection. It is recognised by its origin: its host has just used this node as a sentinel. */
+ * The connections on which such drivers send commands ("data connections") must be told apart from plain clients, which
+ * are promised error replies instead of a closed connection. Both send the same commands, so a data connection is
+ * recognised by its address: the same host has just used this node as a sentinel. */
 #include "nodes/doors/sentinel.h"
 
 #include "nodes/base_node/members.h"
@@ -21,7 +22,9 @@ enum {
     DOWN_AFTER_MIN_MS = 1000,
     DOWN_AFTER_ELECTIONS = 3,
     SUBSCRIBER_CHECK_MS = 1000,
-    RESUBSCRIBE_MS = 2000, /* Subscribers that were closed get this long to return before an announcement. */
+    /* A node that recovers waits this long before it publishes +switch-master, so that its subscribers can
+     * reconnect. */
+    RESUBSCRIBE_MS = 2000,
     HOST_SLOTS = 1024,
     HOST_MEMORY_MS = 5000,      /* A driver connects within this time after it has asked for the master. */
     DISCONNECTS_PER_CALL = 512, /* This bounds the work of one loop iteration. */
@@ -35,7 +38,7 @@ enum sentinel_state {
     SENTINEL_DOWN,
 };
 
-/* A host that has used this node as a sentinel. A host with the same slot replaces it. */
+/* A host that has used this node as a sentinel. A later host that hashes to the same array index replaces it. */
 struct sentinel_host {
     uint64_t hash;
     uint64_t until_ms;
@@ -46,8 +49,9 @@ struct sentinel {
     uint64_t unready_since_ms;
     uint64_t down_since_ms;
     uint64_t announce_from_ms;
-    bool disconnecting;                /* Data connections from before down_since_ms may still be open. */
-    node_id_t watched[NODE_PEERS_MAX]; /* By index in node.peers: the peer whose loss is to be announced, or 0. */
+    bool disconnecting; /* Data connections from before down_since_ms may still be open. */
+    /* By index in node.peers: the peer whose loss will be published as +switch-master, or 0. */
+    node_id_t watched[NODE_PEERS_MAX];
     struct sentinel_host hosts[HOST_SLOTS];
 };
 
@@ -120,8 +124,8 @@ static void announce_switch(struct node *n, const struct node_peer *from, const 
     sentinel_publish(n, "+switch-master", event);
 }
 
-/* Returns a member that probably serves although this node does not, or NULL. A node that is in a minority names none,
- * because the members that it reaches are cut off as well. */
+/* Returns a connected member to which drivers can be sent when this node is down, preferably the leader of group 0.
+ * Returns NULL if this node reaches no majority, because the members that it reaches are then cut off as well. */
 static const struct node_peer *successor(struct node *n)
 {
     if (members_linked(n) < members_quorum(n)) {
@@ -144,7 +148,8 @@ static void go_down(struct node *n, struct sentinel *s)
     s->down_since_ms = n->now_ms;
     s->disconnecting = true;
 
-    /* The peers announce nothing while their links to this node are up, as when only its disk is full. */
+    /* This node must publish the switch itself. The peers do so only when they lose their link to it, which does not
+     * happen if, for example, only its disk is full. */
     const struct node_peer *to = successor(n);
     if (to != NULL) {
         announce_switch(n, NULL, to);
@@ -179,8 +184,9 @@ static bool disconnect_drivers(struct node *n, const struct sentinel *s)
     return false;
 }
 
-/* Announces each lost peer once. That waits until this node can take the peer's clients, which a node that has just
- * woken up in a minority cannot, though it may still look ready. */
+/* Publishes +switch-master from each lost peer to this node, once per loss. That waits until this node is ready and
+ * connected to a majority. Readiness alone is not enough, because a node that has just resumed after a freeze may still
+ * look ready although it is cut off. */
 static void watch_peers(struct node *n, struct sentinel *s)
 {
     bool may_announce =

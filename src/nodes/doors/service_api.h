@@ -36,10 +36,10 @@ struct client_list_fields {
     int64_t redirect;
 };
 
-/* A short command that was parsed before its turn to run, so that a service can prefetch its key. */
+/* A short command of a pipeline that was parsed ahead of its execution, so that a service can prefetch its key. */
 struct ahead_command {
     struct resp_short words;
-    bool placed; /* if true, `place` is the location of argv[1] */
+    bool placed; /* if true, `place` holds the group and hash of argv[1] */
     struct name_place place;
 };
 
@@ -111,7 +111,7 @@ struct service_api {
     bool (*has_pending_work)(const struct node *n);
     /* The receiver for long arguments. Only one service may have one. */
     const struct long_arg_ops *long_args;
-    /* Called just before the buffered output of the connections is handed to the driver. */
+    /* Called just before the buffered output of the connections is handed to the I/O layer. */
     void (*flush)(struct node *n);
     /* Shows the service the next commands of a pipeline. It may prefetch their keys, and set `placed` and `place`. */
     void (*read_ahead)(struct node *n, struct ahead_command *commands, uint32_t count);
@@ -135,8 +135,8 @@ struct service_api {
 /* Returns the API after `k`, or the first one if `k` is NULL. Returns NULL after the last one. */
 const struct service_api *api_next(const struct service_api *k);
 
-/* Returns the service that owns an API if the cluster was created without that service (NODE_TYPE). Otherwise returns
- * NULL. */
+/* If the API `k` belongs to a service that the cluster was created without (NODE_TYPE), returns that service. Otherwise
+ * returns NULL. */
 const struct service *api_missing_service(const struct node *n, const struct service_api *k);
 
 /* Appends the text of the NOSERVICE error for a service that the cluster lacks. */

@@ -1,17 +1,17 @@
-/* Back-pressure on all connections together. A node begins commands while two budgets last: the work begun in this
- * loop iteration (BOUND_TURN_WORK), and the work that waits for the cluster (BOUND_PENDING_WORK). When either is used
- * up, connections are paused in front of their next command and resumed in turn as capacity returns.
+/* Back-pressure on all connections together. A node begins commands while two budgets last: the work begun in this loop
+ * iteration (BOUND_TURN_WORK), and the work that waits for the cluster (BOUND_PENDING_WORK). When either is used up,
+ * connections are paused before their next command and join a queue. They are resumed in order as capacity returns.
  *
- * Two exceptions keep the node responsive. A connection without unanswered commands may begin a few short ones at
- * once, so that a PING or a lock renewal never queues behind pipelines. And the head of the queue is resumed at a
- * minimum rate, so that those short commands cannot starve it. */
+ * Two exceptions keep the node responsive. A connection without unanswered commands may begin a few short ones at once,
+ * so that a PING or a lock renewal never queues behind pipelines. And the head of the queue is resumed at a minimum
+ * rate, so that those short commands cannot starve it. */
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
 
 enum {
-    IDLE_CREDIT = 16,        /* Enough for a driver's handshake or a small transaction. */
-    IDLE_INPUT_BYTES = 4096, /* Longer input is a pipeline or a large value, and takes its turn. */
-    SHARE_MIN = 128,         /* Smaller shares would spend more time on system calls than on commands. */
+    IDLE_CREDIT = 16,        /* Units of work, enough for a client's handshake or a small transaction. */
+    IDLE_INPUT_BYTES = 4096, /* Longer input is a pipeline or a large value, and gets no credit. */
+    SHARE_MIN = 128,         /* The least work granted on resuming; with less, system calls would dominate. */
     ARG_BYTES_MIN = 6,       /* An argument takes at least this much on the wire, unless the command is inline. */
     PROGRESS_MS = 100,
 };
@@ -49,8 +49,8 @@ static uint64_t left_of(const struct node *n, enum bound bound, uint64_t used)
     return used < max ? max - used : 0;
 }
 
-/* Returns the credit for a resumed connection: its share, but no more than its buffered input can use and no less than
- * its next command costs. */
+/* Returns the units of work that a resumed connection may begin. That is `share`, its part of the free capacity, but no
+ * more than its buffered input can use and no less than its next command costs. */
 static uint64_t credit_for(const struct conn *c, uint64_t share)
 {
     uint64_t usable = c->seen_bytes / ARG_BYTES_MIN;
