@@ -1,8 +1,9 @@
-/* Ids that clients give their requests so that a retry takes effect once: IDEM of locks, ID of messages.
+/* Idempotency ids, which clients give their requests so that a retry takes effect only once: the IDEM option of lock
+ * commands, and the ID option of messages.
  *
  * An id belongs to the user who sent it. An operation that was encoded before the cluster had FEATURE_SCOPED_IDS names
- * no user. Its id matches that of every user, so that a retry which spans the upgrade is recognised in both directions.
- */
+ * no user. Its id matches the same id of any user, so that a retry is recognised if either it or the original request
+ * was encoded before the upgrade. */
 #ifndef SYN_NODES_STATE_MACHINE_IDEM_H
 #define SYN_NODES_STATE_MACHINE_IDEM_H
 
@@ -31,8 +32,9 @@ uint64_t idem_user(slice_t name);
 /* Returns true if an id that is stored with the scope `stored` was used for a different request than `wanted`. */
 bool idem_is_reused(struct idem_scope stored, struct idem_scope wanted);
 
-/* Finds the node of `m` that has the id and the user of `wanted`, or returns NULL. The nodes must have been inserted
- * under hash_bytes(hash_key, id). If `wanted` names no user, the lowest user is chosen, so all replicas agree. */
+/* Finds the item of the map `m` that has the id and the user of `wanted`, or returns NULL. key_of returns an item's
+ * key. The items must have been inserted under hash_bytes(hash_key, id). If `wanted` names no user, several items may
+ * match; the one with the lowest user number is chosen, so that all replicas agree. */
 struct map_node *idem_find(struct map *m, uint64_t hash_key, struct idem_key wanted,
                            struct idem_key (*key_of)(const struct map_node *n));
 

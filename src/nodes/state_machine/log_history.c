@@ -14,11 +14,11 @@
 #include <stdlib.h>
 
 enum {
-    /* A mark closes the open run only if the run has reached 1/MARK_SHARE of its maximum size. A shorter run stays open
-     * and is hashed again at the next mark, so that tiny runs do not pile up. */
+    /* A checkpoint mark closes the open run only if the run has reached 1/MARK_SHARE of its maximum size. A shorter run
+     * stays open and is hashed again at the next mark, so that tiny runs do not pile up. */
     MARK_SHARE = 4,
-    /* With this many runs a snapshot is due, however few bytes were logged. It is a twelfth of what a manifest can
-     * list. */
+    /* With this many runs a snapshot is due, however few bytes were logged. State transfer lists the digests of all
+     * runs in one manifest, and this is a twelfth of what fits there. */
     RUNS_MAX = 1 << 13,
 };
 
@@ -218,8 +218,8 @@ struct history_run *history_runs(const struct history *h, uint32_t *n)
     return runs;
 }
 
-/* Only the members' versions are saved. Earlier runs and votes no longer matter once the snapshot is agreed, and a
- * restarting node finds it agreed (base_node/state_transfer/checkpoint.c). */
+/* Only the members' cluster versions are saved. Earlier runs and votes no longer matter once a quorum has agreed on
+ * this snapshot, and a restarting node finds it agreed (base_node/state_transfer/checkpoint.c). */
 void history_save(const struct history *h, struct buf *out)
 {
     syn_assert(h->pending_index == h->last && h->open.len == 0);

@@ -14,7 +14,8 @@ struct history_digest {
     uint8_t b[CONSENSUS_DIGEST_BYTES];
 };
 
-/* The entries from `first` to `last`. The digest covers the header from history_run_begin and the encoded entries. */
+/* A run: the log entries from index `first` to `last`. The digest covers the header from history_run_begin and the
+ * encoded entries. */
 struct history_run {
     uint64_t first, last;
     struct history_digest digest;
@@ -49,7 +50,7 @@ struct history {
     struct history_snapshot agreed;
     /* The index of the snapshot that is waiting for a quorum, or 0 if there is none. */
     uint64_t pending_index;
-    /* The bytes of the entries after the pending snapshot, or after the agreed one if none is pending. */
+    /* The total size of the entries after the pending snapshot, or after the agreed one if none is pending. */
     uint64_t logged_bytes;
     struct history_member member[CONSENSUS_MEMBERS_MAX]; /* the members that have reported, sorted by node ID */
     uint32_t n_members;
@@ -67,14 +68,14 @@ void history_fini(struct history *h);
 
 /* Adds an applied entry. Its index must be h->last + 1. */
 void history_entry(struct history *h, const struct entry *e);
-/* Reports that the last entry added was a checkpoint mark (ENTRY_MARK). Returns true if the caller must take a snapshot
- * of the state after that entry. */
+/* Reports that the last entry added was a checkpoint mark (ENTRY_MARK), the only kind of entry at which a snapshot can
+ * be taken. Returns true if the caller must take a snapshot of the state after that entry. */
 bool history_mark(struct history *h);
 /* Records that member `by` has written the pending snapshot. Returns true if a quorum has now reported the same
  * snapshot, which thereby becomes the agreed one. */
 bool history_vote_snapshot(struct history *h, node_id_t by, const struct history_snapshot *s);
-/* Records that member `by` has no disk space for a longer log. Once f+1 members have asked, at least one of them is
- * correct, so a snapshot is taken at the next mark. */
+/* Records that member `by` wants an early snapshot, because it has no disk space for a longer log. Up to f members may
+ * be faulty, so the request is trusted once f+1 have made it. A snapshot is then taken at the next checkpoint mark. */
 void history_request_snapshot(struct history *h, node_id_t by);
 /* Records the newest cluster version that member `by` supports. Returns the newest version that all members support, or
  * 0 if some have not reported yet. */
@@ -82,8 +83,9 @@ uint32_t history_report_version(struct history *h, node_id_t by, uint32_t versio
 /* Returns what `node` has reported, or NULL if it has reported nothing. */
 const struct history_member *history_member(const struct history *h, node_id_t node);
 
-/* Returns the runs after the agreed snapshot, including the open one, and stores their number in *n. The caller frees
- * the array. Returns NULL if they are not known, which is so after history_load until the loaded snapshot is agreed. */
+/* Returns the runs after the agreed snapshot, including the one that is still growing, and stores their number in *n.
+ * The caller frees the array. Returns NULL if they are not known, which is the case from history_load until a quorum
+ * has agreed on the loaded snapshot. */
 struct history_run *history_runs(const struct history *h, uint32_t *n);
 /* Returns the position in h->runs of the run that begins at entry index + 1. Returns n_runs if the closed runs end at
  * `index`, and UINT32_MAX if `index` is not a run boundary. */

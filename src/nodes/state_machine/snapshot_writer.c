@@ -11,7 +11,7 @@
 
 enum { VISITS_PER_WRITE = 4096 };
 
-/* An encoded record that waits until the writer reaches its position. */
+/* The copy of a record, made before its object changed. It waits until the writer reaches its place in the snapshot. */
 struct snap_copy {
     struct snap_position position;
     size_t len;

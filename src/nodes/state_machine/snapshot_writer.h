@@ -15,14 +15,16 @@
 #include "utils/list.h"
 #include "utils/mutant.h"
 
-/* The position of a record in the snapshot. Positions are compared lexicographically. */
+/* The sort key that decides where a record appears in the snapshot. The three numbers are compared in order. at[0]
+ * holds the table's rank in its top 8 bits, and the order of a top-level item (snap_item.order) below them. at[1] and
+ * at[2] are 0 for such an item. A machine can use them to order further records, such as those nested in the item. */
 struct snap_position {
     uint64_t at[3];
 };
 /* Returns true if position `a` comes before position `b`. */
 bool snap_position_before(const struct snap_position *a, const struct snap_position *b);
 
-/* The limit of snap_item.order. The bits above it hold the table's rank in a position. */
+/* The exclusive upper limit of snap_item.order. In snap_position.at[0], the higher bits hold the table's rank. */
 #define SNAP_ORDER_END (UINT64_C(1) << 56)
 /* The header that each object of a table embeds. */
 struct snap_item {
@@ -30,15 +32,15 @@ struct snap_item {
     /* The item's sort key, which must ascend along its table and stay below SNAP_ORDER_END. snap_add assigns a number
      * that is local to this replica, and the machine may overwrite it afterwards. */
     uint64_t order;
-    /* The newest snapshot that need not write this item, because it has already done so or began before the item was
-     * added. */
+    /* The number of the newest snapshot (snap_writer.generation) that need not write this item, because it has already
+     * written or copied the item, or began before the item was added. */
     uint32_t generation;
     uint16_t priv[2]; /* free for the machine's own use */
 };
 
 /* Describes one table of a machine. `save` appends the body of an item's record. */
 struct snap_table {
-    uint8_t rank; /* the table's position in the snapshot, counted from 1 */
+    uint8_t rank; /* the table's place among the snapshot's tables, counted from 1 */
     uint8_t kind; /* the kind of its records */
     void (*save)(const struct snap_item *x, struct buf *out);
 };
@@ -51,10 +53,10 @@ struct snap_writer {
     uint64_t skipped_tables;   /* one bit per rank: tables that this snapshot stores in another form */
     uint64_t last_order;       /* the last snap_item.order that was assigned */
     const struct list *next;   /* the next item to write; NULL between tables */
-    struct snap_copy **copies; /* a min-heap ordered by position; owned */
+    struct snap_copy **copies; /* copied records not yet written; a min-heap by position; owned */
     uint32_t n_copies, cap_copies;
     uint64_t copied_bytes; /* the total size of the records in `copies` */
-    struct buf out;        /* finished records, of which out_at bytes have been drained */
+    struct buf out;        /* finished records; snap_drain has taken the first out_at bytes */
     size_t out_at;
     struct buf scratch;
 };
@@ -91,11 +93,12 @@ static inline void snap_touch(struct snap_writer *writer, const struct snap_tabl
 /* Removes `x` from its table, after copying it if necessary. It may then be freed or added to another table. */
 void snap_remove(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x);
 
-/* Writes the table's next items, until `max` bytes are waiting to be drained or a few thousand items have been visited.
- * Returns true if the table is complete; otherwise the caller must call it again. */
+/* Writes the table's next items to the writer's output buffer, until that holds `max` bytes for snap_drain or a few
+ * thousand items have been visited. Returns true if the table is complete; otherwise the caller must call it again. */
 bool snap_write(struct snap_writer *writer, const struct snap_table *t, const struct list *table, size_t max);
-/* Writes the copies that precede `position`, and then `x` unless the snapshot does not need it any more. Returns false
- * without writing `x` if the copies filled the output; the caller must then call it again. */
+/* Writes the copied records that precede `position`, and then `x` unless the snapshot does not need it any more.
+ * Returns false without writing `x` if the output buffer reached `max` bytes first; the caller must then call it
+ * again. */
 bool snap_write_at(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x,
                    struct snap_position position, size_t max);
 /* Ends the snapshot after its last table has been written. Output may remain for snap_drain. */
@@ -112,8 +115,8 @@ static inline bool snap_output_full(const struct snap_writer *writer, size_t max
 struct buf *snap_scratch(struct snap_writer *writer);
 /* Holds the record in the snap_scratch buffer until the writer reaches `position`. */
 void snap_defer_scratch(struct snap_writer *writer, struct snap_position position);
-/* Writes the copies that precede `position`. Returns false if it had to stop because `max` bytes are waiting to be
- * drained. */
+/* Writes the copied records that precede `position`. Returns false if it had to stop because the output buffer holds
+ * `max` bytes. */
 bool snap_advance_to(struct snap_writer *writer, struct snap_position position, size_t max);
 
 #endif
