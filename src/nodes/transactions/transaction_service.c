@@ -4,7 +4,7 @@
  * Invariants (docs/internals/transactions.md):
  * T1: Either all parts are applied or none is. All are validated before the first one changes anything.
  * T2: A request takes effect once. Its reply is remembered for retries, even if the transaction was aborted.
- * T3: Only the leader replies, and only once the entry is settled (base_node/replica/settled_index.h).
+ * T3: Only the leader replies, and only once no cache can serve a value that the entry replaced (settled_index.h).
  *
  * Under PBFT the protocol itself drops duplicates and no node caches values. Replies are therefore not remembered, and
  * each node replies to its own clients. */
@@ -59,7 +59,8 @@ static uint64_t snapshot_bytes(const void *m)
     return ((const struct transactions_machine *)m)->dedup.n_records * sizeof(struct record);
 }
 
-/* A digest of 0 means that the machine is empty. */
+/* Resets the digest to 1, or leaves it 0. The distinction must survive, because a digest of 0 marks an empty machine,
+ * whose snapshot is empty. */
 static void reset_digest(void *machine)
 {
     struct transactions_machine *m = machine;
@@ -204,8 +205,8 @@ static void abort_all(struct node *n, struct node_group *g, const struct applied
     }
 }
 
-/* Returns true if the request was applied before or is too old to tell, so that it must be skipped (transactions.md,
- * T2). Resends the remembered reply, if there is one. */
+/* Returns true if the request must be skipped, because it was applied before or is so old that the group no longer
+ * remembers whether it was (transactions.md, T2). Resends the remembered reply, if there is one. */
 static bool is_duplicate(struct node *n, struct node_group *g, const struct applied_op *e,
                          const struct transaction_entry *t)
 {
@@ -237,11 +238,13 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     }
     struct buf reply = {0};
     enum txn_verdict s = validate_all(g, e, &t, &reply);
-    /* The reply is not remembered, because the request will be resent once its session is registered. */
+    /* The group does not know the transaction's session yet. No reply is remembered, because the same request will be
+     * resent once the session is registered, and must then be applied. */
     if (s == TXN_UNREGISTERED) {
         buf_fini(&reply);
         abort_all(n, g, e, &t);
-        /* The deduplication table has recorded the origin. A nonzero digest makes snapshots include that table. */
+        /* is_duplicate() has already recorded the requesting process in the deduplication table. Snapshots include that
+         * table only if the digest is not 0, so the digest must change too. */
         m->digest = hash_u64(m->digest ^ e->index);
         group_send_unregistered(n, g, t.req);
         return;

@@ -1,9 +1,10 @@
 /* The format of a transaction: commands of several services in one log entry, which are applied atomically
  * (docs/internals/transactions.md).
  *
- * After its first byte, the operation has the request's u64 origin, u64 seq and u64 low. One part follows for each
- * service that has commands in the transaction, in ascending order of service ID. A part is a u32 length, the service's
- * first byte, and the operation that txn_ops.add_op built (service.h).
+ * After its first byte, the operation has the request ID (u64 origin, which identifies the requesting process, and u64
+ * sequence number) and the u64 transaction_entry.low. One part follows for each service that has commands in the
+ * transaction, in ascending order of service ID. A part is a u32 length, the service's one-byte ID, and the operation
+ * that txn_ops.add_op built (service.h).
  *
  * The result is a u8 transaction_outcome. If the transaction was applied, the replies follow, service by service. */
 #ifndef SYN_NODES_TRANSACTIONS_H
@@ -12,7 +13,7 @@
 #include "nodes/service.h"
 #include "nodes/state_machine/dedup.h"
 
-enum { SERVICE_TRANSACTIONS = 11 }; /* the service's first byte (service.h) */
+enum { SERVICE_TRANSACTIONS = 11 }; /* the service's ID, the first byte of its entries (service.h) */
 /* The first byte of a transaction's result. */
 enum transaction_outcome {
     TRANSACTION_DONE,
@@ -34,7 +35,8 @@ static inline slice_t transaction_part_op(const struct transaction_part *p)
 /* A decoded transaction. */
 struct transaction_entry {
     struct request_id req;
-    /* The requester has received the replies to all requests below this sequence number, so they can be forgotten. */
+    /* The requester has received the replies to all of its requests below this sequence number, so the group need not
+     * remember them for retries. */
     uint64_t low;
     uint32_t n;
     struct transaction_part parts[SERVICE_IDS];
@@ -48,8 +50,9 @@ void transaction_encode(struct buf *out, struct request_id req, uint64_t low, co
 /* Returns true if some part of the transaction may create a key called `name`. */
 bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g, slice_t name);
 
-/* Handles FORWARD_NEED_ATTACH for the transaction `r`: the part that names a session registers it with the group and
- * sends `r` again. Returns false if no part names one. */
+/* Handles FORWARD_NEED_ATTACH, a group's answer that it does not know the session that the transaction `r` uses. The
+ * service whose part uses the session registers it with the group and sends `r` again. Returns false if no part uses a
+ * session. */
 bool transaction_register_session(struct node *n, struct request *r);
 
 #endif

@@ -12,12 +12,13 @@ struct transactions_machine {
     struct snap_writer snap_writer;
     uint8_t table; /* the deduplication table that the snapshot is writing */
     bool empty;    /* true if no transaction preceded the current snapshot */
-    /* The log time of the newest transaction, and a digest of all transactions and their replies. */
+    /* The log time (the group's own clock) of the newest transaction, and a digest of all transactions and their
+     * replies. */
     uint64_t now_ms, digest;
     struct record_reader in;
     bool head, end; /* whether a restore has read the head record and the end record */
-    /* True under PBFT, where the protocol drops duplicates and a faulty node could fill memory with remembered
-     * replies. */
+    /* True under PBFT, where no replies are remembered: the protocol itself drops duplicates, and a faulty node could
+     * otherwise fill the memory with remembered replies. */
     bool no_dedup;
 };
 
