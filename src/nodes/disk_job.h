@@ -1,5 +1,5 @@
-/* Translates between a node's storage effects and the jobs that a store runs. Both drivers of a node use it: the server
- * in src/io, and the simulator. */
+/* Translates between a node's storage effects (its requests for disk I/O) and the jobs that a store runs. It is shared
+ * by the two drivers that perform a node's I/O: the server in src/io, and the simulator. */
 #ifndef SYN_NODES_DISK_JOB_H
 #define SYN_NODES_DISK_JOB_H
 

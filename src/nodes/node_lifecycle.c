@@ -32,7 +32,8 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
     r.snapshot_term = sg->snapshot_term;
     r.config = g->placement;
     bool has_first_config = consensus_is_bft(n->opt.protocol) || bootstrap_config(sg, &r.config);
-    /* Cluster version 1 stored no initial configuration, and used the placement instead. */
+    /* Cluster version 1 did not store a group's initial members. They are then taken to be the nodes that the hash ring
+     * assigns to the group (g->placement). */
     r.config_computed = !has_first_config && sg->snapshot_index == 0;
     if (!has_first_config && !placed_here) {
         r.config.count = 0;

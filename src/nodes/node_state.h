@@ -1,9 +1,10 @@
 /* Defines struct node, and the helpers that all parts of a node share. Groups, links, requests and snapshots have their
- * own headers in base_node/, client connections are in doors/, and services attach through service.h. Only code in
+ * own headers in base_node/, client connections are in doors/, and services plug in through service.h. Only code in
  * src/nodes includes this file.
  *
- * A "turn" is one iteration of the event loop, and a "step" is one call of node_step. Times are milliseconds on the
- * node's monotonic clock, unless they are called wall times. */
+ * A node does no I/O itself. Its "driver", the server or the simulator, feeds it events (EV_*) and carries out the
+ * effects (EF_*) that it emits. A "turn" is one iteration of the event loop, and a "step" is one call of node_step.
+ * Times are milliseconds on the node's monotonic clock, unless they are called wall times. */
 #ifndef SYN_NODES_NODE_STATE_H
 #define SYN_NODES_NODE_STATE_H
 
@@ -48,14 +49,16 @@ struct node {
     /* The monotonic time and the Unix time of the current event, and the same two clocks at start-up. */
     uint64_t now_ms, wall_ms, started_ms, started_wall_ms;
     struct wall_clock wall; /* Unix time according to a majority of the nodes */
-    /* Everything that peers had sent by this time has been read. Timeouts for silent peers use it instead of now_ms. */
+    /* Everything that peers had sent by this time has been read. Timeouts for silent peers use it instead of now_ms, so
+     * that a peer is not blamed when this node was too busy to read. */
     uint64_t read_ms;
     uint64_t turn_no; /* counts the turns of the event loop */
     struct prng prng;
-    uint64_t entropy_calls; /* the number of node_entropy calls that used the fallback */
+    uint64_t entropy_calls; /* counts node_entropy calls made without opt.entropy */
     /* The random key of this process's hash tables. */
     uint64_t hash_key;
-    /* A random number that distinguishes this process from another one with the same incarnation. */
+    /* A random number that identifies this process. The incarnation (the data directory's start count) is not enough,
+     * because a copy of the directory repeats it. */
     uint64_t boot_id;
     /* Identifies this process in request IDs (node_origin). Requests that may wait at the leader use origin | 1. */
     uint64_t origin;
@@ -63,7 +66,7 @@ struct node {
     bool fresh;
     /* True once the first event has arrived and the consensus instances have been created. */
     bool begun;
-    uint32_t n_rejoin_writes; /* the number of groups whose rejoin_log_seq is set */
+    uint32_t n_rejoin_writes; /* the number of replicas whose right to vote again is being logged */
     /* Shutdown: whether it has begun, whether EF_STOP has been emitted, and the time at which the node stops at the
      * latest. */
     bool stopping;
@@ -76,9 +79,10 @@ struct node {
     uint64_t low_bytes;  /* bytes of writes accepted while space_low is set */
     uint64_t held_bytes; /* memory used by log entries and by messages that are still in RAM */
     struct snapshot_disk disk;
-    /* The number of log blocks that this data directory has made durable over its whole life. */
+    /* The number of log blocks that this data directory has ever made durable. Peers remember it, and so notice if the
+     * node restarts from an old copy of the directory (base_node/recovery/old_copy.c). */
     uint64_t log_blocks;
-    /* The earliest time at which the block counts that peers have reported are next saved in the cluster metadata. */
+    /* The earliest time at which the peers' log_blocks counts are next saved to disk. */
     uint64_t blocks_persist_ms;
     uint64_t log_offset; /* the log position at which the next batch of records is written */
     /* True if the cluster needs a newer release than this one. The node applies no further entries, and the process
@@ -118,7 +122,7 @@ struct node {
     /* The index of the entry in group 0 that last changed the member list, or 0 if the list comes from
      * CLUSTER_NODES. */
     uint64_t members_version;
-    /* The sequence number of the cluster metadata write that contains the current member list. */
+    /* The sequence number of the EF_CLUSTER_META write that saves the current member list to disk. */
     uint64_t members_meta_seq;
     struct map links; /* connections to peers, by link ID */
 
@@ -127,9 +131,11 @@ struct node {
     struct map requests; /* outstanding requests, by sequence number */
     /* Finished requests that are kept for reuse. */
     struct request *free_requests;
-    /* The number of outstanding requests, and how many of them are parked because their group has no known leader. */
+    /* The number of outstanding requests, and how many of them are parked: kept unsent because their group has no known
+     * leader. */
     uint64_t n_requests, n_parked;
-    /* The units of work that are waiting for the cluster and can time out (doors/throttle.c). */
+    /* The estimated cost of the requests that wait for the cluster and can time out. While it is too high, clients are
+     * throttled (doors/throttle.c). */
     uint64_t pending_work;
     /* The time at which parked requests are next retried. */
     uint64_t parked_retry_ms;
@@ -141,7 +147,7 @@ struct node {
     /* The sequence numbers of the last EF_LOG emitted and of the last one known to be durable, and the time at which
      * the last one was emitted. */
     uint64_t log_seq, log_done, log_began_ms;
-    /* Until this time, the event loop must keep handling events during log writes (node_stay_awake). */
+    /* Until this time, the driver must keep reading its sockets during log writes (node_stay_awake). */
     uint64_t awake_until_ms;
     uint32_t batch_entries; /* entries proposed here that have not been sent out yet */
     /* The expected size of a batch, estimated from recent ones. A much smaller batch is held back briefly. */
@@ -156,7 +162,8 @@ struct node {
     uint64_t read_ctx_next;
     /* The times at which periodic work and the keepalives to peers are next due. */
     uint64_t housekeeping_ms, keepalive_ms;
-    /* The group whose leader was last announced to peers. The announcements go round-robin. */
+    /* Each keepalive tells the peers of one group that this node leads, in round-robin order. This is the current
+     * one. */
     uint32_t gossip_at;
     struct buf scratch;
 
@@ -198,13 +205,15 @@ void node_log(struct node *n, enum log_level level, struct log_about about, cons
     __attribute__((format(printf, 4, 5)));
 /* Like node_log, but for unformatted text of any length that may contain any bytes. */
 void node_log_text(struct node *n, enum log_level level, struct log_about about, slice_t text);
-/* Keeps the event loop responsive during log writes for the next few milliseconds. Call it when peers depend on replies
- * that do not need the log. */
+/* While a log write is in progress, the driver may stop reading its sockets, and handle all input in one batch
+ * afterwards. This function prevents that for the next few milliseconds. Call it when peers wait for replies that do
+ * not need the log. */
 void node_stay_awake(struct node *n);
 /* Begins a graceful shutdown: the node hands over its leaderships and then emits EF_STOP. Further calls do nothing. */
 void node_shutdown(struct node *n);
-/* Returns the origin, the number that identifies one run of a node in request IDs. It is never 0. Its lowest bit is 0,
- * because requests that may wait at the leader set that bit. */
+/* Returns the origin, the number that identifies one run of a node in request IDs. It is derived from the data
+ * directory's ID and its start count, and is never 0. Its lowest bit is 0, because requests that may wait at the leader
+ * set that bit. */
 uint64_t node_origin(uint64_t uuid, uint64_t incarnation);
 
 #endif

@@ -1,4 +1,4 @@
-/* Finds the service that owns a first byte (service.h). */
+/* Finds the service that an entry, request or snapshot piece belongs to, by its first byte (service.h). */
 #include "nodes/service.h"
 
 #include <string.h>

@@ -7,8 +7,8 @@
  * A hook belongs here only if several services implement the same concept. The node reaches the needs of one particular
  * service through the plain functions of service_calls.h.
  *
- * "Log time" is the time recorded in a group's entries (base_node/groups.h). All other times are on this node's clock.
- */
+ * "Log time" is a group's own clock. It is recorded in the entries, so all replicas agree on it, and it stops while the
+ * group has no leader (docs/internals/time.md). Other times are on this node's clock unless stated otherwise. */
 #ifndef SYN_NODES_SERVICE_H
 #define SYN_NODES_SERVICE_H
 
@@ -39,17 +39,17 @@ struct transaction_entry;
 /* One operation of a service, taken from a committed log entry. */
 struct applied_op {
     uint64_t index, term;
-    uint64_t time_ms; /* log time */
+    uint64_t time_ms; /* the entry's log time (the group's own clock) */
     uint8_t id;       /* the operation's first byte */
     slice_t op;       /* the bytes after the first; borrowed for the call */
-    /* Under PBFT, the node that proposed the operation, which must be authorized. It is 0 if the operation is
-     * trusted. */
+    /* Under PBFT, the node that proposed the operation; service.authorize checks whether it was entitled to. It is 0 if
+     * the operation needs no such check. */
     node_id_t requester;
     /* Under PBFT, the Unix time on which the replicas agreed. If it is 0, the time in the operation itself applies. */
     uint64_t wall_ms;
-    uint64_t ticket; /* the value that group_propose returned on the requester */
-    /* The origin of the requester's current process, which its request IDs must carry
-     * (base_node/routing/request_origin.h). */
+    uint64_t ticket; /* under PBFT, the requester's sequence number for this proposal (group_propose) */
+    /* Under PBFT, the number that identifies the requester's current process. Request IDs inside the operation must
+     * carry it, so that a node cannot act in another's name (base_node/routing/request_origin.h). */
     uint64_t origin;
     const struct transaction_entry *txn; /* the enclosing transaction, or NULL if there is none */
 };
@@ -59,8 +59,7 @@ typedef void (*chunk_read_fn)(struct node *n, struct node_group *g, uint64_t arg
 /* State transfer under PBFT, for a machine that keeps part of its state in files of its own (the queue's messages).
  *
  * That data is divided into chunks that are identical on all replicas. A snapshot lists the chunks by their SHA-256
- * digests, and their positions in that list number them from 0. The locations of the chunks on disk differ between
- * nodes. */
+ * digests, and a chunk's number is its index in that list. The locations of the chunks on disk differ between nodes. */
 struct machine_chunks {
     /* Appends the 32-byte digests of the snapshot's chunks to `digests`, and their locations, which are valid only on
      * this node, to `locations`. Called once after snapshot_begin. */
@@ -94,12 +93,14 @@ struct machine_ops {
     /* Switches the machine to the behaviour of `cluster_version` from log time `log_ms` on. Also called on an empty
      * machine before a snapshot is restored into it. NULL if the machine does not depend on the version. */
     void (*set_version)(void *m, uint32_t cluster_version, uint64_t log_ms);
-    /* Sets how far key time is ahead of log time (base_node/clocks/group_clock.h). The node stores that value, and
-     * calls this after a snapshot is restored and whenever it changes. NULL: the machine has no keys. */
+    /* Sets the total time for which the group has had no leader. Key TTLs must count that time, so they run on log time
+     * plus this value (base_node/clocks/group_clock.h). The node stores the value, and calls this after a snapshot is
+     * restored and whenever it changes. NULL if the machine has no keys. */
     void (*set_downtime)(void *m, uint64_t downtime_ms);
     /* Returns a digest of all operations that have been applied, in O(1). Replicas compare it to detect divergence. */
     uint64_t (*digest)(const void *m);
-    /* Makes the digest independent of earlier entries. NULL if the digest depends only on the current state. */
+    /* Makes the digest independent of earlier entries. Called at the upgrade to FEATURE_DIGESTS, because earlier
+     * releases may have hashed differently worded replies. NULL if the digest depends only on the current state. */
     void (*reset_digest)(void *m);
     /* Returns a hash of the state itself, for tests and the simulator. It takes O(n). */
     uint64_t (*state_hash)(const void *m);
@@ -113,8 +114,8 @@ struct machine_ops {
      * together with the snapshot (EF_SNAP_ATTACH). If `files` is NULL, the snapshot will not be stored, and `head` must
      * receive only data that is identical on all replicas. */
     void (*snapshot_begin)(void *m, uint32_t cluster_version, struct buf *head, struct buf *files);
-    /* Appends the snapshot's next piece, of about `bytes` bytes, to `out`, and sets *id to the first byte under which
-     * the piece is stored. Returns true if this was the last piece. */
+    /* Appends the snapshot's next piece, of about `bytes` bytes, to `out`. Sets *id to one of the service's IDs, which
+     * is stored with the piece and passed to restore_piece. Returns true if this was the last piece. */
     bool (*snapshot_step)(void *m, size_t bytes, struct buf *out, uint8_t *id);
     /* Abandons the snapshot in progress. */
     void (*snapshot_abort)(void *m);
@@ -132,7 +133,7 @@ struct machine_ops {
 struct leader_request {
     node_id_t from;  /* the requesting node, or 0 for this node */
     uint64_t seq;    /* the request's sequence number on that node */
-    slice_t payload; /* the service's first byte, followed by the operation */
+    slice_t payload; /* the service's one-byte ID, followed by the operation */
 };
 
 struct script_host_call;
@@ -152,8 +153,8 @@ enum txn_verdict {
     TXN_OK,
     TXN_WATCH_FAILED, /* A watched key has changed. */
     TXN_REFUSED,      /* The transaction fails with the RESP error in `why`. */
-    TXN_UNREGISTERED, /* A session must first be registered with the group (txn_ops.register_missing). */
-    TXN_DEFERRED      /* The entry is skipped, and the requesting node sends it again. */
+    TXN_UNREGISTERED, /* The group does not know the client's session yet (txn_ops.register_missing). */
+    TXN_DEFERRED      /* The budget for Lua scripts is used up, so the requesting node must resend the entry. */
 };
 /* How a service takes part in transactions (transactions/transactions.h). All commands that a transaction has for the
  * service are combined into one operation, its "part", which is passed as `all` or as e->op. The parts of all services
@@ -176,14 +177,16 @@ struct txn_ops {
     /* Called instead of `apply` if the transaction is not applied, to release what the leader prepared for it. May be
      * NULL. */
     void (*on_abort)(struct node *n, struct node_group *g, const struct applied_op *e);
-    /* Registers the session that the part names, and resends `r`, as services_register_session does. Returns false if
-     * the part names no session. NULL if `validate` never returns TXN_UNREGISTERED. */
+    /* Called on the requesting node after TXN_UNREGISTERED. Sessions live in group 0, and must be registered with
+     * another group before they are used there. This registers the part's session and resends `r`. Returns false if the
+     * part uses no session. NULL if `validate` never returns TXN_UNREGISTERED. */
     bool (*register_missing)(struct node *n, struct request *r, slice_t all);
     /* Called on the requesting node when the client receives the replies of the transaction at log index `index`. May
      * be NULL. */
     void (*on_reply)(struct node *n, struct conn *c, slice_t all, uint64_t index);
-    /* Called on the requesting node once every command has produced its operation and no handler has to run again. The
-     * service can release what it kept for that. May be NULL. */
+    /* A command's handler may run several times while EXEC prepares a transaction. This hook is called on the
+     * requesting node once no handler has to run again, so that the service can release what it kept between their
+     * runs. May be NULL. */
     void (*on_submit)(struct node *n, struct conn *c);
     /* Called on the requesting node after a refusal, so that the service drops cached information that may be stale.
      * NULL if it caches nothing. */
@@ -198,8 +201,8 @@ struct key_command;
 /* One command on one key that may belong to a service other than the cache. A command that accepts keys of any type
  * (CMD_ANY_TYPE) is passed to the other services if no string has that name. */
 struct key_call {
-    /* The command's arguments, with key names in their stored form. A command with several keys makes one call per key,
-     * whose arguments are EXISTS or DEL and that key. */
+    /* The command's arguments, in which key names include their database prefix. A command with several keys makes one
+     * call per key, whose arguments are EXISTS or DEL and that key. */
     const slice_t *argv;
     uint32_t argc;
     slice_t key;
@@ -216,7 +219,7 @@ struct key_call {
 /* A generic key command, such as DEL or EXPIRE, as a service implements it for its own type of key. */
 struct key_command {
     const char *name; /* in upper case; NULL ends the table */
-    bool writes;      /* if true, it also waits for the client's earlier reads of the key */
+    bool writes;      /* if true, it waits for the client's earlier reads of the key, not only its writes */
     void (*run)(struct node *n, struct key_call *k); /* called only if the key exists */
 };
 /* The result of key_type_ops.lookup. KEY_RESERVED means that the name is taken by an object that is not a key yet. */
@@ -251,14 +254,14 @@ enum query_result { QUERY_DONE, QUERY_LATER, QUERY_UNKNOWN };
 /* How a write affects disk space. SPACE_NONE means that the request is not written to the log. */
 enum space_need { SPACE_CONSUMES, SPACE_FREES, SPACE_NONE };
 
-/* Unless its comment says otherwise, a hook may be NULL, which means that the service has nothing to do. Hooks that
- * concern the node or a group are called for every service, in the order of SERVICES. Hooks that concern an entry or a
- * request are called for the service that its first byte names. Under PBFT every replica takes proposals, so "the
- * leader" below means every replica. */
+/* A service: its description and its hooks. Unless its comment says otherwise, a hook may be NULL, which means that the
+ * service has nothing to do. Hooks that concern the node or a group are called for every service, in the order of
+ * SERVICES. Hooks that concern an entry or a request are called for the service that its first byte names. Under PBFT
+ * every replica can propose entries, so "the leader" below means every replica. */
 struct service {
     const char *name;
     const char *node_type; /* The NODE_TYPE of the nodes that serve it; NULL: all nodes do. */
-    uint8_t id;            /* Its first byte, and its index in machine[] and priv[]. */
+    uint8_t id;            /* The first byte of its entries and requests, and its index in machine[] and priv[]. */
     uint8_t extra_ids[4];  /* Further first bytes that it owns, padded with 0. */
     const struct machine_ops *machine;
     const struct service_api *api;   /* Its commands and routes; NULL: it has none. */
@@ -270,11 +273,12 @@ struct service {
      * it, also for groups that have no replica here. */
     size_t node_bytes, group_bytes;
 
-    /* True if the result of a write may begin with '-' without being an error. */
+    /* A result that begins with '-' is normally taken for a RESP error. True if the result of this service's writes may
+     * begin with that byte without being one. */
     bool any_first_byte;
 
-    /* True if other nodes cache the service's state, so that output which reveals a write must wait until the write is
-     * settled (base_node/replica/settled_index.h). */
+    /* True if other nodes cache the service's state. Output that reveals a write must then wait until no node can still
+     * serve the value that the write replaced (base_node/replica/settled_index.h). */
     bool cached_remotely;
 
     /* --- The node. These hooks run on every node and must not change replicated state. */
@@ -311,9 +315,10 @@ struct service {
     /* Does periodic work, and may propose entries. Called about ten times a second, on leaders and followers. */
     void (*cron)(struct node *n, struct node_group *g);
 
-    /* Takes what the machine has counted since the previous call, and adds it to this node's metrics if `ours` is true.
-     * `ours` says that this node was the leader for those entries; the sum over all nodes thus counts each event once.
-     * Called whenever that changes, and before a machine whose counts are ours is freed or replaced. */
+    /* Collects the statistics that the machine has counted since the previous call. They are added to this node's
+     * metrics only if `ours` is true, which means that this node was the leader for those entries. The sum over all
+     * nodes thus counts each event once. Called whenever `ours` changes, and before a machine is freed or replaced
+     * while it is true. */
     void (*collect_stats)(struct node *n, struct node_group *g, bool ours);
 
     /* --- Committed entries. These hooks run on every replica. */
@@ -345,8 +350,8 @@ struct service {
      * turn in which the group is active. The leader may not be ready yet. */
     void (*propose_due)(struct node *n, struct node_group *g);
 
-    /* Returns the log time of the next deadline for propose_due, or UINT64_MAX if there is none. The leader uses it to
-     * decide whether the group may go quiet. NULL means UINT64_MAX. */
+    /* Returns the log time (the group's own clock) of the next deadline for propose_due, or UINT64_MAX if there is
+     * none. The leader uses it to decide whether the idle group may stop its heartbeats. NULL means UINT64_MAX. */
     uint64_t (*next_due_ms)(const struct node_group *g);
 
     /* Returns the time on this node's clock at which the group needs its next turn, or UINT64_MAX for never. Unlike
@@ -354,10 +359,11 @@ struct service {
      * UINT64_MAX. */
     uint64_t (*leader_wake_ms)(const struct node *n, const struct node_group *g);
 
-    /* Returns how long the group may go without an entry. A new leader counts up to this much of an outage as log time.
-     * With 0, log time is recorded every second and no outage counts. UINT64_MAX or a NULL hook means that no deadline
-     * runs on log time. Called on the leader; under PBFT it is also called while entries are applied, so it must depend
-     * only on the replicated state. */
+    /* Returns how long the group may go without an entry. An idle leader's log time advances only in its memory, so it
+     * writes an empty entry after this long, and a new leader adds up to this much of the gap since the last entry to
+     * log time (docs/internals/time.md). With 0, such an entry is written about every second, and none of the gap is
+     * added. UINT64_MAX or a NULL hook means that no deadline runs on log time. Called on the leader; under PBFT it is
+     * also called while entries are applied, so it must depend only on the replicated state. */
     uint64_t (*idle_limit_ms)(const struct node_group *g);
 
     /* --- Requests. A payload begins with the service's first byte. These hooks must not change replicated state. */
@@ -366,9 +372,9 @@ struct service {
      * before intercept_write. NULL means SPACE_CONSUMES. */
     enum space_need (*space_needed)(slice_t payload);
 
-    /* Lets the service refuse or park a write. Called on the leader before the write is proposed, and for the service's
-     * part of a transaction. Returns true, and sets *st to the status for the requesting node, if the write must not go
-     * into the log now. NULL lets every write through. */
+    /* Lets the service refuse or postpone a write. Called on the leader before the write is proposed, and for the
+     * service's part of a transaction. Returns true, and sets *st to the status for the requesting node, if the write
+     * must not go into the log now. NULL lets every write through. */
     bool (*intercept_write)(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *st);
 
@@ -388,9 +394,9 @@ struct service {
 
     /* --- Offline tools. These hooks run on a node that has loaded a data directory and handles no events. */
 
-    /* Prepares the group's state to seed a new cluster, by applying operations of the service's own
-     * (base_node/recovery/reseed.h). Called once for each group, group 0 first. The groups may have been saved at
-     * different moments, and the service must make them consistent. */
+    /* Turns the group's state, loaded from a backup or a surviving disk, into the initial state of a new cluster, by
+     * applying operations of the service's own (base_node/recovery/reseed.h). Called once for each group, group 0
+     * first. The groups may have been saved at different moments, and the service must make them consistent. */
     void (*reseed)(struct node *n, struct node_group *g, struct reseed *r);
 
     /* Adds rows that describe the service's machines to the output of `synaxis inspect`

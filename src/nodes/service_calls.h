@@ -44,8 +44,8 @@ void services_peer_disconnected(struct node *n, node_id_t peer);
 /* Reports that a peer has connected with a new process, which numbers its requests from the start. */
 void services_peer_restarted(struct node *n, node_id_t peer);
 
-/* Reports that the process whose requests carry `origin` counts as gone, because its node has restarted or has been
- * unreachable for a long time. */
+/* Reports that a node's process counts as gone, because the node has restarted or has been unreachable for a long time.
+ * `origin` is the number that identified that process in its request IDs. */
 void services_origin_gone(struct node *n, uint64_t origin);
 
 /* --- Groups */
@@ -60,19 +60,19 @@ void services_replica_removed(struct node *n, struct node_group *g);
 /* Reports that a received snapshot is about to replace the machines of `g`, which are still the old ones. */
 void services_before_install(struct node *n, struct node_group *g);
 
-/* Under PBFT, reports that the next operation is the first of a new view. Called on every replica; it changes the
- * replicated state. */
+/* Under PBFT, reports that the next operation is the first of a new view, that is, under a new primary. Called on every
+ * replica; it changes the replicated state. */
 void services_view_changed(struct node_group *g);
 
-/* Returns true if applying `payload`, an operation with its first byte, may take long now
- * (base_node/replica/costly_entries.h). */
+/* Returns true if applying `payload`, an operation with its first byte, may take long because it runs a Lua script. The
+ * node limits such work per turn (base_node/replica/costly_entries.h). */
 bool services_entry_is_costly(const struct node_group *g, slice_t payload);
 
-/* On the leader, returns the newest applied index up to which no node can serve a replaced value
- * (base_node/replica/settled_index.h), or 0 if that is not known yet. */
+/* On the leader, returns the newest applied index that is "settled": no node's cache can still serve a value that was
+ * replaced by this entry or an earlier one (base_node/replica/settled_index.h). Returns 0 if that is not known yet. */
 uint64_t services_settled_index(const struct node_group *g);
 
-/* --- Files that a replica keeps beside its log and snapshot */
+/* --- Files that a replica keeps beside its log and snapshot: the queue's messages (the "backlog") */
 
 /* Handles EV_BACKLOG_WRITTEN and EV_BACKLOG_LOADED. */
 void services_file_io_done(struct node *n, struct node_group *g, const struct event *ev);
@@ -88,16 +88,16 @@ void services_prune_files(struct node *n, struct node_group *g);
 
 /* --- Requests */
 
-/* Returns the entry that must be settled before the reply to `query` is sent. Called on the node that executes the
- * read. */
+/* Returns the index of the newest entry whose effect on cached keys the reply to `query` may reveal. The reply is held
+ * back until that entry is settled (services_settled_index). Called on the node that executes the read. */
 uint64_t services_query_reveals(const struct node_group *g, slice_t query);
 
-/* Returns true if FORWARD_NOT_READY is temporary for this write, so that a timeout is reported as BUSY and not as a
- * missing leader. */
+/* Returns true if the leader's answer FORWARD_NOT_READY only means that this write has to wait, for example for other
+ * nodes to give up cached keys. A timeout is then reported as BUSY and not as a missing leader. */
 bool services_write_is_retryable(slice_t payload);
 
-/* Handles FORWARD_NEED_ATTACH on the requesting node: registers the session that `r` names with the group, and then
- * sends `r` again. Returns false if `r` names no session. */
+/* Handles FORWARD_NEED_ATTACH, a group's answer that it does not know the session that `r` uses. Registers the session
+ * with that group, and then sends `r` again. Called on the requesting node. Returns false if `r` uses no session. */
 bool services_register_session(struct node *n, struct request *r);
 
 /* Reports that this node is about to fail `r` without knowing its outcome. The request may still be waiting at the
@@ -120,7 +120,7 @@ void services_set_tracing(struct node *n, bool on);
  * Called after each entry if on_output is set. */
 void services_report_events(struct node *n, struct node_group *g, uint64_t index);
 
-/* Asserts the invariants of a replica. Called after each event of a checked run. */
+/* Asserts the invariants of a replica. Called after each event if node_options.sim_checks is set. */
 void services_check_invariants(const struct node *n, const struct node_group *g);
 
 #endif
