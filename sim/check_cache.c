@@ -8,7 +8,7 @@
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
-#include "nodes/cache_node/cache_introspect.h"
+#include "nodes/cache_node/cache_sim_probes.h"
 
 #include <stdio.h>
 #include <stdlib.h>

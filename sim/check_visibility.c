@@ -12,7 +12,7 @@
 
 #include "communication/resp.h"
 #include "nodes/cache_node/coherence/cacher.h"
-#include "nodes/cache_node/cache_introspect.h"
+#include "nodes/cache_node/cache_sim_probes.h"
 
 #include <stdio.h>
 

@@ -8,7 +8,7 @@
 #include "communication/resp.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/cache_node/cache_reply_format.h"
-#include "nodes/cache_node/cache_introspect.h"
+#include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_reply_format.h"
 #include "utils/prng.h"

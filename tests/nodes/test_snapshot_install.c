@@ -6,7 +6,7 @@
 #include "communication/peer_codec.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/cache_introspect.h"
+#include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/queue_node/group_queue.h"

@@ -3,7 +3,7 @@
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/cache_introspect.h"
+#include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/lock_manager/lock_introspect.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/queue_introspect.h"

@@ -121,7 +121,7 @@ uint64_t replica_find_checkpoint(const struct replica *r, uint64_t seq);
 /* Remembers the log index of the checkpoint at batch `seq`, replacing the oldest one. */
 void replica_add_checkpoint(struct replica *r, uint64_t seq, uint64_t index);
 
-/* pbft_replica_checkpoint.c: checkpoints and state transfer. */
+/* pbft_replica_state_parts.c: checkpoints and state transfer. */
 /* Implements consensus_checkpoint_digests. */
 void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests);
 /* Passes to the core, for signing, each held manifest whose log entries have become durable. */

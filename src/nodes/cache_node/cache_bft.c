@@ -168,7 +168,7 @@ void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const s
 
 /* Proposes this node's vote on the group's memory limit, unless it is already recorded. The vote is CACHE_MEMORY
  * divided by the number of groups. Under PBFT the leader is not trusted to set the limit alone
- * (machine/cache_sm_bound_votes.c). */
+ * (machine/cache_sm_memory_limit.c). */
 void cache_vote_bound(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);

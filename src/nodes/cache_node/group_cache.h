@@ -5,7 +5,7 @@
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
-#include "nodes/cache_node/cache_introspect.h"
+#include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/base_node/routing/write_pacer.h"
 #include "nodes/node_state.h"

@@ -1,8 +1,8 @@
 /* Authorises commands, for RESP and HTTP alike.
  *
- * A connection belongs to a user (nodes/access/), who has rights by command, by category and by name. name_spec.c finds
- * the keys, topics and resources among the arguments. An HTTP route that runs no command is checked against a command
- * that reveals the same data (http_lacks_right). */
+ * A connection belongs to a user (nodes/access/), who has rights by command, by category and by name. find_key_args.c
+ * finds the keys, topics and resources among the arguments. An HTTP route that runs no command is checked against a
+ * command that reveals the same data (http_lacks_right). */
 #include "nodes/doors/access_check.h"
 
 #include "nodes/access/accounts.h"

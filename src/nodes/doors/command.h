@@ -349,8 +349,8 @@ struct name_range {
     uint32_t spec, next, until; /* private iterator state */
 };
 
-/* Finds the next range of names in a command's arguments (name_spec.c). The range must be zeroed before the first call.
- * Returns false if there are no more names. */
+/* Finds the next range of names in a command's arguments (find_key_args.c). The range must be zeroed before the first
+ * call. Returns false if there are no more names. */
 bool command_next_names(const struct command *cmd, const slice_t *argv, uint32_t argc, struct name_range *range);
 
 #endif

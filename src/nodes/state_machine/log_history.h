@@ -68,8 +68,8 @@ void history_fini(struct history *h);
 
 /* Adds an applied entry. Its index must be h->last + 1. */
 void history_entry(struct history *h, const struct entry *e);
-/* Reports that the last entry added was a checkpoint mark (ENTRY_MARK), the only kind of entry at which a snapshot can
- * be taken. Returns true if the caller must take a snapshot of the state after that entry. */
+/* Reports that the last entry added was a checkpoint mark (ENTRY_CHECKPOINT), the only kind of entry at which a
+ * snapshot can be taken. Returns true if the caller must take a snapshot of the state after that entry. */
 bool history_mark(struct history *h);
 /* Records that member `by` has written the pending snapshot. Returns true if a quorum has now reported the same
  * snapshot, which thereby becomes the agreed one. */

@@ -193,7 +193,7 @@ extern const struct store_table embedded_table;
 enum store_status embedded_open(const void *at, const struct store_options *o, struct store **out, struct store_recovery *recovered, struct buf *error);
 void embedded_close(struct store *base, bool clean);
 
-/* before_open.c */
+/* probe_directory.c */
 uint32_t embedded_peek(const void *at, struct buf *known);
 int embedded_reinit(const void *at, uint64_t cluster_key, uint32_t groups);
 

@@ -223,7 +223,7 @@ void sm_clear_step(struct cache_sm *m);
 bool sm_hold(struct cache_sm *m, uint32_t node);                    /* false: there are too many */
 void sm_unhold(struct cache_sm *m, uint32_t node);
 
-/* cache_sm_bound_votes.c */
+/* cache_sm_memory_limit.c */
 void sm_votes_init(struct cache_sm *m);
 void sm_vote(struct cache_sm *m, uint32_t member, uint64_t bytes);
 void sm_votes_save(struct cache_sm *m);

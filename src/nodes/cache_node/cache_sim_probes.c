@@ -1,5 +1,5 @@
-/* Look-ins at the cache for checkers (cache_introspect.h): they change nothing, not even what a look would otherwise find out. */
-#include "nodes/cache_node/cache_introspect.h"
+/* Look-ins at the cache for checkers (cache_sim_probes.h): they change nothing, not even what a look would otherwise find out. */
+#include "nodes/cache_node/cache_sim_probes.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"

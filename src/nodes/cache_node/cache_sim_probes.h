@@ -1,6 +1,6 @@
 /* Read-only access to a node's cache, for tests and the simulator's checkers. */
-#ifndef SYN_NODES_CACHE_NODE_CACHE_INTROSPECT_H
-#define SYN_NODES_CACHE_NODE_CACHE_INTROSPECT_H
+#ifndef SYN_NODES_CACHE_NODE_CACHE_SIM_PROBES_H
+#define SYN_NODES_CACHE_NODE_CACHE_SIM_PROBES_H
 
 #include "utils/slice.h"
 
