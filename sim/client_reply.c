@@ -366,7 +366,7 @@ static void answered(struct sim *s, struct sim_client *c, uint64_t op, slice_t r
 /* The one reply that nobody asks for: the node could not keep the connection's locks alive. */
 static bool is_last_word(slice_t reply)
 {
-    static const char text[] = "-NOSESSION this node was cut off";
+    static const char text[] = "-NOSESSION this connection's session ended";
     return reply.len >= sizeof text && memcmp(reply.ptr, text, sizeof text - 1) == 0;
 }
 

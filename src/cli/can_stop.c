@@ -39,7 +39,7 @@ static void append_reasons(struct view *view, const struct group *g, const struc
         if (!is_up(view, r->id)) {
             snprintf(text, sizeof text, "%s is down", r->id);
         } else if (is_changing_view(view, r->id)) {
-            snprintf(text, sizeof text, "%s is waiting for a view", r->id);
+            snprintf(text, sizeof text, "%s is waiting for a view change to finish", r->id);
         } else if (r->lag > 0) {
             snprintf(text, sizeof text, "%s is still catching up (group %" PRIu64 ": %" PRIu64 " entries)", r->id,
                      g->id, r->lag);
@@ -123,8 +123,8 @@ bool is_leaving(const struct view *view, const char *id, struct buf *why)
     }
     if (groups > 0) {
         buf_printf(why,
-                   "no: %s was removed, but still has a replica of %u of %u groups: wait until synaxis status shows it "
-                   "in none\n",
+                   "no: %s was removed, but still has a replica of %u of %u groups: wait until synaxis status shows no "
+                   "replicas on it\n",
                    id, groups, view->n_groups);
     }
     return groups > 0;

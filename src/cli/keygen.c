@@ -106,7 +106,7 @@ static int generate_key_pair(const struct cli *c, const char *name)
     key_path(c->opt.out, name, ".key", private);
     key_path(c->opt.out, name, ".pub", public);
     if (getrandom(seed, sizeof seed, 0) != sizeof seed) {
-        fprintf(c->err, "synaxis: keygen: the system gives no random bytes (%s), so no key was generated\n",
+        fprintf(c->err, "synaxis: keygen: cannot get random bytes from the system (%s), so no key was generated\n",
                 strerror(errno));
         return CLI_FAILED;
     }

@@ -266,8 +266,8 @@ bool quorum_agree(struct quorum *q, const struct words *w, uint64_t deadline_ms,
 int quorum_failed(struct cli *c, const struct quorum *q)
 {
     fprintf(c->err,
-            "synaxis: %s: --verify: fewer than %u of the %u nodes gave the same answer, so no answer can be trusted\n"
-            "  See synaxis status, check that --nodes lists every node once, or wait longer with --timeout.\n",
+            "synaxis: %s: --verify: fewer than %u of the %u nodes gave the same reply, so no reply can be trusted\n  "
+            "See synaxis status, check that --nodes lists every node once, or wait longer with --timeout.\n",
             c->command->path, quorum_needed(q), q->n);
     return CLI_NO_QUORUM;
 }

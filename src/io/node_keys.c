@@ -58,8 +58,8 @@ static bool read_private(struct config *c, struct node_keys *k, uint8_t public_k
     int err = read_file(path, &text, &mode);
     bool ok = false;
     if (err != 0) {
-        report_unreadable(c, path, err, "this node's private key", "copy it here from where synaxis keygen made it",
-                          error);
+        report_unreadable(c, path, err, "this node's private key",
+                          "copy it here from where synaxis keygen generated it", error);
     } else if (mode & S_IRWXO) {
         buf_printf(error,
                    "PEER_KEYS: %s can be read by every user of this machine: chmod 600 it; if it may have been "

@@ -104,7 +104,7 @@ static void on_handshake_done(void *owner, const struct handshake_result *g)
         d->next = d->at;
     } else {
         shell_refused(s, g->outcome == HANDSHAKE_TLS_REQUIRED ? REFUSED_TLS_OR_PLAIN : REFUSED_TLS, &l->tcp, true,
-                      g->outcome == HANDSHAKE_TLS_REQUIRED ? "it speaks without TLS: set TLS_CERT on that node, or "
+                      g->outcome == HANDSHAKE_TLS_REQUIRED ? "it does not use TLS: set TLS_CERT on that node, or "
                                                              "TLS_PLAIN=peers on this one until it has a certificate"
                                                            : g->why);
     }

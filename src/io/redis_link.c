@@ -98,7 +98,7 @@ static redisReply *send_command(struct lane *l, int n, const char **args, const 
     redisReply *r = redisCommandArgv(l->c, n, args, lens);
     if (r == NULL) {
         snprintf(l->why, sizeof l->why, "%.250s",
-                 l->c->err == REDIS_ERR_IO && errno == EAGAIN ? "no answer within 5 s" : l->c->errstr);
+                 l->c->err == REDIS_ERR_IO && errno == EAGAIN ? "no reply within 5 s" : l->c->errstr);
     }
     return r;
 }
@@ -279,7 +279,7 @@ void redis_link_last_error(struct redis_link *l, unsigned lane, char *out, size_
 {
     struct redis_link_hiredis *k = l->ctx;
     pthread_mutex_lock(&k->mutex);
-    snprintf(out, size, "%s", k->lanes[lane].last_error[0] != '\0' ? k->lanes[lane].last_error : "no answer yet");
+    snprintf(out, size, "%s", k->lanes[lane].last_error[0] != '\0' ? k->lanes[lane].last_error : "no reply yet");
     pthread_mutex_unlock(&k->mutex);
 }
 

@@ -125,7 +125,7 @@ static bool handshake_step(struct handshake *h)
         struct buf input = {0};
         buf_swap(&input, &h->received);
         handshake_finish(h, h->plain_allowed ? HANDSHAKE_PLAINTEXT : HANDSHAKE_TLS_REQUIRED, &input,
-                         "it speaks without TLS");
+                         "it does not use TLS");
         buf_fini(&input);
         return true;
     }

@@ -14,7 +14,7 @@ async function rights() {
   await page.getByText('3 of 3 nodes up').waitFor();
   await page.getByRole('tab', { name: 'Queues' }).click();
   await page.getByRole('heading', { name: 'Your user may not see the queues' }).waitFor();
-  await page.getByText('it needs the right to QUEUE.LIST').waitFor();
+  await page.getByText('it needs permission to run QUEUE.LIST').waitFor();
   await page.getByRole('tab', { name: 'Locks' }).click();
   await page.getByText('report').first().waitFor();
   assert.deepEqual(errors, []);

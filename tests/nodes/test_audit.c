@@ -65,7 +65,7 @@ static void test_refused(void **state)
     one_run(o, 1000);
     one_ask(o, 1, "CLUSTER.REMOVE \"\"");
     assert_string_equal(audited(o), "refused user=default addr=127.0.0.1:5 error=\"ERR no such member: see "
-                                    "CLUSTER.NODES\": CLUSTER.REMOVE \"\" (and 1 refused before it)\n");
+                                    "CLUSTER.NODES\": CLUSTER.REMOVE \"\" (earlier refusals not logged: 1)\n");
 }
 
 static void test_client_text_is_quoted(void **state)

@@ -340,7 +340,7 @@ static void test_what_an_older_cluster_does_not_have(void **state)
     assert_has(one_ask(o, 1, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k"), "-LOADING scripts need version 6 of the cluster, which has 5");
     assert_string_equal(one_ask(o, 1, "SELECT 1"), "");
     one_run(o, 2 * o->options.request_timeout_ms);
-    assert_has(one_take(o, 1), "-LOADING databases 1 to 15 need a newer version");
+    assert_has(one_take(o, 1), "-LOADING the cluster version is too old for databases 1 to 15");
     assert_string_equal(one_ask(o, 1, "SELECT 0"), "+OK\r\n");
     one_open(o, 5, DOOR_HTTP);
     one_send(o, 5, "PUT /value/k HTTP/1.1\r\nHost: x\r\nContent-Length: 2000000\r\n\r\n");

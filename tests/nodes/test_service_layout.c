@@ -153,8 +153,9 @@ static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
     assert_true(o.stopped); /* The node stops in order to restart with the layout that it has just learnt. */
     one_begin_again(&o);
     one_open(&o, 1, DOOR_RESP);
-    assert_non_null(strstr(one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE"),
-                           "-NOSERVICE this cluster has no lock_manager, it was created with NODE_TYPE=queue_node"));
+    assert_non_null(
+        strstr(one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE"),
+               "-NOSERVICE this cluster has no lock_manager, because it was created with NODE_TYPE=queue_node"));
     assert_non_null(strstr(one_ask(&o, 1, "get a"), "NODE_TYPE=cache_node"));
     assert_non_null(strstr(one_ask(&o, 1, "NOSUCH a"), "-ERR unknown command"));
     assert_string_equal(one_ask(&o, 1, "PING"), "+PONG\r\n");

@@ -127,7 +127,7 @@ def test_a_node_with_another_script_engine_is_refused():
         odd.start(other)
         for node in cluster.nodes:
             wait_for(f'{node.name} to refuse', lambda node=node: node.refused('peer_engine') > 0)
-        wait_for('the reason in the log', lambda: 'its script engine computes other results' in odd.log())
+        wait_for('the reason in the log', lambda: 'its script engine computes different results' in odd.log())
         assert retry(cluster.nodes[0].client().cmd, 'EVAL', 'return tostring(1 / 3)', 0) == '0.33333333333333'
         assert not odd.ready()
         odd.terminate()

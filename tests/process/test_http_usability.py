@@ -55,7 +55,7 @@ def test_ack_needs_a_consumer_group_if_several_hold_the_message():
         sent = publish(door, 'x')
         assert consume(door, 'first') and consume(door, 'second')
         status, refused = door.request('POST', '/ack', {'message_id': sent})
-        assert status == 400 and 'first' in refused['error'] and 'second' in refused['error'] and 'add consumer_group' in refused['error'], refused
+        assert status == 400 and 'first' in refused['error'] and 'second' in refused['error'] and 'specify consumer_group' in refused['error'], refused
         assert in_flight(door, 'first') == in_flight(door, 'second') == 1
         assert door.request('POST', '/ack', {'message_id': sent, 'consumer_group': 'second'}) == (200, {'acked': 1})
         assert (in_flight(door, 'first'), in_flight(door, 'second')) == (1, 0)

@@ -179,7 +179,7 @@ def test_large_values_that_are_refused():
                 error = error_of(put, client, *command)
                 assert words in error, error
             assert client.cmd('MULTI') == 'OK'
-            assert 'LIMIT not done: a value of more than' in error_of(put, client, 'SET', 'k', value)
+            assert 'LIMIT a value of more than' in error_of(put, client, 'SET', 'k', value)
             expect_error('EXECABORT', client.cmd, 'EXEC')
             assert client.cmd('ACL', 'SETUSER', 'reader', 'on', 'nopass', '~*', '+get', '+auth') == 'OK'
             wait_for('the user', lambda: client.cmd('AUTH', 'reader', 'x') == 'OK')

@@ -348,7 +348,7 @@ def test_rename_into_another_group_says_what_to_do():
         other = next(name for name in (f'b{i}' for i in range(100)) if crosses(client, 'a', name))
         expect_error('CROSSGROUP', client.cmd, 'RENAME', 'a', other)
         assert client.cmd('XLEN', 'a') == 1
-        assert 'COPY takes strings' in expect_error('ERR', client.cmd, 'COPY', 'a', '{a}')
+        assert 'COPY supports only strings' in expect_error('ERR', client.cmd, 'COPY', 'a', '{a}')
 
 
 def crosses(client, one, other):

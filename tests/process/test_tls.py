@@ -80,7 +80,7 @@ def test_a_peer_is_the_node_that_its_certificate_names():
         three.env['CLUSTER_NODES'] = own['CLUSTER_NODES'].replace('n3@127.0.0.1', 'n3@localhost')
         three.start()
         wait_for('n1 to refuse it', lambda: one.refused('peer_certificate') > 0)
-        assert 'says that it is n3, but its certificate names n2 ' in one.log()
+        assert 'claims to be n3, but its certificate names n2 ' in one.log()
         three.kill()
         # Peers reject a certificate from a CA that they do not trust.
         made = os.path.join(cluster.base, 'foreign')

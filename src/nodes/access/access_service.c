@@ -111,9 +111,10 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
         resp_int(&reply, 0);
         break;
     case ACCESS_TOO_LARGE:
-        resp_error(&reply, "LIMIT",
-                   "all users together may have %d bytes of names and rules: nothing was done, delete some",
-                   LIMIT_USERS_BYTES);
+        resp_error(
+            &reply, "LIMIT",
+            "the names and rules of all ACL users would exceed %d bytes: nothing was done; delete some users or rules",
+            LIMIT_USERS_BYTES);
         break;
     case ACCESS_BAD:
         metrics_refused(&n->metrics, REFUSED_ENTRY);

@@ -116,7 +116,8 @@ static bool refuse_by_rights(struct call *c)
         call_error(c, "NOPERM", "this user has no permissions to run the '%.*s' command", (int)refusal.object.len,
                    (const char *)refusal.object.ptr);
     } else if (refusal.verdict == ACCESS_NO_KEY && refusal.object.ptr == c->argv[0].ptr) {
-        call_error(c, "NOPERM", "this user has no permissions to read every name, which %s needs: add %%R~*",
+        call_error(c, "NOPERM",
+                   "this user has no permissions to read every name, which %s requires: add the ACL rule %%R~*",
                    c->cmd->name);
     } else {
         call_error(c, "NOPERM", "this user has no permissions to access one of the %s used as arguments",
@@ -135,7 +136,7 @@ bool access_refuses(struct call *c)
         return refuse_unauthenticated(c);
     }
     if (c->n->divergence.found && command_operation(c->cmd) != METRIC_OPERATION_OTHER) {
-        call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, ask another node");
+        call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, retry on another node");
         return true;
     }
     return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c)) ||

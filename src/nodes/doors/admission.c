@@ -141,7 +141,7 @@ static void release(struct node *n, struct conn *c)
 static void refuse_unconfirmed(struct call *c)
 {
     if (c->n->divergence.found) {
-        call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, ask another node");
+        call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, retry on another node");
     } else if (members_linked(c->n) < members_quorum(c->n)) {
         buf_clear(c->reply);
         route_no_leader(c->n, c->reply);
@@ -168,7 +168,8 @@ static void refuse_unmet(struct call *c)
                           : unmet & UNMET_LOGIN    ? "AUTH"
                           : unmet & UNMET_DATABASE ? "SELECT"
                                                    : "MULTI";
-    call_error(c, "LOADING", "not done, because this connection's %s was refused: connect again", command);
+    call_error(c, "LOADING", "the command was not executed, because this connection's %s was refused: reconnect",
+               command);
     conn_close(c->n, c->conn);
 }
 

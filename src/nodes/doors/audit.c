@@ -108,7 +108,7 @@ void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what)
     buf_append_str(&line, ": ");
     buf_append_slice(&line, what);
     if (suppressed > 0) {
-        buf_printf(&line, " (and %llu refused before it)", (unsigned long long)suppressed);
+        buf_printf(&line, " (earlier refusals not logged: %llu)", (unsigned long long)suppressed);
     }
     node_log_text(n, failed ? LOG_WARN : LOG_INFO, ABOUT(AUDIT), buf_slice(&line));
     buf_fini(&line);

@@ -90,7 +90,8 @@ static void handle_backup(struct call *c)
 
 static const struct command ROWS[] = {
     {"CLUSTER.BACKUP", -2, CMD_READ | CMD_ADMIN | CMD_BIG_REPLY, handle_backup, "cluster",
-     "What synaxis backup asks: the cluster's settings, a snapshot of a group as it is, and that snapshot's bytes.",
+     "Used by synaxis backup: returns the cluster's settings, takes a snapshot of a group, or reads part of that "
+     "snapshot.",
      "SETTINGS | CUT group index | READ group origin index offset", "0.4.0", NO_NAMES},
 };
 const struct command_table cmd_backup_rows = COMMAND_TABLE(ROWS);

@@ -264,7 +264,7 @@ static void handle_config(struct call *c)
 static const struct command ROWS[] = {
     {"CONFIG", -2, CMD_ADMIN, handle_config, "server",
      "Shows settings, and changes request-timeout, which is the only one that can be changed while a node runs. "
-     "RESETSTAT begins to count commands and errors anew.",
+     "RESETSTAT resets the command and error counters.",
      "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", NO_NAMES},
 };
 const struct command_table cmd_config_rows = COMMAND_TABLE(ROWS);

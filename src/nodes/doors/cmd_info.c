@@ -165,8 +165,8 @@ static void handle_info(struct call *c)
 
 static const struct command ROWS[] = {
     {"INFO", -1, CMD_READ, handle_info, "server",
-     "Shows facts and counters of this node. In commandstats `usec` is the time from each command to its answer, waits "
-     "with it, in steps of a millisecond.",
+     "Shows information and statistics about this node. In commandstats, `usec` is the time from each command to its "
+     "reply, including waits, with a resolution of one millisecond.",
      "[section ...]", "0.1.0", NO_NAMES},
 };
 const struct command_table cmd_info_rows = COMMAND_TABLE(ROWS);

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#define NOT_SERVING "this node is not ready: GET /readyz?verbose says why"
+#define NOT_SERVING "this node is not ready: see GET /readyz?verbose for the reason"
 
 struct sentinel_node_info {
     const char *name, *host, *flags, *node;
@@ -165,7 +165,7 @@ static void handle_sentinel(struct call *c)
 
 static const struct command ROWS[] = {
     {"SENTINEL", -2, CMD_READ, handle_sentinel, "cluster",
-     "Answers as Redis Sentinel, so that drivers go on with another node when theirs fails. The master is "
+     "Emulates Redis Sentinel, so that drivers fail over to another node when theirs fails. The master is "
      "called " SENTINEL_MASTER ".",
      "<GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID>",
      "0.4.0", NO_NAMES},

@@ -279,8 +279,8 @@ struct group_span database_groups(const struct node *n, uint8_t service, uint32_
 bool conn_select(const struct node *n, struct conn *c, uint32_t database);
 
 #define DATABASES_UNAVAILABLE_TEXT                                                                                     \
-    "databases 1 to 15 need a newer version of the cluster: retry if it was started just now, else upgrade every "     \
-    "node and send CLUSTER.UPGRADE"
+    "the cluster version is too old for databases 1 to 15: retry if the cluster has just started; otherwise upgrade "  \
+    "every node and send CLUSTER.UPGRADE"
 
 /* --- Helpers for handlers (cmd_args.c, commands.c) */
 
@@ -325,8 +325,8 @@ static inline int shown_length(slice_t name)
 
 /* The advice at the end of a CROSSGROUP error. */
 #define CROSSGROUP_HINT                                                                                                \
-    "Give them one {tag}, as in {user}:1 {user}:2, or use a database from 1 to 15 (SELECT 1, redis://host/1), where "  \
-    "all names live together"
+    "Give them the same {tag}, as in {user}:1 {user}:2, or use a database from 1 to 15 (SELECT 1, redis://host/1), "   \
+    "which keeps all its names in one group"
 
 /* Returns the connection's output buffer if the reply may be written there directly, which saves a copy. Otherwise it
  * returns NULL, and the handler uses c->reply. Use it only for a reply that is no error and is identical in RESP2 and

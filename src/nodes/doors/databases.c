@@ -219,9 +219,11 @@ static void handle_swapdb(struct call *c)
 
 static const struct command ROWS[] = {
     {"SELECT", 2, CMD_TXN_OK | CMD_FAST, handle_select, "connection",
-     "Chooses a database: each has names of its own. All names of one from 1 to 15 live in one group.", "index",
-     "0.1.0", NO_NAMES},
+     "Selects a database, which is a separate namespace. Each of the databases 1 to 15 keeps all its names in one "
+     "group.",
+     "index", "0.1.0", NO_NAMES},
     {"SWAPDB", 3, CMD_WRITE | CMD_FAST, handle_swapdb, "server",
-     "Is refused: clients SELECT the other database instead.", "database database", "0.4.0", NO_NAMES},
+     "Not supported: always returns an error. Have clients SELECT the other database instead.", "database database",
+     "0.4.0", NO_NAMES},
 };
 const struct command_table databases_rows = COMMAND_TABLE(ROWS);

@@ -310,8 +310,8 @@ void transaction_abort(struct transaction *t, slice_t error)
      * safely retry. */
     if (error_find(error, &w) && w == ERROR_UNCERTAIN) {
         resp_error(&t->error, "LOADING",
-                   "a leader did not answer in time while the transaction was prepared: "
-                   "nothing of the transaction was done, retry");
+                   "a leader did not reply in time while the transaction was being prepared: nothing of the "
+                   "transaction was done, retry");
     } else {
         buf_append_slice(&t->error, error);
     }

@@ -221,7 +221,7 @@ static uint32_t views_for(struct http_call *h, uint32_t wanted)
     }
     uint32_t first = (uint32_t)__builtin_ctz(requested & ~views);
     const char *command = first < VIEWS_MAX ? view_at(first)->command : "INFO";
-    http_refuse(h, 403, "NOPERM", NULL, "this user may not watch %s: it needs the right to %s%s",
+    http_refuse(h, 403, "NOPERM", NULL, "this user may not watch %s: it needs permission to run %s%s",
                 first < VIEWS_MAX ? view_at(first)->name : VIEW_PROTOCOL, command,
                 first < VIEWS_MAX ? "" : " and to read all names");
     return 0;
@@ -254,8 +254,9 @@ static void http_events(struct http_call *h)
     }
     if (n->doors->n_watchers >= LIMIT_WATCHERS || n->stopping) {
         http_refuse(h, 503, "BUSY", "Retry-After: 5\r\n",
-                    n->stopping ? "this node is shutting down: watch another one"
-                                : "%u clients watch this node already: watch another one, or poll /cluster",
+                    n->stopping
+                        ? "this node is shutting down: connect to another node"
+                        : "%u clients are already watching this node: connect to another node, or poll /cluster",
                     n->doors->n_watchers);
         return;
     }

@@ -106,8 +106,8 @@ static void put_plain_page(struct http_call *h, struct buf *b)
     if (access_may(h->n, h->conn, "CLUSTER.NODES", NULL)) {
         put_cluster(h->n, b);
     } else {
-        buf_append_str(b,
-                       "<p><a href=\"/?cluster\">Show the cluster</a>: it asks for the password (user default).</p>\n");
+        buf_append_str(
+            b, "<p><a href=\"/?cluster\">Show the cluster</a> (requires the password of the user default).</p>\n");
     }
     buf_append_str(b, "<ul>\n");
     put_link(b, "/health", "the state of this node, <a href=\"/readyz?verbose\">check by check</a>");

@@ -39,8 +39,7 @@ size_t long_arg_begin(struct call *c, size_t used)
         return used;
     }
     if (conn->multi) {
-        call_error(c, "LIMIT",
-                   "not done: a value of more than %d bytes cannot be part of a transaction; send it without MULTI",
+        call_error(c, "LIMIT", "a value of more than %d bytes cannot be part of a transaction; send it without MULTI",
                    LIMIT_VALUE_BYTES);
         fail(conn, buf_slice(c->reply));
     } else if (access_refuses(c)) {

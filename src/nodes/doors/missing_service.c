@@ -40,9 +40,9 @@ void missing_service_message(const struct node *n, const struct service *s, stru
 {
     buf_append_str(out, "this cluster has no ");
     buf_append_str(out, s->node_type);
-    buf_append_str(out, ", it was created with NODE_TYPE=");
+    buf_append_str(out, ", because it was created with NODE_TYPE=");
     layout_service_names(n->layout.all, ',', out);
-    buf_printf(out, ": ask a cluster whose nodes have NODE_TYPE=%s", s->node_type);
+    buf_printf(out, ": use a cluster whose nodes have NODE_TYPE=%s", s->node_type);
 }
 
 bool command_refuse_missing_service(struct call *c)

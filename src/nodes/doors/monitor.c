@@ -63,7 +63,7 @@ static void handle_monitor(struct call *c)
 
 static const struct command ROWS[] = {
     {"MONITOR", 1, CMD_ADMIN, handle_monitor, "server",
-     "Shows every command that clients of this node send from now on, until RESET or the end of the connection.", "",
-     "0.4.0", NO_NAMES},
+     "Streams every command that this node's clients send, until RESET or until the connection closes.", "", "0.4.0",
+     NO_NAMES},
 };
 const struct command_table monitor_rows = COMMAND_TABLE(ROWS);

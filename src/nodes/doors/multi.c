@@ -64,14 +64,14 @@ static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
     uint32_t cluster_version = consensus_is_bft(c->n->opt.protocol) ? FEATURE_BFT_TRANSACTIONS : FEATURE_TRANSACTIONS;
     if (c->n->cluster_version < cluster_version) {
         call_error(c, "LOADING",
-                   "not done: transactions need version %u of the cluster, which has %u: retry if it was started just "
-                   "now, else upgrade every node and send CLUSTER.UPGRADE",
+                   "transactions need cluster version %u, but the cluster has version %u: retry if it has just "
+                   "started, or else upgrade every node and send CLUSTER.UPGRADE",
                    cluster_version, c->n->cluster_version);
     } else if (!(c->cmd->flags & CMD_TXN_OK)) {
-        call_error(c, "ERR", "not done: '%s' cannot be part of a transaction; send it without MULTI", name);
+        call_error(c, "ERR", "'%s' cannot be part of a transaction; send it without MULTI", name);
     } else if (m->n == LIMIT_TRANSACTION_COMMANDS || bytes > LIMIT_COMMAND_BYTES) {
-        call_error(c, "LIMIT", "not done: a transaction has at most %d commands and %d MiB", LIMIT_TRANSACTION_COMMANDS,
-                   LIMIT_COMMAND_BYTES >> 20);
+        call_error(c, "LIMIT", "a transaction may have at most %d commands and %d MiB: split it into smaller ones",
+                   LIMIT_TRANSACTION_COMMANDS, LIMIT_COMMAND_BYTES >> 20);
     } else {
         return false;
     }
@@ -161,15 +161,16 @@ static void handle_unwatch(struct call *c)
 
 static const struct command ROWS[] = {
     {"MULTI", 1, CMD_FAST | CMD_NOT_QUEUED, handle_multi, "transactions",
-     "Begins a transaction: the commands up to EXEC are done together or not at all. Their names must share a group.",
+     "Starts a transaction: the commands up to EXEC are executed atomically. All names that they use must be in the "
+     "same group.",
      "", "0.4.0", NO_NAMES},
     {"EXEC", 1, CMD_NOT_QUEUED | CMD_ALONE, handle_exec, "transactions",
-     "Does what came since MULTI, as one entry of the log, and returns all replies; nothing and null if a watched key "
-     "has changed.",
+     "Executes the commands queued since MULTI as one log entry and returns their replies. If a watched key has "
+     "changed, executes nothing and returns null.",
      "", "0.4.0", NO_NAMES},
     {"DISCARD", 1, CMD_FAST | CMD_NOT_QUEUED, handle_discard, "transactions",
-     "Forgets what came since MULTI, and what was watched.", "", "0.4.0", NO_NAMES},
-    {"UNWATCH", 1, CMD_FAST | CMD_TXN_OK, handle_unwatch, "transactions", "Watches no keys any more.", "", "0.4.0",
+     "Discards the commands queued since MULTI, and unwatches all keys.", "", "0.4.0", NO_NAMES},
+    {"UNWATCH", 1, CMD_FAST | CMD_TXN_OK, handle_unwatch, "transactions", "Stops watching all keys.", "", "0.4.0",
      NO_NAMES},
 };
 const struct command_table multi_rows = COMMAND_TABLE(ROWS);

@@ -165,7 +165,7 @@ static const struct command ROWS[] = {
     {"PSUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED_OK, handle_psubscribe, "connection",
      "Subscribes to the events of Redis Sentinel, such as +switch-master, by pattern; there are no other channels.",
      "pattern [pattern ...]", "0.4.0", NO_NAMES},
-    {"PUNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED_OK, handle_punsubscribe, "connection", "Ends PSUBSCRIBE.",
-     "[pattern [pattern ...]]", "0.4.0", NO_NAMES},
+    {"PUNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED_OK, handle_punsubscribe, "connection",
+     "Unsubscribes from patterns that were given to PSUBSCRIBE.", "[pattern [pattern ...]]", "0.4.0", NO_NAMES},
 };
 const struct command_table sentinel_events_rows = COMMAND_TABLE(ROWS);

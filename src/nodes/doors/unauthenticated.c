@@ -46,7 +46,7 @@ void log_unauthenticated(struct node *n, const struct conn *c, const char *what)
     if (!log_limit_pass(&n->doors->unauthenticated_log, n->now_ms, &suppressed)) {
         metrics_add(&n->metrics, METRIC_LOG_LINES_HELD_BACK_TOTAL, 1);
     } else if (suppressed > 0) {
-        node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s (and %llu others before it)", c->remote, what,
+        node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s (earlier events not logged: %llu)", c->remote, what,
                  (unsigned long long)suppressed);
     } else {
         node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s", c->remote, what);

@@ -128,7 +128,7 @@ static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
 {
     char why[200];
     snprintf(why, sizeof why,
-             "its script engine computes other results (fingerprint %016" PRIx64 ", here %016" PRIx64
+             "its script engine computes different results (fingerprint %016" PRIx64 ", here %016" PRIx64
              "): install the same package on all nodes",
              engine, n->opt.script_fingerprint);
     metrics_refused(&n->metrics, REFUSED_PEER_ENGINE);
@@ -183,7 +183,7 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
 
 const char *cluster_version_refusal(const struct node *n, const struct node_peer *p)
 {
-    return p->version_max < n->cluster_version ? "its program is older than the cluster's version: upgrade it" : NULL;
+    return p->version_max < n->cluster_version ? "its release is too old for the cluster version: upgrade it" : NULL;
 }
 
 /* Returns the name of the first member that is not linked or does not support `version`, or NULL if there is none.
@@ -203,7 +203,7 @@ static const char *first_member_lacking(struct node *n, uint32_t version, bool *
 
 static void refuse_older(struct buf *reply, const char *name, uint32_t version)
 {
-    resp_error(reply, "ERR", "the program of %s does not know version %u: upgrade that node first", name, version);
+    resp_error(reply, "ERR", "node %s does not support cluster version %u: upgrade the node first", name, version);
 }
 
 bool cluster_version_leader_is_older(struct node *n, struct buf *reply)
@@ -248,7 +248,7 @@ bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *r
     }
     if (name != NULL && unreachable) {
         resp_error(reply, "BUSY",
-                   "%s cannot be reached, and every member must know version %u: start it or remove it, then ask again",
+                   "%s cannot be reached, and every member must support version %u: start or remove it, and then retry",
                    name, version);
         return true;
     }

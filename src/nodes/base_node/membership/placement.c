@@ -212,7 +212,7 @@ bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, stru
     } else if (at < 0 || !consensus_config_now(g->consensus)->members[at].voter) {
         resp_error(reply, "ERR", "node %s is not a voter of group %u: see CLUSTER.GROUPS", node_name_of(n, to), g->id);
     } else if (!group_transfer(n, g, to)) {
-        resp_error(reply, "BUSY", "a transfer is on its way, or %s cannot be reached: retry later",
+        resp_error(reply, "BUSY", "a transfer is in progress or %s cannot be reached: retry later",
                    node_name_of(n, to));
     } else {
         g->transfer_retry_ms = n->now_ms + 10 * STABLE_MS;

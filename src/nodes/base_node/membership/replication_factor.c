@@ -27,7 +27,7 @@ static void adopt_factor(struct node *n, uint32_t current, uint64_t epoch)
     n->replication = (struct replication_factor){current, epoch};
     cluster_meta_mark_dirty(n);
     if (changed) {
-        node_log(n, LOG_INFO, ABOUT(REPLICA), "groups have %u replicas from now on", replication_factor_of(n));
+        node_log(n, LOG_INFO, ABOUT(REPLICA), "the replication factor is now %u", replication_factor_of(n));
         placement_compute(n);
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {

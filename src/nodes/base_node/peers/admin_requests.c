@@ -30,7 +30,8 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
     struct reader r = reader_of(op);
     uint8_t service = reader_u8(&r), code = reader_u8(&r);
     if (service != SERVICE_ADMIN || !r.ok) {
-        resp_error(reply, "ERR", "the leader does not know this request: it may run an older version (CLUSTER.NODES)");
+        resp_error(reply, "ERR",
+                   "the leader does not support this request: it may run an older release (see CLUSTER.NODES)");
         return true;
     }
     if (code == ADMIN_REJOIN) {
@@ -80,7 +81,8 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         }
         resp_simple(reply, "OK");
     } else {
-        resp_error(reply, "ERR", "the leader does not know this request: it may run an older version (CLUSTER.NODES)");
+        resp_error(reply, "ERR",
+                   "the leader does not support this request: it may run an older release (see CLUSTER.NODES)");
     }
     return true;
 }

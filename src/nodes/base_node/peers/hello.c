@@ -119,11 +119,11 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
         return DIVERGED_TEXT;
     }
     if (h->version != PEER_WIRE_VERSION) {
-        return "it speaks another wire version: upgrade the nodes to versions that overlap";
+        return "it uses an incompatible wire version: upgrade the nodes one release at a time";
     }
     if (creation_layout_differs(n, h) && !creation_settings_can_adopt(n, h)) {
         return consensus_is_bft(n->opt.protocol)
-                   ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft all nodes serve the same"
+                   ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft, set the same NODE_TYPE on all nodes"
                    : "its service layout differs, which is normal while a new cluster starts; if this persists, check "
                      "CLUSTER_NODES";
     }
@@ -171,7 +171,7 @@ bool hello_matches_certificate(struct node *n, const struct link *l, const struc
     if (l->cert_names == NULL || cert_names_match_node(slice_str(l->cert_names), slice_str(p->member.name), host)) {
         return true;
     }
-    snprintf(why, 400, "it says that it is %s, but its certificate names %.200s: its TLS_CERT must name its NODE_ID%s",
+    snprintf(why, 400, "it claims to be %s, but its certificate names %.200s: its TLS_CERT must name its NODE_ID%s",
              p->member.name, l->cert_names[0] != '\0' ? l->cert_names : "nobody",
              host.len > 0 ? " or its host in CLUSTER_NODES" : "");
     return false;

@@ -26,8 +26,9 @@ static enum query_result query_snapshot(struct node *n, struct node_group *g, ui
     bool made = g->snapshot_index >= index && g->snapshot_index > 0;
     if (!made && !g->snap.making && n->now_ms < g->space.retry_ms) { /* A snapshot attempt has just failed. */
         *kind = REPLY_REFUSED;
-        resp_error(reply, "FULL", "the disk of %s has no room for a snapshot of group %u: make room there and retry",
-                   n->name, g->id);
+        resp_error(reply, "FULL",
+                   "the disk of %s has no room for a snapshot of group %u: free some space there and retry", n->name,
+                   g->id);
         return QUERY_DONE;
     }
     if (!made) {
@@ -89,9 +90,10 @@ void backup_read(struct node *n, struct node_group *g, const struct event *ev)
     } else {
         kind = REPLY_REFUSED;
         g->damaged = true;
-        resp_error(&reply, "BUSY",
-                   "the snapshot of group %u on the disk of %s is damaged: another node shall lead it, ask again",
-                   g->id, n->name);
+        resp_error(
+            &reply, "BUSY",
+            "the snapshot of group %u on the disk of %s is damaged: retry once another node has taken over as leader",
+            g->id, n->name);
     }
     reads_answer(n, ev->seq, ev->peer, (struct reply){kind, buf_slice(&reply)});
     buf_fini(&reply);

@@ -218,10 +218,11 @@ static void compare_group(struct node *n, struct node_group *g, const struct dig
     if (worst == DIGEST_OUTVOTED) {
         stop_serving(n, g, index);
     } else if (d->disputed_rounds == DISPUTE_ROUNDS) {
-        node_log(n, LOG_ERROR, ABOUT_GROUP(DIVERGED, g->id),
-                 "group %u at index %" PRIu64 ": the replicas' states differ, and no majority says which is right. "
-                 "Start the members that are down",
-                 g->id, index);
+        node_log(
+            n, LOG_ERROR, ABOUT_GROUP(DIVERGED, g->id),
+            "group %u at index %" PRIu64
+            ": the replicas' states differ, and there is no majority for any of them. Start the members that are down",
+            g->id, index);
     }
 }
 

@@ -19,8 +19,8 @@ struct reply reply_from_resp(slice_t reply)
 
 struct reply reply_malformed(void)
 {
-    return (struct reply){REPLY_UNCERTAIN, SLICE_LIT("-UNCERTAIN the leader's answer cannot be read, so it may have "
-                                                     "been done or not: do the nodes run different versions?\r\n")};
+    return (struct reply){REPLY_UNCERTAIN, SLICE_LIT("-UNCERTAIN cannot parse the leader's reply, so the outcome is "
+                                                     "unknown: check that all nodes run the same release\r\n")};
 }
 
 bool reply_kind_is_sent(const struct node *n, const struct node_peer *to)

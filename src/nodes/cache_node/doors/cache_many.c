@@ -145,7 +145,7 @@ void cache_many_joined(struct node *n, struct cache_join *j, uint64_t bytes)
     }
     conn_holds(n, conn, (int64_t)(m->replies.len - before));
     if (m->replies.len > LIMIT_REPLY_BYTES) {
-        resp_error(&m->error, "LIMIT", "the answer would have more than %d MiB: ask for fewer keys at a time",
+        resp_error(&m->error, "LIMIT", "the reply would exceed %d MiB: request fewer keys at a time",
                    LIMIT_REPLY_BYTES >> 20);
     }
 }
@@ -193,8 +193,8 @@ static bool is_crowded(struct node *n, struct cache_many *m)
     m->crowded_ms = m->crowded_ms == 0 ? n->now_ms : m->crowded_ms;
     if (n->now_ms - m->crowded_ms >= n->opt.request_timeout_ms) {
         resp_error(&m->error, "BUSY",
-                   "too many writes of this node are not flushed yet: only the first %u of %u keys are done, repeat "
-                   "the command later",
+                   "this node has too many unflushed writes: only the first %u of %u keys were processed; retry the "
+                   "command later",
                    m->keys - m->left, m->keys);
         return false;
     }

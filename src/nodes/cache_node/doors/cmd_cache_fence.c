@@ -32,8 +32,8 @@ static void handle_cache_resetfence(struct call *c)
 static const struct command ROWS[] = {
     {"CACHE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE),
      handle_cache_resetfence, "cache",
-     "Lowers the newest FENCE token that a key has seen of a resource to this one. Replies 1, or 0 if the key has "
-     "seen no greater token.",
+     "Lowers the highest FENCE token that a key has recorded for a resource to the given token. Returns 1, or 0 if the "
+     "recorded token is not greater.",
      "key resource token", "0.5.0",
      NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1}, {.kind = NAME_RESOURCE, .first = 2, .no_db_prefix = true})},
 };

@@ -146,8 +146,8 @@ static void on_part(struct node *n, struct request *r, struct reply a)
         fail(n, c, o, a.bytes);
     } else if (bytes.len == 0) {
         fail(n, c, o,
-             SLICE_LIT(
-                 "-BUSY the value was replaced while it was read, and memory has no room for both: read it again\r\n"));
+             SLICE_LIT("-BUSY the value was replaced while it was being read, and there is not enough memory to keep "
+                       "both versions: retry\r\n"));
     } else {
         write_bytes(n, c, o, bytes);
     }

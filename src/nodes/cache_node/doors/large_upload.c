@@ -94,8 +94,7 @@ static void put_error(const struct node *n, uint32_t group, struct reply a, stru
     struct reader in = reader_of(a.bytes);
     if (a.kind == REPLY_UNCERTAIN && group_leader_hint(n, &n->groups[group]) != 0 &&
         members_linked(n) >= members_quorum(n)) {
-        resp_error(out, "BUSY",
-                   "the disks are too slow for a value of this size: nothing was written, try again later");
+        resp_error(out, "BUSY", "the disks are too slow for a value of this size: nothing was written, retry later");
     } else if (a.kind == REPLY_UNCERTAIN) {
         route_no_leader(n, out);
     } else if (a.kind == REPLY_REFUSED) {
@@ -257,8 +256,8 @@ void large_upload_timers(struct node *n)
         if (l->waits_since_ms != 0 && n->now_ms >= l->waits_since_ms + n->opt.request_timeout_ms) {
             l->waits_since_ms = 0;
             resume(n, l,
-                   SLICE_LIT("-BUSY clients of this node hold too much memory for a value of this size "
-                             "(CLIENT_MEMORY): nothing was done, send it again later\r\n"));
+                   SLICE_LIT("-BUSY this node's clients use too much memory to accept a value of this size "
+                             "(CLIENT_MEMORY): nothing was done, retry later\r\n"));
         }
     }
     resume_blocked(n);

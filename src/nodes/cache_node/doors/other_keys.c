@@ -144,7 +144,7 @@ void key_string_gone(struct node *n, struct key_ask *k, slice_t reply)
 {
     answer(n, k,
            reply.len > 0 && reply.ptr[0] == '-'
-               ? SLICE_LIT("-UNCERTAIN the key has its new name, but a string may have it, too, and hide the key: DEL "
+               ? SLICE_LIT("-UNCERTAIN the key was renamed, but a string of the same name may remain and hide it: DEL "
                            "deletes the string first\r\n")
                : SLICE_LIT("+OK\r\n"));
 }
@@ -155,8 +155,8 @@ static void look_again(struct node *n, struct key_call *call)
     k->until_ms = k->until_ms != 0 ? k->until_ms : n->now_ms + n->opt.request_timeout_ms;
     if (n->now_ms >= k->until_ms) {
         answer(n, k,
-               SLICE_LIT("-BUSY somebody else renames or deletes this key, and its group has not heard of it yet: "
-                         "nothing was done, try again\r\n"));
+               SLICE_LIT("-BUSY another client is renaming or deleting this key, and its group has not been notified: "
+                         "nothing was done, retry\r\n"));
         return;
     }
     k->waits = true;

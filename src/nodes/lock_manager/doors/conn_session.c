@@ -24,8 +24,8 @@ static void close_on_session_loss(struct node *n, struct conn *c)
              (unsigned long long)c->id, c->remote, TTL_MS / 1000);
     bool has_pending = c->first_slot != c->next_slot;
     conn_refuse(n, c, REFUSED_SESSION, "NOSESSION",
-                "this node was cut off from the cluster for 10 s, so the CONNECTION locks of this connection have "
-                "expired: reconnect and acquire new ones");
+                "this connection's session ended or could not be renewed within 10 s, so its CONNECTION locks have "
+                "expired: reconnect and take them again");
     if (has_pending) {
         conn_close_now(n, c); /* Do not wait for pending commands, which may block for minutes. */
     }

@@ -31,8 +31,11 @@ static bool resource(struct node *n, const struct node_group *g, const struct sc
         return bad(reply, "the resource must not be empty");
     }
     if (lock_home(n, *name) != g->id) {
+        /* A script can store this text, so it must be the same in every release and cannot use CROSSGROUP_HINT. */
         resp_error(reply, "CROSSGROUP",
-                   "the lock '%.*s' lives in another group than the keys of this script. " CROSSGROUP_HINT,
+                   "the lock '%.*s' lives in another group than the keys of this script. "
+                   "Give them one {tag}, as in {user}:1 {user}:2, or use a database from 1 to 15 (SELECT 1, "
+                   "redis://host/1), where all names live together",
                    shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
         return false;
     }

@@ -19,7 +19,7 @@ static void on_result(struct multi *m, uint32_t group, slice_t reply)
 static void reply_and_audit(struct multi *m, struct buf *reply)
 {
     if (m->stale > 0) {
-        resp_error(reply, "UNCERTAIN", "%llu of the topic's groups did not confirm the reset: send the command again",
+        resp_error(reply, "UNCERTAIN", "%llu of the topic's groups did not confirm the reset: retry the command",
                    (unsigned long long)m->stale);
     } else {
         resp_int(reply, (int64_t)m->sum);
@@ -69,8 +69,8 @@ static void handle_queue_resetfence(struct call *c)
 static const struct command ROWS[] = {
     {"QUEUE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_resetfence,
      "queue",
-     "Lowers the newest FENCE token that a topic has seen of a resource to this one. Replies 1, or 0 if the topic "
-     "has seen no greater token.",
+     "Lowers the highest FENCE token that a topic has recorded for a resource to the given token. Returns 1, or 0 if "
+     "the recorded token is not greater.",
      "topic resource token", "0.5.0",
      NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1}, {.kind = NAME_RESOURCE, .first = 2})},
 };

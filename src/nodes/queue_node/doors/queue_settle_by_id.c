@@ -157,11 +157,11 @@ static void reply_error(struct multi *m, struct buf *reply)
         listed = (int)(groups.len < LIMIT_ERROR_ECHO_BYTES ? groups.len : LIMIT_ERROR_ECHO_BYTES);
     unsigned long long partition = m->args[0], offset = m->args[1];
     if (m->sum > 1) {
-        resp_error(
-            reply, "ERR",
-            "message %.*s:%llu:%llu is in flight for %llu consumer groups (%.*s): add consumer_group; nothing was done",
-            shown, (const char *)topic.ptr, partition, offset, (unsigned long long)m->sum, listed,
-            (const char *)groups.ptr);
+        resp_error(reply, "ERR",
+                   "message %.*s:%llu:%llu is in flight for %llu consumer groups (%.*s): specify consumer_group; "
+                   "nothing was done",
+                   shown, (const char *)topic.ptr, partition, offset, (unsigned long long)m->sum, listed,
+                   (const char *)groups.ptr);
     } else {
         resp_error(reply, "STALERECEIPT",
                    "message %.*s:%llu:%llu is in flight for no consumer group that matches the request: it was "

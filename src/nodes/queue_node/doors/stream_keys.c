@@ -44,8 +44,8 @@ static bool heard(struct node *n, struct key_call *k, struct reply a)
 static void answer_half_done(struct node *n, struct key_call *k)
 {
     k->done(n, k,
-            SLICE_LIT("-UNCERTAIN it was done, but the stream's group could not be told yet: for a while others may "
-                      "see it as it was\r\n"));
+            SLICE_LIT("-UNCERTAIN the change was made, but the stream's group has not confirmed it: others may see the "
+                      "earlier state\r\n"));
 }
 
 static void submit(struct node *n, struct request *r, struct key_call *k)
@@ -294,7 +294,9 @@ static void refuse_rename(struct node *n, struct key_call *k, uint8_t code)
     if (code == TOPIC_EXISTS && k->priv[HOW] == ONLY_NEW) {
         resp_int(&b, 0);
     } else if (code == TOPIC_EXISTS) {
-        resp_error(&b, "ERR", "a topic has the new name, which is no key: nothing was done. QUEUE.DELETE deletes it");
+        resp_error(&b, "ERR",
+                   "the new name belongs to a topic, which RENAME cannot replace: nothing was done. Delete the topic "
+                   "with QUEUE.DELETE first");
     } else {
         resp_error(&b, "CROSSGROUP", "the keys live in different groups: nothing was done. " CROSSGROUP_HINT);
     }
@@ -376,8 +378,9 @@ static void renamenx(struct node *n, struct key_call *k)
 static void copy(struct node *n, struct key_call *k)
 {
     struct buf b = {0};
-    resp_error(&b, "ERR",
-               "COPY takes strings, and this is a stream: read it with XRANGE and write its entries with XADD");
+    resp_error(
+        &b, "ERR",
+        "COPY supports only strings, and this key is a stream: read it with XRANGE and write its entries with XADD");
     k->done(n, k, buf_slice(&b));
     buf_fini(&b);
 }
