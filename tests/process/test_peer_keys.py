@@ -150,7 +150,7 @@ def test_a_key_is_changed_while_the_cluster_runs():
         copy(cluster, two, 'n2.key', source='old')
         two.start()
         wait_for('the old key to be refused', lambda: cluster.nodes[0].refused('peer_key') > 0)
-        assert 'closing link with n2: its key is an earlier one' in cluster.nodes[0].log()
+        assert 'closing link with n2: it uses an old key' in cluster.nodes[0].log()
 
 
 def test_a_new_member_brings_its_key():

@@ -135,6 +135,8 @@ def test_sentinel_events_can_be_subscribed_to():
 def test_a_node_without_a_majority_disconnects_sentinel_subscribers():
     """Drivers treat a closed subscription as the loss of that sentinel, and switch to another."""
     with Cluster(3) as cluster, cluster.nodes[0].client(proto=3) as client, cluster.nodes[0].client() as other:
+        # A connection that the node accepts after the subscription would count as a driver's data connection.
+        assert other.cmd('PING') == 'PONG'
         client.send(b'PSUBSCRIBE +switch-master\r\n')
         assert client.read_push(5 * SLOW) == ['psubscribe', '+switch-master', 1]
         assert not client.closed_by_server(4), 'while the node serves it stays'
