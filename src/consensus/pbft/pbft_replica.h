@@ -86,7 +86,8 @@ struct replica {
     uint64_t latencies[REPLICA_LATENCIES], n_latencies, latencies_taken, timed_seq;
 };
 
-/* Returns the log index of the ENTRY_CHECKPOINT after batch `seq`, given the number of requests executed up to it. */
+/* Returns the log index of the ENTRY_CHECKPOINT after batch `seq`, given the number of requests executed up to it. Each
+ * executed request and each checkpoint takes one index of the node's log. */
 static inline uint64_t replica_checkpoint_index(const struct replica *r, uint64_t seq, uint64_t requests)
 {
     return requests + seq / r->core->o.interval;

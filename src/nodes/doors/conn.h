@@ -268,7 +268,8 @@ void conn_refuse(struct node *n, struct conn *c, enum refused_reason counted, co
  * the output that it has and waits for the client to close. After a second call it closes at once. */
 void conn_close_now(struct node *n, struct conn *c);
 
-/* Appends raw bytes to this turn's output, bypassing the reply slots. */
+/* Appends raw bytes to the output that leaves at the end of this event-loop iteration. They do not wait for the replies
+ * to earlier commands. */
 void conn_bytes(struct node *n, struct conn *c, slice_t bytes);
 
 /* Sends a RESP3 push message, bypassing the reply slots. Does nothing on a RESP2 connection or a closing one. */

@@ -10,7 +10,7 @@ struct script_host_call {
     const slice_t *argv; /* the arguments as the script passed them */
     uint32_t argc;
     uint64_t wall_ms;  /* Unix time, constant during the script */
-    uint32_t number;   /* counts these calls within the entry, from 1 */
+    uint32_t number;   /* Numbers the host calls of all scripts in one log entry, starting at 1. */
     uint32_t database; /* the database (SELECT) of the keys, locks or topics in `argv` */
     /* The number that idem_user() derives from the name of the user who sent the script. It is 0 if the cluster version
      * is below FEATURE_SCOPED_IDS. */

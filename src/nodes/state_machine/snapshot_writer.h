@@ -49,11 +49,13 @@ struct snap_copy;
 /* The snapshot state of one machine. A zeroed struct is ready for use. */
 struct snap_writer {
     bool active;
-    uint32_t generation;       /* the number of the newest snapshot */
-    uint64_t skipped_tables;   /* one bit per rank: tables that this snapshot stores in another form */
-    uint64_t last_order;       /* the last snap_item.order that was assigned */
-    const struct list *next;   /* the next item to write; NULL between tables */
-    struct snap_copy **copies; /* copied records not yet written; a min-heap by position; owned */
+    uint32_t generation;     /* the number of the newest snapshot */
+    uint64_t skipped_tables; /* one bit per rank: tables that this snapshot stores in another form */
+    uint64_t last_order;     /* the last snap_item.order that was assigned */
+    const struct list *next; /* the next item to write; NULL between tables */
+    /* Copies of the records that changed before the snapshot had written them. The writer owns them, and keeps them in
+     * a heap in the order in which they belong in the snapshot. */
+    struct snap_copy **copies;
     uint32_t n_copies, cap_copies;
     uint64_t copied_bytes; /* the total size of the records in `copies` */
     struct buf out;        /* finished records; snap_drain has taken the first out_at bytes */

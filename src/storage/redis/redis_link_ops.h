@@ -19,8 +19,8 @@ enum redis_reply_kind { REDIS_NONE, REDIS_TEXT, REDIS_NUMBER, REDIS_ERROR };
 /* A reply from Redis. */
 struct redis_reply {
     enum redis_reply_kind kind;
-    /* The text of REDIS_TEXT or REDIS_ERROR; an array has one element per line. It is valid until the lane's next
-     * call. */
+    /* The text of REDIS_TEXT or REDIS_ERROR. An array reply is returned as REDIS_TEXT with one element per line. The
+     * text is valid until the next call on the same connection. */
     slice_t text;
     int64_t number;
 };

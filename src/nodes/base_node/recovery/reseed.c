@@ -134,8 +134,9 @@ static void host_empty(struct node *n, struct node_group *g)
     cluster_version_advance(n, g, n->opt.version_max, g->applied_time);
 }
 
-/* Relates the group's clock to Unix time if the backup is too old to do so (before FEATURE_CLOCK). The last entry is
- * assumed to date from the time of the backup, so that the time since then counts against the TTLs of keys. */
+/* A backup from a cluster version before FEATURE_CLOCK does not record the Unix time of its entries. This function
+ * assumes that the last entry dates from the time of the backup, so that the time since then counts against the TTLs of
+ * keys. */
 static void anchor_clock(struct node_group *g, uint64_t backup_time_ms)
 {
     if (!g->clock.anchored && backup_time_ms != 0) {

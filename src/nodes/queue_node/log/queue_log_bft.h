@@ -44,7 +44,8 @@ bool queue_chunk_location(slice_t locations, uint32_t number, uint64_t *file, ui
 /* The following functions assemble another replica's state in an empty queue_log, from chunks in any order. The
  * `needed` callback of its options must return true until the state is complete. */
 /* Adds to `q` the chunks of `from` whose digests are listed in `digests`, and sets present[i] to 1 if chunk i was
- * added. Chunks that are already in files stay there, so the files of both queue_logs must be kept from now on. */
+ * added. A chunk that is already in a file is not copied. While both queue_logs exist, the caller must therefore delete
+ * no file that either of them lists as needed. */
 void queue_log_adopt(struct queue_log *q, struct queue_log *from, slice_t digests, uint8_t *present);
 /* Adds a fetched chunk whose digest the caller has verified, and starts writing it. The chunk stays in memory until it
  * is on disk (queue_log_young_bytes). Returns false if the bytes are not a valid chunk, or if it overlaps an existing
