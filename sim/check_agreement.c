@@ -7,7 +7,7 @@
 
 #include "communication/peer_codec.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "storage/log_codec.h"
 #include "utils/hash.h"
 

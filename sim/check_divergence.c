@@ -3,7 +3,7 @@
  * serving, stay stopped after a restart, and serve again once its disk is replaced. */
 #include "sim_internal.h"
 
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 
 enum {

@@ -6,7 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/log/message.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/topics.h"
 #include "utils/hash.h"
 

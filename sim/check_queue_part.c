@@ -5,7 +5,7 @@
 #include "sim_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "utils/hash.h"
 
 #include <stdio.h>

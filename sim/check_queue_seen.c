@@ -3,7 +3,7 @@
 #include "sim_queue.h"
 
 #include "communication/resp.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "utils/hash.h"
 
 #include <stdio.h>

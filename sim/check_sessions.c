@@ -7,7 +7,7 @@
 #include "sim_internal.h"
 
 #include "communication/resp.h"
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/array.h"
 

@@ -12,9 +12,9 @@
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_sim_probes.h"
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/service.h"
 
 #include <stdio.h>

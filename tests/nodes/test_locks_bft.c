@@ -1,7 +1,7 @@
 /* Tests locks on four PBFT nodes: clients at every node, expiry, waiters whose node fails, and forged operations. */
 #include "four_nodes.h"
 
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/node_state.h"
 

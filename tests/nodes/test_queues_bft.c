@@ -3,7 +3,7 @@
 #include "four_nodes.h"
 
 #include "nodes/node_state.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_sm.h"
 #include "nodes/queue_node/machine/topics.h"
 

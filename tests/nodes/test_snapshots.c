@@ -1,7 +1,7 @@
 /* Tests snapshots of a group with a very large state. Every piece that is written must be short, and the oversized
  * pieces that earlier releases wrote must still be readable. */
 #include "nodes/lock_manager/machine/lock_sm.h"
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "one_node.h"
 #include "utils/assert.h"
 

@@ -4,9 +4,9 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_sim_probes.h"
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/node_state.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/transactions/transactions.h"
 
 #include <setjmp.h>

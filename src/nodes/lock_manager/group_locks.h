@@ -7,7 +7,7 @@
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/lock_manager/deadlock_search.h"
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/node_state.h"
 

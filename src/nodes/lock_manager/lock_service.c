@@ -6,7 +6,7 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/lock_manager/lock_service.h"
-#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/lock_authorize.h"
 #include "nodes/lock_manager/orphaned_grant.h"
 #include "nodes/services.h"

@@ -6,7 +6,7 @@
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/log/queue_log.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_sm.h"
 #include "nodes/queue_node/machine/topics.h"
 #include "utils/list.h"

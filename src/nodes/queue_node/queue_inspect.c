@@ -4,7 +4,7 @@
 
 #include "communication/resp.h"
 #include "nodes/queue_node/group_queue.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 
 struct sum {
     const struct node *n;

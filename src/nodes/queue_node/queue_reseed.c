@@ -8,7 +8,7 @@
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/queue_node/group_queue.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "storage/store.h"
 #include "utils/alloc.h"
 

@@ -4,7 +4,7 @@
 
 #include "nodes/base_node/reads.h"
 #include "nodes/queue_node/doors/queue_door.h"
-#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_authorize.h"
 #include "nodes/queue_node/queue_reply_format.h"
 #include "nodes/queue_node/queue_service.h"

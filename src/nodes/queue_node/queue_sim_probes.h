@@ -1,6 +1,6 @@
 /* Read-only access to a node's queue state, for the simulator's checkers and for tests. */
-#ifndef SYN_NODES_QUEUE_NODE_QUEUE_INTROSPECT_H
-#define SYN_NODES_QUEUE_NODE_QUEUE_INTROSPECT_H
+#ifndef SYN_NODES_QUEUE_NODE_QUEUE_SIM_PROBES_H
+#define SYN_NODES_QUEUE_NODE_QUEUE_SIM_PROBES_H
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 /* Read-only access to a node's lock state, for the simulator's checkers and for tests. */
-#ifndef SYN_NODES_LOCK_MANAGER_LOCK_INTROSPECT_H
-#define SYN_NODES_LOCK_MANAGER_LOCK_INTROSPECT_H
+#ifndef SYN_NODES_LOCK_MANAGER_LOCK_SIM_PROBES_H
+#define SYN_NODES_LOCK_MANAGER_LOCK_SIM_PROBES_H
 
 #include <stdint.h>
 
