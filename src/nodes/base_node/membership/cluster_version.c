@@ -203,7 +203,7 @@ static const char *first_member_lacking(struct node *n, uint32_t version, bool *
 
 static void refuse_older(struct buf *reply, const char *name, uint32_t version)
 {
-    resp_error(reply, "ERR", "node %s does not support cluster version %u: upgrade the node first", name, version);
+    resp_error(reply, "ERR", "%s does not yet support cluster version %u: upgrade that node first", name, version);
 }
 
 bool cluster_version_leader_is_older(struct node *n, struct buf *reply)
