@@ -20,7 +20,7 @@ def query(command: Sequence[str]) -> str:
 
 
 class Shell:
-    """Runs commands in the root of the repository. A background shell runs them at the lowest priority and prints nothing."""
+    """Runs commands in the root of the repository. A background shell runs them at a lower priority and prints nothing."""
 
     def __init__(self, background: bool = False) -> None:
         self.background = background
@@ -28,7 +28,8 @@ class Shell:
 
     def run(self, command: Sequence[str], env: Mapping[str, str] | None = None, show: Callable[[str], bool] = no_line) -> tuple[int, str]:
         """Returns the command's exit code and output. `env` is added to the environment, and `show` selects the lines to print at once."""
-        prefix = ['nice', '-n', '19'] if self.background else []
+        # At the lowest priority, the background steps would starve on a machine that has other work.
+        prefix = ['nice', '-n', '5'] if self.background else []
         lines = []
         try:
             child = subprocess.Popen([*prefix, *command], cwd=ROOT, env={**os.environ, **(env or {})}, stdin=subprocess.DEVNULL,
