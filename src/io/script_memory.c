@@ -22,19 +22,26 @@ static void *map_near(uintptr_t address, size_t bytes, int protection)
 }
 
 /* Maps `bytes` at a multiple of 4 GiB, or returns NULL. The kernel honours an address hint if the range is free, so
- * this tries the multiples below the address that the kernel would choose. Unlike mapping an extra 4 GiB and aligning
+ * this tries the multiples next to the address that the kernel would choose. Unlike mapping an extra 4 GiB and aligning
  * within it, this works under a tight `ulimit -v`. */
 static void *map_aligned(size_t bytes)
 {
     const uintptr_t multiple = (uintptr_t)1 << 32;
     uintptr_t wanted = 0;
+    bool upwards = false;
     for (int i = 0; i < ALIGNED_ADDRESSES_TRIED; i++) {
         void *region = map_near(wanted, bytes, PROT_READ | PROT_WRITE);
         if (region == NULL || (uintptr_t)region % multiple == 0) {
             return region;
         }
         munmap(region, bytes);
-        wanted = wanted == 0 ? (uintptr_t)region / multiple * multiple : wanted - multiple;
+        if (i == 0) {
+            /* Valgrind hands out addresses below 4 GiB, so there is no lower multiple to try. */
+            upwards = (uintptr_t)region < multiple;
+            wanted = (uintptr_t)region / multiple * multiple + (upwards ? multiple : 0);
+        } else {
+            wanted = upwards ? wanted + multiple : wanted - multiple;
+        }
     }
     return NULL;
 }
