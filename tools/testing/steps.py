@@ -297,15 +297,20 @@ class Processes(Step):
 
     def run(self, shell: Shell) -> Result:
         command = [sys.executable, PROCESS_RUNNER, *self.options.split(), '--binary', self.path('synaxis'), '--slow', str(self.slow)]
-        code, output = shell.run([*command, '--filter', f"^({'|'.join(self.only)})$"] if self.only else command, self.env, every_line)
+        code, output = shell.run([*command, '--filter', f"^({'|'.join(self.only)})$"] if self.only else command, self.env, is_process_progress)
         totals = re.search(r'^process tests: (\d+) passed, \d+ failed, (\d+) skipped', output, re.M)
         if not totals:
             return Result(failures=[self.failure(f'{output}run.py ended with exit code {code} and without its totals')])
         failed = re.findall(r'^failed: (\S+).*\n((?:    .*\n)*)', output, re.M)
-        result = Result(int(totals[1]), [self.failure(re.sub(r'(?m)^    ', '', text), test) for test, text in failed])
+        result = Result(int(totals[1]), [self.failure(re.sub(r'(?m)^    (rerun: .*\n)?', '', text), test) for test, text in failed])
         if totals[2] != '0':
             result.skipped.append(f'{totals[2]} tests of {self.name} (the reasons are printed above)')
         return self.conclude(result, code, output)
+
+
+def is_process_progress(line: str) -> bool:
+    """Selects the lines of run.py to show at once. Its failure reports are left out, because the step prints them when it ends."""
+    return not line.startswith(('failed: ', '    '))
 
 
 def process_sources(modules: set[str]) -> str:
