@@ -1,6 +1,6 @@
 /* Creates and frees a PBFT replica, dispatches its messages and turns, and checks its invariants. The other files in
  * this folder implement the rules of the protocol (docs/internals/pbft.md). */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 #include "utils/alloc.h"
 

@@ -1,6 +1,6 @@
 /* Signs and verifies statements and certificates (docs/internals/pbft.md, "Who proves what"). Validity depends only on
  * the signatures, never on which replica delivered them. */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 enum { STATEMENT_BYTES = 1 + 8 + 4 + 8 + 8 + PBFT_DIGEST_BYTES };
 

@@ -1,6 +1,6 @@
 /* Computes this replica's checkpoint digests, collects CHECKPOINT messages, and advances the low watermark when a
  * checkpoint is stable (docs/internals/pbft.md, rules C1 to C4). */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 void pbft_exec_state_put(const struct pbft *r, const struct pbft_exec_state *b, struct buf *out)
 {

@@ -1,7 +1,7 @@
 /* Delivers decided batches to the node, one request at a time, and updates the protocol's part of the replicated state
  * (docs/internals/pbft.md, rules Q1 and T1). The result depends only on the batches, so all replicas compute the same
  * one. */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 /* Advances the term and the log time (the group's own clock) for a batch. Log time grows by the difference between the
  * times in consecutive batches, but only if both were proposed in the same view, because different primaries have

@@ -1,6 +1,6 @@
 /* Keeps the slots between the watermarks and their batches, and fetches missing batches from peers. Nothing is kept for
  * a sequence number outside the window (docs/internals/pbft.md, A8). */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 #include "utils/alloc.h"
 

@@ -1,6 +1,6 @@
 /* Starts a new view. Its primary collects a quorum of VIEW-CHANGEs into a NEW-VIEW, from which each replica computes
  * the batches to carry over (docs/internals/pbft.md, "View change", steps 4 to 6). */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 /* For each sequence number in the window, sets view[seq % window] to the highest view of a prepared certificate in the
  * VIEW-CHANGEs that `use` selects. */

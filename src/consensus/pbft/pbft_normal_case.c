@@ -1,6 +1,6 @@
 /* Implements normal-case operation: the pre-prepare, prepare and commit phases that decide a batch
  * (docs/internals/pbft.md, rules N2 to N9). */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 /* Returns true if the slot has been assigned a digest in the current, active view. */
 static bool in_view(const struct pbft *r, const struct pbft_slot *s)

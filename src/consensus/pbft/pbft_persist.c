@@ -1,6 +1,6 @@
 /* Encodes the records that a replica persists, and restores the replica from them after a restart
  * (docs/internals/pbft.md, "Disk"). A record consists of a u32 length, a u8 type and the fields of that type. */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 enum record { RECORD_VIEW = 1, RECORD_CERT, RECORD_STABLE, RECORD_LOST, RECORD_EPOCH };
 

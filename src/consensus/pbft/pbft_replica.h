@@ -7,7 +7,7 @@
 #define SYN_CONSENSUS_PBFT_REPLICA_H
 
 #include "consensus/entry_log.h"
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 #include "consensus/protocol.h"
 
 enum {

@@ -3,7 +3,7 @@
  *
  * Requests travel in "runs": consecutive requests that one replica, their "origin", signs together. Each origin has its
  * own bounded queue, so a flood from one cannot displace the others. */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 #include "utils/alloc.h"
 

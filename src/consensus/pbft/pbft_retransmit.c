@@ -1,6 +1,6 @@
 /* Queues outgoing messages and recovers from lost ones. Each replica reports its progress in STATUS, and its peers
  * retransmit what it lacks (docs/internals/pbft.md, rules C4 and D1, and "Lost disk"). */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 #include "utils/array.h"
 

@@ -2,7 +2,7 @@
  * part, from any peer (docs/internals/pbft.md, "State transfer"). Part 0 is the manifest, which lists the digests of
  * the other parts, and 2f+1 replicas have signed its hash. No part reaches the node before it has been verified that
  * way. */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 #include "utils/alloc.h"
 

@@ -4,7 +4,7 @@
  * stay in. A replica therefore first sends SUSPECT, a non-binding request for a view change, and keeps voting until a
  * quorum wants the change. This file only decides when pbft_start_view_change is called, and PBFT's safety does not
  * depend on that timing. */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 /* In a handover, the primary resigns so that a replica which left the view alone can rejoin. Each handover for the same
  * replica waits eight times as long as the previous one, so that a faulty replica cannot keep views changing. */

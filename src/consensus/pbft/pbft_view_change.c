@@ -1,6 +1,6 @@
 /* Decides when a replica starts a view change, and builds and validates VIEW-CHANGE messages (docs/internals/pbft.md,
  * "View change", steps 1 to 3 and 7). */
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 uint64_t pbft_view_change_timeout_ms(const struct pbft *r)
 {

@@ -6,7 +6,7 @@
 #ifndef TESTS_CONSENSUS_PBFT_NET_H
 #define TESTS_CONSENSUS_PBFT_NET_H
 
-#include "consensus/pbft/pbft.h"
+#include "consensus/pbft/pbft_internal.h"
 
 enum {
     /* The toy state machine has this many buckets. Each is one part in a state transfer. */
