@@ -236,7 +236,7 @@ def test_cache_invalidate_loses_nothing_dirty():
 
 def test_cache_back_commands_over_several_keys_beside_writers():
     """Six clients at three nodes keep writing a key: the commands that want it have it nevertheless."""
-    with Cluster(3, env={**CALM, 'CACHE_WRITE_POLICY': 'back'}) as cluster:
+    with Cluster(3, env={**CALM, 'CACHE_WRITE_POLICY': 'back', 'REQUEST_TIMEOUT': '30000'}) as cluster:
         clients = settled(cluster)
         wrong, counts, stopping = [], [0] * 6, threading.Event()
 

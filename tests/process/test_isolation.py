@@ -2,9 +2,10 @@
 import functools
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import SLOW, acquire, blocked, retry, wait_for, wait_raised
+from harness import SLOW, acquire, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import RespError, as_map, encode, text
+from test_client_unblock import waits
 from test_transactions import together
 
 PATIENCE = 30 * SLOW
@@ -48,9 +49,11 @@ def observers(node):
         return lambda: wait_for(f'{command[0]} to see the write', lambda: has_seen(client.cmd(*command)), PATIENCE)
 
     def block(*command):
-        client, before = connect(node), blocked(node)
+        client = connect(node)
+        client_id = client.cmd('CLIENT', 'ID')
         client.send(encode(*command))
-        wait_for(f'{command[0]} to block', lambda: blocked(node) > before)
+        with node.client() as observer:
+            wait_for(f'{command[0]} to block', lambda: waits(observer, client_id))
         return client.cmd_reply
 
     watcher, reader = connect(node, 3), connect(node)
