@@ -62,7 +62,10 @@ enum {
     /* A partition's floor, below which it holds no messages, also advances past erased messages that follow a gap in
      * the offsets. */
     FEATURE_GAP_ERASED = 7,
-    CLUSTER_VERSION_NEWEST = 7,
+    /* Key and stream commands, transactions and scripts run in the command engine (nodes/keyspace/). A stream is a key,
+     * and the groups share CACHE_MEMORY by use. */
+    FEATURE_ENGINE = 8,
+    CLUSTER_VERSION_NEWEST = 8,
 };
 
 /* Returns the cluster version for which a leader on this node writes the group's entries. It is never lower than the
