@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Records a release's data directories, and the replies expected from them, in tests/compat/COMMIT.
 
-  tests/compat/make.py COMMIT
+  tests/compat/make.py COMMIT [NAME...]    default: all data sets that the release can write
 
 Run it for each release whose formats differ from those of earlier releases. The release itself writes the data and
 produces the expected replies. A second copy of the data must give the same replies, or the script fails.
-`compat_contents.py` defines the contents of the data sets.
+`compat_contents.py` and `compat_streams.py` define the contents of the data sets.
 """
 import json
 import lzma
@@ -14,7 +14,7 @@ import signal
 import subprocess
 import sys
 import tarfile
-from typing import Any
+from typing import Any, Callable
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -23,6 +23,8 @@ sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 import harness  # noqa: E402
 import compat_data  # noqa: E402
 import compat_contents as fill  # noqa: E402
+import compat_streams  # noqa: E402
+from redis_state import RedisState  # noqa: E402
 from resp import Client, encode  # noqa: E402
 
 # Fixed peer ports for the data set whose members changed, because the addresses are stored in its data.
@@ -110,6 +112,37 @@ def changed_members() -> Made:
     return cluster, tags, {'GROUPS': '4'}
 
 
+def with_streams(cluster: harness.Cluster) -> Made:
+    """Fills an unstarted cluster with streams in up to three groups, and kills it. The late records are in no snapshot."""
+    cluster.start()
+    say = compat_data.speaker(cluster.nodes[0])
+    generic = has_version_6(say)
+    all_tags = compat_data.tags_of(say, len(say('CLUSTER.GROUPS')))
+    compat_streams.fill(say, 'early', all_tags[:3], generic)
+    compat_data.make_snapshots(say, cluster.nodes, all_tags)
+    snapshots = [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
+    compat_streams.fill(say, 'late', all_tags[:3], generic)
+    assert snapshots == [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
+    for node in cluster.nodes:
+        node.kill()
+    return cluster, all_tags[:3], {}
+
+
+def streams_in_redis() -> Made:
+    """Fills one node that keeps its state in a Redis server, and compacts that server's files."""
+    cluster = harness.Cluster(1, env=harness.CALM, start=False)
+    redis = cluster.redis = RedisState(cluster.base)
+    cluster.nodes[0].env.update(redis.of_node('n1'))
+    made = with_streams(cluster)
+    redis.ask('CONFIG', 'SET', 'auto-aof-rewrite-percentage', 0, 'rdbcompression', 'no')
+    harness.wait_for('a rewrite of the append-only file to start', lambda: redis.ask('BGREWRITEAOF'))
+    harness.wait_for('the rewrite to end', lambda: 'aof_rewrite_in_progress:0' in redis.ask('INFO', 'persistence'))
+    redis.proc.terminate()
+    redis.proc.wait()
+    os.remove(os.path.join(redis.dir, 'log'))
+    return made
+
+
 def stop(nodes: list[harness.Node]) -> None:
     for node in nodes:
         node.signal(signal.SIGTERM)
@@ -124,6 +157,9 @@ def pack(cluster: harness.Cluster, path: str) -> None:
         info.uname = info.gname = ''
         return info
     with lzma.open(path, 'wb', preset=9) as packed, tarfile.open(fileobj=packed, mode='w') as archive:
+        if cluster.redis:
+            archive.add(cluster.redis.dir, 'redis', filter=plain)
+            return
         for node in cluster.nodes:
             archive.add(node.data, node.name, filter=plain)
             if 'PEER_KEYS' in node.env:
@@ -155,9 +191,13 @@ def talk(path: str, tags: list[str]) -> list[dict[str, Any]]:
     with cluster:
         cluster.start()
         say, client = compat_data.speaker(cluster.nodes[0]), cluster.nodes[0].client(proto=3, timeout=30)
-        commands = fill.questions(say, tags) + (fill.questions_since_version_6() if has_version_6(say) else [])
+        generic, streams = has_version_6(say), os.path.basename(path).startswith('streams')
+        if streams:
+            commands, acts = compat_streams.questions(tags, generic), compat_streams.acts(tags, generic)
+        else:
+            commands, acts = fill.questions(say, tags) + (fill.questions_since_version_6() if generic else []), fill.acts(say, tags)
         tokens = {command[1]: say(*command)['token'] for command in commands if command[0] == 'LOCK.INFO'}
-        first = {'ask': record_settled(client, commands, tokens), 'do': record(client, fill.acts(say, tags), tokens)}
+        first = {'ask': record_settled(client, commands, tokens), 'do': record(client, acts, tokens)}
         harness.wait_for('the locks of the session that has ended', lambda: all(say('LOCK.INFO', f'{{{tag}}}early:a')['state'] == 'FREE' for tag in tags))
         compat_data.restart(cluster)
         client = cluster.nodes[0].client(proto=3, timeout=30)
@@ -194,17 +234,28 @@ def back_up(path: str) -> None:
         subprocess.run([harness.BINARY, 'backup', path + '.backup', '--nodes', nodes], check=True)
 
 
+MAKERS: dict[str, Callable[[], Made]] = {
+    'one': one_node,
+    'three': three_nodes,
+    'members': changed_members,
+    'pbft': pbft_nodes,
+    'streams': lambda: with_streams(harness.Cluster(3, env=harness.CALM, start=False)),
+    'streams_pbft': lambda: with_streams(harness.Cluster(4, env=harness.CALM, start=False, pbft=True)),
+    'streams_redis': streams_in_redis,
+}
+
+
 def main() -> None:
-    if len(sys.argv) != 2 or sys.argv[1].startswith('-'):
+    if len(sys.argv) < 2 or sys.argv[1].startswith('-') or not set(sys.argv[2:]) <= set(MAKERS):
         sys.exit(__doc__)
     harness.BINARY = harness.released(sys.argv[1])
     folder = os.path.join(HERE, sys.argv[1])
     os.makedirs(folder, exist_ok=True)
-    for name, maker in (('one', one_node), ('three', three_nodes), ('members', changed_members)):
-        make(os.path.join(folder, name), maker())
-    if sys.argv[1] != '3d04532':  # That release had neither PBFT nor backups.
-        make(os.path.join(folder, 'pbft'), pbft_nodes())
-        back_up(os.path.join(folder, 'three'))
+    first = sys.argv[1] == '3d04532'  # That release had no PBFT, no Redis store and no backups.
+    for name in sys.argv[2:] or (['one', 'three', 'members', 'streams'] if first else list(MAKERS)):
+        make(os.path.join(folder, name), MAKERS[name]())
+        if name in ('three', 'streams') and not first:
+            back_up(os.path.join(folder, name))
 
 
 if __name__ == '__main__':

@@ -5,7 +5,7 @@ list of stages. All nodes are restarted between stages. In a stage, `ask` lists 
 matches; later stages list only the reads whose reply has changed. `do` lists commands that are sent once.
 
 The expected replies come from the release that wrote the data. "about N ms" and "above N" match numbers that differ
-between runs. {"error": WORD} matches any error that starts with WORD.
+between runs. {"error": WORD} matches any error that starts with WORD, and {"one of": [...]} any of several replies.
 """
 import json
 import os
@@ -13,6 +13,7 @@ import signal
 import tarfile
 
 from harness import CALM, ROOT, Cluster, retry, take_port, wait_for
+from redis_state import RedisState
 from resp import RespError
 
 FOLDER = os.path.join(ROOT, 'tests', 'compat')
@@ -23,6 +24,8 @@ NEAR_MS = 15 * 60 * 1000
 
 def matches(expected, got):
     """Returns whether a reply matches the expected one. Later versions may add fields to a map, but not remove any."""
+    if isinstance(expected, dict) and 'one of' in expected:
+        return any(matches(choice, got) for choice in expected['one of'])
     if isinstance(expected, dict):
         return isinstance(got, dict) and all(name in got and matches(value, got[name]) for name, value in expected.items())
     if isinstance(expected, list):
@@ -58,12 +61,18 @@ def make_snapshots(say, nodes, tags):
         say('DEL', f'{{{tag}}}filler')
 
 
+def split_database(command):
+    """Returns the database in which a recorded command runs, and the command without its 'SELECT', N prefix."""
+    return (command[1], command[2:]) if command[0] == 'SELECT' else (0, command)
+
+
 def steady(command, reply, tokens):
     """Replaces the parts of a reply that differ between runs with patterns for matches().
 
     These are elapsed times, and fencing tokens granted after the data set was opened. `tokens` maps each resource to
     its latest token at the time when the data set was written.
     """
+    command = split_database(command)[1]
     if isinstance(reply, dict):
         return {name: f'about {value} ms' if name in ELAPSED else
                 f'above {tokens[command[1]]}' if name in ('token', 'lock_id') and int(value) > tokens.get(command[1], int(value)) else
@@ -132,7 +141,11 @@ def open_stored(path):
         node.env.update(settings)
     with tarfile.open(path + '.tar.xz') as archive:
         archive.extractall(cluster.base)
+    if os.path.isdir(os.path.join(cluster.base, 'redis')):
+        cluster.redis = RedisState(cluster.base)
     for node in cluster.nodes:
+        if cluster.redis:
+            node.env.update(cluster.redis.of_node(node.name))
         keys = os.path.join(cluster.base, f'{node.name}.keys')
         if os.path.isdir(keys):
             node.env.update(CONSENSUS_TYPE='pbft', PEER_KEYS=keys)
@@ -151,8 +164,33 @@ def with_streams(stage):
     if any(command[0] == 'SELECT' for command, _ in stage['ask']):
         return stage  # The release that wrote the stage had databases, so it already ran version 6.
     streams = {command[1] for command, _ in stage['ask'] if command[0] == 'XRANGE'}
+    strings = {name for _, name in shared_names(stage)}
     ask = [(command, answer + len(streams) if command == ['DBSIZE'] else answer) for command, answer in stage['ask']]
-    return {**stage, 'ask': ask + [(['TYPE', stream], 'stream') for stream in streams]}
+    return {**stage, 'ask': ask + [(['TYPE', stream], 'stream') for stream in streams - strings]}
+
+
+def shared_names(stage):
+    """Returns the (database, name) pairs that are both a string and a stream."""
+    asked = [(*split_database(command), expected) for command, expected in stage['ask']]
+    strings = {(database, command[1]) for database, command, expected in asked if command[0] == 'TYPE' and expected == 'string'}
+    return strings & {(database, command[1]) for database, command, _ in asked if command[0] == 'XRANGE'}
+
+
+def upgraded(stage):
+    """Adjusts a stage's expected replies for the newest cluster version.
+
+    Where a string and a stream share a name, the string is the key. The stream must still answer as a topic, but stream
+    commands may reply WRONGTYPE, and DBSIZE may count the name once.
+    """
+    stage, shared = with_streams(stage), shared_names(stage)
+
+    def adjust(database, command, expected):
+        if command == ['DBSIZE']:
+            return {'one of': [expected, expected - sum(number == database for number, _ in shared)]}
+        if command[0].startswith('X') and any((database, word) in shared for word in command[1:3]):
+            return {'one of': [expected, {'error': 'WRONGTYPE'}]}
+        return expected
+    return {**stage, 'ask': [(command, adjust(*split_database(command), expected)) for command, expected in stage['ask']]}
 
 
 def agree(cluster, stage, when):

@@ -20,7 +20,7 @@ class RedisState:
         self.dir, self.port, self.proc = os.path.join(base, 'redis'), free_port(), None
         self.settings = settings or ('--appendonly', 'yes', '--appendfsync', 'always')
         self.url = f'redis://127.0.0.1:{self.port}'
-        os.mkdir(self.dir)
+        os.makedirs(self.dir, exist_ok=True)
         self.start()
 
     def __enter__(self):

@@ -6,7 +6,7 @@ import threading
 
 from harness import BINARY, Cluster, acquire, expect_error, needs_raft, read_terminal, retry, wait_for
 from resp import RespError
-from compat_data import data_sets, differences, open_stored, speaker, with_streams
+from compat_data import data_sets, differences, open_stored, speaker, upgraded
 from test_disk import small_tmpfs
 import test_node_types
 from test_redis_state import nodes_in_redis
@@ -160,14 +160,14 @@ def but_for(expected, names):
 def check_restored(path, cluster, stage):
     restore(path, cluster)
     cluster.start()
-    kept = [(command, but_for(expected, CHANGED)) for command, expected in with_streams(stage)['ask'] if 'MEMBERS' not in command]
+    kept = [(command, but_for(expected, CHANGED)) for command, expected in upgraded(stage)['ask'] if 'MEMBERS' not in command]
     wrong = differences(cluster, {'ask': kept, 'do': []})
     assert not wrong, f'{path}: {len(wrong)} answers differ\n' + '\n'.join(wrong[:20])
 
 
 def test_what_an_earlier_release_stored_goes_through_a_backup():
     needs_raft('it is a copy of all directories')
-    for path in data_sets('three') + data_sets('one'):
+    for path in data_sets('three') + data_sets('one') + data_sets('streams'):
         old, stages = open_stored(path)
         with old, Cluster(2, start=False) as new:
             old.start()
@@ -180,7 +180,7 @@ def test_what_an_earlier_release_stored_goes_through_a_backup():
 
 def test_a_backup_that_an_earlier_release_wrote():
     needs_raft('it is a copy of all directories')
-    paths = [path for path in data_sets('three') if os.path.exists(path + '.backup')]
+    paths = [path for path in data_sets('three') + data_sets('streams') if os.path.exists(path + '.backup')]
     assert paths
     for path in paths:
         old, stages = open_stored(path)

@@ -1,19 +1,51 @@
 """The data directories of earlier releases (tests/compat) open, give the recorded replies, and accept new work."""
 from harness import Skip, wait_for, wait_raised
-from compat_data import agree, converse, data_sets, make_snapshots, restart, speaker, tags_of, with_streams
+from compat_data import agree, converse, data_sets, make_snapshots, open_stored, restart, shared_names, speaker, tags_of, upgraded
 
 
-def raise_version(cluster, stage):
-    """Checks that the data is unchanged after raising the cluster version, and after snapshots in the new format."""
+def upgrades_itself(cluster):
+    """Returns whether the cluster raises its version without CLUSTER.UPGRADE, as it does under PBFT."""
+    return 'PEER_KEYS' in cluster.nodes[0].env
+
+
+def raise_version(cluster, stage, next_stage=None):
+    """Raises the cluster version and replays `stage`. Then checks `next_stage` after snapshots in the new format and a restart.
+
+    A stage that changes nothing needs no `next_stage`.
+    """
     say = speaker(cluster.nodes[0])
-    if 'PEER_KEYS' not in cluster.nodes[0].env:  # Under PBFT the cluster raises its version by itself.
+    if not upgrades_itself(cluster):
         wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 30)
     wait_raised(cluster)
-    stage = with_streams(stage)
-    agree(cluster, stage, 'after CLUSTER.UPGRADE')
+    agree(cluster, upgraded(stage), 'after CLUSTER.UPGRADE')
     make_snapshots(say, cluster.nodes, tags_of(say, len(say('CLUSTER.GROUPS')))[:2])
     restart(cluster)
-    agree(cluster, stage, 'after CLUSTER.UPGRADE, snapshots and a restart')
+    agree(cluster, upgraded(next_stage or stage), 'after CLUSTER.UPGRADE, snapshots and a restart')
+
+
+def delete_shared_strings(cluster, stage):
+    """Checks that deleting a string leaves the stream of the same name."""
+    say, shared = speaker(cluster.nodes[0]), shared_names(stage)
+    assert shared
+    for database, name in sorted(shared):
+        say('SELECT', database)
+        messages = say('QUEUE.PEEK', name, 0, 0, 'COUNT', 10)
+        assert say('DEL', name) == 1 and say('TYPE', name) != 'string', name
+        assert messages and say('QUEUE.PEEK', name, 0, 0, 'COUNT', 10) == messages, name
+
+
+def upgrade_streams(name):
+    """Reads a data set before the upgrade, and lets its clients continue their work after it."""
+    paths = data_sets(name)
+    assert paths
+    for path in paths:
+        cluster, (stored, continued) = open_stored(path)
+        with cluster:
+            cluster.start()
+            before = upgraded(stored) if upgrades_itself(cluster) else stored
+            agree(cluster, {**before, 'do': []}, f'{path}, before CLUSTER.UPGRADE')
+            raise_version(cluster, stored, continued)
+            delete_shared_strings(cluster, continued)
 
 
 def hold_conversations(name):
@@ -38,3 +70,19 @@ def test_stored_by_a_cluster_whose_members_changed():
 
 def test_stored_under_pbft():
     hold_conversations('pbft')
+
+
+def test_streams_are_upgraded():
+    upgrade_streams('streams')
+
+
+def test_streams_are_upgraded_under_pbft():
+    upgrade_streams('streams_pbft')
+
+
+def test_streams_are_upgraded_in_a_redis_store():
+    upgrade_streams('streams_redis')
+
+
+def test_streams_are_used_before_the_upgrade():
+    hold_conversations('streams')
