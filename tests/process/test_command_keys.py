@@ -1,4 +1,4 @@
-"""COMMAND GETKEYS gives the same replies as Redis, for commands that both servers have."""
+"""COMMAND GETKEYS and COMMAND LIST give the same replies as Redis, for commands that both servers have."""
 from harness import Cluster
 from resp import Client, RespError
 from streams_compare import Redis
@@ -40,19 +40,48 @@ NOSUCH a
 """
 
 
-def keys_of(port, words):
+LIST_FILTERS = """
+nonsense
+FILTERBY
+FILTERBY PATTERN
+FILTERBY nonsense get
+SORTBY PATTERN get
+FILTERBY PATTERN get set
+FILTERBY PATTERN get FILTERBY PATTERN set
+FILTERBY ACLCAT nonsense
+FILTERBY ACLCAT all
+FILTERBY ACLCAT @string
+FILTERBY MODULE nonsense
+FILTERBY PATTERN nonsense
+FILTERBY PATTERN [
+FILTERBY PATTERN ge[t
+filterby pattern GE?
+FILTERBY PATTERN [F-H]ET
+FILTERBY PATTERN CONFIG|G*
+"""
+
+
+def reply_of(port, subcommand, words):
     with Client(port) as client:
         try:
-            return client.cmd('COMMAND', 'GETKEYS', *words)
+            return client.cmd('COMMAND', subcommand, *words)
         except RespError as error:
             return '-' + error.text
 
 
-def test_getkeys_as_redis():
+def compare(subcommand, lines):
     wrong = []
     with Redis() as redis, Cluster(1) as cluster:
-        for line in LINES.strip().splitlines():
-            theirs, ours = keys_of(redis.port, line.split()), keys_of(cluster.nodes[0].resp, line.split())
+        for line in lines.strip().splitlines():
+            theirs, ours = (reply_of(port, subcommand, line.split()) for port in (redis.port, cluster.nodes[0].resp))
             if theirs != ours:
                 wrong.append(f'{line}\n    Redis:   {theirs}\n    Synaxis: {ours}')
     assert not wrong, '\n'.join(wrong)
+
+
+def test_getkeys_as_redis():
+    compare('GETKEYS', LINES)
+
+
+def test_list_filters_as_redis():
+    compare('LIST', LIST_FILTERS)

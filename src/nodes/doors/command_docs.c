@@ -191,10 +191,15 @@ static void command_list_some(struct call *c)
         call_error(c, "ERR", "syntax error");
         return;
     }
+    struct buf lower = {0}; /* Redis ignores the case of the pattern. */
+    for (size_t i = 0; i < c->argv[4].len; i++) {
+        uint8_t ch = c->argv[4].ptr[i];
+        buf_put_u8(&lower, (uint8_t)(ch >= 'A' && ch <= 'Z' ? ch + 32 : ch));
+    }
     for (uint32_t i = 0; pattern && i < k->n; i++) {
         char name[ENTRY_NAME_MAX];
         access_entry_name(&k->entries[i], name);
-        if (glob_match(c->argv[4], slice_str(name))) {
+        if (glob_match(buf_slice(&lower), slice_str(name))) {
             resp_bulk_str(&names, name);
             n++;
         }
@@ -202,6 +207,7 @@ static void command_list_some(struct call *c)
     resp_array(c->reply, n);
     buf_append_slice(c->reply, buf_slice(&names));
     buf_fini(&names);
+    buf_fini(&lower);
 }
 
 static void command_list(struct call *c)
