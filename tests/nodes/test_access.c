@@ -6,9 +6,11 @@
 #include "nodes/access/access_machine.h"
 #include "nodes/access/password.h"
 #include "nodes/access/rights.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/doors/access_check.h"
 #include "utils/glob.h"
+#include "utils/limits.h"
 #include "utils/prng.h"
 
 #include <setjmp.h>
@@ -295,10 +297,11 @@ static enum access_result change(struct access_machine *m, uint64_t index, uint6
     struct request_id req;
     access_table_put(&put, slice_str(name), slice_str(line));
     access_op_encode((struct request_id){7, seq}, version, &put, NULL, &op);
-    enum access_result r = access_machine_apply(m, index, buf_slice(&op), &req);
+    enum access_result r = access_machine_apply(m, CLUSTER_VERSION_NEWEST, index, buf_slice(&op), &req);
     assert_int_equal(req.seq, seq);
     for (size_t cut = 0; cut < op.len; cut++) {
-        assert_int_equal(access_machine_apply(m, index + 1, slice_of(op.ptr, cut), &req), ACCESS_BAD);
+        assert_int_equal(access_machine_apply(m, CLUSTER_VERSION_NEWEST, index + 1, slice_of(op.ptr, cut), &req),
+                         ACCESS_BAD);
     }
     access_table_fini(&put);
     buf_fini(&op);
@@ -325,6 +328,47 @@ static void test_a_change_needs_the_current_version(void **state)
     assert_true(copy.digest == m.digest);
     access_machine_fini(&m);
     access_machine_fini(&copy);
+}
+
+/* Applies a change that first deletes the user `drop`, if given, and then gives `name` rules of `line_bytes` bytes. */
+static enum access_result resize(struct access_machine *m, uint32_t cluster_version, const char *drop, const char *name,
+                                 size_t line_bytes)
+{
+    static const uint8_t line[LIMIT_USERS_BYTES];
+    struct access_table puts = {0}, drops = {0};
+    struct buf op = {0};
+    struct request_id req;
+    uint64_t index = m->table.version + 1;
+    access_table_put(&puts, slice_str(name), slice_of(line, line_bytes));
+    if (drop != NULL) {
+        access_table_put(&drops, slice_str(drop), SLICE_LIT("-"));
+    }
+    access_op_encode((struct request_id){7, index}, m->table.version, &puts, &drops, &op);
+    enum access_result result = access_machine_apply(m, cluster_version, index, buf_slice(&op), &req);
+    access_table_fini(&puts);
+    access_table_fini(&drops);
+    buf_fini(&op);
+    return result;
+}
+
+static void test_a_full_table_accepts_changes_that_fit(void **state)
+{
+    (void)state;
+    enum { HALF = LIMIT_USERS_BYTES / 2 - 1, OLDER = FEATURE_ENGINE - 1 };
+    struct access_machine m = {0};
+    assert_int_equal(resize(&m, OLDER, NULL, "a", HALF), ACCESS_DONE);
+    assert_int_equal(resize(&m, OLDER, NULL, "b", HALF), ACCESS_DONE);
+    assert_int_equal(m.table.bytes, LIMIT_USERS_BYTES);
+    /* Replicas that run an older release refuse this deletion, so the older cluster version must refuse it too. */
+    assert_int_equal(resize(&m, OLDER, "a", "a", 0), ACCESS_TOO_LARGE);
+    assert_int_equal(resize(&m, FEATURE_ENGINE, NULL, "c", 1), ACCESS_TOO_LARGE);
+    assert_int_equal(resize(&m, FEATURE_ENGINE, NULL, "a", HALF + 1), ACCESS_TOO_LARGE);
+    assert_int_equal(resize(&m, FEATURE_ENGINE, "a", "a", HALF + 1), ACCESS_TOO_LARGE); /* "a" is freed only once. */
+    assert_int_equal(resize(&m, FEATURE_ENGINE, NULL, "a", HALF), ACCESS_DONE);
+    assert_int_equal(resize(&m, FEATURE_ENGINE, "a", "c", HALF), ACCESS_DONE);
+    assert_int_equal(resize(&m, FEATURE_ENGINE, "b", "b", 0), ACCESS_DONE);
+    assert_int_equal(m.table.bytes, HALF + 1);
+    access_machine_fini(&m);
 }
 
 static void test_users_outlive_the_process(void **state)
@@ -359,6 +403,7 @@ int main(void)
                                        cmocka_unit_test(test_each_console_view_has_a_permission),
                                        cmocka_unit_test(test_passwords_match_their_hashes),
                                        cmocka_unit_test(test_a_change_needs_the_current_version),
+                                       cmocka_unit_test(test_a_full_table_accepts_changes_that_fit),
                                        cmocka_unit_test(test_users_outlive_the_process)};
     catalogue = access_catalogue_new();
     int failed = cmocka_run_group_tests_name("access", tests, NULL, NULL);

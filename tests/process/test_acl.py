@@ -470,3 +470,21 @@ def test_the_manuals_examples_do_what_they_say():
             client.cmd('ACL', 'SETUSER', 'u', 'reset', *rules.split())
             assert client.cmd('ACL', 'DRYRUN', 'u', *allowed.split()) == 'OK', what
             assert not refused or 'no permissions' in client.cmd('ACL', 'DRYRUN', 'u', *refused.split()), what
+
+
+def test_a_user_can_be_deleted_from_a_full_table():
+    needs_one_program('older cluster versions refuse the deletion')
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        name, rule = 'n' * 100, '~' + 'k' * 60000
+        retry(client.cmd, 'ACL', 'SETUSER', name, rule)
+        users, size = 0, len(rule)
+        while size > 1:
+            try:
+                client.cmd('ACL', 'SETUSER', f'user{users}', rule[:size])
+                users += 1
+            except RespError as error:
+                assert error.word == 'LIMIT', error.text
+                size //= 2
+        assert client.cmd('ACL', 'DELUSER', name) == 1
+        assert client.cmd('ACL', 'SETUSER', name, rule) == 'OK'

@@ -2,6 +2,7 @@
  * never been changed is empty, so that releases without users can read the group's snapshot. */
 #include "nodes/access/access_machine.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 
@@ -50,6 +51,25 @@ static bool is_well_formed(struct reader r, uint32_t n, size_t *bytes)
     return reader_done(&r);
 }
 
+/* Returns true if the table is within its limit after the `n` well-formed rows have been applied. The rows are
+ * collected in tables, so that a name that occurs twice counts once. */
+static bool fits_after(const struct access_table *t, struct reader r, uint32_t n)
+{
+    struct access_table removed = {0}, added = {0};
+    for (uint32_t i = 0; i < n && added.bytes <= LIMIT_USERS_BYTES; i++) {
+        slice_t name = reader_bytes(&r);
+        const struct access_row *row = access_table_find(t, name);
+        if (row != NULL) {
+            access_table_put(&removed, name, buf_slice(&row->line));
+        }
+        access_table_put(&added, name, reader_bytes(&r));
+    }
+    bool fits = t->bytes - removed.bytes + added.bytes <= LIMIT_USERS_BYTES;
+    access_table_fini(&removed);
+    access_table_fini(&added);
+    return fits;
+}
+
 static void encode(const struct access_machine *m, struct buf *out)
 {
     access_table_encode(&m->table, out);
@@ -68,7 +88,8 @@ static void update_digest(struct access_machine *m)
     buf_fini(&all);
 }
 
-enum access_result access_machine_apply(struct access_machine *m, uint64_t index, slice_t op, struct request_id *req)
+enum access_result access_machine_apply(struct access_machine *m, uint32_t cluster_version, uint64_t index, slice_t op,
+                                        struct request_id *req)
 {
     struct reader r = reader_of(op);
     req->origin = reader_u64(&r);
@@ -85,7 +106,8 @@ enum access_result access_machine_apply(struct access_machine *m, uint64_t index
     if (version != m->table.version) {
         return ACCESS_CONFLICT;
     }
-    if (bytes > LIMIT_USERS_BYTES) {
+    /* Older cluster versions decide by the upper bound alone, so they may even refuse a deletion. */
+    if (bytes > LIMIT_USERS_BYTES && (cluster_version < FEATURE_ENGINE || !fits_after(&m->table, r, n))) {
         return ACCESS_TOO_LARGE;
     }
     for (uint32_t i = 0; i < n; i++) {

@@ -34,12 +34,13 @@ void access_op_encode(struct request_id req, uint64_t version, const struct acce
 enum access_result {
     ACCESS_DONE,
     ACCESS_CONFLICT,  /* The table has changed since the requester read it. */
-    ACCESS_TOO_LARGE, /* The table could exceed LIMIT_USERS_BYTES. */
+    ACCESS_TOO_LARGE, /* The table would exceed LIMIT_USERS_BYTES. */
     ACCESS_BAD        /* The operation is malformed. */
 };
 /* Applies the operation in the entry at `index`, and stores its request ID in *req. The table changes only if the
  * result is ACCESS_DONE. A retry of a recent request also returns ACCESS_DONE, and changes nothing. */
-enum access_result access_machine_apply(struct access_machine *m, uint64_t index, slice_t op, struct request_id *req);
+enum access_result access_machine_apply(struct access_machine *m, uint32_t cluster_version, uint64_t index, slice_t op,
+                                        struct request_id *req);
 
 /* Starts a snapshot by encoding the whole state at once. */
 void access_machine_snapshot_begin(struct access_machine *m);

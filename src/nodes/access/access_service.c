@@ -103,7 +103,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
 {
     struct request_id req;
     struct buf reply = {0};
-    switch (access_machine_apply(g->machine[SERVICE_ACCESS], e->index, e->op, &req)) {
+    switch (access_machine_apply(g->machine[SERVICE_ACCESS], g->cluster_version, e->index, e->op, &req)) {
     case ACCESS_DONE:
         resp_int(&reply, 1);
         break;

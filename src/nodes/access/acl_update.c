@@ -79,7 +79,7 @@ static void on_written(struct node *n, struct request *r, struct reply a)
     if (update == NULL) {
         return;
     }
-    if (a.kind != REPLY_RESULT) {
+    if (a.kind != REPLY_RESULT || a.bytes.ptr[0] == '-') { /* The state machine's result may be a LIMIT error. */
         finish(n, update, a.bytes);
     } else if (slice_eq(a.bytes, SLICE_LIT(":1\r\n"))) {
         update->until_ms = n->now_ms + n->opt.request_timeout_ms;
