@@ -8,6 +8,7 @@
 #include "sim_internal.h"
 
 #include "consensus/protocol.h"
+#include "nodes/base_node/groups.h"
 
 enum { HISTORY = 64, PAYLOAD_MAX = 2048, FORGERIES_PER_MILLION = 300000, MESSAGES_PER_MILLION = 60000, KINDS = 40 };
 
@@ -24,9 +25,9 @@ static uint64_t forged;
 
 static bool record_committed(struct replica *r, struct entry *out)
 {
-    /* The prefix of an ENTRY_REQUEST: 13 bytes that identify the request, then its Unix time
+    /* The prefix of an ENTRY_REQUEST: 13 bytes that identify the request, its Unix time, and its log time
      * (nodes/base_node/groups.h). */
-    enum { REQUESTER_BYTES = 13 + 8 };
+    enum { REQUESTER_BYTES = 13 + 8 + ENTRY_TIME_BYTES };
     bool has_output = PBFT.take_committed(r, out);
     if (has_output && out->type == ENTRY_REQUEST && out->payload.len > REQUESTER_BYTES + 1 &&
         out->payload.len <= PAYLOAD_MAX) {
