@@ -179,16 +179,6 @@ bool queue_fence_load(struct queue_sm *sm, struct reader *r)
     return ok;
 }
 
-bool queue_fences_load(struct queue_sm *sm, struct reader *r)
-{
-    uint32_t n = reader_u32(r);
-    bool ok = sm->fences.n == 0;
-    for (uint32_t i = 0; ok && r->ok && i < n; i++) {
-        ok = queue_fence_load(sm, r);
-    }
-    return ok && reader_done(r) && sm->fences.n == n;
-}
-
 void queue_fences_check(const struct queue_sm *sm)
 {
     uint64_t bytes = 0;

@@ -271,15 +271,3 @@ bool ids_whole(const struct id_index *ix, uint64_t floor, uint64_t end)
     uint64_t first = 0;
     return floor == end || (ids_covered(ix, &first) == end && first <= floor);
 }
-
-bool ids_load(struct id_index *ix, uint64_t floor, uint64_t end, struct reader *r)
-{
-    uint32_t n = reader_u32(r);
-    for (uint32_t i = 0; i < n && r->ok; i++) {
-        struct gap gap;
-        if (!ids_load_block(ix, r) || (ix->blocks.len > 1 && ids_gap(ix, ix->blocks.len - 1, &gap))) {
-            return false;
-        }
-    }
-    return r->ok && ids_whole(ix, floor, end);
-}

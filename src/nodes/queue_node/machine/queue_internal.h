@@ -318,7 +318,6 @@ void ids_fini(struct id_index *ix);
 void ids_save(const struct id_index *ix, struct buf *out);
 void ids_save_block(const struct id_block *b, struct buf *out);
 void ids_release(struct id_index *ix);         /* blocks that were trimmed while blocks.keep was set go */
-bool ids_load(struct id_index *ix, uint64_t floor, uint64_t end, struct reader *r);
 bool ids_load_block(struct id_index *ix, struct reader *r);
 bool ids_whole(const struct id_index *ix, uint64_t floor, uint64_t end);
 uint64_t ids_covered(const struct id_index *ix, uint64_t *first); /* end of what is covered; 0: nothing */
@@ -363,7 +362,6 @@ void queue_fences_drop(struct queue_sm *sm, uint64_t topic);
 void queue_fences_init(struct queue_sm *sm);
 void queue_fences_fini(struct queue_sm *sm);
 void queue_fences_save(const struct queue_sm *sm, struct buf *out);
-bool queue_fences_load(struct queue_sm *sm, struct reader *r);
 bool queue_fence_load(struct queue_sm *sm, struct reader *r);
 void queue_fences_check(const struct queue_sm *sm);
 

@@ -23,6 +23,8 @@ void queue_views_close(struct queue_sm *sm);                    /* nobody needs 
 /* queue_snapshot_load.c: records that queue_snapshot_write.c writes. */
 bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r);
 bool queue_load_complete(struct queue_sm *sm);                  /* before a record that begins something new */
+/* legacy/snapshots/queue_v1.c: loads a PARTITION, POSITION or FENCES record. Returns false if it is malformed. */
+bool queue_v1_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r);
 /* queue_restore.c: shared with queue_snapshot_load.c. */
 bool load_state(struct queue_sm *sm, struct pend *r, uint8_t state, struct consumer *c, struct reader *in);
 bool load_mark(struct partition *p, struct reader *r);
