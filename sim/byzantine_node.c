@@ -2,18 +2,26 @@
  * right to make. It also occasionally drops an outgoing message, replaces it with an old one, or corrupts it for one
  * recipient.
  *
- * The forged operations are copies of committed ones: unchanged, with another operation kind, or with one bit flipped.
- * They are signed with the node's own key, so PBFT accepts them. The services must reject them (`authorize` in
- * nodes/service.h), and the lock, queue and cache checkers verify that they had no effect. */
+ * The forged operations are copies of those that other nodes committed: unchanged, with another operation kind, or with
+ * one bit flipped. They are signed with the node's own key, so PBFT accepts them. The services must reject them
+ * (`authorize` in nodes/service.h), and the lock, queue and cache checkers verify that they had no effect.
+ *
+ * A forgery never carries the node's own origin. That would make it a valid request, which any client of the node could
+ * send, and the checkers would report its effect because no simulated client asked for it. */
 #include "sim_internal.h"
 
 #include "consensus/protocol.h"
 #include "nodes/base_node/groups.h"
+#include "nodes/base_node/routing/request_origin.h"
 
 enum { HISTORY = 64, PAYLOAD_MAX = 2048, FORGERIES_PER_MILLION = 300000, MESSAGES_PER_MILLION = 60000, KINDS = 40 };
 
 static struct protocol forger;
 static struct prng rng;
+static node_id_t self;
+/* The byte of this node's origins that holds its slot, without the lowest bit. It is 0 until the node has committed a
+ * request. */
+static uint8_t own_slot_byte;
 static struct buf seen_ops[HISTORY]; /* Each holds a service byte and an operation. */
 static uint32_t n_seen_ops;
 static struct {
@@ -23,19 +31,39 @@ static struct {
 static uint32_t n_sent;
 static uint64_t forged;
 
+static struct replica *create(const struct consensus_options *o, const struct consensus_recovered *r, uint64_t now_ms)
+{
+    self = o->self;
+    return PBFT.create(o, r, now_ms);
+}
+
 static bool record_committed(struct replica *r, struct entry *out)
 {
     /* The prefix of an ENTRY_REQUEST: 13 bytes that identify the request, its Unix time, and its log time
      * (nodes/base_node/groups.h). */
     enum { REQUESTER_BYTES = 13 + 8 + ENTRY_TIME_BYTES };
     bool has_output = PBFT.take_committed(r, out);
-    if (has_output && out->type == ENTRY_REQUEST && out->payload.len > REQUESTER_BYTES + 1 &&
-        out->payload.len <= PAYLOAD_MAX) {
+    if (!has_output || out->type != ENTRY_REQUEST || out->payload.len <= REQUESTER_BYTES + 1) {
+        return has_output;
+    }
+    struct reader prefix = reader_of(out->payload);
+    if (reader_u32(&prefix) == self) {
+        own_slot_byte = (uint8_t)(origin_make(reader_u8(&prefix), 0) >> 32);
+    } else if (out->payload.len <= PAYLOAD_MAX) {
         struct buf *b = &seen_ops[n_seen_ops++ % HISTORY];
         buf_clear(b);
         buf_append(b, out->payload.ptr + REQUESTER_BYTES, out->payload.len - REQUESTER_BYTES);
     }
     return has_output;
+}
+
+/* Flips a random bit, unless that could turn another node's origin into this node's. */
+static void flip_bit(uint8_t *byte)
+{
+    uint8_t flipped = *byte ^ (uint8_t)(1u << prng_below(&rng, 8));
+    if (own_slot_byte != 0 && (flipped & ~1u) != own_slot_byte) {
+        *byte = flipped;
+    }
 }
 
 static void forge(struct replica *r, uint64_t now_ms)
@@ -51,7 +79,7 @@ static void forge(struct replica *r, uint64_t now_ms)
         op[1] = (uint8_t)prng_below(&rng, KINDS);
         break;
     case 1:
-        op[prng_below(&rng, from->len)] ^= (uint8_t)(1u << prng_below(&rng, 8));
+        flip_bit(&op[prng_below(&rng, from->len)]);
         break;
     default:
         break;
@@ -105,7 +133,9 @@ static bool take_corrupted_msg(struct replica *r, struct consensus_msg *out)
 
 const struct protocol *sim_byzantine_protocol(uint64_t seed)
 {
+    own_slot_byte = 0;
     forger = PBFT;
+    forger.create = create;
     forger.propose = propose_and_forge;
     forger.take_committed = record_committed;
     forger.take_msg = take_corrupted_msg;
