@@ -101,6 +101,9 @@ enum sim_canary {
 /* Which replica of group 0 is given another state than the others (check_divergence.c). */
 enum sim_diverge { DIVERGE_NOBODY, DIVERGE_LEADER, DIVERGE_FOLLOWER };
 
+/* The KEYSPACE of the cluster. By default it depends on the seed. */
+enum sim_keyspace { SIM_KEYSPACE_DRAWN, SIM_KEYSPACE_SINGLE, SIM_KEYSPACE_SHARDED };
+
 enum sim_work { SIM_WORK_LOCKS = 1, SIM_WORK_QUEUES, SIM_WORK_BOTH, SIM_WORK_CACHE, SIM_WORK_ALL, SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS };
 
 struct sim_options {
@@ -122,6 +125,7 @@ struct sim_options {
     uint32_t acts;         /* bit per act */
     enum sim_canary canary;
     enum sim_diverge diverge;
+    enum sim_keyspace keyspace;
 };
 
 struct sim_result {

@@ -58,8 +58,9 @@ static void replay_text(const struct sim_options *o, const char *mutant, char *o
             snprintf(acts + strlen(acts), sizeof acts - strlen(acts), "%s%s", acts[0] ? "," : " --operators ", act_name((enum sim_act)a));
         }
     }
-    snprintf(out, size, "replay: synaxis sim --seed %llu --nodes %u --groups %u --clients %u --seconds %u%s%s%s%s%s%s%s --trace   (commit %s)\n",
+    snprintf(out, size, "replay: synaxis sim --seed %llu --nodes %u --groups %u --clients %u --seconds %u%s%s%s%s%s%s%s%s --trace   (commit %s)\n",
              (unsigned long long)o->seed, o->nodes, o->groups, o->clients, o->seconds, o->types ? " --types" : "", o->lite ? " --lite" : "", o->ample ? " --ample" : "", WORKS[o->work],
+             o->keyspace == SIM_KEYSPACE_DRAWN ? "" : o->keyspace == SIM_KEYSPACE_SINGLE ? " --keyspace single" : " --keyspace sharded",
              o->acts_given && acts[0] == '\0' ? " --operators none" : acts, mutant ? " --mutant " : "", mutant ? mutant : "", SIM_COMMIT);
 }
 
@@ -67,7 +68,7 @@ static void print_usage(FILE *f)
 {
     fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
-          "                   [--operators act,...]\n"
+          "                   [--operators act,...] [--keyspace single|sharded]\n"
           "                   [--diverge leader|follower]\n"
           "                   [--twice] [--canary sync-lie] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
@@ -174,6 +175,9 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     } else if (strcmp(a, "--consensus") == 0) {
         c->o.protocol = consensus_protocol(v);
         return c->o.protocol != NULL ? NULL : "--consensus takes raft or pbft";
+    } else if (strcmp(a, "--keyspace") == 0) {
+        c->o.keyspace = strcmp(v, "single") == 0 ? SIM_KEYSPACE_SINGLE : SIM_KEYSPACE_SHARDED;
+        return c->o.keyspace == SIM_KEYSPACE_SINGLE || strcmp(v, "sharded") == 0 ? NULL : "--keyspace takes single or sharded";
     } else if (strcmp(a, "--seconds") == 0) {
         c->o.seconds = (uint32_t)strtoul(v, NULL, 10);
     } else if (strcmp(a, "--jobs") == 0) {

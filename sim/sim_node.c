@@ -16,6 +16,7 @@
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/service.h"
+#include "utils/hash.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -46,6 +47,18 @@ void sim_node_settings(struct prng *g, struct node_options *o)
     o->loose_locks = (uint32_t)prng_range(g, 0, 5);
 }
 
+/* Half of the seeds leave KEYSPACE unset on most nodes, so that they negotiate the single layout and learn it again after losing
+ * a disk. Runs that upgrade from an older program are sharded, because that program knows no other layout. */
+static enum keyspace_setting keyspace_of(const struct sim *s, const struct sim_node *n)
+{
+    uint64_t drawn = hash_u64(s->o.seed);
+    bool single = s->o.keyspace == SIM_KEYSPACE_DRAWN ? drawn % 2 == 0 : s->o.keyspace == SIM_KEYSPACE_SINGLE;
+    if (!single || s->on[FAULT_OP_UPGRADE]) {
+        return KEYSPACE_SHARDED;
+    }
+    return drawn / 2 % 16 == n->index ? KEYSPACE_SINGLE : KEYSPACE_UNSET;
+}
+
 static void options_fill(struct sim *s, struct sim_node *n)
 {
     struct node_options *o = &n->opt;
@@ -53,6 +66,7 @@ static void options_fill(struct sim *s, struct sim_node *n)
     o->protocol = s->o.protocol;
     o->self = n->index + 1;
     o->groups = s->n_groups;
+    o->keyspace = keyspace_of(s, n);
     o->virtual_nodes = 16;
     o->heartbeat_ms = 50;
     o->first_term = s->first_term;

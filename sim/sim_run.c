@@ -123,6 +123,7 @@ uint64_t sim_faults_off(const struct sim_options *o)
 {
     uint64_t members = 1ull << FAULT_OP_TRANSFER | 1ull << FAULT_OP_REMOVE | 1ull << FAULT_OP_UPGRADE;
     uint64_t older = o->work == SIM_WORK_STREAMS ? 1ull << FAULT_OP_UPGRADE : 0; /* an older cluster's streams are no keys */
+    older |= o->keyspace == SIM_KEYSPACE_SINGLE ? 1ull << FAULT_OP_UPGRADE : 0; /* Older programs are always sharded. */
     return o->faults_off | older | (consensus_is_bft(o->protocol) ? members : 0);
 }
 

@@ -207,7 +207,11 @@ static bool read_groups(struct cli *c, struct resp_client *client, struct view *
         return false;
     }
     for (uint32_t i = 0; i < n; i++) {
-        read_group(view, asked, take_value(&r));
+        slice_t row = take_value(&r);
+        read_group(view, asked, row);
+        if (view->keyspace[0] == '\0' || strcmp(view->keyspace, "pending") == 0) {
+            copy_text(row, "keyspace", view->keyspace, sizeof view->keyspace);
+        }
     }
     return true;
 }
@@ -403,11 +407,12 @@ static void print_json(const struct cli *c, const struct view *view)
 {
     struct buf b;
     buf_init(&b);
-    resp_map(&b, 6);
+    resp_map(&b, 7);
     put_json_text(&b, "verdict", view->verdict);
     put_json_number(&b, "nodes_up", view->n_up);
     put_json_number(&b, "groups_led", view->n_led);
     put_json_number(&b, "largest_lag", view->worst_lag);
+    put_json_text(&b, "keyspace", view->keyspace);
     resp_bulk_str(&b, "nodes");
     resp_array(&b, view->n_members);
     for (uint32_t i = 0; i < view->n_members; i++) {
@@ -450,6 +455,9 @@ static void print_view(const struct cli *c, const struct view *view)
     print_members(c, view);
     fputc('\n', c->out);
     print_groups(c, view);
+    if (view->keyspace[0] != '\0') {
+        fprintf(c->out, "\nKEYSPACE=%s\n", view->keyspace);
+    }
 }
 
 static int show_once(struct cli *c)

@@ -53,6 +53,8 @@ struct view {
     uint64_t worst_lag;
     /* True if NODE_TYPE restricts some node or group to a subset of the services (locks, queues and the cache). */
     bool typed;
+    /* The cluster's KEYSPACE; empty if no node has reported it. */
+    char keyspace[16];
     /* The one-line summary that is printed first. */
     char verdict[400];
 };

@@ -4,6 +4,7 @@
 
 #include "io/files_overlay.h"
 #include "io/server.h"
+#include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/recovery/reseed.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
@@ -28,7 +29,8 @@ static bool load_fixed_settings(struct offline_node *o, uint32_t groups, slice_t
     slice_t creation_settings = cluster_meta_creation_settings(cluster_meta);
     creation_settings = creation_settings.len > 0 ? creation_settings : buf_slice(&lines);
     ok = ok && config_adopt_fixed(&o->config, creation_settings, error) &&
-         (reseed == NULL || config_adopt_fixed(reseed, creation_settings, error));
+         (reseed == NULL || (config_adopt_fixed(reseed, creation_settings, error) &&
+                             config_adopt_fixed(reseed, keyspace_layout_line(creation_settings), error)));
     buf_fini(&lines);
     return ok;
 }

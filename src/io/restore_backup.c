@@ -8,6 +8,7 @@
 #include "io/reseed_common.h"
 #include "io/staged_store.h"
 #include "io/server.h"
+#include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/observability/inspection.h"
 #include "nodes/base_node/recovery/reseed.h"
 #include "nodes/base_node/recovery/node_restore.h"
@@ -256,12 +257,14 @@ int restore_backup(const char *file, int n, char *const *settings, struct buf *r
     }
     umask(077);
     int code = server_settings(n, settings, &s.config, error) ? check_file(&s) : EXIT_USAGE;
-    if (code == 0 && !config_adopt_fixed(&s.config, buf_slice(&s.creation_settings), error)) {
+    slice_t created = buf_slice(&s.creation_settings);
+    if (code == 0 && !(config_adopt_fixed(&s.config, created, error) &&
+                       config_adopt_fixed(&s.config, keyspace_layout_line(created), error))) {
         code = EXIT_USAGE;
     }
     if (code == 0) {
         server_node_options(&s.config, &s.options);
-        node_reseed_options(&s.options, buf_slice(&s.creation_settings));
+        node_reseed_options(&s.options, created);
         code = build_store(&s);
     }
     if (code == 0) {

@@ -151,6 +151,7 @@ static int take_created(struct server *sv)
     int code = 0;
     bool typed = consensus_is_bft(consensus_protocol(config_text(&sv->config, SETTING_CONSENSUS_TYPE))) && sv->config.values[SETTING_NODE_TYPE].source != FROM_DEFAULT;
     if (created.len > 0 && (!config_adopt_fixed(&sv->config, created, &error) ||
+                            !config_adopt_fixed(&sv->config, cluster_meta_keyspace_setting(buf_slice(&known)), &error) ||
                             (typed && !node_types_compatible(created, (uint32_t)config_number(&sv->config, SETTING_NODE_TYPE), &error)))) {
         fputs("synaxis: this data directory cannot be used: ", stderr);
         fprintf(stderr, "%.*s\n", (int)error.len, (const char *)error.ptr);
@@ -321,6 +322,16 @@ static void give_up(struct server *sv)
     }
 }
 
+/* A sharded cluster stores no KEYSPACE line, so only the node can tell its directory from one that has no layout yet. */
+static int check_keyspace(struct server *sv)
+{
+    struct buf error = {0};
+    buf_append_str(&error, "this data directory cannot be used: ");
+    int code = config_adopt_fixed(&sv->config, node_keyspace_setting(sv->shell->node), &error) ? 0 : say(&error, EXIT_DATA);
+    buf_fini(&error);
+    return code;
+}
+
 static int server_run(struct server *sv)
 {
     sv->shell = calloc(1, sizeof *sv->shell);
@@ -347,6 +358,7 @@ static int server_run(struct server *sv)
     sv->options.clients_max = sv->clients_max;
     sv->shell->node = node_new(&sv->options, &sv->recovered, shell_now_ms(sv->shell), shell_wall_ms());
     int code = server_restore(sv);
+    code = code ? code : check_keyspace(sv);
     code = code ? code : server_open_users(sv);
     code = code ? code : server_listen(sv);
     store_backend_set_phase(&sv->at, code == 0 ? BACKEND_RUNNING : BACKEND_STOPPING);

@@ -52,6 +52,8 @@ void server_node_options(const struct config *c, struct node_options *o)
         o->members[i].peer_port = c->members[i].port;
     }
     o->groups = (uint32_t)config_number(c, SETTING_GROUPS);
+    o->keyspace = strcmp(config_text(c, SETTING_KEYSPACE), "single") == 0 ? KEYSPACE_SINGLE : KEYSPACE_SHARDED;
+    o->keyspace = c->values[SETTING_KEYSPACE].source == FROM_DEFAULT ? KEYSPACE_UNSET : o->keyspace;
     o->replication_factor = (uint32_t)config_number(c, SETTING_REPLICATION_FACTOR);
     o->virtual_nodes = (uint32_t)config_number(c, SETTING_VIRTUAL_NODES);
     o->services = (uint32_t)config_number(c, SETTING_NODE_TYPE);

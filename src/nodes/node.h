@@ -175,6 +175,9 @@ struct node_member {
     uint32_t services;                  /* its NODE_TYPE as the cluster has it (base_node/membership/node_types.h); 0: not known yet */
 };
 
+/* The KEYSPACE setting. A node on which it is unset follows its cluster, and prefers single for a new one. */
+enum keyspace_setting { KEYSPACE_SHARDED, KEYSPACE_SINGLE, KEYSPACE_UNSET };
+
 struct node_options {
     const struct protocol *protocol;  /* how replicas agree; NULL: RAFT */
     const struct pbft_crypto *crypto; /* for a protocol that needs it: this node's key and all public ones; outlives the node */
@@ -185,6 +188,7 @@ struct node_options {
     uint32_t n_members;               /* CLUSTER_NODES, self included */
     struct node_member members[NODE_MEMBERS_MAX];
     uint32_t groups;
+    enum keyspace_setting keyspace;
     uint32_t replication_factor;      /* voters per group, when there are as many members */
     uint32_t version_max;               /* newest rules that this node knows (base_node/membership/cluster_version.h); 0: the program's newest */
     uint32_t virtual_nodes;
@@ -237,8 +241,12 @@ struct store_recovery;
 struct node;
 /* `created` in the bytes that EF_CLUSTER_META wrote; empty when there is none. */
 slice_t cluster_meta_creation_settings(slice_t known);
+/* Like node_keyspace_setting, but from those bytes alone. Also returns nothing for a cluster version before 5. */
+slice_t cluster_meta_keyspace_setting(slice_t known);
 
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms, uint64_t wall_ms);
+/* Returns the keyspace layout of the node's cluster as a NAME=value line, or nothing if it belongs to no cluster yet. */
+slice_t node_keyspace_setting(const struct node *n);
 /* Between node_new and the first step: the pieces of each recovered group's newest snapshot, in order, then end. False: bad. */
 bool node_restore_piece(struct node *n, uint32_t group, slice_t piece);
 bool node_restore_end(struct node *n, uint32_t group);

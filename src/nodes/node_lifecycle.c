@@ -86,7 +86,8 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     map_init(&n->requests);
     wheel_init(&n->wheel, now_ms);
     metrics_init(&n->metrics);
-    n->version_too_old = !node_types_init(n, cluster_meta_creation_settings(buf_slice(&recovered->cluster_meta)));
+    slice_t stored_settings = cluster_meta_creation_settings(buf_slice(&recovered->cluster_meta));
+    n->version_too_old = !node_types_init(n, stored_settings);
     n->doors = doors_new(n);
     n->dirty = xcalloc(o->groups, sizeof *n->dirty);
     n->dirty_next = xcalloc(o->groups, sizeof *n->dirty_next);
@@ -106,6 +107,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
         n->fresh = n->fresh && !rejoin_remembers(&recovered->groups[i]);
     }
     bootstrap_start(n, !n->fresh);
+    keyspace_layout_init(n, stored_settings);
     for (uint32_t i = 0; i < o->groups && !n->fresh; i++) {
         node_recover_group(n, &n->groups[i], &recovered->groups[i]);
     }

@@ -112,6 +112,7 @@ struct node {
     struct divergence divergence;
     struct costly_entries costly;
     struct service_layout layout; /* which groups run which services */
+    struct keyspace_layout keyspace_layout;
     /* The earliest time at which this node announces its NODE_TYPE to its peers again, if the cluster has not recorded
      * it yet. */
     uint64_t types_announce_ms;
@@ -199,6 +200,18 @@ void node_entropy(struct node *n, void *out, size_t bytes);
 static inline struct group_span node_groups_of(const struct node *n, uint8_t service)
 {
     return n->layout.groups_of[service];
+}
+/* Returns the rule by which a service distributes its names over its groups. */
+static inline enum name_spread node_name_spread(const struct node *n, uint8_t service)
+{
+    return n->keyspace_layout.single ? SPREAD_DATABASES : n->layout.spread_of[service];
+}
+/* Returns the group in which a service stores a key, a lock or the first partition of a topic. `name` includes its
+ * database prefix. */
+static inline uint32_t node_name_group(const struct node *n, uint8_t service, slice_t name)
+{
+    struct group_span span = node_groups_of(n, service);
+    return span.first + name_place(node_name_spread(n, service), name, span.count);
 }
 /* Emits a log line, truncated to 511 bytes. Outside a step the line is dropped. */
 void node_log(struct node *n, enum log_level level, struct log_about about, const char *fmt, ...)

@@ -16,6 +16,7 @@
 #include "consensus/consensus.h"
 #include "nodes/base_node/routing/reply.h"
 #include "utils/buf.h"
+#include "utils/hash_ring.h"
 #include "utils/slice.h"
 
 struct conn;
@@ -260,9 +261,10 @@ enum space_need { SPACE_CONSUMES, SPACE_FREES, SPACE_NONE };
  * every replica can propose entries, so "the leader" below means every replica. */
 struct service {
     const char *name;
-    const char *node_type; /* The NODE_TYPE of the nodes that serve it; NULL: all nodes do. */
-    uint8_t id;            /* The first byte of its entries and requests, and its index in machine[] and priv[]. */
-    uint8_t extra_ids[4];  /* Further first bytes that it owns, padded with 0. */
+    const char *node_type;   /* The NODE_TYPE of the nodes that serve it; NULL: all nodes do. */
+    uint8_t id;              /* The first byte of its entries and requests, and its index in machine[] and priv[]. */
+    uint8_t extra_ids[4];    /* Further first bytes that it owns, padded with 0. */
+    enum name_spread spread; /* How it distributes its names over its groups with KEYSPACE=sharded. */
     const struct machine_ops *machine;
     const struct service_api *api;   /* Its commands and routes; NULL: it has none. */
     const struct txn_ops *txn_ops;   /* NULL: its commands cannot be part of a transaction. */

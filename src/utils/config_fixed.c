@@ -5,13 +5,14 @@
 #include "utils/assert.h"
 #include "utils/mutant.h"
 
-static const enum setting FIXED[] = {SETTING_GROUPS, SETTING_CONSENSUS_TYPE, SETTING_VIRTUAL_NODES, SETTING_CACHE_LEASE,
-                                     SETTING_CACHE_WRITE_POLICY};
-enum { FIXED_COUNT = sizeof FIXED / sizeof FIXED[0] };
+static const enum setting FIXED[] = {SETTING_GROUPS,      SETTING_CONSENSUS_TYPE,     SETTING_VIRTUAL_NODES,
+                                     SETTING_CACHE_LEASE, SETTING_CACHE_WRITE_POLICY, SETTING_KEYSPACE};
+/* KEYSPACE comes last and is only read here. The node writes its line, because the members agree on the value. */
+enum { FIXED_COUNT = sizeof FIXED / sizeof FIXED[0], WRITTEN_COUNT = FIXED_COUNT - 1 };
 
 void config_fixed_lines(const struct config *c, struct buf *out)
 {
-    for (uint32_t i = 0; i < FIXED_COUNT; i++) {
+    for (uint32_t i = 0; i < WRITTEN_COUNT; i++) {
         const struct setting_info *info = &setting_table[FIXED[i]];
         if (info->type == SETTING_TYPE_CHOICE) {
             buf_printf(out, "%s=%s\n", info->name, config_text(c, FIXED[i]));
@@ -23,7 +24,7 @@ void config_fixed_lines(const struct config *c, struct buf *out)
 
 void config_typed_lines(const struct config *c, struct buf *out)
 {
-    for (uint32_t i = 0; i < FIXED_COUNT; i++) {
+    for (uint32_t i = 0; i < WRITTEN_COUNT; i++) {
         slice_t typed = buf_slice(&c->values[FIXED[i]].typed);
         if (typed.len > 0) {
             buf_printf(out, "%s=%.*s\n", setting_table[FIXED[i]].name, (int)typed.len, (const char *)typed.ptr);

@@ -44,6 +44,10 @@
       "majority is.")                                                                                                     \
     X(GROUPS, NUMBER, "0", 0, 1024, "",                                                                                   \
       "Consensus groups, fixed when the cluster is created; 0: two per node.")                                            \
+    X(KEYSPACE, CHOICE, "single", 0, 0, "single|sharded",                                                                 \
+      "Where database 0 is stored, fixed when the cluster is created. single: in one group, so that any keys, streams and locks can be used " \
+      "together. sharded: spread over all groups, as in Redis Cluster. If it is unset, a node follows its cluster; clusters that were created " \
+      "with a release before 0.6.0 are sharded.")                                                                         \
     X(NUM_PARTITIONS, NUMBER, "6", 1, LIMIT_PARTITIONS, "", "Partitions of a topic that does not say.")                   \
     X(VIRTUAL_NODES, NUMBER, "128", 1, 4096, "", "Points of each node on the hash ring; the same on every node.")         \
     X(ACK_TIMEOUT, MS, "30000", 1, 86400000, "", "Visibility time-out: an unacknowledged message is delivered again.")    \

@@ -32,7 +32,7 @@
       "Stop acting on that lock; acquire it anew.")                                                                      \
     X(NOSESSION, 404, "The session has ended or never was; what it held is freed.", "Create a new session.")          \
     X(CROSSGROUP, 422, "The names live in different groups, and the command is all or nothing.",                        \
-      "Give the names a common {tag}, or use a database from 1 to 15, where all names live together (SELECT 1, redis://host/1, ?db=1).")                                                                                  \
+      "With KEYSPACE=sharded, give the names a common {tag}, or use a database from 1 to 15, where all names live together (SELECT 1, redis://host/1, ?db=1). With KEYSPACE=single, use one database, and topics that have a {tag} or one partition.")                                                                                  \
     X(IDEMREUSED, 422, "This user sent the same IDEM id for another resource, mode or operation; nothing was done.",     \
       "Give each request an id of its own, and repeat an id only to retry that request.")                                \
     X(FENCED, 412, "A newer fencing token than the given one was granted.", "Stop: the lock was lost; acquire anew.") \

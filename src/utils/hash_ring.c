@@ -10,6 +10,7 @@
 #include "utils/hash_ring.h"
 
 #include "utils/assert.h"
+#include "utils/database.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -299,7 +300,8 @@ uint32_t name_group(slice_t name, uint32_t groups)
     return slot_group(hash_slot(name), groups);
 }
 
-uint32_t lock_group(slice_t resource, uint32_t groups)
+uint32_t name_place(enum name_spread spread, slice_t name, uint32_t groups)
 {
-    return hash_tag(resource).ptr != NULL ? name_group(resource, groups) : 0;
+    bool by_slot = spread == SPREAD_DATABASES ? database_of(name) != 0 : spread == SPREAD_ALL || hash_tag(name).ptr != NULL;
+    return by_slot ? name_group(name, groups) : 0;
 }

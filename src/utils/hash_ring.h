@@ -40,10 +40,16 @@ void ring_place_group(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, u
 
 /* The group of a slot (hash.h), 0 <= slot < RING_SLOTS: even, contiguous ranges. Fixed with `groups` for a cluster's life. */
 uint32_t slot_group(uint16_t slot, uint32_t groups);
-/* The group of a topic, key or queue name: that of its slot. */
+/* The group of a name's slot. */
 uint32_t name_group(slice_t name, uint32_t groups);
-/* The group of a lock resource: 0 without a {tag}, so that deadlocks among untagged locks are found in one place; else
- * the group of its tag's slot. */
-uint32_t lock_group(slice_t resource, uint32_t groups);
+
+/* Which names go to the group of their slot. All other names go to group 0. */
+enum name_spread {
+    SPREAD_ALL,
+    SPREAD_TAGGED,    /* Names with a {tag}. */
+    SPREAD_DATABASES, /* Names of the databases 1 to 15 (database.h). */
+};
+/* Returns the group, below `groups`, of a stored name. This is the only rule that places keys, locks and topics. */
+uint32_t name_place(enum name_spread spread, slice_t name, uint32_t groups);
 
 #endif

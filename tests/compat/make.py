@@ -45,7 +45,7 @@ def fill_all(say: fill.Say, when: str, tags: list[str]) -> None:
 
 def one_node() -> Made:
     """Fills a single node, and kills it while a client waits for a lock."""
-    cluster = harness.Cluster(1, env=harness.CALM)
+    cluster = harness.Cluster(1, env=harness.CALM, sharded=True)
     node = cluster.nodes[0]
     say = compat_data.speaker(node)
     tags = compat_data.tags_of(say, 2)
@@ -63,7 +63,7 @@ def one_node() -> Made:
 
 def three_nodes() -> Made:
     """Fills three nodes. The third is killed early, so it lags; the other two shut down cleanly."""
-    cluster = harness.Cluster(3, env=harness.CALM)
+    cluster = harness.Cluster(3, env=harness.CALM, sharded=True)
     say = compat_data.speaker(cluster.nodes[0])
     tags = compat_data.tags_of(say, 6)[:3]
     fill_all(say, 'early', tags)
@@ -76,7 +76,7 @@ def three_nodes() -> Made:
 
 def pbft_nodes() -> Made:
     """Fills four PBFT nodes. Their signing keys are archived with the data and must not be used elsewhere."""
-    cluster = harness.Cluster(4, env=harness.CALM, pbft=True)
+    cluster = harness.Cluster(4, env=harness.CALM, pbft=True, sharded=True)
     say = compat_data.speaker(cluster.nodes[0])
     tags = compat_data.tags_of(say, 1)
     fill_all(say, 'early', tags)
@@ -91,7 +91,7 @@ def changed_members() -> Made:
     members = ','.join(f'{name}@127.0.0.1:{port}' for name, port in PORTS.items())
     founders = members.rsplit(',', 1)[0]
     fixed = {name: {'PEER_PORT': str(port), 'CLUSTER_NODES': members if name == 'n4' else founders} for name, port in PORTS.items()}
-    cluster = harness.Cluster(names=list(PORTS), env={'GROUPS': '4', **harness.CALM}, per_node=fixed, start=False)
+    cluster = harness.Cluster(names=list(PORTS), env={'GROUPS': '4', **harness.CALM}, per_node=fixed, start=False, sharded=True)
     for port in PORTS.values():
         harness.take_port(port)
     for node in cluster.nodes[:3]:

@@ -206,7 +206,7 @@ static void find_name(char *out, size_t size)
     uint32_t i = 0;
     do {
         snprintf(out, size, "{%u}", i++);
-    } while (lock_group(slice_str(out), o.options.groups) != group);
+    } while (name_place(SPREAD_TAGGED, slice_str(out), o.options.groups) != group);
 }
 
 static void test_pending_requests_are_forwarded_again(void **state)

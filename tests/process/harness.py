@@ -344,6 +344,8 @@ class Cluster:
             from redis_state import RedisState
             self.redis = RedisState(self.base)
         env = {key: value for key, value in (env or {}).items() if not pbft or key not in ('GROUPS', 'REPLICATION_FACTOR', 'CACHE_WRITE_POLICY')}
+        if options.get('sharded'):  # The test needs database 0 spread over several groups.
+            env['KEYSPACE'] = 'sharded'
         peers = [free_port() for _ in ids]
         listed = options.get('listed') or (lambda name, port: f'{name}@127.0.0.1:{port}')
         members = ','.join(listed(name, port) for name, port in zip(ids, peers))

@@ -5,7 +5,7 @@ ON_PBFT = """
     test_access_rules test_acl test_bad_http test_bad_resp test_cache_lease test_cache_ops test_cache_random
     test_cache_scripts test_can_stop test_client_unblock test_clients test_cluster_lifecycle test_combined
     test_command_keys test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_eval
-    test_events test_http test_http_usability test_idempotency_ids test_inspect test_large_values test_lock_owners
+    test_events test_http test_http_usability test_idempotency_ids test_inspect test_keyspace_layout test_large_values test_lock_owners
     test_locks test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
     test_reset_fence test_rotation test_script_limits test_server_info test_settings test_stream_keys test_streams
@@ -89,6 +89,7 @@ FULL_ONLY = [
     'test_upgrade.test_upgrade_with_secrets_and_write_back',
     'test_upgrade_replicas.test_upgrade_and_back_with_every_record',
     # These wait for long timeouts.
+    'test_keyspace_layout.test_directories_of_earlier_releases_stay_sharded',
     'test_disconnects.test_a_machine_that_vanishes_is_noticed',
     'test_partition.test_a_long_cut_link_comes_back_with_the_network',
 ]

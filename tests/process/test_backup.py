@@ -245,7 +245,7 @@ def test_a_backup_goes_to_a_pipe_and_needs_a_cluster():
 
 def test_a_backup_survives_the_death_of_a_leader():
     needs_raft('it is a copy of all directories')
-    with Cluster(3, env={'GROUPS': '2'}) as old, Cluster(1, start=False) as new:
+    with Cluster(3, env={'GROUPS': '2'}, sharded=True) as old, Cluster(1, start=False) as new:
         say = speaker(old.nodes[0])
         values = {f'big{i}': os.urandom(300000).hex() for i in range(60)}
         for key, value in values.items():
@@ -377,7 +377,7 @@ class Churn(threading.Thread):
 
 def test_groups_copied_at_different_times_are_consistent_after_a_restore():
     needs_raft('it is a copy of all directories')
-    with Cluster(3) as old, Cluster(1, start=False) as new:
+    with Cluster(3, sharded=True) as old, Cluster(1, start=False) as new:
         churns = [Churn(node, f'c{i}') for i, node in enumerate(old.nodes)]
         for churn in churns:
             churn.start()

@@ -139,7 +139,7 @@ def differs(step, theirs, ours):
 
 def compare(proto, env=None):
     wrong, steps = [], 0
-    with Redis() as redis, Cluster(3, env=env) as cluster:
+    with Redis() as redis, Cluster(3, env=env, sharded=True) as cluster:
         with Replies([redis.port], proto) as theirs, Replies([n.resp for n in cluster.nodes], proto) as ours:
             theirs.next().cmd('CONFIG', 'SET', 'proto-max-bulk-len', VALUE_BYTES_MAX)
             for name, script in SCENARIOS.items():
@@ -184,7 +184,7 @@ def test_cache_as_redis_in_pipelines():
     """KNOWN pipeline. All at once: each command sees what those before it in its pipeline did, and nothing of those behind it."""
     for env in ({}, BACK):
         wrong = []
-        with Redis() as redis, Cluster(3, env=env) as cluster:
+        with Redis() as redis, Cluster(3, env=env, sharded=True) as cluster:
             with Replies([redis.port], 3) as theirs, Replies([n.resp for n in cluster.nodes], 3) as ours:
                 theirs.next().cmd('CONFIG', 'SET', 'proto-max-bulk-len', VALUE_BYTES_MAX)
                 for name, script in SCENARIOS.items():
@@ -206,7 +206,7 @@ def pipelined(client, raw, count):
 def test_lcs_as_redis_at_random():
     """Pairs of few letters, so that there are many sequences to choose from; bytes, not text; keys of several groups."""
     rng = random.Random(7)
-    with Redis() as redis, Cluster(3) as cluster, Replies([redis.port], 3) as theirs, Replies([n.resp for n in cluster.nodes], 3) as ours:
+    with Redis() as redis, Cluster(3, sharded=True) as cluster, Replies([redis.port], 3) as theirs, Replies([n.resp for n in cluster.nodes], 3) as ours:
         for turn in range(150):
             values = [bytes(rng.choice(b'ab\0\xff'[:rng.randint(2, 4)]) for _ in range(rng.choice((0, 1, 5, 30, 200)))) for _ in range(2)]
             words = ['LCS', f'x{turn}', f'y{turn}']
@@ -289,7 +289,7 @@ def test_cache_commands_that_are_missing():
 
 def test_cache_keys_of_several_groups():
     """KNOWN crossgroup, parts: what is all or nothing is nothing, what is not is all of it."""
-    with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, sharded=True) as cluster, cluster.nodes[0].client() as client:
         keys = [f'k{i}' for i in range(40)]
         assert len({as_map(client.cmd('CACHE.STATE', key))['group'] for key in keys}) == 6
         expect_error('CROSSGROUP', client.cmd, 'MSETNX', *(word for key in keys for word in (key, 'v')))

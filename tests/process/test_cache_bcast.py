@@ -24,7 +24,7 @@ def tracks(node, *options):
 
 def test_bcast_is_pushed_before_the_writer_is_answered():
     """From every node to every node, keys of all groups, which the listeners never read. When a home changes they are told of all keys."""
-    with Cluster(3, env=LONG) as cluster:
+    with Cluster(3, env=LONG, sharded=True) as cluster:
         writers = settled(cluster)
         listeners = [tracks(node) for node in cluster.nodes]
         of_all = 0
@@ -77,7 +77,7 @@ def test_bcast_prefixes_noloop_and_what_changes_nothing():
 
 def test_bcast_when_a_home_dies():
     """Whoever listens hears that everything may be old, and then of every write again."""
-    with Cluster(3, env={'CACHE_LEASE': '500'}) as cluster, tracks(cluster.nodes[0]) as listener, cluster.nodes[1].client() as writer:
+    with Cluster(3, env={'CACHE_LEASE': '500'}, sharded=True) as cluster, tracks(cluster.nodes[0]) as listener, cluster.nodes[1].client() as writer:
         homes = {f'k{i}': as_map(writer.cmd('CACHE.STATE', f'k{i}'))['home'] for i in range(60)}
         wait_for('n3 to lead', lambda: 'n3' in (as_map(writer.cmd('CACHE.STATE', key))['home'] for key in homes))
         drain(listener)
@@ -95,7 +95,7 @@ def test_bcast_when_a_home_dies():
 
 def test_bcast_does_not_hold_writes_up_for_a_stopped_listener():
     """Its lease ends; when it goes on, its clients hear that everything may be old."""
-    with Cluster(3, env={'CACHE_LEASE': '1000'}) as cluster, tracks(cluster.nodes[2]) as listener, cluster.nodes[0].client() as writer:
+    with Cluster(3, env={'CACHE_LEASE': '1000'}, sharded=True) as cluster, tracks(cluster.nodes[2]) as listener, cluster.nodes[0].client() as writer:
         key = next(key for key in (f'k{i}' for i in range(100)) if as_map(writer.cmd('CACHE.STATE', key))['home'] != 'n3')
         cluster.nodes[2].signal(signal.SIGSTOP)
         assert writer.cmd('SET', key, 'v', timeout=20 * SLOW) == 'OK'

@@ -269,7 +269,7 @@ def test_cache_back_commands_over_several_keys_beside_writers():
 
 def test_cache_back_a_command_whose_key_is_not_given_up_says_so():
     """The owner of the key is stopped, under a lease that does not end."""
-    with Cluster(3, env={**BACK, 'REQUEST_TIMEOUT': '1500'}) as cluster:
+    with Cluster(3, env={**BACK, 'REQUEST_TIMEOUT': '1500'}, sharded=True) as cluster:
         one, two, three = settled(cluster)
         key = next(key for key in (f'{{k{i}}}' for i in range(100)) if home(one, key) == 'n1')
         assert three.cmd('SET', key, 'v') == 'OK' and states(one, key) == 'IIM'

@@ -26,7 +26,7 @@ def fill(client, tag):
 
 
 def test_cache_memory_is_bounded():
-    with Cluster(3, env=SMALL) as cluster:
+    with Cluster(3, env=SMALL, sharded=True) as cluster:
         clients = settled(cluster)
         part = int(as_map(clients[0].cmd('CONFIG', 'GET', 'maxmemory'))['maxmemory']) // GROUPS
         count = fill(clients[0], 't')

@@ -65,7 +65,7 @@ def test_cache_state_does_not_wait_for_a_dead_node():
 
 def test_cache_state_of_a_stopped_node_is_unknown():
     """Its link stands at first: it is asked, and waited for a little."""
-    with Cluster(3, env={'ELECTION_TIMEOUT_MIN': '2000', 'ELECTION_TIMEOUT_MAX': '2500'}) as cluster:
+    with Cluster(3, env={'ELECTION_TIMEOUT_MIN': '2000', 'ELECTION_TIMEOUT_MAX': '2500'}, sharded=True) as cluster:
         clients = settled(cluster)
         key = next(key for key in (f'k{i}' for i in range(100)) if state(clients[0], key)['home'] == 'n1')
         cluster.nodes[2].signal(signal.SIGSTOP)

@@ -39,7 +39,7 @@ def test_a_node_may_stop_while_the_others_are_enough():
 def test_can_stop_waits_for_a_replica_to_catch_up():
     """A node that lost its disk counts only once it has caught up, so acting on the first "yes" keeps a quorum."""
     needs_one_program('it knows no version of its own')
-    with Cluster(3, env=CALM) as cluster:
+    with Cluster(3, env=CALM, sharded=True) as cluster:
         first, *others, last = cluster.all
         with first.client(timeout=60) as client:
             for i in range(60):
@@ -86,7 +86,7 @@ def test_versions_of_all_nodes():
 
 def test_a_removed_node_serves_until_its_groups_have_moved():
     needs_raft('its members are fixed')
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         grow(cluster, ['n4'])
         first, *others = cluster.all
         with first.client(timeout=60) as client:

@@ -118,7 +118,7 @@ def test_each_database_has_its_own_locks():
 
 def test_a_refusal_says_what_to_do():
     needs_raft('several groups')
-    with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for words in (('LOCK.ACQUIREALL', 'SHARED', 6, *(f'{{{i}}}' for i in range(6))), ('MSETNX', *range(12)), ('RENAME', '{1}', '{2}')):
             said = expect_error('CROSSGROUP', client.cmd, *words)
@@ -408,7 +408,7 @@ def test_http_selects_a_database_with_the_db_parameter():
 
 
 def test_http_takes_transactions_of_a_database():
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         wait_raised(cluster)
         commands = [['SET', name, name] for name in 'abcdef'] + [['MGET', 'a', 'f']]
         # PBFT has only one group, so the transaction cannot span groups.

@@ -55,7 +55,7 @@ def test_idle_waiters_cause_no_traffic_and_block_no_other_lock():
 
 def test_a_cycle_over_groups_is_found_while_others_wait():
     needs_one_program('it does not say who waits in the groups that it leads')
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         nodes, client = cluster.nodes, cluster.nodes[0].client()
         crowd, ring = [], ['{one}r', '{two}r', '{three}r', '{four}r', '{five}r']
         for name in ring:

@@ -258,7 +258,7 @@ def test_evalsha_uses_a_script_cache_per_node():
 
 
 def test_what_a_script_may_not_do():
-    with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', 'k', 1)
         refused('KEYS', client.cmd, 'EVAL', "return redis.call('GET', 'k')", 0)
@@ -355,7 +355,7 @@ def test_untagged_names_share_a_database():
 def test_a_pipeline_is_done_in_its_order():
     """Pipelined scripts keep their order among other commands, errors, keys of several groups and keyless scripts."""
     add = "return redis.call('INCRBY', KEYS[1], ARGV[1])"
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         wait_raised(cluster)
         for at, node in enumerate(cluster.nodes):
             a, b = f'a{at}', f'b{at}'
@@ -451,7 +451,7 @@ return redis.call('LOCK.CONVERT', KEYS[1], took.map.lock_id, 'EXCLUSIVE')"""
 
 
 def test_forbidden_calls_in_a_script_get_specific_errors():
-    with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         call = 'return redis.call(unpack(ARGV))'
         never = [(words.split(), 'not allowed from script')
@@ -484,7 +484,7 @@ def test_scripts_in_a_transaction():
 
 
 def test_a_script_without_keys_goes_with_any_transaction():
-    with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for at in range(8):  # The keys fall into several groups.
             for first in (True, False):

@@ -49,7 +49,7 @@ def row(rows, **wanted):
 
 
 def test_what_a_stopped_node_has():
-    with Cluster(1) as cluster:
+    with Cluster(1, sharded=True) as cluster:
         fill(cluster)
         node = cluster.nodes[0]
         assert 'is running on' in inspect(node.data, code=69)
@@ -100,7 +100,7 @@ def files_of(node, kind):
 
 def test_damage_is_named_and_the_rest_is_shown():
     needs_raft('there is one group: what is damaged is all there is')
-    with Cluster(1) as cluster:
+    with Cluster(1, sharded=True) as cluster:
         fill(cluster)
         node = cluster.nodes[0]
         node.terminate()

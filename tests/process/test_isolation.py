@@ -14,7 +14,7 @@ WAIT_MS = int(PATIENCE * 1000)
 
 def test_a_failed_topic_lookup_aborts_the_whole_transaction():
     """The client's node cannot reach the topic directory, but can reach the leaders of some of the keys."""
-    with ProxiedCluster(3, env={'REQUEST_TIMEOUT': '1500'}) as cluster:
+    with ProxiedCluster(3, env={'REQUEST_TIMEOUT': '1500'}, sharded=True) as cluster:
         wait_raised(cluster)
         leader = cluster.leader()
         asker = next(node for node in cluster.nodes if node is not leader)

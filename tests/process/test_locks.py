@@ -123,7 +123,7 @@ def test_a_deadlock_is_refused_with_its_cycle():
 
 def test_a_deadlock_across_groups_is_refused():
     needs_one_program('it does not say who waits in the groups that it leads')
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         one, two = cluster.nodes[0].client(), cluster.nodes[1].client()
         names = [f'{{tag{i}}}r' for i in range(8)]
         for left, right in zip(names[0::2], names[1::2]):
@@ -145,7 +145,7 @@ def test_a_deadlock_across_groups_is_refused():
 
 
 def test_the_wait_graph_shows_every_group():
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         client = cluster.nodes[0].client()
         waiters = []
         for i in range(6):

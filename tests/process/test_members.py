@@ -27,7 +27,7 @@ def joining(cluster, name, env):
 
 
 def test_a_node_is_added_and_another_removed_under_load():
-    with Cluster(3, env={'GROUPS': '6'}) as cluster, Load(cluster.nodes[:2], workers=8) as load:
+    with Cluster(3, env={'GROUPS': '6'}, sharded=True) as cluster, Load(cluster.nodes[:2], workers=8) as load:
         goes_on(load, 'the start')
         first = cluster.nodes[0]
         fourth = joining(cluster, 'n4', {'GROUPS': '6'})
@@ -48,7 +48,7 @@ def test_who_had_replicas_that_moved_away_is_ready_and_counts_them_no_more():
     """One more node takes over replicas from each of the others: every lock is on three nodes before and after."""
     needs_one_program('it keeps replicas that moved away')
     locks = 40
-    with Cluster(3, env={'GROUPS': '8'}) as cluster:
+    with Cluster(3, env={'GROUPS': '8'}, sharded=True) as cluster:
         client = cluster.nodes[0].client()
         for i in range(locks):
             acquire(client, f'lock{{{i}}}', 'OWNER', 'a', 'TTL', 600000)

@@ -302,7 +302,7 @@ def test_sums_over_all_nodes_have_each_thing_once():
 
     def total(name):
         return sum(node.metric(name) for node in cluster.nodes)
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         names, stop, done = [f'l{{{i}}}' for i in range(8)], threading.Event(), []
 
         def load(node):

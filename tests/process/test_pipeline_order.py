@@ -46,7 +46,7 @@ def test_commands_see_the_earlier_ones_of_their_pipeline():
 
 
 def test_a_request_with_a_new_session_is_not_overtaken():
-    with Cluster(1, env={'GROUPS': '4', 'REQUEST_TIMEOUT': '20000'}) as cluster:
+    with Cluster(1, env={'GROUPS': '4', 'REQUEST_TIMEOUT': '20000'}, sharded=True) as cluster:
         client = cluster.nodes[0].client()
         for tag in 'abcd':
             session = retry(client.cmd, 'SESSION.CREATE', 'TTL', LONG_MS)

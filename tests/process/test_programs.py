@@ -22,7 +22,7 @@ class Program:
     def __init__(self, words, finds, server, path):
         self.finds, self.path = finds, path
         with open(path, 'wb') as out:
-            self.child = subprocess.Popen([*words, f'redis://127.0.0.1:{server.resp}/1'], cwd=HERE, stdin=subprocess.PIPE, stdout=out, stderr=out)
+            self.child = subprocess.Popen([*words, f'redis://127.0.0.1:{server.resp}'], cwd=HERE, stdin=subprocess.PIPE, stdout=out, stderr=out)
 
     def __enter__(self):
         return self
@@ -51,9 +51,8 @@ class Program:
         return self.child.wait(20 * SLOW) == 0 and all(line == self.finds or line.startswith('again: ') for line in self.said())
 
 
-def leader_of_database_1(cluster):
+def leader_of_database_0(cluster):
     with cluster.nodes[0].client() as client:
-        client.cmd('SELECT', 1)
         name = wait_for('a leader', lambda: as_map(client.cmd('CACHE.STATE', 'any'))['home'])
     return next(node for node in cluster.nodes if node.name == name)
 
@@ -65,7 +64,7 @@ def goes_on(words, finds, with_its_node=True):
     """
     with Cluster(3) as cluster:
         wait_raised(cluster)
-        leader = leader_of_database_1(cluster)
+        leader = leader_of_database_0(cluster)
         server = next(node for node in cluster.nodes if node is not leader)
         with Program(words, finds, server, os.path.join(cluster.base, 'said')) as program:
             program.wait_for_rounds('with all nodes')

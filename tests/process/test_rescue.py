@@ -74,7 +74,7 @@ def test_what_a_damaged_disk_has_left():
 def test_a_survivor_that_had_not_every_group():
     """Each of five nodes hosts only some groups. The survivor lacks group 0, which is rebuilt from its groups."""
     needs_raft('one node alone proves nothing')
-    with Cluster(5) as old, Cluster(1, start=False) as new:
+    with Cluster(5, sharded=True) as old, Cluster(1, start=False) as new:
         say = speaker(old.nodes[0])
         fill(say)
         groups = say('CLUSTER.GROUPS')

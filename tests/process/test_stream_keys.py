@@ -210,7 +210,7 @@ def clients(cluster):
 
 def test_every_node_sees_what_was_acknowledged():
     """Streams in all groups are created, read and deleted, with each step on a different node."""
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         wait_raised(cluster)
         nodes = clients(cluster)
         for i in range(60):
@@ -322,7 +322,7 @@ def test_a_stream_expires_on_every_node():
 
 def test_a_renamed_stream_is_nowhere_else():
     """Another node has both names cached, and is not notified of the rename."""
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         wait_raised(cluster)
         one, two, three = clients(cluster)
         for i in range(10):
@@ -341,7 +341,7 @@ def test_a_renamed_stream_is_nowhere_else():
 
 def test_rename_into_another_group_says_what_to_do():
     needs_raft('it has one group')
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]
         client.cmd('XADD', 'a', '*', 'n', 1)
@@ -500,7 +500,7 @@ def test_xreadgroup_of_several_loses_nothing():
     """Two consumers read four streams while a node dies and restarts. Every entry must be received or be pending."""
     needs_raft('one node of four may be away, which test_pbft.py has')
     keys, count = [f's{i}' for i in range(4)], 150
-    with Cluster(3) as cluster:
+    with Cluster(3, sharded=True) as cluster:
         wait_raised(cluster)
         nodes = clients(cluster)
         for key in keys:

@@ -111,7 +111,7 @@ def test_a_stream_that_was_only_waited_for_does_not_exist():
 
 def test_an_invalid_transaction_is_refused_and_changes_nothing():
     """This covers the known difference from Redis that test_cache.py labels "transaction"."""
-    with Cluster(1, env={'GROUPS': '4'}) as cluster:
+    with Cluster(1, env={'GROUPS': '4'}, sharded=True) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
         for bad in (('NOSUCH', 'x'), ('GET',), ('KEYS', '*'), ('SUBSCRIBE', 'x'), ('MULTI',), ('WATCH', '{a}1')):
@@ -304,7 +304,7 @@ def test_a_lock_whose_client_has_gone_is_released():
 
 
 def test_a_new_session_is_attached_to_the_group():
-    with Cluster(3, env={'GROUPS': '6'}) as cluster:
+    with Cluster(3, env={'GROUPS': '6'}, sharded=True) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
         for i in range(8):
@@ -317,7 +317,7 @@ def test_a_new_session_is_attached_to_the_group():
 
 
 def test_a_session_with_many_locks_is_attached_once():
-    with Cluster(3, env={'GROUPS': '6'}) as cluster:
+    with Cluster(3, env={'GROUPS': '6'}, sharded=True) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
         for i in range(8):
@@ -408,7 +408,7 @@ def test_a_transaction_waiting_for_a_topic_stores_its_arguments_once():
 
 
 def test_transactions_by_http():
-    with Cluster(3, env={'GROUPS': '3'}) as cluster:
+    with Cluster(3, env={'GROUPS': '3'}, sharded=True) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
         job = [['SET', '{a}k', 'v'], ['INCR', '{a}n'], ['INCR', '{a}k'], ['QUEUE.PUBLISH', '{a}new', {'encoding': 'base64', 'data': 'AAE='}, 'KEY', 1],

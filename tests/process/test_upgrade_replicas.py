@@ -73,7 +73,7 @@ def test_upgrade_replicas_of_two_programs_agree():
 def test_upgrade_and_back_with_every_record():
     """Until the cluster version is raised, the older release can read all snapshots and log entries of this binary."""
     old = released()
-    with Cluster(1, env=CALM, start=False) as cluster:
+    with Cluster(1, env=CALM, start=False, sharded=True) as cluster:
         node = cluster.nodes[0]
         node.start(old)
         wait_for('the older program to have begun a cluster', lambda: speaker(node)('CLUSTER.GROUPS')[0]['commit_index'] >= 2)

@@ -89,6 +89,26 @@ static void groups_spread_over_nodes(void **state)
     }
 }
 
+/* With KEYSPACE=single every topic starts in group 0, and the other partitions load the other groups evenly. */
+static void further_partitions_spread_in_the_single_layout(void **state)
+{
+    (void)state;
+    enum { SPAN = 24, PARTITIONS = 4, TOPICS = 3000, MEAN = TOPICS * (PARTITIONS - 1) / (SPAN - 1) };
+    uint32_t out[PARTITIONS], total[SPAN] = {0};
+    for (uint32_t t = 0; t < TOPICS; t++) {
+        char name[32];
+        topic_place(SPREAD_DATABASES, slice_of(name, (size_t)snprintf(name, sizeof name, "topic-%u", t)), PARTITIONS, SPAN, out);
+        assert_int_equal(out[0], 0);
+        for (uint32_t p = 1; p < PARTITIONS; p++) {
+            assert_in_range(out[p], 1, SPAN - 1);
+            total[out[p]]++;
+        }
+    }
+    for (uint32_t g = 1; g < SPAN; g++) {
+        assert_in_range(total[g], MEAN * 8 / 10, MEAN * 12 / 10);
+    }
+}
+
 /* No topic alone, nor many small ones together, load one group. */
 static void partitions_spread_over_groups(void **state)
 {
@@ -99,7 +119,7 @@ static void partitions_spread_over_groups(void **state)
         for (uint32_t t = 0; t < 3000; t++) {
             char name[32];
             uint32_t load[64] = {0};
-            topic_place(slice_of(name, (size_t)snprintf(name, sizeof name, "topic-%u", t)), 8, n, out);
+            topic_place(SPREAD_ALL, slice_of(name, (size_t)snprintf(name, sizeof name, "topic-%u", t)), 8, n, out);
             for (uint32_t p = 0; p < 8; p++) {
                 assert_true(out[p] < n && ++load[out[p]] <= (8 + n - 1) / n);
                 most = ++total[out[p]] > most ? total[out[p]] : most;
@@ -117,6 +137,7 @@ int main(void)
         cmocka_unit_test(keys_spread_over_partitions),
         cmocka_unit_test(groups_spread_over_nodes),
         cmocka_unit_test(partitions_spread_over_groups),
+        cmocka_unit_test(further_partitions_spread_in_the_single_layout),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -199,9 +199,14 @@ static void slots_and_names_have_fixed_groups(void **state)
     for (int g = 0; g < 7; g++) {
         assert_in_range(load[g], RING_SLOTS / 7, RING_SLOTS / 7 + 1);
     }
-    assert_int_equal(lock_group(SLICE_LIT("orders"), 6), 0);
-    assert_int_equal(lock_group(SLICE_LIT("a{}"), 6), 0);
-    assert_int_equal(lock_group(SLICE_LIT("x{orders}"), 6), name_group(SLICE_LIT("orders"), 6));
+    assert_int_equal(name_place(SPREAD_TAGGED, SLICE_LIT("orders"), 6), 0);
+    assert_int_equal(name_place(SPREAD_TAGGED, SLICE_LIT("a{}"), 6), 0);
+    assert_int_equal(name_place(SPREAD_TAGGED, SLICE_LIT("x{orders}"), 6), name_group(SLICE_LIT("orders"), 6));
+    assert_int_equal(name_place(SPREAD_ALL, SLICE_LIT("foo"), 16384), 12182);
+    assert_int_equal(name_place(SPREAD_DATABASES, SLICE_LIT("foo"), 16384), 0);
+    assert_int_equal(name_place(SPREAD_DATABASES, SLICE_LIT("{foo}x"), 16384), 0);
+    assert_int_equal(name_place(SPREAD_DATABASES, SLICE_LIT("{db#16}x"), 16384), 0);
+    assert_int_equal(name_place(SPREAD_DATABASES, SLICE_LIT("{db#3}x"), 16384), name_group(SLICE_LIT("db#3"), 16384));
     assert_int_equal(name_group(SLICE_LIT("123456789"), 16384), 0x31c3);
     assert_int_equal(slot_group(RING_SLOTS - 1, 1024), 1023);
     assert_int_equal(slot_group(RING_SLOTS - 1, 1), 0);

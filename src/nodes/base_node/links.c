@@ -29,6 +29,8 @@
 
 enum { DIAL_FIRST_MS = 20, DIAL_MS_MAX = 250, HELLO_MS_MAX = 3000, SILENT_ELECTIONS = 3 };
 
+#define KEYSPACE_DIFFERS "its KEYSPACE differs: unset it or make it equal on all nodes, and upgrade releases before 0.6.0, which are always sharded"
+
 static bool link_eq(const struct map_node *m, const void *key)
 {
     return CONTAINER_OF(m, struct link, by_id)->id == *(const link_id_t *)key;
@@ -277,8 +279,14 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
         link_refuse_as(n, l, count, why);
         return;
     }
-    const struct node_peer *p = node_peer_of(n, h->node);
-    if (h->cluster_key != n->opt.cluster_key) {
+    struct node_peer *p = node_peer_of(n, h->node);
+    if (keyspace_layout_differs(n, h) && !l->hello_seen) {
+        l->keyspace_differs = true;
+        if (keyspace_layout_on_hello(n, p, h)) {
+            effects_add(n->fx, EF_LINK_CLOSE)->link = l->id;
+            links_down(n, l->id);
+        }
+    } else if (h->cluster_key != n->opt.cluster_key) {
         l->authenticated = true;
         l->layout_differs = creation_layout_differs(n, h);
         creation_settings_send(n, l);
@@ -286,6 +294,7 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
         metrics_refused(&n->metrics, REFUSED_PEER);
         old_copy_refuse(n, l, p); /* the link ends like one without a HELLO */
     } else if (!l->hello_seen) {
+        keyspace_layout_on_hello(n, p, h);
         hello_accepted(n, l, h);
     }
 }
@@ -343,6 +352,12 @@ static bool says_rules(const struct peer_msg *m)
     return m->kind == PEER_FORWARD && m->u.forward.kind == FORWARD_ADMIN && op.len > 1 && op.ptr[1] >= ADMIN_VERSION; /* 3d04532 knows none of those */
 }
 
+static bool is_negotiation(const struct peer_msg *m)
+{
+    slice_t op = m->u.forward.payload;
+    return says_rules(m) && (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP);
+}
+
 static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
 {
     if (m->kind == PEER_HELLO) {
@@ -355,7 +370,7 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
         return;
     }
     if (!l->hello_seen || p == NULL) {
-        link_refuse(n, l, "it spoke before its HELLO was accepted");
+        link_refuse(n, l, l->keyspace_differs ? KEYSPACE_DIFFERS : "it spoke before its HELLO was accepted");
         return;
     }
     if (!l->first_message_seen && !says_rules(m)) {
@@ -366,7 +381,7 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
         }
     }
     l->first_message_seen = true;
-    if (l->ignored) {
+    if (l->ignored || (p->keyspace.single != n->keyspace_layout.single && !is_negotiation(m))) {
         return;
     }
     switch (m->kind) {
@@ -529,7 +544,7 @@ static void links_drop_mute(struct node *n)
         struct link *l = CONTAINER_OF(m, struct link, by_id);
         m = map_next(&n->links, m);
         if ((!l->hello_seen || l->ignored) && n->now_ms - l->opened_ms > HELLO_MS_MAX) {
-            link_refuse(n, l, l->ignored ? "it goes on with an old copy of its directory" : "no HELLO in time");
+            link_refuse(n, l, l->ignored ? "it goes on with an old copy of its directory" : l->keyspace_differs ? KEYSPACE_DIFFERS : "no HELLO in time");
             m = map_first(&n->links); /* the map has changed */
         }
     }

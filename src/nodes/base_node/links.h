@@ -6,6 +6,7 @@
 #include "communication/peer_codec.h"
 #include "communication/peer_keys.h"
 #include "nodes/base_node/membership/bootstrap.h"
+#include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/clocks/wall_clock.h"
 #include "nodes/node.h"
 #include "utils/buf.h"
@@ -35,6 +36,7 @@ struct node_peer {
      * while it is either. */
     uint64_t unneeded_since_ms;
     struct peer_bootstrap bootstrap;
+    struct peer_keyspace keyspace;
     uint32_t configured_factor; /* The peer's REPLICATION_FACTOR setting; 0 if not reported yet. */
     uint32_t services;          /* The peer's NODE_TYPE setting, as a set of services; 0 if not reported yet. */
     uint32_t version_max;       /* The highest cluster version that the peer's program supports. */
@@ -77,6 +79,7 @@ struct link {
     bool authenticated;
     /* The peer's creation settings differ only in how the groups are divided among the services. */
     bool layout_differs;
+    bool keyspace_differs;   /* The peer's creation settings differ only in KEYSPACE (membership/keyspace_layout.c). */
     bool first_message_seen; /* The first message after HELLO, which reports the peer's cluster version, has arrived. */
     /* The peer runs on an outdated copy of its data directory and has been notified. Its messages are dropped. */
     bool ignored;

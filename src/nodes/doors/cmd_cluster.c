@@ -101,7 +101,7 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
     if (g->hosted) {
         consensus_status(g->consensus, &st);
     }
-    resp_map(b, 13);
+    resp_map(b, 14);
     put_number(b, "group", g->id);
     put_field(b, "role", g->hosted ? st.role_name : "NONE");
     put_field(b, "leader", st.leader ? node_name_of(n, st.leader) : "");
@@ -116,6 +116,7 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
     put_field(b, "why_no_leader", st.leader == 0 && st.why_no_leader != NULL ? st.why_no_leader : "");
     put_types(b, "serves", layout_group_services(&n->layout, g->id));
     put_replicas(n, b, g);
+    put_field(b, "keyspace", keyspace_layout_name(n));
 }
 
 void cluster_groups(struct node *n, struct buf *b)

@@ -76,6 +76,7 @@ static void info_synaxis(struct node *n, struct buf *b)
                "Synaxis\r\ncluster_members:%u\r\npeers_linked:%u\r\ngroups:%u\r\ngroups_led:%u\r\ngroups_without_"
                "leader:%u\r\nspace_low:%d\r\n",
                n->opt.n_members, linked, n->opt.groups, led, leaderless, n->space_low);
+    buf_printf(b, "keyspace_layout:%s\r\n", keyspace_layout_name(n));
 }
 
 /* Appends a size twice, as Redis does: in bytes, and in a "_human" field such as 1.50M. */

@@ -325,8 +325,9 @@ static inline int shown_length(slice_t name)
 
 /* The advice at the end of a CROSSGROUP error. */
 #define CROSSGROUP_HINT                                                                                                \
-    "Give them the same {tag}, as in {user}:1 {user}:2, or use a database from 1 to 15 (SELECT 1, redis://host/1), "   \
-    "which keeps all its names in one group"
+    "With KEYSPACE=sharded, give them the same {tag}, as in {user}:1 {user}:2, or use a database from 1 to 15 "        \
+    "(SELECT 1, redis://host/1), which keeps all its names in one group. With KEYSPACE=single, use one database, "     \
+    "and topics that have a {tag} or one partition"
 
 /* Returns the connection's output buffer if the reply may be written there directly, which saves a copy. Otherwise it
  * returns NULL, and the handler uses c->reply. Use it only for a reply that is no error and is identical in RESP2 and

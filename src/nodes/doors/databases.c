@@ -164,9 +164,10 @@ size_t name_db_prefix_len(const struct conn *c, slice_t stored)
 struct group_span database_groups(const struct node *n, uint8_t service, uint32_t database)
 {
     uint8_t prefix[DATABASE_PREFIX_MAX];
-    struct group_span all = node_groups_of(n, service);
-    slice_t tag = slice_of(prefix, database_prefix(database % DATABASES, prefix));
-    return tag.len == 0 ? all : (struct group_span){all.first + name_group(tag, all.count), 1};
+    if (database == DATABASES || (database == 0 && !n->keyspace_layout.single)) {
+        return node_groups_of(n, service);
+    }
+    return (struct group_span){node_name_group(n, service, slice_of(prefix, database_prefix(database, prefix))), 1};
 }
 
 /* --- SELECT and SWAPDB */

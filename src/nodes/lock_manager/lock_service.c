@@ -304,6 +304,7 @@ void locks_request_abandoned(struct node *n, struct request *r)
 const struct service LOCK_SERVICE = {
     .name = "locks",
     .node_type = "lock_manager",
+    .spread = SPREAD_TAGGED, /* Deadlocks among untagged locks are then found within one group. */
     .id = SERVICE_LOCKS,
     .machine = &MACHINE,
     .api = &lock_api,

@@ -66,6 +66,7 @@ static struct topics *new_topics(const struct node *n)
     struct topics_options o = {.groups = n->opt.groups,
                                .first = span.first,
                                .count = span.count,
+                               .spread = node_name_spread(n, SERVICE_QUEUE),
                                .hash_key = n->hash_key,
                                .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
                                .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),

@@ -82,9 +82,10 @@ static uint64_t bootstrap_key(const struct node *n)
     return h | 1;
 }
 
-static uint64_t hash_member_set(const struct initial_member *d, uint32_t count)
+/* The hash covers the keyspace layout, so that a set is sealed only if all members have the same one. */
+static uint64_t hash_member_set(const struct node *n, const struct initial_member *d, uint32_t count)
 {
-    uint64_t h = 0;
+    uint64_t h = n->keyspace_layout.single;
     for (uint32_t i = 0; i < count; i++) {
         h = hash_u64(h ^ d[i].node ^ hash_u64(d[i].disk));
         h = d[i].services != layout_all_services() ? hash_u64(h ^ d[i].services) : h;
@@ -101,7 +102,7 @@ static void send_state(struct node *n, struct node_peer *p, uint8_t code)
     buf_put_u64(&op, bootstrap_key(n));
     buf_put_u64(&op, n->bootstrap.set_hash);
     uint32_t count = code == BOOTSTRAP_DONE ? n->meta.n_initial_members : 0;
-    buf_put_u32(&op, n->meta.replicas);
+    buf_put_u32(&op, code == BOOTSTRAP_DONE ? n->meta.replicas : (uint32_t)keyspace_layout_offer(n));
     buf_put_u32(&op, count);
     for (uint32_t i = 0; i < count; i++) {
         buf_put_u32(&op, n->meta.initial_members[i].node);
@@ -307,6 +308,7 @@ static void warn_too_few_groups(struct node *n)
 static void try_seal(struct node *n)
 {
     struct initial_member all[NODE_MEMBERS_MAX] = {0};
+    bool switched = keyspace_layout_negotiate(n);
     uint64_t key = bootstrap_key(n);
     uint32_t count = collect_members(n, key, all);
     if (MUTANT("F2")) {
@@ -316,14 +318,14 @@ static void try_seal(struct node *n)
         seal(n, all, n->opt.n_members, replication_factor_of(n));
         return;
     }
-    uint64_t set = count == n->opt.n_members ? hash_member_set(all, count) : 0;
+    uint64_t set = count == n->opt.n_members ? hash_member_set(n, all, count) : 0;
     bool same = set != 0;
     for (uint32_t i = 0; i < n->n_peers && same; i++) {
         same = !node_is_member(n, n->peers[i].member.id) || n->peers[i].bootstrap.set_hash == set;
     }
     bool changed = set != n->bootstrap.set_hash;
     n->bootstrap.set_hash = set;
-    if (changed || n->now_ms >= n->bootstrap.retry_ms) {
+    if (changed || switched || n->now_ms >= n->bootstrap.retry_ms) {
         broadcast_state(n);
     }
     if (same && !node_types_can_bootstrap(n, all, count)) {
@@ -335,9 +337,15 @@ static void try_seal(struct node *n)
     }
 }
 
+static bool layout_is_durable(const struct node *n)
+{
+    return cluster_meta_is_durable(n, n->keyspace_layout.meta_seq);
+}
+
 bool bootstrap_expects(const struct node *n, const struct node_peer *p)
 {
-    return (n->bootstrap.waiting && p->bootstrap.key == bootstrap_key(n)) || n->bootstrap.sealed_seq != 0;
+    return (n->bootstrap.waiting && p->bootstrap.key == bootstrap_key(n)) || n->bootstrap.sealed_seq != 0 ||
+           !layout_is_durable(n);
 }
 
 /* Returns true if a linked peer is bootstrapping, or has bootstrapped, the same cluster as this node, and has not
@@ -367,6 +375,7 @@ void bootstrap_duty(struct node *n)
     if (f->waiting) {
         try_seal(n);
     }
+    keyspace_layout_close_links(n);
     if (f->sealed_seq != 0 && cluster_meta_is_durable(n, f->sealed_seq) && f->restart_seq == 0) {
         create_groups(n);
     }
@@ -431,14 +440,14 @@ static void on_bft_report(struct node *n, struct node_peer *p, bool includes_us,
     p->bootstrap = (struct peer_bootstrap){.bootstrapped = true,
                                            .includes_us = includes_us,
                                            .key = includes_us ? bootstrap_key(n) : 0,
-                                           .set_hash = includes_us ? hash_member_set(initial_members, count) : 0};
+                                           .set_hash = includes_us ? hash_member_set(n, initial_members, count) : 0};
     digest_initial_members(n, initial_members, count, replicas, p->bootstrap.members_digest);
     if (!n->bootstrap.waiting || count_matching_reports(n, &p->bootstrap) <= faulty) {
         return;
     }
     if (includes_us) {
         seal(n, initial_members, count, replicas);
-    } else {
+    } else if (layout_is_durable(n)) {
         create_bft_replica(n, true);
     }
 }
@@ -462,6 +471,17 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
     }
     if (code == BOOTSTRAP_PROPOSE) {
         p->bootstrap = (struct peer_bootstrap){.key = key, .set_hash = set};
+        /* In a proposal, the field for the number of replicas holds an enum keyspace_offer. */
+        p->keyspace = (struct peer_keyspace){.single = replicas == OFFER_SINGLE,
+                                             .accepts_single = replicas == OFFER_SINGLE || replicas == OFFER_EITHER};
+    }
+    if (p->keyspace.single != n->keyspace_layout.single) {
+        if (code == BOOTSTRAP_DONE) {
+            links_drop(n, p, "its cluster may have another KEYSPACE, which the next link will show");
+        }
+        return;
+    }
+    if (code == BOOTSTRAP_PROPOSE) {
         if (!n->bootstrap.waiting) {
             send_state(n, p, BOOTSTRAP_DONE);
         }

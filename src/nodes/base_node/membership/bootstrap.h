@@ -60,7 +60,8 @@ uint64_t bootstrap_deadline(const struct node *n);
 void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r);
 
 /* Returns true if this node is still bootstrapping the same cluster as the peer, which may be further along. The
- * bootstrap then creates this node's replicas, so a message from one of the peer's leaders must not create them. */
+ * bootstrap then creates this node's replicas, so a message from one of the peer's leaders must not create them.
+ * Also returns true until the node's keyspace layout is durable. */
 bool bootstrap_expects(const struct node *n, const struct node_peer *p);
 
 /* Adopts an existing cluster's division of groups among services (service_layout.h) from that cluster's `settings`, and

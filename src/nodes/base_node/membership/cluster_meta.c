@@ -16,15 +16,18 @@
 #include "utils/mutant.h"
 
 /* META_FORMAT_WITH_TYPES adds each initial member's NODE_TYPE, and is used if the groups are divided among services. It
- * is a separate format so that releases that cannot divide groups refuse to start on such a directory. */
-enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2 };
-enum { FLAG_DIVERGED = 64 };
+ * is a separate format so that releases that cannot divide groups refuse to start on such a directory.
+ * META_FORMAT_SINGLE has the same fields, and likewise keeps out releases that do not know KEYSPACE=single. */
+enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, META_FORMAT_SINGLE = 3 };
+enum { RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2, FLAG_DIVERGED = 64 };
 
 static void encode(struct node *n, struct buf *out)
 {
     struct buf members = {0};
     members_snapshot(n, &members);
-    buf_put_u16(out, n->layout.n_classes > 0 ? META_FORMAT_WITH_TYPES : META_FORMAT);
+    uint16_t format = n->layout.n_classes > 0 ? META_FORMAT_WITH_TYPES : META_FORMAT;
+    format = n->keyspace_layout.single ? META_FORMAT_SINGLE : format;
+    buf_put_u16(out, format);
     buf_put_bytes(out, slice_str(n->opt.creation_settings));
     buf_put_u32(out, n->cluster_version);
     buf_put_u32(out, n->replication.current);
@@ -37,7 +40,7 @@ static void encode(struct node *n, struct buf *out)
     for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
         buf_put_u32(out, n->meta.initial_members[i].node);
         buf_put_u64(out, n->meta.initial_members[i].disk);
-        if (n->layout.n_classes > 0) {
+        if (format != META_FORMAT) {
             buf_put_u32(out, n->meta.initial_members[i].services);
         }
     }
@@ -96,8 +99,7 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     uint16_t version = reader_u16(&r);
     reader_bytes(&r); /* Skip the creation settings, which the driver reads through cluster_meta_creation_settings. */
     uint32_t cluster_version = reader_u32(&r);
-    if (!r.ok || (version != META_FORMAT && version != META_FORMAT_WITH_TYPES) ||
-        cluster_version > n->opt.version_max) {
+    if (!r.ok || version < META_FORMAT || version > META_FORMAT_SINGLE || cluster_version > n->opt.version_max) {
         return false;
     }
     n->cluster_version = cluster_version;
@@ -107,7 +109,7 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     n->meta.bootstrapped = flags & FLAG_BOOTSTRAPPED;
     n->divergence.found = flags & FLAG_DIVERGED;
     n->acl_version = flags & FLAG_HAS_USERS ? 1 : 0;
-    decode_initial_members(n, &r, version == META_FORMAT_WITH_TYPES);
+    decode_initial_members(n, &r, version != META_FORMAT);
     struct reader members = reader_of(reader_bytes(&r));
     r.ok = r.ok && members_restore(n, &members);
     /* A node that belongs to no cluster yet uses its current REPLICATION_FACTOR setting instead of the stored value. */
@@ -124,7 +126,16 @@ slice_t cluster_meta_creation_settings(slice_t meta)
     struct reader r = reader_of(meta);
     uint16_t version = reader_u16(&r);
     slice_t settings = reader_bytes(&r);
-    return r.ok && (version == META_FORMAT || version == META_FORMAT_WITH_TYPES) ? settings : SLICE_NONE;
+    return r.ok && version >= META_FORMAT && version <= META_FORMAT_SINGLE ? settings : SLICE_NONE;
+}
+
+slice_t cluster_meta_keyspace_setting(slice_t meta)
+{
+    struct reader r = reader_of(meta);
+    reader_u16(&r);
+    slice_t settings = reader_bytes(&r);
+    /* A node has a version above the initial one of either protocol only if it belongs to a cluster. */
+    return reader_u32(&r) > FEATURE_BFT ? keyspace_layout_line(settings) : SLICE_NONE;
 }
 
 uint64_t cluster_meta_mark_dirty(struct node *n)

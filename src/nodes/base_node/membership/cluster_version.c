@@ -230,6 +230,9 @@ bool cluster_version_bootstrap(struct node *n, struct node_group *g)
     bool unreachable, newest = first_member_lacking(n, n->opt.version_max, &unreachable) == NULL;
     if (newest && cluster_version_of(n, g) < n->opt.version_max) {
         propose(n, g, n->opt.version_max);
+    } else if (n->keyspace_layout.single && cluster_version_of(n, g) < FEATURE_ENGINE) {
+        /* Every member supports this version, and it keeps older releases from restoring the cluster's backups. */
+        propose(n, g, FEATURE_ENGINE);
     }
     return newest;
 }

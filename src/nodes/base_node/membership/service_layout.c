@@ -65,6 +65,7 @@ static void fill_service_spans(struct service_layout *s, uint32_t groups)
     s->all = s->n_classes == 0 ? layout_all_services() : 0;
     services_each (v) {
         s->groups_of[(*v)->id] = (struct group_span){0, groups};
+        s->spread_of[(*v)->id] = (*v)->spread;
     }
     for (uint32_t i = 0; i < s->n_classes; i++) {
         s->all |= s->classes[i].services;

@@ -29,6 +29,7 @@ struct service_layout {
     uint32_t all; /* The set of services that the cluster offers. */
     /* The groups of each service, indexed by service ID. A service that belongs to no class spans all groups. */
     struct group_span groups_of[SERVICE_IDS];
+    enum name_spread spread_of[SERVICE_IDS]; /* Each service's `spread`, indexed in the same way. */
 };
 
 /* A node and its NODE_TYPE, as input to the functions below. */

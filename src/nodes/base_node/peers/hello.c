@@ -121,13 +121,14 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
     if (h->version != PEER_WIRE_VERSION) {
         return "it uses an incompatible wire version: upgrade the nodes one release at a time";
     }
-    if (creation_layout_differs(n, h) && !creation_settings_can_adopt(n, h)) {
+    bool may_adopt = keyspace_layout_differs(n, h) || creation_settings_can_adopt(n, h);
+    if (creation_layout_differs(n, h) && !may_adopt) {
         return consensus_is_bft(n->opt.protocol)
                    ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft, set the same NODE_TYPE on all nodes"
                    : "its service layout differs, which is normal while a new cluster starts; if this persists, check "
                      "CLUSTER_NODES";
     }
-    if (h->cluster_key != n->opt.cluster_key && !creation_settings_can_adopt(n, h)) {
+    if (h->cluster_key != n->opt.cluster_key && !may_adopt) {
         return "its GROUPS, CONSENSUS_TYPE, VIRTUAL_NODES, CACHE_LEASE or CACHE_WRITE_POLICY differ: make them equal";
     }
     if (h->cluster_id != 0 && n->cluster_id != 0 && h->cluster_id != n->cluster_id) {

@@ -33,6 +33,7 @@ void node_reseed_options(struct node_options *o, slice_t settings)
     slice_t line = layout_find_line(settings);
     snprintf(o->creation_settings + len, sizeof o->creation_settings - len, "%.*s", (int)line.len,
              (const char *)line.ptr);
+    keyspace_layout_inherit(o, settings);
     for (uint32_t i = 0; i < o->n_members; i++) {
         o->members[i].services = o->members[i].id == o->self ? layout_all_services() : 0;
     }

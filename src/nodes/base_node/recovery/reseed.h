@@ -22,8 +22,8 @@ struct reseed {
     uint64_t lost_messages;  /* Output: the number of messages that were dropped. */
 };
 
-/* Adjusts the options so that this node alone serves all services, and the groups stay divided among the services as in
- * the old cluster. `settings` are the settings that the old cluster was created with. Call it before node_new. */
+/* Adjusts the options so that this node alone serves all services, and names stay in the same groups as in the old
+ * cluster. `settings` are the settings that the old cluster was created with. Call it before node_new. */
 void node_reseed_options(struct node_options *o, slice_t settings);
 
 /* Sets the new cluster's ID, and makes the node ignore the ID and the member lists in the restored data. Call it

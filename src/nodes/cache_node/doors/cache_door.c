@@ -43,8 +43,7 @@ void cache_doors_free(struct cache_doors *d)
 
 uint32_t cache_group(const struct node *n, slice_t key)
 {
-    struct group_span of = node_groups_of(n, SERVICE_CACHE);
-    return of.first + name_group(key, of.count);
+    return node_name_group(n, SERVICE_CACHE, key);
 }
 
 struct cache_place cache_place(const struct node *n, slice_t key)

@@ -47,8 +47,7 @@ static inline struct lock_conn *lock_conn(const struct conn *c)
 /* Returns the group that stores the lock on `resource`. */
 static inline uint32_t lock_home(const struct node *n, slice_t resource)
 {
-    struct group_span span = node_groups_of(n, SERVICE_LOCKS);
-    return span.first + lock_group(resource, span.count);
+    return node_name_group(n, SERVICE_LOCKS, resource);
 }
 
 /* cmd_lock.c */

@@ -291,8 +291,7 @@ static void name_known(struct node *n, struct request *r, struct reply a)
 
 uint32_t queue_group_of(const struct node *n, slice_t name)
 {
-    struct group_span of = node_groups_of(n, SERVICE_QUEUE);
-    return of.first + name_group(name, of.count);
+    return node_name_group(n, SERVICE_QUEUE, name);
 }
 
 static void ask_for_name(struct node *n, struct topic_ref *t, bool makes)

@@ -8,12 +8,15 @@
 
 #include <stdlib.h>
 
-void topic_place(slice_t name, uint32_t partitions, uint32_t groups, uint32_t *out)
+void topic_place(enum name_spread spread, slice_t name, uint32_t partitions, uint32_t groups, uint32_t *out)
 {
-    uint32_t first = name_group(name, groups);
+    uint32_t first = name_place(spread, name, groups);
     bool tagged = hash_tag(name).len > 0;
+    /* If all topics start in one group, the name decides where in the others they continue, so that all groups are used. */
+    uint32_t skip = spread != SPREAD_ALL && groups > 1 ? name_group(name, groups - 1) : 0;
     for (uint32_t p = 0; p < partitions; p++) {
-        out[p] = tagged ? first : (first + p) % groups;
+        uint32_t turn = tagged ? 0 : p % groups;
+        out[p] = turn == 0 ? first : (first + 1 + (skip + turn - 1) % (groups - 1)) % groups;
     }
 }
 

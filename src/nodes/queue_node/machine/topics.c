@@ -142,7 +142,7 @@ struct topic *topics_new_row(struct topics *t, uint64_t id, slice_t name, const 
     syn_assert(x->groups != NULL && x->unconfirmed != NULL);
     list_init(&x->consumer_groups);
     timer_init(&x->end);
-    topic_place(name, config->partitions, t->opt.count, x->groups);
+    topic_place(t->opt.spread, name, config->partitions, t->opt.count, x->groups);
     for (uint32_t p = 0; p < config->partitions; p++) {
         x->groups[p] += t->opt.first;
     }

@@ -7,6 +7,7 @@
 #define SYN_NODES_QUEUE_TOPICS_H
 
 #include "nodes/queue_node/machine/queue_sm.h"
+#include "utils/hash_ring.h"
 
 enum topic_op_kind {
     TOPIC_OP_CREATE = 1,  /* name, config. Again with the same config: the same topic. MAYBE: any config of an existing one will do */
@@ -76,9 +77,9 @@ void topic_put_row(struct buf *out, const struct topic_row *row);
 /* groups: the caller's array of at least LIMIT_PARTITIONS; the row points into it and into the reader's bytes. */
 bool topic_get_row(struct reader *r, struct topic_row *row, uint32_t *groups);
 
-/* Where the partitions of a new topic go: with a {tag} all in the tag's group, else in turn from the name's own group on, so that any
- * topic is spread as evenly as its number of partitions allows (Q10). */
-void topic_place(slice_t name, uint32_t partitions, uint32_t groups, uint32_t *out);
+/* Places the partitions of a new topic. The first goes to the group of the name (name_place), and so do all others if the name has a
+ * {tag}. Otherwise the groups take turns, so that the topic is spread as evenly as its number of partitions allows (Q10). */
+void topic_place(enum name_spread spread, slice_t name, uint32_t partitions, uint32_t groups, uint32_t *out);
 
 /* Sticky and balanced (Q10): owner[p] is the member (0..members-1) that has partition p now, or UINT32_MAX; changed in place so that every
  * partition has an owner (when there are members), no member has more than one more than another, and as few as possible move.
@@ -102,6 +103,7 @@ void topics_out_fini(struct topics_out *o);
 struct topics_options {
     uint32_t groups;
     uint32_t first, count; /* groups that take partitions; count 0: all of them */
+    enum name_spread spread;
     uint64_t hash_key;
     uint64_t dedup_ms;
     uint32_t dedup_count;

@@ -80,7 +80,7 @@ static enum topic_code rename_to(struct topics *t, struct topic *x, slice_t name
 {
     struct topic *other = topic_named_in(t, name);
     uint32_t group;
-    topic_place(name, 1, t->opt.count, &group);
+    topic_place(t->opt.spread, name, 1, t->opt.count, &group);
     if (other != NULL && (!other->config.stream || (only_new && other->id != *instead))) {
         return TOPIC_EXISTS;
     }
