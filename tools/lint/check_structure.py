@@ -5,7 +5,7 @@ Rules, by the word a finding carries:
   arrow     an include that points against main -> io -> nodes -> {consensus, storage} -> communication -> utils
   pure      a pure room includes a system header or calls a function that reads a clock, socket, file, environment or dice
   service   a file that serves every service includes one's header, or names one; a service includes another's, except along
-            SERVICE_ARROWS; a header in SERVICE_ARROWS includes more of its service
+            SERVICE_ARROWS; a header in SERVICE_ARROWS includes more of its service. src/nodes/legacy/ may include any service's headers
   uv        uv.h outside src/io
   file      a source file of more than FILE_LINES_MAX lines
   function  a function of more than FUNCTION_LINES_MAX lines

@@ -26,6 +26,7 @@ CLEAN = {
     'src/nodes/queue_node/machine/queue_sm.h': '#include "utils/buf.h"\n',
     'src/nodes/lock_manager/fencing.h': '#include "utils/buf.h"\n',
     'src/nodes/queue_node/queue_machine.c': HEAD + '#include "nodes/lock_manager/fencing.h"\n',
+    'src/nodes/legacy/old.c': HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n#include "nodes/queue_node/machine/queue_sm.h"\n',
     'src/nodes/service_calls.c': HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n',
     'src/io/loop.c': HEAD + '#include <uv.h>\n#include <unistd.h>\n#include "nodes/node.h"\nint x(void)\n{\n    return open("a", 0);\n}\n',
     'src/nodes/base_node.c': HEAD + '#include "nodes/node.h"\n/* time() and open() in a comment, "rand()" in a string */\n'
