@@ -21,6 +21,7 @@ static void draw_options(struct sim *s, struct sim_cache *q)
     q->entries = entries[prng_below(g, 5)];
     q->contended = (uint32_t)prng_range(g, 1, CSIM_REGISTERS);
     q->lease_ms = leases[prng_below(g, 5)];
+    q->short_lease_ms = q->back || s->o.seed % 4 == 0 ? 0 : q->lease_ms / 5;
     q->flush_ms = flushes[prng_below(g, 4)];
     q->directory_keys = prng_chance(g, 500000) ? prng_range(g, 4, 30) * s->n_groups : 0;
     q->parts = prng_chance(g, 500000) && s->o.work == SIM_WORK_CACHE && !s->o.ample;
@@ -87,6 +88,8 @@ void cache_options(struct sim *s, struct node_options *o)
     const struct sim_cache *q = s->cache;
     o->cache_entries = q->on ? q->entries : 64;
     o->cache_lease_ms = q->on ? q->lease_ms : 1000;
+    bool chose_lease = s->o.failover == FAILOVER_NONE && (s->o.seed / 4 + o->self) % 5 == 0; /* Nodes may differ in this. */
+    o->cache_short_lease_ms = q->on && !chose_lease ? q->short_lease_ms : 0;
     o->cache_flush_ms = q->on ? q->flush_ms : 300;
     o->cache_back = q->on && q->back;
     o->cache_s3fifo = q->on && s->o.seed % 2 == 0;

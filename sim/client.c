@@ -90,6 +90,7 @@ void op_send(struct sim *s, struct sim_client *c, uint64_t op)
     syn_assert(c->conn >= 0 && c->expect_count < SIM_EXPECT_MAX);
     struct buf out = {0};
     s->ops[op].lead = s->ops[op].kind == OP_BANK ? bank_leading_replies(&s->ops[op]) : 0;
+    s->ops[op].node = (uint8_t)c->node;
     op_write(s, op, &out);
     c->expect[(c->expect_at + c->expect_count++) % SIM_EXPECT_MAX] = op;
     struct sim_conn *k = &s->conns[c->conn];

@@ -104,6 +104,9 @@ enum sim_diverge { DIVERGE_NOBODY, DIVERGE_LEADER, DIVERGE_FOLLOWER };
 /* The KEYSPACE of the cluster. By default it depends on the seed. */
 enum sim_keyspace { SIM_KEYSPACE_DRAWN, SIM_KEYSPACE_SINGLE, SIM_KEYSPACE_SHARDED };
 
+/* How one node fails at the end of phase one, in a run that measures the resulting pause (failover_scenario.c). */
+enum sim_failover { FAILOVER_NONE, FAILOVER_KILL, FAILOVER_FREEZE, FAILOVER_CUT };
+
 enum sim_work { SIM_WORK_LOCKS = 1, SIM_WORK_QUEUES, SIM_WORK_BOTH, SIM_WORK_CACHE, SIM_WORK_ALL, SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS };
 
 struct sim_options {
@@ -126,6 +129,8 @@ struct sim_options {
     enum sim_canary canary;
     enum sim_diverge diverge;
     enum sim_keyspace keyspace;
+    enum sim_failover failover;
+    bool failover_of_leader; /* The leader of group 0 fails; otherwise a follower does. */
 };
 
 struct sim_result {
@@ -133,6 +138,7 @@ struct sim_result {
     bool liveness;         /* the failure is of phase two */
     char reason[700];
     uint64_t trace_hash;
+    uint64_t pause_us;     /* With options.failover: the longest time that a command took at a surviving node. */
     struct buf trace;      /* the last lines when options.trace; owned by the caller (buf_fini) */
     uint64_t fired[FAULT_COUNT], acts[SIM_ACT_COUNT], reached[BOUND_COUNT];
     uint64_t events, steps, frames, ops, grants, entries, checked_ops, unknown, virtual_ms;

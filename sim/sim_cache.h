@@ -83,7 +83,7 @@ struct sim_cache {
     bool back, parts;          /* parts: some values are too long for one piece */
     struct prng prng;
     uint32_t entries, contended;
-    uint64_t lease_ms, flush_ms, directory_keys;
+    uint64_t lease_ms, short_lease_ms, flush_ms, directory_keys;
     struct csim_key keys[CSIM_KEYS];
     struct csim_line lines[SIM_NODES_MAX][CSIM_KEYS];
     struct csim_ask *asks;

@@ -160,6 +160,7 @@ enum op_status { OP_PENDING, OP_OK, OP_REFUSED, OP_STALE, OP_NOT_DONE, OP_UNKNOW
 struct sim_op {
     uint32_t client;
     uint8_t kind, mode, status;
+    uint8_t node;              /* The index of the node to which it was last sent. */
     bool retried, untracked;   /* untracked: not part of a linearizability check */
     uint16_t resource;         /* in sim.resources */
     uint16_t accounts;         /* OP_BANK */
@@ -309,6 +310,7 @@ struct sim {
     struct sim_planted { uint32_t node /* index + 1 */; uint64_t at_us, caught_us; bool restarted, repaired; } planted;
     uint64_t wiped_node;       /* index + 1; at most one node loses its disk */
     uint32_t byzantine_node;        /* a node that lies, by its number; 0: none */
+    uint32_t failover_node;    /* The index of the node that failover_begin made fail. */
     uint32_t removed;          /* member taken out by command, 0: none */
     bool upgraded;             /* or about to be: from then on no node goes back to an older program */
     uint32_t shrank;           /* the only member that is ever asked to go, 0: none yet; the ADD that answers it may come to nothing */
@@ -411,6 +413,11 @@ void node_types_options(const struct sim *s, struct sim_node *n);
 void node_types_redraw(const struct sim *s, struct sim_node *n, struct prng *g); /* before a restart with other settings */
 bool node_types_settled(const struct sim *s, char *why, size_t size);
 uint32_t node_types_replicas(const struct sim *s, uint32_t group, uint32_t factor); /* how many the group should have */
+
+/* failover_scenario.c. failover_begin makes a node fail, and returns the time at which to call failover_end. */
+void failover_shape(struct sim *s);
+uint64_t failover_begin(struct sim *s);
+void failover_end(struct sim *s);
 
 /* faults.c */
 void faults_draw(struct sim *s);

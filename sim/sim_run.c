@@ -157,6 +157,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     node_types_shape(s);
     faults_draw(s);
     cache_sim_open(s);
+    failover_shape(s);
     queue_sim_open(s);
     operators_open(s);
     tiny_limits_draw(s);
@@ -280,6 +281,10 @@ void sim_run(const struct sim_options *o, struct sim_result *out)
     syn_assert(s != NULL);
     sim_open(s, o, out);
     run_until(s, s->o.seconds * 1000000ull);
+    if (!s->failed && s->o.failover != FAILOVER_NONE) {
+        run_until(s, failover_begin(s));
+        failover_end(s);
+    }
     if (!s->failed) {
         phase_two(s);
     }

@@ -25,6 +25,20 @@ uint64_t server_cluster_key(const struct config *c)
     return hash_bytes(sum, slice_str(config_text(c, SETTING_CONSENSUS_TYPE)));
 }
 
+/* Returns the length of the short leases that this node asks for (docs/internals/cache.md, "Short leases"), or 0 if it
+ * always asks for CACHE_LEASE. It does so if the operator chose that value, here or when the cluster was created, and
+ * under write-back, where an expired lease can lose writes. Longer election timeouts lengthen the short lease too. */
+static uint64_t short_lease_ms(const struct config *c)
+{
+    enum { DEFAULT_LEASE_MS = 2000, SHORT_LEASE_MS_MIN = 400 };
+    bool chosen = config_is_set(c, SETTING_CACHE_LEASE) || config_number(c, SETTING_CACHE_LEASE) != DEFAULT_LEASE_MS;
+    uint64_t lease_ms = config_number(c, SETTING_ELECTION_TIMEOUT_MAX) * 4 / 3;
+    if (chosen || lease_ms >= DEFAULT_LEASE_MS || strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0) {
+        return 0;
+    }
+    return lease_ms > SHORT_LEASE_MS_MIN ? lease_ms : SHORT_LEASE_MS_MIN;
+}
+
 /* Sets the memory budget for log entries and queue messages, which is 1 MiB per group and at least 80 MiB. Three uses
  * are each meant to take a quarter of it, over all groups: entries since the last snapshot, older entries that are
  * still kept, and messages that are not yet written to their files on disk. */
@@ -82,6 +96,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->client_memory_bytes = config_number(c, SETTING_CLIENT_MEMORY);
     o->cache_memory_bytes = config_number(c, SETTING_CACHE_MEMORY);
     o->cache_lease_ms = config_number(c, SETTING_CACHE_LEASE);
+    o->cache_short_lease_ms = short_lease_ms(c);
     o->cache_flush_ms = config_number(c, SETTING_CACHE_FLUSH_INTERVAL);
     o->queue_cache_bytes = 2 * 1024 * 1024;
     o->cluster_key = server_cluster_key(c);

@@ -310,6 +310,11 @@ uint64_t config_number(const struct config *c, enum setting s)
     return c->values[s].number;
 }
 
+bool config_is_set(const struct config *c, enum setting s)
+{
+    return c->values[s].source != FROM_DEFAULT;
+}
+
 bool config_is_bytes(const struct config *c, enum setting s)
 {
     return c->values[s].is_bytes;

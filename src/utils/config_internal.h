@@ -68,6 +68,4 @@ void config_cross_check(struct config *c, struct buf *error);
 /* config_pbft.c: what CONSENSUS_TYPE=pbft asks of the others, and resolves. */
 bool config_check_pbft(struct config *c, struct buf *error);
 
-static inline bool config_is_set(const struct config *c, enum setting s) { return c->values[s].source != FROM_DEFAULT; }
-
 #endif

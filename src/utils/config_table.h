@@ -69,7 +69,8 @@
       "Fixed when the cluster is created. through: a write is acknowledged once replicated. back: at once; a crash loses what was not flushed yet.") \
     X(CACHE_FLUSH_INTERVAL, MS, "1000", 10, 600000, "", "back: the oldest unflushed write is at most this old.")          \
     X(CACHE_LEASE, MS, "2000", 100, 60000, "",                                                                            \
-      "How long a node may serve its cached lines without hearing from home. Fixed when the cluster is created.")          \
+      "How long a node may serve its cached lines without hearing from home. Fixed when the cluster is created. "          \
+      "If it is not set, nodes use leases of 400 ms where they can, so that a dead node delays writes less.")              \
     X(LOG_LEVEL, CHOICE, "info", 0, 0, "debug|info|warn|error", "Log lines below this are not written.")                  \
     X(LOG_FORMAT, CHOICE, "auto", 0, 0, "text|json|auto", "auto: text on a terminal, JSON lines elsewhere.")              \
     X(SECCOMP, CHOICE, "on", 0, 0, "on|off",                                                                              \

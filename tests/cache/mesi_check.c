@@ -143,7 +143,7 @@ static bool cacher_ignores(const struct world *w, uint8_t node, const struct cac
     switch (m->kind) {
     case CACHE_MSG_DATA: return f == NULL || f->txn != m->txn;
     case CACHE_MSG_FLUSHED: return f == NULL || f->txn != m->txn || f->in_group.next == NULL;
-    case CACHE_MSG_GRANT: return m->txn + m->version - m->version / LEASE_MARGIN <= w->now_ms;
+    case CACHE_MSG_GRANT: return !w->o.short_leases /* A late one still counts as late. */ && m->txn + m->version - m->version / LEASE_MARGIN <= w->now_ms;
     default: return false;
     }
 }
@@ -160,6 +160,7 @@ static bool home_ignores(const struct world *w, const struct world_msg *msg, con
     const struct home_key *k = home_key_find(h, m->key);
     uint8_t slot = home_holder(h, msg->node + 1u);
     bool counts = k != NULL && slot != NO_SLOT && k->waiting >> slot & 1 && (k->snoop_seq == m->seq);
+    counts |= w->o.short_leases && slot != NO_SLOT && h->holders[slot].missed.len > 0;
 #ifdef SYN_MUTANTS
     counts |= k != NULL; /* the fault may be that it counts */
 #endif

@@ -129,6 +129,11 @@ static uint64_t cacher_of(struct view *v, uint32_t node)
     const struct cacher_group *g = &v->w->cachers[node]->groups[0];
     uint64_t h = mix(g->epoch | g->report_epoch << 8 | g->reported_epoch << 16 | (uint64_t)v->w->held[node] << 24 | (uint64_t)v->w->lives[node] << 25, g->lease_end_ms);
     h = mix(mix(h, g->ask_again_ms), g->wanted_ms);
+    if (v->w->o.short_leases) {
+        h = mix(mix(mix(h, g->keep_until_ms), g->measured_ms), g->slow_until_ms);
+        h = mix(mix(mix(h, g->late_grants), g->asked_ms), g->lease_no);
+        h = mix(mix(h, v->w->held_lease_ms[node]), v->w->tracks[node]);
+    }
     for (uint8_t key = 0; key < v->w->o.keys; key++) {
         h = mix(h, line_digest(v, node, key));
         h = mix(h, txn_of(v, node, key, v->w->flushed[node][key].txn));
@@ -154,6 +159,7 @@ static uint64_t write_digest(struct view *v, const struct world_write *x)
         const struct world_op *o = &v->w->ops[x->parts[p].cookie]; /* what memory says when it comes (again) */
         h = mix(mix(h, version_of(v, key, o->version)), version_of(v, key, o->before));
         h = x->ours[p] ? mix(h, seq_of(v, x->epoch, key, x->seq[p])) : h;
+        h = x->ours[p] ? mix(h, x->seq[p] > v->w->cachers[x->node]->groups[0].lease_no) : h;
     }
     return h;
 }
@@ -163,7 +169,7 @@ static uint64_t msg_digest(struct view *v, uint32_t node, const struct cache_msg
     uint64_t h = mix(m->kind | (uint64_t)m->grant << 8 | (uint64_t)m->dirty << 16, m->epoch);
     bool of_time = m->kind == CACHE_MSG_LEASE || m->kind == CACHE_MSG_GRANT;
     if (of_time || m->key.len == 0) {
-        return mix(mix(h, m->txn), m->version);
+        return mix(mix(v->w->o.short_leases ? mix(h, m->low) : h, m->txn), m->version);
     }
     uint8_t key = key_of(m->key);
     h = mix(mix(h, key), txn_of(v, node, key, m->txn));
@@ -264,6 +270,10 @@ static uint64_t home_of(struct view *v, const struct home *h, const uint8_t *as)
         x = mix(x, as[o->node - 1] | (uint64_t)o->reported << 8 | (uint64_t)o->held << 9 | (uint64_t)o->hold_asked << 10 | (uint64_t)o->waits << 11);
         x = mix(mix(x, o->until_ms), o->waits ? o->asked_txn : 0);
         x = mix(x, !h->active ? o->tell_ms : 0);
+        if (v->w->o.short_leases) { /* Lease numbers and missed snoops count by value, which only splits equal states. */
+            x = mix(mix(mix(x, o->limit_ms), o->asked_lease_ms), o->waits ? o->asked_ms : 0);
+            x = mix(mix(mix(x, o->lease_no), o->resume_by_ms), hash_bytes(0, buf_slice(&o->missed)));
+        }
         for (uint8_t key = 0; key < v->w->o.keys; key++) {
             x = mix(x, txn_of(v, o->node - 1, key, o->refused_txn));
         }
@@ -278,6 +288,7 @@ static uint64_t log_digest(struct view *v, const uint8_t *as)
         const struct world_log *e = &v->w->log[i];
         h = mix(h, e->kind | (e->kind == LOG_FENCE || e->kind == LOG_DUE ? 0u : (uint64_t)as[e->node] << 8) | (uint64_t)e->key << 16 | (uint64_t)e->value << 24);
         h = e->kind == LOG_FLUSH ? mix(mix(h, txn_of(v, e->node, e->key, e->txn)), version_of(v, e->key, e->base)) : h;
+        h = e->kind == LOG_HOLD ? mix(h, e->base) : h;
         h = e->kind == LOG_WRITE ? mix(h, write_digest(v, &e->write)) : h;
     }
     for (uint32_t i = 0; i < v->w->n_waiting; i++) {

@@ -46,7 +46,7 @@ struct walk {
     struct walk_result r;
 };
 
-static const char *const STEP_NAMES[] = {"read", "write", "twice", "pair", "joint", "clear", "expire", "deliver", "double", "drop", "apply", "tick", "interval", "lease", "crash",
+static const char *const STEP_NAMES[] = {"read", "write", "twice", "pair", "joint", "clear", "expire", "deliver", "double", "drop", "apply", "tick", "interval", "renewal", "short lease", "lease", "crash",
                                          "home", "evict", "refuse", "again"};
 
 /* --- states that were seen */
@@ -107,6 +107,8 @@ static void do_step(struct world *w, struct step s)
     case STEP_APPLY: world_apply(w); break;
     case STEP_TICK: world_tick(w, 3000); break;
     case STEP_INTERVAL: world_tick(w, WORLD_LEASE_MS / 2 + 1); break;
+    case STEP_RENEWAL: world_tick(w, WORLD_SHORT_LEASE_MS / 4); break;
+    case STEP_SHORT_LEASE: world_tick(w, WORLD_SHORT_LEASE_MS + WORLD_SHORT_LEASE_MS / 8); break;
     case STEP_LEASE: world_tick(w, WORLD_LEASE_MS + WORLD_LEASE_MS / 8); break;
     case STEP_CRASH: world_crash(w, s.a, s.b / FATES, s.b % FATES); break;
     case STEP_HOME: world_new_home(w, s.a, s.b); break;
@@ -245,6 +247,9 @@ static void begin(struct walk *k)
         uint8_t node = (uint8_t)(p[1] - '0');
         if (p[0] == 'r') {
             world_read(k->w, node, 0);
+        } else if (p[0] == 't') {
+            world_toggle_tracking(k->w, node);
+            world_tick(k->w, WORLD_LEASE_MS / 3 + 1);
         } else if (p[0] == 'e') {
             world_evict(k->w, node, 0);
         } else {

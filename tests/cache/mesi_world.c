@@ -192,9 +192,9 @@ static bool on_fence(void *arg, slice_t key)
     return log_add(arg, (struct world_log){.kind = LOG_FENCE, .key = key_of(key)});
 }
 
-static bool on_hold(void *arg, node_id_t node)
+static bool on_hold(void *arg, node_id_t node, uint32_t lease_ms)
 {
-    return log_add(arg, (struct world_log){.kind = LOG_HOLD, .node = (uint8_t)(node - 1)});
+    return log_add(arg, (struct world_log){.kind = LOG_HOLD, .node = (uint8_t)(node - 1), .base = lease_ms});
 }
 
 static void on_vouch(void *arg)
@@ -236,8 +236,9 @@ static void cacher_open(struct world *w, uint8_t node)
 {
     w->cacher_refs[node] = (struct world_ref){w, node};
     struct cacher_options o = {.groups = 1, .hash_key = 1, .back = w->o.back, .lease_ms = WORLD_LEASE_MS, .flush_ms = 50000,
-                               .first_txn = (uint64_t)w->lives[node] * 1000};
+                               .short_lease_ms = w->o.short_leases ? WORLD_SHORT_LEASE_MS : 0, .first_txn = (uint64_t)w->lives[node] * 1000};
     struct cacher_io io = {.arg = &w->cacher_refs[node], .send = from_cacher, .reply = on_reply, .write = on_write};
+    w->tracks[node] = false;
     w->cachers[node] = cacher_new(&o, &io);
     cacher_clock(w->cachers[node], w->now_ms, w->now_ms);
 }
@@ -257,6 +258,9 @@ static void home_open(struct world *w, uint8_t node)
     struct home_io io = {&w->home_refs[at], from_home, lookup, on_flush, on_fence, on_hold, on_vouch, on_release, NULL, NULL, NULL, NULL};
     w->home_node[at] = node;
     w->homes[at] = home_new(&o, &io, w->now_ms, holders, n);
+    for (uint32_t i = 0; i < n; i++) {
+        home_held(w->homes[at], holders[i], w->held_lease_ms[holders[i] - 1]);
+    }
     home_timers(w->homes[at]);
 }
 
@@ -550,8 +554,9 @@ static void apply(struct world *w, struct home *h, struct world_log *e)
         break;
     case LOG_HOLD:
         w->held[e->node] = true;
+        w->held_lease_ms[e->node] = (uint32_t)e->base;
         if (h != NULL) {
-            home_held(h, e->node + 1u);
+            home_held(h, e->node + 1u, (uint32_t)e->base);
         }
         break;
     }
@@ -656,6 +661,12 @@ void world_crash(struct world *w, uint8_t node, uint8_t next, enum world_fate fa
         home_free(w->homes[old]);
         w->homes[old] = NULL;
     }
+}
+
+void world_toggle_tracking(struct world *w, uint8_t node)
+{
+    w->tracks[node] = !w->tracks[node];
+    (w->tracks[node] ? cacher_hold_lease : cacher_release_lease)(w->cachers[node], 0);
 }
 
 void world_evict(struct world *w, uint8_t node, uint8_t key)

@@ -8,7 +8,7 @@
 
 enum {
     WORLD_NODES = 3, WORLD_KEYS = 2, WORLD_BAG = 40, WORLD_LOG = 16, WORLD_OPS = 16, WORLD_HOMES = 3, WORLD_VALUES = 24, WORLD_PARTS = 2,
-    WORLD_MSG_BYTES = 128, WORLD_LEASE_MS = 100000, TO_CACHER = 255, OVER_ANY = 255
+    WORLD_MSG_BYTES = 128, WORLD_LEASE_MS = 100000, WORLD_SHORT_LEASE_MS = 20000, TO_CACHER = 255, OVER_ANY = 255
 };
 
 /* A write on its way to memory: of one entry, so its parts have one version. */
@@ -35,6 +35,7 @@ struct world_options {
     uint32_t nodes, keys;
     bool back;
     bool counts;                          /* writes look at the value they replace */
+    bool short_leases;
     uint64_t directory;                   /* keys at most; 0: no bound */
 };
 
@@ -48,6 +49,8 @@ struct world {
     uint8_t home_node[WORLD_HOMES];
     uint32_t n_homes;                     /* the last one is the home; those before may live on, deposed */
     bool held[WORLD_NODES];
+    uint32_t held_lease_ms[WORLD_NODES];  /* of the newest HOLD entry */
+    bool tracks[WORLD_NODES];             /* The node has a tracking client, so it asks for full leases. */
     struct world_memory memory[WORLD_KEYS];
     struct { uint64_t txn, version; } flushed[WORLD_NODES][WORLD_KEYS]; /* memory answers a repeated flush as before */
     struct world_msg bag[WORLD_BAG];
@@ -92,6 +95,8 @@ enum world_fate { FATE_LOST, FATE_DONE, FATE_UNSURE, FATES };
 void world_crash(struct world *w, uint8_t node, uint8_t next, enum world_fate fate); /* and a new home when it led: on next */
 void world_new_home(struct world *w, uint8_t node, enum world_fate fate);  /* leadership moves; the old one does not know yet */
 void world_evict(struct world *w, uint8_t node, uint8_t key);
+
+void world_toggle_tracking(struct world *w, uint8_t node);
 
 void world_broken(struct world *w, const char *why);
 uint8_t world_newer(const struct world *w, uint8_t key, uint8_t a, uint8_t b);

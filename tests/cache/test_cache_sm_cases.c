@@ -1,6 +1,8 @@
 /* Memory behind the cache, one thing at a time: damage, late flushes, the floor, what is due, holders, the bound, SCAN. test_cache_sm.c has the model. */
 #include "memory_world.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
+
 #include <stdlib.h>
 
 enum { KEYS = 60 };
@@ -171,6 +173,31 @@ static void test_holders(void **state)
     buf_put_u32(&mem.entry, 37);
     mem_apply();
     assert_false(cache_sm_holds(mem.sm[0], 37));
+}
+
+static void hold(uint32_t node, uint32_t lease_ms)
+{
+    mem_put_head(CACHE_ENTRY_HOLD);
+    buf_put_u32(&mem.entry, node);
+    if (lease_ms != 0) {
+        buf_put_u32(&mem.entry, lease_ms);
+    }
+    mem_apply();
+}
+
+static void test_each_holder_has_its_own_lease_limit(void **state)
+{
+    (void)state;
+    cache_sm_set_version(mem.sm[0], FEATURE_ENGINE);
+    cache_sm_set_version(mem.sm[1], FEATURE_ENGINE);
+    hold(7, 400);
+    hold(3, 500);
+    hold(5, 0);
+    assert_int_equal(cache_sm_holder_lease_ms(mem.sm[0], 3), 500);
+    assert_int_equal(cache_sm_holder_lease_ms(mem.sm[0], 5), 0);
+    hold(3, 0);
+    assert_int_equal(cache_sm_holder_lease_ms(mem.sm[0], 3), 0);
+    assert_int_equal(cache_sm_holder_lease_ms(mem.sm[0], 7), 400);
 }
 
 static void test_memory_bound(void **state)
@@ -431,6 +458,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_floor, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_due_is_bounded, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_holders, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(test_each_holder_has_its_own_lease_limit, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_memory_bound, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_bound_moves, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_order, mem_begin, mem_end),

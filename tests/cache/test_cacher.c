@@ -4,7 +4,7 @@
 
 #include "../utils/test.h"
 
-enum { EPOCH = 3, LEASE_MS = 10000, SENT_MAX = 64, FEW = 8 };
+enum { EPOCH = 3, LEASE_MS = 10000, SHORT_MS = 2000, SENT_MAX = 64, FEW = 8 };
 #define KEY SLICE_LIT("k")
 
 static struct cache_msg sent[SENT_MAX]; /* slices are not kept */
@@ -51,9 +51,9 @@ static void on_told(void *arg, uint32_t group, slice_t key, bool all)
     told_all += all;
 }
 
-static int begin_with(bool back, uint32_t entries)
+static int begin_with(bool back, uint32_t entries, uint64_t short_lease_ms)
 {
-    struct cacher_options o = {.groups = 1, .back = back, .entries_max = entries, .lease_ms = LEASE_MS, .flush_ms = 1000};
+    struct cacher_options o = {.groups = 1, .back = back, .entries_max = entries, .lease_ms = LEASE_MS, .short_lease_ms = short_lease_ms, .flush_ms = 1000};
     struct cacher_io io = {.send = send, .reply = reply, .write = back ? never_write : on_write, .told = on_told};
     cacher = cacher_new(&o, &io);
     n_sent = told_keys = told_all = writes = 0;
@@ -65,19 +65,25 @@ static int begin_with(bool back, uint32_t entries)
 static int begin(void **state)
 {
     (void)state;
-    return begin_with(true, 100);
+    return begin_with(true, 100, 0);
 }
 
 static int begin_through(void **state)
 {
     (void)state;
-    return begin_with(false, 100);
+    return begin_with(false, 100, 0);
+}
+
+static int begin_short(void **state)
+{
+    (void)state;
+    return begin_with(false, 100, SHORT_MS);
 }
 
 static int begin_small(void **state)
 {
     (void)state;
-    return begin_with(true, FEW);
+    return begin_with(true, FEW, 0);
 }
 
 static int end(void **state)
@@ -202,6 +208,102 @@ static void test_a_lease_with_another_number_ends_the_lines_of_the_one_before(vo
     absent(CACHE_MSG_GETS, CACHE_GRANT_S, 2, 8);
     numbered(1); /* a late copy */
     assert_int_equal(cacher_state(cacher, 0, KEY, &version), MESI_S);
+}
+
+static void pass_time(uint64_t ms)
+{
+    now_ms += ms;
+    cacher_clock(cacher, now_ms, now_ms);
+    cacher_timers(cacher);
+}
+
+static void short_grant(uint64_t number, uint64_t asked_ms)
+{
+    cacher_on(cacher, &(struct cache_msg){.kind = CACHE_MSG_GRANT, .epoch = EPOCH, .txn = asked_ms, .version = SHORT_MS, .dirty = true, .low = number});
+}
+
+static bool hits(void)
+{
+    struct cache_item item;
+    return cacher_hit(cacher, cacher_place(cacher, 0, KEY), KEY, &item);
+}
+
+static void read_under_a_short_lease(void)
+{
+    short_grant(1, now_ms);
+    run("GET", NULL);
+    absent(CACHE_MSG_GETS, CACHE_GRANT_S, 2, 7);
+    assert_true(hits());
+}
+
+static void test_lines_outlive_a_late_renewal_but_not_a_new_lease_number(void **state)
+{
+    (void)state;
+    read_under_a_short_lease();
+    pass_time(SHORT_MS);
+    assert_false(hits());
+    short_grant(1, now_ms);
+    assert_true(hits());
+    pass_time(SHORT_MS);
+    short_grant(5, now_ms);
+    assert_false(hits());
+}
+
+static void test_a_kept_line_answers_no_read(void **state)
+{
+    (void)state;
+    read_under_a_short_lease();
+    pass_time(SHORT_MS);
+    run("GET", NULL);
+    assert_string_equal((char *)replied.ptr, "");
+    short_grant(1, now_ms);
+    absent(CACHE_MSG_GETS, CACHE_GRANT_S, 3, 8);
+    assert_string_equal((char *)replied.ptr, "_\r\n");
+}
+
+static void test_tracked_keys_get_a_full_lease_and_are_dropped_when_it_expires(void **state)
+{
+    (void)state;
+    read_under_a_short_lease();
+    cacher_hold_lease(cacher, 0);
+    pass_time(SHORT_MS);
+    assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
+    short_grant(1, now_ms);
+    assert_false(hits());
+}
+
+static void test_a_slow_link_gets_full_leases_but_one_pause_does_not(void **state)
+{
+    (void)state;
+    read_under_a_short_lease();
+    uint64_t paused_ms = now_ms;
+    pass_time(SHORT_MS / 2);
+    for (uint64_t i = 0; i < 4; i++) {
+        short_grant(1, paused_ms + i);
+    }
+    for (int late = 1; late < 3; late++) {
+        pass_time(SHORT_MS / 2);
+        assert_int_equal(last(CACHE_MSG_LEASE)->version, SHORT_MS);
+        short_grant(1, now_ms - SHORT_MS / 2);
+    }
+    pass_time(SHORT_MS / 2);
+    assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
+    pass_time(3 * LEASE_MS);
+    run("GET", NULL);
+    assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
+    lease();
+    pass_time(LEASE_MS / 3);
+    assert_int_equal(last(CACHE_MSG_LEASE)->version, SHORT_MS);
+}
+
+static void test_a_grant_that_expired_on_its_way_is_followed_by_a_full_lease(void **state)
+{
+    (void)state;
+    run("GET", NULL);
+    pass_time(SHORT_MS);
+    short_grant(1, now_ms - SHORT_MS);
+    pass_time(SHORT_MS / 4);
+    assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
 }
 
 static void note(void)
@@ -474,6 +576,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_one_dirty_line_too_many_begins_one_flush, begin_small, end),
         cmocka_unit_test_setup_teardown(test_lines_that_are_dirty_for_nearly_as_long_are_flushed_together, begin, end),
         cmocka_unit_test_setup_teardown(test_a_lease_with_another_number_ends_the_lines_of_the_one_before, begin, end),
+        cmocka_unit_test_setup_teardown(test_lines_outlive_a_late_renewal_but_not_a_new_lease_number, begin_short, end),
+        cmocka_unit_test_setup_teardown(test_a_kept_line_answers_no_read, begin_short, end),
+        cmocka_unit_test_setup_teardown(test_a_grant_that_expired_on_its_way_is_followed_by_a_full_lease, begin_short, end),
+        cmocka_unit_test_setup_teardown(test_tracked_keys_get_a_full_lease_and_are_dropped_when_it_expires, begin_short, end),
+        cmocka_unit_test_setup_teardown(test_a_slow_link_gets_full_leases_but_one_pause_does_not, begin_short, end),
         cmocka_unit_test_setup_teardown(test_who_listens_hears_under_a_lease, begin, end),
         cmocka_unit_test_setup_teardown(test_a_late_grant_does_not_put_off_listening, begin, end),
         cmocka_unit_test_setup_teardown(test_another_home_ends_what_is_heard, begin, end),

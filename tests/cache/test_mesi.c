@@ -15,6 +15,7 @@
 #define W(n, k) {.nodes = n, .keys = k, .counts = true}
 #define B(n, k) {.nodes = n, .keys = k, .back = true, .counts = true}
 #define OVER(n, k) {.nodes = n, .keys = k} /* writes do not look at what they replace */
+#define SHORT(n, k) {.nodes = n, .keys = k, .short_leases = true} /* the same, with short leases */
 #define WD(n, k, d) {.nodes = n, .keys = k, .counts = true, .directory = d}
 #define BD(n, k, d) {.nodes = n, .keys = k, .back = true, .counts = true, .directory = d}
 #define R [STEP_READ]
@@ -23,6 +24,8 @@
 #define DROP [STEP_DROP]
 #define TICK [STEP_TICK]
 #define LEASE [STEP_LEASE]
+#define SHORT_LEASE [STEP_SHORT_LEASE]
+#define RENEWAL [STEP_RENEWAL]
 #define CRASH [STEP_CRASH]
 #define HOME [STEP_HOME]
 #define EVICT [STEP_EVICT]
@@ -66,6 +69,14 @@ static const struct scenario all[] = {
     {"through 2x2: a command over both keys", W(2, 2), W2, {WR = 1, [STEP_JOINT] = 1}, 0, 0},
     {"through 2x2: FLUSHALL", W(2, 2), W2, {R = 1, WR = 1, CLEAR = 1}, 0, 0},
     {"through 2x2: a directory of one", WD(2, 2, 1), W2, {R = 2, WR = 1}, 0, 0},
+    {"through 2x1: overwritten, leases end", OVER(2, 1), W2, {R = 1, WR = 1, LEASE = 1}, 0, 0},
+    {"short 2x1: from nothing", SHORT(2, 1), "", {R = 1, WR = 1}, 0, 0},
+    {"short 2x1: leases end", SHORT(2, 1), W2, {R = 1, WR = 1, SHORT_LEASE = 1}, 0, 0},
+    {"short 2x1: an invalidation is lost", SHORT(2, 1), "r0r1", {WR = 1, DROP = 1, SHORT_LEASE = 1, RENEWAL = 1}, 50000, 0},
+    {"short 2x1: a home change, leases end", SHORT(2, 1), W2, {WR = 1, SHORT_LEASE = 1, HOME = 1}, 50000, 0},
+    {"short 2x1: a full lease runs, a home change", SHORT(2, 1), "t1r1", {WR = 1, SHORT_LEASE = 1, HOME = 1}, 50000, 0},
+    {"short 2x1: back from a full lease, a home change", SHORT(2, 1), "t1r1t1", {WR = 1, SHORT_LEASE = 1, HOME = 1}, 50000, 0},
+    {"short 3x1: all faults", SHORT(3, 1), W3, {R = 1, WR = 1, DUP = 1, DROP = 1, RENEWAL = 1, SHORT_LEASE = 1, CRASH = 1, HOME = 1}, 30000, 0},
     {"back 3x1: from nothing", B(3, 1), "", {R = 1, WR = 1}, 0, 0},
     {"back 3x1: two writes, a read", B(3, 1), B3, {R = 1, WR = 2}, 0, 0},
     {"back 3x1: two reads, a write", B(3, 1), B3, {R = 2, WR = 1}, 0, 0},

@@ -68,7 +68,7 @@ static void lookup(void *arg, slice_t key, struct cache_item *item, uint64_t *ve
 
 static bool flush(void *arg, node_id_t from, const struct cache_msg *m) { (void)arg, (void)from; return m->version % 2 == 0; }
 static bool fence(void *arg, slice_t key) { (void)arg; return key.len % 2 == 0; }
-static bool hold(void *arg, node_id_t node) { (void)arg, (void)node; return true; }
+static bool hold(void *arg, node_id_t node, uint32_t lease_ms) { (void)arg, (void)node, (void)lease_ms; return true; }
 static void vouch(void *arg) { (void)arg; }
 static void release(void *arg, uint64_t ticket) { (void)arg; syn_assert(ticket <= tickets); }
 static void on_written(void *arg, uint64_t ticket, struct home_written *w) { (void)arg, (void)ticket; *w = (struct home_written){.writer = 1}; }
@@ -168,7 +168,7 @@ static void step(struct reader *r, uint64_t *cookie)
         home_timers(home);
         break;
     case 3: write_at_home(reader_u8(r), reader_u8(r)); break;
-    case 4: home_vouched(home, now_ms); home_held(home, 1 + what / 8 % NODES); break;
+    case 4: home_vouched(home, now_ms); home_held(home, 1 + what / 8 % NODES, 0); break;
     case 5:
         if (any_message(r, &m)) {
             cacher_on(cacher, &m);

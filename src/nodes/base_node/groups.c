@@ -464,7 +464,7 @@ void group_turn(struct node *n, struct node_group *g)
         uint64_t due = g->ready ? group_next_due_ms(g) : 0;
         uint64_t now = group_log_now(n, g);
         bool far = due > now && due - now > QUIESCE_FAR_MS;
-        consensus_allow_quiesce(g->consensus, far && list_empty(&g->reads) && !g->snap.making, n->now_ms);
+        consensus_allow_quiesce(g->consensus, far && list_empty(&g->reads) && !g->snap.making && n->now_ms >= g->awake_until_ms, n->now_ms);
     }
     group_take_persist(n, g);
     struct consensus_msg m;

@@ -403,6 +403,11 @@ static void due_applied(struct node *n, struct group_cache *q, uint64_t index, c
     home_close(q->home, index);
 }
 
+static void notify_held(struct group_cache *q, node_id_t node)
+{
+    home_held(q->home, node, cache_sm_holder_lease_ms(cache_machine(cache_group_of(q)), node));
+}
+
 static void notify_home(struct node *n, struct group_cache *q, uint64_t index, slice_t op, const struct cache_result *res)
 {
     struct reader r = reader_of(op);
@@ -428,7 +433,7 @@ static void notify_home(struct node *n, struct group_cache *q, uint64_t index, s
         home_applied(q->home, reader_bytes(&r), index);
         home_close(q->home, index);
         break;
-    case CACHE_ENTRY_HOLD: home_held(q->home, reader_u32(&r)); break;
+    case CACHE_ENTRY_HOLD: notify_held(q, reader_u32(&r)); break;
     case CACHE_ENTRY_UNHOLD: home_unheld(q->home, reader_u32(&r)); break;
     default: break;
     }
@@ -519,6 +524,9 @@ void cache_lead(struct node *n, struct node_group *g)
     io.release = home_release;
     io.written = home_written;
     q->home = home_new(&o, &io, n->now_ms, holders, count);
+    for (uint32_t i = 0; i < count; i++) {
+        notify_held(q, holders[i]);
+    }
     home_timers(q->home);
     say_bound(n, q);
 }
@@ -556,7 +564,7 @@ void cache_home_timers(struct node *n, struct node_group *g)
     home_clock(q->home, n->now_ms);
     home_timers(q->home);
     for (node_id_t node; (node = home_to_forget(q->home)) != 0;) {
-        cache_propose_node(q, CACHE_ENTRY_UNHOLD, node);
+        cache_propose_node(q, CACHE_ENTRY_UNHOLD, node, 0);
     }
     settled_advance(n, g);
 }
@@ -571,6 +579,10 @@ void cache_housekeeping(struct node *n, struct node_group *g)
     if (group_cache(g)->home != NULL) {
         say_bound(n, group_cache(g));
         cache_propose_scan_order(n, g);
+        if (n->opt.cache_short_lease_ms != 0) {
+            home_clock(group_cache(g)->home, n->now_ms);
+            home_limit_idle_holders(group_cache(g)->home, n->opt.cache_short_lease_ms);
+        }
     }
     node_id_t holders[CACHE_HOLDERS_MAX];
     uint32_t count = group_cache(g)->home != NULL ? cache_sm_holders(cache_machine(g), holders) : 0;

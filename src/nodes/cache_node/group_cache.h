@@ -120,7 +120,7 @@ void cache_end_memory(struct node *n, struct node_group *g); /* its machine is a
 /* cache_node/group_home.c */
 struct home_io cache_home_asks(struct group_cache *q);      /* without release and written */
 bool cache_propose(struct group_cache *q, const struct buf *entry, uint64_t *index); /* false: not now */
-bool cache_propose_node(struct group_cache *q, enum cache_entry_kind kind, node_id_t node);
+bool cache_propose_node(struct group_cache *q, enum cache_entry_kind kind, node_id_t node, uint32_t lease_ms);
 
 /* node_cacher.c: this node's lines, and messages */
 void cacher_open(struct node *n);

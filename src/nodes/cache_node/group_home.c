@@ -1,6 +1,7 @@
 /* What the home of a group's keys asks its node for (home.h): messages, memory as applied, entries in the log, a round of reads that vouches for it.
  *
  * Not for what follows when such an entry is applied, nor for replies that wait (cache_node/group_cache.c). */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/group_cache.h"
 
@@ -8,6 +9,9 @@
 #include "utils/mutant.h"
 
 enum { HELD_BYTES_MAX = 8 * 1024 * 1024 };
+
+/* A group does not quiesce between the renewals of short leases: its followers would be slow to notice a frozen leader. */
+enum { AWAKE_AFTER_VOUCH_MS = 300 };
 
 /* Flushes are numbered by the cacher, beside the requests of its node. */
 static const uint64_t FLUSH_ORIGIN = 1ull << 63;
@@ -133,21 +137,27 @@ void cache_unfill(struct node_group *g, slice_t key)
     }
 }
 
-bool cache_propose_node(struct group_cache *q, enum cache_entry_kind kind, node_id_t node)
+bool cache_propose_node(struct group_cache *q, enum cache_entry_kind kind, node_id_t node, uint32_t lease_ms)
 {
     struct buf e = {0};
     uint64_t index;
     buf_put_u8(&e, SERVICE_CACHE);
     cache_put_head(&e, kind, (struct request_id){0}, 0);
     buf_put_u32(&e, node);
+    if (lease_ms != 0) {
+        buf_put_u32(&e, lease_ms);
+    }
     bool ok = cache_propose(q, &e, &index);
     buf_fini(&e);
     return ok;
 }
 
-static bool home_hold(void *arg, node_id_t node)
+/* Older cluster versions cannot record a short lease, so their new homes wait for CACHE_LEASE. */
+static bool home_hold(void *arg, node_id_t node, uint32_t lease_ms)
 {
-    return cache_propose_node(arg, CACHE_ENTRY_HOLD, node);
+    struct group_cache *q = arg;
+    bool can_record = lease_ms == 0 || cluster_version_of(q->n, cache_group_of(q)) >= FEATURE_ENGINE;
+    return can_record && cache_propose_node(q, CACHE_ENTRY_HOLD, node, lease_ms);
 }
 
 /* A read round that begins now: when it is confirmed nobody else led before. */
@@ -159,6 +169,7 @@ static void home_vouch(void *arg)
     buf_put_u8(&query, CACHE_QUERY_VOUCH);
     buf_put_u64(&query, q->n->now_ms);
     buf_put_u64(&query, cache_group_of(q)->term);
+    cache_group_of(q)->awake_until_ms = q->n->now_ms + AWAKE_AFTER_VOUCH_MS;
     reads_add(q->n, cache_group_of(q), 0, 0, buf_slice(&query));
     buf_fini(&query);
 }

@@ -16,9 +16,10 @@ enum cache_msg_kind {
     CACHE_MSG_DOWN,     /* home: seq, key */
     CACHE_MSG_FLUSHED,  /* home: txn of the flush, version (0: refused), key */
     CACHE_MSG_UNUSED,   /* a number that is refused */
-    CACHE_MSG_LEASE,    /* cacher: txn (its clock), seq (its number as a listener), asks */
+    CACHE_MSG_LEASE,    /* cacher: txn (its clock), seq (its number as a listener), version (the milliseconds that it asks for; 0: CACHE_LEASE, and it
+                         * keeps no line once the lease has expired) */
     CACHE_MSG_GRANT,    /* home: txn (that clock), seq (the greatest number it has of it), version = milliseconds that are left; dirty: with low, the number of
-                         * the lease, another than before when it had ended (not to who speaks CLUSTER_VERSION_FIRST) */
+                         * the lease, a greater one than before when the cacher must drop its lines (not to who speaks CLUSTER_VERSION_FIRST) */
     CACHE_MSG_EPOCH,    /* home: it leads now and wants a report; cacher: answered with by a newer one */
     CACHE_MSG_REPORT,   /* cacher: nothing of an older epoch is left here */
     CACHE_MSG_LOOK,     /* any node to any: what state is your line of key in? txn; dirty: and give it up when it is clean */

@@ -414,13 +414,11 @@ void cacher_op(struct cacher *c, uint32_t group, slice_t key, slice_t op, enum c
 void cacher_op_at(struct cacher *c, struct cache_place at, slice_t key, slice_t op, enum cache_access access, uint64_t cookie)
 {
     struct cacher_group *g = &c->groups[at.group];
-    if (g->lease_end_ms != 0 && !lease_lives(c, g)) {
-        lease_end(c, at.group);
-    }
+    lease_check(c, at.group);
     g->wanted_ms = c->now_ms;
     uint32_t used_s = cache_op_peeks(op) ? c->now_s - cacher_idle_s(c, at.group, key) : c->now_s;
     struct line *l = line_find_at(c, at, key);
-    if (l != NULL && is_over(c, l)) {
+    if (l != NULL && (is_over(c, l) || (g->keep_until_ms != 0 && is_readable(l->state)))) {
         cacher_step(c, l, MESI_EVICT, NULL);
         l = NULL;
     }
@@ -501,7 +499,8 @@ void cacher_wrote(struct cacher *c, uint32_t group, slice_t key, slice_t op, enu
         return;
     }
     bool snooped = f->snoop_epoch == epoch && f->snoop_seq > seq && !MUTANT("S58");
-    bool ours = outcome == CACHER_DONE_OWNED && epoch == g->epoch && lease_lives(c, g) && !snooped && !f->unsure && l->version == version &&
+    bool this_lease = lease_lives(c, g) && (seq > g->lease_no || MUTANT("LEASE_OWNER")); /* A home numbers leases and ownership with one counter. */
+    bool ours = outcome == CACHER_DONE_OWNED && epoch == g->epoch && this_lease && !snooped && !f->unsure && l->version == version &&
                 version == f->newest;
     bool failed = outcome == CACHER_NOT_DONE && !f->unsure && l->life == g->life && lease_lives(c, g);
     f->unsure = false;

@@ -16,6 +16,7 @@ struct cacher_options {
     uint64_t bytes_max;      /* 0: by entries alone */
     enum lines_policy policy; /* CACHE_POLICY */
     uint64_t lease_ms;       /* CACHE_LEASE */
+    uint64_t short_lease_ms; /* The lease to ask for where a short one is enough; 0: always ask for lease_ms. Must be 0 with `back`. */
     uint64_t flush_ms;       /* CACHE_FLUSH_INTERVAL */
     uint64_t large_bytes;    /* from this length on cacher_io.takes is asked */
     uint64_t first_txn;      /* above all that an earlier life of this node used */

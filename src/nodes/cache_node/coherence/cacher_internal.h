@@ -16,6 +16,9 @@ enum {
     RETRY_MS_MAX = 1000,
     LEASE_MARGIN = 8,    /* a lease ends 1/8 early here: the bound on clock drift is half of that on each side (MC6) */
     LEASE_RENEWALS = 3,  /* asked for so often in a lease */
+    SHORT_LEASE_RENEWALS = 4,
+    LATE_GRANTS_MAX = 3, /* After this many late grants in a row, the cacher asks for full leases. */
+    SLOW_LEASES = 3,     /* It tries short leases again after this many times CACHE_LEASE. */
 };
 
 struct waiter {          /* an op that waits at a line */
@@ -69,6 +72,10 @@ struct cacher_group {
     uint64_t epoch;          /* newest heard of */
     uint64_t lease_end_ms;   /* lines may be used before this; 0: no lease */
     uint64_t lease_no;       /* the home's number of it */
+    uint64_t keep_until_ms;  /* The lease has expired, and its lines are kept unread until this time; 0: none are kept. */
+    uint64_t measured_ms;    /* When the last grant arrived that was checked for lateness. */
+    uint64_t slow_until_ms;  /* Until this time short leases are not asked for, because they arrive too late. */
+    uint32_t late_grants;    /* in a row */
     uint64_t asked_ms, ask_again_ms; /* LEASE sent; when next */
     uint64_t wanted_ms;      /* when a line was last wanted: leases nobody needs are not renewed */
     uint32_t life;
@@ -132,6 +139,7 @@ bool lease_lives(const struct cacher *c, const struct cacher_group *g);
 void lease_want(struct cacher *c, uint32_t group);
 void lease_on_grant(struct cacher *c, const struct cache_msg *m);
 void lease_on_epoch(struct cacher *c, const struct cache_msg *m);
+void lease_check(struct cacher *c, uint32_t group);                     /* Handles the expiry of the lease, if it is due. */
 void lease_end(struct cacher *c, uint32_t group);
 void lease_try_report(struct cacher *c, uint32_t group);
 void flight_send(struct cacher *c, struct line *l);                     /* its request or flush, (again) */

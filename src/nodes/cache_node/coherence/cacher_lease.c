@@ -1,7 +1,10 @@
 /* Leases of a cacher, and what is sent again until it is answered.
  *
  * A lease counts from when it was asked for and ends early (LEASE_MARGIN), so that it is over here before its home can think so (MC6). When it ends, or another
- * home leads, the group's lines are I at once: clean ones by their `life`, dirty ones flush to whoever leads. */
+ * home leads, the group's lines are I at once: clean ones by their `life`, dirty ones flush to whoever leads.
+ *
+ * A short lease expires easily on a busy machine, so its lines are kept, unread, until the next grant. If that grant has the same number, this node has acknowledged
+ * every snoop meanwhile, and the lines are valid again (docs/internals/cache.md, "Short leases"). */
 #include "nodes/cache_node/coherence/cacher_internal.h"
 
 #include "utils/mutant.h"
@@ -13,12 +16,31 @@ bool lease_lives(const struct cacher *c, const struct cacher_group *g)
     return c->now_ms < g->lease_end_ms;
 }
 
+/* Returns true if clients rely on this node to notify them of writes. They must be notified when the lease expires. */
+static bool has_tracking_clients(const struct cacher *c, const struct cacher_group *g)
+{
+    return g->lease_holds > 0 || (c->listen_seq & 1) != 0;
+}
+
+/* Short leases are renewed at fixed instants, so that the requests of all groups share a frame. */
+static uint64_t next_short_renewal_ms(const struct cacher *c, const struct cacher_group *g)
+{
+    uint64_t period_ms = c->o.short_lease_ms / SHORT_LEASE_RENEWALS;
+    return (g->asked_ms / period_ms + 1) * period_ms;
+}
+
 static void lease_ask(struct cacher *c, uint32_t group)
 {
     struct cacher_group *g = &c->groups[group];
     struct cache_msg m = {.kind = CACHE_MSG_LEASE, .group = group, .epoch = g->epoch, .txn = c->now_ms, .seq = c->listen_seq};
     g->asked_ms = c->now_ms;
     g->ask_again_ms = c->now_ms + (lease_lives(c, g) ? c->o.lease_ms / (2 * LEASE_RENEWALS) : RETRY_MS_MIN) + 1;
+    if (c->o.short_lease_ms != 0) {
+        bool may_retry = c->now_ms >= g->slow_until_ms && lease_lives(c, g); /* The full lease covers a failed attempt. */
+        bool is_short = !has_tracking_clients(c, g) && (g->late_grants < LATE_GRANTS_MAX || may_retry);
+        m.version = is_short ? c->o.short_lease_ms : c->o.lease_ms;
+        g->ask_again_ms = is_short && lease_lives(c, g) ? next_short_renewal_ms(c, g) : g->ask_again_ms;
+    }
     c->io.send(c->io.arg, &m);
 }
 
@@ -88,21 +110,43 @@ static void send_unsent(struct cacher *c, uint32_t group)
     }
 }
 
+/* Falls back to full leases when a short one has expired on arrival, or when they keep arriving with less than half of
+ * their time left. Grants that were delayed together count once. */
+static void measure_grant(struct cacher *c, struct cacher_group *g, uint64_t asked_ms, uint64_t end_ms)
+{
+    if (asked_ms < g->measured_ms) {
+        return;
+    }
+    g->measured_ms = c->now_ms;
+    if (end_ms >= c->now_ms + c->o.short_lease_ms / 2) {
+        g->late_grants = 0;
+    } else if (++g->late_grants >= LATE_GRANTS_MAX || end_ms <= c->now_ms) {
+        g->late_grants = LATE_GRANTS_MAX;
+        g->slow_until_ms = c->now_ms + SLOW_LEASES * c->o.lease_ms;
+    }
+}
+
 static void take_grant(struct cacher *c, const struct cache_msg *m)
 {
     struct cacher_group *g = &c->groups[m->group];
     uint64_t end = m->txn + m->version - m->version / LEASE_MARGIN;
     bool other = m->dirty && m->low != g->lease_no && !MUTANT("MC6"); /* the home took the one before for over, whatever our clock says: a paused virtual machine's stands still */
+    bool is_short = c->o.short_lease_ms != 0 && m->version <= c->o.short_lease_ms;
+    if (is_short) {
+        measure_grant(c, g, m->txn, end);
+    }
     if (m->txn > c->now_ms || m->version > c->o.lease_ms * 2 || end <= c->now_ms || (!other && end <= g->lease_end_ms) || (m->dirty && m->low < g->lease_no)) {
         return;
     }
-    bool lived = lease_lives(c, g) && !other;
-    if (!lived && g->lease_end_ms != 0) {
+    lease_check(c, m->group);
+    bool lived = lease_lives(c, g) && !other, resumes = m->dirty && !other;
+    if (!lived && !resumes && (g->lease_end_ms != 0 || g->keep_until_ms != 0)) {
         lease_end(c, m->group);
     }
     g->lease_end_ms = end;
+    g->keep_until_ms = 0;
     g->lease_no = m->dirty ? m->low : g->lease_no;
-    g->ask_again_ms = c->now_ms + c->o.lease_ms / LEASE_RENEWALS;
+    g->ask_again_ms = is_short ? next_short_renewal_ms(c, g) : c->now_ms + c->o.lease_ms / LEASE_RENEWALS;
     if (!lived) {
         send_unsent(c, m->group);
     }
@@ -139,11 +183,37 @@ void lease_on_epoch(struct cacher *c, const struct cache_msg *m)
     lease_try_report(c, m->group);
 }
 
+/* An answer that was sent under an expired lease may be stale, so each open request starts again. */
+static void restart_requests(struct cacher *c, uint32_t group)
+{
+    struct list *it = c->flights.next;
+    while (it != &c->flights) {
+        struct flight *f = CONTAINER_OF(it, struct flight, by_time);
+        it = it->next;
+        if (f->line->group == group && f->in_group.next == NULL) {
+            cacher_step(c, f->line, MESI_LOST, NULL); /* waits for its answer still: the flight stays */
+        }
+    }
+}
+
+void lease_check(struct cacher *c, uint32_t group)
+{
+    struct cacher_group *g = &c->groups[group];
+    bool expired = g->lease_end_ms != 0 && !lease_lives(c, g);
+    if (expired && c->o.short_lease_ms != 0 && !has_tracking_clients(c, g)) {
+        g->lease_end_ms = g->ask_again_ms = 0;
+        g->keep_until_ms = c->now_ms + c->o.lease_ms;
+        restart_requests(c, group);
+    } else if (expired || (g->keep_until_ms != 0 && c->now_ms >= g->keep_until_ms)) {
+        lease_end(c, group);
+    }
+}
+
 void lease_end(struct cacher *c, uint32_t group)
 {
     struct cacher_group *g = &c->groups[group];
-    c->stats.lease_ends += g->lease_end_ms != 0;
-    g->lease_end_ms = 0;
+    c->stats.lease_ends += g->lease_end_ms != 0 || g->keep_until_ms != 0;
+    g->lease_end_ms = g->keep_until_ms = 0;
     g->ask_again_ms = 0;
     lines_lapse(c, group);
     listen_lost(c, group);
@@ -163,14 +233,7 @@ void lease_end(struct cacher *c, uint32_t group)
         list_push_back(&g->dirty, it);
         cacher_step(c, dirty_of(it)->line, MESI_LOST, NULL);
     }
-    struct list *it = c->flights.next;
-    while (it != &c->flights) {
-        struct flight *f = CONTAINER_OF(it, struct flight, by_time);
-        it = it->next;
-        if (f->line->group == group && f->in_group.next == NULL) {
-            cacher_step(c, f->line, MESI_LOST, NULL); /* waits for its answer still: the flight stays */
-        }
-    }
+    restart_requests(c, group);
 }
 
 void cacher_home_changed(struct cacher *c, uint32_t group)
@@ -232,10 +295,7 @@ void cacher_release_lease(struct cacher *c, uint32_t group)
 
 static bool is_wanted(const struct cacher *c, const struct cacher_group *g)
 {
-    if (g->lease_holds > 0) {
-        return true;
-    }
-    return (c->listen_seq & 1) != 0 || g->flights > 0 || !list_empty(&g->dirty) || (g->wanted_ms != 0 && g->wanted_ms + c->o.lease_ms > c->now_ms);
+    return has_tracking_clients(c, g) || g->flights > 0 || !list_empty(&g->dirty) || (g->wanted_ms != 0 && g->wanted_ms + c->o.lease_ms > c->now_ms);
 }
 
 void cacher_timers(struct cacher *c)
@@ -243,9 +303,7 @@ void cacher_timers(struct cacher *c)
     uint64_t until_ms = flush_until(c);
     for (uint32_t i = 0; i < c->o.groups; i++) {
         struct cacher_group *g = &c->groups[i];
-        if (g->lease_end_ms != 0 && !lease_lives(c, g)) {
-            lease_end(c, i);
-        }
+        lease_check(c, i);
         if (is_wanted(c, g) && c->now_ms >= g->ask_again_ms) {
             lease_ask(c, i);
         }
@@ -272,8 +330,9 @@ uint64_t cacher_deadline(const struct cacher *c)
     uint64_t at = c->next_retry_ms;
     for (uint32_t i = 0; i < c->o.groups; i++) {
         const struct cacher_group *g = &c->groups[i];
-        if (g->lease_end_ms != 0 && g->lease_end_ms < at) {
-            at = g->lease_end_ms;
+        uint64_t end_ms = g->lease_end_ms != 0 ? g->lease_end_ms : g->keep_until_ms;
+        if (end_ms != 0 && end_ms < at) {
+            at = end_ms;
         }
         if (is_wanted(c, g) && g->ask_again_ms < at) {
             at = g->ask_again_ms;

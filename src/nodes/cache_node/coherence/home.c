@@ -400,6 +400,9 @@ static void on_ack(struct home *h, uint8_t slot, const struct cache_msg *m)
 {
     struct home_key *k = home_key_find(h, m->key);
     bool answers = k != NULL && k->waiting & bit(slot) && (m->seq == k->snoop_seq || MUTANT("S63")), taken = true;
+    if (!answers) {
+        holder_on_late_ack(&h->holders[slot], m->seq);
+    }
     if (m->dirty) { /* if late: it is never dropped, memory judges by the version */
         k = home_key_make(h, m->key);
         taken = propose_flush(h, k, slot, m);

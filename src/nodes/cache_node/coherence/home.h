@@ -34,7 +34,7 @@ struct home_io {
     void (*lookup)(void *arg, slice_t key, struct cache_item *item, uint64_t *version);
     bool (*flush)(void *arg, node_id_t from, const struct cache_msg *m);   /* proposes a FLUSH entry; false: not now */
     bool (*fence)(void *arg, slice_t key);                                 /* proposes a FENCE entry */
-    bool (*hold)(void *arg, node_id_t node);                               /* proposes a HOLD entry */
+    bool (*hold)(void *arg, node_id_t node, uint32_t lease_ms);            /* proposes a HOLD entry; lease_ms 0: CACHE_LEASE */
     void (*vouch)(void *arg);          /* begin a ReadIndex round: home_vouched says when it was begun, once it is confirmed */
     void (*release)(void *arg, uint64_t ticket);                           /* nobody can read what was before: the reply may leave */
     void (*written)(void *arg, uint64_t ticket, struct home_written *w);   /* asked only when somebody listens */
@@ -51,7 +51,10 @@ void home_clock(struct home *h, uint64_t now_ms);
 bool home_is_active(const struct home *h);            /* writes and grants go on; before, only flushes are taken */
 bool home_on(struct home *h, node_id_t from, const struct cache_msg *m); /* false: nothing that a cacher says; refused */
 void home_vouched(struct home *h, uint64_t begun_ms);
-void home_held(struct home *h, node_id_t node);       /* a HOLD entry was applied */
+/* A HOLD entry was applied, under this home or an earlier one: no lease of the node is longer than lease_ms (0: CACHE_LEASE). */
+void home_held(struct home *h, node_id_t node, uint32_t lease_ms);
+/* Proposes lease_ms as the limit of every holder that has a higher one and no lease, so that the next home waits less for idle nodes. */
+void home_limit_idle_holders(struct home *h, uint64_t lease_ms);
 void home_left(struct home *h, node_id_t node);       /* no member any more: it gets no lease, and is forgotten when those that it had are over */
 /* Who may be forgotten: an UNHOLD is to be proposed, now or, when that fails, when it is named again. 0: nobody. With back, also who has not reported in time: its
  * dirty lines may not come to memory any more, as what others are granted from now on could be read already. */

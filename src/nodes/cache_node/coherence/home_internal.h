@@ -13,10 +13,15 @@ struct holder {
     node_id_t node;
     bool reported;           /* nothing of an older epoch is left there */
     bool held;               /* its HOLD entry is in memory */
-    bool hold_asked;
+    bool hold_asked;         /* A HOLD entry is in the log and not applied yet. */
     bool leaves;             /* an UNHOLD is, or will be, on its way: no lease before it is applied, which the next home would not know of */
     bool waits;              /* for a vouched lease, asked for at its clock ... */
     uint64_t asked_txn;
+    uint64_t asked_ms;       /* When it began to wait, by our clock. */
+    uint64_t asked_lease_ms; /* The length that it asked for (CACHE_MSG_LEASE). */
+    uint64_t limit_ms;       /* The longest lease that it may get, which is how long the next home would wait for it. */
+    struct buf missed;       /* The seqs (u64) of the snoops that it has not acknowledged and that are no longer waited for. */
+    uint64_t resume_by_ms;   /* It gets a new lease number unless it has acknowledged them by this time. */
     uint64_t until_ms;       /* its lease ends, by our clock; 0: none was granted in this epoch */
     uint64_t lease_no;       /* of that lease; one that goes on keeps its number */
     uint64_t tell_ms;        /* EPOCH is sent again */
@@ -100,6 +105,7 @@ uint64_t notices_deadline(const struct home *h);
 uint8_t home_holder(const struct home *h, node_id_t node);
 bool home_holder_lives(const struct home *h, uint8_t slot);
 void holder_on_lease(struct home *h, node_id_t from, const struct cache_msg *m);
+void holder_on_late_ack(struct holder *o, uint64_t seq);
 void holder_on_report(struct home *h, node_id_t from);
 
 #endif

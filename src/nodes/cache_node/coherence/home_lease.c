@@ -1,13 +1,13 @@
 /* Who may have lines of this group, and until when.
  *
  * A lease is granted from the time at which it is certain that nobody else led: the begin of a confirmed ReadIndex round. So a home of a later epoch, which waits for
- * CACHE_LEASE before it takes writes, cannot be overtaken by a lease of an earlier one (MC11). A cacher that does not answer a snoop is taken to have answered
+ * each holder's replicated lease limit before it takes writes, cannot be overtaken by a lease of an earlier one (MC11). A cacher that does not answer a snoop is taken to have answered
  * when its lease is over: it has ended earlier there (MC6). Should its clock have stood still, the number of the next lease tells it. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
 #include "utils/mutant.h"
 
-enum { VOUCH_RETRY_MS = 100, TELL_EVERY_MS = 50, FORGET_RETRY_MS = 500 };
+enum { VOUCH_RETRY_MS = 100, TELL_EVERY_MS = 50, FORGET_RETRY_MS = 500, MISSED_MAX = 4096 };
 
 uint8_t home_holder(const struct home *h, node_id_t node)
 {
@@ -24,21 +24,76 @@ bool home_holder_lives(const struct home *h, uint8_t slot)
     return h->holders[slot].until_ms > h->now_ms;
 }
 
-static bool is_vouched(const struct home *h)
+/* Proposes a new limit for the holder's leases. A lower limit binds this home at once, a higher one only when it is applied. */
+static void propose_limit(struct home *h, struct holder *o, uint64_t lease_ms)
 {
-    return h->vouched_ms != 0 && h->now_ms < h->vouched_ms + h->o.lease_ms / 2;
+    if (!o->hold_asked && h->io.hold(h->io.arg, o->node, lease_ms < h->o.lease_ms ? (uint32_t)lease_ms : 0)) {
+        o->hold_asked = true;
+        o->limit_ms = lease_ms < o->limit_ms ? lease_ms : o->limit_ms;
+    }
 }
 
-static void grant_lease(struct home *h, struct holder *o)
+/* The next grant makes the holder drop all its lines, so the snoops that it missed no longer matter. */
+static void renumber_lease(struct home *h, struct holder *o)
 {
-    uint64_t until = h->vouched_ms + h->o.lease_ms;
-    o->waits = false;
-    o->lease_no += o->until_ms <= h->now_ms;
+    o->lease_no = ++h->seq;
+    buf_clear(&o->missed);
+}
+
+static void miss_snoop(struct home *h, struct holder *o, uint64_t seq)
+{
+    if (o->missed.len == MISSED_MAX * sizeof seq) {
+        renumber_lease(h, o);
+    } else if (!MUTANT("LEASE_MISSED")) {
+        buf_put_u64(&o->missed, seq);
+    }
+}
+
+void holder_on_late_ack(struct holder *o, uint64_t seq)
+{
+    for (size_t at = 0; at < o->missed.len; at += sizeof seq) {
+        if (le64_get(o->missed.ptr + at) == seq) {
+            o->missed.len -= sizeof seq;
+            memmove(o->missed.ptr + at, o->missed.ptr + o->missed.len, sizeof seq);
+            return;
+        }
+    }
+}
+
+/* An expired lease keeps its number if the holder acknowledges the snoops that it missed. The lease is extended first,
+ * so that it misses no further ones, and the grant waits for those acknowledgements. */
+static void grant_lease(struct home *h, struct holder *o, uint64_t lease_ms)
+{
+    uint64_t until = h->vouched_ms + lease_ms;
+    if (o->until_ms <= h->now_ms) {
+        o->resume_by_ms = h->now_ms + lease_ms / 4;
+        if (o->until_ms == 0 || o->asked_lease_ms == 0 || (o->listen_seq & 1) != 0) {
+            renumber_lease(h, o);
+        }
+    }
     o->until_ms = until > o->until_ms ? until : o->until_ms;
+    if (o->missed.len > 0 && h->now_ms < o->resume_by_ms) {
+        return;
+    }
+    if (o->missed.len > 0) {
+        renumber_lease(h, o);
+    }
+    o->waits = false;
     h->stats.leases++;
-    struct cache_msg m = {.kind = CACHE_MSG_GRANT, .group = h->o.group, .epoch = h->o.epoch, .txn = o->asked_txn, .seq = o->listen_seq, .version = until - h->now_ms,
-                          .dirty = true, .low = o->lease_no};
+    struct cache_msg m = {.kind = CACHE_MSG_GRANT, .group = h->o.group, .epoch = h->o.epoch, .txn = o->asked_txn, .seq = o->listen_seq,
+                          .version = until > h->now_ms ? until - h->now_ms : 0, .dirty = true, .low = o->lease_no};
     h->io.send(h->io.arg, o->node, &m);
+    if (lease_ms < o->limit_ms && (o->until_ms <= h->now_ms + lease_ms || MUTANT("LEASE_LIMIT"))) {
+        propose_limit(h, o, lease_ms);
+    }
+}
+
+/* Returns true if the last confirmed round is recent, or if no round could be more recent because it began after the
+ * request. The grant then tells the cacher how slow the rounds are. */
+static bool is_vouched(const struct home *h, const struct holder *o, uint64_t lease_ms)
+{
+    uint64_t recent_ms = lease_ms < h->o.lease_ms ? lease_ms / 4 : lease_ms / 2;
+    return h->vouched_ms != 0 && (h->now_ms < h->vouched_ms + recent_ms || (lease_ms < h->o.lease_ms && h->vouched_ms >= o->asked_ms));
 }
 
 static void vouch(struct home *h)
@@ -55,10 +110,11 @@ static void try_grant(struct home *h, struct holder *o)
     if (!o->waits || !h->active || !o->reported || o->leaves) {
         return;
     }
-    if (!o->held) {
-        o->hold_asked = o->hold_asked || h->io.hold(h->io.arg, o->node);
-    } else if (is_vouched(h)) {
-        grant_lease(h, o);
+    uint64_t lease_ms = o->asked_lease_ms != 0 && o->asked_lease_ms < h->o.lease_ms ? o->asked_lease_ms : h->o.lease_ms;
+    if (!o->held || lease_ms > o->limit_ms) {
+        propose_limit(h, o, h->o.lease_ms);
+    } else if (is_vouched(h, o, lease_ms)) {
+        grant_lease(h, o, lease_ms);
     } else {
         vouch(h);
     }
@@ -80,15 +136,22 @@ void holder_on_lease(struct home *h, node_id_t from, const struct cache_msg *m)
         h->io.send(h->io.arg, from, &e);
     }
     holder_listens(h, o, m->seq);
+    o->asked_ms = o->waits ? o->asked_ms : h->now_ms;
+    o->asked_lease_ms = m->version;
     o->waits = true;
     o->asked_txn = m->txn;
     try_grant(h, o);
 }
 
-/* When every lease of an earlier home is over. */
+/* When every lease of an earlier home is over, of the holders that have not reported. */
 static uint64_t active_at(const struct home *h)
 {
-    return h->began_ms + h->o.lease_ms + h->o.lease_ms / 16;
+    uint64_t longest_ms = 0;
+    for (uint32_t i = 0; i < h->n_holders; i++) {
+        const struct holder *o = &h->holders[i];
+        longest_ms = o->held && !o->reported && o->limit_ms > longest_ms ? o->limit_ms : longest_ms;
+    }
+    return h->began_ms + longest_ms + longest_ms / 16;
 }
 
 static void try_begin(struct home *h)
@@ -114,12 +177,25 @@ void holder_on_report(struct home *h, node_id_t from)
     try_grant(h, o);
 }
 
-void home_held(struct home *h, node_id_t node)
+void home_held(struct home *h, node_id_t node, uint32_t lease_ms)
 {
     uint8_t slot = home_holder(h, node);
     if (slot != NO_SLOT) {
         h->holders[slot].held = true;
+        h->holders[slot].hold_asked = false;
+        h->holders[slot].limit_ms = lease_ms != 0 ? lease_ms : h->o.lease_ms;
         try_grant(h, &h->holders[slot]);
+    }
+}
+
+void home_limit_idle_holders(struct home *h, uint64_t lease_ms)
+{
+    for (uint32_t i = 0; i < h->n_holders; i++) {
+        struct holder *o = &h->holders[i];
+        bool is_idle = o->held && o->reported && !o->leaves && !o->waits && o->until_ms <= h->now_ms;
+        if (is_idle && lease_ms < o->limit_ms) {
+            propose_limit(h, o, lease_ms);
+        }
     }
 }
 
@@ -135,8 +211,11 @@ void home_left(struct home *h, node_id_t node)
 static uint64_t forget_at(const struct home *h, const struct holder *o)
 {
     bool late = h->o.back && h->o.unholds && !h->active && !o->reported;
+    if (!o->held || !(late || o->leaves)) {
+        return UINT64_MAX;
+    }
     uint64_t over = o->reported || o->until_ms > active_at(h) ? o->until_ms : active_at(h);
-    return !o->held || !(late || o->leaves) ? UINT64_MAX : over > o->forget_ms ? over : o->forget_ms;
+    return over > o->forget_ms ? over : o->forget_ms;
 }
 
 node_id_t home_to_forget(struct home *h)
@@ -208,6 +287,7 @@ static void resend(struct home *h)
             uint8_t slot = (uint8_t)__builtin_ctzll(over);
             over &= over - 1;
             h->stats.overdue++;
+            miss_snoop(h, &h->holders[slot], k->snoop_seq);
             bool last = over == 0; /* the key may be gone afterwards */
             home_acked(h, k, slot, NULL, true);
             if (last) {

@@ -16,7 +16,8 @@ struct home *home_new(const struct home_options *o, const struct home_io *io, ui
     h->io = *io;
     h->now_ms = h->began_ms = now_ms;
     for (uint32_t i = 0; i < n; i++) {
-        h->holders[h->n_holders++] = (struct holder){.node = holders[i], .held = true, .tell_ms = now_ms};
+        h->holders[h->n_holders++] =
+            (struct holder){.node = holders[i], .held = true, .limit_ms = o->lease_ms, .tell_ms = now_ms};
     }
     h->active = n == 0 || MUTANT("S65");
     map_init(&h->keys);
@@ -45,6 +46,9 @@ void home_free(struct home *h)
         }
         free(k->reserved);
         free(k);
+    }
+    for (uint32_t i = 0; i < h->n_holders; i++) {
+        buf_fini(&h->holders[i].missed);
     }
     tickets_free(h);
     map_fini(&h->keys);

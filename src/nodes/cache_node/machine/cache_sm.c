@@ -332,14 +332,22 @@ bool cache_sm_holds(const struct cache_sm *m, uint32_t node)
     return i < m->n_holders && m->holders[i] == node;
 }
 
-bool sm_hold(struct cache_sm *m, uint32_t node)
+uint32_t cache_sm_holder_lease_ms(const struct cache_sm *m, uint32_t node)
 {
-    if (cache_sm_holds(m, node) || m->n_holders == CACHE_HOLDERS_MAX) {
-        return cache_sm_holds(m, node);
+    return cache_sm_holds(m, node) ? m->holder_lease_ms[holder_place(m, node)] : 0;
+}
+
+bool sm_hold(struct cache_sm *m, uint32_t node, uint32_t lease_ms)
+{
+    sm_unhold(m, node);
+    if (m->n_holders == CACHE_HOLDERS_MAX) {
+        return false;
     }
     uint32_t i = holder_place(m, node);
     memmove(&m->holders[i + 1], &m->holders[i], (m->n_holders - i) * sizeof m->holders[0]);
+    memmove(&m->holder_lease_ms[i + 1], &m->holder_lease_ms[i], (m->n_holders - i) * sizeof m->holder_lease_ms[0]);
     m->holders[i] = node;
+    m->holder_lease_ms[i] = lease_ms;
     m->n_holders++;
     return true;
 }
@@ -350,6 +358,7 @@ void sm_unhold(struct cache_sm *m, uint32_t node)
         uint32_t i = holder_place(m, node);
         m->n_holders--;
         memmove(&m->holders[i], &m->holders[i + 1], (m->n_holders - i) * sizeof m->holders[0]);
+        memmove(&m->holder_lease_ms[i], &m->holder_lease_ms[i + 1], (m->n_holders - i) * sizeof m->holder_lease_ms[0]);
     }
 }
 
@@ -439,7 +448,7 @@ uint64_t cache_sm_digest(const struct cache_sm *m)
     uint64_t h = hash_u64(m->history ^ hash_u64(m->sum));
     h = hash_u64(h ^ m->graves.sum ^ hash_u64(m->graves.forgotten));
     for (uint32_t i = 0; i < m->n_holders; i++) {
-        h = hash_u64(h ^ m->holders[i]);
+        h = hash_u64(h ^ m->holders[i] ^ (uint64_t)m->holder_lease_ms[i] << 32);
     }
     return hash_u64(h ^ m->index ^ hash_u64(m->stats.bytes) ^ m->fills.sum ^ m->stales.sum ^ m->larges.bytes);
 }

@@ -15,7 +15,7 @@ enum cache_entry_kind {
     CACHE_ENTRY_ATOMIC,    /* as BATCH, for several keys of one command: MSETNX, RENAME, RENAMENX, COPY (request head, u8 cache_multi, then as above) */
     CACHE_ENTRY_FLUSH,     /* request head, then (key, u64 base version, item): an owner's dirty value, taken only if version is still base (MC8) */
     CACHE_ENTRY_FENCE,     /* request head, key: its version becomes this index; an owner that was lost cannot flush any more (S66) */
-    CACHE_ENTRY_HOLD,      /* u32 node: it may have a lease from now on */
+    CACHE_ENTRY_HOLD,      /* u32 node: it may have a lease from now on. From FEATURE_ENGINE on, a u32 may follow: its longest lease in ms */
     CACHE_ENTRY_UNHOLD,    /* u32 node: it has left the cluster */
     CACHE_ENTRY_DUE,       /* u64 now: what has expired by then goes, at most DUE_MAX of them */
     CACHE_ENTRY_CLEAR,     /* request head: everything goes (FLUSHALL). Then perhaps u8 0, from FEATURE_DATABASES on: that is done if all keys are of database 0, else the reply is :0 */
@@ -95,6 +95,7 @@ void cache_sm_get(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache
 bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms);
 bool cache_sm_filling(const struct cache_sm *m, slice_t key);      /* somebody was given the right to fill it, and it did not end */
 bool cache_sm_holds(const struct cache_sm *m, uint32_t node);
+uint32_t cache_sm_holder_lease_ms(const struct cache_sm *m, uint32_t node); /* The holder's longest lease; 0: CACHE_LEASE. */
 uint32_t cache_sm_holders(const struct cache_sm *m, uint32_t *out); /* at most CACHE_HOLDERS_MAX, ascending */
 bool cache_sm_wants_order(const struct cache_sm *m);                /* it would take an ORDER, and has had none */
 uint64_t cache_sm_bound(const struct cache_sm *m);                  /* of memory, in bytes; 0: none */

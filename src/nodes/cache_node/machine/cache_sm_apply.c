@@ -376,7 +376,7 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     case CACHE_ENTRY_FENCE:
     case CACHE_ENTRY_UNFILL: return get_fence(r, &key);
     case CACHE_ENTRY_LEASE: return get_lease(r, &a);
-    case CACHE_ENTRY_HOLD:
+    case CACHE_ENTRY_HOLD: return reader_left(&r) == 4 || (reader_left(&r) == 8 && m->cluster_version >= FEATURE_ENGINE);
     case CACHE_ENTRY_UNHOLD: reader_u32(&r); return reader_done(&r);
     case CACHE_ENTRY_DUE:
     case CACHE_ENTRY_BOUND:
@@ -409,7 +409,8 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
         }
         break;
     case CACHE_ENTRY_HOLD: {
-        bool held = sm_hold(m, reader_u32(&r));
+        uint32_t node = reader_u32(&r);
+        bool held = sm_hold(m, node, reader_left(&r) > 0 ? reader_u32(&r) : 0);
         answer(m, held ? "+OK\r\n" : "-LIMIT too many holders\r\n", 0, 0, held);
         break;
     }

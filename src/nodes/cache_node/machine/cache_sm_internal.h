@@ -186,6 +186,7 @@ struct cache_sm {
     struct cache_stales stales;
     struct cache_larges larges;
     uint32_t holders[CACHE_HOLDERS_MAX], n_holders;
+    uint32_t holder_lease_ms[CACHE_HOLDERS_MAX]; /* The longest lease of each of `holders`; 0: CACHE_LEASE. */
     uint64_t sum;              /* of all cells' hashes */
     uint64_t key_bytes;        /* the lengths of the keys that exist, summed */
     struct script_account script_account;
@@ -220,7 +221,7 @@ bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost); /* l
 void sm_mark_filled(struct cache_sm *m, struct cell *c);            /* it has been written by this entry */
 void sm_clear(struct cache_sm *m);
 void sm_clear_step(struct cache_sm *m);
-bool sm_hold(struct cache_sm *m, uint32_t node);                    /* false: there are too many */
+bool sm_hold(struct cache_sm *m, uint32_t node, uint32_t lease_ms); /* false: there are too many */
 void sm_unhold(struct cache_sm *m, uint32_t node);
 
 /* cache_sm_memory_limit.c */

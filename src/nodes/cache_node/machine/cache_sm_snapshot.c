@@ -26,8 +26,13 @@ static void write_head(struct cache_sm *m, bool whole)
         buf_put_u64(out, fields[i]);
     }
     buf_put_u32(out, m->n_holders);
+    bool has_limits = false; /* Never true below FEATURE_ENGINE, whose snapshots end with the holders. */
     for (uint32_t i = 0; i < m->n_holders; i++) {
         buf_put_u32(out, m->holders[i]);
+        has_limits |= m->holder_lease_ms[i] != 0;
+    }
+    for (uint32_t i = 0; has_limits && i < m->n_holders; i++) {
+        buf_put_u32(out, m->holder_lease_ms[i]);
     }
     record_end(out, at);
     if (m->bound != m->opt.memory_bytes) { /* what a new memory begins with is left out */
@@ -204,7 +209,11 @@ static bool load_head(struct cache_sm *m, struct reader *r)
     bool ok = r->ok && n <= CACHE_HOLDERS_MAX;
     for (uint32_t i = 0; ok && i < n; i++) {
         uint32_t node = reader_u32(r);
-        ok = r->ok && (m->n_holders == 0 || m->holders[m->n_holders - 1] < node) && sm_hold(m, node);
+        ok = r->ok && (m->n_holders == 0 || m->holders[m->n_holders - 1] < node) && sm_hold(m, node, 0);
+    }
+    bool has_limits = ok && reader_left(r) > 0;
+    for (uint32_t i = 0; has_limits && i < n; i++) {
+        m->holder_lease_ms[i] = reader_u32(r);
     }
     return ok && reader_done(r);
 }

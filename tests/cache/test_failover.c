@@ -1,0 +1,59 @@
+/* Checks in the simulator's virtual time that a failed node pauses keys for less than 0.7 s in the median. The pause of
+ * a run is the longest time that a command took at a surviving node. */
+#include "sim.h"
+
+#include "../utils/test.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { SEEDS = 15, MEDIAN_LIMIT_US = 700000, PAUSE_MIN_US = 100000 };
+
+static int compare_u64(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static void check_pause(enum sim_failover how, const char *name, bool of_leader)
+{
+    uint64_t pauses_us[SEEDS];
+    for (uint32_t i = 0; i < SEEDS; i++) {
+        struct sim_options options = {.seed = i + 1,
+                                      .nodes = 3,
+                                      .groups = 1,
+                                      .clients = 10,
+                                      .seconds = 4,
+                                      .work = SIM_WORK_CACHE,
+                                      .faults_off = UINT64_MAX,
+                                      .ample = true,
+                                      .acts_given = true,
+                                      .failover = how,
+                                      .failover_of_leader = of_leader};
+        struct sim_result result;
+        sim_run(&options, &result);
+        assert_string_equal(result.reason, "");
+        pauses_us[i] = result.pause_us;
+    }
+    qsort(pauses_us, SEEDS, sizeof *pauses_us, compare_u64);
+    printf("%s %s: median %llu ms, maximum %llu ms\n", of_leader ? "leader" : "follower", name,
+           (unsigned long long)pauses_us[SEEDS / 2] / 1000, (unsigned long long)pauses_us[SEEDS - 1] / 1000);
+    /* The lower bound shows that the failed node held lines for which the others had to wait. */
+    assert_in_range(pauses_us[SEEDS / 2], PAUSE_MIN_US, MEDIAN_LIMIT_US);
+}
+
+static void test_a_failed_node_pauses_keys_briefly(void **state)
+{
+    (void)state;
+    for (int of_leader = 0; of_leader < 2; of_leader++) {
+        check_pause(FAILOVER_KILL, "killed", of_leader);
+        check_pause(FAILOVER_FREEZE, "frozen", of_leader);
+        check_pause(FAILOVER_CUT, "cut off", of_leader);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_failed_node_pauses_keys_briefly)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
