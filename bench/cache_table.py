@@ -80,8 +80,8 @@ def other_rows(rows):
                verdict(line['bytes_per_line'], 63, None, True))
     times = [r['result']['ms'] for r in rows if r['system'] == 'synaxis' and 'ms' in r['result']]
     if times:
-        yield (f'home leader killed to next write on its keys, median ms of {len(times)}', text(times), '-', '-', '2500 ms (lease + 500)',
-               verdict(statistics.median(times), 2500, None, True))
+        yield (f'home leader killed to next write on its keys, median ms of {len(times)}', text(times), '-', '-', '700 ms',
+               verdict(statistics.median(times), 700, None, True))
 
 
 def print_table(table):
