@@ -3,8 +3,8 @@
 
 Usage: bench/key_failover.py [--trials N] [--idle SECONDS] [NAME=value ...]
 
-Each trial starts three nodes with one group and otherwise default settings, which NAME=value overrides. The node that
-will fail reads two keys, so it holds their only copies. After the fault, one survivor writes the first key while the
+Each trial starts three nodes with default settings, which NAME=value overrides. The node that will fail
+reads two keys, so it holds their only copies. After the fault, one survivor writes the first key while the
 other reads the second. A pause is the time from the fault to the first successful reply.
 """
 import argparse
@@ -21,6 +21,7 @@ from typing import Any
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 'tests', 'process'))
 harness = importlib.import_module('harness')
 proxy = importlib.import_module('proxy')
+coherence = importlib.import_module('test_cache_coherence')
 
 FAULTS = {
     'killed': lambda _cluster, node: node.signal(signal.SIGKILL),
@@ -40,17 +41,20 @@ def trial(role: str, fault: str, env: dict[str, str], idle_s: float) -> tuple[fl
     cluster = proxy.ProxiedCluster(3, env) if fault == 'cut off' else harness.Cluster(3, env=env)
     with cluster, ThreadPoolExecutor(2) as pool:
         harness.wait_raised(cluster)
-        victim = cluster.leader() if role == 'leader' else cluster.followers()[0]
-        writer, reader = (node.client() for node in cluster.nodes if node is not victim)
-        with writer, reader, victim.client() as holder:
+        clients = coherence.settled(cluster)
+        leader = coherence.home(clients[0], 'written')
+        victim = next(node for node in cluster.nodes if (node.name == leader) == (role == 'leader'))
+        holder = clients.pop(cluster.nodes.index(victim))
+        writer, reader = clients
+        with writer, reader, holder:
             harness.retry(holder.cmd, 'MSET', 'written', 'old', 'read', 'old')
             until = time.monotonic() + 1 + random.random() / 2  # The fault falls anywhere between two renewals.
             while time.monotonic() < until:
                 harness.retry(holder.cmd, 'MGET', 'written', 'read')
                 time.sleep(0.005)
-            time.sleep(idle_s)
-            if (cluster.leader() is victim) != (role == 'leader'):
+            if coherence.home(writer, 'written') != leader:
                 return trial(role, fault, env, idle_s)
+            time.sleep(idle_s)
             began = time.monotonic()
             FAULTS[fault](cluster, victim)
             time.sleep(0.002)  # A signal takes a moment to stop its process.
@@ -73,7 +77,7 @@ def main() -> None:
     parser.add_argument('--idle', type=float, default=0, help='seconds without clients before the fault (default: 0)')
     parser.add_argument('settings', nargs='*', metavar='NAME=value')
     args = parser.parse_args()
-    env = {'GROUPS': '1', **dict(setting.split('=', 1) for setting in args.settings)}
+    env = dict(setting.split('=', 1) for setting in args.settings)
     print('| median and longest pause | write | read miss |\n| --- | --- | --- |')
     for role in ('leader', 'follower'):
         for fault in FAULTS:
