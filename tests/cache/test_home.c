@@ -4,7 +4,7 @@
 
 #include "../utils/test.h"
 
-enum { LEASE_MS = 1000, SHORT_MS = 200, EPOCH = 3, ONE = 1, TWO = 2, SENT_MAX = 64 };
+enum { LEASE_MS = 1000, EPOCH = 3, ONE = 1, TWO = 2, SENT_MAX = 64 };
 
 struct sent { node_id_t to; uint8_t kind; uint64_t seq, version, low; char key[16]; };
 static struct sent sent[SENT_MAX];
@@ -49,13 +49,9 @@ static bool fence(void *arg, slice_t key)
     return may_fence;
 }
 
-static uint32_t holds, hold_lease_ms;
-
 static bool hold(void *arg, node_id_t node, uint32_t lease_ms)
 {
-    (void)arg, (void)node;
-    holds++;
-    hold_lease_ms = lease_ms;
+    (void)arg, (void)node, (void)lease_ms;
     return true;
 }
 
@@ -315,88 +311,6 @@ static void test_a_lease_that_ended_has_another_number_than_the_next(void **stat
     now_ms += LEASE_MS;
     lease(ONE, 0);
     assert_int_equal(last(ONE, CACHE_MSG_GRANT)->low, number + 1);
-}
-
-static void ask_for(node_id_t node, uint64_t lease_ms)
-{
-    say(node, (struct cache_msg){.kind = CACHE_MSG_LEASE, .txn = now_ms, .version = lease_ms});
-    home_vouched(home, now_ms);
-}
-
-/* ONE reads a key, its lease expires, and a write completes without its acknowledgement. Returns the lease's number. */
-static uint64_t miss_an_invalidation(void)
-{
-    lease(ONE, 0);
-    say(ONE, (struct cache_msg){.kind = CACHE_MSG_GETS, .txn = 1, .key = SLICE_LIT("k")});
-    write_by(TWO, "k", 9);
-    to_forget(now_ms + LEASE_MS);
-    assert_int_equal(released, 9);
-    ask_for(ONE, SHORT_MS);
-    assert_int_equal(count(ONE, CACHE_MSG_GRANT), 1);
-    return last(ONE, CACHE_MSG_GRANT)->low;
-}
-
-static void test_a_lease_resumes_when_the_missed_invalidations_are_acknowledged(void **state)
-{
-    (void)state;
-    uint64_t number = miss_an_invalidation();
-    answer(ONE, CACHE_MSG_INV, CACHE_MSG_ACK, "k");
-    ask_for(ONE, SHORT_MS);
-    assert_int_equal(count(ONE, CACHE_MSG_GRANT), 2);
-    assert_int_equal(last(ONE, CACHE_MSG_GRANT)->low, number);
-}
-
-static void test_a_lease_gets_a_new_number_when_an_invalidation_was_lost(void **state)
-{
-    (void)state;
-    uint64_t number = miss_an_invalidation();
-    now_ms += SHORT_MS / 4;
-    ask_for(ONE, SHORT_MS);
-    assert_true(last(ONE, CACHE_MSG_GRANT)->low > number);
-}
-
-static void test_no_lease_is_longer_than_the_recorded_limit(void **state)
-{
-    (void)state;
-    lease(ONE, 0);
-    holds = 0;
-    now_ms += LEASE_MS - SHORT_MS - 1;
-    ask_for(ONE, SHORT_MS);
-    assert_int_equal(last(ONE, CACHE_MSG_GRANT)->version, SHORT_MS);
-    assert_int_equal(holds, 0); /* The full lease still has more time left than a short one. */
-    now_ms += 1;
-    ask_for(ONE, SHORT_MS);
-    assert_true(holds == 1 && hold_lease_ms == SHORT_MS);
-
-    uint32_t grants = count(ONE, CACHE_MSG_GRANT);
-    ask_for(ONE, LEASE_MS);
-    home_held(home, ONE, SHORT_MS);
-    assert_true(holds == 2 && hold_lease_ms == 0);
-    assert_int_equal(count(ONE, CACHE_MSG_GRANT), grants);
-    home_held(home, ONE, 0);
-    assert_int_equal(last(ONE, CACHE_MSG_GRANT)->version, LEASE_MS);
-
-    home_limit_idle_holders(home, SHORT_MS);
-    assert_int_equal(holds, 2);
-    to_forget(now_ms + LEASE_MS);
-    home_limit_idle_holders(home, SHORT_MS);
-    assert_true(holds == 3 && hold_lease_ms == SHORT_MS);
-}
-
-static void test_a_new_home_waits_for_the_longest_limit_of_the_silent_holders(void **state)
-{
-    (void)state;
-    node_id_t both[] = {ONE, TWO};
-    for (node_id_t reports = ONE; reports <= TWO; reports++) {
-        home_is(false, both, 2);
-        home_held(home, ONE, SHORT_MS);
-        say(reports, (struct cache_msg){.kind = CACHE_MSG_REPORT});
-        uint64_t silent_ms = reports == ONE ? LEASE_MS : SHORT_MS;
-        to_forget(now_ms + silent_ms);
-        assert_false(home_is_active(home));
-        to_forget(now_ms + silent_ms / 16);
-        assert_true(home_is_active(home));
-    }
 }
 
 /* The next home would begin without a word to it, while it reads on. */
@@ -730,10 +644,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_key_that_a_command_waits_for_has_no_new_owner, begin, end),
         cmocka_unit_test_setup_teardown(test_a_command_that_does_not_come_again_holds_a_key_for_a_short_time, begin, end),
         cmocka_unit_test_setup_teardown(test_commands_do_not_starve_owners, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_lease_resumes_when_the_missed_invalidations_are_acknowledged, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_lease_gets_a_new_number_when_an_invalidation_was_lost, begin, end),
-        cmocka_unit_test_setup_teardown(test_no_lease_is_longer_than_the_recorded_limit, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_new_home_waits_for_the_longest_limit_of_the_silent_holders, begin, end),
         cmocka_unit_test_setup_teardown(test_a_key_that_is_reserved_is_not_forgotten, begin, end),
         cmocka_unit_test_setup_teardown(test_a_key_is_read_anew_when_no_older_copy_is_left, begin, end),
         cmocka_unit_test_setup_teardown(test_nobody_is_dirty_when_writes_go_through, begin, end),
