@@ -73,6 +73,11 @@ bool services_delay_shutdown(struct node *n, uint64_t since_ms)
     return cache_delays_shutdown(n, since_ms);
 }
 
+uint64_t services_memory_limit(const struct node *n)
+{
+    return n->opt.cache_memory_bytes;
+}
+
 /* --- Peers */
 
 void services_on_peer_message(struct node *n, struct node_peer *p, const struct peer_msg *m)

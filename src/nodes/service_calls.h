@@ -33,6 +33,9 @@ void services_process_resumed(struct node *n, struct node_group *g);
  * a shutdown that began `since_ms` ago. */
 bool services_delay_shutdown(struct node *n, uint64_t since_ms);
 
+/* Returns the configured limit on the memory for keys, in bytes, which INFO shows as maxmemory. */
+uint64_t services_memory_limit(const struct node *n);
+
 /* --- Peers */
 
 /* Handles a peer message of a kind that belongs to a service. Any other kind is a bug in the caller. */

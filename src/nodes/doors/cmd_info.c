@@ -4,6 +4,7 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
+#include "nodes/service_calls.h"
 
 #include <stdio.h>
 
@@ -97,6 +98,7 @@ static void info_memory(struct node *n, struct buf *b)
     buf_append_str(b, "# Memory\r\n");
     put_bytes(b, "used_memory", n->metrics.process.resident_bytes);
     put_bytes(b, "used_memory_rss", n->metrics.process.resident_bytes);
+    put_bytes(b, "maxmemory", services_memory_limit(n));
     buf_append_str(b, "maxmemory_policy:noeviction\r\n");
 }
 
