@@ -256,11 +256,52 @@ static bool key_settled(const struct sim *s, uint32_t k, char *why, size_t size)
     return true;
 }
 
+/* Returns the most that any node with a replica of `group` uses for its other groups and for directories. */
+static uint64_t used_beside(const struct sim *s, uint32_t group)
+{
+    uint64_t most = 0;
+    struct cache_replica_memory replica;
+    for (uint32_t i = 0; i < s->n_nodes; i++) {
+        if (!s->nodes[i].up || !cache_serves(s, i) || !node_cache_replica_memory(s->nodes[i].node, group, &replica)) {
+            continue;
+        }
+        uint64_t sum = replica.directories;
+        for (uint32_t g = 0; g < s->n_groups; g++) {
+            sum += g != group && node_cache_replica_memory(s->nodes[i].node, g, &replica) ? replica.used : 0;
+        }
+        most = sum > most ? sum : most;
+    }
+    return most;
+}
+
+/* Checks MC15 for the groups that `leader` leads. The simulated limits are below one step of headroom, so a group's bound
+ * is all that the others leave, give or take the drift that is not worth an entry. */
+static bool bounds_settled(const struct sim *s, const struct sim_node *leader, char *why, size_t size)
+{
+    struct cache_replica_memory replica;
+    for (uint32_t g = 0; g < s->n_groups; g++) {
+        if (!node_cache_replica_memory(leader->node, g, &replica) || !replica.sets_bound) {
+            continue;
+        }
+        uint64_t limit = leader->opt.cache_memory_bytes, others = used_beside(s, g);
+        uint64_t room = limit > others ? limit - others : 1, drift = room > replica.used ? (room - replica.used) / 8 : 0;
+        if (replica.bound > room + drift || replica.bound + drift < room) {
+            snprintf(why, size, "MC15: group %u has the bound %llu, but the other groups leave %llu of %llu bytes", g,
+                     (unsigned long long)replica.bound, (unsigned long long)room, (unsigned long long)limit);
+            return false;
+        }
+    }
+    return true;
+}
+
 bool cache_settled(struct sim *s, char *why, size_t size)
 {
     for (uint32_t i = 0; s->cache->on && i < s->n_nodes; i++) {
         if (s->nodes[i].up && cache_serves(s, i) && !node_cache_quiet(s->nodes[i].node)) {
             snprintf(why, size, "MC4: n%u still has transactions of the cache under way", i + 1);
+            return false;
+        }
+        if (s->nodes[i].up && cache_serves(s, i) && !bounds_settled(s, &s->nodes[i], why, size)) {
             return false;
         }
     }
@@ -293,7 +334,7 @@ void cache_trace(struct sim *s)
 void cache_trace_messages(struct sim *s, const struct sim_node *from, slice_t messages)
 {
     static const char *const NAMES[CACHE_MSG_MAX] = {"", "GETS", "GETX", "UPGR", "FLUSH", "ACK", "DATA", "INV", "DOWN", "FLUSHED", "", "LEASE", "GRANT", "EPOCH", "REPORT",
-                                                     "LOOK", "SEEN", "NOTE", "NOTED"};
+                                                     "LOOK", "SEEN", "NOTE", "NOTED", "USAGE"};
     struct reader r = reader_of(messages);
     struct cache_msg m;
     while (reader_left(&r) > 0 && cache_msg_get(&r, &m)) {

@@ -220,7 +220,7 @@ struct node_options {
     uint64_t cache_entries, cache_bytes; /* CACHE_SIZE: one of them, the other 0 */
     uint64_t cache_lease_ms, cache_flush_ms;
     uint64_t cache_short_lease_ms; /* See cacher_options.short_lease_ms. */
-    uint64_t cache_memory_bytes;      /* CACHE_MEMORY, of all groups: a group that this node leads gets its part; 0: the bound stays */
+    uint64_t cache_memory_bytes;      /* CACHE_MEMORY, which the node's groups share; with 0 the node proposes no bounds */
     uint64_t tcp_keepalive_ms;        /* shown by CONFIG GET; the driver's */
     uint64_t clients_max;             /* likewise; 0: LIMIT_CONNECTIONS */
     uint64_t client_memory_bytes;     /* CLIENT_MEMORY; 0: no bound */

@@ -5,6 +5,7 @@
 #include "nodes/access/access_service.h"
 #include "nodes/cache_node/cache_service.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/memory_sharing.h"
 #include "nodes/cache_node/script_budget.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/lock_service.h"
@@ -61,6 +62,7 @@ void services_node_cron(struct node *n)
 {
     deadlocks_duty(n);
     access_cron(n);
+    memory_sharing_update(n);
 }
 
 void services_process_resumed(struct node *n, struct node_group *g)

@@ -55,7 +55,7 @@
     X(LOCK_TTL, MS, "30000", 10, 86400000, "", "Time to live of a lock or session that names none.")                      \
     X(CACHE_SIZE, CAPACITY, "64mb", 1, 1099511627776, "", "Cache of this node: entries (1000) or bytes (64mb).")          \
     X(CACHE_MEMORY, BYTES, "8gb", 1048576, 1099511627776, "",                                                             \
-      "Memory behind the cache, of all keys: beyond it writes are refused (OOM), nothing is evicted. The same on every node; a group's part follows its leader. " \
+      "Memory for the keys on this node, shared by all databases. Beyond it writes are refused (OOM); nothing is evicted. Set it equally on all nodes: a group follows its leader's. " \
       "The default is at most half of the memory that the machine, the cgroup and ulimit allow.")                         \
     X(CLIENT_MEMORY, BYTES, "512mb", 1048576, 1099511627776, "",                                                          \
       "Memory for answers that clients have not read and for commands that are not complete: beyond it the connections that hold the most are closed.") \

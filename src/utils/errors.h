@@ -37,7 +37,7 @@
       "Give each request an id of its own, and repeat an id only to retry that request.")                                \
     X(FENCED, 412, "A newer fencing token than the given one was granted.", "Stop: the lock was lost; acquire anew.") \
     X(FULL, 507, "The disk or its reserve is full; nothing was done.", "Free space; reads and releases go on.")       \
-    X(OOM, 507, "The keys of a group have reached their part of CACHE_MEMORY; nothing was done.",                          \
+    X(OOM, 507, "The keys have filled CACHE_MEMORY; nothing was done.",                                                    \
       "Delete keys, give them times to live, or raise CACHE_MEMORY.")                                                    \
     X(NOSCRIPT, 404, "The node knows no script of that hash.", "Send its text with EVAL.")                              \
     X(NOTBUSY, 409, "No script is running.", "Nothing to do: a script ends by itself.")                                \

@@ -104,7 +104,7 @@
     X(CACHE_MEMORY_KEYS, GAUGE, "synaxis_cache_memory_keys", NONE, "Keys.")            \
     X(CACHE_MEMORY_BYTES, GAUGE, "synaxis_cache_memory_bytes", NONE, "Bytes of the keys on this node and their values, as the bound of memory counts them.") \
     X(CACHE_MEMORY_BOUND_BYTES, GAUGE, "synaxis_cache_memory_bound_bytes", NONE,                                          \
-      "Bytes that they may take, rights to fill and last values included: CACHE_MEMORY's part for the groups replicated here.") \
+      "Bytes that they may take, rights to fill and last values included: CACHE_MEMORY (up to cluster version 7, the part of the groups replicated here).") \
     X(CACHE_MEMORY_EXPIRING, GAUGE, "synaxis_cache_memory_keys_with_expiry", NONE, "Keys that have a time to live.") \
     X(CACHE_MEMORY_EXPIRED_TOTAL, COUNTER, "synaxis_cache_memory_expired_total", NONE, "Keys deleted because their time to live was over.") \
     X(CACHE_FLUSHES_REFUSED_TOTAL, COUNTER, "synaxis_cache_flushes_refused_total", NONE,                                  \

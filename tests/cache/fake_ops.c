@@ -68,6 +68,12 @@ bool cache_op_ends_fill(slice_t op)
     return op.ptr[0] != FAKE_GET && op.ptr[0] != FAKE_EXPIRE;
 }
 
+slice_t cache_op_fence_resource(slice_t op)
+{
+    (void)op;
+    return SLICE_NONE;
+}
+
 bool cache_op_is_fenced(slice_t op, const struct cache_item *in)
 {
     (void)op, (void)in;

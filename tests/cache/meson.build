@@ -6,6 +6,8 @@ test('cache_sm_fill', executable('test_cache_sm_fill', 'test_cache_sm_fill.c', d
 test('cache_snapshot', executable('test_cache_snapshot', 'test_cache_snapshot.c', dependencies : memory_world_dep), suite : ['cache', 'slow'], timeout : 120)
 test('cache_script', executable('test_cache_script', 'test_cache_script.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120, env : unfilled)
 test('cache_large', executable('test_cache_large', 'test_cache_large.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120)
+test('cache_guards', executable('test_cache_guards', 'test_cache_guards.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120)
+test('memory_policy', executable('test_memory_policy', 'test_memory_policy.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
 test('cache_bft', executable('test_cache_bft', 'test_cache_bft.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
 test('lines', executable('test_lines', 'test_lines.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
 test('home', executable('test_home', 'test_home.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')

@@ -1,5 +1,5 @@
 """CACHE_MEMORY: a group that is full refuses what would grow, at every node and through changes of leader, and takes everything else; room that is made is found."""
-from harness import CALM, Cluster, expect_error, retry, wait_for
+from harness import CALM, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import RespError, as_map
 from test_cache_coherence import clients_of, settled
 
@@ -26,11 +26,13 @@ def fill(client, tag):
 
 
 def test_cache_memory_is_bounded():
+    needs_one_program('older nodes divide memory equally')
     with Cluster(3, env=SMALL, sharded=True) as cluster:
+        wait_raised(cluster)
         clients = settled(cluster)
-        part = int(as_map(clients[0].cmd('CONFIG', 'GET', 'maxmemory'))['maxmemory']) // GROUPS
+        limit = int(as_map(clients[0].cmd('CONFIG', 'GET', 'maxmemory'))['maxmemory'])
         count = fill(clients[0], 't')
-        assert part * 0.8 < count * len(VALUE) < part, f'{count} values of {len(VALUE)} bytes in {part}'
+        assert limit * 0.95 < count * len(VALUE) < limit, f'{count} values of {len(VALUE)} bytes in {limit}'
         for i, client in enumerate(clients):
             for command in (('SET', '{t}new', VALUE), ('APPEND', '{t}0', VALUE), ('SETRANGE', '{t}1', 20000, 'y'), ('MSETNX', '{t}m', VALUE, '{t}n', VALUE)):
                 refused(client, *command)
@@ -38,7 +40,6 @@ def test_cache_memory_is_bounded():
             assert seen == (len(VALUE), len(VALUE), 0), f'n{i + 1}: {seen}'
             assert client.cmd('SET', f'{{t}}{i}', VALUE.upper()) == 'OK', 'one that is as large as before'
             assert client.cmd('SET', f'{{t}}{i}', VALUE) == 'OK'
-        assert clients[1].cmd('SET', 'elsewhere', 'small') == 'OK', 'each group has its own part'
         assert clients[1].cmd('DEL', '{t}0', '{t}1') == 2
         assert clients[2].cmd('SET', '{t}new', VALUE) == 'OK' and clients[0].cmd('SET', '{t}0', VALUE) == 'OK'
         refused(clients[1], 'SET', '{t}1', VALUE)
@@ -47,7 +48,7 @@ def test_cache_memory_is_bounded():
         assert clients[0].cmd('FLUSHALL') == 'OK' and fill(clients[1], 't') == count, 'as many as the first time'
         for client in clients:
             stats = as_map(client.cmd('CACHE.STATS'))
-            assert 0 < stats['memory_bytes'] <= stats['memory_bound'] == part * GROUPS
+            assert 0 < stats['memory_bytes'] <= stats['memory_bound'] == limit
 
 
 def retry_full(client, key):
@@ -61,25 +62,25 @@ def retry_full(client, key):
 
 def test_cache_memory_follows_the_leader():
     """Told different bounds, all replicas refuse by one: that of the group's leader, which is in the log and outlives restarts."""
+    needs_one_program('older nodes divide memory equally')
     told = {'n1': 1 << 20, 'n2': 2 << 20, 'n3': 4 << 20}
     with Cluster(3, env=SMALL, per_node={name: {'CACHE_MEMORY': str(size)} for name, size in told.items()}) as cluster:
+        wait_raised(cluster)
         clients = settled(cluster)
         group = as_map(clients[0].cmd('CACHE.STATE', '{t}0'))['group']
 
-        def by_one_bound():
-            leaders = {row['group']: row['leader'] for row in cluster.nodes[0].raft()['groups']}
-            stats = [as_map(client.cmd('CACHE.STATS')) for client in clients]
-            wanted = sum(told.get(leaders[g], 0) // GROUPS for g in range(GROUPS))
-            return all(s['memory_bound'] == wanted and s['memory_bytes'] == stats[0]['memory_bytes'] for s in stats)
+        def same_keys():
+            return len({as_map(client.cmd('CACHE.STATS'))['memory_bytes'] for client in clients}) == 1
 
         def lead(name):
             wait_for(f'{name} to lead', lambda: as_map(clients[0].cmd('CACHE.STATE', '{t}0'))['home'] == name or
                      not clients[0].cmd('CLUSTER.TRANSFER', group, name))
-            wait_for('all replicas to have the same bound and the same keys', by_one_bound)
+            wait_for('all replicas to have the same keys', same_keys)
 
         lead('n1')
         few = fill(clients[1], 't')
         lead('n3')
+        wait_for('the bound to rise', lambda: retry_full(clients[0], f'{{t}}{few}'))
         many = fill(clients[0], 't')
         assert 3.5 * few < many < 4.5 * few, f'{few}, then {many}'
         lead('n2')

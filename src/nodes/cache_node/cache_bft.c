@@ -10,7 +10,6 @@
  * order. */
 #include "nodes/cache_node/group_cache.h"
 
-#include "nodes/base_node/routing/request_origin.h"
 #include "nodes/base_node/requests.h"
 #include "utils/hash.h"
 
@@ -164,23 +163,4 @@ void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const s
     } else {
         send_result(n, g, res->req, replies);
     }
-}
-
-/* Proposes this node's vote on the group's memory limit, unless it is already recorded. The vote is CACHE_MEMORY
- * divided by the number of groups. Under PBFT the leader is not trusted to set the limit alone
- * (machine/cache_sm_memory_limit.c). */
-void cache_vote_bound(struct node *n, struct node_group *g)
-{
-    struct group_cache *q = group_cache(g);
-    uint64_t limit_bytes = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count;
-    if (limit_bytes == 0 || !leader_entry_can_propose(n, g, &q->bound) ||
-        cache_sm_vote(cache_machine(g), origin_slot(n->origin)) == limit_bytes) {
-        return;
-    }
-    struct buf e = {0};
-    buf_put_u8(&e, SERVICE_CACHE);
-    cache_put_head(&e, CACHE_ENTRY_VOTE, (struct request_id){.origin = n->origin}, 0);
-    buf_put_u64(&e, limit_bytes);
-    leader_entry_propose(n, g, &q->bound, buf_slice(&e));
-    buf_fini(&e);
 }

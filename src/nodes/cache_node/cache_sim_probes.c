@@ -1,6 +1,7 @@
 /* Look-ins at the cache for checkers (cache_sim_probes.h): they change nothing, not even what a look would otherwise find out. */
 #include "nodes/cache_node/cache_sim_probes.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
 
@@ -48,6 +49,19 @@ bool node_cache_home(const struct node *n, slice_t key, struct home_key_info *ou
         return false;
     }
     home_info(group_cache(g)->home, key, out);
+    return true;
+}
+
+bool node_cache_replica_memory(const struct node *n, uint32_t group, struct cache_replica_memory *out)
+{
+    const struct node_group *g = &n->groups[group];
+    if (!group_takes_part(n, g)) {
+        return false;
+    }
+    *out = (struct cache_replica_memory){.used = cache_sm_usage(cache_machine(g)).bytes,
+                                         .bound = cache_sm_bound(cache_machine(g)), .directories = memory_sharing_directory_bytes(n),
+                                         .sets_bound = group_cache(g)->home != NULL && n->opt.cache_memory_bytes != 0 &&
+                                                       cluster_version_of(n, g) >= FEATURE_ENGINE};
     return true;
 }
 

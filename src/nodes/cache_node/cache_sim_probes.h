@@ -34,6 +34,15 @@ void node_cache_value(const struct node *n, const struct cache_item *item, struc
  * false if this node is not the home. */
 bool node_cache_home(const struct node *n, slice_t key, struct home_key_info *out);
 
+/* The memory of one replica, in bytes. */
+struct cache_replica_memory {
+    uint64_t used, bound;
+    uint64_t directories; /* what the node reserves for the directories of all its groups */
+    bool sets_bound;      /* The replica is a Raft leader whose bound follows the use of the other groups. */
+};
+/* Describes the node's replica of `group`. Returns false if it has none that takes part in the group. */
+bool node_cache_replica_memory(const struct node *n, uint32_t group, struct cache_replica_memory *out);
+
 /* Returns true if the node has no cache operation in progress (cache.md, MC4). */
 bool node_cache_quiet(const struct node *n);
 

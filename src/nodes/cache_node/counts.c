@@ -2,6 +2,7 @@
  *
  * Responsible for: that a count never falls while the node lives. A home ends with its leadership and a memory with its replica; what they counted goes into
  * node_cache.past. Not for: what this node's lines count (cacher.h). */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/state_machine/counts.h"
 
@@ -21,6 +22,10 @@ void cache_counts(const struct node *n, struct cache_counts *out)
             cache_sm_stats(cache_machine(&n->groups[i]), &m);
             counts_add(&out->memory, &m, sizeof m);
         }
+    }
+    if (n->cluster_version >= FEATURE_ENGINE) {
+        out->memory.bytes += memory_sharing_directory_bytes(n);
+        out->memory.bound = n->opt.cache_memory_bytes;
     }
 }
 
@@ -69,7 +74,7 @@ void cache_end_home(struct group_cache *q)
     struct home_stats h;
     if (q->home != NULL) {
         home_stats(q->home, &h);
-        h.keys = 0;
+        h.keys = h.bytes = 0;
         counts_add(&cache_here(q->n)->past.home, &h, sizeof h);
         home_free(q->home);
         q->home = NULL;

@@ -1,5 +1,5 @@
 /* The memory cost of the directory, which records the nodes that cache each key. A group's leader keeps its directory
- * within these limits (coherence/home.c), and every replica counts the cost against CACHE_MEMORY (machine/cache_sm.c).
+ * within these limits (coherence/home.c), and every node counts the cost against CACHE_MEMORY (memory_sharing.c).
  *
  * These values decide whether a write is refused, so changing one needs a new cluster version. */
 #ifndef SYN_NODES_CACHE_DIRECTORY_COST_H
@@ -8,7 +8,7 @@
 enum {
     DIRECTORY_KEYS = 4 * 1024 * 1024, /* The directories of all groups together have at most this many entries. */
     DIRECTORY_ENTRY_BYTES = 200,      /* An entry costs this beyond its key, with allocator and hash table. */
-    DIRECTORY_SHARE = 8,              /* A directory takes at most 1/DIRECTORY_SHARE of its group's memory. */
+    DIRECTORY_SHARE = 8,              /* The directories take at most 1/DIRECTORY_SHARE of CACHE_MEMORY. */
 };
 
 #endif

@@ -8,7 +8,6 @@
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/cache_node/directory_cost.h"
 
 #include "communication/resp.h"
 #include "nodes/cache_node/machine/cache_large.h"
@@ -18,7 +17,7 @@
 
 #include <stdlib.h>
 
-enum { PROPOSED_BYTES = 12, DIRECTORY_BYTES_MIN = 256 * 1024 /* of a group, however small CACHE_MEMORY is */ };
+enum { PROPOSED_BYTES = 12 };
 static void held_free(struct cache_held *h)
 {
     list_remove(&h->link);
@@ -498,15 +497,6 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied_op *
     node_discard(n, cache_large_free, cache_sm_take_released_larges(cache_machine(g)));
 }
 
-/* What refuses writes is part of memory, so that all replicas refuse the same: it becomes what this leader's setting says. */
-static void say_bound(struct node *n, struct group_cache *q)
-{
-    uint64_t want = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count;
-    if (want != 0 && leader_entry_can_propose(n, cache_group_of(q), &q->bound) && cache_sm_bound(cache_machine(cache_group_of(q))) != want) {
-        propose_number(q, &q->bound, CACHE_ENTRY_BOUND, want);
-    }
-}
-
 void cache_lead(struct node *n, struct node_group *g)
 {
     if (!g->may.grant_leases) {
@@ -516,10 +506,7 @@ void cache_lead(struct node *n, struct node_group *g)
     syn_assert(q->home == NULL);
     node_id_t holders[CACHE_HOLDERS_MAX];
     uint32_t count = cache_sm_holders(cache_machine(cache_group_of(q)), holders);
-    struct home_options o = {.group = g->id, .epoch = g->term, .lease_ms = n->opt.cache_lease_ms, .hash_key = n->hash_key, .back = n->opt.cache_back, .unholds = true,
-                             .keys_max = (n->opt.cache_directory_keys != 0 ? n->opt.cache_directory_keys : DIRECTORY_KEYS) / node_groups_of(n, SERVICE_CACHE).count + 1};
-    uint64_t bytes_max = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count / DIRECTORY_SHARE;
-    o.bytes_max = bytes_max == 0 || bytes_max > DIRECTORY_BYTES_MIN ? bytes_max : DIRECTORY_BYTES_MIN;
+    struct home_options o = {.group = g->id, .epoch = g->term, .lease_ms = n->opt.cache_lease_ms, .hash_key = n->hash_key, .back = n->opt.cache_back, .unholds = true};
     struct home_io io = cache_home_asks(q);
     io.release = home_release;
     io.written = home_written;
@@ -528,7 +515,7 @@ void cache_lead(struct node *n, struct node_group *g)
         notify_held(q, holders[i]);
     }
     home_timers(q->home);
-    say_bound(n, q);
+    memory_sharing_update(n);
 }
 
 /* --- duties */
@@ -569,15 +556,10 @@ void cache_home_timers(struct node *n, struct node_group *g)
     settled_advance(n, g);
 }
 
-/* Nodes that have left the cluster are no longer waited for, once their leases are over; a bound that the log did not take is proposed again. */
+/* Nodes that have left the cluster are no longer waited for, once their leases are over. */
 void cache_housekeeping(struct node *n, struct node_group *g)
 {
-    if (cache_here(n)->is_bft) {
-        cache_vote_bound(n, g);
-        return;
-    }
     if (group_cache(g)->home != NULL) {
-        say_bound(n, group_cache(g));
         cache_propose_scan_order(n, g);
         if (n->opt.cache_short_lease_ms != 0) {
             home_clock(group_cache(g)->home, n->now_ms);

@@ -6,6 +6,7 @@
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
 #include "nodes/cache_node/cache_sim_probes.h"
+#include "nodes/cache_node/memory_sharing.h"
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/base_node/routing/write_pacer.h"
 #include "nodes/node_state.h"
@@ -43,6 +44,7 @@ struct group_cache {
     struct buf written;         /* keys of the write that is told of */
     struct buf rights_asked;         /* keys that LEASE entries in our log are about: u64 hash each, in the order of the log */
     struct leader_entry due, bound, order; /* DUE, BOUND, ORDER */
+    struct memory_sharing sharing;
     struct leader_entry refill;    /* REFILL (script_budget.c) */
     uint64_t refill_by_ms;      /* when that is proposed at the latest; 0: none is needed */
     struct cache_sm_stats seen; /* as counted when cache_count last looked */
@@ -62,6 +64,7 @@ struct node_cache {
     struct cacher *cacher;
     bool is_bft;               /* no node holds lines, each command on a key goes through the log (cache_bft.c) */
     uint64_t reads, writes;     /* that did */
+    bool memory_reported;       /* A report has arrived that memory_sharing.c has not acted on yet. */
     struct scripts *scripts;    /* NULL: nobody has asked for it (cache_scripts) */
     struct buf reply;
     struct cache_sm_stats counted; /* by the groups' machines while this node led */
@@ -138,7 +141,6 @@ void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, e
 enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version);
 void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply a);
 void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res);
-void cache_vote_bound(struct node *n, struct node_group *g);
 
 /* write_batches.c */
 struct cache_batch *cache_batch_of(struct node *n, uint32_t group); /* the one that leaves next */

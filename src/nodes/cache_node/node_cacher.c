@@ -85,6 +85,8 @@ static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
     struct node_group *g = &n->groups[m->group];
     if (m->kind == CACHE_MSG_LOOK || m->kind == CACHE_MSG_SEEN) {
         doors_cache_seen(n, from, m);
+    } else if (m->kind == CACHE_MSG_USAGE) {
+        memory_sharing_receive(n, g, from, m->version);
     } else if (!for_home(m->kind)) {
         return cacher_on(cache_here(n)->cacher, m);
     } else if (group_cache(g)->home != NULL) {
@@ -194,6 +196,7 @@ void cache_turn(struct node *n)
 {
     struct node_cache *c = cache_here(n);
     uint32_t rounds = 0;
+    memory_sharing_turn(n);
     while (batches_leave(n) || c->self[0].len > 0) {
         syn_assert(++rounds < SELF_ROUNDS_MAX);
         buf_swap(&c->self[0], &c->self[1]);

@@ -30,10 +30,13 @@ void cache_batch_free(struct node *n, struct cache_batch *b)
  * never stored. `before` and `version` are the key's versions before and after the write. */
 static bool refused_by_memory(slice_t resp, uint64_t before, uint64_t version)
 {
-    static const char oom[] = "-OOM ", busy[] = "-BUSY "; /* BUSY: parts of a large value are missing */
-    bool refused = resp.len >= sizeof busy - 1 &&
-                   (memcmp(resp.ptr, oom, sizeof oom - 1) == 0 || memcmp(resp.ptr, busy, sizeof busy - 1) == 0);
-    return before == version && (refused || reply_refuses_other(resp));
+    /* BUSY means that parts of a large value are missing. FENCED may come from a floor, which no copy has. */
+    static const char *const REFUSALS[] = {"-OOM ", "-BUSY ", "-FENCED "};
+    bool refused = reply_refuses_other(resp);
+    for (size_t i = 0; i < sizeof REFUSALS / sizeof REFUSALS[0]; i++) {
+        refused |= resp.len >= strlen(REFUSALS[i]) && memcmp(resp.ptr, REFUSALS[i], strlen(REFUSALS[i])) == 0;
+    }
+    return before == version && refused;
 }
 
 static void write_failed(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op,

@@ -15,6 +15,7 @@ static uint8_t parts_of(uint8_t kind, bool dirty)
     case CACHE_MSG_GRANT: return dirty ? HAS_LOW : 0;
     case CACHE_MSG_LEASE:
     case CACHE_MSG_NOTED:
+    case CACHE_MSG_USAGE:
     case CACHE_MSG_EPOCH:
     case CACHE_MSG_REPORT: return 0;
     default: return HAS_KEY;

@@ -472,8 +472,9 @@ static void follow(struct cacher *c, struct line *l, slice_t op, uint64_t before
         return;
     }
     struct cache_item it = line_item(c, l);
+    it.token = 0; /* Memory has accepted the write. The line's guard may since have been folded and lowered there. */
     if (overwrites) {
-        it = (struct cache_item){.guard = it.guard, .token = it.token};
+        it = (struct cache_item){.guard = it.guard};
     }
     buf_clear(&c->reply);
     uint64_t sent = line_flight(l)->asked_ms; /* a time to live counts from before the home counts it */

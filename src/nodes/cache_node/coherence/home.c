@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-enum { BOUND_LOOKS = 4 };
+enum { BOUND_LOOKS = 4, SHRINK_KEYS_MAX = 4096 };
 
 void home_clock(struct home *h, uint64_t now_ms)
 {
@@ -79,6 +79,17 @@ static void keys_bound(struct home *h, const struct home_key *but)
             k->state = HOME_X; /* as for a new owner, and then there is none */
             snoop(h, k, CACHE_MSG_INV, copies(k));
         }
+    }
+}
+
+void home_set_limits(struct home *h, uint64_t keys_max, uint64_t bytes_max)
+{
+    h->o.keys_max = keys_max;
+    h->o.bytes_max = bytes_max;
+    uint64_t fitting = bytes_max > 0 && h->bytes > bytes_max ? bytes_max / (h->bytes / h->keys.count) : h->keys.count;
+    fitting = keys_max > 0 && keys_max < fitting ? keys_max : fitting;
+    for (uint64_t i = 0; fitting + i < h->keys.count && i < SHRINK_KEYS_MAX; i += BOUND_LOOKS) {
+        keys_bound(h, NULL);
     }
 }
 

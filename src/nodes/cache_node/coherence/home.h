@@ -93,7 +93,9 @@ bool home_has_no_stale_copy(struct home *h, slice_t key);
 
 struct home_key_info { enum home_state state; node_id_t owner; node_id_t sharers[64]; uint32_t n_sharers; };
 void home_info(struct home *h, slice_t key, struct home_key_info *out);
-struct home_stats { uint64_t keys, bus_rd, bus_rdx, bus_upgr, writes, invs, downs, flushes, fences, leases, overdue; };
+/* Replaces keys_max and bytes_max of the options, and starts to recall a bounded number of the copies that exceed them. */
+void home_set_limits(struct home *h, uint64_t keys_max, uint64_t bytes_max);
+struct home_stats { uint64_t keys, bytes, bus_rd, bus_rdx, bus_upgr, writes, invs, downs, flushes, fences, leases, overdue; };
 void home_stats(const struct home *h, struct home_stats *s);
 bool home_quiet(const struct home *h);
 

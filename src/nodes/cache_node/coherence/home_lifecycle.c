@@ -69,6 +69,7 @@ void home_stats(const struct home *h, struct home_stats *s)
 {
     *s = h->stats;
     s->keys = h->keys.count;
+    s->bytes = h->bytes;
 }
 
 bool home_quiet(const struct home *h)

@@ -2,6 +2,7 @@
  * request (base_node/requests.c). A client that is gone leaves its commands to their end: a write that began is done. */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_txn_ops.h"
 #include "nodes/doors/multi.h"
 #include "utils/limits.h"
@@ -273,7 +274,9 @@ static void submit_one(struct call *c, slice_t key, slice_t op)
     buf_put_u32(&r->payload, 1);
     cache_put_op(&r->payload, key, op);
     conn_writes(c->conn, c->slot, cache_place(c->n, key).hash);
-    large_upload_sent(c->conn);
+    if (c->long_at > 0) {
+        large_upload_sent(c->conn);
+    }
     call_submit(c, r);
 }
 
@@ -328,7 +331,9 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
         join_transaction(c, key, join, part);
         return;
     }
-    if (c->long_at > 0 && c->n->opt.cache_back) {
+    /* A line does not know the floors of folded guards, so only memory can judge a write with FENCE. */
+    if (c->n->opt.cache_back &&
+        (c->long_at > 0 || (c->n->cluster_version >= FEATURE_ENGINE && cache_op_fence_resource(buf_slice(&d->op)).len > 0))) {
         submit_one(c, key, buf_slice(&d->op));
         return;
     }

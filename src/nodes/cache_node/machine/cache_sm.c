@@ -54,6 +54,7 @@ struct cache_sm *cache_sm_new(const struct cache_sm_options *o)
     sm_fills_init(m);
     sm_larges_init(m);
     sm_votes_init(m);
+    map_init(&m->guards.by_cell);
     return m;
 }
 
@@ -81,6 +82,7 @@ void cache_sm_free(struct cache_sm *m)
     }
     sm_fills_fini(m);
     sm_larges_fini(m);
+    sm_guards_clear(m);
     graves_fini(&m->graves);
     dedup_fini(&m->dedup);
     sm_snapshot_fini(m);
@@ -196,6 +198,9 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
         syn_assert(version >= c->version); /* MC8 */
         sm_snap_touch(m, c);
         count_out(m, c);
+        if (!(c->key_bits & CELL_EXISTS)) {
+            sm_guard_unlink(m, c);
+        }
         if (filled && !item->exists) {
             sm_stale_keep(m, c);
         }
@@ -220,6 +225,9 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
     c->version = version;
     c->saved = m->snap.number;
     count_in(m, c);
+    if (c->key_bits & CELL_GUARD) {
+        sm_guard_stored(m, c);
+    }
     return c;
 }
 
@@ -241,19 +249,33 @@ void sm_set_bound(struct cache_sm *m, uint64_t bytes)
 {
     m->bound = bytes;
     sm_stale_fit(m);
+    if (m->cluster_version >= FEATURE_ENGINE) {
+        sm_has_room(m, 0, 1); /* Last values give way to the keys of other groups too. */
+    }
 }
 
 /* Returns the memory that a leader's directory needs for this many keys, whose names have key_bytes together.
- * Every replica counts it, because each may become the leader, and because all must refuse the same writes. */
+ * Every replica counts it, because each may become the leader, and because all must refuse the same writes.
+ * From FEATURE_ENGINE on, the directories are deducted before a group's bound is set (memory_sharing.c). */
 static uint64_t directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t key_bytes)
 {
-    if (m->cluster_version < FEATURE_DIRECTORY_COST || keys == 0) {
+    if (m->cluster_version < FEATURE_DIRECTORY_COST || m->cluster_version >= FEATURE_ENGINE || keys == 0) {
         return 0;
     }
     uint64_t entries = m->opt.directory_keys;
     uint64_t cost = keys <= entries ? keys * DIRECTORY_ENTRY_BYTES + key_bytes
                                     : entries * (DIRECTORY_ENTRY_BYTES + key_bytes / keys);
     return m->bound == 0 || cost < m->bound / DIRECTORY_SHARE ? cost : m->bound / DIRECTORY_SHARE;
+}
+
+struct cache_usage cache_sm_usage(const struct cache_sm *m)
+{
+    struct cache_usage usage = {.bytes = m->stats.bytes + m->fills.bytes + m->larges.bytes};
+    if (m->cluster_version >= FEATURE_ENGINE && m->opt.directory_keys > 0) {
+        usage.directory_keys = m->stats.keys;
+        usage.directory_bytes = m->stats.keys * DIRECTORY_ENTRY_BYTES + m->key_bytes;
+    }
+    return usage;
 }
 
 bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
@@ -275,6 +297,7 @@ void sm_clear(struct cache_sm *m)
     clear_later(m);
     m->table = table_new(m->order);
     graves_clear(&m->graves, m->index);
+    sm_guards_clear(m);
     m->sum = m->stats.bytes = m->stats.keys = m->key_bytes = 0;
     memset(m->others, 0, sizeof m->others);
     sm_fills_fini(m);
@@ -402,7 +425,7 @@ void cache_sm_get(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache
 uint64_t cache_sm_next_due_ms(const struct cache_sm *m)
 {
     uint64_t key = m->due.n > 0 ? m->due.entries[0].at_ms : UINT64_MAX, large = sm_larges_due_ms(m);
-    uint64_t at = key < large ? key : large;
+    uint64_t at = sm_guards_are_due(m) ? 0 : key < large ? key : large;
     return at == UINT64_MAX ? at : at > m->downtime_ms ? at - m->downtime_ms : 0;
 }
 
@@ -450,7 +473,7 @@ uint64_t cache_sm_digest(const struct cache_sm *m)
     for (uint32_t i = 0; i < m->n_holders; i++) {
         h = hash_u64(h ^ m->holders[i] ^ (uint64_t)m->holder_lease_ms[i] << 32);
     }
-    return hash_u64(h ^ m->index ^ hash_u64(m->stats.bytes) ^ m->fills.sum ^ m->stales.sum ^ m->larges.bytes);
+    return hash_u64(h ^ m->index ^ hash_u64(m->stats.bytes) ^ m->fills.sum ^ m->stales.sum ^ m->larges.bytes ^ m->guards.floors_sum);
 }
 
 static void check_cell(void *arg, struct cell *c)
@@ -462,6 +485,7 @@ static void check_cell(void *arg, struct cell *c)
     syn_assert(c->version <= seen->index);
     count_in(seen, c);
     seen->due.n += c->key_bits & CELL_DUE ? 1 : 0;
+    seen->guards.bytes += item.exists ? 0 : cell_cost(c);
     seen->larges.n += c->key_bits & CELL_LARGE ? 1 : 0;
 }
 
@@ -471,7 +495,7 @@ void cache_sm_check(const struct cache_sm *m)
     table_check(m->table);
     table_each(m->table, check_cell, &seen);
     syn_assert(seen.sum == m->sum && seen.stats.bytes == m->stats.bytes && seen.stats.keys == m->stats.keys && seen.due.n == m->due.n); /* M1 */
-    syn_assert(seen.key_bytes == m->key_bytes);
+    syn_assert(seen.key_bytes == m->key_bytes && seen.guards.bytes == m->guards.bytes);
     syn_assert(memcmp(seen.others, m->others, sizeof seen.others) == 0);
     due_check(&m->due);
     graves_check(&m->graves);

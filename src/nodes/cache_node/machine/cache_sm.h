@@ -17,7 +17,7 @@ enum cache_entry_kind {
     CACHE_ENTRY_FENCE,     /* request head, key: its version becomes this index; an owner that was lost cannot flush any more (S66) */
     CACHE_ENTRY_HOLD,      /* u32 node: it may have a lease from now on. From FEATURE_ENGINE on, a u32 may follow: its longest lease in ms */
     CACHE_ENTRY_UNHOLD,    /* u32 node: it has left the cluster */
-    CACHE_ENTRY_DUE,       /* u64 now: what has expired by then goes, at most DUE_MAX of them */
+    CACHE_ENTRY_DUE,       /* u64 now: what has expired by then goes, at most DUE_MAX of them. From FEATURE_ENGINE on it also folds guards */
     CACHE_ENTRY_CLEAR,     /* request head: everything goes (FLUSHALL). Then perhaps u8 0, from FEATURE_DATABASES on: that is done if all keys are of database 0, else the reply is :0 */
     CACHE_ENTRY_LEASE,     /* request head, key, u64 fill_ms, u64 stale_ms: wants the right to fill the key */
     CACHE_ENTRY_UNFILL,    /* request head, key: the right to fill it ends: somebody is to own its line, or wants it to (CACHE.INVALIDATE) */
@@ -93,6 +93,8 @@ bool cache_sm_knows(struct cache_sm *m, struct request_id req);    /* it was ans
  * that any value of the key may have had: of the newest deletions that is known key by key, for older ones it is the group's floor. */
 void cache_sm_get(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item, uint64_t *version);
 bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms);
+/* Returns the lowest token of `resource` with which `key` may be written if it has no guard of its own (cache_sm_guards.c). */
+uint64_t cache_sm_fence_floor(const struct cache_sm *m, slice_t key, slice_t resource);
 bool cache_sm_filling(const struct cache_sm *m, slice_t key);      /* somebody was given the right to fill it, and it did not end */
 bool cache_sm_holds(const struct cache_sm *m, uint32_t node);
 uint32_t cache_sm_holder_lease_ms(const struct cache_sm *m, uint32_t node); /* The holder's longest lease; 0: CACHE_LEASE. */
@@ -103,6 +105,10 @@ uint64_t cache_sm_vote(const struct cache_sm *m, uint32_t member);  /* what it h
 uint64_t cache_sm_next_due_ms(const struct cache_sm *m);            /* UINT64_MAX: nothing expires */
 /* bytes: of keys; fill_bytes: of rights to fill and of last values; bound: what both together are bounded by, 0: nothing. */
 struct cache_sm_stats { uint64_t keys, bytes, bound, with_expiry, expired, flushes_refused, fills, stales, fill_bytes; };
+/* What a group takes from its node's CACHE_MEMORY. `bytes` leaves out last values, which give way to any write. The other
+ * fields are the size of a directory that names every key; they are 0 under PBFT and before FEATURE_ENGINE. */
+struct cache_usage { uint64_t bytes, directory_keys, directory_bytes; };
+struct cache_usage cache_sm_usage(const struct cache_sm *m);
 struct cache_database { uint64_t keys, with_expiry; };
 struct cache_database cache_sm_database(const struct cache_sm *m, uint32_t database); /* what it has there of a database (utils/database.h) */
 void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s);

@@ -156,6 +156,7 @@ static bool run_on(struct cache_sm *m, struct cell **at, const struct batch_op *
         return false;
     }
     item.other = !lives && cache_op_heeds_other(o->op) && sm_other_type(m, o->key) != NULL;
+    sm_guard_from_floor(m, o->key, o->op, &item);
     cache_op_run(o->op, &item, (struct cache_clock){m->now_ms, wall_ms}, &m->change, out);
     if (cache_op_large(o->op, &large) && lacks_parts(m, m->change.kind == CACHE_PUT, large, out, start)) {
         return false;
@@ -331,6 +332,7 @@ static void due_run(struct cache_sm *m, uint64_t due_ms)
         sm_put(m, c, cell_key(c), &item, version);
         m->stats.expired++;
     }
+    sm_guards_fold(m);
     char reply[32];
     snprintf(reply, sizeof reply, ":%u\r\n", n);
     answer(m, reply, 0, 0, false);

@@ -38,7 +38,7 @@ struct cell {
 /* Records of a snapshot, and its tables in their order (docs/internals/snapshots.md). GRAVES and FILLS are whole tables by rules 1. */
 enum cache_record_kind { REC_HEAD = 1, REC_ORIGIN, REC_RECORD, REC_IDEM, REC_GRAVES, REC_CELL, REC_END, REC_FILLS, REC_CELL_FILLED, REC_BOUND, REC_GRAVE,
                          REC_FILL, REC_STALE, REC_ORDER, REC_VOTES, REC_CHANGES, REC_LARGE, REC_PART,
-                         REC_SCRIPT_ACCOUNT };
+                         REC_SCRIPT_ACCOUNT, REC_FLOORS };
 enum { AT_LARGES, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_GRAVES, AT_FILLS, AT_STALES, AT_CELLS, AT_END };
 
 /* cache_sm_cell.c: pure layout */
@@ -137,6 +137,17 @@ struct stale {
 };
 struct cache_stales { struct map by_key; struct list all; uint32_t n; uint64_t bytes, sum; };
 
+/* cache_sm_guards.c: the guards of absent keys, and the floors into which they are folded */
+struct absent_guard;
+struct cache_guards {
+    struct map by_cell;
+    struct absent_guard **by_age; /* a heap with the oldest guard first */
+    uint32_t n, cap;
+    uint64_t bytes;               /* the cost of the guards' cells */
+    uint64_t *floors[DATABASES];  /* NULL until a guard of the database is folded */
+    uint64_t floors_sum;          /* the digest of the floors; 0 if there are none */
+};
+
 /* What FLUSHALL took away, until it is freed. */
 struct cleared { struct list link; struct cache_table *table; struct cache_due due; };
 
@@ -166,7 +177,7 @@ struct cache_snap {
 };
 struct cache_restore {
     struct record_reader in;
-    uint64_t expected_sum, expected_graves;
+    uint64_t expected_sum, expected_graves, expected_floors;
     bool head, done;
     struct cache_large *large; /* whose parts come */
 };
@@ -181,6 +192,7 @@ struct cache_sm {
     struct cache_table *table;
     struct cache_due due;
     struct cache_graves graves;
+    struct cache_guards guards;
     struct dedup dedup;
     struct cache_fills fills;
     struct cache_stales stales;
@@ -229,6 +241,20 @@ void sm_votes_init(struct cache_sm *m);
 void sm_vote(struct cache_sm *m, uint32_t member, uint64_t bytes);
 void sm_votes_save(struct cache_sm *m);
 bool sm_votes_restore(struct cache_sm *m, struct reader *r);
+
+/* cache_sm_guards.c */
+/* Prepares `item`, the state of `key`, for running `op`. If the key has no guard and the op has FENCE, the item gets the
+ * floor of the op's resource as its guard. Every write with FENCE must call this first. The guard points into `op`. */
+void sm_guard_from_floor(const struct cache_sm *m, slice_t key, slice_t op, struct cache_item *item);
+/* Lowers the floor of `resource` in the database of `key` to `token`. Returns false if it was not higher. */
+bool sm_guard_lower_floor(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
+void sm_guard_stored(struct cache_sm *m, struct cell *c);       /* Call it after writing a cell that has a guard. */
+void sm_guard_unlink(struct cache_sm *m, const struct cell *c); /* Call it before changing an absent key's cell. */
+void sm_guards_clear(struct cache_sm *m);                       /* Frees the index and the floors. */
+bool sm_guards_are_due(const struct cache_sm *m);               /* Returns true if sm_guards_fold has work. */
+void sm_guards_fold(struct cache_sm *m);                        /* Folds a bounded number of the oldest guards. */
+void sm_floors_save(struct cache_sm *m);
+bool sm_floors_restore(struct cache_sm *m, struct reader *r);
 
 /* cache_sm_watch.c */
 void sm_changes_note(struct cache_sm *m, slice_t key, uint64_t version);

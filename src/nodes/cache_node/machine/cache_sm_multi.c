@@ -186,7 +186,7 @@ static bool copy_key(struct cache_sm *m, slice_t from, slice_t to, bool replace,
     return true;
 }
 
-/* Lowers the token of the key's guard, if that is of the given resource. The value stays as it is. */
+/* Lowers the token of the key's guard, if that is of the given resource, and the resource's floor. The value stays as it is. */
 static bool reset_fence(struct cache_sm *m, const struct batch_op *o, struct buf *out)
 {
     uint64_t token = le64_get(o->op.ptr);
@@ -200,7 +200,7 @@ static bool reset_fence(struct cache_sm *m, const struct batch_op *o, struct buf
         sm_put(m, c, o->key, &item, m->index);
         sm_touched(m, o->key, m->index, item.exists);
     }
-    resp_int(out, lowers);
+    resp_int(out, sm_guard_lower_floor(m, o->key, resource, token) || lowers);
     return lowers;
 }
 

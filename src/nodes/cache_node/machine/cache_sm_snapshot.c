@@ -48,6 +48,7 @@ static void write_head(struct cache_sm *m, bool whole)
     sm_votes_save(m);
     scripts_account_save(m);
     sm_changes_save(m);
+    sm_floors_save(m);
     at = record_begin(out, REC_GRAVES);
     graves_save(&m->graves, whole, out);
     record_end(out, at);
@@ -250,7 +251,8 @@ static bool load_end(struct cache_sm *m, struct reader *r)
 {
     uint64_t count = reader_u64(r);
     m->restore.done = true;
-    return reader_done(r) && sm_larges_restored(m) && count == m->table->count && m->sum == m->restore.expected_sum && m->graves.sum == m->restore.expected_graves;
+    return reader_done(r) && sm_larges_restored(m) && count == m->table->count && m->sum == m->restore.expected_sum && m->graves.sum == m->restore.expected_graves &&
+           m->guards.floors_sum == m->restore.expected_floors;
 }
 
 static bool load_any(void *arg, uint8_t kind, slice_t body)
@@ -274,6 +276,7 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case REC_SCRIPT_ACCOUNT: return scripts_account_restore(m, &r);
     case REC_VOTES: return sm_votes_restore(m, &r);
     case REC_CHANGES: return sm_changes_restore(m, &r);
+    case REC_FLOORS: return sm_floors_restore(m, &r);
     case REC_GRAVE: return graves_restore_one(&m->graves, &r, m->index) && reader_done(&r);
     case REC_FILL: return sm_fill_restore(m, &r) && reader_done(&r);
     case REC_STALE: return sm_stale_restore(m, &r) && reader_done(&r);

@@ -55,8 +55,12 @@ static bool has_changed(struct cache_sm *m, const struct batch_op *o)
 
 static bool is_fenced(const struct cache_sm *m, const struct batch_op *o)
 {
-    const struct cell *c = first_of(o->op) < CACHE_NAMED ? sm_cell(m, o->key) : NULL;
+    if (first_of(o->op) >= CACHE_NAMED) {
+        return false;
+    }
+    const struct cell *c = sm_cell(m, o->key);
     struct cache_item item = c != NULL ? cell_item(c) : (struct cache_item){0};
+    sm_guard_from_floor(m, o->key, o->op, &item);
     return item.guard.len > 0 && cache_op_is_fenced(o->op, &item);
 }
 

@@ -249,6 +249,12 @@ size_t cache_op_growth(slice_t op)
     }
 }
 
+slice_t cache_op_fence_resource(slice_t op)
+{
+    struct op o;
+    return op_get(op, &o) ? o.guard : SLICE_NONE;
+}
+
 bool cache_op_is_fenced(slice_t op, const struct cache_item *in)
 {
     struct op o;

@@ -98,6 +98,7 @@ bool cache_op_shrinks(slice_t op);
 /* By how many bytes it makes a value longer at most; 0: never. */
 size_t cache_op_growth(slice_t op);
 /* True: it names a token older than the newest that the key has seen of that lock, and would be refused. */
+slice_t cache_op_fence_resource(slice_t op); /* Returns the resource of SET ... FENCE, or an empty slice. */
 bool cache_op_is_fenced(slice_t op, const struct cache_item *in);
 /* Of a key whose value has at most `value` bytes: how much of it the reply may have; how long it may be afterwards. Numbers count as nothing. */
 size_t cache_op_shows(slice_t op, size_t value);

@@ -1,0 +1,226 @@
+/* Keeps the replicated memory bound of each group in step with what the other groups use (see memory_sharing.h).
+ *
+ * Under Raft the leader proposes the bound. Nodes can host different groups, so each follower reports what the rest of
+ * its node uses, and the fullest node decides. PBFT has a single group, on whose bound every node votes.
+ * Before FEATURE_ENGINE every group gets an equal part. */
+#include "nodes/cache_node/memory_sharing.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/cache_node/directory_cost.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/memory_policy.h"
+
+enum {
+    /* A report can be lost, so it is repeated even if nothing has changed. */
+    REPORT_INTERVAL_MS = 1000,
+    REPORT_VALID_MS = 3 * REPORT_INTERVAL_MS,
+    /* A change of more than CACHE_MEMORY / STEP_DIVISOR, or STEP_BYTES_MAX, does not wait for the periodic update. */
+    STEP_DIVISOR = 1024,
+    STEP_BYTES_MAX = 1024 * 1024,
+    /* A group's directory may always have this size, however small CACHE_MEMORY is. */
+    DIRECTORY_BYTES_MIN = 256 * 1024,
+};
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t distance(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : b - a;
+}
+
+static uint64_t step_bytes(const struct node *n)
+{
+    return smaller(n->opt.cache_memory_bytes / STEP_DIVISOR, STEP_BYTES_MAX);
+}
+
+static bool shares_by_use(const struct node *n, const struct node_group *g)
+{
+    return cluster_version_of(n, g) >= FEATURE_ENGINE;
+}
+
+/* Returns the sum over all replicas on this node. */
+static struct cache_usage node_usage(const struct node *n)
+{
+    struct cache_usage sum = {0};
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        if (cache_machine(&n->groups[i]) != NULL) {
+            struct cache_usage usage = cache_sm_usage(cache_machine(&n->groups[i]));
+            sum.bytes += usage.bytes;
+            sum.directory_keys += usage.directory_keys;
+            sum.directory_bytes += usage.directory_bytes;
+        }
+    }
+    return sum;
+}
+
+uint64_t memory_sharing_directory_bytes(const struct node *n)
+{
+    struct cache_usage sum = node_usage(n);
+    uint64_t bytes = sum.directory_keys <= DIRECTORY_KEYS ? sum.directory_bytes
+                                                          : sum.directory_bytes / sum.directory_keys * DIRECTORY_KEYS;
+    return smaller(bytes, n->opt.cache_memory_bytes / DIRECTORY_SHARE);
+}
+
+/* --- Reports */
+
+static void send_report(struct node *n, struct node_group *g, uint64_t others_bytes)
+{
+    struct memory_sharing *s = &group_cache(g)->sharing;
+    uint64_t interval = n->now_ms / REPORT_INTERVAL_MS;
+    if (g->leader == s->sent_to && interval == s->sent_interval &&
+        distance(others_bytes, s->sent_bytes) <= step_bytes(n)) {
+        return;
+    }
+    s->sent_to = g->leader;
+    s->sent_interval = interval;
+    s->sent_bytes = others_bytes;
+    if (g->leader != 0 && g->leader != n->opt.self) {
+        cache_send(n, g->leader, &(struct cache_msg){.kind = CACHE_MSG_USAGE, .group = g->id, .version = others_bytes});
+    }
+}
+
+void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, uint64_t others_bytes)
+{
+    const struct node_peer *p = node_peer_of(n, from);
+    if (p != NULL) {
+        group_cache(g)->sharing.reports[p - n->peers] =
+            (struct memory_report){.others_bytes = others_bytes, .valid_until_ms = n->now_ms + REPORT_VALID_MS};
+        cache_here(n)->memory_reported = true;
+    }
+}
+
+/* Raises *others_bytes to the largest figure that a replica of `g` has reported. Returns false unless the figures of a
+ * majority of the voters are known. */
+static bool add_reports(struct node *n, const struct node_group *g, uint64_t *others_bytes)
+{
+    const struct consensus_config *config = consensus_config_now(g->consensus);
+    uint32_t voters = 0, known = 0;
+    for (uint32_t i = 0; i < config->count; i++) {
+        const struct consensus_member *member = &config->members[i];
+        const struct node_peer *p = node_peer_of(n, member->id);
+        const struct memory_report *report = p != NULL ? &group_cache(g)->sharing.reports[p - n->peers] : NULL;
+        bool valid = report != NULL && n->now_ms < report->valid_until_ms;
+        if (valid && report->others_bytes > *others_bytes) {
+            *others_bytes = report->others_bytes;
+        }
+        voters += member->voter;
+        known += member->voter && (valid || member->id == n->opt.self);
+    }
+    return known > voters / 2;
+}
+
+/* --- Bounds */
+
+/* Returns the bound that this node should propose for `g`, or 0 if the current one can stay. */
+static uint64_t next_bound(struct node *n, const struct node_group *g, struct memory_view view, uint64_t ignored)
+{
+    bool is_bft = cache_here(n)->is_bft;
+    uint64_t current =
+        is_bft ? cache_sm_vote(cache_machine(g), origin_slot(n->origin)) : cache_sm_bound(cache_machine(g));
+    if (!shares_by_use(n, g)) {
+        return current != view.limit / view.groups ? view.limit / view.groups : 0;
+    }
+    bool may_raise = is_bft || add_reports(n, g, &view.others);
+    uint64_t wanted = memory_wanted_bound(&view);
+    if (wanted > current && !may_raise) {
+        return 0;
+    }
+    /* Under Raft an idle group keeps its old cluster version, and so its old accounting, until its next entry. */
+    bool has_old_version = !is_bft && g->cluster_version < FEATURE_ENGINE;
+    return has_old_version || memory_bound_is_outdated(&view, current, ignored) ? wanted : 0;
+}
+
+static void propose_bound(struct node *n, struct node_group *g, uint64_t bound)
+{
+    struct buf entry = {0};
+    buf_put_u8(&entry, SERVICE_CACHE);
+    cache_put_head(&entry, cache_here(n)->is_bft ? CACHE_ENTRY_VOTE : CACHE_ENTRY_BOUND,
+                   (struct request_id){.origin = n->origin}, 0);
+    buf_put_u64(&entry, bound);
+    leader_entry_propose(n, g, &group_cache(g)->bound, buf_slice(&entry));
+    buf_fini(&entry);
+}
+
+/* Proposes the bounds that are wrong by more than `ignored` bytes, and sends the reports that are due. */
+static void update_bounds(struct node *n, uint64_t ignored)
+{
+    uint64_t total = node_usage(n).bytes + memory_sharing_directory_bytes(n);
+    cache_here(n)->memory_reported = false;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        struct node_group *g = &n->groups[i];
+        if (cache_machine(g) == NULL) {
+            continue;
+        }
+        struct group_cache *q = group_cache(g);
+        uint64_t own = cache_sm_usage(cache_machine(g)).bytes;
+        struct memory_view view = {.limit = n->opt.cache_memory_bytes,
+                                   .own = own,
+                                   .others = total - own,
+                                   .groups = node_groups_of(n, SERVICE_CACHE).count};
+        q->sharing.seen_bytes = own;
+        q->sharing.seen_bound = cache_sm_bound(cache_machine(g));
+        if (!cache_here(n)->is_bft && shares_by_use(n, g)) {
+            send_report(n, g, view.others);
+        }
+        bool may_propose = view.limit != 0 && leader_entry_can_propose(n, g, &q->bound);
+        uint64_t bound = may_propose ? next_bound(n, g, view, ignored) : 0;
+        if (bound != 0) {
+            propose_bound(n, g, bound);
+        }
+    }
+}
+
+void memory_sharing_turn(struct node *n)
+{
+    bool changed = cache_here(n)->memory_reported;
+    for (uint32_t i = 0; i < n->n_dirty && !changed; i++) {
+        const struct node_group *g = &n->groups[n->dirty[i]];
+        const struct memory_sharing *s = &group_cache(g)->sharing;
+        changed =
+            cache_machine(g) != NULL && shares_by_use(n, g) &&
+            (distance(cache_sm_usage(cache_machine(g)).bytes, s->seen_bytes) > step_bytes(n) ||
+             cache_sm_bound(cache_machine(g)) != s->seen_bound || (!cache_here(n)->is_bft && g->leader != s->sent_to));
+    }
+    if (changed) {
+        update_bounds(n, step_bytes(n));
+    }
+}
+
+/* --- Directories */
+
+/* Returns one directory's part of `total`: what the `others` on this node leave, but at least an equal part. */
+static uint64_t directory_part(const struct node *n, const struct node_group *g, uint64_t total, uint64_t others)
+{
+    uint64_t equal = total / node_groups_of(n, SERVICE_CACHE).count;
+    return shares_by_use(n, g) && others + equal < total ? total - others : equal;
+}
+
+static void limit_directories(struct node *n)
+{
+    struct cache_counts all;
+    cache_counts(n, &all);
+    uint64_t keys = n->opt.cache_directory_keys != 0 ? n->opt.cache_directory_keys : DIRECTORY_KEYS;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        const struct node_group *g = &n->groups[i];
+        struct home *home = group_cache(g)->home;
+        if (home == NULL) {
+            continue;
+        }
+        struct home_stats own;
+        home_stats(home, &own);
+        uint64_t bytes = directory_part(n, g, n->opt.cache_memory_bytes / DIRECTORY_SHARE, all.home.bytes - own.bytes);
+        home_clock(home, n->now_ms);
+        home_set_limits(home, directory_part(n, g, keys, all.home.keys - own.keys) + 1,
+                        bytes == 0 || bytes > DIRECTORY_BYTES_MIN ? bytes : DIRECTORY_BYTES_MIN);
+    }
+}
+
+void memory_sharing_update(struct node *n)
+{
+    update_bounds(n, 0);
+    limit_directories(n);
+}

@@ -1,0 +1,38 @@
+/* Shares CACHE_MEMORY, and the limits of the directory of cached copies, among the groups of a node
+ * (docs/internals/cache.md, "Sharing memory"). */
+#ifndef SYN_NODES_CACHE_NODE_MEMORY_SHARING_H
+#define SYN_NODES_CACHE_NODE_MEMORY_SHARING_H
+
+#include "nodes/node_state.h"
+
+/* A follower's latest statement of how much memory its node uses for everything except one group. */
+struct memory_report {
+    uint64_t others_bytes;
+    uint64_t valid_until_ms;
+};
+
+/* A node's state for one group. None of it is replicated. */
+struct memory_sharing {
+    /* The group's use of memory and its bound when the node last compared them with those of its other groups. */
+    uint64_t seen_bytes, seen_bound;
+    /* On a follower: the content, recipient and time of its latest report. The time is in whole report intervals. */
+    uint64_t sent_bytes, sent_interval;
+    node_id_t sent_to;
+    /* On the leader: the followers' reports, indexed like node.peers. */
+    struct memory_report reports[NODE_PEERS_MAX];
+};
+
+/* Brings the bounds of all groups up to date, sends the reports that are due, and limits the directories. Call it about
+ * ten times a second, and when this node begins to lead a group. */
+void memory_sharing_update(struct node *n);
+
+/* Updates bounds and reports at once if this turn has changed a group's use of memory considerably. */
+void memory_sharing_turn(struct node *n);
+
+/* Takes the report of the follower `from` of group `g`. */
+void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, uint64_t others_bytes);
+
+/* Returns the memory that this node reserves for the directories of the groups that share memory by use. */
+uint64_t memory_sharing_directory_bytes(const struct node *n);
+
+#endif
