@@ -173,6 +173,9 @@ struct txn_ops {
     /* Applies the part. Appends a length-prefixed reply to `replies` for each command that has one, in command
      * order. */
     void (*apply)(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *replies);
+    /* Called by the command engine after the last step of a transaction or script that has used the service. `apply`
+     * may have been called several times for it. May be NULL. */
+    void (*finish)(struct node *n, struct node_group *g, const struct applied_op *e);
     /* Returns true if applying the part may create a key called `name`. NULL means that it never does. */
     bool (*creates_key)(const struct node_group *g, slice_t all, slice_t name);
     /* Called instead of `apply` if the transaction is not applied, to release what the leader prepared for it. May be

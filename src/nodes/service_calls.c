@@ -11,7 +11,7 @@
 #include "nodes/lock_manager/lock_service.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_service.h"
-#include "nodes/transactions/transactions.h"
+#include "nodes/legacy/transactions.h"
 
 static bool belongs_to(slice_t payload, uint8_t service_id)
 {
@@ -49,7 +49,9 @@ void services_update_clock(struct node *n)
 
 void services_turn(struct node *n)
 {
-    cache_turn(n);
+    do {
+        cache_turn(n);
+    } while (engine_flush(n));
     access_turn(n);
 }
 
@@ -136,6 +138,9 @@ void services_view_changed(struct node_group *g)
 bool services_entry_is_costly(const struct node_group *g, slice_t payload)
 {
     slice_t op;
+    if (belongs_to(payload, SERVICE_ENGINE)) {
+        return engine_batch_is_costly(g, slice_of(payload.ptr + 1, payload.len - 1));
+    }
     return find_cache_op(payload, &op) && script_budget_is_costly(g, op);
 }
 
@@ -171,17 +176,26 @@ void services_prune_files(struct node *n, struct node_group *g)
 
 uint64_t services_query_reveals(const struct node_group *g, slice_t query)
 {
+    if (belongs_to(query, SERVICE_ENGINE)) {
+        return g->applied;
+    }
     return belongs_to(query, SERVICE_CACHE) ? cache_query_reveals(g, query) : g->settled.barrier;
 }
 
 bool services_write_is_retryable(slice_t payload)
 {
     slice_t op;
+    if (belongs_to(payload, SERVICE_ENGINE)) {
+        return engine_batch_is_retryable(slice_of(payload.ptr + 1, payload.len - 1));
+    }
     return find_cache_op(payload, &op) && cache_write_is_retryable(op);
 }
 
 bool services_register_session(struct node *n, struct request *r)
 {
+    if (belongs_to(buf_slice(&r->payload), SERVICE_ENGINE)) {
+        return engine_register_sessions(n, r);
+    }
     bool is_txn = belongs_to(buf_slice(&r->payload), SERVICE_TRANSACTIONS);
     return is_txn ? transaction_register_session(n, r) : route_attach(n, r);
 }

@@ -5,14 +5,14 @@
 
 #include "nodes/service.h"
 
-/* Hooks are called in this order, and a snapshot stores the machines in this order. Transactions come after the
- * services that take part in them, whose replies may still be waiting. */
+/* Hooks are called in this order, and a snapshot stores the machines in this order. The command engine comes after
+ * the services whose state it uses, and whose replies may still be waiting. */
 #define BUILTIN_SERVICES(X)                                                                                            \
     X(LOCK_SERVICE)                                                                                                    \
     X(QUEUE_SERVICE)                                                                                                   \
     X(CACHE_SERVICE)                                                                                                   \
     X(ACCESS_SERVICE)                                                                                                  \
-    X(TRANSACTION_SERVICE)
+    X(ENGINE_SERVICE)
 
 #define SERVICE_DECLARATION(name) extern const struct service name;
 BUILTIN_SERVICES(SERVICE_DECLARATION)

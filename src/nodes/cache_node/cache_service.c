@@ -13,7 +13,8 @@
 #include "nodes/cache_node/other_types.h"
 #include "nodes/cache_node/script_budget.h"
 #include "nodes/cache_node/script_calls.h"
-#include "nodes/cache_node/cache_txn_ops.h"
+#include "nodes/keyspace/engine_service.h"
+#include "nodes/legacy/cache_txn_ops.h"
 #include "nodes/scripts/scripts.h"
 #include "nodes/services.h"
 
@@ -46,6 +47,9 @@ static void *create(struct node *n, uint32_t group)
                                  .bounds = n->opt.bounds,
                                  .other = cache_call_other,
                                  .other_type = cache_sm_other_type,
+                                 .release = key_types_release,
+                                 .release_all = key_types_release_all,
+                                 .external_bytes = key_types_bytes,
                                  .other_arg = &n->groups[group]};
     /* Under PBFT (members > 0) no node caches keys, so there is no directory of cached copies. */
     o.directory_keys = members == 0 ? DIRECTORY_KEYS / node_groups_of(n, SERVICE_CACHE).count : 0;

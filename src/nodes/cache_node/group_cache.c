@@ -8,6 +8,8 @@
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/command_writes.h"
+
 
 #include "communication/resp.h"
 #include "nodes/cache_node/machine/cache_large.h"
@@ -17,19 +19,20 @@
 
 #include <stdlib.h>
 
-enum { PROPOSED_BYTES = 12 };
-static void held_free(struct cache_held *h)
+enum { PROPOSED_BYTES = 12, DIRECTORY_BYTES_MIN = 256 * 1024 /* of a group, however small CACHE_MEMORY is */ };
+void cache_held_free(struct cache_held *h)
 {
     list_remove(&h->link);
     buf_fini(&h->keys);
     buf_fini(&h->reply);
+    buf_fini(&h->written);
     free(h);
 }
 
 void cache_drop_held(struct group_cache *q)
 {
     list_each_safe(it, &q->held) {
-        held_free(CONTAINER_OF(it, struct cache_held, link));
+        cache_held_free(CONTAINER_OF(it, struct cache_held, link));
     }
 }
 
@@ -51,7 +54,7 @@ static node_id_t self_or(const struct node *n, node_id_t from)
 
 /* --- replies that wait */
 
-static node_id_t node_of_origin(const struct node *n, uint64_t origin)
+node_id_t cache_node_of_origin(const struct node *n, uint64_t origin)
 {
     if (origin == n->origin) {
         return n->opt.self;
@@ -68,7 +71,7 @@ static node_id_t node_of_origin(const struct node *n, uint64_t origin)
 static uint64_t epoch_for(const struct group_cache *q, struct request_id requester)
 {
     uint64_t epoch = cache_group_of(q)->term;
-    const struct node_peer *p = node_peer_of(q->n, node_of_origin(q->n, requester.origin & ~(uint64_t)1));
+    const struct node_peer *p = node_peer_of(q->n, cache_node_of_origin(q->n, requester.origin & ~(uint64_t)1));
     bool misread = (uint8_t)epoch == '-' && p != NULL && !reply_kind_is_sent(q->n, p) && !MUTANT("S67-upgrade");
     return misread ? 0 : epoch;
 }
@@ -107,7 +110,7 @@ static void held_send(struct group_cache *q, struct cache_held *h)
         settled_reply(n, cache_group_of(q), h->ticket, h->req, reply_result(buf_slice(&out)));
     }
     buf_fini(&out);
-    held_free(h);
+    cache_held_free(h);
 }
 
 static void home_release(void *arg, uint64_t ticket)
@@ -116,7 +119,7 @@ static void home_release(void *arg, uint64_t ticket)
     list_each(it, &q->held) {
         struct cache_held *h = CONTAINER_OF(it, struct cache_held, link);
         if (h->ticket == ticket) {
-            h->no_reply ? held_free(h) : held_send(q, h);
+            h->commands ? cache_commands_release(q, h) : h->no_reply ? cache_held_free(h) : held_send(q, h);
             return;
         }
     }
@@ -135,6 +138,10 @@ static void home_written(void *arg, uint64_t ticket, struct home_written *w)
         h = NULL;
     }
     if (h == NULL) {
+        return;
+    }
+    if (h->commands) {
+        *w = (struct home_written){.writer = h->writer, .n = h->n_written, .n_others = h->n_others, .keys = buf_slice(&h->written)};
         return;
     }
     struct reader keys = reader_of(buf_slice(&h->keys)), r = reader_of(buf_slice(&h->reply));
@@ -312,7 +319,7 @@ static void write_applied(struct node *n, struct group_cache *q, uint64_t index,
         free(h);
         return;
     }
-    node_id_t from = node_of_origin(n, res->req.origin & ~(uint64_t)1);
+    node_id_t from = cache_node_of_origin(n, res->req.origin & ~(uint64_t)1);
     h->ticket = index;
     h->req = res->req;
     h->writer = writer_of(op, from);

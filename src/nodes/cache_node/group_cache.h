@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_CACHE_NODE_GROUP_CACHE_H
 #define SYN_NODES_CACHE_NODE_GROUP_CACHE_H
 
-#include "nodes/cache_node/machine/cache_sm.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
 #include "nodes/cache_node/cache_sim_probes.h"
@@ -20,6 +20,9 @@ struct cache_held {
     node_id_t writer;
     bool repeated;
     bool no_reply;               /* of expiry: there is no reply */
+    bool commands;                 /* of the command engine: keys are as in command_writes.h, and the next three are set */
+    struct buf written;            /* the keys that have changed, buf_put_bytes each, ... */
+    uint32_t n_written, n_others;  /* ... of which the last n_others were not written through a line */
     struct buf keys;            /* u32 n, then the keys */
     struct buf reply;           /* as cache_sm gave it */
 };
@@ -91,6 +94,8 @@ static inline struct node_group *cache_group_of(const struct group_cache *q) { r
 /* cache_node/group_cache.c: the group's replica */
 void cache_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 void cache_dropped(struct node *n, struct node_group *g, uint64_t index, slice_t op); /* this entry, of a transaction that is not done */
+void cache_held_free(struct cache_held *take_h);
+node_id_t cache_node_of_origin(const struct node *n, uint64_t origin); /* 0: no node has it */
 void cache_drop_held(struct group_cache *q);                /* who waits for these replies asks the next leader */
 void cache_propose_scan_order(struct node *n, struct node_group *g); /* before its first key */
 void cache_lead(struct node *n, struct node_group *g);      /* ready: the home begins */

@@ -8,6 +8,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/line_command.h"
 #include "nodes/scripts/scripts.h"
 
 #include "communication/resp.h"
@@ -165,7 +166,7 @@ static void on_told(void *arg, uint32_t group, slice_t key, bool all)
 
 static void on_write(void *arg, uint32_t group, slice_t key, slice_t op, uint64_t cookie)
 {
-    cache_write(arg, group, key, op, cookie);
+    (op.ptr[0] == CACHER_COMMAND ? line_command_write : cache_write)(arg, group, key, op, cookie);
 }
 
 static void on_moved(void *arg, uint32_t group, slice_t key, enum mesi_state from, enum mesi_state to, const char *bus, const char *why)
@@ -235,7 +236,7 @@ void cacher_open(struct node *n)
                                 .bytes_max = o->cache_bytes, .policy = o->cache_s3fifo ? LINES_S3FIFO : LINES_LRU, .lease_ms = o->cache_lease_ms,
                                 .short_lease_ms = o->cache_short_lease_ms,
                                 .flush_ms = o->cache_flush_ms, .large_bytes = bound_of(o->bounds, BOUND_LARGE_BYTES), .first_txn = o->incarnation << TXN_SHIFT};
-    struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes};
+    struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run};
     list_init(&cache_here(n)->batches);
     list_init(&cache_here(n)->filling);
     cache_out_init(&cache_here(n)->out);

@@ -94,8 +94,8 @@ static void answer_when(struct node *n, struct node_group *g, uint64_t now, stru
 static void answer_watch(struct node_group *g, uint64_t now, struct reader *r, struct buf *reply)
 {
     struct cache_item item;
-    uint64_t version;
-    cache_sm_get(cache_machine(g), reader_bytes(r), now, &item, &version);
+    struct store_position position;
+    cache_sm_read(cache_machine(g), reader_bytes(r), now, &item, &position);
     buf_put_u64(reply, g->applied);
     buf_put_u8(reply, item.exists);
 }

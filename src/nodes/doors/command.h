@@ -12,6 +12,7 @@
 #include "utils/slice.h"
 
 struct call;
+struct command_context;
 struct conn;
 struct door_slot;
 struct deferred_call;
@@ -79,6 +80,27 @@ enum command_flags {
 /* Sets the `operation` label under which a command is counted in metrics. Add it to the flags; the default is OTHER. */
 #define CMD_METRIC(operation) ((uint32_t)METRIC_OPERATION_##operation << 24)
 
+/* The bits of command.traits, which tell the command engine how a command may run (docs/internals/engine.md). */
+enum command_traits {
+    /* The command works on a single string, and may run on a node's cached copy of it. */
+    TRAIT_CACHED = 1,
+    /* The command may use more memory, and is refused when CACHE_MEMORY is reached. */
+    TRAIT_GROWS = 2,
+    /* The command only removes data, so a nearly full disk accepts it. */
+    TRAIT_FREES = 4,
+    /* The command does not reset the idle time of its key. */
+    TRAIT_NO_TOUCH = 8,
+    /* The command changes only the expiry, and so does not end a lease to fill its key (CACHE.LEASE). */
+    TRAIT_EXPIRY_ONLY = 16,
+    /* The command runs a script. Scripts cannot call it. */
+    TRAIT_RUNS_SCRIPT = 32,
+    /* Outside transactions and scripts the command's handler does not use the engine, for example because it may block.
+     */
+    TRAIT_OWN_HANDLER = 64,
+    /* Only scripts call `exec`. In a transaction the handler replies by itself, or adds an operation of its service. */
+    TRAIT_SCRIPTS_ONLY = 128,
+};
+
 /* The kinds of names that a command's arguments can contain. NAME_STREAM covers both streams and queue topics. */
 enum name_kind { NAME_KEY = 1, NAME_STREAM, NAME_RESOURCE };
 
@@ -137,7 +159,16 @@ struct command {
      * below. */
     int first_key, last_key, key_step;
     struct name_spec names[2];
+    /* The function with which the command engine executes the command (keyspace/engine.h), or NULL if it does not. */
+    void (*exec)(struct command_context *c);
+    uint32_t traits; /* a combination of enum command_traits */
 };
+
+/* Returns true if the command's handler hands it to the engine, which keeps such commands of a pipeline in order. */
+static inline bool command_uses_engine(const struct command *cmd)
+{
+    return cmd->exec != NULL && !(cmd->traits & (TRAIT_OWN_HANDLER | TRAIT_SCRIPTS_ONLY));
+}
 
 /* A value of name_spec.reply_names: every string in the reply is a name or begins with one. */
 #define REPLY_NAMES_STRINGS "*"
@@ -151,18 +182,18 @@ static inline enum metric_operation command_operation(const struct command *cmd)
     return (enum metric_operation)(cmd->flags >> 24);
 }
 
-/* These macros end a row of a command table.
+/* These macros follow `since` in a row of a command table.
  * - NAMES takes the key positions for COMMAND INFO, followed by one or two struct name_spec initialisers.
  * - PLAIN_NAMES declares one range of names of kind `of`, which COMMAND INFO reports as keys.
  * - HIDDEN_NAMES declares such a range without reporting it in COMMAND INFO.
  * - NO_NAMES is for a command without names. */
 /* clang-format off */
-#define NAMES(first, last, step, ...) first, last, step, {__VA_ARGS__}
+#define NAMES(first, last, step, ...) first, last, step, .names = {__VA_ARGS__}
 #define PLAIN_NAMES(of, from, to, by, ...) \
     NAMES(from, to, by, {.kind = of, .first = from, .last = to, .step = by, ##__VA_ARGS__})
 #define HIDDEN_NAMES(of, from, to, by, ...) \
     NAMES(0, 0, 0, {.kind = of, .first = from, .last = to, .step = by, ##__VA_ARGS__})
-#define NO_NAMES 0, 0, 0, {{0}}
+#define NO_NAMES 0, 0, 0, .names = {{0}}
 /* clang-format on */
 
 /* The commands that one source file implements. The table follows the handlers in that file, and is listed in

@@ -2,6 +2,7 @@
  *
  * Unknown commands, wrong arity and missing authentication are answered in Redis' own words (clients match on them). */
 #include "nodes/doors/access_check.h"
+#include "nodes/legacy/legacy.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
@@ -48,6 +49,17 @@ static size_t upper(slice_t name, uint8_t *out)
     return name.len;
 }
 
+static uint32_t place_of(const struct doors *d, slice_t name)
+{
+    uint8_t up[COMMAND_NAME_MAX];
+    slice_t s = slice_of(up, upper(name, up));
+    uint32_t at = (uint32_t)hash_bytes(0, s) & d->table_mask;
+    while (d->table[at] != NULL && !slice_eq(slice_str(d->table[at]->name), s)) {
+        at = (at + 1) & d->table_mask;
+    }
+    return at;
+}
+
 static void commands_add(struct doors *d, const struct command *c)
 {
     uint32_t at = (uint32_t)hash_bytes(0, slice_str(c->name)) & d->table_mask;
@@ -78,21 +90,20 @@ void commands_build(const struct node *n, struct doors *d)
     }
 }
 
+void commands_choose(const struct node *n, struct doors *d)
+{
+    d->use_engine = cluster_uses_engine(n);
+    const struct command *cmd;
+    for (uint32_t i = 0; (cmd = command_at(i)) != NULL; i++) {
+        const struct command **row = &d->table[place_of(d, slice_str(cmd->name))], *legacy = d->use_engine ? NULL : legacy_command(cmd->name);
+        *row = *row == NULL ? NULL : legacy != NULL ? legacy : cmd;
+    }
+}
+
 void commands_fini(struct doors *d)
 {
     free(d->table);
     free(d->stats);
-}
-
-static uint32_t place_of(const struct doors *d, slice_t name)
-{
-    uint8_t up[COMMAND_NAME_MAX];
-    slice_t s = slice_of(up, upper(name, up));
-    uint32_t at = (uint32_t)hash_bytes(0, s) & d->table_mask;
-    while (d->table[at] != NULL && !slice_eq(slice_str(d->table[at]->name), s)) {
-        at = (at + 1) & d->table_mask;
-    }
-    return at;
 }
 
 const struct command *command_find(const struct doors *d, slice_t name)

@@ -98,6 +98,7 @@ struct doors *doors_new(struct node *n)
     d->next_timer_ms = UINT64_MAX;
     d->sentinel = sentinel_new();
     commands_build(n, d);
+    commands_choose(n, d);
     keep_for_services(d);
     n->doors = d;
     apis_call(open, n);
@@ -523,6 +524,13 @@ void doors_free(struct node *n)
         free(d->priv[i]);
     }
     free(d);
+}
+
+void doors_version_changed(struct node *n)
+{
+    if (n->doors != NULL) {
+        commands_choose(n, n->doors);
+    }
 }
 
 void doors_turn(struct node *n)

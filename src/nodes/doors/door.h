@@ -54,6 +54,7 @@ struct doors {
     void *priv[SERVICE_IDS];   /* what each service keeps of clients (service_api.h), by its id */
     const struct command **table; /* open addressing by hash of the lower-case name */
     uint32_t table_mask;
+    bool use_engine;                           /* false while the table has the rows of legacy/ (commands_choose) */
     struct command_stats *stats; /* command_stats.h */
     uint64_t errors[ERROR_WORD_COUNT]; /* answered, by their first word */
     struct buf scratch;
@@ -161,6 +162,7 @@ uint64_t clients_limit(const struct node *n);                          /* that t
 /* commands.c */
 void commands_build(const struct node *n, struct doors *d);
 void commands_fini(struct doors *d);
+void commands_choose(const struct node *n, struct doors *d); /* switches to the command engine once the cluster version allows it */
 const struct command *command_find(const struct doors *d, slice_t name);
 struct command_stats *command_stats_of(const struct doors *d, slice_t name); /* there is such a command */
 

@@ -3,51 +3,17 @@
  *
  * EXEC's own reply slot holds only the array header, and the queued commands use the slots after it. None of their
  * replies can be sent before that header, so they can be discarded if the transaction does not commit. */
-#include "nodes/doors/multi.h"
+#include "nodes/doors/transaction.h"
 
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/gather.h"
+#include "nodes/legacy/legacy.h"
 #include "nodes/service_calls.h"
 #include "utils/array.h"
 #include "utils/errors.h"
 
+#include <stdio.h>
 #include <stdlib.h>
-
-/* One operation of the transaction: where its result goes (see struct transaction_step), and the format that the result
- * must have. */
-struct part {
-    uint64_t slot;
-    struct gather *join;
-    uint32_t number;
-    uint8_t service;
-    struct request *request;
-    struct reply_format form;
-};
-
-/* A transaction from the start of EXEC until its reply. */
-struct transaction {
-    struct list link; /* in doors.transactions */
-    struct node *n;
-    conn_id_t conn;
-    uint64_t slot;  /* the reply slot of EXEC */
-    uint64_t first; /* the reply slot of the first command; the others follow it */
-    uint32_t commands;
-    uint32_t group; /* the group of all operations; valid if has_ops */
-    /* The connection's database before EXEC. It is restored on failure, so that a SELECT takes effect only on
-     * commit. */
-    uint8_t db;
-    /* has_ops: there is at least one operation. has_group: an operation requires a particular group. cross_group:
-     * operations require different groups. */
-    bool has_ops, has_group, cross_group;
-    bool unsupported; /* a command has arguments that a transaction does not support */
-    /* If not empty, the error that aborted the transaction while it was prepared (transaction_abort). Nothing is
-     * submitted. */
-    struct buf error;
-    struct buf all[SERVICE_IDS]; /* the encoded operations of each service, by service id */
-    struct part *parts;
-    uint32_t n_parts, cap_parts;
-    struct multi_state multi_state; /* kept if the transaction may be retried, otherwise empty */
-};
 
 static void transaction_free(struct transaction *t)
 {
@@ -61,6 +27,9 @@ static void transaction_free(struct transaction *t)
         buf_fini(&t->all[i]);
     }
     buf_fini(&t->error);
+    buf_fini(&t->keys);
+    buf_fini(&t->script_info);
+    buf_fini(&t->steps);
     multi_state_fini(&t->multi_state);
     free(t->parts);
     free(t);
@@ -73,21 +42,20 @@ void transactions_free(struct doors *d)
     }
 }
 
-static void add_operation(struct transaction *t, uint32_t group, bool any_group, uint8_t service, bool query,
-                          slice_t op)
+static void require_group(struct transaction *t, uint32_t group, bool any_group)
 {
     t->cross_group = t->cross_group || (t->has_group && !any_group && group != t->group);
     t->group = t->has_ops && any_group ? t->group : group;
     t->has_group = t->has_group || !any_group;
     t->has_ops = true;
-    t->unsupported = !service_by_id(service)->txn_ops->add_op(t->n, &t->all[service], query, op) || t->unsupported;
 }
 
 void transaction_join(struct transaction *t, const struct transaction_step *s)
 {
-    add_operation(t, s->group, s->any_group, s->service, s->query, s->op);
-    struct part *p = array_push(t->parts, t->n_parts, t->cap_parts);
-    *p = (struct part){
+    require_group(t, s->group, s->any_group);
+    t->unsupported = !t->format->add_step(t, s) || t->unsupported;
+    struct transaction_operation *p = array_push(t->parts, t->n_parts, t->cap_parts);
+    *p = (struct transaction_operation){
         .slot = s->slot, .join = s->join, .number = s->number, .service = s->service, .request = s->request};
     const struct txn_ops *ops = service_by_id(s->service)->txn_ops;
     if (s->request != NULL && ops->reply_format != NULL) {
@@ -112,7 +80,7 @@ void transaction_add_request(struct call *c, struct request *r)
 
 /* --- Distributing the result */
 
-static void reply_part(struct node *n, struct conn *c, struct part *p, struct reply a)
+static void reply_part(struct node *n, struct conn *c, struct transaction_operation *p, struct reply a)
 {
     struct request *r = p->request;
     slice_t reply = a.bytes;
@@ -136,16 +104,21 @@ static void discard_replies(struct node *n, struct conn *c, struct transaction *
     for (uint32_t i = 0; c != NULL && i < t->commands; i++) {
         conn_discard_reply(n, c, t->first + i);
     }
-    if (c != NULL) {
+    if (c != NULL && t->selects) {
         c->db = t->db;
     }
 }
 
-static void reply_null(struct node *n, struct conn *c)
+/* Fills EXEC's own slot with bytes that need no conversion. */
+static void reply_header(struct node *n, struct conn *c, const struct transaction *t, slice_t header)
 {
     size_t from = c->out.len;
-    buf_append_str(&c->out, c->proto == 3 ? "_\r\n" : "*-1\r\n");
-    conn_written(n, c, c->first_slot, from);
+    if (t->slot != c->first_slot) {
+        conn_answer(n, c, t->slot, header);
+        return;
+    }
+    buf_append_slice(&c->out, header);
+    conn_written(n, c, t->slot, from);
 }
 
 /* Sends the replies of all commands as one array in EXEC's slot, because an HTTP response cannot span several slots. */
@@ -172,16 +145,6 @@ static void release_orphaned_grants(struct node *n, struct transaction *t)
     }
 }
 
-static void notify_committed(struct node *n, struct conn *c, const struct transaction *t, uint64_t index)
-{
-    for (uint32_t id = 0; id < SERVICE_IDS; id++) {
-        const struct txn_ops *x = t->all[id].len > 0 ? service_by_id((uint8_t)id)->txn_ops : NULL;
-        if (x != NULL && x->on_reply != NULL) {
-            x->on_reply(n, c, buf_slice(&t->all[id]), index);
-        }
-    }
-}
-
 static void reply_all(struct node *n, struct conn *c, struct transaction *t, slice_t results)
 {
     struct reader r = reader_of(results);
@@ -190,16 +153,12 @@ static void reply_all(struct node *n, struct conn *c, struct transaction *t, sli
         release_orphaned_grants(n, t);
     }
     if (c != NULL && !as_one_array) {
-        size_t from = c->out.len;
-        resp_array(&c->out, t->commands);
-        conn_written(n, c, t->slot, from);
+        char header[16];
+        snprintf(header, sizeof header, "*%u\r\n", t->commands);
+        reply_header(n, c, t, slice_str(header));
     }
-    for (uint32_t id = 0; id < SERVICE_IDS; id++) {
-        for (uint32_t i = 0; t->all[id].len > 0 && i < t->n_parts; i++) {
-            if (t->parts[i].service == id) {
-                reply_part(n, c, &t->parts[i], reply_result(reader_bytes(&r)));
-            }
-        }
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        reply_part(n, c, &t->parts[i], reply_result(reader_bytes(&r)));
     }
     if (as_one_array) {
         reply_as_array(n, c, t);
@@ -210,13 +169,9 @@ static void reply_all(struct node *n, struct conn *c, struct transaction *t, sli
 static bool results_are_valid(const struct transaction *t, slice_t results)
 {
     struct reader r = reader_of(results);
-    for (uint32_t id = 0; id < SERVICE_IDS; id++) {
-        for (uint32_t i = 0; t->all[id].len > 0 && i < t->n_parts && r.ok; i++) {
-            if (t->parts[i].service == id) {
-                struct reply one = reply_result(reader_bytes(&r));
-                r.ok = r.ok && reply_matches_format(&t->parts[i].form, t->n->opt.groups, one);
-            }
-        }
+    for (uint32_t i = 0; i < t->n_parts && r.ok; i++) {
+        struct reply one = reply_result(reader_bytes(&r));
+        r.ok = r.ok && reply_matches_format(&t->parts[i].form, t->n->opt.groups, one);
     }
     return reader_done(&r);
 }
@@ -251,34 +206,25 @@ static void notify_refused(struct node *n, const struct transaction *t)
     }
 }
 
-static void exec_done(struct node *n, struct request *r, struct reply a)
+void transaction_finish(struct transaction *take_t, struct reply a, bool watch_failed)
 {
-    struct transaction *t = (struct transaction *)(uintptr_t)r->arg;
+    struct transaction *t = take_t;
+    struct node *n = t->n;
     struct conn *c = conn_find(n, t->conn);
-    struct reader in = reader_of(a.bytes);
-    uint8_t outcome = a.kind == REPLY_RESULT ? reader_u8(&in) : TRANSACTION_WATCH_FAILED;
-    bool watch_failed = a.kind == REPLY_RESULT && outcome == TRANSACTION_WATCH_FAILED,
-         done = outcome == TRANSACTION_DONE || outcome == TRANSACTION_DONE_AT;
-    uint64_t index = outcome == TRANSACTION_DONE_AT ? reader_u64(&in) : 0;
-    slice_t results = slice_of(in.p, reader_left(&in));
-    if (a.kind == REPLY_RESULT && !watch_failed && (!done || !results_are_valid(t, results))) {
+    if (a.kind == REPLY_RESULT && !watch_failed && !results_are_valid(t, a.bytes)) {
         a = reply_malformed();
-        done = false;
     }
-    metrics_request(&n->metrics, r->metric, r->operation, a.kind == REPLY_RESULT ? SLICE_LIT("+") : a.bytes,
-                    n->now_ms - r->began_ms);
-    if (done) {
-        reply_all(n, c, t, results);
-        if (c != NULL && index != 0) {
-            notify_committed(n, c, t, index);
-        }
+    metrics_request(&n->metrics, METRIC_REQUEST_READ, METRIC_OPERATION_OTHER,
+                    a.kind == REPLY_RESULT ? SLICE_LIT("+") : a.bytes, n->now_ms - t->began_ms);
+    if (a.kind == REPLY_RESULT && !watch_failed) {
+        reply_all(n, c, t, a.bytes);
     } else {
         notify_refused(n, t);
         discard_replies(n, c, t);
         if (c != NULL && should_retry(t, a)) {
             retry(n, c, t);
         } else if (c != NULL && watch_failed) {
-            reply_null(n, c);
+            reply_header(n, c, t, c->proto == 3 ? SLICE_LIT("_\r\n") : SLICE_LIT("*-1\r\n"));
         } else if (c != NULL) {
             conn_reply(n, c, t->slot, a.bytes);
         }
@@ -349,6 +295,7 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
     if (!access_refuses(&c)) {
         call_run(&c);
     }
+    t->selects |= c.conn->db != t->db;
     /* A handler that sets `later` may have filled its slot already. */
     slice_t reply = buf_slice(c.later ? &conn_slot(c.conn, c.slot)->reply : c.reply);
     if (reply.len > 0 && reply.ptr[0] == '-' && !is_own_error(reply)) {
@@ -379,8 +326,10 @@ static bool run_all(struct call *c, struct transaction *t, const struct multi_st
     struct reader watched = reader_of(buf_slice(&m->watched)), r = reader_of(buf_slice(&m->commands));
     while (reader_left(&watched) > 0) {
         uint32_t group = reader_u32(&watched);
-        uint8_t service = reader_u8(&watched);
-        add_operation(t, group, false, service, false, reader_bytes(&watched));
+        slice_t key = reader_bytes(&watched);
+        uint64_t index = reader_u64(&watched);
+        require_group(t, group, false);
+        t->format->add_watch(t, key, index, reader_u8(&watched));
     }
     slice_t *argv = xmalloc((max_argc(m) + 1) * sizeof *argv);
     bool all = true;
@@ -413,16 +362,6 @@ static void feed_monitors(const struct call *exec, const struct transaction *t, 
     free(argv);
 }
 
-static void submit(struct call *c, struct transaction *t)
-{
-    struct request *r = call_request(c, t->group, REQUEST_WRITE, false);
-    r->done = exec_done;
-    r->arg = (uint64_t)(uintptr_t)t;
-    buf_put_u8(&r->payload, SERVICE_TRANSACTIONS);
-    transaction_encode(&r->payload, request_id_of(c->n, r), request_low(c->n, t->group, false), t->all);
-    call_submit(c, r);
-}
-
 /* Returns true if a service in the transaction relies on cached information that may be stale, so that a retry could
  * succeed. */
 static bool may_retry(const struct transaction *t)
@@ -449,10 +388,19 @@ static void refuse(struct call *c, const struct transaction *t)
 
 void exec_begin(struct call *c, struct multi_state *m)
 {
+    const struct transaction_format *format = transaction_format_of(c->n);
+    if (!m->runs_alone && !format->may_begin(c)) {
+        return;
+    }
     m->exec_ms = m->exec_ms != 0 ? m->exec_ms : c->n->now_ms;
     struct transaction *t = xcalloc(1, sizeof *t);
-    *t = (struct transaction){
-        .n = c->n, .conn = c->conn->id, .slot = c->slot, .first = c->conn->next_slot, .db = c->conn->db};
+    *t = (struct transaction){.format = format,
+                              .began_ms = c->n->now_ms,
+                              .n = c->n,
+                              .conn = c->conn->id,
+                              .slot = c->slot,
+                              .first = c->conn->next_slot,
+                              .db = c->conn->db};
     list_push_back(&c->n->doors->transactions, &t->link);
     if (!run_all(c, t, m)) {
         discard_replies(c->n, c->conn, t);
@@ -465,6 +413,7 @@ void exec_begin(struct call *c, struct multi_state *m)
         return;
     }
     notify_prepared(c);
+
     if (m->until_ms == 0 && !list_empty(&c->n->doors->monitors)) {
         feed_monitors(c, t, m);
     }
@@ -477,7 +426,7 @@ void exec_begin(struct call *c, struct multi_state *m)
             t->multi_state = *m;
             *m = (struct multi_state){0};
         }
-        submit(c, t);
+        format->submit(c, t);
         return;
     } else { /* This node has answered all commands by itself, so there is nothing to submit. */
         c->later = true;

@@ -46,12 +46,13 @@ bool multi_watch_is_full(const struct conn *c)
     return c->multi_state != NULL && c->multi_state->watched.len > LIMIT_VALUE_BYTES;
 }
 
-void multi_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service, slice_t op)
+void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, uint64_t index, uint8_t was)
 {
     struct buf *w = &multi_state_of(c)->watched;
     buf_put_u32(w, group);
-    buf_put_u8(w, service);
-    buf_put_bytes(w, op);
+    buf_put_bytes(w, key);
+    buf_put_u64(w, index);
+    buf_put_u8(w, was);
     update_multi_bytes(n, c);
 }
 
@@ -92,6 +93,7 @@ bool multi_state_add(struct call *c, struct multi_state *m)
         buf_put_bytes(&m->commands, c->argv[i]);
     }
     m->n++;
+    m->runs_alone |= !command_uses_engine(c->cmd);
     return true;
 }
 
@@ -141,6 +143,12 @@ static void handle_exec(struct call *c)
     }
 }
 
+bool multi_exec_may_overlap(const struct call *c)
+{
+    const struct multi_state *m = c->conn->multi_state;
+    return c->cmd->fn == handle_exec && c->n->doors->use_engine && m != NULL && m->n > 0 && !m->runs_alone;
+}
+
 static void handle_discard(struct call *c)
 {
     if (!c->conn->multi) {
@@ -161,10 +169,10 @@ static void handle_unwatch(struct call *c)
 
 static const struct command ROWS[] = {
     {"MULTI", 1, CMD_FAST | CMD_NOT_QUEUED, handle_multi, "transactions",
-     "Starts a transaction: the commands up to EXEC are executed atomically. All names that they use must be in the "
-     "same group.",
+     "Starts a transaction: the commands up to EXEC are executed atomically. With KEYSPACE=sharded, their names "
+     "must be in one group.",
      "", "0.4.0", NO_NAMES},
-    {"EXEC", 1, CMD_NOT_QUEUED | CMD_ALONE, handle_exec, "transactions",
+    {"EXEC", 1, CMD_NOT_QUEUED, handle_exec, "transactions",
      "Executes the commands queued since MULTI as one log entry and returns their replies. If a watched key has "
      "changed, executes nothing and returns null.",
      "", "0.4.0", NO_NAMES},

@@ -1,11 +1,10 @@
 /* Handles MULTI and EXEC for clients. Commands after MULTI are queued (multi.c). EXEC runs their handlers to collect
- * their operations, and submits these as one request (exec.c). transactions/transactions.h describes how a group
+ * their operations, and submits these as one request (exec.c). docs/internals/engine.md describes how a group
  * applies that request. */
 #ifndef SYN_NODES_DOORS_MULTI_H
 #define SYN_NODES_DOORS_MULTI_H
 
 #include "nodes/doors/door.h"
-#include "nodes/transactions/transactions.h"
 
 struct gather;
 
@@ -15,10 +14,11 @@ struct multi_state {
     struct buf commands;
     /* The number of queued commands. */
     uint32_t n;
+    bool runs_alone;   /* a command does not use the engine, so EXEC may not overlap with other commands */
     uint64_t exec_ms;  /* when the current attempt of EXEC began, or 0 */
     uint64_t until_ms; /* the deadline for retries; 0 until all handlers have run once */
-    /* The checks that WATCH added, which precede the commands in the transaction. Each is (u32 group, u8 service, bytes
-     * op). */
+    /* The checks that WATCH added, which precede the commands in the transaction. Each holds the arguments of
+     * multi_watch() from `group` on. */
     struct buf watched;
 };
 
@@ -51,8 +51,12 @@ bool multi_add_command(struct call *c);
 /* Returns true if further watched keys would not fit into a log entry. */
 bool multi_watch_is_full(const struct conn *c);
 
-/* Adds a copy of a WATCH check, encoded as an operation of `service`, to the connection's next transaction. */
-void multi_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service, slice_t op);
+/* Makes the connection's next transaction depend on a key being unchanged since log index `index`. `was` describes the
+ * key's state at that index, and is passed on to the state machine. */
+void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, uint64_t index, uint8_t was);
+
+/* Returns true if the call is an EXEC that may be in flight together with the engine's other commands. */
+bool multi_exec_may_overlap(const struct call *c);
 
 /* Leaves MULTI, and discards the queued commands and the watched keys. */
 void multi_state_reset(struct node *n, struct conn *c);

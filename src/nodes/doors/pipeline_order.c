@@ -4,6 +4,8 @@
  * connection is paused until all of them are answered. This file lists the cases that may proceed. */
 #include "nodes/doors/pipeline_order.h"
 
+#include "nodes/doors/multi.h"
+
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/door.h"
 
@@ -13,9 +15,10 @@ enum { REROUTED_MS = 1000 };
 /* Commands are sorted into "lanes" by the kind of data that they use. Commands of different lanes are never in flight
  * together, except for LANE_NONE and the case in passes_blocked_commands(). */
 enum lane {
-    LANE_NONE,  /* uses no shared state, like PING */
-    LANE_ALONE, /* may depend on anything, like INFO, ACL or SCAN */
-    /* Key commands and stream commands. Their service itself orders the commands on each key or stream. */
+    LANE_NONE,   /* uses no shared state, like PING */
+    LANE_ALONE,  /* may depend on anything, like INFO, ACL or SCAN */
+    LANE_ENGINE, /* commands and transactions that the command engine keeps in order (keyspace/client_queue.h) */
+    /* Other key commands and stream commands. Their service itself orders the commands on each key or stream. */
     LANE_KEYS,
     LANE_STREAMS,
     /* Key commands that may block (CACHE.LEASE), queue commands, and lock and session commands. This file orders them,
@@ -25,8 +28,12 @@ enum lane {
     LANE_RESOURCES,
 };
 
-static enum lane lane_of(const struct command *cmd)
+static enum lane lane_of(const struct call *c)
 {
+    const struct command *cmd = c->cmd;
+    if (command_uses_engine(cmd) || multi_exec_may_overlap(c)) {
+        return LANE_ENGINE;
+    }
     switch (cmd->names[0].kind) {
     case NAME_KEY:
         return cmd->flags & CMD_BLOCKING ? LANE_FILLS : LANE_KEYS;
@@ -109,7 +116,7 @@ static bool may_overtake_retry(const struct call *c)
 static bool may_overlap(const struct call *c, enum lane lane)
 {
     const struct conn_pipeline *o = &c->conn->order;
-    if (lane != o->lane || may_overtake_retry(c)) {
+    if (lane != o->lane || (lane != LANE_ENGINE && may_overtake_retry(c))) {
         return false;
     }
     if (!compares_names(lane)) {
@@ -133,7 +140,7 @@ static bool passes_blocked_commands(const struct call *c)
 
 bool pipeline_may_begin(struct call *c)
 {
-    enum lane lane = lane_of(c->cmd);
+    enum lane lane = lane_of(c);
     struct conn_pipeline *o = &c->conn->order;
     o->recheck = false;
     if (lane == LANE_ALONE || c->cmd->flags & CMD_ALONE) {
@@ -164,7 +171,8 @@ void pipeline_begun(const struct call *c)
 {
     struct conn *conn = c->conn;
     struct conn_pipeline *o = &conn->order;
-    enum lane lane = lane_of(c->cmd);
+    /* EXEC has left MULTI by now. Unless it runs alone, it has joined the engine's commands. */
+    enum lane lane = c->cmd->flags & CMD_NOT_QUEUED && !conn->alone ? LANE_ENGINE : lane_of(c);
     if (conn->kind != DOOR_RESP || c->slot < conn->first_slot || lane == LANE_NONE) {
         return;
     }

@@ -17,6 +17,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 
@@ -38,6 +39,7 @@ void cluster_version_raise(struct node *n, uint32_t version)
         return;
     }
     n->cluster_version = version;
+    doors_version_changed(n);
     cluster_meta_mark_dirty(n);
     node_log(n, LOG_INFO, ABOUT(VERSION),
              "the cluster has version %u now: nodes that run older releases can no longer join it", version);

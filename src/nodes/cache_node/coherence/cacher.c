@@ -84,6 +84,34 @@ static bool has_waiters(const struct line *l)
     return line_flight(l) != NULL && !list_empty(&line_flight(l)->waiters);
 }
 
+static const struct line *busy_line(const struct cacher *c, struct cache_place at, slice_t key)
+{
+    const struct line *l = list_empty(&c->flights) ? NULL : lines_find(&c->lines, at.group, key);
+    return l != NULL && line_flight(l) != NULL ? l : NULL;
+}
+
+bool cacher_has_waiters(const struct cacher *c, struct cache_place at, slice_t key)
+{
+    const struct line *l = busy_line(c, at, key);
+    return l != NULL && (has_waiters(l) || MESI_TABLE[l->state][MESI_PRWR].actions & ACT_STALL);
+}
+
+bool cacher_is_writing(const struct cacher *c, struct cache_place at, slice_t key)
+{
+    const struct line *l = busy_line(c, at, key);
+    return l != NULL && line_flight(l)->writes > 0;
+}
+
+/* Leaves the reply in c->reply and the change in c->change. */
+static void run_op(struct cacher *c, const struct line *l, slice_t op, const struct cache_item *item, struct cache_clock clock)
+{
+    if (op.ptr[0] == CACHER_COMMAND) {
+        c->io.run_command(c->io.arg, l->group, op, item, clock, &c->change, &c->reply);
+    } else {
+        cache_op_run(op, item, clock, &c->change, &c->reply);
+    }
+}
+
 bool cacher_hit(struct cacher *c, struct cache_place at, slice_t key, struct cache_item *item)
 {
     struct cacher_group *g = &c->groups[at.group];
@@ -107,7 +135,7 @@ static void run(struct cacher *c, struct line *l, slice_t op, uint64_t cookie)
 {
     struct cache_item it = line_item(c, l);
     buf_clear(&c->reply);
-    cache_op_run(op, &it, (struct cache_clock){c->now_ms, c->wall_ms}, &c->change, &c->reply);
+    run_op(c, l, op, &it, (struct cache_clock){c->now_ms, c->wall_ms});
     c->io.reply(c->io.arg, cookie, buf_slice(&c->reply));
 }
 
@@ -231,7 +259,7 @@ static void serve_once(struct cacher *c, struct line *l, const struct cache_msg 
             map_remove(&c->waiters, &w->by_cookie);
             if (is_taken(c, l, op, w->cookie, it.value.len)) {
                 buf_clear(&c->reply);
-                cache_op_run(op, &it, (struct cache_clock){c->now_ms, c->wall_ms}, &c->change, &c->reply);
+                run_op(c, l, op, &it, (struct cache_clock){c->now_ms, c->wall_ms});
                 c->io.reply(c->io.arg, w->cookie, buf_slice(&c->reply));
             }
             free(w);
@@ -416,7 +444,7 @@ void cacher_op_at(struct cacher *c, struct cache_place at, slice_t key, slice_t 
     struct cacher_group *g = &c->groups[at.group];
     lease_check(c, at.group);
     g->wanted_ms = c->now_ms;
-    uint32_t used_s = cache_op_peeks(op) ? c->now_s - cacher_idle_s(c, at.group, key) : c->now_s;
+    uint32_t used_s = (op.ptr[0] == CACHER_COMMAND ? op.ptr[1] & CACHER_COMMAND_PEEKS : cache_op_peeks(op)) ? c->now_s - cacher_idle_s(c, at.group, key) : c->now_s;
     struct line *l = line_find_at(c, at, key);
     if (l != NULL && (is_over(c, l) || (g->keep_until_ms != 0 && is_readable(l->state)))) {
         cacher_step(c, l, MESI_EVICT, NULL);
@@ -465,7 +493,7 @@ static void follow(struct cacher *c, struct line *l, slice_t op, uint64_t before
     struct cache_item was = lines_item(l);
     bool over = was.expire_ms != 0 && was.expire_ms <= c->now_ms; /* here: it may have lived still where the write was done */
     bool has_copy = !over && !was.other /* the other key came or went without a version */ && (l->state == MESI_SM || l->state == MESI_EM || (l->bits & LINE_HELD));
-    bool overwrites = cache_op_overwrites(op);
+    bool overwrites = op.ptr[0] == CACHER_COMMAND ? op.ptr[1] & CACHER_COMMAND_OVERWRITES : cache_op_overwrites(op);
     if (!overwrites && !(has_copy && l->version == before)) {
         line_drop(c, l);
         l->version = 0;
@@ -478,7 +506,7 @@ static void follow(struct cacher *c, struct line *l, slice_t op, uint64_t before
     }
     buf_clear(&c->reply);
     uint64_t sent = line_flight(l)->asked_ms; /* a time to live counts from before the home counts it */
-    cache_op_run(op, &it, (struct cache_clock){sent, c->wall_ms - (c->now_ms - sent)}, &c->change, &c->reply);
+    run_op(c, l, op, &it, (struct cache_clock){sent, c->wall_ms - (c->now_ms - sent)});
     take_change(c, l);
     l->version = version;
 }

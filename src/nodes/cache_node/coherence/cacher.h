@@ -37,7 +37,12 @@ struct cacher_io {
     void (*moved)(void *arg, uint32_t group, slice_t key, enum mesi_state from, enum mesi_state to, const char *bus, const char *why);
     /* Before a value of large_bytes or more answers a read. False: it is not answered now, and asked again with the same cookie. May be NULL. */
     bool (*can_reply)(void *arg, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
+    /* Runs an op that begins with CACHER_COMMAND on a line, as cache_op_run runs the others. */
+    void (*run_command)(void *arg, uint32_t group, slice_t op, const struct cache_item *line, struct cache_clock clock, struct cache_change *change, struct buf *reply);
 };
+
+/* The first byte of an op that is a command of the engine, and the flags in its second byte (as cache_op_peeks and cache_op_overwrites). */
+enum { CACHER_COMMAND = 0xf0, CACHER_COMMAND_PEEKS = 1, CACHER_COMMAND_OVERWRITES = 2 };
 
 enum cacher_outcome { CACHER_DONE, CACHER_DONE_OWNED, CACHER_NOT_DONE, CACHER_UNSURE };
 
@@ -60,6 +65,9 @@ struct cache_place { uint32_t group, hash; };
 struct cache_place cacher_place(const struct cacher *c, uint32_t group, slice_t key);
 /* True: the line can be read here and now, *item is borrowed until the next call. */
 bool cacher_hit(struct cacher *c, struct cache_place at, slice_t key, struct cache_item *item);
+/* Whether ops wait for the key's line, so that a further one would wait too; and whether writes of this node are under way for it. */
+bool cacher_has_waiters(const struct cacher *c, struct cache_place at, slice_t key);
+bool cacher_is_writing(const struct cacher *c, struct cache_place at, slice_t key);
 /* Keys with these hashes will be asked for soon: what that needs of memory is asked for now and together, so that it need not be waited for. Changes nothing. */
 void cacher_expect(const struct cacher *c, const uint32_t *hashes, uint32_t n);
 /* Runs an op on a key: the reply comes through io.reply with this cookie, perhaps during the call. */

@@ -24,6 +24,7 @@ struct home_written {
     node_id_t writer;        /* whose client wrote; 0: nobody's */
     bool all;                /* every key there was */
     uint32_t n;
+    uint32_t n_others;        /* the last so many of them count as written by nobody */
     slice_t keys;            /* n of them (buf_put_bytes each); borrowed until the next call */
 };
 

@@ -226,7 +226,7 @@ static void ticket_over(struct home *h, uint64_t no)
     syn_assert(t->keys == 0);
     t->closed = true;
     for (uint32_t i = 0; i < (w.all ? 1 : w.n); i++) {
-        notice_add(h, t, whom, w.writer, w.all, w.all ? SLICE_NONE : reader_bytes(&r));
+        notice_add(h, t, whom, i + w.n_others < w.n || w.all ? w.writer : 0, w.all, w.all ? SLICE_NONE : reader_bytes(&r));
     }
     syn_assert(r.ok);
 }

@@ -1,11 +1,20 @@
 /* Registers the cache's commands, HTTP routes and connection hooks with the client-facing layer (struct
  * service_api). */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/client_queue.h"
+#include "nodes/keyspace/command_tables.h"
 
-static const struct command_table *const COMMANDS[] = {
-    &cmd_cache_lease_rows,   &cmd_cache_rows,      &cmd_cache_expiretime_rows, &cmd_cache_watch_rows,
-    &cmd_cache_look_rows,    &cmd_cache_keys_rows, &cmd_cache_fence_rows,      &cmd_cache_flush_rows,
-    &cmd_cache_flushdb_rows, &cmd_script_rows,     &cmd_tracking_rows,         NULL};
+static const struct command_table *const COMMANDS[] = {KEY_COMMAND_TABLES,
+                                                       &cmd_cache_lease_rows,
+                                                       &cmd_cache_rows,
+                                                       &cmd_cache_watch_rows,
+                                                       &cmd_cache_keys_rows,
+                                                       &cmd_cache_fence_rows,
+                                                       &cmd_cache_flush_rows,
+                                                       &cmd_cache_flushdb_rows,
+                                                       &cmd_script_rows,
+                                                       &cmd_tracking_rows,
+                                                       NULL};
 
 static const struct route_table *const ROUTES[] = {&http_cache_routes, NULL};
 
@@ -33,6 +42,7 @@ static void conn_opened(struct conn *c)
 static void conn_closed(struct node *n, struct conn *c)
 {
     tracking_off(n, c);
+    client_queue_leave(c);
     large_download_closed(n, c);
     list_remove(&cache_conn(c)->no_room);
     buf_fini(&cache_conn(c)->prefixes);

@@ -42,6 +42,7 @@ struct cache_ask {
     conn_id_t conn;
     uint64_t slot, began_ms;
     bool write;
+    uint8_t operation;         /* its label in metrics; 0: a read or write of the cache */
     bool large;                 /* a read whose answer is the value, or a part of it */
     bool deferred;              /* it was, once (cache_defer.c) */
     struct cache_join *join;
@@ -116,6 +117,9 @@ static inline struct cache_doors *cache_doors(const struct node *n) { return n->
 /* What is kept of a connection. */
 struct cache_conn {
     struct conn *conn;
+    struct client_queue *queue;  /* its commands for the leaders (keyspace/client_queue.h); NULL: it has sent none */
+    uint64_t stalled_bytes;      /* what those count against CLIENT_MEMORY while the client does not read */
+    uint64_t lines_end;          /* the slot after its newest command that waits for a line */
     struct large_upload *upload;    /* a value in parts; NULL: none is */
     struct list no_room;        /* cache_doors.no_room while its last command waits for room in the cache, ... */
     uint64_t no_room_since_ms;  /* ... and since when; 0: it does not */
@@ -135,6 +139,14 @@ struct cache_conn {
 static inline struct cache_conn *cache_conn(const struct conn *c) { return c->priv[SERVICE_CACHE]; }
 
 void cache_doors_open(struct node *n);
+extern const struct command_table legacy_set_rows, legacy_keys_rows;
+uint64_t cache_ask_new(struct node *n, conn_id_t conn, uint64_t slot, bool write, struct cache_join *join, uint32_t part); /* returns its cookie */
+void cache_ask_keep_key(struct cache_ask *a, slice_t key); /* so that it is tracked when the read is answered, ... */
+void cache_ask_drop_key(struct cache_ask *a);              /* ... or after all not */
+bool cache_get_hit(struct call *c);                        /* cmd_cache.c: answers GET from a valid line; false: there is none */
+void cache_each_key(struct call *c, enum cache_join_kind kind, const char *each); /* runs `each` for every key (JOIN_OK: with its value), and joins the replies */
+void cache_join_lcs(struct call *c);                       /* reads the two keys of LCS each by itself */
+void track_keys_read(struct node *n, struct conn *c, slice_t keys, uint64_t index); /* track_txn.c: unit_result.keys_read, as of that entry */
 void handle_cache_op(struct call *c); /* cmd_cache.c: any command on one key that changes or reads its value alone */
 uint32_t cache_group(const struct node *n, slice_t key);
 struct cache_place cache_place(const struct node *n, slice_t key);

@@ -1,4 +1,4 @@
-/* CACHE.LEASE, and SET with FILL: words, options, and the entries of a right's end, by its fill or by ABANDON (docs/internals/cache.md, "Filling a miss").
+/* CACHE.LEASE: words, options, and the entries of a right's end, by its fill or by ABANDON (docs/internals/cache.md, "Filling a miss").
  *
  * Not here: who waits for a right (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
@@ -43,7 +43,7 @@ void right_put_fill(struct buf *out, enum cache_multi multi, uint64_t wall_ms, s
     buf_fini(&o);
 }
 
-static void submit_fill(struct call *c, enum cache_multi multi, uint64_t token, slice_t op)
+void right_submit_fill(struct call *c, enum cache_multi multi, uint64_t token, slice_t op)
 {
     if (!call_alone(c)) {
         return;
@@ -80,7 +80,7 @@ static void handle_cache_lease(struct call *c)
         return;
     }
     if (o.abandon) {
-        submit_fill(c, CACHE_MULTI_ABANDON, o.token, SLICE_NONE);
+        right_submit_fill(c, CACHE_MULTI_ABANDON, o.token, SLICE_NONE);
         return;
     }
     if (!answered_here(c, c->argv[1])) {
@@ -88,75 +88,7 @@ static void handle_cache_lease(struct call *c)
     }
 }
 
-/* Where FILL stands among SET's options; 0: nowhere. Words behind others may be anything. */
-static uint32_t find_fill(const slice_t *argv, uint32_t argc)
-{
-    static const struct { const char *word; uint32_t words; } skipped[] = {{"EX", 1}, {"PX", 1}, {"EXAT", 1}, {"PXAT", 1}, {"IFEQ", 1}, {"IFNE", 1}, {"FENCE", 2}};
-    for (uint32_t i = 3; i < argc; i++) {
-        if (slice_ieq(argv[i], "FILL")) {
-            return i;
-        }
-        for (size_t k = 0; k < sizeof skipped / sizeof skipped[0]; k++) {
-            if (slice_ieq(argv[i], skipped[k].word)) {
-                i += skipped[k].words;
-                break;
-            }
-        }
-    }
-    return 0;
-}
-
-/* As GETSET, which is CMD_BIG_REPLY. A word that is a value may look like it: then the command waits for room without need. */
-static bool answers_value(const struct call *c)
-{
-    bool found = false;
-    for (uint32_t i = 3; i < c->argc && !found; i++) {
-        found = slice_ieq(c->argv[i], "GET");
-    }
-    return found;
-}
-
-/* SET; with FILL it is an entry of its own, which memory judges: a line knows of no rights. */
-static void handle_cache_set(struct call *c)
-{
-    uint32_t at = find_fill(c->argv, c->argc);
-    uint64_t token;
-    if (c->transaction == NULL /* whose answer has a bound of its own */ && answers_value(c) && !call_admit_big_reply(c)) {
-        return;
-    }
-    if (at == 0) {
-        handle_cache_op(c);
-        return;
-    }
-    if (c->long_at > 0) {
-        call_error(c, "LIMIT", "not done: a right to fill takes a value of at most %d bytes; write a longer one without FILL", LIMIT_VALUE_BYTES);
-        return;
-    }
-    if (at + 1 == c->argc) {
-        call_error(c, "ERR", "syntax error: FILL token, the token that CACHE.LEASE gave");
-        return;
-    }
-    if (!cache_key_ok(c, c->argv[1]) || !arg_u64(c, c->argv[at + 1], "the token of FILL", 0, UINT64_MAX, &token)) {
-        return;
-    }
-    slice_t *argv = malloc(c->argc * sizeof *argv);
-    struct buf op = {0};
-    enum cache_access access;
-    syn_assert(argv != NULL);
-    memcpy(argv, c->argv, at * sizeof *argv);
-    memcpy(argv + at, c->argv + at + 2, (c->argc - at - 2) * sizeof *argv);
-    if (cache_op_encode(argv, c->argc - 2, &op, &access, c->reply)) {
-        submit_fill(c, CACHE_MULTI_FILL, token, buf_slice(&op));
-    }
-    buf_fini(&op);
-    free(argv);
-}
-
 static const struct command ROWS[] = {
-    {"SET", -3, CMD_WRITE | CMD_LONG_ARG | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_set, "string", "Sets a key, whatever it had; or only under a condition.",
-     "key value [NX | XX | IFEQ value | IFNE value] [GET] [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | KEEPTTL] "
-     "[FENCE resource token] [FILL token]",
-     "0.3.0", NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = "EX PX EXAT PXAT IFEQ IFNE FENCE FENCE FILL", .no_db_prefix = true})},
     {"CACHE.LEASE", -2, CMD_WRITE | CMD_BLOCKING | CMD_METRIC(CACHE_READ), handle_cache_lease, "cache",
      "Returns a value; of a key that is missing it gives one caller the right to fill it, with SET ... FILL, and lets the others wait.",
      "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},

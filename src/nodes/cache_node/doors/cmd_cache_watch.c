@@ -2,7 +2,6 @@
  * transaction (nodes/doors/multi.h). */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/cache_txn_ops.h"
 #include "nodes/doors/multi.h"
 
 struct watch {
@@ -29,12 +28,9 @@ static void watch_on_result(struct node *n, struct gather *g, uint32_t number, s
     uint64_t index = reader_u64(&r);
     if (c != NULL) {
         slice_t key = key_at(w, number);
-        struct buf op = {0};
         bool owned = n->opt.cache_back && n->cluster_version >= FEATURE_ABSENT_KEY_CHANGES;
-        cache_put_watched(&op, key, index,
-                          (uint8_t)((reader_u8(&r) != 0 ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0)));
-        multi_watch(n, c, cache_group(n, key), SERVICE_CACHE, buf_slice(&op));
-        buf_fini(&op);
+        multi_watch(n, c, cache_group(n, key), key, index,
+                    (uint8_t)((reader_u8(&r) != 0 ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0)));
     }
 }
 

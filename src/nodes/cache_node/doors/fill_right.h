@@ -45,4 +45,7 @@ void right_answer_stale(struct node *n, struct right_caller *l, const struct rig
 /* cmd_cache_lease.c: what an ATOMIC entry says of one right, behind its head */
 void right_put_fill(struct buf *out, enum cache_multi multi, uint64_t wall_ms, slice_t key, uint64_t token, slice_t op);
 
+/* Submits such an entry for the key argv[1] of a call. */
+void right_submit_fill(struct call *c, enum cache_multi multi, uint64_t token, slice_t op);
+
 #endif

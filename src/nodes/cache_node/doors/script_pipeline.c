@@ -5,7 +5,7 @@
  * it waits for the scripts' replies (conn.joining). */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/cache_node/cache_txn_ops.h"
+#include "nodes/legacy/cache_txn_ops.h"
 #include "nodes/doors/access_check.h"
 #include "utils/alloc.h"
 

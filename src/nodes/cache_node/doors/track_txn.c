@@ -34,6 +34,18 @@ static void track(struct node *n, struct conn *c, slice_t key, uint64_t index)
     }
 }
 
+void track_keys_read(struct node *n, struct conn *c, slice_t keys, uint64_t index)
+{
+    for (struct reader r = reader_of(keys); r.ok && reader_left(&r) > 0 && cache_conn(c)->tracking;) {
+        slice_t key = reader_bytes(&r);
+        if (r.ok && key.len <= LIMIT_KEY_BYTES) {
+            track(n, c, key, index);
+        } else {
+            track_push(n, c, NULL);
+        }
+    }
+}
+
 void track_txn(struct node *n, struct conn *c, slice_t ops, uint64_t index)
 {
     struct reader r = reader_of(ops);

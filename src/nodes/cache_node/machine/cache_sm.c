@@ -185,6 +185,10 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
     bool filled = c != NULL && c->key_bits & CELL_FILLED;
     struct cache_large_ref had;
     bool leaves = c != NULL && c->key_bits & CELL_LARGE && cache_get_large_ref(cell_item(c).value, &had);
+    m->puts++;
+    if (c != NULL && c->type != 0 && !m->moving && !(item->exists && item->type == c->type && slice_eq(item->value, cell_item(c).value))) {
+        m->opt.release(m->opt.other_arg, c->type, cell_item(c).value);
+    }
     if (item->exists && item->large) {
         sm_large_ref(m, item->value);
     }
@@ -221,7 +225,7 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
             due_add(&m->due, c);
         }
     }
-    c->key_bits = (uint16_t)((c->key_bits & ~CELL_FILLED) | (filled && item->exists ? CELL_FILLED : 0));
+    c->key_bits = (uint16_t)((c->key_bits & ~CELL_FILLED) | (filled && item->exists && item->type == 0 ? CELL_FILLED : 0));
     c->version = version;
     c->saved = m->snap.number;
     count_in(m, c);
@@ -303,6 +307,9 @@ void sm_clear(struct cache_sm *m)
     sm_fills_fini(m);
     sm_fills_init(m);
     sm_larges_clear(m);
+    if (m->opt.release_all != NULL) {
+        m->opt.release_all(m->opt.other_arg);
+    }
 }
 
 bool cache_sm_wants_order(const struct cache_sm *m)
@@ -399,7 +406,7 @@ void cache_sm_set_downtime(struct cache_sm *m, uint64_t downtime_ms)
 bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms)
 {
     const struct cell *c = sm_cell(m, key);
-    return c != NULL && cell_lives(c, now_ms + m->downtime_ms);
+    return c != NULL && c->type == 0 && cell_lives(c, now_ms + m->downtime_ms);
 }
 
 const char *sm_other_type(const struct cache_sm *m, slice_t key)
@@ -412,11 +419,13 @@ void cache_sm_get(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache
     const struct cell *c = sm_cell(m, key);
     *version = sm_version(m, key, c);
     *item = c != NULL ? cell_item(c) : (struct cache_item){0};
-    if (c == NULL || !cell_lives(c, now_ms + m->downtime_ms)) {
+    bool lives = c != NULL && cell_lives(c, now_ms + m->downtime_ms);
+    if (!lives || c->type != 0) {
         item->exists = false;
+        item->type = 0;
         item->value = SLICE_NONE;
         item->expire_ms = 0;
-        item->other = sm_other_type(m, key) != NULL;
+        item->other = lives || sm_other_type(m, key) != NULL;
     } else if (item->expire_ms != 0) {
         item->expire_ms -= m->downtime_ms;
     }

@@ -48,7 +48,7 @@ enum cache_txn_verdict { CACHE_TXN_OK, CACHE_TXN_WATCH_FAILED, CACHE_TXN_FENCED,
  * the kind is the first byte. */
 enum cache_lease_kind { CACHE_LEASE_HIT = 1, CACHE_LEASE_GIVEN, CACHE_LEASE_HELD, CACHE_LEASE_ERROR = '-' };
 
-enum { CACHE_HOLDERS_MAX = 64, CACHE_VOTERS_MAX = 16, CACHE_DUE_MAX = 256, CACHE_FILL_MS_MAX = 10 * 60 * 1000 };
+enum { CACHE_TYPE_MAX = 1 /* of cache_item.type */, CACHE_HOLDERS_MAX = 64, CACHE_VOTERS_MAX = 16, CACHE_DUE_MAX = 256, CACHE_FILL_MS_MAX = 10 * 60 * 1000 };
 
 /* hash_key: of the table of keys before any ORDER; equal on all replicas, so that a SCAN goes on where it was when another one leads. own_key: of all other
  * tables; may differ between replicas. memory_bytes: the bound before any BOUND: of keys, values and what they cost, 0: none; a write that would grow beyond it is answered with -OOM. dedup_*: as struct dedup has them.
@@ -57,7 +57,11 @@ enum { CACHE_HOLDERS_MAX = 64, CACHE_VOTERS_MAX = 16, CACHE_DUE_MAX = 256, CACHE
 struct cache_sm_options { uint64_t directory_keys; /* the most entries that the group's directory can have; 0: it has none */
                           uint32_t group; uint64_t hash_key, own_key, memory_bytes; uint32_t members; struct scripts *scripts; /* lent; runs what SCRIPT entries say */ uint64_t dedup_ms; uint32_t dedup_count; const struct bounds *bounds; /* of answers; NULL */
                           bool (*other)(void *arg, const struct script_host_call *c, struct buf *reply); void *other_arg; /* what a script calls that is about no key's value; false: nobody knows it. NULL */
-                          const char *(*other_type)(void *arg, slice_t key); /* of the key that another service has by this name in the same replicated state; arg: other_arg. NULL: none */ };
+                          /* For keys whose value is a handle; arg: other_arg. One key, or all, no longer hold theirs; the bytes that their objects use. NULL */
+    void (*release)(void *arg, uint8_t type, slice_t handle);
+    void (*release_all)(void *arg);
+    uint64_t (*external_bytes)(void *arg);
+    const char *(*other_type)(void *arg, slice_t key); /* of the key that another service has by this name in the same replicated state; arg: other_arg. NULL: none */ };
 
 /* One key that an entry changed: for the home, which invalidates copies, and for the simulator's checkers. */
 struct cache_touched { slice_t key; uint64_t version; bool exists; };

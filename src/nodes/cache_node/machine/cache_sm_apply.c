@@ -89,6 +89,7 @@ static bool changed_item(const struct cache_change *ch, struct cache_item *item)
         item->exists = true;
         item->value = buf_slice(&ch->value);
         item->large = ch->large;
+        item->type = 0;
         item->expire_ms = ch->expire_ms;
         break;
     case CACHE_EXPIRE: item->expire_ms = ch->expire_ms; break;
@@ -144,6 +145,15 @@ static bool is_about_other(const struct cache_sm *m, const struct batch_op *o, s
     return type != NULL;
 }
 
+bool sm_refuses_typed(const struct cache_sm *m, const struct cell *c, struct buf *out)
+{
+    bool typed = c != NULL && c->type != 0 && cell_lives(c, m->now_ms);
+    if (typed) {
+        resp_error(out, "BUSY", "the cluster was upgraded while the command was under way: nothing was done, retry");
+    }
+    return typed;
+}
+
 /* *at: the key's cell, before and after. */
 static bool run_on(struct cache_sm *m, struct cell **at, const struct batch_op *o, uint64_t wall_ms, struct buf *out)
 {
@@ -152,7 +162,7 @@ static bool run_on(struct cache_sm *m, struct cell **at, const struct batch_op *
     size_t start = out->len;
     slice_t large;
     bool lives = c != NULL && cell_lives(c, m->now_ms);
-    if (shows_part(m, c, o->op, out) || (!lives && is_about_other(m, o, out))) {
+    if (sm_refuses_typed(m, c, out) || shows_part(m, c, o->op, out) || (!lives && is_about_other(m, o, out))) {
         return false;
     }
     item.other = !lives && cache_op_heeds_other(o->op) && sm_other_type(m, o->key) != NULL;
@@ -504,19 +514,15 @@ static void run(struct cache_sm *m, const struct entry *e)
 void cache_sm_apply(struct cache_sm *m, uint64_t index, uint64_t now_ms, slice_t entry, struct cache_out *out)
 {
     struct entry e;
-    syn_assert(index > m->index && now_ms + m->downtime_ms >= m->now_ms);
-    m->index = index;
-    m->now_ms = now_ms + m->downtime_ms;
+    cache_sm_begin(m, index, now_ms);
     m->out = out;
     m->script_work = SCRIPT_WORK;
     m->calls = 0;
     m->history = hash_u64(hash_bytes(m->history, entry) ^ index);
     buf_clear(&m->names);
-    sm_stale_step(m);
     if (get_entry(entry, &e) && has_version(m, &e) && is_valid(m, &e)) {
         run(m, &e);
     }
-    table_step(m->table);
-    sm_clear_step(m);
+    cache_sm_end(m);
     m->out = NULL;
 }

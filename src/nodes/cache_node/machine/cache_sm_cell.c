@@ -62,7 +62,7 @@ void cell_set_due_place(struct cell *c, uint32_t place)
 struct cache_item cell_item(const struct cell *c)
 {
     slice_t key = cell_key(c);
-    struct cache_item item = {.exists = c->key_bits & CELL_EXISTS, .large = c->key_bits & CELL_LARGE, .value = slice_of(key.ptr + key.len, c->value_len), .expire_ms = cell_expire_ms(c)};
+    struct cache_item item = {.exists = c->key_bits & CELL_EXISTS, .type = c->type, .large = c->key_bits & CELL_LARGE, .value = slice_of(key.ptr + key.len, c->value_len), .expire_ms = cell_expire_ms(c)};
     if (c->key_bits & CELL_GUARD) {
         const uint8_t *g = guard_at(c);
         item.token = le64_get(g);
@@ -109,10 +109,10 @@ static void write_item(struct cell *c, const struct cache_item *item)
 struct cell *cell_new(slice_t key, const struct cache_item *item)
 {
     syn_assert(item->exists || item->guard.len > 0);
-    syn_assert(key.len <= LIMIT_KEY_BYTES && item->guard.len <= UINT16_MAX && item->value.len <= UINT32_MAX);
+    syn_assert(key.len <= LIMIT_KEY_BYTES && item->guard.len <= UINT16_MAX && item->value.len <= 0xfffffff);
     struct cell *c = malloc(item_size(key, item));
     syn_assert(c != NULL);
-    *c = (struct cell){.value_len = item->exists ? (uint32_t)item->value.len : 0, .key_bits = item_bits(key, item)};
+    *c = (struct cell){.value_len = (item->exists ? item->value.len : 0) & 0xfffffff, .type = (item->exists ? item->type : 0u) & 0xf, .key_bits = item_bits(key, item)};
     if (c->key_bits & CELL_DUE) {
         le32_put(c->bytes + 8, UINT32_MAX);
     }
@@ -125,7 +125,7 @@ bool cell_write(struct cell *c, const struct cache_item *item)
 {
     slice_t key = cell_key(c);
     struct cache_item was = cell_item(c);
-    if ((c->key_bits & ~CELL_FILLED) != item_bits(key, item) || was.guard.len != item->guard.len || was.value.len != (item->exists ? item->value.len : 0)) {
+    if ((c->key_bits & ~CELL_FILLED) != item_bits(key, item) || was.type != (item->exists ? item->type : 0) || was.guard.len != item->guard.len || was.value.len != (item->exists ? item->value.len : 0)) {
         return false;
     }
     write_item(c, item);
@@ -137,6 +137,6 @@ uint64_t cell_hash(const struct cell *c)
     struct cache_item item = cell_item(c);
     uint64_t h = hash_bytes(DIGEST_KEY, cell_key(c)) ^ hash_u64(c->version);
     h = hash_u64(h ^ item.expire_ms) + (item.exists ? 1 : 0);
-    h = hash_bytes(h, item.value) + (c->key_bits & CELL_FILLED ? 1 : 0) + (item.large ? 2 : 0);
+    h = hash_bytes(h, item.value) + (c->key_bits & CELL_FILLED ? 1 : 0) + (item.large ? 2 : 0) + item.type * 4u;
     return item.guard.len > 0 ? hash_u64(hash_bytes(h, item.guard) ^ item.token) : h;
 }

@@ -40,6 +40,7 @@ bool cache_get_item(struct reader *r, struct cache_item *item)
     uint8_t exists = reader_u8(r);
     item->exists = exists > 0;
     item->large = exists == 2;
+    item->type = 0;
     item->expire_ms = reader_u64(r);
     item->token = reader_u64(r);
     item->guard = reader_bytes(r);

@@ -300,7 +300,7 @@ void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct bu
 }
 
 /* A right that is not the newest, or that ended, is refused (F1, F2). */
-static bool holds(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out)
+bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out)
 {
     const struct fill *f = fill_find(m, key);
     const struct cell *c = sm_cell(m, key);
@@ -316,7 +316,7 @@ bool sm_fill_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms,
 {
     uint64_t token = le64_get(o->op.ptr);
     struct batch_op set = {o->key, slice_of(o->op.ptr + 8, o->op.len - 8)};
-    if (!holds(m, o->key, token, out)) {
+    if (!cache_sm_may_fill(m, o->key, token, out)) {
         return false;
     }
     bool changed = sm_run(m, &set, wall_ms, out);

@@ -5,7 +5,7 @@
 #ifndef SYN_NODES_CACHE_CACHE_SM_INTERNAL_H
 #define SYN_NODES_CACHE_CACHE_SM_INTERNAL_H
 
-#include "nodes/cache_node/machine/cache_sm.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/assert.h"
@@ -29,7 +29,7 @@ enum {
 
 struct cell {
     uint64_t version;
-    uint32_t value_len;
+    uint32_t value_len : 28, type : 4; /* as in struct cache_item */
     uint16_t key_bits;
     uint16_t saved;            /* number of the snapshot that has it, or that began before it was made */
     uint8_t bytes[];           /* [expiry] [guard] key value */
@@ -38,7 +38,7 @@ struct cell {
 /* Records of a snapshot, and its tables in their order (docs/internals/snapshots.md). GRAVES and FILLS are whole tables by rules 1. */
 enum cache_record_kind { REC_HEAD = 1, REC_ORIGIN, REC_RECORD, REC_IDEM, REC_GRAVES, REC_CELL, REC_END, REC_FILLS, REC_CELL_FILLED, REC_BOUND, REC_GRAVE,
                          REC_FILL, REC_STALE, REC_ORDER, REC_VOTES, REC_CHANGES, REC_LARGE, REC_PART,
-                         REC_SCRIPT_ACCOUNT, REC_FLOORS };
+                         REC_SCRIPT_ACCOUNT, REC_FLOORS, REC_CELL_TYPED };
 enum { AT_LARGES, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_GRAVES, AT_FILLS, AT_STALES, AT_CELLS, AT_END };
 
 /* cache_sm_cell.c: pure layout */
@@ -213,6 +213,8 @@ struct cache_sm {
     uint32_t cluster_version;            /* 0: nobody has said */
     uint64_t *changes;         /* cache_sm_watch.c; NULL: by older rules */
     struct buf names;          /* of touched keys */
+    uint64_t puts;                 /* counts calls of sm_put, after each of which a store_position is void */
+    bool moving;                   /* during sm_put: another key has taken over the handle */
     struct cache_out *out;     /* during an apply */
     int64_t script_work;       /* likewise: that is left for scripts */
     uint32_t calls;            /* likewise: that scripts made of other services */
@@ -269,6 +271,8 @@ bool cache_entry_is_bare(enum cache_entry_kind kind);               /* it has no
 struct batch_op { slice_t key, op; };
 bool next_op(struct reader *r, struct batch_op *o);                 /* of a batch or an atomic entry */
 void sm_touched(struct cache_sm *m, slice_t key, uint64_t version, bool exists);
+/* Returns true, with an error in `out`, if an operation from before FEATURE_ENGINE meets a key that is not a string. */
+bool sm_refuses_typed(const struct cache_sm *m, const struct cell *c, struct buf *out);
 void sm_say_full(struct buf *out);                                  /* the error of who finds no room */
 /* Runs one op on one key, its reply goes to out. True: the key has changed. */
 bool sm_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms, struct buf *out);

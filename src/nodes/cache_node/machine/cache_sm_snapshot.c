@@ -63,7 +63,10 @@ static void save_cell(struct cache_sm *m, struct cell *c, struct buf *out)
 {
     struct cache_item item = cell_item(c);
     c->saved = m->snap.number;
-    size_t at = record_begin(out, c->key_bits & CELL_FILLED ? REC_CELL_FILLED : REC_CELL);
+    size_t at = record_begin(out, c->type != 0 ? REC_CELL_TYPED : c->key_bits & CELL_FILLED ? REC_CELL_FILLED : REC_CELL);
+    if (c->type != 0) {
+        buf_put_u8(out, c->type);
+    }
     buf_put_bytes(out, cell_key(c));
     buf_put_u64(out, c->version);
     cache_put_item(out, &item);
@@ -231,7 +234,7 @@ static bool load_order(struct cache_sm *m, struct reader *r)
     return reader_done(r) && sm_set_order(m, order);
 }
 
-static bool load_cell(struct cache_sm *m, struct reader *r, bool filled)
+static bool load_cell(struct cache_sm *m, struct reader *r, bool filled, uint8_t type)
 {
     slice_t key = reader_bytes(r);
     uint64_t version = reader_u64(r);
@@ -240,6 +243,10 @@ static bool load_cell(struct cache_sm *m, struct reader *r, bool filled)
         (!item.exists && (filled || item.expire_ms != 0)) || sm_cell(m, key) != NULL) {
         return false;
     }
+    if (type > CACHE_TYPE_MAX || (type != 0 && (!item.exists || item.large))) {
+        return false;
+    }
+    item.type = type;
     sm_put(m, NULL, key, &item, version);
     if (filled) {
         sm_mark_filled(m, sm_cell(m, key));
@@ -268,8 +275,9 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case REC_RECORD:
     case REC_IDEM: return dedup_restore(&m->dedup, kind - REC_ORIGIN, body, m->now_ms);
     case REC_GRAVES: return graves_restore(&m->graves, &r, m->index);
-    case REC_CELL: return load_cell(m, &r, false);
-    case REC_CELL_FILLED: return load_cell(m, &r, true);
+    case REC_CELL: return load_cell(m, &r, false, 0);
+    case REC_CELL_TYPED: return load_cell(m, &r, false, reader_u8(&r));
+    case REC_CELL_FILLED: return load_cell(m, &r, true, 0);
     case REC_FILLS: return sm_fills_restore(m, &r);
     case REC_BOUND: return load_bound(m, &r);
     case REC_ORDER: return load_order(m, &r);

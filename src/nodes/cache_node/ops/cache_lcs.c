@@ -3,7 +3,9 @@
 #include "nodes/cache_node/ops/cache_lcs.h"
 
 #include "communication/resp.h"
-#include "nodes/cache_node/ops/cache_op_internal.h"
+#include "communication/resp.h"
+#include "utils/limits.h"
+#include "utils/number.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 

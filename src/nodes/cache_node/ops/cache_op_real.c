@@ -3,7 +3,8 @@
  *
  * What is read is what strtold reads in the C locale (C17 7.22.1.3): decimal and hexadecimal digits, exponents, inf. Numbers too small to have 64 bits keep
  * them here: it can be seen in none of the 17 decimals that are printed. */
-#include "nodes/cache_node/ops/cache_op_internal.h"
+#include "nodes/cache_node/ops/cache_real.h"
+#include "nodes/cache_node/ops/cache_ops.h"
 
 #include "utils/assert.h"
 

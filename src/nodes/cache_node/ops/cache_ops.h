@@ -13,6 +13,7 @@ struct cache_item {
     bool exists;
     bool other;           /* it does not, and another service has a key of this name (struct key_type_ops of service.h) */
     bool large;           /* value is a stand-in for one that lies in memory in parts */
+    uint8_t type;            /* 0: a string. Otherwise the value is a handle, and only cache_sm_read() shows the key */
     slice_t value;
     uint64_t expire_ms;   /* 0: never; at this time and later it does not exist */
     slice_t guard;        /* resource of the newest fencing token seen with a write, empty: none; stays when the value goes ... */

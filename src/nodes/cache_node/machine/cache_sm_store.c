@@ -1,0 +1,103 @@
+/* Reads and writes single keys of a group's store for the command engine (cache_sm_store.h). */
+#include "nodes/cache_node/machine/cache_sm_internal.h"
+
+#include "utils/assert.h"
+
+void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
+{
+    syn_assert(index > m->index && now_ms + m->downtime_ms >= m->now_ms);
+    m->index = index;
+    m->now_ms = now_ms + m->downtime_ms;
+    sm_stale_step(m);
+}
+
+void cache_sm_end(struct cache_sm *m)
+{
+    table_step(m->table);
+    sm_clear_step(m);
+}
+
+uint64_t cache_sm_read(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
+                       struct store_position *position)
+{
+    struct cell *c = sm_cell(m, key);
+    *position = (struct store_position){c, m->puts};
+    *item = c != NULL ? cell_item(c) : (struct cache_item){0};
+    if (c == NULL || !cell_lives(c, now_ms + m->downtime_ms)) {
+        *item = (struct cache_item){.guard = item->guard, .token = item->token};
+    } else if (item->expire_ms != 0) {
+        item->expire_ms -= m->downtime_ms;
+    }
+    return sm_version(m, key, c);
+}
+
+enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct cache_item *item,
+                                 const struct store_position *position, unsigned flags)
+{
+    struct cell *c = position != NULL && position->puts == m->puts ? position->cell : sm_cell(m, key);
+    struct cache_item stored = *item;
+    stored.expire_ms += stored.expire_ms != 0 ? m->downtime_ms : 0;
+    if (item->large && !sm_large_is_complete(m, item->value)) {
+        return STORE_PARTS_MISSING;
+    }
+    m->beyond = flags & STORE_SLACK ? STORE_SLACK_BYTES : 0;
+    bool fits = flags & STORE_UNBOUNDED || sm_has_room(m, c != NULL ? cell_cost(c) : 0, item_cost(key, &stored));
+    m->beyond = 0;
+    if (!fits) {
+        return STORE_NO_MEMORY;
+    }
+    bool created = c == NULL || !cell_lives(c, m->now_ms) || c->type != item->type;
+    m->moving = flags & STORE_MOVED;
+    c = sm_put(m, c, key, &stored, m->index);
+    m->moving = false;
+    if (flags & STORE_FILLED && item->exists) {
+        sm_mark_filled(m, c);
+    }
+    sm_changes_note(m, key, m->index);
+    return created ? STORE_CREATED : STORE_CHANGED;
+}
+
+bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes)
+{
+    return sm_has_room(m, 0, bytes);
+}
+
+/* An absent key has two upper bounds for its last change: its version, which is exact for recent deletions but rises
+ * for all keys with FLUSHALL, and that of its hash bucket, which rises with other keys. It has changed only if both say
+ * so. With write-back, an owner may have written the key without the store ever seeing it, so only the version counts.
+ */
+bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was)
+{
+    const struct cell *c = sm_cell(m, key);
+    bool existed = was & CACHE_WAS_THERE, exists = c != NULL && cell_lives(c, now_ms + m->downtime_ms);
+    return existed != exists ||
+           (sm_version(m, key, c) > index && (exists || was & CACHE_WAS_OWNED || sm_changed_after(m, key, index)));
+}
+
+bool cache_sm_is_fenced(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token)
+{
+    struct cache_item item;
+    struct store_position position;
+    cache_sm_read(m, key, 0, &item, &position);
+    return item.guard.len > 0 ? slice_eq(item.guard, resource) && token < item.token
+                              : token < cache_sm_fence_floor(m, key, resource);
+}
+
+bool cache_sm_end_fill(struct cache_sm *m, slice_t key)
+{
+    bool had_lease = m->fills.n > 0 && cache_sm_filling(m, key);
+    if (had_lease) {
+        sm_fill_end(m, key);
+    }
+    return had_lease;
+}
+
+void cache_sm_discard_large(struct cache_sm *m, slice_t reference)
+{
+    sm_large_refused(m, reference);
+}
+
+void cache_sm_charge_scripts(struct cache_sm *m, uint64_t work)
+{
+    m->script_account.spent += work;
+}

@@ -1,0 +1,60 @@
+/* Direct access to a group's key-value store, for the command engine (keyspace/key_access.c). All times are log time.
+ */
+#ifndef SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_STORE_H
+#define SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_STORE_H
+
+#include "nodes/cache_node/machine/cache_sm.h"
+
+/* Where a key was found. It saves the second lookup when the key is written before any other. */
+struct store_position {
+    struct cell *cell;
+    uint64_t puts;
+};
+
+/* Enclose the writes of one log entry. Reads need neither. */
+void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms);
+void cache_sm_end(struct cache_sm *m);
+
+/* Reads a key of any type, and returns its version (see cache_sm_get). The item is borrowed until the key is written.
+ */
+uint64_t cache_sm_read(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
+                       struct store_position *position);
+
+enum store_flags {
+    STORE_UNBOUNDED = 1, /* The memory limit does not apply. */
+    STORE_SLACK = 2,     /* The write may exceed the memory limit by up to STORE_SLACK_BYTES. */
+    STORE_MOVED = 4,     /* The key's handle now belongs to another key, and is not released. */
+    STORE_FILLED = 8,    /* The value was written under a lease to fill the key. */
+};
+enum { STORE_SLACK_BYTES = 16 * 1024 * 1024 };
+
+/* STORE_CREATED means that the key was absent or had another type. Nothing is written after the last two results. */
+enum store_result { STORE_CHANGED, STORE_CREATED, STORE_NO_MEMORY, STORE_PARTS_MISSING };
+
+/* Writes or deletes a key, whose version becomes the entry's index. `position` may be NULL. */
+enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct cache_item *item,
+                                 const struct store_position *position, unsigned flags);
+
+/* Returns true if this many more bytes fit within the memory limit. */
+bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes);
+
+/* Returns true if a watched key has changed since log index `index`. `was` holds the CACHE_WAS_* bits of that time. */
+bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was);
+
+/* Returns true if the key has seen a fencing token of `resource` that is newer than `token`. */
+bool cache_sm_is_fenced(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
+
+/* Returns true if `token` is the current lease to fill the key, and the key is absent. Otherwise it appends an error.
+ */
+bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out);
+
+/* Ends the lease to fill a key. Returns false if there was none. */
+bool cache_sm_end_fill(struct cache_sm *m, slice_t key);
+
+/* Frees the uploaded parts of a large value that no key has taken. */
+void cache_sm_discard_large(struct cache_sm *m, slice_t reference);
+
+/* Counts work against the group's budget for scripts (cache_sm_scripts_must_wait). */
+void cache_sm_charge_scripts(struct cache_sm *m, uint64_t work);
+
+#endif

@@ -1,0 +1,65 @@
+/* A transaction between the start of EXEC and its reply (exec.c), as the code that submits it sees it. */
+#ifndef SYN_NODES_DOORS_TRANSACTION_H
+#define SYN_NODES_DOORS_TRANSACTION_H
+
+#include "nodes/doors/multi.h"
+
+/* One operation of the transaction: where its result goes (see struct transaction_step), and the format that the result
+ * must have. */
+struct transaction_operation {
+    uint64_t slot;
+    struct gather *join;
+    uint32_t number;
+    uint8_t service;
+    struct request *request;
+    struct reply_format form;
+};
+
+struct transaction {
+    struct list link; /* in doors.transactions */
+    const struct transaction_format *format;
+    struct node *n;
+    conn_id_t conn;
+    uint64_t slot;  /* the reply slot of EXEC */
+    uint64_t first; /* the reply slot of the first command; the others follow it */
+    uint64_t began_ms;
+    uint32_t commands;
+    uint32_t group; /* the group of all operations; valid if has_ops */
+    /* The connection's database before EXEC. It is restored on failure, so that a SELECT takes effect only on commit.
+     */
+    uint8_t db;
+    bool selects;     /* a command has changed the database */
+    bool has_ops;     /* there is at least one operation or WATCH condition */
+    bool has_group;   /* one of them requires a particular group */
+    bool cross_group; /* they require different groups */
+    bool unsupported; /* a command has arguments that a transaction does not support */
+    /* If not empty, the error that aborted the transaction while it was prepared. Nothing is submitted. */
+    struct buf error;
+    struct buf all[SERVICE_IDS]; /* the encoded operations of each service, by service id (txn_ops.add_op) */
+    struct transaction_operation *parts;
+    uint32_t n_parts, cap_parts;
+    struct multi_state multi_state; /* kept if the transaction may be retried, otherwise empty */
+
+    /* The unit that the command engine is building (keyspace/unit.h). */
+    struct buf keys, script_info, steps;
+    uint8_t unit_flags;
+    bool writes, service_ops;
+};
+
+/* How a transaction is encoded and submitted, which depends on the cluster version. */
+struct transaction_format {
+    /* Returns true if EXEC may begin now. Otherwise it sets c->again. */
+    bool (*may_begin)(struct call *c);
+    /* Adds a condition that multi_watch() has recorded. All of them precede the first step. */
+    void (*add_watch)(struct transaction *t, slice_t key, uint64_t index, uint8_t was);
+    /* Returns false if the operation cannot be part of a transaction. */
+    bool (*add_step)(struct transaction *t, const struct transaction_step *s);
+    /* Sends the transaction, sets c->later, and arranges for transaction_finish() to be called once. */
+    void (*submit)(struct call *c, struct transaction *t);
+};
+
+/* Replies to the client and frees the transaction. If `a` is a result and no watched key has changed, it holds a
+ * length-prefixed reply for each of t->parts, in order. */
+void transaction_finish(struct transaction *take_t, struct reply a, bool watch_failed);
+
+#endif

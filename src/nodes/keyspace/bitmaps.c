@@ -1,0 +1,150 @@
+/* Implements the commands on the bits of a string. As in Redis, bit 0 is the highest bit of the first byte. */
+#include "nodes/keyspace/string_value.h"
+
+#include "utils/number.h"
+
+#include <string.h>
+
+static int bit_at(slice_t value, int64_t at)
+{
+    return (uint64_t)at / 8 < value.len ? value.ptr[at / 8] >> (7 - at % 8) & 1 : 0;
+}
+
+static bool parse_offset(struct command_context *c, int64_t *offset)
+{
+    return (number_parse(c->argv[2], offset) && *offset >= 0 && *offset / 8 < LIMIT_VALUE_BYTES) ||
+           command_error(c, "ERR", "bit offset is not an integer or out of range");
+}
+
+static bool open_bits(struct command_context *c, struct key *key)
+{
+    return key_open_read(c, c->argv[1], KEY_STRING, key) && string_is_editable(c, key);
+}
+
+static void getbit_command(struct command_context *c)
+{
+    struct key key;
+    int64_t offset;
+    if (parse_offset(c, &offset) && open_bits(c, &key)) {
+        resp_int(c->reply, bit_at(key.value, offset));
+    }
+}
+
+static void setbit_command(struct command_context *c)
+{
+    struct key key;
+    int64_t offset, bit;
+    if (!parse_offset(c, &offset) ||
+        ((!number_parse(c->argv[3], &bit) || (bit != 0 && bit != 1)) &&
+         !command_error(c, "ERR", "bit is not an integer or out of range")) ||
+        !key_open_write(c, c->argv[1], KEY_STRING, &key) || !string_is_editable(c, &key)) {
+        return;
+    }
+    bool inside = (uint64_t)offset / 8 < key.value.len;
+    uint8_t mask = (uint8_t)(0x80 >> offset % 8), old = inside ? key.value.ptr[offset / 8] : 0;
+    uint8_t byte = (uint8_t)(bit ? old | mask : old & ~mask);
+    resp_int(c->reply, (old & mask) != 0);
+    if (!inside || byte != old) {
+        string_write_at(c, &key, (uint64_t)offset / 8, slice_of(&byte, 1));
+    }
+}
+
+/* The arguments "start end [BYTE | BIT]". After resolve_range(), both ends count bits and are included. */
+struct bit_range {
+    int64_t from, to;
+    bool in_bits;
+};
+
+static bool parse_unit(struct command_context *c, uint32_t i, struct bit_range *r)
+{
+    r->in_bits = i + 1 == c->argc && slice_ieq(c->argv[i], "BIT");
+    return r->in_bits || (i + 1 == c->argc && slice_ieq(c->argv[i], "BYTE")) || command_syntax_error(c);
+}
+
+/* Limits the range to a string of `bytes` bytes. Returns false if it is empty. */
+static bool resolve_range(struct bit_range *r, size_t bytes)
+{
+    int64_t unit = r->in_bits ? 1 : 8, len = (int64_t)bytes * 8 / unit;
+    int64_t from = r->from < 0 ? r->from + len : r->from, to = r->to < 0 ? r->to + len : r->to;
+    from = from < 0 ? 0 : from;
+    to = to < 0 ? 0 : to >= len ? len - 1 : to;
+    if (len == 0 || from > to) {
+        return false;
+    }
+    r->from = from * unit;
+    r->to = to * unit + unit - 1;
+    return true;
+}
+
+static int64_t count_bits(slice_t value, int64_t at, int64_t last)
+{
+    int64_t count = 0;
+    for (uint64_t word; at <= last;) {
+        if (at % 8 == 0 && at + 63 <= last) {
+            memcpy(&word, value.ptr + at / 8, sizeof word);
+            count += __builtin_popcountll(word);
+            at += 64;
+        } else {
+            count += bit_at(value, at++);
+        }
+    }
+    return count;
+}
+
+static void bitcount_command(struct command_context *c)
+{
+    struct bit_range r = {.to = -1};
+    struct key key;
+    bool valid = c->argc == 2 ||
+                 ((c->argc == 4 || c->argc == 5 || command_syntax_error(c)) && command_int(c, c->argv[2], &r.from) &&
+                  command_int(c, c->argv[3], &r.to) && (c->argc == 4 || parse_unit(c, 4, &r)));
+    if (!valid || !open_bits(c, &key)) {
+        return;
+    }
+    if ((r.from < 0 && r.to < 0 && r.from > r.to) || !resolve_range(&r, key.value.len)) {
+        resp_int(c->reply, 0);
+    } else if (command_charge(c, (uint64_t)(r.to - r.from) / 8)) {
+        resp_int(c->reply, count_bits(key.value, r.from, r.to));
+    }
+}
+
+static int64_t find_bit(slice_t value, int bit, int64_t at, int64_t last)
+{
+    while (at <= last && bit_at(value, at) != bit) {
+        at += at % 8 == 0 && value.ptr[at / 8] == (bit ? 0 : 0xff) ? 8 : 1;
+    }
+    return at <= last ? at : -1;
+}
+
+static void bitpos_command(struct command_context *c)
+{
+    struct bit_range r = {.to = -1};
+    struct key key;
+    int64_t bit;
+    if (!command_int(c, c->argv[2], &bit) ||
+        (bit != 0 && bit != 1 && !command_error(c, "ERR", "The bit argument must be 1 or 0.")) ||
+        (c->argc > 6 && !command_syntax_error(c)) || (c->argc > 3 && !command_int(c, c->argv[3], &r.from)) ||
+        (c->argc > 5 && !parse_unit(c, 5, &r)) || (c->argc > 4 && !command_int(c, c->argv[4], &r.to)) ||
+        !open_bits(c, &key)) {
+        return;
+    }
+    if (key.type == KEY_ABSENT || !resolve_range(&r, key.value.len)) {
+        resp_int(c->reply, key.type == KEY_ABSENT && bit == 0 ? 0 : -1);
+    } else if (command_charge(c, (uint64_t)(r.to - r.from) / 8)) {
+        /* Unless an end was given, the string counts as padded with zeros. */
+        int64_t found = find_bit(key.value, (int)bit, r.from, r.to);
+        resp_int(c->reply, found < 0 && bit == 0 && c->argc <= 4 ? (int64_t)key.value.len * 8 : found);
+    }
+}
+
+static const struct command ROWS[] = {
+    {"SETBIT", 4, KEY_WRITE, engine_handle, "bitmap", "Sets one bit of a string and returns its previous value.",
+     "key offset value", "0.3.0", ONE_KEY, setbit_command, TRAIT_CACHED | TRAIT_GROWS},
+    {"GETBIT", 3, KEY_READ | CMD_FAST, engine_handle, "bitmap", "Returns one bit of a string.", "key offset", "0.3.0",
+     ONE_KEY, getbit_command, TRAIT_CACHED},
+    {"BITCOUNT", -2, KEY_READ, engine_handle, "bitmap", "Counts the bits that are set.", "key [start end [BYTE | BIT]]",
+     "0.3.0", ONE_KEY, bitcount_command, TRAIT_CACHED},
+    {"BITPOS", -3, KEY_READ, engine_handle, "bitmap", "Finds the first bit that is set, or clear.",
+     "key bit [start [end [BYTE | BIT]]]", "0.3.0", ONE_KEY, bitpos_command, TRAIT_CACHED},
+};
+const struct command_table bitmaps_rows = COMMAND_TABLE(ROWS);

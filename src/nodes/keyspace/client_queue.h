@@ -1,0 +1,74 @@
+/* Queues each client's units at its node, and sends them to the leaders in batches (docs/internals/engine.md,
+ * "Pipelines"). A client has one set of requests in flight at a time, so its commands keep their order even if a
+ * request is resent or only partly executed. */
+#ifndef SYN_NODES_KEYSPACE_CLIENT_QUEUE_H
+#define SYN_NODES_KEYSPACE_CLIENT_QUEUE_H
+
+#include "nodes/base_node/routing/write_pacer.h"
+#include "nodes/keyspace/engine_service.h"
+#include "nodes/node_state.h"
+
+struct client_queue;
+struct command;
+struct conn;
+struct open_batch;
+struct transaction;
+
+/* The reads of a batch need no log entry. Scripts that wait for their group's budget must not delay other clients. */
+enum batch_class { CLASS_READS, CLASS_WRITES, CLASS_AWAITS_BUDGET, BATCH_CLASSES };
+
+/* The engine's private memory for each group: the batches that engine_flush() is filling. */
+struct engine_group {
+    struct open_batch *filling[BATCH_CLASSES];
+};
+
+/* The engine's private memory for the node. */
+enum { ENGINE_COMMAND_SLOTS = 2048 };
+struct engine_node {
+    const struct command *commands[ENGINE_COMMAND_SLOTS]; /* see engine_find_command() */
+    bool indexed;
+    struct list queues;                       /* all client queues */
+    struct list ready;                        /* those that have units to send and nothing in flight */
+    struct list batches;                      /* the requests in flight */
+    struct write_pacer pacer;                 /* decides when the ready queues are sent */
+    bool offered;                             /* engine_flush() has run since the last queue became ready */
+    struct buf keys, steps, line_op, scratch; /* reused while a command is encoded */
+};
+
+static inline struct engine_node *engine_node(const struct node *n)
+{
+    return n->priv[SERVICE_TRANSACTIONS];
+}
+
+/* With KEYSPACE=sharded, consecutive units of the same kind, other than ORDER_STRICT, may go to different groups at
+ * the same time. Any other unit waits for those before it, unless all of them go to its own group. */
+enum unit_order { ORDER_STRICT, ORDER_KEYS, ORDER_STREAMS };
+
+/* How a unit is sent, and who receives its result. */
+struct unit_route {
+    uint32_t group;
+    enum unit_order order;
+    bool reads_only;
+    bool frees;       /* see BATCH_FREES */
+    bool service_ops; /* see BATCH_SERVICE_OPS */
+    /* The result goes to the transaction if there is one, and otherwise to this struct cache_ask. */
+    struct transaction *transaction;
+    uint64_t cookie;
+};
+
+/* Appends a copy of the unit to the queue of a connection. The unit is executed even if the connection closes. If there
+ * is no such connection, the unit gets a queue of its own. */
+void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route);
+
+/* Returns true if the connection has units that are not answered yet. */
+bool client_queue_is_busy(const struct conn *c);
+
+/* Detaches a connection that has closed from its queue. */
+void client_queue_leave(struct conn *c);
+
+/* The hooks of struct service. */
+void client_queues_open(struct node *n);
+void client_queues_close(struct node *n);
+uint64_t client_queues_deadline(const struct node *n);
+
+#endif

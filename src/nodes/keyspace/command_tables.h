@@ -1,0 +1,12 @@
+/* The command tables of the keyspace, one for each source file. The cache lists those for keys in its struct
+ * service_api, and the queue lists those for streams, so that NODE_TYPE decides which commands a cluster has. */
+#ifndef SYN_NODES_KEYSPACE_COMMAND_TABLES_H
+#define SYN_NODES_KEYSPACE_COMMAND_TABLES_H
+
+#include "nodes/doors/command.h"
+
+extern const struct command_table set_rows, strings_rows, bitmaps_rows, keys_rows, expire_rows, object_rows;
+
+#define KEY_COMMAND_TABLES &set_rows, &strings_rows, &keys_rows, &expire_rows, &bitmaps_rows, &object_rows
+
+#endif

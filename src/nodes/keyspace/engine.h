@@ -1,0 +1,141 @@
+/* The interface for command functions (docs/internals/engine.md).
+ *
+ * A command is a table row and one function, `exec`. The same function runs when the command is sent alone, in a
+ * transaction or from a script, on every replica and on a node's cached copy of a key. It must therefore be
+ * deterministic: it may use only its context, and never a node, a connection or a clock. */
+#ifndef SYN_NODES_KEYSPACE_ENGINE_H
+#define SYN_NODES_KEYSPACE_ENGINE_H
+
+#include "communication/resp.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
+#include "nodes/doors/command.h"
+#include "nodes/keyspace/command_tables.h"
+#include "utils/limits.h"
+
+struct execution;
+
+/* One command that is being executed. Its arity has been checked. The function appends exactly one RESP3 value or error
+ * to `reply`. */
+struct command_context {
+    const struct command *cmd;
+    /* The arguments. Those that the row declares as names carry the prefix of their database (utils/database.h). */
+    const slice_t *argv;
+    uint32_t argc;
+    struct buf *reply;
+    size_t reply_start; /* where this command's reply begins in `reply` */
+    uint32_t db;
+    int proto;          /* the caller's RESP version, for the few replies whose shape depends on it */
+    uint64_t now_ms;    /* the clock on which key.expire_ms is measured */
+    uint64_t wall_ms;   /* the Unix time at that moment */
+    uint32_t large_arg; /* if not 0, this argument is a reference to a large value (docs/internals/large-values.md) */
+    bool nested;        /* the command is part of a transaction or is called by a script */
+    bool in_script;
+    struct execution *run;
+};
+
+/* The row's handler for a command that the engine runs. It routes the command by its names (engine_door.c). */
+void engine_handle(struct call *c);
+
+/* The usual flags of a row that reads or writes keys, and the names of a command whose only key comes first. */
+#define KEY_READ (CMD_READ | CMD_TXN_OK | CMD_METRIC(CACHE_READ))
+#define KEY_WRITE (CMD_WRITE | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE))
+#define ONE_KEY PLAIN_NAMES(NAME_KEY, 1, 1, 1)
+
+/* --- Keys (key_access.c) */
+
+/* The numbers are stored in snapshots. KEY_ANY is valid only as the expected type when a key is opened. */
+enum key_type { KEY_ABSENT, KEY_STRING, KEY_STREAM, KEY_ANY };
+
+/* An opened key. To change it, a command assigns the fields and calls key_modified(). The slices are valid until the
+ * same key is modified. */
+struct key {
+    slice_t name;
+    enum key_type type;
+    /* The bytes of a string. For another type it is a handle, which names the object that holds the data. */
+    slice_t value;
+    bool large;         /* the value is a reference to a string of more than LIMIT_VALUE_BYTES */
+    uint64_t expire_ms; /* 0 if the key does not expire */
+    slice_t guard;      /* the lock resource of the last SET ... FENCE, which outlives the value; or empty */
+    uint64_t token;     /* the highest fencing token of that resource */
+    bool filled; /* set by SET ... FILL, so that the value is kept for CACHE.LEASE ... STALE when it is removed */
+    bool moved;  /* set before a deletion if another key has taken over the handle */
+    struct store_position position; /* private to key_access.c */
+};
+
+/* Opens a key. A key that does not exist or has expired has the type KEY_ABSENT. Returns false, with an error in the
+ * reply, if the key has a type other than `expected` or cannot be accessed. The command must then return. */
+bool key_open_read(struct command_context *c, slice_t name, enum key_type expected, struct key *key);
+bool key_open_write(struct command_context *c, slice_t name, enum key_type expected, struct key *key);
+
+/* Stores the key's fields, or deletes the key if its type is KEY_ABSENT. This is the only way to change a key. It takes
+ * care of versions, memory accounting, snapshots and cached copies. Returns false if there is no memory or work budget
+ * for the change. The error then replaces whatever the command has replied so far. */
+bool key_modified(struct command_context *c, struct key *key);
+
+/* Deletes the key if it exists. Returns false as key_modified() does. */
+bool key_delete(struct command_context *c, struct key *key);
+
+/* Declares that the command's effect does not depend on the key's previous state, so that the node that sent it can
+ * cache the new value without having had the old one. */
+void key_overwritten(struct command_context *c);
+
+/* Returns true if `token` is the current lease to fill the key (CACHE.LEASE). Otherwise the reply has an error. */
+bool key_may_fill(struct command_context *c, slice_t name, uint64_t token);
+
+/* Gives a key that has no guard the floor of `resource`, into which the guards of long-deleted keys were folded. */
+void key_load_guard(struct command_context *c, struct key *key, slice_t resource);
+
+/* Returns the seconds since a client of this node used its cached copy of the key, or 0 if the command runs on a
+ * replica, which does not track reads. */
+uint32_t key_idle_seconds(const struct command_context *c, const struct key *key);
+
+/* Charges work that depends on the size of the data, in units of about a nanosecond. A command pays before it changes
+ * anything. Returns false, with an error in the reply, if the budget of its transaction or script is used up. */
+bool command_charge(struct command_context *c, uint64_t work);
+
+/* Checks that the budget has this much work left, without charging it. */
+bool command_can_afford(struct command_context *c, uint64_t work);
+
+/* Returns true if the command may write `name`, which is in another database. Otherwise the reply has an error. */
+bool key_may_cross_databases(struct command_context *c, slice_t name);
+
+/* --- Types of keys (key_types.c) */
+
+/* What the generic commands need to know about a type whose value is a handle. */
+struct key_type_info {
+    const char *name; /* the reply of TYPE and of OBJECT ENCODING */
+    /* Frees the object of a key that was deleted or overwritten, or has expired. */
+    void (*release)(struct node_group *g, slice_t handle);
+    /* Frees the objects of all keys of this type in the group. */
+    void (*release_all)(struct node_group *g);
+    /* Returns the bytes that all objects of the group count against CACHE_MEMORY. */
+    uint64_t (*total_bytes)(const struct node_group *g);
+    /* Returns the size of one object, for MEMORY USAGE. */
+    uint64_t (*bytes)(struct command_context *c, const struct key *key);
+    /* Tells the object that its key has been renamed. */
+    void (*renamed)(struct command_context *c, const struct key *key);
+    /* Stores a copy of `from` as `to`, which is open for writing. Returns false with an error in the reply. */
+    bool (*copy)(struct command_context *c, const struct key *from, struct key *to);
+};
+
+/* Returns the description of a type. Only `name` is set for KEY_ABSENT and KEY_STRING. */
+const struct key_type_info *key_type_info(enum key_type type);
+
+/* --- Arguments and errors (arguments.c). The functions that return false have put an error in the reply. */
+
+/* Replaces whatever the command has replied so far with an error. Always returns false. */
+bool command_error(struct command_context *c, const char *word, const char *fmt, ...)
+    __attribute__((format(printf, 3, 4)));
+bool command_syntax_error(struct command_context *c);
+bool command_arity_error(struct command_context *c);
+
+/* Parses a signed decimal number, as Redis does. */
+bool command_int(struct command_context *c, slice_t arg, int64_t *out);
+
+/* Checks that a string of this length may be stored or modified in place. */
+bool command_string_fits(struct command_context *c, uint64_t bytes);
+
+/* Appends the reply of "<name> HELP": a heading, these lines, and the lines about HELP itself. */
+void command_help(struct buf *reply, const char *name, const char *const *lines, uint32_t n);
+
+#endif

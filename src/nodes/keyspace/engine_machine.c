@@ -1,0 +1,133 @@
+/* Creates, snapshots and restores the replicated state of the command engine (engine_machine.h). */
+#include "nodes/keyspace/engine_machine.h"
+
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+/* The kinds of snapshot records, in order. Each deduplication table has its own kind, starting at REC_ORIGIN. */
+enum { REC_HEAD = 1, REC_ORIGIN, REC_END = REC_ORIGIN + DEDUP_TABLES };
+
+static void *create(struct node *n, uint32_t group)
+{
+    const struct bounds *bounds = n->opt.bounds;
+    struct engine_machine *m = xcalloc(1, sizeof *m);
+    (void)group;
+    m->no_dedup = consensus_is_bft(n->opt.protocol);
+    dedup_init(&m->dedup, n->hash_key, bound_of(bounds, BOUND_IDEM_MS), (uint32_t)bound_of(bounds, BOUND_IDEM_ENTRIES));
+    m->dedup.bounds = bounds;
+    dedup_join(&m->dedup, &m->snap_writer, 1, REC_ORIGIN);
+    return m;
+}
+
+static void destroy(void *machine)
+{
+    struct engine_machine *m = machine;
+    snap_abort(&m->snap_writer);
+    dedup_fini(&m->dedup);
+    record_reader_fini(&m->in);
+    free(m);
+}
+
+static uint64_t digest(const void *m)
+{
+    return ((const struct engine_machine *)m)->digest;
+}
+
+/* Resets the digest to 1, or leaves it 0, which marks an empty machine. */
+static void reset_digest(void *machine)
+{
+    struct engine_machine *m = machine;
+    m->digest = m->digest != 0;
+}
+
+static uint64_t state_hash(const void *m)
+{
+    return dedup_hash(&((const struct engine_machine *)m)->dedup);
+}
+
+static uint64_t snapshot_bytes(const void *m)
+{
+    return ((const struct engine_machine *)m)->dedup.n_records * sizeof(struct record);
+}
+
+static void begin_snapshot(void *machine, uint32_t version, struct buf *head, struct buf *files)
+{
+    struct engine_machine *m = machine;
+    (void)version, (void)head, (void)files;
+    snap_begin(&m->snap_writer, 0);
+    m->table = 0;
+    m->empty = m->digest == 0;
+    if (m->empty) {
+        return;
+    }
+    size_t at = record_begin(&m->snap_writer.out, REC_HEAD);
+    buf_put_u64(&m->snap_writer.out, m->now_ms);
+    buf_put_u64(&m->snap_writer.out, m->digest);
+    record_end(&m->snap_writer.out, at);
+}
+
+static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t *id)
+{
+    struct engine_machine *m = machine;
+    struct snap_writer *writer = &m->snap_writer;
+    *id = SERVICE_TRANSACTIONS;
+    while (writer->active && (m->empty || dedup_write(&m->dedup, m->table, bytes))) {
+        if (++m->table == DEDUP_TABLES || m->empty) {
+            if (!m->empty) {
+                record_end(&writer->out, record_begin(&writer->out, REC_END));
+            }
+            snap_end(writer);
+        }
+    }
+    return snap_drain(writer, bytes, out);
+}
+
+static void abort_snapshot(void *m)
+{
+    snap_abort(&((struct engine_machine *)m)->snap_writer);
+}
+
+/* Restores one record. The head must come first and only once, and nothing may follow the end record. */
+static bool load(void *arg, uint8_t kind, slice_t body)
+{
+    struct engine_machine *m = arg;
+    struct reader r = reader_of(body);
+    if (m->end || (kind == REC_HEAD) == m->head) {
+        return false;
+    }
+    if (kind == REC_HEAD) {
+        m->head = true;
+        m->now_ms = reader_u64(&r);
+        m->digest = reader_u64(&r);
+        return reader_done(&r);
+    }
+    m->end = kind == REC_END;
+    return m->end ? body.len == 0 : kind < REC_END && dedup_restore(&m->dedup, kind - REC_ORIGIN, body, m->now_ms);
+}
+
+static bool restore_piece(void *m, uint8_t id, slice_t bytes)
+{
+    (void)id;
+    return record_reader_feed(&((struct engine_machine *)m)->in, bytes, load, m);
+}
+
+static bool restore_end(void *machine)
+{
+    const struct engine_machine *m = machine;
+    return m->head == m->end && record_reader_done(&m->in);
+}
+
+const struct machine_ops ENGINE_MACHINE = {
+    .create = create,
+    .free = destroy,
+    .digest = digest,
+    .state_hash = state_hash,
+    .snapshot_bytes = snapshot_bytes,
+    .reset_digest = reset_digest,
+    .snapshot_begin = begin_snapshot,
+    .snapshot_step = step_snapshot,
+    .snapshot_abort = abort_snapshot,
+    .restore_piece = restore_piece,
+    .restore_end = restore_end,
+};

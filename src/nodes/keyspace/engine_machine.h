@@ -1,0 +1,34 @@
+/* The replicated state of the command engine. It remembers the replies to recent batches, so that a request which is
+ * resent after a change of leader is not applied twice (state_machine/dedup.h). */
+#ifndef SYN_NODES_KEYSPACE_ENGINE_MACHINE_H
+#define SYN_NODES_KEYSPACE_ENGINE_MACHINE_H
+
+#include "nodes/keyspace/engine_service.h"
+#include "nodes/node_state.h"
+#include "nodes/state_machine/dedup.h"
+#include "nodes/state_machine/snapshot_records.h"
+#include "nodes/state_machine/snapshot_writer.h"
+
+struct engine_machine {
+    struct dedup dedup;
+    struct snap_writer snap_writer;
+    uint8_t table; /* the deduplication table that the snapshot is writing */
+    bool empty;    /* true if no entry preceded the current snapshot */
+    /* The log time (the group's own clock) of the newest entry, and a digest of all entries and their replies. While
+     * the digest is 0 the snapshot is empty, so that releases without this machine can read the group's snapshot. */
+    uint64_t now_ms, digest;
+    struct record_reader in;
+    bool head, end; /* whether a restore has read the head record and the end record */
+    /* True under PBFT, where no replies are remembered: the protocol itself drops duplicates, and a faulty node could
+     * otherwise fill the memory with remembered replies. */
+    bool no_dedup;
+};
+
+extern const struct machine_ops ENGINE_MACHINE;
+
+static inline struct engine_machine *engine_machine(const struct node_group *g)
+{
+    return g->machine[SERVICE_TRANSACTIONS];
+}
+
+#endif

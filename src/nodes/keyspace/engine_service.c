@@ -1,0 +1,324 @@
+/* Connects the command engine to the node (service.h): admits batches at the leader, applies them exactly once, and
+ * serves those that only read.
+ *
+ * The engine's own state is the replies that it remembers for resent requests. Keys are in the cache's store. Under
+ * PBFT the protocol drops duplicates, so nothing is remembered, and each node replies to its own clients. */
+#include "nodes/keyspace/engine_service.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/cache_node/command_writes.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/client_queue.h"
+#include "nodes/keyspace/engine_machine.h"
+#include "nodes/keyspace/execution.h"
+#include "nodes/legacy/legacy.h"
+#include "utils/alloc.h"
+#include "utils/hash.h"
+
+#include <stdlib.h>
+
+static slice_t operation(slice_t payload)
+{
+    return slice_of(payload.ptr + 1, payload.len - 1);
+}
+
+/* --- Finding commands */
+
+static uint32_t name_slot(slice_t name)
+{
+    uint32_t hash = 0;
+    for (size_t i = 0; i < name.len; i++) {
+        hash = hash * 31 + (name.ptr[i] | 0x20u);
+    }
+    return hash % ENGINE_COMMAND_SLOTS;
+}
+
+/* The index is built on first use, because entries are replayed before the service is opened. */
+const struct command *engine_find_command(struct node *n, slice_t name)
+{
+    struct engine_node *e = engine_node(n);
+    const struct command *cmd;
+    for (uint32_t i = 0; !e->indexed && (cmd = command_at(i)) != NULL; i++) {
+        uint32_t at = name_slot(slice_str(cmd->name));
+        while (e->commands[at] != NULL) {
+            at = (at + 1) % ENGINE_COMMAND_SLOTS;
+        }
+        syn_assert(i < ENGINE_COMMAND_SLOTS / 2);
+        e->commands[at] = cmd->exec != NULL ? cmd : NULL;
+    }
+    e->indexed = true;
+    uint32_t at = name.len <= COMMAND_NAME_MAX ? name_slot(name) : 0;
+    while (e->commands[at] != NULL && !slice_ieq(name, e->commands[at]->name)) {
+        at = (at + 1) % ENGINE_COMMAND_SLOTS;
+    }
+    return e->commands[at];
+}
+
+/* --- The parts of a batch that other services look at */
+
+/* Appends the declared keys of all units, in the format of command_writes.h. */
+static void put_declared_keys(const struct batch *b, struct buf *out)
+{
+    struct reader units = reader_of(b->units);
+    for (struct unit u; batch_next_unit(&units, &u);) {
+        for (struct reader r = reader_of(u.keys); reader_left(&r) > 0;) {
+            buf_put_u8(out, (u.flags & UNIT_LINE) != 0);
+            buf_put_bytes(out, reader_bytes(&r));
+        }
+    }
+}
+
+/* Puts the batch's operations for a service into `payload`, as if they were a request of their own. Returns false if it
+ * has none, or if they are malformed, in which case the batch is refused when it is applied. */
+static bool service_request(const struct node *n, const struct batch *b, const struct service *s, struct buf *payload)
+{
+    struct reader units = reader_of(b->units);
+    struct buf part = {0};
+    struct unit u;
+    bool any = b->flags & BATCH_SERVICE_OPS && step_service(&(struct step){.service = s->id}) != NULL &&
+               batch_next_unit(&units, &u) && unit_service_part(n, &u, s, &part) && part.len > 0;
+    buf_clear(payload);
+    if (any) {
+        buf_put_u8(payload, s->id);
+        buf_append_slice(payload, buf_slice(&part));
+    }
+    buf_fini(&part);
+    return any;
+}
+
+bool engine_register_sessions(struct node *n, struct request *r)
+{
+    struct batch b;
+    struct buf payload = {0};
+    bool valid = batch_decode(operation(buf_slice(&r->payload)), &b), any = false;
+    services_each (s) {
+        if (valid && !any && service_request(n, &b, *s, &payload) && (*s)->txn_ops->register_missing != NULL) {
+            any = (*s)->txn_ops->register_missing(n, r, operation(buf_slice(&payload)));
+        }
+    }
+    buf_fini(&payload);
+    return any;
+}
+
+static bool authorize(const struct node_group *g, const struct applied_op *e)
+{
+    struct batch b;
+    struct buf payload = {0};
+    if (e->id != SERVICE_ENGINE) {
+        return legacy_transaction_authorize(g, e);
+    }
+    bool allowed = batch_decode(e->op, &b) && origin_is(b.req.origin, e->origin);
+    services_each (s) {
+        if (allowed && service_request(group_cache(g)->n, &b, *s, &payload)) {
+            struct applied_op part = *e;
+            part.id = (*s)->id;
+            part.op = operation(buf_slice(&payload));
+            allowed = (*s)->txn_ops->authorize(g, &part);
+        }
+    }
+    buf_fini(&payload);
+    return allowed;
+}
+
+/* --- Applying */
+
+/* Executes a batch that has not been applied before, and appends its reply. Returns false as execute_batch() does. */
+static bool execute_entry(struct execution *x, const struct batch *b, struct buf *reply)
+{
+    const struct applied_op *e = x->entry;
+    uint64_t work;
+    buf_put_u64(reply, e->index);
+    buf_put_u32(reply, 0);
+    size_t start = reply->len;
+    cache_commands_begin(x->g, e);
+    bool executed = execute_batch(x, b, reply, &work);
+    cache_commands_end(x->n, x->g);
+    le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
+    costly_add_work(x->n, work);
+    if (x->changed_cached_state && x->changed_services) {
+        settled_raise_barrier(x->g, e->index);
+    }
+    return executed;
+}
+
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    struct engine_machine *m = engine_machine(g);
+    struct batch b;
+    if (e->id != SERVICE_ENGINE) {
+        legacy_transaction_apply(n, g, e);
+        return;
+    }
+    if (g->cluster_version < FEATURE_ENGINE || !batch_decode(e->op, &b)) {
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+        return;
+    }
+    struct execution x = {.n = n, .g = g, .entry = e, .now_ms = e->time_ms, .wall_ms = b.wall_ms};
+    struct buf reply = {0}, declared = {0};
+    const struct record *remembered = NULL;
+    m->now_ms = e->time_ms;
+    if (!m->no_dedup) {
+        dedup_advance(&m->dedup, b.req, b.low, e->time_ms);
+        remembered = dedup_find(&m->dedup, b.req);
+    }
+    bool is_new = m->no_dedup || (remembered == NULL && !dedup_too_old(&m->dedup, b.req));
+    bool unregistered = is_new && !execute_entry(&x, &b, &reply);
+    if (unregistered) {
+        buf_clear(&reply); /* The same request comes again when the session is registered, and must be applied then. */
+    } else if (is_new && !m->no_dedup) {
+        dedup_add(&m->dedup, b.req, e->time_ms, 0, buf_slice(&reply));
+    }
+    m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));
+    if (group_cache(g)->home != NULL) {
+        put_declared_keys(&b, &declared);
+    }
+    struct command_writes writes = {.index = e->index,
+                                    .req = b.req,
+                                    .repeated = !is_new,
+                                    .declared = &declared,
+                                    .line_writes = buf_slice(&x.line_writes),
+                                    .other_writes = buf_slice(&x.other_writes),
+                                    .reply = &reply};
+    if (remembered != NULL) {
+        buf_append(&reply, remembered->reply, remembered->len);
+    }
+    cache_commands_applied(n, g, &writes);
+    if (unregistered) {
+        group_send_unregistered(n, g, b.req);
+    }
+    buf_fini(&reply);
+    buf_fini(&declared);
+    execution_fini(&x);
+}
+
+static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
+                               enum reply_kind *kind)
+{
+    struct batch b;
+    uint64_t work;
+    (void)kind;
+    if (rd->query.ptr[0] != SERVICE_ENGINE || !batch_decode(operation(buf_slice(&rd->query)), &b)) {
+        return QUERY_UNKNOWN;
+    }
+    /* Reads that are over this turn's budget wait, like entries. */
+    if (bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done)) {
+        reads_retry_later(n, rd);
+        return QUERY_LATER;
+    }
+    uint64_t now_ms = consensus_is_bft(n->opt.protocol) ? g->applied_time : group_log_now(n, g);
+    struct execution x = {.n = n, .g = g, .now_ms = now_ms, .wall_ms = n->wall_ms};
+    buf_put_u64(reply, g->applied);
+    buf_put_u32(reply, 0);
+    size_t start = reply->len;
+    execute_batch(&x, &b, reply, &work);
+    le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
+    costly_add_work(n, work + reply->len / 4);
+    execution_fini(&x);
+    return QUERY_DONE;
+}
+
+/* --- Admission at the leader */
+
+static uint8_t batch_flags(slice_t op)
+{
+    enum { FLAGS_AT = 4 * sizeof(uint64_t) };
+    return op.len > FLAGS_AT ? op.ptr[FLAGS_AT] : 0;
+}
+
+bool engine_batch_is_costly(const struct node_group *g, slice_t op)
+{
+    const struct node *n = group_cache(g)->n;
+    return (batch_flags(op) & BATCH_SCRIPTS && !cache_sm_scripts_must_wait(cache_machine(g))) ||
+           n->costly.done >= bound_of(n->opt.bounds, BOUND_COSTLY_WORK);
+}
+
+bool engine_batch_is_retryable(slice_t op)
+{
+    struct batch b;
+    struct unit u;
+    if (!batch_decode(op, &b)) {
+        return false;
+    }
+    struct reader units = reader_of(b.units);
+    return b.flags & BATCH_AWAITS_BUDGET || (batch_next_unit(&units, &u) && u.flags & UNIT_DECLARED_ONLY);
+}
+
+static enum space_need space_needed(slice_t payload)
+{
+    return payload.ptr[0] == SERVICE_ENGINE && batch_flags(operation(payload)) & BATCH_FREES ? SPACE_FREES
+                                                                                             : SPACE_CONSUMES;
+}
+
+static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
+                            enum forward_status *st)
+{
+    struct batch b;
+    struct buf scratch = {0};
+    if (a->payload.ptr[0] != SERVICE_ENGINE) {
+        return legacy_transaction_intercept(n, g, a, st);
+    }
+    bool waits = cluster_version_of(n, g) < FEATURE_ENGINE || !batch_decode(operation(a->payload), &b) ||
+                 (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
+    if (!waits && n->opt.cache_back) {
+        put_declared_keys(&b, &scratch);
+    }
+    waits = waits || !cache_commands_admit(n, g, buf_slice(&scratch));
+    *st = FORWARD_NOT_READY;
+    services_each (s) {
+        if (!waits && (*s)->intercept_write != NULL && service_request(n, &b, *s, &scratch)) {
+            waits = (*s)->intercept_write(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)}, st);
+        }
+    }
+    buf_fini(&scratch);
+    return waits;
+}
+
+static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
+{
+    struct batch b;
+    struct buf scratch = {0};
+    if (a->payload.ptr[0] != SERVICE_ENGINE) {
+        legacy_transaction_proposed(n, g, a);
+        return;
+    }
+    bool valid = batch_decode(operation(a->payload), &b);
+    syn_assert(valid);
+    struct dedup *dedup = &engine_machine(g)->dedup;
+    put_declared_keys(&b, &scratch);
+    cache_commands_proposed(n, g, a->from, buf_slice(&scratch),
+                            dedup_find(dedup, b.req) != NULL || dedup_too_old(dedup, b.req));
+    services_each (s) {
+        if ((*s)->write_proposed != NULL && service_request(n, &b, *s, &scratch)) {
+            (*s)->write_proposed(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)});
+        }
+    }
+    buf_fini(&scratch);
+}
+
+/* Any bytes are accepted here, because the receiver validates the reply while it parses it. */
+static struct reply_format reply_format(bool query, slice_t request)
+{
+    (void)query, (void)request;
+    return (struct reply_format){.text = "b*"};
+}
+
+const struct service ENGINE_SERVICE = {
+    .name = "transactions",
+    .id = SERVICE_TRANSACTIONS,
+    .extra_ids = {SERVICE_ENGINE},
+    .machine = &ENGINE_MACHINE,
+    .node_bytes = sizeof(struct engine_node),
+    .group_bytes = sizeof(struct engine_group),
+    .open = client_queues_open,
+    .close = client_queues_close,
+    .next_timer_ms = client_queues_deadline,
+    .authorize = authorize,
+    .apply = apply,
+    .space_needed = space_needed,
+    .intercept_write = intercept_write,
+    .write_proposed = write_proposed,
+    .query = query,
+    .reply_format = reply_format,
+};

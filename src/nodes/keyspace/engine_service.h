@@ -1,0 +1,34 @@
+/* What the node and the cache call in the command engine. */
+#ifndef SYN_NODES_KEYSPACE_ENGINE_SERVICE_H
+#define SYN_NODES_KEYSPACE_ENGINE_SERVICE_H
+
+#include "nodes/keyspace/unit.h"
+
+struct node;
+struct node_group;
+struct request;
+
+/* The service's own ID. Its other one is SERVICE_ENGINE. Before FEATURE_ENGINE it has only entries with this ID, which
+ * are transactions in an older format (legacy/transactions.h). */
+enum { SERVICE_TRANSACTIONS = 11 };
+
+/* Returns true if a batch, given without its first byte, must be scheduled like a script (replica/costly_entries.h). */
+bool engine_batch_is_costly(const struct node_group *g, slice_t op);
+
+/* Returns true if a leader that refuses the batch with FORWARD_NOT_READY may only be waiting for the script budget or
+ * for the owners of keys. */
+bool engine_batch_is_retryable(slice_t op);
+
+/* Registers the sessions that the batch in `r` uses with its group, and sends it again. Returns false if it has none.
+ */
+bool engine_register_sessions(struct node *n, struct request *r);
+
+/* Sends the commands that clients have queued (client_queue.c). Returns true if it sent any. */
+bool engine_flush(struct node *n);
+
+/* The callbacks of cache_sm_options for keys whose value is a handle (key_types.c). `group` is a struct node_group. */
+void key_types_release(void *group, uint8_t type, slice_t handle);
+void key_types_release_all(void *group);
+uint64_t key_types_bytes(void *group);
+
+#endif

@@ -1,0 +1,365 @@
+/* Executes batches: checks the conditions of each unit, runs its steps in order, and enforces the budgets of a unit and
+ * of the whole batch (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
+#include "nodes/keyspace/execution.h"
+
+#include "nodes/cache_node/group_cache.h"
+#include "utils/hash.h"
+
+enum {
+    UNIT_WORK = 64 * 1000 * 1000,
+    /* A batch starts no further unit after this much work. */
+    BATCH_WORK = 16 * 1000 * 1000,
+    /* The results of a batch must fit into one frame. A unit that may write starts only while they are small, and its
+     * replies are limited. A read outside the log can simply be repeated if its reply does not fit. */
+    BATCH_REPLY_BYTES = 256 * 1024,
+    UNIT_REPLY_BYTES = LIMIT_FRAME_BYTES / 4 * 3,
+    /* A client's further units wait after this many bytes, until its node has seen that the client reads them. */
+    CLIENT_REPLY_BYTES = 1024 * 1024,
+    WRITE_FILTER_BITS = 4096,
+};
+
+void execute_command(struct command_context *c)
+{
+    c->reply_start = c->reply->len;
+    c->now_ms = c->run->now_ms;
+    c->wall_ms = c->run->wall_ms;
+    c->cmd->exec(c);
+}
+
+void execution_use_service(struct execution *x, uint8_t service)
+{
+    x->current.services |= 1u << service;
+    x->current.changed = x->changed_services = true;
+    x->current.reversible = false;
+}
+
+void execution_fini(struct execution *x)
+{
+    buf_fini(&x->keys_read);
+    buf_fini(&x->line_writes);
+    buf_fini(&x->other_writes);
+}
+
+/* --- Steps */
+
+const struct service *step_service(const struct step *s)
+{
+    const struct service *service = service_by_id(s->service);
+    return service != NULL && service->id == s->service && service->txn_ops != NULL && !service->cached_remotely
+               ? service
+               : NULL;
+}
+
+bool unit_service_part(const struct node *n, const struct unit *u, const struct service *service, struct buf *part)
+{
+    struct reader r = reader_of(u->steps);
+    bool valid = true;
+    for (struct step s; valid && step_next(&r, &s);) {
+        if (s.kind == STEP_SERVICE_OP && s.service == service->id) {
+            valid = service->txn_ops->add_op(n, part, s.query, s.bytes);
+        }
+    }
+    return valid && r.ok;
+}
+
+static struct applied_op service_op(const struct execution *x, uint8_t service, const struct buf *part)
+{
+    struct applied_op op = *x->entry;
+    op.id = service;
+    op.op = buf_slice(part);
+    return op;
+}
+
+/* Appends the length-prefixed reply of a lock or queue operation. */
+static void run_service_op(struct execution *x, const struct step *s, struct buf *out)
+{
+    const struct txn_ops *ops = step_service(s)->txn_ops;
+    struct buf part = {0};
+    ops->add_op(x->n, &part, s->query, s->bytes);
+    struct applied_op op = service_op(x, s->service, &part);
+    execution_use_service(x, s->service);
+    ops->apply(x->n, x->g, &op, out);
+    buf_fini(&part);
+}
+
+/* Returns the row for a step, or NULL if no node of this release would have sent the step. */
+static const struct command *step_command(const struct execution *x, const struct step *s)
+{
+    struct reader r = reader_of(s->bytes);
+    const struct command *cmd = engine_find_command(x->n, reader_bytes(&r));
+    bool valid = cmd != NULL && command_arity_ok(cmd, s->argc) && !(cmd->traits & TRAIT_SCRIPTS_ONLY) &&
+                 (x->entry != NULL || cmd->flags & CMD_READ) && (s->large_arg == 0 || cmd->flags & CMD_LONG_ARG) &&
+                 (!(cmd->traits & TRAIT_RUNS_SCRIPT) || (x->entry != NULL && x->current.unit->flags & UNIT_SCRIPTS));
+    return valid ? cmd : NULL;
+}
+
+static void run_command(struct execution *x, const struct command *cmd, const struct step *s, struct buf *out)
+{
+    struct step_arguments args;
+    step_arguments_init(&args, s);
+    uint8_t flags = x->current.unit->flags;
+    struct command_context c = {.cmd = cmd,
+                                .argv = args.argv,
+                                .argc = s->argc,
+                                .reply = out,
+                                .db = s->db,
+                                .proto = flags & UNIT_RESP3 ? 3 : 2,
+                                .large_arg = s->large_arg,
+                                .nested = flags & UNIT_TRANSACTION,
+                                .run = x};
+    x->current.large_stored = false;
+    x->current.reversible &= !(cmd->traits & TRAIT_RUNS_SCRIPT);
+    execute_command(&c);
+    if (s->large_arg != 0 && !x->current.large_stored) {
+        cache_sm_discard_large(cache_machine(x->g), args.argv[s->large_arg]);
+    }
+    step_arguments_fini(&args);
+}
+
+/* --- The conditions of a transaction */
+
+static enum unit_status refuse(struct buf *out, const char *word, const char *text)
+{
+    resp_error(out, word, "%s", text);
+    return UNIT_REFUSED;
+}
+
+static enum unit_status refuse_malformed(struct buf *out)
+{
+    return refuse(out, "ERR", "the request is malformed: nothing was done, check that all nodes run the same release");
+}
+
+static enum unit_status refuse_exhausted(enum exhausted what, struct buf *out)
+{
+    if (what == EXHAUSTED_MEMORY) {
+        return refuse(out, "OOM",
+                      "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
+    }
+    return refuse(out, "LIMIT",
+                  what == EXHAUSTED_WORK
+                      ? "the transaction would go through more than 64 MiB of values: nothing was done, do it in parts"
+                      : "the replies would have more than 3 MiB: nothing was done, read less at a time");
+}
+
+/* Returns true if the command has the option "FENCE resource token", and its key has seen a newer token. */
+static bool is_fenced(const struct execution *x, const struct command *cmd, const struct step *s)
+{
+    struct step_arguments args;
+    struct name_range range = {0};
+    bool fenced = false;
+    step_arguments_init(&args, s);
+    while (!fenced && command_next_names(cmd, args.argv, s->argc, &range)) {
+        uint64_t token;
+        if (range.no_db_prefix && range.at + 1 < s->argc && digits_u64(args.argv[range.at + 1], &token)) {
+            fenced = cache_sm_is_fenced(cache_machine(x->g), args.argv[1], args.argv[range.at], token);
+        }
+    }
+    step_arguments_fini(&args);
+    return fenced;
+}
+
+static enum unit_status check_services(struct execution *x, uint32_t services, struct buf *out)
+{
+    enum unit_status status = UNIT_DONE;
+    for (; services != 0 && status == UNIT_DONE; services &= services - 1) {
+        const struct service *service = service_by_id((uint8_t)__builtin_ctz(services));
+        struct buf part = {0};
+        if (!unit_service_part(x->n, x->current.unit, service, &part)) {
+            status = refuse_malformed(out);
+        } else {
+            struct applied_op op = service_op(x, service->id, &part);
+            enum txn_verdict verdict = service->txn_ops->validate(x->g, &op, out);
+            status = verdict == TXN_OK ? UNIT_DONE : verdict == TXN_UNREGISTERED ? UNIT_UNREGISTERED : UNIT_REFUSED;
+        }
+        buf_fini(&part);
+    }
+    return status;
+}
+
+/* Decides, before anything changes, whether the transaction may run. */
+static enum unit_status check_transaction(struct execution *x, const struct batch *b, struct buf *out)
+{
+    struct reader r = reader_of(x->current.unit->steps);
+    struct cache_sm *store = cache_machine(x->g);
+    uint32_t services = 0, commands = 0;
+    uint64_t growth = 0;
+    bool changed = false, fenced = false;
+    for (struct step s; step_next(&r, &s);) {
+        const struct command *cmd = s.kind == STEP_COMMAND ? step_command(x, &s) : NULL;
+        commands += s.kind != STEP_WATCH;
+        if (s.kind == STEP_WATCH) {
+            changed = changed || cache_sm_changed_since(store, s.bytes, x->now_ms, s.index, s.was);
+        } else if (cmd != NULL) {
+            fenced = fenced || (cmd->names[1].no_db_prefix && is_fenced(x, cmd, &s));
+            growth += cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY ? s.bytes.len : 0;
+        } else if (s.kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && x->entry != NULL && step_service(&s)) {
+            services |= 1u << s.service;
+        } else {
+            return refuse_malformed(out);
+        }
+    }
+    if (!r.ok || commands > LIMIT_TRANSACTION_COMMANDS) {
+        return refuse_malformed(out);
+    }
+    enum unit_status status = check_services(x, services, out);
+    if (status != UNIT_DONE || changed) {
+        return status != UNIT_DONE ? status : UNIT_WATCH_FAILED;
+    }
+    if (fenced) {
+        return refuse(out, "FENCED",
+                      "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
+                      "was done");
+    }
+    return growth == 0 || cache_sm_has_room(store, growth) ? UNIT_DONE : refuse_exhausted(EXHAUSTED_MEMORY, out);
+}
+
+/* --- Units */
+
+static enum unit_status run_transaction(struct execution *x, const struct batch *b, struct buf *out)
+{
+    struct unit_state *u = &x->current;
+    struct reader r = reader_of(u->unit->steps);
+    size_t start = out->len;
+    enum unit_status status = check_transaction(x, b, out);
+    u->reversible = true;
+    for (struct step s; status == UNIT_DONE && step_next(&r, &s);) {
+        size_t at = out->len;
+        if (s.kind == STEP_SERVICE_OP) {
+            run_service_op(x, &s, out);
+        } else if (s.kind == STEP_COMMAND) {
+            buf_put_u32(out, 0);
+            run_command(x, step_command(x, &s), &s, out);
+            if (out->len - start > UNIT_REPLY_BYTES && out->len - at > 64) {
+                u->exhausted = EXHAUSTED_REPLY;
+                out->len = at + sizeof(uint32_t);
+                resp_error(out, "LIMIT", "executed, but the replies exceed 3 MiB");
+            }
+            le32_put(out->ptr + at, (uint32_t)(out->len - at - sizeof(uint32_t)));
+        }
+        if (u->exhausted != EXHAUSTED_NOTHING && (u->reversible || !u->changed)) {
+            out->len = start;
+            status = refuse_exhausted(u->exhausted, out);
+        }
+    }
+    undo_log_end(x, status != UNIT_DONE);
+    return status;
+}
+
+static enum unit_status run_single(struct execution *x, struct buf *out)
+{
+    struct unit_state *u = &x->current;
+    struct reader r = reader_of(u->unit->steps);
+    struct step s;
+    size_t start = out->len;
+    const struct command *cmd = step_next(&r, &s) && s.kind == STEP_COMMAND ? step_command(x, &s) : NULL;
+    if (cmd == NULL || !reader_done(&r)) {
+        return refuse_malformed(out);
+    }
+    u->reversible = cmd->traits & TRAIT_GROWS && cmd->last_key != cmd->first_key;
+    run_command(x, cmd, &s, out);
+    undo_log_end(x, u->reversible && u->exhausted != EXHAUSTED_NOTHING);
+    if (out->len - start > UNIT_REPLY_BYTES) {
+        out->len = start;
+        resp_error(out, "LIMIT", "the reply would have more than 3 MiB: read less at a time");
+    }
+    return UNIT_DONE;
+}
+
+static void finish_services(struct execution *x)
+{
+    for (uint32_t left = x->current.services; left != 0; left &= left - 1) {
+        const struct txn_ops *ops = service_by_id((uint8_t)__builtin_ctz(left))->txn_ops;
+        if (ops->finish != NULL) {
+            ops->finish(x->n, x->g, x->entry);
+        }
+    }
+}
+
+/* Appends the result of a unit, and returns its status. The unit is executed only if `status` is UNIT_DONE. */
+static enum unit_status run_unit(struct execution *x, const struct batch *b, enum unit_status status, struct buf *out)
+{
+    struct unit_state *u = &x->current;
+    size_t start = out->len, body = start + 1 + sizeof(uint32_t);
+    buf_put_u8(out, 0);
+    buf_put_u32(out, 0);
+    buf_clear(&x->keys_read);
+    if (status == UNIT_DONE) {
+        status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, out);
+        finish_services(x);
+    }
+    out->ptr[start] = (uint8_t)status;
+    le32_put(out->ptr + start + 1, (uint32_t)(out->len - body));
+    if (u->unit->flags & UNIT_LINE) {
+        bool repeatable = status == UNIT_DONE && out->len > body && out->ptr[body] != '-' && !u->needs_store;
+        buf_put_u8(out, !repeatable     ? LINE_OUTCOME_UNKNOWN
+                        : u->overwrites ? LINE_OUTCOME_OVERWRITE
+                                        : LINE_OUTCOME_REPEAT);
+        buf_put_u64(out, u->version);
+        buf_put_u64(out, u->changed ? x->entry->index : u->version);
+    }
+    if (u->unit->flags & UNIT_TRACKED) {
+        /* A single byte is no valid list. It makes the client's node invalidate everything. */
+        buf_put_bytes(out, x->keys_read.len <= BATCH_REPLY_BYTES ? buf_slice(&x->keys_read) : SLICE_LIT("*"));
+    }
+    return status;
+}
+
+/* All changes of an entry have the same version. A node therefore cannot compute a key's state from its own UNIT_LINE
+ * writes if another unit of the entry changed that key too. This marks their results. */
+static void mark_shared_lines(const struct execution *x, const struct batch *b, struct buf *results, size_t start)
+{
+    uint64_t filter[WRITE_FILTER_BITS / 64] = {0};
+    for (struct reader r = reader_of(buf_slice(&x->other_writes)); reader_left(&r) > 0;) {
+        uint64_t bit = hash_bytes(0, reader_bytes(&r)) % WRITE_FILTER_BITS;
+        filter[bit / 64] |= UINT64_C(1) << bit % 64;
+    }
+    struct reader units = reader_of(b->units), r = reader_of(slice_of(results->ptr + start, results->len - start));
+    struct unit_result result;
+    for (struct unit u; batch_next_unit(&units, &u) && unit_result_next(&r, u.flags, &result);) {
+        struct reader keys = reader_of(u.keys);
+        uint64_t bit = u.flags & UNIT_LINE ? hash_bytes(0, reader_bytes(&keys)) % WRITE_FILTER_BITS : 0;
+        if (u.flags & UNIT_LINE && filter[bit / 64] >> bit % 64 & 1) {
+            results->ptr[result.body.ptr + result.body.len - results->ptr] = LINE_OUTCOME_UNKNOWN;
+        }
+    }
+}
+
+bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work)
+{
+    struct reader r = reader_of(b->units);
+    size_t start = results->len, client_start = start;
+    bool batch_full = false, client_waits = false, has_lines = false;
+    *work = 0;
+    for (struct unit u; batch_next_unit(&r, &u);) {
+        size_t at = results->len;
+        if (u.flags & UNIT_NEW_CLIENT) {
+            client_start = at;
+            client_waits = false;
+        }
+        batch_full |= *work > BATCH_WORK || (x->entry != NULL && at - start > BATCH_REPLY_BYTES);
+        enum unit_status status = UNIT_DONE;
+        if (batch_full || client_waits || at - client_start > CLIENT_REPLY_BYTES) {
+            status = UNIT_DEFERRED;
+        } else if (u.flags & UNIT_SCRIPTS && cache_sm_scripts_must_wait(cache_machine(x->g))) {
+            status = UNIT_AWAITS_BUDGET;
+        }
+        /* Storing the unit's own arguments is free, because the size of an entry limits them. */
+        x->current = (struct unit_state){.unit = &u, .work_left = UNIT_WORK + (int64_t)u.steps.len / 4};
+        status = run_unit(x, b, status, results);
+        if (status == UNIT_UNREGISTERED) {
+            return false;
+        }
+        if (x->entry == NULL && at > start && results->len - start > UNIT_REPLY_BYTES && status == UNIT_DONE) {
+            results->len = at;
+            status = run_unit(x, b, UNIT_DEFERRED, results);
+            batch_full = true;
+        }
+        client_waits = status >= UNIT_DEFERRED;
+        has_lines |= (u.flags & UNIT_LINE) != 0;
+        *work += x->current.work_left < UNIT_WORK ? (uint64_t)(UNIT_WORK - x->current.work_left) : 0;
+    }
+    if (has_lines && x->other_writes.len > 0) {
+        mark_shared_lines(x, b, results, start);
+    }
+    return true;
+}

@@ -1,0 +1,86 @@
+/* The state of the engine while it executes a batch on a replica, or one command on a cached copy. Functions for plain
+ * keys do not need this header. Streams, scripts, locks and queues do, because their data lies outside the key table.
+ */
+#ifndef SYN_NODES_KEYSPACE_EXECUTION_H
+#define SYN_NODES_KEYSPACE_EXECUTION_H
+
+#include "nodes/keyspace/engine.h"
+#include "nodes/keyspace/unit.h"
+#include "nodes/service.h"
+#include "utils/list.h"
+#include "utils/map.h"
+
+/* The limit that a command has run into. */
+enum exhausted { EXHAUSTED_NOTHING, EXHAUSTED_MEMORY, EXHAUSTED_WORK, EXHAUSTED_REPLY };
+
+/* What the engine knows about the unit that it is executing. It is reset for each unit. */
+struct unit_state {
+    const struct unit *unit; /* NULL on a cached copy */
+    int64_t work_left;
+    enum exhausted exhausted;
+    bool changed; /* the unit has had an effect */
+    /* True while the undo log can take back all of the unit's effects, which then are changes to small strings. */
+    bool reversible;
+    bool overwrites;   /* see key_overwritten() */
+    bool needs_store;  /* the command used something that a cached copy does not have */
+    bool large_stored; /* the command's large argument became the value of a key */
+    uint64_t version;  /* the version that the last opened key had */
+    uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
+    uint32_t calls;    /* the number of commands that the unit's scripts have called */
+};
+
+/* The previous states of the keys that a reversible unit has changed. */
+struct undo_log {
+    struct map by_name;
+    struct list records;
+    size_t bytes;
+};
+
+struct execution {
+    struct node *n;
+    struct node_group *g;
+    /* The entry that is being applied. It is NULL for a read outside the log, and on a cached copy. */
+    const struct applied_op *entry;
+    uint64_t now_ms, wall_ms;
+
+    /* If `line` is set, the command's only key is this cached copy, and a change is described in `line_change`. */
+    const struct cache_item *line;
+    struct cache_change *line_change;
+
+    struct unit_state current;
+    struct undo_log undo;
+    struct buf keys_read; /* by the current unit, if it is UNIT_TRACKED */
+
+    /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
+    struct buf line_writes, other_writes;
+    /* If both are set, a lock grant or a message could reveal the batch while old values are still cached. */
+    bool changed_cached_state, changed_services;
+};
+
+/* Returns the row of a command that has an `exec` function, or NULL. The result is the same on every replica. */
+const struct command *engine_find_command(struct node *n, slice_t name);
+
+/* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */
+void execute_command(struct command_context *c);
+
+/* Executes the units of a batch in order, and appends their results. Returns false, having done nothing, if the batch
+ * needs a session that the group does not know. *work receives the work that the commands have done. */
+bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work);
+
+/* Announces that the current unit changes the state of a service directly, which cannot be undone. The service's
+ * txn_ops.finish is called when the unit ends. */
+void execution_use_service(struct execution *x, uint8_t service);
+
+/* Returns the service of a STEP_SERVICE_OP, or NULL if it takes no part in transactions. */
+const struct service *step_service(const struct step *s);
+
+/* Appends the unit's operations for `service` as one part (txn_ops.add_op). Returns false if one of them is invalid. */
+bool unit_service_part(const struct node *n, const struct unit *u, const struct service *service, struct buf *part);
+
+/* Restores the keys in the undo log if `restore` is true, and empties the log (key_access.c). */
+void undo_log_end(struct execution *x, bool restore);
+
+/* Frees the buffers of an execution. */
+void execution_fini(struct execution *x);
+
+#endif

@@ -1,0 +1,24 @@
+/* Expiry arguments, as SET, GETEX and the EXPIRE family take them (expire.c). */
+#ifndef SYN_NODES_KEYSPACE_EXPIRY_H
+#define SYN_NODES_KEYSPACE_EXPIRY_H
+
+#include "nodes/keyspace/engine.h"
+
+/* The expiry option of SET or GETEX. */
+struct expiry_option {
+    enum { EXPIRY_OMITTED, EXPIRY_EX, EXPIRY_PX, EXPIRY_EXAT, EXPIRY_PXAT, EXPIRY_KEEPTTL, EXPIRY_PERSIST } kind;
+    slice_t amount;
+    int64_t deadline_ms; /* set by expiry_option_resolve(), on the clock of the context; 0 if there is no amount */
+};
+
+/* Consumes the option at argv[*i] and its amount. Returns false if it is no expiry option, lacks its amount, or
+ * contradicts an earlier one. */
+bool expiry_option_parse(const struct command_context *c, uint32_t *i, struct expiry_option *e);
+
+/* Checks the amount and computes the deadline. Returns false with an error in the reply. */
+bool expiry_option_resolve(struct command_context *c, struct expiry_option *e);
+
+/* Gives the key this deadline, or makes it absent if the deadline has passed. The caller calls key_modified(). */
+void key_set_deadline(const struct command_context *c, struct key *key, int64_t deadline_ms);
+
+#endif

@@ -1,0 +1,308 @@
+/* Opens and modifies keys for command functions, either in a group's store or in one cached copy. It also keeps the
+ * undo log, with which a transaction or a command on several keys is taken back when it runs into a limit. */
+#include "nodes/keyspace/execution.h"
+
+#include "nodes/cache_node/doors/cache_door.h"
+#include "utils/alloc.h"
+#include "utils/assert.h"
+#include "utils/database.h"
+#include "utils/hash.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    UNDO_BYTES_MAX = 16 * 1024 * 1024,
+    COPY_BYTES_PER_WORK = 4, /* Copying and hashing a value costs one unit of work for this many bytes. */
+};
+
+bool command_charge(struct command_context *c, uint64_t work)
+{
+    struct unit_state *u = &c->run->current;
+    if (u->work_left < 0 || work > (uint64_t)u->work_left) {
+        u->exhausted = EXHAUSTED_WORK;
+        return command_error(c, "LIMIT",
+                             "the transaction or script has processed too much data: this command was not executed, "
+                             "split the work into parts");
+    }
+    u->work_left -= (int64_t)work;
+    return true;
+}
+
+bool command_can_afford(struct command_context *c, uint64_t work)
+{
+    bool affordable = command_charge(c, work);
+    c->run->current.work_left += affordable ? (int64_t)work : 0;
+    return affordable;
+}
+
+bool key_may_cross_databases(struct command_context *c, slice_t name)
+{
+    if (c->in_script) {
+        return command_error(c, "ERR", "a script can copy and move keys only within its own database");
+    }
+    return cache_group(c->run->n, name) == c->run->g->id ||
+           command_error(c, "CROSSGROUP", "the databases live in different groups: nothing was done");
+}
+
+/* --- Opening */
+
+/* Ends a command that cannot run on a cached copy. The caller discards the error and sends the command to the leader.
+ */
+static bool leave_line(struct command_context *c)
+{
+    c->run->current.needs_store = true;
+    return command_error(c, "ERR", "the command cannot run on a cached copy");
+}
+
+static bool read_item(struct command_context *c, struct key *key, struct cache_item *item)
+{
+    struct execution *x = c->run;
+    if (x->line == NULL) {
+        x->current.version = cache_sm_read(cache_machine(x->g), key->name, c->now_ms, item, &key->position);
+        x->current.needs_store |= item->exists && item->type != 0;
+        return true;
+    }
+    *item = *x->line;
+    item->exists = item->exists && (item->expire_ms == 0 || item->expire_ms > c->now_ms);
+    return item->exists || !item->other || leave_line(c);
+}
+
+static bool open_key(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
+{
+    struct cache_item item;
+    *key = (struct key){.name = name};
+    if (name.len > LIMIT_KEY_BYTES) {
+        size_t prefix = c->db != 0 ? name.len - database_name(name).len : 0;
+        return command_error(c, "ERR", "the key has %zu bytes, the most is %zu", name.len - prefix,
+                             LIMIT_KEY_BYTES - prefix);
+    }
+    if (!read_item(c, key, &item)) {
+        return false;
+    }
+    key->guard = item.guard;
+    key->token = item.token;
+    if (item.exists) {
+        key->type = KEY_STRING + item.type;
+        key->value = item.value;
+        key->large = item.large;
+        key->expire_ms = item.expire_ms;
+    }
+    return key->type == KEY_ABSENT || expected == KEY_ANY || key->type == expected ||
+           command_error(c, "WRONGTYPE", "Operation against a key holding the wrong kind of value");
+}
+
+/* Appends a name to a list unless it is already the last one, which keeps the list short for a loop over one key. */
+static void note_key(struct buf *list, slice_t name)
+{
+    size_t bytes = sizeof(uint32_t) + name.len;
+    const uint8_t *last = list->len >= bytes ? list->ptr + list->len - bytes : NULL;
+    if (last == NULL || le32_get(last) != name.len || !slice_eq(slice_of(last + sizeof(uint32_t), name.len), name)) {
+        buf_put_bytes(list, name);
+    }
+}
+
+static void note_write(struct execution *x, slice_t name)
+{
+    buf_put_bytes(x->current.unit->flags & UNIT_LINE ? &x->line_writes : &x->other_writes, name);
+}
+
+bool key_open_read(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
+{
+    const struct unit *unit = c->run->current.unit;
+    if (unit != NULL && unit->flags & UNIT_TRACKED && c->cmd->flags & CMD_READ && name.len <= LIMIT_KEY_BYTES) {
+        note_key(&c->run->keys_read, name);
+    }
+    return open_key(c, name, expected, key);
+}
+
+bool key_open_write(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
+{
+    struct execution *x = c->run;
+    if (!open_key(c, name, expected, key)) {
+        return false;
+    }
+    /* Even a write that finds nothing to do, such as DEL of an absent key, says that the source of the key has changed.
+     * It ends the lease to fill the key, and the clients that wait for that lease must notice. */
+    if (x->line == NULL && !(c->cmd->traits & TRAIT_EXPIRY_ONLY) && cache_sm_end_fill(cache_machine(x->g), name)) {
+        note_write(x, name);
+    }
+    return true;
+}
+
+bool key_may_fill(struct command_context *c, slice_t name, uint64_t token)
+{
+    c->run->current.needs_store = true;
+    return c->run->line != NULL ? leave_line(c) : cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply);
+}
+
+void key_load_guard(struct command_context *c, struct key *key, slice_t resource)
+{
+    struct execution *x = c->run;
+    if (x->line == NULL && key->guard.len == 0) {
+        key->token = cache_sm_fence_floor(cache_machine(x->g), key->name, resource);
+        key->guard = key->token > 0 ? resource : SLICE_NONE;
+        x->current.needs_store |= key->token > 0;
+    }
+}
+
+void key_overwritten(struct command_context *c)
+{
+    c->run->current.overwrites = true;
+}
+
+uint32_t key_idle_seconds(const struct command_context *c, const struct key *key)
+{
+    const struct execution *x = c->run;
+    return x->line != NULL ? cacher_idle_s(cache_here(x->n)->cacher, x->g->id, key->name) : 0;
+}
+
+/* --- The undo log */
+
+struct undo_record {
+    struct map_node by_name;
+    struct list link;
+    slice_t name;
+    struct cache_item item;
+    uint8_t bytes[]; /* the name, the value and the guard */
+};
+
+static bool record_has_name(const struct map_node *node, const void *name)
+{
+    return slice_eq(CONTAINER_OF(node, struct undo_record, by_name)->name, *(const slice_t *)name);
+}
+
+static slice_t copy_bytes(uint8_t **to, slice_t from)
+{
+    slice_t copy = slice_of(*to, from.len);
+    if (from.len > 0) {
+        memcpy(*to, from.ptr, from.len);
+    }
+    *to += from.len;
+    return copy;
+}
+
+/* Records the state of a key before the unit first changes it. Returns false if the change cannot be undone. */
+static bool undo_log_add(struct execution *x, const struct key *key)
+{
+    struct cache_item item;
+    struct store_position position;
+    cache_sm_read(cache_machine(x->g), key->name, x->now_ms, &item, &position);
+    if (key->type > KEY_STRING || key->large || item.type != 0 || item.large) {
+        return false;
+    }
+    uint64_t hash = hash_bytes(x->n->hash_key, key->name);
+    if (x->undo.bytes == 0) {
+        map_init(&x->undo.by_name);
+        list_init(&x->undo.records);
+    } else if (map_find(&x->undo.by_name, hash, &key->name, record_has_name) != NULL) {
+        return true;
+    }
+    /* The size decides what replicas do, so it must not depend on the size of a struct. */
+    size_t bytes = key->name.len + item.value.len + item.guard.len;
+    struct undo_record *r = xmalloc(sizeof *r + bytes);
+    uint8_t *at = r->bytes;
+    r->name = copy_bytes(&at, key->name);
+    r->item = item;
+    r->item.value = copy_bytes(&at, item.value);
+    r->item.guard = copy_bytes(&at, item.guard);
+    map_insert(&x->undo.by_name, &r->by_name, hash);
+    list_push_back(&x->undo.records, &r->link);
+    x->undo.bytes += bytes + 1;
+    return x->undo.bytes <= UNDO_BYTES_MAX;
+}
+
+void undo_log_end(struct execution *x, bool restore)
+{
+    if (x->undo.bytes == 0) {
+        return;
+    }
+    list_each_safe (it, &x->undo.records) {
+        struct undo_record *r = CONTAINER_OF(it, struct undo_record, link);
+        if (restore && x->current.changed) {
+            cache_sm_write(cache_machine(x->g), r->name, &r->item, NULL, STORE_UNBOUNDED);
+            note_write(x, r->name);
+        }
+        map_remove(&x->undo.by_name, &r->by_name);
+        free(r);
+    }
+    map_fini(&x->undo.by_name);
+    x->undo.bytes = 0;
+}
+
+/* --- Modifying */
+
+static void modify_line(struct execution *x, const struct key *key)
+{
+    struct cache_change *change = x->line_change;
+    bool same_value = x->line->exists && key->value.ptr == x->line->value.ptr && key->value.len == x->line->value.len;
+    change->kind = key->type == KEY_ABSENT ? CACHE_DELETE : same_value ? CACHE_EXPIRE : CACHE_PUT;
+    change->expire_ms = key->expire_ms;
+    change->large = key->large;
+    if (change->kind == CACHE_PUT) {
+        buf_reserve(&change->value, key->value.len + 1);
+        buf_append_slice(&change->value, key->value);
+    }
+    change->guarded = key->token != x->line->token || !slice_eq(key->guard, x->line->guard);
+    change->guard = key->guard;
+    change->token = key->token;
+}
+
+static bool modify_store(struct command_context *c, struct key *key)
+{
+    struct execution *x = c->run;
+    struct unit_state *u = &x->current;
+    bool exists = key->type != KEY_ABSENT;
+    struct cache_item item = {.exists = exists, .guard = key->guard, .token = key->token};
+    if (exists) {
+        item.type = (uint8_t)(key->type - KEY_STRING);
+        item.value = key->value;
+        item.large = key->large;
+        item.expire_ms = key->expire_ms;
+    }
+    syn_assert(x->entry != NULL && c->cmd->flags & CMD_WRITE);
+    if (exists && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
+        return false;
+    }
+    bool reversible = u->reversible && undo_log_add(x, key);
+    /* A unit that can no longer be taken back may exceed the memory limit a little, so that it is not left half done.
+     */
+    unsigned flags = !(c->cmd->traits & TRAIT_GROWS) ? STORE_UNBOUNDED : u->changed && !u->reversible ? STORE_SLACK : 0;
+    flags |= (key->moved ? STORE_MOVED : 0) | (key->filled ? STORE_FILLED : 0);
+    enum store_result result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags);
+    if (result == STORE_NO_MEMORY) {
+        u->exhausted = EXHAUSTED_MEMORY;
+        return command_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
+    }
+    if (result == STORE_PARTS_MISSING) {
+        return command_error(c, "BUSY",
+                             "parts of the value are not in memory any more: nothing was done, send it again");
+    }
+    u->changed = true;
+    u->reversible = reversible;
+    u->large_stored |= item.large;
+    /* A cached copy of another type records only that the key exists. */
+    x->changed_cached_state |= key->type <= KEY_STRING || result == STORE_CREATED;
+    note_write(x, key->name);
+    return true;
+}
+
+bool key_modified(struct command_context *c, struct key *key)
+{
+    if (c->run->line == NULL) {
+        return modify_store(c, key);
+    }
+    modify_line(c->run, key);
+    return true;
+}
+
+bool key_delete(struct command_context *c, struct key *key)
+{
+    if (key->type == KEY_ABSENT) {
+        return true;
+    }
+    key->type = KEY_ABSENT;
+    key->large = false;
+    key->expire_ms = 0;
+    return key_modified(c, key);
+}

@@ -1,0 +1,34 @@
+/* Lists the types of keys, and passes the store's notifications about handles on to them. */
+#include "nodes/keyspace/engine.h"
+#include "nodes/keyspace/engine_service.h"
+
+static const struct key_type_info ABSENT = {.name = "none"}, STRING = {.name = "string"}, STREAM = {.name = "stream"};
+static const struct key_type_info *const TYPES[KEY_ANY] = {&ABSENT, &STRING, &STREAM};
+
+const struct key_type_info *key_type_info(enum key_type type)
+{
+    return TYPES[type];
+}
+
+void key_types_release(void *group, uint8_t type, slice_t handle)
+{
+    TYPES[KEY_STRING + type]->release(group, handle);
+}
+
+void key_types_release_all(void *group)
+{
+    for (enum key_type type = KEY_STRING + 1; type < KEY_ANY; type++) {
+        if (TYPES[type]->release_all != NULL) {
+            TYPES[type]->release_all(group);
+        }
+    }
+}
+
+uint64_t key_types_bytes(void *group)
+{
+    uint64_t bytes = 0;
+    for (enum key_type type = KEY_STRING + 1; type < KEY_ANY; type++) {
+        bytes += TYPES[type]->total_bytes != NULL ? TYPES[type]->total_bytes(group) : 0;
+    }
+    return bytes;
+}

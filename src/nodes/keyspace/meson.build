@@ -1,0 +1,18 @@
+service_files += files(
+  'arguments.c',
+  'bitmaps.c',
+  'client_queue.c',
+  'engine_door.c',
+  'engine_machine.c',
+  'engine_service.c',
+  'execute.c',
+  'expire.c',
+  'key_access.c',
+  'key_types.c',
+  'keys.c',
+  'line_command.c',
+  'object.c',
+  'set.c',
+  'strings.c',
+  'unit.c',
+)

@@ -1,0 +1,166 @@
+/* Implements the commands that examine values: OBJECT, MEMORY and LCS. */
+#include "nodes/keyspace/engine_door.h"
+
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/string_value.h"
+#include "utils/number.h"
+
+static bool unknown_subcommand(struct command_context *c)
+{
+    return command_error(c, "ERR", "unknown subcommand '%.*s'. Try %s HELP.",
+                         c->argv[1].len < LIMIT_ERROR_ECHO_BYTES ? (int)c->argv[1].len : LIMIT_ERROR_ECHO_BYTES,
+                         (const char *)c->argv[1].ptr, c->cmd->name);
+}
+
+static bool wrong_arity(struct command_context *c, const char *command, const char *subcommand)
+{
+    return command_error(c, "ERR", "wrong number of arguments for '%s|%s' command", command, subcommand);
+}
+
+/* Returns the encoding that Redis would choose for a value that SET has stored. */
+static const char *encoding_of(const struct key *key)
+{
+    enum { EMBSTR_BYTES_MAX = 44 };
+    int64_t number;
+    if (key->type != KEY_STRING) {
+        return key_type_info(key->type)->name;
+    }
+    return string_length(key) > EMBSTR_BYTES_MAX ? "raw" : number_parse(key->value, &number) ? "int" : "embstr";
+}
+
+static void object_help(struct command_context *c)
+{
+    static const char *const LINES[] = {
+        "ENCODING <key>",
+        "    Return the kind of internal representation used in order to store the value",
+        "    associated with a <key>.",
+        "FREQ <key>",
+        "    Return the access frequency index of the <key>. The returned integer is",
+        "    proportional to the logarithm of the recent access frequency of the key.",
+        "IDLETIME <key>",
+        "    Return the idle time of the <key>, that is the approximated number of",
+        "    seconds elapsed since the last access to the key.",
+        "REFCOUNT <key>",
+        "    Return the number of references of the value associated with the specified",
+        "    <key>.",
+    };
+    command_help(c->reply, "OBJECT", LINES, sizeof LINES / sizeof LINES[0]);
+}
+
+static void object_command(struct command_context *c)
+{
+    enum { ENCODING, REFCOUNT, IDLETIME, FREQ, HELP, UNKNOWN };
+    static const char *const SUBCOMMANDS[] = {"encoding", "refcount", "idletime", "freq", "help"};
+    struct key key;
+    unsigned sub = ENCODING;
+    while (sub < UNKNOWN && !slice_ieq(c->argv[1], SUBCOMMANDS[sub])) {
+        sub++;
+    }
+    if (sub == UNKNOWN) {
+        unknown_subcommand(c);
+    } else if (c->argc != (sub == HELP ? 2 : 3)) {
+        wrong_arity(c, "object", SUBCOMMANDS[sub]);
+    } else if (sub == HELP) {
+        object_help(c);
+    } else if (!key_open_read(c, c->argv[2], KEY_ANY, &key)) {
+        return;
+    } else if (key.type == KEY_ABSENT) {
+        resp_null(c->reply);
+    } else if (sub == ENCODING) {
+        resp_bulk_str(c->reply, encoding_of(&key));
+    } else if (sub == FREQ) {
+        command_error(c, "ERR",
+                      "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when "
+                      "switching between policies at runtime LRU and LFU data will take some time to adjust.");
+    } else {
+        resp_int(c->reply, sub == REFCOUNT ? 1 : key_idle_seconds(c, &key));
+    }
+}
+
+static void memory_usage(struct command_context *c)
+{
+    /* The overhead of a key, including the allocator's (docs/internals/cache.md, "Bounds"). */
+    enum { KEY_BYTES = 52, EXPIRING_KEY_BYTES = 85 };
+    struct key key;
+    int64_t samples = 0;
+    bool valid = c->argc >= 3 || wrong_arity(c, "memory", "usage");
+    for (uint32_t i = 3; i < c->argc && valid; i += 2) {
+        valid = ((slice_ieq(c->argv[i], "SAMPLES") && i + 1 < c->argc) || command_syntax_error(c)) &&
+                command_int(c, c->argv[i + 1], &samples) && (samples >= 0 || command_syntax_error(c));
+    }
+    if (!valid || !key_open_read(c, c->argv[2], KEY_ANY, &key)) {
+        return;
+    }
+    if (key.type == KEY_ABSENT) {
+        resp_null(c->reply);
+        return;
+    }
+    uint64_t bytes = key.type == KEY_STRING ? string_length(&key) : key_type_info(key.type)->bytes(c, &key);
+    resp_int(c->reply, (int64_t)(bytes + key.name.len + (key.expire_ms != 0 ? EXPIRING_KEY_BYTES : KEY_BYTES)));
+}
+
+static void memory_command(struct command_context *c)
+{
+    static const char *const LINES[] = {
+        "DOCTOR",
+        "    Return memory problems reports.",
+        "PURGE",
+        "    Attempt to purge dirty pages for reclamation by the allocator.",
+        "USAGE <key> [SAMPLES <count>]",
+        "    Return memory in bytes used by <key> and its value. Nested values are",
+        "    sampled up to <count> times (default: 5, 0 means sample all).",
+    };
+    if (slice_ieq(c->argv[1], "USAGE")) {
+        memory_usage(c);
+    } else if (slice_ieq(c->argv[1], "DOCTOR") && c->argc == 2) {
+        resp_bulk_str(c->reply, "Nothing to report.");
+    } else if (slice_ieq(c->argv[1], "PURGE") && c->argc == 2) {
+        resp_simple(c->reply, "OK"); /* The allocator returns free memory by itself. */
+    } else if (slice_ieq(c->argv[1], "HELP") && c->argc == 2) {
+        command_help(c->reply, "MEMORY", LINES, sizeof LINES / sizeof LINES[0]);
+    } else {
+        unknown_subcommand(c);
+    }
+}
+
+static void lcs_command(struct command_context *c)
+{
+    enum { WORK_PER_PAIR = 4 };
+    struct lcs_options options;
+    struct key a, b;
+    if (!key_open_read(c, c->argv[1], KEY_ANY, &a) || !key_open_read(c, c->argv[2], KEY_ANY, &b)) {
+        return;
+    }
+    if (a.type > KEY_STRING || b.type > KEY_STRING) {
+        command_error(c, "ERR", "The specified keys must contain string values");
+        return;
+    }
+    /* Beyond a million pairs, lcs_reply() refuses at once. */
+    uint64_t pairs = (a.value.len + 1) * (b.value.len + 1);
+    if (lcs_options_of(c->argv + 3, c->argc - 3, &options, c->reply) && string_is_editable(c, &a) &&
+        string_is_editable(c, &b) && command_charge(c, pairs <= LIMIT_VALUE_BYTES ? pairs * WORK_PER_PAIR : 0)) {
+        lcs_reply(a.value, b.value, &options, c->reply);
+    }
+}
+
+/* Keys of different groups are read one by one, and compared at the client's node. */
+static void handle_lcs(struct call *c)
+{
+    if (c->transaction != NULL || cache_group(c->n, c->argv[1]) == cache_group(c->n, c->argv[2])) {
+        engine_handle(c);
+    } else if (engine_may_split(c)) {
+        cache_join_lcs(c);
+    }
+}
+
+static const struct command ROWS[] = {
+    {"LCS", -3, KEY_READ, handle_lcs, "string", "Finds the longest common subsequence of two strings.",
+     "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1), lcs_command},
+    {"OBJECT", -2, KEY_READ, engine_handle, "generic", "Shows how the value of a key is stored.",
+     "<ENCODING | REFCOUNT | IDLETIME | FREQ> key | HELP", "0.3.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1), object_command,
+     TRAIT_CACHED | TRAIT_NO_TOUCH},
+    {"MEMORY", -2, CMD_READ | CMD_TXN_OK, engine_handle, "server", "Estimates the memory that a key uses.",
+     "<USAGE key [SAMPLES count] | DOCTOR | PURGE | HELP>", "0.1.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1), memory_command,
+     TRAIT_CACHED | TRAIT_NO_TOUCH},
+};
+const struct command_table object_rows = COMMAND_TABLE(ROWS);
