@@ -154,10 +154,13 @@ def test_a_transaction_above_the_work_limit_is_refused():
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', '{a}1', 'x' * 1000000)
-        for words in (('BITCOUNT', '{a}1'), ('APPEND', '{a}1', 'x'), ('SETBIT', '{a}1', 7, 1), ('COPY', '{a}1', '{a}2', 'REPLACE')):
-            got = together(client, *[words] * 300)
+        for commands in ([('BITCOUNT', '{a}1')], [('APPEND', '{a}1', 'x')], [('SETBIT', '{a}1', 7, 1), ('SETBIT', '{a}1', 7, 0)],
+                         [('COPY', '{a}1', '{a}2', 'REPLACE')]):
+            before = client.cmd('MGET', '{a}1', '{a}2')
+            got = together(client, *commands * 300)
             assert isinstance(got, RespError) and got.word == 'LIMIT', got
-            assert len(together(client, *[words] * 10)) == 10
+            assert client.cmd('MGET', '{a}1', '{a}2') == before
+            assert len(together(client, *commands * 10)) == 10 * len(commands)
 
 
 def test_a_long_bitmap_needs_its_room_once():

@@ -245,6 +245,13 @@ bool engine_may_split(struct call *c)
            may_begin(c, c->n->opt.cache_back || (!(c->cmd->flags & CMD_WRITE) && !client_queue_is_busy(c->conn)));
 }
 
+/* Checks that a command like MSET has a value for each key, without which a value could be taken for a key. */
+static bool has_whole_pairs(struct call *c, const struct engine_call *e)
+{
+    return e->cmd->key_step != 2 || e->argc % 2 == 1 ||
+           command_arity_error(&(struct command_context){.cmd = e->cmd, .reply = c->reply});
+}
+
 static bool keys_are_valid(struct call *c, const struct engine_call *e, const struct command_keys *keys)
 {
     if (keys->several_groups && keys->too_long.len == 0) {
@@ -294,7 +301,7 @@ void engine_submit(struct call *c, const struct engine_call *e)
     struct command_keys keys = find_keys(n, e, NULL);
     if (!n->doors->use_engine) {
         call_error(c, "LOADING", ENGINE_UNAVAILABLE_TEXT);
-    } else if (!keys_are_valid(c, e, &keys)) {
+    } else if (!has_whole_pairs(c, e) || !keys_are_valid(c, e, &keys)) {
         syn_assert(e->join == NULL);
     } else if (keys.n == 0 && e->cmd->traits & TRAIT_CACHED) {
         run_here(c, e);
@@ -335,10 +342,6 @@ void engine_handle_keys(struct call *c)
     struct engine_call e = engine_call_of(c);
     struct command_keys keys = find_keys(c->n, &e, NULL);
     bool values = c->cmd->key_step == 2, gets = strcmp(c->cmd->name, "MGET") == 0;
-    if (values && c->argc % 2 == 0) {
-        call_error(c, "ERR", "wrong number of arguments for 'mset' command");
-        return;
-    }
     bool fits = !c->large || c->argc <= LIMIT_TRANSACTION_COMMANDS;
     size_t bytes = 0;
     for (uint32_t i = 1; i < c->argc && fits; i++) {
@@ -348,7 +351,7 @@ void engine_handle_keys(struct call *c)
                   keys.n <= LIMIT_ATOMIC_KEYS;
     if (!keys.several_groups && (c->transaction != NULL || atomic || (keys.n == 1 && !gets))) {
         engine_submit(c, &e);
-    } else if (cache_key_ok(c, keys.too_long) && engine_may_split(c)) {
+    } else if (has_whole_pairs(c, &e) && cache_key_ok(c, keys.too_long) && engine_may_split(c)) {
         cache_each_key(c,
                        gets     ? JOIN_ARRAY
                        : values ? JOIN_OK

@@ -13,6 +13,7 @@ enum {
      * replies are limited. A read outside the log can simply be repeated if its reply does not fit. */
     BATCH_REPLY_BYTES = 256 * 1024,
     UNIT_REPLY_BYTES = LIMIT_FRAME_BYTES / 4 * 3,
+    SHORT_REPLY_BYTES = 64,
     /* A client's further units wait after this many bytes, until its node has seen that the client reads them. */
     CLIENT_REPLY_BYTES = 1024 * 1024,
     WRITE_FILTER_BITS = 4096,
@@ -229,19 +230,28 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         } else if (s.kind == STEP_COMMAND) {
             buf_put_u32(out, 0);
             run_command(x, step_command(x, &s), &s, out);
-            if (out->len - start > UNIT_REPLY_BYTES && out->len - at > 64) {
-                u->exhausted = EXHAUSTED_REPLY;
-                out->len = at + sizeof(uint32_t);
-                resp_error(out, "LIMIT", "executed, but the replies exceed 3 MiB");
-            }
-            le32_put(out->ptr + at, (uint32_t)(out->len - at - sizeof(uint32_t)));
+        } else {
+            continue;
         }
+        /* The reply to a lock or queue write is short, and the client's node needs it in its own format. */
+        if (out->len - start > UNIT_REPLY_BYTES && out->len - at > SHORT_REPLY_BYTES &&
+            (s.kind == STEP_COMMAND || s.query)) {
+            u->exhausted = EXHAUSTED_REPLY;
+            out->len = at + sizeof(uint32_t);
+            resp_error(out, "LIMIT", "executed, but the replies exceed 3 MiB");
+        }
+        le32_put(out->ptr + at, (uint32_t)(out->len - at - sizeof(uint32_t)));
         if (u->exhausted != EXHAUSTED_NOTHING && (u->reversible || !u->changed)) {
             out->len = start;
             status = refuse_exhausted(u->exhausted, out);
         }
     }
     undo_log_end(x, status != UNIT_DONE);
+    if (out->len - start > LIMIT_FRAME_BYTES - 3 * BATCH_REPLY_BYTES / 2) {
+        out->len = start;
+        return refuse(out, "LIMIT",
+                      "all of the transaction was done, but its replies are too large: read less at a time");
+    }
     return status;
 }
 
