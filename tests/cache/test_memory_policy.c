@@ -1,6 +1,9 @@
 /* Tests the arithmetic by which groups share CACHE_MEMORY, alone and in a model in which bounds take effect late. */
 #include "../utils/test.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/machine/cache_sm.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/cache_node/memory_policy.h"
 
 enum { GROUPS = 6, MIB = 1024 * 1024 };
@@ -123,6 +126,27 @@ static void test_sum_when_writes_take_all_they_can(void **state)
     }
 }
 
+static uint64_t stream_bytes(void *arg)
+{
+    return *(const uint64_t *)arg;
+}
+
+static void test_streams_count_as_use(void **state)
+{
+    (void)state;
+    uint64_t streams = 600;
+    struct cache_sm *store = cache_sm_new(&(struct cache_sm_options){.memory_bytes = 1000,
+                                                                     .dedup_ms = 1000,
+                                                                     .dedup_count = 100,
+                                                                     .external_bytes = stream_bytes,
+                                                                     .other_arg = &streams});
+    cache_sm_set_version(store, FEATURE_ENGINE);
+    assert_int_equal(cache_sm_usage(store).bytes, 600);
+    assert_true(cache_sm_has_room(store, 400));
+    assert_false(cache_sm_has_room(store, 401));
+    cache_sm_free(store);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -131,6 +155,7 @@ int main(void)
         cmocka_unit_test(test_bulk_load_gets_everything_and_gives_it_back),
         cmocka_unit_test(test_sum_when_all_groups_fill),
         cmocka_unit_test(test_sum_when_writes_take_all_they_can),
+        cmocka_unit_test(test_streams_count_as_use),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -106,6 +106,7 @@ def expired_guards_do_not_fill_memory(policy):
                 names = [f'{i}:' + 'k' * 1000 for i in range(first, first + 100)]
                 client.send(b''.join(encode('SET', name, 'v', 'PX', 1, 'FENCE', resource, 50) for name in names))
                 assert [client.cmd_reply() for _ in names] == ['OK'] * len(names)
+            client.cmd('CACHE.FLUSH')  # Guards in dirty copies would not be counted yet.
             wait_for('the guards to be folded', lambda: used(cluster.nodes[0]) <= MIB // 16)
 
             oldest = '0:' + 'k' * 1000

@@ -24,7 +24,7 @@ void cache_counts(const struct node *n, struct cache_counts *out)
         }
     }
     if (n->cluster_version >= FEATURE_ENGINE) {
-        out->memory.bytes += memory_sharing_directory_bytes(n);
+        out->memory.bytes = memory_sharing_used_bytes(n);
         out->memory.bound = n->opt.cache_memory_bytes;
     }
 }

@@ -65,6 +65,11 @@ uint64_t memory_sharing_directory_bytes(const struct node *n)
     return smaller(bytes, n->opt.cache_memory_bytes / DIRECTORY_SHARE);
 }
 
+uint64_t memory_sharing_used_bytes(const struct node *n)
+{
+    return node_usage(n).bytes + memory_sharing_directory_bytes(n);
+}
+
 /* --- Reports */
 
 static void send_report(struct node *n, struct node_group *g, uint64_t others_bytes)
@@ -148,7 +153,7 @@ static void propose_bound(struct node *n, struct node_group *g, uint64_t bound)
 /* Proposes the bounds that are wrong by more than `ignored` bytes, and sends the reports that are due. */
 static void update_bounds(struct node *n, uint64_t ignored)
 {
-    uint64_t total = node_usage(n).bytes + memory_sharing_directory_bytes(n);
+    uint64_t total = memory_sharing_used_bytes(n);
     cache_here(n)->memory_reported = false;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];

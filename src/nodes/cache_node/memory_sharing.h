@@ -35,4 +35,7 @@ void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from
 /* Returns the memory that this node reserves for the directories of the groups that share memory by use. */
 uint64_t memory_sharing_directory_bytes(const struct node *n);
 
+/* Returns everything that this node counts against CACHE_MEMORY, including that reservation. */
+uint64_t memory_sharing_used_bytes(const struct node *n);
+
 #endif

@@ -253,7 +253,7 @@ void sm_set_bound(struct cache_sm *m, uint64_t bytes)
 {
     m->bound = bytes;
     sm_stale_fit(m);
-    if (m->cluster_version >= FEATURE_ENGINE) {
+    if (m->cluster_version >= FEATURE_ENGINE && m->stales.n > 0) {
         sm_has_room(m, 0, 1); /* Last values give way to the keys of other groups too. */
     }
 }
@@ -272,9 +272,15 @@ static uint64_t directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t
     return m->bound == 0 || cost < m->bound / DIRECTORY_SHARE ? cost : m->bound / DIRECTORY_SHARE;
 }
 
+/* Returns the bytes of the objects, such as streams, to which keys hold handles. */
+static uint64_t external_bytes(const struct cache_sm *m)
+{
+    return m->cluster_version >= FEATURE_ENGINE && m->opt.external_bytes != NULL ? m->opt.external_bytes(m->opt.other_arg) : 0;
+}
+
 struct cache_usage cache_sm_usage(const struct cache_sm *m)
 {
-    struct cache_usage usage = {.bytes = m->stats.bytes + m->fills.bytes + m->larges.bytes};
+    struct cache_usage usage = {.bytes = m->stats.bytes + m->fills.bytes + m->larges.bytes + external_bytes(m)};
     if (m->cluster_version >= FEATURE_ENGINE && m->opt.directory_keys > 0) {
         usage.directory_keys = m->stats.keys;
         usage.directory_bytes = m->stats.keys * DIRECTORY_ENTRY_BYTES + m->key_bytes;
@@ -287,7 +293,7 @@ bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
     if (m->bound == 0 || m->has_room || new_cost <= old_cost) {
         return true;
     }
-    uint64_t need = m->stats.bytes - old_cost + new_cost, most = m->bound + m->beyond;
+    uint64_t need = m->stats.bytes + external_bytes(m) - old_cost + new_cost, most = m->bound + m->beyond;
     bool adds_key = old_cost == 0;
     need += directory_cost(m, m->stats.keys + adds_key, m->key_bytes + (adds_key ? LIMIT_KEY_BYTES : 0));
     while (need + m->fills.bytes + m->stales.bytes + m->larges.bytes > most && (sm_stale_give_way(m) || sm_large_evict_oldest(m))) {
