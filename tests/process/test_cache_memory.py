@@ -6,7 +6,7 @@ from test_cache_coherence import clients_of, settled
 OOM = "OOM command not allowed when used memory > 'maxmemory'."
 GROUPS = 4
 SMALL = {**CALM, 'GROUPS': str(GROUPS), 'CACHE_MEMORY': '1mb', 'CACHE_LEASE': '500'}
-VALUE = 'x' * 10000
+VALUE = 'x' * 39000
 
 
 def refused(client, *command):
@@ -34,7 +34,7 @@ def test_cache_memory_is_bounded():
         count = fill(clients[0], 't')
         assert limit * 0.95 < count * len(VALUE) < limit, f'{count} values of {len(VALUE)} bytes in {limit}'
         for i, client in enumerate(clients):
-            for command in (('SET', '{t}new', VALUE), ('APPEND', '{t}0', VALUE), ('SETRANGE', '{t}1', 20000, 'y'), ('MSETNX', '{t}m', VALUE, '{t}n', VALUE)):
+            for command in (('SET', '{t}new', VALUE), ('APPEND', '{t}0', VALUE), ('SETRANGE', '{t}1', 2 * len(VALUE), 'y'), ('MSETNX', '{t}m', VALUE, '{t}n', VALUE)):
                 refused(client, *command)
             seen = len(client.cmd('GET', '{t}0')), client.cmd('STRLEN', '{t}1'), client.cmd('EXISTS', '{t}new')
             assert seen == (len(VALUE), len(VALUE), 0), f'n{i + 1}: {seen}'

@@ -136,6 +136,8 @@ def test_accounting_is_close_to_resident_memory():
         with node.client(timeout=60) as client:
             for first in range(0, 400 * BATCH, BATCH):
                 retry(set_batch, client, first)
+                # MSET leaves no cached copies. Reading the keys fills the directory, for which memory is reserved.
+                retry(client.cmd, 'MGET', *(f'key:{i:012}' for i in range(first, first + BATCH)))
         counted, resident = node.metric('synaxis_cache_memory_bytes'), (node.memory_kib() - before) * 1024
         assert 0.75 * resident < counted < 1.25 * resident, f'{counted // MIB} MiB counted, {resident // MIB} resident'
 
