@@ -210,12 +210,19 @@ bool account_check_fast_hash(const struct access_account *a, slice_t password)
     return matches;
 }
 
+const struct access_catalogue *access_catalogue_of(const struct node *n)
+{
+    struct access_node *state = access_node(n);
+    state->catalogue = state->catalogue != NULL ? state->catalogue : access_catalogue_new();
+    return state->catalogue;
+}
+
 void accounts_open(struct node *n)
 {
     struct access_node *state = access_node(n);
     list_init(&state->accounts);
     list_init(&state->updates);
-    state->catalogue = access_catalogue_new();
+    access_catalogue_of(n);
     node_entropy(n, state->mac_key, sizeof state->mac_key);
     state->default_account = account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
     state->loaded = access_is_loaded(n);

@@ -66,6 +66,8 @@ struct access_node {
 
 /* Returns the private memory of the access service. */
 struct access_node *access_node(const struct node *n);
+/* Returns the command catalogue. It may be called while the log is replayed, before the service is opened. */
+const struct access_catalogue *access_catalogue_of(const struct node *n);
 /* Returns the newest user table that this node has: that of its replica of group 0, or one that the leader sent. */
 const struct access_table *access_table_of(const struct node *n);
 /* Stores an encoded table that the leader of group 0 has sent. Returns false, and ignores it, if it is malformed or

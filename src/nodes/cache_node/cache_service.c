@@ -12,7 +12,7 @@
 #include "nodes/cache_node/cache_authorize.h"
 #include "nodes/cache_node/other_types.h"
 #include "nodes/cache_node/script_budget.h"
-#include "nodes/cache_node/script_calls.h"
+#include "nodes/legacy/script_calls.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/legacy/cache_txn_ops.h"
 #include "nodes/scripts/scripts.h"

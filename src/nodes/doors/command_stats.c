@@ -16,6 +16,29 @@ void command_stats_record(struct node *n, const struct door_slot *s, bool failed
     }
 }
 
+/* The server's own words have fixed places. Words that scripts invent take the others, until none is left. */
+void error_stats_record(struct doors *d, slice_t error)
+{
+    char word[sizeof d->errors[0].word] = {0};
+    size_t len = 0;
+    for (; len + 1 < error.len && len + 1 < sizeof word && error.ptr[len + 1] > ' '; len++) {
+        word[len] = error.ptr[len + 1] == ':' || error.ptr[len + 1] == '#' ? '_' : (char)error.ptr[len + 1];
+    }
+    /* As in Redis, an error without a short first word counts as ERR. */
+    if (len == 0 || len + 1 == error.len || error.ptr[len + 1] != ' ') {
+        strcpy(word, "ERR");
+    }
+    enum error_word known;
+    uint32_t at = error_find(slice_str(word), &known) ? known : ERROR_WORD_COUNT;
+    for (; at < sizeof d->errors / sizeof d->errors[0]; at++) {
+        if (d->errors[at].count == 0 || strcmp(d->errors[at].word, word) == 0) {
+            memcpy(d->errors[at].word, word, sizeof word);
+            d->errors[at].count++;
+            return;
+        }
+    }
+}
+
 void info_commandstats(struct node *n, struct buf *b)
 {
     const struct doors *d = n->doors;
@@ -36,11 +59,11 @@ void info_commandstats(struct node *n, struct buf *b)
 
 void info_errorstats(struct node *n, struct buf *b)
 {
+    const struct doors *d = n->doors;
     buf_append_str(b, "# Errorstats\r\n");
-    for (uint32_t i = 0; i < ERROR_WORD_COUNT; i++) {
-        if (n->doors->errors[i] > 0) {
-            buf_printf(b, "errorstat_%s:count=%llu\r\n", error_word((enum error_word)i),
-                       (unsigned long long)n->doors->errors[i]);
+    for (uint32_t i = 0; i < sizeof d->errors / sizeof d->errors[0]; i++) {
+        if (d->errors[i].count > 0) {
+            buf_printf(b, "errorstat_%s:count=%llu\r\n", d->errors[i].word, (unsigned long long)d->errors[i].count);
         }
     }
 }

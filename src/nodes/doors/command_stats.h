@@ -15,6 +15,9 @@ struct command_stats {
 /* Counts the reply that fills a slot. Does nothing if no command has begun in that slot. */
 void command_stats_record(struct node *n, const struct door_slot *s, bool failed);
 
+/* Counts a RESP error by its first word. */
+void error_stats_record(struct doors *d, slice_t error);
+
 /* Implements CONFIG RESETSTAT: zeroes the command and error statistics, and the totals of connections and commands. */
 void command_stats_reset(struct doors *d);
 

@@ -84,10 +84,10 @@ static void count_refusal(struct node *n, slice_t error)
                 {ERROR_NOAUTH, REFUSED_NOAUTH},
                 {ERROR_BUSY, REFUSED_BUSY}};
     enum error_word word;
+    error_stats_record(n->doors, error);
     if (!error_find(error, &word)) {
         return;
     }
-    n->doors->errors[word]++;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (rows[i].word == word) {
             metrics_refused(&n->metrics, rows[i].reason);

@@ -11,45 +11,42 @@
 #include "utils/hash_ring.h"
 
 /* Returns an upper bound on the total size of the command's names with their prefixes. */
-static size_t names_bytes(const struct call *c)
+static size_t names_bytes(const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
     struct name_range range = {0};
     size_t bytes = 0;
-    while (command_next_names(c->cmd, c->argv, c->argc, &range)) {
+    while (command_next_names(cmd, argv, argc, &range)) {
         for (uint32_t i = 0; i < range.n; i++) {
-            bytes += DATABASE_PREFIX_MAX + c->argv[range.at + i * range.step].len;
+            bytes += DATABASE_PREFIX_MAX + argv[range.at + i * range.step].len;
         }
     }
     return bytes;
 }
 
-/* Points c->argv to a copy in which the names have their database prefix. An empty topic or resource name stays empty,
- * so that the handler refuses it. */
-static void prefix_names(struct call *c)
+const slice_t *database_prefix_names(const struct command *cmd, const slice_t *argv, uint32_t argc, uint32_t database,
+                                     struct buf *names, struct buf *array)
 {
-    struct doors *d = c->n->doors;
     struct name_range range = {0};
     uint8_t prefix[DATABASE_PREFIX_MAX];
-    size_t n = database_prefix(c->conn->db, prefix);
-    buf_clear(&d->stored_names);
-    buf_clear(&d->stored_argv);
+    size_t n = database_prefix(database, prefix);
+    buf_clear(names);
+    buf_clear(array);
     /* Reserve everything now, because the new arguments point into this buffer. */
-    buf_reserve(&d->stored_names, names_bytes(c) + 1);
-    buf_append(&d->stored_argv, c->argv, c->argc * sizeof *c->argv);
-    slice_t *argv_copy = (slice_t *)(void *)d->stored_argv.ptr;
-    while (command_next_names(c->cmd, c->argv, c->argc, &range)) {
+    buf_reserve(names, names_bytes(cmd, argv, argc) + 1);
+    buf_append(array, argv, argc * sizeof *argv);
+    slice_t *argv_copy = (slice_t *)(void *)array->ptr;
+    while (command_next_names(cmd, argv, argc, &range)) {
         for (uint32_t i = 0; i < range.n; i++) {
             slice_t *arg = &argv_copy[range.at + i * range.step];
-            size_t at = d->stored_names.len;
+            size_t at = names->len;
             if (!range.no_db_prefix && (arg->len > 0 || range.kind == NAME_KEY)) {
-                buf_append(&d->stored_names, prefix, n);
-                buf_append_slice(&d->stored_names, *arg);
-                *arg = slice_of(d->stored_names.ptr + at, n + arg->len);
+                buf_append(names, prefix, n);
+                buf_append_slice(names, *arg);
+                *arg = slice_of(names->ptr + at, n + arg->len);
             }
         }
     }
-    c->argv = argv_copy;
-    c->placed = false; /* c->place was computed for the name without its prefix. */
+    return argv_copy;
 }
 
 void call_run(struct call *c)
@@ -60,7 +57,9 @@ void call_run(struct call *c)
     }
     const slice_t *original = c->argv;
     conn_slot(c->conn, c->slot)->reply_names = c->cmd->names[0].reply_names;
-    prefix_names(c);
+    c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->conn->db, &c->n->doors->stored_names,
+                                    &c->n->doors->stored_argv);
+    c->placed = false; /* c->place was computed for the name without its prefix. */
     c->cmd->fn(c);
     c->argv = original;
     door_buf_used(&c->n->doors->stored_names);
@@ -140,15 +139,20 @@ static bool strip(struct prefix_stripper *s, const char *reply_names)
     return ok;
 }
 
-slice_t reply_strip_db_prefix(struct node *n, const struct door_slot *slot, slice_t reply)
+slice_t database_strip_reply(uint32_t database, const char *reply_names, slice_t reply, struct buf *out)
 {
-    struct prefix_stripper s = {.r = reader_of(reply), .out = &n->doors->stripped_reply, .database = slot->db};
+    struct prefix_stripper s = {.r = reader_of(reply), .out = out, .database = database};
     bool error = reply.len > 0 && reply.ptr[0] == '-';
-    if (!error && slot->reply_names == NULL) {
+    if (!error && reply_names == NULL) {
         return reply;
     }
-    door_buf_used(s.out);
-    return strip(&s, error ? REPLY_NAMES_STRINGS : slot->reply_names) ? buf_slice(s.out) : reply;
+    door_buf_used(out);
+    return strip(&s, error ? REPLY_NAMES_STRINGS : reply_names) ? buf_slice(out) : reply;
+}
+
+slice_t reply_strip_db_prefix(struct node *n, const struct door_slot *slot, slice_t reply)
+{
+    return database_strip_reply(slot->db, slot->reply_names, reply, &n->doors->stripped_reply);
 }
 
 slice_t name_strip_db_prefix(const struct conn *c, slice_t stored)

@@ -56,7 +56,7 @@ struct doors {
     uint32_t table_mask;
     bool use_engine;                           /* false while the table has the rows of legacy/ (commands_choose) */
     struct command_stats *stats; /* command_stats.h */
-    uint64_t errors[ERROR_WORD_COUNT]; /* answered, by their first word */
+    struct { char word[32]; uint64_t count; } errors[256]; /* answered, by their first word, which scripts may invent */
     struct buf scratch;
     struct buf stored_names, stored_argv, stripped_reply; /* databases.c */
     struct list gathers;       /* commands that ask several groups (gather.h) */
@@ -166,7 +166,14 @@ void commands_choose(const struct node *n, struct doors *d); /* switches to the 
 const struct command *command_find(const struct doors *d, slice_t name);
 struct command_stats *command_stats_of(const struct doors *d, slice_t name); /* there is such a command */
 
-/* monitor.c: this command is being done, in that database */
+/* databases.c. Returns a copy of the arguments whose names have the database's prefix. It is stored in the two buffers.
+ * An empty topic or resource name stays empty, so that the command refuses it. */
+const slice_t *database_prefix_names(const struct command *cmd, const slice_t *argv, uint32_t argc, uint32_t database,
+                                     struct buf *names, struct buf *array);
+/* Removes the prefix from the names in a reply (name_spec.reply_names). Returns either `reply` or the content of `out`. */
+slice_t database_strip_reply(uint32_t database, const char *reply_names, slice_t reply, struct buf *out);
+
+/* monitor.c: this command is being done, in that database. A call without a connection comes from a script. */
 void monitors_feed(const struct call *c, uint32_t database);
 
 /* cmd_cluster.c: RESP3, for both doors */

@@ -29,6 +29,7 @@ static void transaction_free(struct transaction *t)
     buf_fini(&t->error);
     buf_fini(&t->keys);
     buf_fini(&t->script_info);
+    buf_fini(&t->omitted_scripts);
     buf_fini(&t->steps);
     multi_state_fini(&t->multi_state);
     free(t->parts);

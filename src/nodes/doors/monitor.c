@@ -39,7 +39,7 @@ void monitors_feed(const struct call *c, uint32_t database)
     }
     struct buf line = {0};
     buf_printf(&line, "+%llu.%06llu [%u %s]", (unsigned long long)c->n->wall_ms / 1000,
-               (unsigned long long)(c->n->wall_ms % 1000) * 1000, database, c->conn->remote);
+               (unsigned long long)(c->n->wall_ms % 1000) * 1000, database, c->conn != NULL ? c->conn->remote : "lua");
     for (uint32_t i = 0; i < c->argc; i++) {
         put_arg(&line, is_secret(c, i) ? SLICE_LIT("(redacted)") : c->argv[i]);
     }

@@ -42,6 +42,7 @@ struct transaction {
 
     /* The unit that the command engine is building (keyspace/unit.h). */
     struct buf keys, script_info, steps;
+    struct buf omitted_scripts; /* see struct unit_route */
     uint8_t unit_flags;
     bool writes, service_ops;
 };

@@ -4,6 +4,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/line_command.h"
+#include "nodes/keyspace/scripting.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -17,7 +18,7 @@ struct pending_unit {
     struct client_queue *queue;
     struct unit_route route;
     size_t len;
-    uint8_t bytes[]; /* the encoded unit, whose first byte holds its flags */
+    uint8_t bytes[]; /* the encoded unit, whose first byte holds its flags; then route.omitted_scripts */
 };
 
 struct client_queue {
@@ -53,7 +54,7 @@ static struct pending_unit *first_unit(const struct list *units)
 
 static uint64_t unit_work(const struct pending_unit *u)
 {
-    return 1 + u->len / WORK_UNIT_BYTES;
+    return 1 + (u->len + u->route.omitted_scripts.len) / WORK_UNIT_BYTES;
 }
 
 static void change_work(struct client_queue *q, int64_t change)
@@ -121,15 +122,24 @@ static struct client_queue *queue_of(struct node *n, conn_id_t id)
     return q;
 }
 
+static struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit *unit,
+                                             const struct unit_route *route)
+{
+    size_t len = 1 + 2 * sizeof(uint32_t) + unit->keys.len + unit->script_info.len + unit->steps.len;
+    struct pending_unit *u = xmalloc(sizeof *u + len + route->omitted_scripts.len);
+    *u = (struct pending_unit){.queue = q, .route = *route, .len = len};
+    struct buf in_place = {.ptr = u->bytes, .cap = len + route->omitted_scripts.len};
+    unit_put(&in_place, unit);
+    buf_append_slice(&in_place, route->omitted_scripts);
+    syn_assert(in_place.ptr == u->bytes && in_place.len == in_place.cap);
+    u->route.omitted_scripts.ptr = u->bytes + len;
+    return u;
+}
+
 void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route)
 {
     struct client_queue *q = queue_of(n, conn);
-    size_t len = 1 + 2 * sizeof(uint32_t) + unit->keys.len + unit->script_info.len + unit->steps.len;
-    struct pending_unit *u = xmalloc(sizeof *u + len);
-    *u = (struct pending_unit){.queue = q, .route = *route, .len = len};
-    struct buf in_place = {.ptr = u->bytes, .cap = len};
-    unit_put(&in_place, unit);
-    syn_assert(in_place.ptr == u->bytes && in_place.len == len);
+    struct pending_unit *u = pending_unit_new(q, unit, route);
     q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;
     list_push_back(&q->waiting, &u->link);
     change_work(q, (int64_t)unit_work(u));
@@ -275,6 +285,76 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
     }
 }
 
+/* Replaces a unit with one that carries these scripts and has no omitted ones. */
+static struct pending_unit *add_scripts(struct pending_unit *take_u, slice_t texts)
+{
+    struct unit unit = unit_of(take_u);
+    struct unit_route route = take_u->route;
+    struct buf info = {0};
+    buf_append_slice(&info, unit.script_info);
+    buf_append_slice(&info, texts);
+    unit.script_info = buf_slice(&info);
+    route.omitted_scripts = SLICE_NONE;
+    struct pending_unit *u = pending_unit_new(take_u->queue, &unit, &route);
+    buf_fini(&info);
+    free(take_u);
+    return u;
+}
+
+/* Lets the first returned unit answer NOSCRIPT. The calls of the same script after it need no search of their own. */
+static void mark_searched(struct client_queue *q)
+{
+    struct unit first = unit_of(first_unit(&q->returned));
+    /* The step of a single EVALSHA has the SHA within this many bytes. */
+    size_t compared = 3 + 3 * sizeof(uint32_t) + strlen("EVALSHA") + SCRIPT_SHA_BYTES;
+    list_each (it, &q->returned) {
+        struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, link);
+        struct unit unit = unit_of(u);
+        if (!(unit.flags & UNIT_SCRIPTS)) {
+            continue;
+        }
+        if (it != q->returned.next &&
+            ((unit.flags | first.flags) & UNIT_TRANSACTION || u->route.omitted_scripts.len > 0 ||
+             unit.steps.len < compared || first.steps.len < compared ||
+             memcmp(unit.steps.ptr, first.steps.ptr, compared) != 0)) {
+            return;
+        }
+        u->bytes[unit.script_info.ptr - u->bytes] |= SCRIPT_INFO_SEARCHED;
+    }
+}
+
+void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown, slice_t error)
+{
+    struct pending_unit *u = first_unit(&q->returned);
+    list_remove(&u->link);
+    change_work(q, -(int64_t)unit_work(u));
+    if (error.len > 0) {
+        send_error(q->n, u, (struct reply){REPLY_REFUSED, error});
+        finish_unit(u);
+        return;
+    }
+    u = add_scripts(u, texts);
+    list_push_front(&q->returned, &u->link);
+    change_work(q, (int64_t)unit_work(u));
+    if (some_unknown) {
+        mark_searched(q);
+    }
+    land(q);
+}
+
+/* Sends a unit again with the scripts that its group lacks. A search for them counts as a request in flight. */
+static void find_scripts(struct pending_unit *u, slice_t shas)
+{
+    struct client_queue *q = u->queue;
+    if (u->route.omitted_scripts.len > 0) {
+        return_unit(add_scripts(u, u->route.omitted_scripts));
+        return;
+    }
+    q->in_flight++;
+    return_unit(u);
+    scripts_search(q->n, u->route.group, shas, q);
+}
+
 /* Handles the result of one unit. `grant` says whether the leader has made this node the owner of a UNIT_LINE's key. */
 static void complete_unit(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index,
                           const struct line_grant *grant)
@@ -293,6 +373,8 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
     }
     if (executed) {
         finish_unit(u);
+    } else if (result->status == UNIT_NEEDS_SCRIPTS) {
+        find_scripts(u, result->body);
     } else if (result->status == UNIT_AWAITS_BUDGET && n->now_ms - q->progress_ms >= n->opt.request_timeout_ms) {
         send_error(n, u,
                    reply_from_resp(SLICE_LIT("-BUSY long scripts keep the group busy: nothing was done, retry\r\n")));
@@ -315,6 +397,10 @@ static bool reply_is_valid(const struct open_batch *b, struct reader results, si
         }
         bool is_resp = r.status == UNIT_REFUSED || (r.status < UNIT_DEFERRED && u->route.transaction == NULL);
         if (is_resp && (r.body.len == 0 || resp_reply_size(r.body) != r.body.len)) {
+            return false;
+        }
+        if (r.status == UNIT_NEEDS_SCRIPTS &&
+            (!(u->bytes[0] & UNIT_SCRIPTS) || r.body.len > SCRIPTS_MISSING_MAX * SCRIPT_SHA_BYTES)) {
             return false;
         }
         lines += (u->bytes[0] & UNIT_LINE) != 0;

@@ -22,16 +22,22 @@ struct engine_group {
     struct open_batch *filling[BATCH_CLASSES];
 };
 
+/* Hashes of the pairs of a group and a script whose text the node has recently sent there. */
+struct sent_scripts {
+    uint64_t hashes[1024];
+};
+
 /* The engine's private memory for the node. */
 enum { ENGINE_COMMAND_SLOTS = 2048 };
 struct engine_node {
     const struct command *commands[ENGINE_COMMAND_SLOTS]; /* see engine_find_command() */
     bool indexed;
-    struct list queues;                       /* all client queues */
-    struct list ready;                        /* those that have units to send and nothing in flight */
-    struct list batches;                      /* the requests in flight */
-    struct write_pacer pacer;                 /* decides when the ready queues are sent */
-    bool offered;                             /* engine_flush() has run since the last queue became ready */
+    struct list queues;       /* all client queues */
+    struct list ready;        /* those that have units to send and nothing in flight */
+    struct list batches;      /* the requests in flight */
+    struct write_pacer pacer; /* decides when the ready queues are sent */
+    bool offered;             /* engine_flush() has run since the last queue became ready */
+    struct sent_scripts sent_scripts;
     struct buf keys, steps, line_op, scratch; /* reused while a command is encoded */
 };
 
@@ -51,6 +57,9 @@ struct unit_route {
     bool reads_only;
     bool frees;       /* see BATCH_FREES */
     bool service_ops; /* see BATCH_SERVICE_OPS */
+    /* The texts of EVALs that are sent as EVALSHA, each with a length prefix. They are added to the unit if its group
+     * lacks a script. */
+    slice_t omitted_scripts;
     /* The result goes to the transaction if there is one, and otherwise to this struct cache_ask. */
     struct transaction *transaction;
     uint64_t cookie;
@@ -59,6 +68,10 @@ struct unit_route {
 /* Appends a copy of the unit to the queue of a connection. The unit is executed even if the connection closes. If there
  * is no such connection, the unit gets a queue of its own. */
 void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route);
+
+/* Resumes a queue whose first unit lacked scripts (scripts_search). `texts` are the ones that were found, each with a
+ * length prefix. If `error` is not empty, it becomes the unit's reply instead. */
+void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown, slice_t error);
 
 /* Returns true if the connection has units that are not answered yet. */
 bool client_queue_is_busy(const struct conn *c);

@@ -6,6 +6,7 @@
 #include "nodes/doors/command.h"
 
 extern const struct command_table set_rows, strings_rows, bitmaps_rows, keys_rows, expire_rows, object_rows;
+extern const struct command_table script_rows;
 
 #define KEY_COMMAND_TABLES &set_rows, &strings_rows, &keys_rows, &expire_rows, &bitmaps_rows, &object_rows
 

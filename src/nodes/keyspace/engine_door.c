@@ -87,6 +87,7 @@ static void add_to_transaction(struct call *c, const struct engine_call *e, cons
         find_keys(c->n, e, &t->keys);
     }
     buf_append_slice(&t->script_info, e->script_info);
+    buf_append_slice(&t->omitted_scripts, e->omitted_scripts);
     step_put_command(&t->steps, e->db, 0, e->argv, e->argc);
     t->unit_flags |= unit_flags_of(c->n, e->cmd) | client_flags(c->conn);
     t->writes |= !reads_only(c->n, e->cmd);
@@ -124,8 +125,11 @@ static void transaction_submit(struct call *c, struct transaction *t)
 {
     struct unit unit = {t->unit_flags | UNIT_TRANSACTION, buf_slice(&t->keys), buf_slice(&t->script_info),
                         buf_slice(&t->steps)};
-    struct unit_route route = {
-        .group = t->group, .reads_only = !t->writes, .service_ops = t->service_ops, .transaction = t};
+    struct unit_route route = {.group = t->group,
+                               .reads_only = !t->writes,
+                               .service_ops = t->service_ops,
+                               .omitted_scripts = buf_slice(&t->omitted_scripts),
+                               .transaction = t};
     c->later = true;
     client_queue_add(c->n, c->conn->id, &unit, &route);
 }
@@ -157,6 +161,7 @@ void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, u
                                                                  : ORDER_KEYS,
                                .reads_only = reads_only(n, e->cmd),
                                .frees = e->cmd->traits & TRAIT_FREES,
+                               .omitted_scripts = e->omitted_scripts,
                                .cookie = cookie};
     if (e->cmd->traits & TRAIT_CACHED) {
         *(e->cmd->flags & CMD_WRITE ? &cache_here(n)->writes : &cache_here(n)->reads) += 1;

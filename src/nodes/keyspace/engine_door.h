@@ -19,8 +19,9 @@ struct engine_call {
     uint32_t db;
     /* If not NULL, a further key that the command may write and that is not among its arguments. */
     const slice_t *extra_key;
-    slice_t script_info; /* appended to unit.script_info */
-    bool skip_line;      /* the command goes to the leader although its row has TRAIT_CACHED */
+    slice_t script_info;     /* appended to unit.script_info */
+    slice_t omitted_scripts; /* see struct unit_route */
+    bool skip_line;          /* the command goes to the leader although its row has TRAIT_CACHED */
     /* If `join` is set, the reply becomes its part number `part`, instead of filling the call's reply slot. */
     struct cache_join *join;
     uint32_t part;

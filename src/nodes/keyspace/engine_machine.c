@@ -17,6 +17,7 @@ static void *create(struct node *n, uint32_t group)
     dedup_init(&m->dedup, n->hash_key, bound_of(bounds, BOUND_IDEM_MS), (uint32_t)bound_of(bounds, BOUND_IDEM_ENTRIES));
     m->dedup.bounds = bounds;
     dedup_join(&m->dedup, &m->snap_writer, 1, REC_ORIGIN);
+    script_table_init(&m->scripts, &m->snap_writer, 1 + DEDUP_TABLES);
     return m;
 }
 
@@ -25,13 +26,15 @@ static void destroy(void *machine)
     struct engine_machine *m = machine;
     snap_abort(&m->snap_writer);
     dedup_fini(&m->dedup);
+    script_table_fini(&m->scripts);
     record_reader_fini(&m->in);
     free(m);
 }
 
-static uint64_t digest(const void *m)
+static uint64_t digest(const void *machine)
 {
-    return ((const struct engine_machine *)m)->digest;
+    const struct engine_machine *m = machine;
+    return m->digest ^ m->scripts.digest;
 }
 
 /* Resets the digest to 1, or leaves it 0, which marks an empty machine. */
@@ -41,14 +44,17 @@ static void reset_digest(void *machine)
     m->digest = m->digest != 0;
 }
 
-static uint64_t state_hash(const void *m)
+static uint64_t state_hash(const void *machine)
 {
-    return dedup_hash(&((const struct engine_machine *)m)->dedup);
+    const struct engine_machine *m = machine;
+    return dedup_hash(&m->dedup) ^ script_table_hash(&m->scripts);
 }
 
-static uint64_t snapshot_bytes(const void *m)
+static uint64_t snapshot_bytes(const void *machine)
 {
-    return ((const struct engine_machine *)m)->dedup.n_records * sizeof(struct record);
+    const struct engine_machine *m = machine;
+    return m->dedup.n_records * sizeof(struct record) + m->scripts.classes[SCRIPTS_LOADED].bytes +
+           m->scripts.classes[SCRIPTS_EVALUATED].bytes;
 }
 
 static void begin_snapshot(void *machine, uint32_t version, struct buf *head, struct buf *files)
@@ -65,6 +71,13 @@ static void begin_snapshot(void *machine, uint32_t version, struct buf *head, st
     buf_put_u64(&m->snap_writer.out, m->now_ms);
     buf_put_u64(&m->snap_writer.out, m->digest);
     record_end(&m->snap_writer.out, at);
+    script_table_write_head(&m->scripts);
+}
+
+static bool write_table(struct engine_machine *m, size_t bytes)
+{
+    return m->table < DEDUP_TABLES ? dedup_write(&m->dedup, m->table, bytes)
+                                   : script_table_write(&m->scripts, m->table - DEDUP_TABLES, bytes);
 }
 
 static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t *id)
@@ -72,8 +85,8 @@ static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t 
     struct engine_machine *m = machine;
     struct snap_writer *writer = &m->snap_writer;
     *id = SERVICE_TRANSACTIONS;
-    while (writer->active && (m->empty || dedup_write(&m->dedup, m->table, bytes))) {
-        if (++m->table == DEDUP_TABLES || m->empty) {
+    while (writer->active && (m->empty || write_table(m, bytes))) {
+        if (++m->table == DEDUP_TABLES + SCRIPTS_INVALID || m->empty) {
             if (!m->empty) {
                 record_end(&writer->out, record_begin(&writer->out, REC_END));
             }
@@ -101,6 +114,9 @@ static bool load(void *arg, uint8_t kind, slice_t body)
         m->now_ms = reader_u64(&r);
         m->digest = reader_u64(&r);
         return reader_done(&r);
+    }
+    if (kind >= SCRIPT_RECORD_KINDS_FROM) {
+        return script_table_restore(&m->scripts, kind, body);
     }
     m->end = kind == REC_END;
     return m->end ? body.len == 0 : kind < REC_END && dedup_restore(&m->dedup, kind - REC_ORIGIN, body, m->now_ms);

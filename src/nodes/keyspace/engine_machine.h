@@ -1,9 +1,10 @@
 /* The replicated state of the command engine. It remembers the replies to recent batches, so that a request which is
- * resent after a change of leader is not applied twice (state_machine/dedup.h). */
+ * resent after a change of leader is not applied twice (state_machine/dedup.h), and the group's scripts. */
 #ifndef SYN_NODES_KEYSPACE_ENGINE_MACHINE_H
 #define SYN_NODES_KEYSPACE_ENGINE_MACHINE_H
 
 #include "nodes/keyspace/engine_service.h"
+#include "nodes/keyspace/script_table.h"
 #include "nodes/node_state.h"
 #include "nodes/state_machine/dedup.h"
 #include "nodes/state_machine/snapshot_records.h"
@@ -11,8 +12,9 @@
 
 struct engine_machine {
     struct dedup dedup;
+    struct script_table scripts;
     struct snap_writer snap_writer;
-    uint8_t table; /* the deduplication table that the snapshot is writing */
+    uint8_t table; /* what the snapshot is writing: a deduplication table, or after those a class of scripts */
     bool empty;    /* true if no entry preceded the current snapshot */
     /* The log time (the group's own clock) of the newest entry, and a digest of all entries and their replies. While
      * the digest is 0 the snapshot is empty, so that releases without this machine can read the group's snapshot. */

@@ -3,6 +3,7 @@
 #include "nodes/keyspace/execution.h"
 
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/scripting.h"
 #include "utils/hash.h"
 
 enum {
@@ -293,9 +294,14 @@ static enum unit_status run_unit(struct execution *x, const struct batch *b, enu
     buf_put_u8(out, 0);
     buf_put_u32(out, 0);
     buf_clear(&x->keys_read);
+    bool has_scripts = status == UNIT_DONE && u->unit->flags & UNIT_SCRIPTS;
+    status = has_scripts ? scripts_begin_unit(x, b, out) : status;
     if (status == UNIT_DONE) {
         status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, out);
         finish_services(x);
+    }
+    if (has_scripts) {
+        scripts_end_unit(x);
     }
     out->ptr[start] = (uint8_t)status;
     le32_put(out->ptr + start + 1, (uint32_t)(out->len - body));

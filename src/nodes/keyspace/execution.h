@@ -13,6 +13,14 @@
 /* The limit that a command has run into. */
 enum exhausted { EXHAUSTED_NOTHING, EXHAUSTED_MEMORY, EXHAUSTED_WORK, EXHAUSTED_REPLY };
 
+/* The client whose scripts a unit runs. */
+struct script_caller {
+    uint64_t user;
+    struct access_rights *rights; /* NULL if the user may do everything */
+    size_t rule_bytes;
+    bool is_local; /* The client is connected to this node. This must not influence a result. */
+};
+
 /* What the engine knows about the unit that it is executing. It is reset for each unit. */
 struct unit_state {
     const struct unit *unit; /* NULL on a cached copy */
@@ -27,6 +35,7 @@ struct unit_state {
     uint64_t version;  /* the version that the last opened key had */
     uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
     uint32_t calls;    /* the number of commands that the unit's scripts have called */
+    struct script_caller caller;
 };
 
 /* The previous states of the keys that a reversible unit has changed. */
@@ -48,6 +57,7 @@ struct execution {
     struct cache_change *line_change;
 
     struct unit_state current;
+    uint32_t scripts_run; /* by the whole batch */
     struct undo_log undo;
     struct buf keys_read; /* by the current unit, if it is UNIT_TRACKED */
 
@@ -66,6 +76,9 @@ void execute_command(struct command_context *c);
 /* Executes the units of a batch in order, and appends their results. Returns false, having done nothing, if the batch
  * needs a session that the group does not know. *work receives the work that the commands have done. */
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work);
+
+/* Returns the access_id_user() of the client whose script has called the command (scripting.c). */
+uint64_t script_user(const struct command_context *c);
 
 /* Announces that the current unit changes the state of a service directly, which cannot be undone. The service's
  * txn_ops.finish is called when the unit ends. */

@@ -41,7 +41,7 @@ struct unit {
     /* The declared keys, each with a length prefix. The leader invalidates their cached copies while the entry is
      * being replicated. With write-back, it first takes them from their owners. */
     slice_t keys;
-    slice_t script_info; /* what the unit's scripts need to know about their caller, and their texts */
+    slice_t script_info; /* the caller of the unit's scripts, and their texts (scripting.h) */
     slice_t steps;
 };
 
@@ -69,6 +69,7 @@ enum unit_status {
     UNIT_WATCH_FAILED,  /* Nothing was done, because a watched key has changed. */
     UNIT_DEFERRED,      /* The batch had used up its budget. The unit was not run, and must be sent again. */
     UNIT_AWAITS_BUDGET, /* The same, because the group has used up its budget for scripts. */
+    UNIT_NEEDS_SCRIPTS, /* The same, because the group lacks scripts. The body holds their SHAs. */
     UNIT_UNREGISTERED,  /* The group does not know the client's session. This status never leaves the replica. */
 };
 

@@ -232,6 +232,11 @@ size_t arena_used(const struct arena *a)
     return a->used;
 }
 
+size_t arena_extent(const struct arena *a)
+{
+    return a->end;
+}
+
 void arena_check(const struct arena *a)
 {
     uint32_t before = 0, free_blocks = 0, listed = 0, used = 0;

@@ -49,6 +49,9 @@ void *arena_realloc(struct arena *a, void *block, size_t bytes);
 /* Returns the total size in bytes of the allocated blocks, including their headers. */
 size_t arena_used(const struct arena *a);
 
+/* Returns how many bytes at the start of the arena hold its whole state. */
+size_t arena_extent(const struct arena *a);
+
 /* Asserts that the blocks and the free lists are consistent. */
 void arena_check(const struct arena *a);
 

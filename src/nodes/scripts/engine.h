@@ -7,6 +7,7 @@
 #include <lauxlib.h>
 #include <lua.h>
 
+#include "nodes/scripts/image_cache.h"
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/scripts.h"
 
@@ -30,7 +31,9 @@ struct scripts {
     uint64_t work_done;             /* the work of all runs so far */
     int resp;                       /* the RESP version chosen by redis.setresp */
     uint64_t random;                /* state of math.random */
-    int failed_line;                /* the line that raised the error, or 0 if unknown */
+    bool many_arguments;            /* see script_request.sha */
+    struct image_cache images;
+    int failed_line; /* the line that raised the error, or 0 if unknown */
     /* The name of the Lua chunk that contains failed_line. */
     char failed_chunk[64];
     struct buf reply; /* the host's reply to the current command */
@@ -45,15 +48,8 @@ static inline struct scripts *script_running(void)
     return (struct scripts *)(void *)meter;
 }
 
-enum {
-    /* The length of a SHA-1 in hexadecimal digits. */
-    SCRIPT_SHA_BYTES = 40,
-    /* Error and status texts are truncated to this length, because RESP parsers limit the length of a line. */
-    SCRIPT_ERROR_BYTES = 16 * 1024
-};
-
-/* Writes the SHA-1 of `text` in lower-case hexadecimal, terminated by NUL. */
-void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1]);
+/* Error and status texts are truncated to this length, because RESP parsers limit the length of a line. */
+enum { SCRIPT_ERROR_BYTES = 16 * 1024 };
 
 /* Creates a Lua state in m->arena, with all libraries and globals that scripts may use. */
 lua_State *libraries_open(struct meter *m);

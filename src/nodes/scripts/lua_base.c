@@ -3,6 +3,7 @@
 #include <limits.h>
 
 #include "nodes/scripts/engine.h"
+#include "nodes/scripts/lua_internals.h"
 #include "nodes/scripts/metered_core.h"
 
 /* Lua's own limit on the number of stack slots of one C function. */
@@ -152,7 +153,14 @@ static int base_unpack(lua_State *L)
     if (n <= 0) {
         return 0;
     }
-    if (n >= VALUES_MAX || !lua_checkstack(L, (int)n)) {
+    if (script_running()->many_arguments && n <= VALUES_MAX) {
+        /* lua_checkstack would count this function's own arguments against the limit. */
+        meter_charge((uint64_t)n * 2);
+        const struct lua_thread *thread = (const void *)L;
+        if (thread->stack_last - thread->top <= n) {
+            luaD_growstack(L, (int)n);
+        }
+    } else if (n >= VALUES_MAX || !lua_checkstack(L, (int)n)) {
         return luaL_error(L, "too many results to unpack");
     }
     for (int64_t i = from; i <= to; i++) {

@@ -1,5 +1,5 @@
 /* Implements math.random and math.randomseed with the same sequence as Redis, that of POSIX lrand48. The state advances
- * as x = (x * 0x5DEECE66D + 11) mod 2^48, and its upper 31 bits are the output. Every run starts with the same seed. */
+ * as x = (x * 0x5DEECE66D + 11) mod 2^48, and its upper 31 bits are the output. */
 #include "nodes/scripts/engine.h"
 #include "nodes/scripts/metered_libc.h"
 

@@ -70,6 +70,9 @@ static int call_host(lua_State *L, bool raises)
     s->host->call(s->host->arg, argv, (uint32_t)n, &s->reply);
     meter_charge(WORK_COMMAND + s->reply.len / 4 + s->host_work);
     syn_assert(resp_reply_size(buf_slice(&s->reply)) == s->reply.len);
+    if (s->many_arguments) {
+        lua_settop(L, 0); /* Lua limits the stack of a C function, and the reply needs room on it. */
+    }
     struct reader r = reader_of(buf_slice(&s->reply));
     resp_to_lua(L, &r, s->resp);
     return raises && s->reply.ptr[0] == '-' ? lua_error(L) : 1;

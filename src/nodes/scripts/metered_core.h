@@ -57,6 +57,9 @@ extern int core_lua_pcall(lua_State *L, int arguments, int results, int handler)
 extern int core_lua_resume(lua_State *L, int arguments);
 extern int core_lua_setmetatable(lua_State *L, int index);
 
+/* Lua's internal function that makes room for `n` more values on the stack. It is not wrapped. */
+extern void luaD_growstack(struct lua_State *L, int n);
+
 /* Lua's internal function that raises a runtime error with a formatted message. It is not wrapped. */
 extern __attribute__((noreturn, format(printf, 2, 3))) void luaG_runerror(struct lua_State *L, const char *format, ...);
 

@@ -11,7 +11,7 @@
 #define CHUNK_NAME "@user_script"
 /* Scratch buffers larger than REPLY_KEPT_BYTES are freed after a run. Garbage collection starts once the arena holds
  * GARBAGE_BYTES. */
-enum { REPLY_KEPT_BYTES = 64 * 1024, GARBAGE_BYTES = 1024 * 1024 };
+enum { REPLY_KEPT_BYTES = 64 * 1024, GARBAGE_BYTES = 1024 * 1024, RESTORED_BYTES_PER_WORK = 32 };
 
 _Thread_local struct meter *meter;
 static _Thread_local struct script_memory *shared;
@@ -25,6 +25,7 @@ struct scripts *scripts_new(void *(*memory)(size_t bytes))
 {
     struct scripts *s = xcalloc(1, sizeof *s);
     s->find_memory = memory;
+    image_cache_init(&s->images);
     return s;
 }
 
@@ -56,6 +57,7 @@ void scripts_free(struct scripts *s)
 {
     if (s != NULL) {
         release_memory(s);
+        image_cache_fini(&s->images);
         buf_fini(&s->reply);
         buf_fini(&s->text);
         free(s);
@@ -65,6 +67,16 @@ void scripts_free(struct scripts *s)
 void scripts_add_work(struct scripts *s, uint64_t work)
 {
     s->host_work += work < SCRIPT_WORK ? work : SCRIPT_WORK;
+}
+
+int64_t scripts_work_left(const struct scripts *s)
+{
+    return s->meter.left;
+}
+
+int scripts_resp_version(const struct scripts *s)
+{
+    return s->resp;
 }
 
 uint64_t scripts_work_done(const struct scripts *s)
@@ -83,21 +95,37 @@ void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1])
     hex[SCRIPT_SHA_BYTES] = '\0';
 }
 
+bool script_sha_parse(slice_t sha, char hex[SCRIPT_SHA_BYTES + 1])
+{
+    bool valid = sha.len == SCRIPT_SHA_BYTES;
+    for (size_t i = 0; valid && i < SCRIPT_SHA_BYTES; i++) {
+        hex[i] = (char)(sha.ptr[i] | 0x20);
+        valid = (sha.ptr[i] >= '0' && sha.ptr[i] <= '9') || (hex[i] >= 'a' && hex[i] <= 'f');
+    }
+    hex[SCRIPT_SHA_BYTES] = '\0';
+    return valid;
+}
+
 /* Resets the Lua state and the work counter for a new run. Lua may be called only between this and run_end(), and the
- * caller must first set s->meter.abort_jump, to which an aborted script jumps. */
-static void run_begin(struct scripts *s, const struct script_host *host)
+ * caller must first set s->meter.abort_jump, to which an aborted script jumps. `image` may be NULL. */
+static void run_begin(struct scripts *s, const struct script_host *host, const struct script_image *image)
 {
     syn_assert(meter == NULL);
     if (s->memory == NULL) {
         acquire_memory(s);
     }
-    arena_restore(&s->memory->arena);
+    if (image != NULL) {
+        memcpy(s->meter.arena, image->bytes, image->size);
+    } else {
+        arena_restore(&s->memory->arena);
+    }
     s->meter.left = SCRIPT_WORK;
     s->meter.libraries_read_only = false;
     s->meter.gc_running = false;
     s->meter.collect_at = GARBAGE_BYTES;
     s->meter.growing = NULL;
-    s->meter.text_bytes = 0;
+    s->meter.text_bytes = image != NULL ? image->text_bytes : 0;
+    s->many_arguments = false;
     s->host = host;
     s->resp = 2;
     s->random = random_seeded(0);
@@ -185,14 +213,24 @@ static bool compile(struct scripts *s, slice_t text, struct buf *error)
     return false;
 }
 
+/* Pushes the error handler and the compiled script. */
+static bool push_script(struct scripts *s, slice_t text, struct buf *error)
+{
+    lua_pushcfunction(s->lua, on_error);
+    return compile(s, text, error);
+}
+
 static void run(struct scripts *s, const struct script_request *request, struct buf *reply)
 {
     lua_State *L = s->lua;
     put_list_global(L, "KEYS", request->keys, request->n_keys);
     put_list_global(L, "ARGV", request->args, request->n_args);
     s->meter.libraries_read_only = true;
-    lua_pushcfunction(L, on_error);
-    if (!compile(s, request->text, reply)) {
+    if (request->sha != NULL) {
+        s->random = request->seed;
+        s->many_arguments = true;
+        meter_charge(arena_extent(s->meter.arena) / RESTORED_BYTES_PER_WORK);
+    } else if (!push_script(s, request->text, reply)) {
         return;
     }
     s->failed_line = 0;
@@ -219,7 +257,7 @@ static void put_abort_error(enum script_abort_reason why, slice_t text, struct b
     resp_error(reply, "ERR", "the script was ended: %s. What it wrote stays. script: %s", message, sha);
 }
 
-static bool is_too_long(slice_t text, struct buf *error)
+bool scripts_is_too_long(slice_t text, struct buf *error)
 {
     if (text.len > SCRIPT_TEXT_BYTES) {
         resp_error(error, "ERR", "the script has %zu bytes, at most %d are run", text.len, SCRIPT_TEXT_BYTES);
@@ -227,14 +265,40 @@ static bool is_too_long(slice_t text, struct buf *error)
     return text.len > SCRIPT_TEXT_BYTES;
 }
 
-void scripts_run(struct scripts *s, const struct script_request *request, const struct script_host *host,
-                 struct buf *reply)
+static bool try_push_script(struct scripts *s, slice_t text, struct buf *error)
 {
-    if (is_too_long(request->text, reply)) {
-        return;
+    int why = setjmp(s->meter.abort_jump);
+    if (why != SCRIPT_NOT_ABORTED) {
+        put_abort_error((enum script_abort_reason)why, text, error);
+        return false;
     }
+    return push_script(s, text, error);
+}
+
+/* Begins the run of a request with a SHA, and leaves the Lua state as push_script() does. */
+static struct script_outcome begin_compiled(struct scripts *s, const struct script_request *request,
+                                            const struct script_host *host, struct buf *error)
+{
+    bool has_image = request->text.len >= SCRIPT_IMAGE_TEXT_BYTES;
+    const struct script_image *image = has_image ? image_cache_find(&s->images, request->sha) : NULL;
+    run_begin(s, host, image);
+    if (image != NULL) {
+        return (struct script_outcome){.compiled = true, .from_image = true, .compile_work = image->compile_work};
+    }
+    meter_charge(WORK_CALL);
+    struct script_outcome outcome = {.compiled = try_push_script(s, request->text, error)};
+    outcome.compile_work = (uint64_t)(SCRIPT_WORK - s->meter.left);
+    if (outcome.compiled && has_image) {
+        struct script_image *added = image_cache_add(&s->images, request->sha, s->meter.arena);
+        added->compile_work = outcome.compile_work;
+        added->text_bytes = s->meter.text_bytes;
+    }
+    return outcome;
+}
+
+static void try_run(struct scripts *s, const struct script_request *request, struct buf *reply)
+{
     size_t from = reply->len;
-    run_begin(s, host);
     s->meter.left = request->work != NULL ? *request->work : SCRIPT_WORK;
     int why = setjmp(s->meter.abort_jump);
     if (why == SCRIPT_NOT_ABORTED) {
@@ -247,16 +311,36 @@ void scripts_run(struct scripts *s, const struct script_request *request, const 
     if (request->work != NULL) {
         *request->work = s->meter.left;
     }
+}
+
+struct script_outcome scripts_run(struct scripts *s, const struct script_request *request,
+                                  const struct script_host *host, struct buf *reply)
+{
+    struct script_outcome outcome = {0};
+    if (scripts_is_too_long(request->text, reply)) {
+        return outcome;
+    }
+    if (request->sha == NULL) {
+        run_begin(s, host, NULL);
+    } else if (request->work == NULL || *request->work > 0) {
+        outcome = begin_compiled(s, request, host, reply);
+    } else {
+        put_abort_error(SCRIPT_OUT_OF_WORK, request->text, reply);
+    }
+    if (request->sha == NULL || (outcome.compiled && host != NULL)) {
+        try_run(s, request, reply);
+    }
     run_end(s);
+    return outcome;
 }
 
 bool scripts_compile(struct scripts *s, slice_t text, struct buf *error)
 {
-    if (is_too_long(text, error)) {
+    if (scripts_is_too_long(text, error)) {
         return false;
     }
     size_t from = error->len;
-    run_begin(s, NULL);
+    run_begin(s, NULL, NULL);
     int why = setjmp(s->meter.abort_jump);
     if (why == SCRIPT_NOT_ABORTED) {
         compile(s, text, error);

@@ -34,6 +34,10 @@ struct script_host {
  * script is aborted after the command returns. */
 void scripts_add_work(struct scripts *s, uint64_t work);
 
+/* These two describe the running script to its host: its remaining work, and the version chosen by redis.setresp. */
+int64_t scripts_work_left(const struct scripts *s);
+int scripts_resp_version(const struct scripts *s);
+
 /* A script with its KEYS and ARGV. Everything is borrowed for the run. */
 struct script_request {
     slice_t text;
@@ -44,11 +48,26 @@ struct script_request {
     /* Points to the remaining work of a budget that several runs share. The run is limited to that amount, and
      * subtracts what it used. If `work` is NULL, the limit is SCRIPT_WORK. */
     int64_t *work;
+    /* The SHA-1 of the text, or NULL for a run as in cluster versions before 8. With a SHA, the script is compiled
+     * before the run begins and outside its budget, or restored from the image cache. Its math.random starts from
+     * `seed` instead of 0, and redis.call accepts more arguments. */
+    const char *sha;
+    uint64_t seed;
 };
 
-/* Runs a script, and appends one RESP3 value or error of at most SCRIPT_REPLY_BYTES to `reply`. */
-void scripts_run(struct scripts *s, const struct script_request *request, const struct script_host *host,
-                 struct buf *reply);
+/* How a request with a SHA was compiled. Only `from_image` may differ between machines. */
+struct script_outcome {
+    bool compiled, from_image;
+    uint64_t compile_work; /* 0 if the script was not even compiled, because it is too long or has no budget */
+};
+
+/* Runs a script, and appends one RESP3 value or error of at most SCRIPT_REPLY_BYTES to `reply`. If the request has a
+ * SHA, `host` may be NULL. The script is then only compiled, and nothing is appended unless that fails. */
+struct script_outcome scripts_run(struct scripts *s, const struct script_request *request,
+                                  const struct script_host *host, struct buf *reply);
+
+/* Returns true, with an error in `error`, if the text exceeds SCRIPT_TEXT_BYTES. */
+bool scripts_is_too_long(slice_t text, struct buf *error);
 
 /* Returns true if `text` compiles. Otherwise it appends Redis' error to `error`. The script is not run, so a node can
  * check it before proposing it. */
@@ -74,6 +93,14 @@ enum {
     SCRIPT_REPLY_BYTES = 1024 * 1024,
     SCRIPT_REPLY_DEPTH = 14, /* nested tables; our RESP parsers allow 15, and EXEC adds one */
     SCRIPT_WORK = 64 * 1000 * 1000,
+    SCRIPT_IMAGE_TEXT_BYTES = 256, /* A shorter script is compiled for each run, and has no image. */
+    SCRIPT_SHA_BYTES = 40,         /* the length of a SHA-1 in hexadecimal digits */
 };
+
+/* Writes the SHA-1 of `text` in lower-case hexadecimal, terminated by NUL. */
+void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1]);
+
+/* Copies a SHA-1 that a client has sent into that form. Returns false if it is none. */
+bool script_sha_parse(slice_t sha, char hex[SCRIPT_SHA_BYTES + 1]);
 
 #endif

@@ -12,7 +12,7 @@ static const struct command_table *const COMMANDS[] = {KEY_COMMAND_TABLES,
                                                        &cmd_cache_fence_rows,
                                                        &cmd_cache_flush_rows,
                                                        &cmd_cache_flushdb_rows,
-                                                       &cmd_script_rows,
+                                                       &script_rows,
                                                        &cmd_tracking_rows,
                                                        NULL};
 

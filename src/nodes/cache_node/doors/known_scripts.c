@@ -81,6 +81,30 @@ const struct known_script *known_script_by_sha(slice_t sha)
     return NULL;
 }
 
+/* argv: name, script or hash, numkeys, keys, arguments. */
+bool script_args_parse(struct call *c, struct script_args *w)
+{
+    slice_t count = c->argv[2];
+    bool negative = count.len > 1 && count.ptr[0] == '-';
+    uint64_t n = 0;
+    if (!digits_u64(slice_of(count.ptr + negative, count.len - negative), &n) || n > INT64_MAX) {
+        call_error(c, "ERR", "value is not an integer or out of range");
+    } else if (negative && n > 0) {
+        call_error(c, "ERR", "Number of keys can't be negative");
+    } else if (n > c->argc - 3) {
+        call_error(c, "ERR", "Number of keys can't be greater than number of args");
+    } else {
+        *w = (struct script_args){.keys = c->argv + 3, .n_keys = (uint32_t)n, .args = c->argv + 3 + n, .n_args = c->argc - 3 - (uint32_t)n};
+        for (uint32_t i = 0; i < n; i++) {
+            if (!cache_key_ok(c, w->keys[i])) {
+                return false;
+            }
+        }
+        return true;
+    }
+    return false;
+}
+
 static void one_key(struct call *c, const struct known_script *k, const struct script_args *w)
 {
     bool adds = k->kind == SCRIPT_EXTEND && slice_eq(w->args[2], slice_str("0"));

@@ -1,5 +1,4 @@
-/* Caches script texts by their SHA-1, for EVALSHA. Each node has its own cache, like a Redis server, so a client that
- * gets NOSCRIPT from another node sends the text again.
+/* Implements a node's own cache of script texts by their SHA-1 (scripts_door.h).
  *
  * The cache holds at most TEXTS_MAX scripts and TEXTS_BYTES bytes, and evicts the least recently used script. */
 #include "nodes/cache_node/doors/scripts_door.h"
@@ -47,15 +46,9 @@ static bool has_sha(const struct map_node *m, const void *sha)
 
 struct cached_script *script_cache_find(struct script_cache *t, slice_t sha)
 {
-    char lower[SCRIPT_SHA_BYTES];
-    if (sha.len != sizeof lower) {
-        return NULL;
-    }
-    for (size_t i = 0; i < sizeof lower; i++) {
-        lower[i] = (char)(sha.ptr[i] >= 'A' && sha.ptr[i] <= 'F' ? sha.ptr[i] + 32 : sha.ptr[i]);
-    }
+    char lower[SCRIPT_SHA_BYTES + 1];
     struct map_node *m =
-        map_find(&t->by_sha, hash_bytes(0, slice_of((const uint8_t *)lower, sizeof lower)), lower, has_sha);
+        script_sha_parse(sha, lower) ? map_find(&t->by_sha, hash_bytes(0, slice_str(lower)), lower, has_sha) : NULL;
     if (m == NULL) {
         return NULL;
     }

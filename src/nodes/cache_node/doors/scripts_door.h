@@ -1,17 +1,16 @@
-/* Script support in the client-facing layer: the cache of script texts for EVALSHA, and the recognition of well-known
- * scripts of lock libraries, which run as a single native operation. */
+/* What a node itself knows about scripts: the well-known scripts of lock libraries, which can run as plain commands,
+ * and a cache of texts for EVALSHA. From cluster version 8 on, that cache only gains the texts of such well-known
+ * scripts, and keeps those from before the upgrade. All others are in the groups' tables (keyspace/script_table.h). */
 #ifndef SYN_NODES_CACHE_DOORS_SCRIPTS_DOOR_H
 #define SYN_NODES_CACHE_DOORS_SCRIPTS_DOOR_H
 
+#include "nodes/scripts/scripts.h"
 #include "utils/list.h"
 #include "utils/map.h"
 #include "utils/slice.h"
 
 struct call;
 struct known_script;
-
-/* The length of a SHA-1 in hexadecimal digits. */
-enum { SCRIPT_SHA_BYTES = 40 };
 
 /* A script text in the cache (script_cache.c). */
 struct cached_script {
@@ -48,14 +47,14 @@ struct cached_script *script_cache_find(struct script_cache *t, slice_t sha);
 /* Returns the cached script with this text. A new text is copied into the cache, which may evict others. */
 struct cached_script *script_cache_add(struct script_cache *t, slice_t text);
 
-/* Writes the SHA-1 of `text` in lower-case hexadecimal, terminated by NUL. */
-void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1]);
-
 /* The KEYS and ARGV of a script call. The functions that follow are in known_scripts.c. */
 struct script_args {
     const slice_t *keys, *args;
     uint32_t n_keys, n_args;
 };
+
+/* Parses the arguments of EVAL or EVALSHA. Returns false with an error in c->reply. */
+bool script_args_parse(struct call *c, struct script_args *w);
 
 /* Returns the well-known script that `text` is, or NULL. */
 const struct known_script *known_script_of(slice_t text);

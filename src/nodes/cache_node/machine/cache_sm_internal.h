@@ -291,7 +291,7 @@ bool txn_run(struct cache_sm *m, struct reader r, const struct multi *x, struct 
 /* cache_sm_script.c: CACHE_MULTI_SCRIPT; r: at its ops */
 bool script_valid(const struct cache_sm *m, struct reader r, uint32_t n);
 bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
-/* cache_sm_script_batch.c */
+/* cache_sm_script_batch.c, cache_sm_script_account.c */
 bool scripts_op_valid(const struct cache_sm *m, slice_t op);
 void scripts_refill(struct cache_sm *m, uint64_t refills);           /* CACHE_ENTRY_REFILL */
 void scripts_account_save(struct cache_sm *m);                       /* into the snapshot that begins */

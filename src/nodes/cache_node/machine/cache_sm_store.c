@@ -97,7 +97,7 @@ void cache_sm_discard_large(struct cache_sm *m, slice_t reference)
     sm_large_refused(m, reference);
 }
 
-void cache_sm_charge_scripts(struct cache_sm *m, uint64_t work)
+uint64_t cache_sm_secret(const struct cache_sm *m)
 {
-    m->script_account.spent += work;
+    return m->order;
 }

@@ -54,6 +54,9 @@ bool cache_sm_end_fill(struct cache_sm *m, slice_t key);
 /* Frees the uploaded parts of a large value that no key has taken. */
 void cache_sm_discard_large(struct cache_sm *m, slice_t reference);
 
+/* Returns a random number that all replicas of the group share, and that clients do not know. */
+uint64_t cache_sm_secret(const struct cache_sm *m);
+
 /* Counts work against the group's budget for scripts (cache_sm_scripts_must_wait). */
 void cache_sm_charge_scripts(struct cache_sm *m, uint64_t work);
 

@@ -1,5 +1,4 @@
 /* Runs a batch of scripts that one client pipelined (CACHE_MULTI_SCRIPTS), in order and as if each were its own entry.
- * This file also keeps the group's account of script work (script_budget.h).
  *
  * A batch must not occupy the replicas much longer than a single script may. Once it has used the work limit of one
  * script, or its replies are too long, the remaining scripts are skipped. Their replies are empty, and the proposing
@@ -7,7 +6,6 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/scripts/scripts.h"
-#include "utils/bounds.h"
 
 /* No further script starts once the replies have reached this size. The last reply may exceed it. */
 enum { REPLIES_BYTES_MAX = LIMIT_FRAME_BYTES / 2 };
@@ -45,40 +43,4 @@ bool scripts_run_batch(struct cache_sm *m, struct reader r, const struct multi *
         le32_put(out->ptr + at - 4, (uint32_t)(out->len - at));
     }
     return changed;
-}
-
-struct script_account cache_sm_script_account(const struct cache_sm *m)
-{
-    return m->script_account;
-}
-
-bool cache_sm_scripts_must_wait(const struct cache_sm *m)
-{
-    return bound_reached(bounds_or_default(m->opt.bounds), BOUND_SCRIPT_BUDGET, m->script_account.spent);
-}
-
-/* Resets the count of script work, unless the refill is outdated. `refills` is the number of earlier refills that its
- * proposer had seen. Under PBFT every node proposes the same refill, and this check lets only the first take effect. */
-void scripts_refill(struct cache_sm *m, uint64_t refills)
-{
-    if (refills == m->script_account.refills) {
-        m->script_account = (struct script_account){.refills = refills + 1};
-    }
-}
-
-void scripts_account_save(struct cache_sm *m)
-{
-    if (m->script_account.spent > 0 || m->script_account.refills > 0) {
-        size_t at = record_begin(&m->snap_writer.out, REC_SCRIPT_ACCOUNT);
-        buf_put_u64(&m->snap_writer.out, m->script_account.spent);
-        buf_put_u64(&m->snap_writer.out, m->script_account.refills);
-        record_end(&m->snap_writer.out, at);
-    }
-}
-
-bool scripts_account_restore(struct cache_sm *m, struct reader *r)
-{
-    m->script_account.spent = reader_u64(r);
-    m->script_account.refills = reader_u64(r);
-    return reader_done(r);
 }

@@ -1,5 +1,5 @@
 /* Batches pipelined scripts. Consecutive scripts that a client has sent by the end of a turn become one request and one
- * log entry, and run in order (machine/cache_sm_script_batch.c). Scripts that arrive meanwhile form the next batch.
+ * log entry, and run in order (cache_sm_script_batch.c). Scripts that arrive meanwhile form the next batch.
  *
  * A script may touch the same data as any other command of its client, so no other command is in flight with a batch:
  * it waits for the scripts' replies (conn.joining). */

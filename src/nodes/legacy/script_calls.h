@@ -1,6 +1,6 @@
 /* Lets scripts call the commands of services other than the cache, such as locks and queues. */
-#ifndef SYN_NODES_CACHE_NODE_SCRIPT_CALLS_H
-#define SYN_NODES_CACHE_NODE_SCRIPT_CALLS_H
+#ifndef SYN_NODES_LEGACY_SCRIPT_CALLS_H
+#define SYN_NODES_LEGACY_SCRIPT_CALLS_H
 
 #include "utils/buf.h"
 

@@ -1,6 +1,6 @@
 /* Dispatches the commands that scripts call on other services, such as LOCK.RELEASE or XADD, through those services'
  * tables (struct script_command in service.h). */
-#include "nodes/cache_node/script_calls.h"
+#include "nodes/legacy/script_calls.h"
 
 #include "nodes/cache_node/group_cache.h"
 

@@ -1,9 +1,9 @@
-/* EVAL and its like: a script becomes one entry of the group that has its keys, where every replica runs it (machine/cache_sm_script.c). Its text travels with it, so that
+/* EVAL and its like: a script becomes one entry of the group that has its keys, where every replica runs it (cache_sm_script.c). Its text travels with it, so that
  * no replica has to remember any. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/script_calls.h"
+#include "nodes/legacy/script_calls.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/database.h"
@@ -84,35 +84,11 @@ static void run(struct call *c, slice_t text, const struct script_args *w, slice
     call_submit(c, r);
 }
 
-/* argv: name, script or hash, numkeys, keys, arguments. */
-static bool words_of(struct call *c, struct script_args *w)
-{
-    slice_t count = c->argv[2];
-    bool negative = count.len > 1 && count.ptr[0] == '-';
-    uint64_t n = 0;
-    if (!digits_u64(slice_of(count.ptr + negative, count.len - negative), &n) || n > INT64_MAX) {
-        call_error(c, "ERR", "value is not an integer or out of range");
-    } else if (negative && n > 0) {
-        call_error(c, "ERR", "Number of keys can't be negative");
-    } else if (n > c->argc - 3) {
-        call_error(c, "ERR", "Number of keys can't be greater than number of args");
-    } else {
-        *w = (struct script_args){.keys = c->argv + 3, .n_keys = (uint32_t)n, .args = c->argv + 3 + n, .n_args = c->argc - 3 - (uint32_t)n};
-        for (uint32_t i = 0; i < n; i++) {
-            if (!cache_key_ok(c, w->keys[i])) {
-                return false;
-            }
-        }
-        return true;
-    }
-    return false;
-}
-
 static void eval(struct call *c, const struct known_script *known, slice_t text, bool reads_only)
 {
     struct script_args w;
     struct buf denied = {0};
-    if (!words_of(c, &w)) {
+    if (!script_args_parse(c, &w)) {
         return;
     }
     put_denied(c, &w, &denied);
@@ -242,11 +218,6 @@ static void handle_script(struct call *c)
     }
 }
 
-static void handle_function(struct call *c)
-{
-    call_error(c, "ERR", "there are no functions here: send the script with EVAL, or SCRIPT LOAD and EVALSHA");
-}
-
 #define KEYS_BEHIND NAMES(0, 0, 0, {.kind = NAME_KEY, .first = 2, .has_count = true})
 
 static const struct command ROWS[] = {
@@ -260,8 +231,5 @@ static const struct command ROWS[] = {
      "sha1 numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
     {"SCRIPT", -2, CMD_READ | CMD_TXN_OK, handle_script, "script", "Has this node learn a script, says whether it knows one, or has it forget all.",
      "<LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | HELP>", "0.3.0", NO_NAMES},
-    {"FUNCTION", -2, CMD_READ, handle_function, "script", "Is refused: there are no functions.", "subcommand [arg [arg ...]]", "0.4.0", NO_NAMES},
-    {"FCALL", -3, CMD_WRITE, handle_function, "script", "Is refused: there are no functions.", "function numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
-    {"FCALL_RO", -3, CMD_READ, handle_function, "script", "Is refused: there are no functions.", "function numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
 };
 const struct command_table cmd_script_rows = COMMAND_TABLE(ROWS);

@@ -1,0 +1,46 @@
+/* Scripts in the command engine (docs/internals/scripts.md). scripting.c executes them on the replicas, and
+ * script_door.c has the handlers that run on the client's node.
+ *
+ * The `script_info` of a unit with UNIT_SCRIPTS holds u8 flags, u64 user (access_id_user) and `bytes` rules, which are
+ * empty for an unrestricted user. Any number of texts follow, each as `bytes`. The group stores them before it runs the
+ * unit. */
+#ifndef SYN_NODES_KEYSPACE_SCRIPTING_H
+#define SYN_NODES_KEYSPACE_SCRIPTING_H
+
+#include "nodes/keyspace/execution.h"
+
+struct client_queue;
+
+enum script_info_flags {
+    /* The node has looked for the unit's missing scripts in the other groups, so EVALSHA may answer NOSCRIPT. */
+    SCRIPT_INFO_SEARCHED = 1,
+    SCRIPT_INFO_FLUSHES = 2, /* The unit has a SCRIPT FLUSH, so the EVALs after it carry their texts. */
+};
+
+/* The body of UNIT_NEEDS_SCRIPTS lists at most this many SHAs. */
+enum { SCRIPTS_MISSING_MAX = 16 };
+
+/* --- On a replica (scripting.c) */
+
+/* Prepares the current unit, which has UNIT_SCRIPTS. Returns UNIT_DONE if it may run, and otherwise appends the body of
+ * the returned status. scripts_end_unit() must follow in either case. */
+enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, struct buf *out);
+void scripts_end_unit(struct execution *x);
+
+/* The `exec` functions of EVAL and EVAL_RO, of EVALSHA and EVALSHA_RO, and of SCRIPT. The last acts on one group. It
+ * replies to EXISTS and FLUSH with an array that begins with the group's number, and has the internal subcommand
+ * "SHOW sha", which returns a text or null. */
+void eval_command(struct command_context *c);
+void evalsha_command(struct command_context *c);
+void script_command(struct command_context *c);
+
+/* --- On the client's node (script_door.c) */
+
+/* Asks the groups other than `group` for the texts of concatenated SHAs, and then calls client_queue_supply_scripts().
+ */
+void scripts_search(struct node *n, uint32_t group, slice_t shas, struct client_queue *q);
+
+/* Clears what this node itself remembers about scripts. */
+void scripts_forget(struct node *n);
+
+#endif

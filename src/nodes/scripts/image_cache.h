@@ -1,0 +1,33 @@
+/* A bounded cache of images: copies of the arena as it is right after a script was compiled. Restoring an image gives
+ * the same bytes as compiling again, so the cache changes no address, no price and no result. */
+#ifndef SYN_NODES_SCRIPTS_IMAGE_CACHE_H
+#define SYN_NODES_SCRIPTS_IMAGE_CACHE_H
+
+#include "nodes/scripts/arena.h"
+#include "nodes/scripts/scripts.h"
+#include "utils/list.h"
+
+struct script_image {
+    struct list link;
+    char sha[SCRIPT_SHA_BYTES + 1];
+    uint64_t compile_work, text_bytes; /* what the meter had counted */
+    size_t size;
+    uint8_t bytes[];
+};
+
+/* An image has tens of kilobytes, so a full cache has only some hundred, and a list is enough to find one. */
+struct image_cache {
+    struct list images; /* the most recently used first */
+    size_t bytes;
+};
+
+void image_cache_init(struct image_cache *cache);
+void image_cache_fini(struct image_cache *cache);
+
+/* Returns the image of a script and marks it as recently used, or returns NULL. */
+const struct script_image *image_cache_find(struct image_cache *cache, const char *sha);
+
+/* Adds a copy of the arena, and evicts the least recently used images to make room. */
+struct script_image *image_cache_add(struct image_cache *cache, const char *sha, const struct arena *arena);
+
+#endif
