@@ -357,6 +357,11 @@ struct four *four_start_raft_with(void (*configure)(int n, struct node_options *
     return start(&RAFT, NULL, configure);
 }
 
+struct four *four_start_with(void (*configure)(int n, struct node_options *options))
+{
+    return start(&PBFT, NULL, configure);
+}
+
 void four_observe(struct four *f, void (*observer)(void *arg, int n, const struct effect *effect), void *arg)
 {
     f->observer = observer;

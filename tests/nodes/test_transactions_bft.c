@@ -1,5 +1,5 @@
 /* Tests transactions on four PBFT nodes: clients at every node, and a Byzantine node that replays or alters other
- * nodes' transactions. */
+ * nodes' transactions in the format of cluster version 7. test_engine_bft.c forges the batches of later versions. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -27,9 +27,15 @@ enum {
 #define has(text, part) assert_non_null(strstr(text, part))
 #define has_not(text, part) assert_null(strstr(text, part))
 
-static struct four *start(void)
+static void before_engine(int n, struct node_options *options)
 {
-    struct four *f = four_start();
+    (void)n;
+    options->version_max = FEATURE_ENGINE - 1;
+}
+
+static struct four *start(void (*configure)(int n, struct node_options *options))
+{
+    struct four *f = four_start_with(configure);
     for (int i = 0; i < 100 && four_node(f, 0)->cluster_version < FEATURE_BFT_TRANSACTIONS; i++) {
         four_run(f, 100);
     }
@@ -73,7 +79,7 @@ static uint64_t lock_id(const char *reply)
 
 static void clients_at_every_node(void **state)
 {
-    struct four *f = *state = start();
+    struct four *f = *state = start(NULL);
     char line[256];
     for (int i = 0; i < FOUR; i++) {
         snprintf(line, sizeof line, "*3\r\n:%d\r\n+OK\r\n$1\r\n%d\r\n", i + 1, i);
@@ -106,7 +112,7 @@ static void clients_at_every_node(void **state)
 /* A restarted node catches up with the transactions that it missed, and applies none twice. */
 static void a_node_that_restarts(void **state)
 {
-    struct four *f = *state = start();
+    struct four *f = *state = start(NULL);
     has(run_transaction(f, 0, "INCR n\r\nINCR n"), ":2");
     four_kill(f, 2);
     has(run_transaction(f, 1, "INCR n\r\nINCR n"), ":4");
@@ -167,7 +173,7 @@ static void forge(struct four *f, const struct copied *c, struct lie lie, bool r
 
 static void forged_transactions(void **state)
 {
-    struct four *f = *state = start();
+    struct four *f = *state = start(before_engine);
     struct copied c = {0};
     struct node_observer o = {.arg = &c, .applied = copy};
     node_observe(four_node(f, LIAR), &o);
@@ -203,11 +209,12 @@ static void forged_transactions(void **state)
 /* The Byzantine node proposes copies of a transaction that are truncated or have one byte inverted. */
 static void damaged_transactions(void **state)
 {
-    struct four *f = *state = start();
+    struct four *f = *state = start(before_engine);
     struct copied c = {0};
     struct node_observer o = {.arg = &c, .applied = copy};
     node_observe(four_node(f, LIAR), &o);
     has(run_transaction(f, LIAR, "INCR n\r\nLOCK.INFO l\r\nLOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"), ":1");
+    assert_true(c.op.len > 0);
     struct buf op = {0};
     for (size_t at = 0; at < c.op.len; at++) {
         buf_clear(&op);
