@@ -44,6 +44,10 @@ static const struct tiny {
     {BOUND_PENDING_WORK, 8, 60},
     {BOUND_COSTLY_WORK, 1, 5000},
     {BOUND_SCRIPT_BUDGET, 1, 40000},
+    {BOUND_BATCH_BYTES, 1, 400},
+    {BOUND_BATCH_WORK, 1, 40000},
+    {BOUND_BATCH_REPLY_BYTES, 1, 150},
+    {BOUND_CLIENT_REPLY_BYTES, 1, 100},
 };
 
 /* Counts the limit `which` as reached, for the run's statistics, if a part of `bytes` bytes has the maximum size. This

@@ -76,6 +76,14 @@
     X(COSTLY_WORK, "costly_work", 16 * 1000 * 1000)                                                                    \
     /* work that a Raft group's user scripts may do until a log entry resets the count (replicated) */                 \
     X(SCRIPT_BUDGET, "script_budget", 32 * 1000 * 1000)                                                                \
+    /* size at which a batch of the command engine takes no further unit; a single unit may be larger */               \
+    X(BATCH_BYTES, "batch_bytes", 512 * 1024)                                                                          \
+    /* work after which a batch starts no further unit (replicated) */                                                 \
+    X(BATCH_WORK, "batch_work", 16 * 1000 * 1000)                                                                      \
+    /* bytes of results after which a batch in the log starts no further unit (replicated) */                          \
+    X(BATCH_REPLY_BYTES, "batch_reply_bytes", 256 * 1024)                                                              \
+    /* bytes of one client's results after which a batch starts no further unit of that client (replicated) */         \
+    X(CLIENT_REPLY_BYTES, "client_reply_bytes", 1024 * 1024)                                                           \
     /* keys of one command that are processed in one loop iteration */                                                 \
     X(PORTION_KEYS, "portion_keys", 1024)                                                                              \
     /* size up to which a cache value is stored whole; a larger one is split into parts */                             \

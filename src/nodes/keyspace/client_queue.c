@@ -10,9 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A batch takes no further unit beyond this size. A single unit may be larger. */
-enum { BATCH_BYTES = 512 * 1024 };
-
 struct pending_unit {
     struct list link; /* in a list of its queue, or in its batch */
     struct client_queue *queue;
@@ -451,7 +448,8 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
                                     struct list *all)
 {
     struct open_batch **filling = &engine_group(n, u->route.group)->filling[class], *b = *filling;
-    if (b != NULL && !u->route.service_ops && b->n < LIMIT_BATCH_UNITS && b->bytes + u->len <= BATCH_BYTES) {
+    if (b != NULL && !u->route.service_ops && b->n < LIMIT_BATCH_UNITS &&
+        !bound_reached(n->opt.bounds, BOUND_BATCH_BYTES, b->bytes + u->len)) {
         return b;
     }
     if (u->queue->in_flight > 0 && (b != NULL || u->route.service_ops)) {

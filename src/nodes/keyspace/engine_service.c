@@ -140,6 +140,11 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
     if (x->changed_cached_state && x->changed_services) {
         settled_raise_barrier(x->g, e->index);
     }
+    if (executed && x->n->observer.on_output != NULL) {
+        struct engine_output out = {b->units, slice_of(reply->ptr + start, reply->len - start),
+                                    buf_slice(&x->line_writes), buf_slice(&x->other_writes)};
+        x->n->observer.on_output(x->n->observer.arg, x->g->id, e, &out, 0);
+    }
     return executed;
 }
 

@@ -12,6 +12,12 @@ struct request;
  * are transactions in an older format (legacy/transactions.h). */
 enum { SERVICE_TRANSACTIONS = 11 };
 
+/* What node_observer.on_output receives when a batch has been executed. */
+struct engine_output {
+    slice_t units, results;
+    slice_t line_writes, other_writes; /* the changed keys, each with a length prefix */
+};
+
 /* Returns true if a batch, given without its first byte, must be scheduled like a script (replica/costly_entries.h). */
 bool engine_batch_is_costly(const struct node_group *g, slice_t op);
 

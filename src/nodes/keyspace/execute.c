@@ -8,15 +8,12 @@
 
 enum {
     UNIT_WORK = 64 * 1000 * 1000,
-    /* A batch starts no further unit after this much work. */
-    BATCH_WORK = 16 * 1000 * 1000,
-    /* The results of a batch must fit into one frame. A unit that may write starts only while they are small, and its
-     * replies are limited. A read outside the log can simply be repeated if its reply does not fit. */
-    BATCH_REPLY_BYTES = 256 * 1024,
+    /* The results of a batch must fit into one frame. A unit that may write starts only while they are small
+     * (BOUND_BATCH_REPLY_BYTES), and its replies are limited. A read outside the log can simply be repeated if its
+     * reply does not fit. */
     UNIT_REPLY_BYTES = LIMIT_FRAME_BYTES / 4 * 3,
     SHORT_REPLY_BYTES = 64,
-    /* A client's further units wait after this many bytes, until its node has seen that the client reads them. */
-    CLIENT_REPLY_BYTES = 1024 * 1024,
+    KEYS_READ_BYTES = 256 * 1024,
     WRITE_FILTER_BITS = 4096,
 };
 
@@ -248,7 +245,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         }
     }
     undo_log_end(x, status != UNIT_DONE);
-    if (out->len - start > LIMIT_FRAME_BYTES - 3 * BATCH_REPLY_BYTES / 2) {
+    if (out->len - start > LIMIT_FRAME_BYTES - 3 * bound_of(&BOUNDS_DEFAULT, BOUND_BATCH_REPLY_BYTES) / 2) {
         out->len = start;
         return refuse(out, "LIMIT",
                       "all of the transaction was done, but its replies are too large: read less at a time");
@@ -315,7 +312,7 @@ static enum unit_status run_unit(struct execution *x, const struct batch *b, enu
     }
     if (u->unit->flags & UNIT_TRACKED) {
         /* A single byte is no valid list. It makes the client's node invalidate everything. */
-        buf_put_bytes(out, x->keys_read.len <= BATCH_REPLY_BYTES ? buf_slice(&x->keys_read) : SLICE_LIT("*"));
+        buf_put_bytes(out, x->keys_read.len <= KEYS_READ_BYTES ? buf_slice(&x->keys_read) : SLICE_LIT("*"));
     }
     return status;
 }
@@ -342,6 +339,7 @@ static void mark_shared_lines(const struct execution *x, const struct batch *b, 
 
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work)
 {
+    const struct bounds *bounds = x->n->opt.bounds;
     struct reader r = reader_of(b->units);
     size_t start = results->len, client_start = start;
     bool batch_full = false, client_waits = false, has_lines = false;
@@ -352,9 +350,10 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
             client_start = at;
             client_waits = false;
         }
-        batch_full |= *work > BATCH_WORK || (x->entry != NULL && at - start > BATCH_REPLY_BYTES);
+        batch_full |= bound_reached(bounds, BOUND_BATCH_WORK, *work) ||
+                      (x->entry != NULL && bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, at - start));
         enum unit_status status = UNIT_DONE;
-        if (batch_full || client_waits || at - client_start > CLIENT_REPLY_BYTES) {
+        if (batch_full || client_waits || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, at - client_start)) {
             status = UNIT_DEFERRED;
         } else if (u.flags & UNIT_SCRIPTS && cache_sm_scripts_must_wait(cache_machine(x->g))) {
             status = UNIT_AWAITS_BUDGET;
