@@ -215,6 +215,17 @@ void cache_check_applied(void *arg, uint32_t group, uint64_t index, slice_t op, 
     }
 }
 
+void cache_check_written(struct sim *s, slice_t keys)
+{
+    for (struct reader r = reader_of(keys); s->cache->on && reader_left(&r) > 0 && !s->failed;) {
+        uint32_t k = key_number(s, reader_bytes(&r));
+        if (k < CSIM_KEYS) {
+            TRACE(s, "a batch writes %s", s->cache->keys[k].name);
+            memory_became(s, k);
+        }
+    }
+}
+
 /* --- the end */
 
 static bool is_named(const struct home_key_info *d, node_id_t node)

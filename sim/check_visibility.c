@@ -11,6 +11,7 @@
 #include "sim_cache.h"
 
 #include "communication/resp.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/cache_sim_probes.h"
 
@@ -93,12 +94,13 @@ uint32_t visibility_leading_replies(const struct sim_op *o)
 }
 
 /* Fails the run if a read could miss the write with this mark after a client had seen it. A pipeline counts only once
- * both its writes are acknowledged, which may happen after a reader sees the mark. Runs with upgrades are exempt,
- * because older releases guarantee neither T-seen nor T-order. */
+ * both its writes are acknowledged, which may happen after a reader sees the mark. Runs that start before
+ * FEATURE_SETTLED_INDEX are exempt, because those releases guarantee neither T-seen nor T-order. */
 static void check_mark(struct sim *s, uint64_t mark)
 {
     const struct sim_marker *m = &s->bank.marks[mark];
-    if (m->missed && (m->atomic || m->written) && !s->on[FAULT_OP_UPGRADE]) {
+    bool exempt = s->on[FAULT_OP_UPGRADE] && upgrade_first_version(s) < FEATURE_SETTLED_INDEX;
+    if (m->missed && (m->atomic || m->written) && !exempt) {
         sim_fail(s, "%s: mark %llu was seen at %llu us, but could still be missed", m->atomic ? "T-seen" : "T-order",
                  (unsigned long long)mark, (unsigned long long)m->seen_us);
     }

@@ -89,7 +89,7 @@ void op_send(struct sim *s, struct sim_client *c, uint64_t op)
 {
     syn_assert(c->conn >= 0 && c->expect_count < SIM_EXPECT_MAX);
     struct buf out = {0};
-    s->ops[op].lead = s->ops[op].kind == OP_BANK ? bank_leading_replies(&s->ops[op]) : 0;
+    s->ops[op].lead = s->ops[op].kind == OP_BANK ? bank_leading_replies(&s->ops[op]) : s->ops[op].kind == OP_KEYSPACE ? keyspace_leading_replies(s, &s->ops[op]) : 0;
     s->ops[op].node = (uint8_t)c->node;
     op_write(s, op, &out);
     c->expect[(c->expect_at + c->expect_count++) % SIM_EXPECT_MAX] = op;
@@ -184,6 +184,8 @@ void client_step(struct sim *s, const struct sim_event *ev)
             bank_next(s, c);
         } else if (streams_on(s)) {
             streams_next(s, c);
+        } else if (keyspace_on(s)) {
+            keyspace_next(s, c);
         } else if (c->cache) {
             cache_next(s, c);
         } else if (c->queue) {

@@ -191,6 +191,7 @@ void op_write(struct sim *s, uint64_t op, struct buf *out)
     case OP_CACHE: cache_ask_write(s, op, out); break;
     case OP_BANK: bank_ask_write(o, out); break;
     case OP_STREAM: streams_ask_write(s, op, out); break;
+    case OP_KEYSPACE: keyspace_ask_write(s, o, out); break;
     default: SYN_UNREACHABLE();
     }
     buf_append_slice(out, buf_slice(&key));
@@ -333,7 +334,10 @@ static void answered(struct sim *s, struct sim_client *c, uint64_t op, slice_t r
         surprise(s, o, reply);
         return;
     }
-    if (v.type == RT_ERROR) {
+    if (o->kind == OP_KEYSPACE) {
+        *(v.type == RT_ERROR ? &s->r->answers_error : &s->r->answers_ok) += 1;
+        keyspace_on_reply(s, o, reply);
+    } else if (v.type == RT_ERROR) {
         on_error(s, o, reply, v.str);
     } else if (o->kind == OP_QUEUE) {
         s->r->answers_ok++;

@@ -274,7 +274,8 @@ static void inject(struct sim *s, enum sim_fault f)
     case FAULT_OP_REMOVE: {
         struct sim_client *c = &s->clients[prng_below(&s->prng, s->n_clients)];
         bool too_few = f == FAULT_OP_REMOVE && s->n_nodes < (s->wiped_node != 0 ? 4u : 2u); /* one that is left may be empty */
-        if (c->conn >= 0 && c->expect_count < SIM_EXPECT_MAX / 2 && !too_few) {
+        bool rolling = f == FAULT_OP_UPGRADE && upgrade_begin(s);
+        if (c->conn >= 0 && c->expect_count < SIM_EXPECT_MAX / 2 && !too_few && !rolling) {
             fire(s, f);
             uint64_t op = op_new(s, c, OP_ADMIN, 0);
             s->ops[op].lock_id = f;
@@ -300,6 +301,7 @@ static void fault_over(struct sim *s, const struct sim_event *ev)
     case FAULT_SLOW_CPU: n->slow_cpu_us = ev->b == n->life ? 0 : n->slow_cpu_us; break;
     case FAULT_DISK_FULL: sim_storage_limit(n->disk, 0); break;
     case FAULT_DISK_SLOW: n->slow_sync_us = 0; break;
+    case FAULT_OP_UPGRADE: upgrade_step(s); break;
     default: break;
     }
 }

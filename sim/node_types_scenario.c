@@ -32,7 +32,7 @@ void node_types_shape(struct sim *s)
                                  1u << SIM_ACT_GROW | 1u << SIM_ACT_OLD_LISTS | 1u << SIM_ACT_SUSPEND |
                                  1u << SIM_ACT_NIGHT | 1u << SIM_ACT_SLEEP;
     s->has_node_types =
-        !consensus_is_bft(s->o.protocol) && s->n_nodes > 1 && s->o.diverge == DIVERGE_NOBODY &&
+        !consensus_is_bft(s->o.protocol) && s->n_nodes > 1 && s->o.diverge == DIVERGE_NOBODY && !keyspace_on(s) &&
         (s->o.types || (s->o.seed % NODE_TYPES_SEED_PERIOD == 5 && s->o.nodes == 0 && s->o.groups == 0 && !s->o.lite));
     if (!s->has_node_types) {
         return;

@@ -107,7 +107,7 @@ enum sim_keyspace { SIM_KEYSPACE_DRAWN, SIM_KEYSPACE_SINGLE, SIM_KEYSPACE_SHARDE
 /* How one node fails at the end of phase one, in a run that measures the resulting pause (failover_scenario.c). */
 enum sim_failover { FAILOVER_NONE, FAILOVER_KILL, FAILOVER_FREEZE, FAILOVER_CUT };
 
-enum sim_work { SIM_WORK_LOCKS = 1, SIM_WORK_QUEUES, SIM_WORK_BOTH, SIM_WORK_CACHE, SIM_WORK_ALL, SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS };
+enum sim_work { SIM_WORK_LOCKS = 1, SIM_WORK_QUEUES, SIM_WORK_BOTH, SIM_WORK_CACHE, SIM_WORK_ALL, SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS, SIM_WORK_KEYSPACE };
 
 struct sim_options {
     const struct protocol *protocol; /* how replicas agree; NULL: RAFT */
@@ -146,6 +146,8 @@ struct sim_result {
     uint64_t undecided;    /* histories of keys of the cache whose search was not done within its steps */
     uint64_t lost_lines, lost_at_stop; /* of the cache: dirty when their owner died or its lease was over; when it was asked to stop */
     uint64_t sessions, sessions_by_time; /* that ended; of them by time */
+    uint64_t units, deferred; /* in batches of the command engine; those of them that had to be sent again */
+    uint64_t upgrades;     /* rolling upgrades that were completed while faults happened */
     uint64_t forged;       /* operations that a lying node made */
     uint64_t snapshots, installs, read_back, elections, restarts, answers_ok, answers_error, answers_uncertain;
 };

@@ -153,7 +153,7 @@ struct sim_node {
 
 enum op_kind {
     OP_ACQUIRE, OP_RELEASE, OP_RENEW, OP_CONVERT, OP_CHECK, OP_INFO, OP_ACQUIREALL, OP_SESSION_CREATE, OP_SESSION_KEEPALIVE,
-    OP_SESSION_END, OP_PING, OP_HELLO, OP_ADMIN, OP_QUEUE, OP_CACHE, OP_BANK, OP_STREAM,
+    OP_SESSION_END, OP_PING, OP_HELLO, OP_ADMIN, OP_QUEUE, OP_CACHE, OP_BANK, OP_STREAM, OP_KEYSPACE,
 };
 enum op_status { OP_PENDING, OP_OK, OP_REFUSED, OP_STALE, OP_NOT_DONE, OP_UNKNOWN };
 
@@ -313,6 +313,7 @@ struct sim {
     uint32_t failover_node;    /* The index of the node that failover_begin made fail. */
     uint32_t removed;          /* member taken out by command, 0: none */
     bool upgraded;             /* or about to be: from then on no node goes back to an older program */
+    bool upgrading, ran_old_version; /* A rolling upgrade has begun, and found an older cluster version. */
     uint32_t shrank;           /* the only member that is ever asked to go, 0: none yet; the ADD that answers it may come to nothing */
     /* clients */
     struct sim_client clients[SIM_CLIENTS_MAX + 1]; /* the last one is the operator */
@@ -321,6 +322,7 @@ struct sim {
     struct sim_resource resources[SIM_RESOURCES];
     struct sim_queue *queue;   /* sim_queue.h */
     struct sim_cache *cache;   /* sim_cache.h */
+    struct sim_keys *keys;     /* check_keyspace.h */
     struct operators *operators; /* operators.h */
     struct {
         uint64_t asked, done, changed; /* transfers that were sent, acknowledged, stopped by a WATCH (bank_workload.c) */
@@ -467,6 +469,24 @@ void streams_on_ok(struct sim *s, struct sim_op *o, slice_t reply);
 void streams_on_error(struct sim *s, struct sim_op *o, slice_t text);
 void streams_client_answered(struct sim *s, struct sim_client *c, uint64_t op);
 void streams_history_check(struct sim *s);
+
+/* keyspace_workload.c */
+bool keyspace_on(const struct sim *s);
+void keyspace_open(struct sim *s);
+void keyspace_close(struct sim *s);
+void keyspace_next(struct sim *s, struct sim_client *c);
+void keyspace_ask_write(const struct sim *s, const struct sim_op *o, struct buf *out);
+uint32_t keyspace_leading_replies(const struct sim *s, const struct sim_op *o);
+void keyspace_on_reply(struct sim *s, struct sim_op *o, slice_t reply);
+void keyspace_client_answered(struct sim *s, struct sim_client *c, uint64_t op);
+
+/* check_keyspace.c. Passes the output of an entry to the checkers if it is a batch of the command engine. */
+void engine_check_applied(struct sim_node *n, uint32_t group, const struct applied_op *e, const void *output);
+
+/* upgrade_scenario.c */
+uint32_t upgrade_first_version(const struct sim *s); /* the newest cluster version that the older program supports */
+bool upgrade_begin(struct sim *s);                   /* Returns false if this seed has no rolling upgrade. */
+void upgrade_step(struct sim *s);
 
 /* check_agreement.c */
 void agreement_check_init(struct sim *s);

@@ -48,7 +48,7 @@ static void on_abort(int signum)
     (void)n;
 }
 
-static const char *const WORKS[] = {"", " --work locks", " --work queues", " --work both", " --work cache", " --work all", " --work transactions", " --work streams"};
+static const char *const WORKS[] = {"", " --work locks", " --work queues", " --work both", " --work cache", " --work all", " --work transactions", " --work streams", " --work keyspace"};
 
 static void replay_text(const struct sim_options *o, const char *mutant, char *out, size_t size)
 {
@@ -66,7 +66,7 @@ static void replay_text(const struct sim_options *o, const char *mutant, char *o
 
 static void print_usage(FILE *f)
 {
-    fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
+    fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...] [--keyspace single|sharded]\n"
           "                   [--diverge leader|follower]\n"
@@ -137,14 +137,15 @@ static bool take_flag(struct command *c, const char *a)
 static const char *take_work(struct command *c, const char *v)
 {
     static const char *const names[] = {[SIM_WORK_LOCKS] = "locks", [SIM_WORK_QUEUES] = "queues", [SIM_WORK_BOTH] = "both", [SIM_WORK_CACHE] = "cache",
-                                        [SIM_WORK_ALL] = "all", [SIM_WORK_TRANSACTIONS] = "transactions", [SIM_WORK_STREAMS] = "streams"};
-    for (uint32_t w = SIM_WORK_LOCKS; w <= SIM_WORK_STREAMS; w++) {
+                                        [SIM_WORK_ALL] = "all", [SIM_WORK_TRANSACTIONS] = "transactions", [SIM_WORK_STREAMS] = "streams",
+                                        [SIM_WORK_KEYSPACE] = "keyspace"};
+    for (uint32_t w = SIM_WORK_LOCKS; w <= SIM_WORK_KEYSPACE; w++) {
         if (strcmp(v, names[w]) == 0) {
             c->o.work = w;
             return NULL;
         }
     }
-    return "--work takes locks, queues, both, cache, all, transactions or streams";
+    return "--work takes locks, queues, both, cache, all, transactions, streams or keyspace";
 }
 
 static const char *take_value(struct command *c, const char *a, const char *v)
@@ -425,6 +426,8 @@ static void print_text(const struct command *c, const struct totals *t, double t
            (unsigned long long)s->holes);
     printf("sessions ended %llu, of which by time %llu; operations that a lying node forged %llu\n", (unsigned long long)s->sessions,
            (unsigned long long)s->sessions_by_time, (unsigned long long)s->forged);
+    printf("units of the command engine %llu, of which deferred %llu; rolling upgrades under faults %llu\n", (unsigned long long)s->units,
+           (unsigned long long)s->deferred, (unsigned long long)s->upgrades);
     printf("dirty lines of the cache that were given up %llu, at a stop %llu; histories of keys undecided %llu\n", (unsigned long long)s->lost_lines,
            (unsigned long long)s->lost_at_stop, (unsigned long long)s->undecided);
     printf("faults:");

@@ -440,21 +440,15 @@ static void start_wiped(struct sim *s, struct sim_node *n)
     TRACE(s, "n%u its disk is replaced by an empty one", n->index + 1);
 }
 
-/* Clusters that are upgraded begin with any of the released programs. */
-static uint32_t older_rules(const struct sim *s)
-{
-    return CLUSTER_VERSION_FIRST + (uint32_t)(s->o.seed % (CLUSTER_VERSION_NEWEST - CLUSTER_VERSION_FIRST));
-}
-
 /* Which program is started: the older one at first, and each start may change it. */
 static void choose_program(struct sim *s, struct sim_node *n)
 {
     if (!s->on[FAULT_OP_UPGRADE]) {
         return;
     }
-    bool newest = n->opt.version_max == CLUSTER_VERSION_NEWEST || s->healed || (n->life == 1 && s->upgraded) || (n->life > 1 && prng_chance(&s->prng, 500000));
-    bool back = !s->upgraded && !s->healed && prng_chance(&s->prng, 200000);
-    n->opt.version_max = newest && !back ? CLUSTER_VERSION_NEWEST : older_rules(s);
+    bool newest = n->opt.version_max == CLUSTER_VERSION_NEWEST || s->healed || s->upgrading || (n->life == 1 && s->upgraded) || (n->life > 1 && prng_chance(&s->prng, 500000));
+    bool back = !s->upgraded && !s->upgrading && !s->healed && prng_chance(&s->prng, 200000);
+    n->opt.version_max = newest && !back ? CLUSTER_VERSION_NEWEST : upgrade_first_version(s);
     bool all = true; /* the first leader of a new cluster may raise it then */
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         all = all && (s->nodes[i].off || s->nodes[i].opt.version_max == CLUSTER_VERSION_NEWEST);
@@ -478,7 +472,7 @@ static void check_put_out(void *arg, uint32_t group, const struct applied_op *e,
     case SERVICE_QUEUE: queue_check_applied(arg, group, e->index, e->time_ms, e->op, out, first); break;
     case SERVICE_TOPICS: topics_check_applied(arg, e->index, e->op, out, first); break;
     case SERVICE_CACHE: cache_check_applied(arg, group, e->index, e->op, out); break;
-    default: break;
+    default: engine_check_applied(arg, group, e, out); break;
     }
 }
 
@@ -500,6 +494,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     start_clocks(s, n);
     n->life++;
     choose_program(s, n);
+    n->opt.cache_memory_bytes = keyspace_on(s) ? 0 : n->opt.cache_memory_bytes; /* Its model has no memory limit. */
     n->opt.seed = prng_u64(&s->prng);
     n->opt.node_uuid = n->recovered.node_uuid;
     n->opt.incarnation = n->recovered.incarnation;

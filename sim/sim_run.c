@@ -121,8 +121,8 @@ static uint64_t draw_first_term(uint64_t seed)
 
 uint64_t sim_faults_off(const struct sim_options *o)
 {
-    uint64_t members = 1ull << FAULT_OP_TRANSFER | 1ull << FAULT_OP_REMOVE | 1ull << FAULT_OP_UPGRADE;
-    uint64_t older = o->work == SIM_WORK_STREAMS ? 1ull << FAULT_OP_UPGRADE : 0; /* an older cluster's streams are no keys */
+    uint64_t members = 1ull << FAULT_OP_TRANSFER | 1ull << FAULT_OP_REMOVE;
+    uint64_t older = o->work == SIM_WORK_KEYSPACE ? 1ull << FAULT_OP_UPGRADE : 0; /* It needs the command engine. */
     older |= o->keyspace == SIM_KEYSPACE_SINGLE ? 1ull << FAULT_OP_UPGRADE : 0; /* Older programs are always sharded. */
     return o->faults_off | older | (consensus_is_bft(o->protocol) ? members : 0);
 }
@@ -157,6 +157,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     node_types_shape(s);
     faults_draw(s);
     cache_sim_open(s);
+    keyspace_open(s);
     failover_shape(s);
     queue_sim_open(s);
     operators_open(s);
@@ -202,6 +203,7 @@ static void sim_close(struct sim *s)
     operators_close(s);
     queue_sim_close(s);
     cache_sim_close(s);
+    keyspace_close(s);
     agreement_check_fini(s);
     heap_fini(&s->heap);
     free(s->sessions);

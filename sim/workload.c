@@ -235,6 +235,10 @@ void client_answered(struct sim *s, struct sim_client *c, uint64_t op)
         bank_client_answered(s, c, op);
         return;
     }
+    if (keyspace_on(s)) {
+        keyspace_client_answered(s, c, op);
+        return;
+    }
     if (streams_on(s)) {
         streams_client_answered(s, c, op);
         return;
