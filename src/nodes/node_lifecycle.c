@@ -100,6 +100,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     }
     n->replication.current = o->replication_factor;
     n->version_too_old = n->version_too_old || !cluster_meta_load(n, buf_slice(&recovered->cluster_meta));
+    doors_version_changed(n);
     placement_compute(n);
     n->opt.node_uuid = n->meta.disk != 0 ? n->meta.disk : o->node_uuid;
     n->origin = node_origin(n->opt.node_uuid, o->incarnation);

@@ -119,6 +119,8 @@ static void a_node_that_restarts(void **state)
     four_restart(f, 2);
     four_run(f, 3000);
     has(run_transaction(f, 2, "INCR n\r\nGET n"), "$1\r\n5");
+    /* Only the command engine lets a script use a key that it has not declared. */
+    has(four_ask(f, 2, 0, "EVAL \"return redis.call('INCR', 'n')\" 0"), ":6");
     assert_agreement_and_stop(f);
 }
 

@@ -76,7 +76,7 @@ void doors_failover(struct node *n);
 /* Returns the time at which the doors next need a turn: 0 for at once, UINT64_MAX for never. */
 uint64_t doors_deadline(const struct node *n);
 
-/* Called after the cluster version has been raised. */
+/* Called after the node has learned the cluster version or the layout of services, from its disk or from a peer. */
 void doors_version_changed(struct node *n);
 
 #endif

@@ -13,6 +13,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
 
 #include <stdio.h>
@@ -141,6 +142,7 @@ bool node_types_adopt_layout(struct node *n, slice_t settings)
         n->opt.creation_settings[strlen(n->opt.creation_settings) - own.len] = '\0';
     }
     n->layout = s;
+    doors_version_changed(n);
     return append_setting(n, line);
 }
 
