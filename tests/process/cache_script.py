@@ -95,7 +95,7 @@ SCENARIOS = {
         SETBIT a 1
         GETBIT a
         BITCOUNT
-        !refused BITCOUNT a 1
+        BITCOUNT a 1
         DEL
         UNLINK
         EXISTS
@@ -255,7 +255,7 @@ SCENARIOS = {
         BITCOUNT none 0 -1
         BITCOUNT k 0 1 FOO
         BITCOUNT k x 1
-        !refused BITCOUNT none x 1
+        BITCOUNT none x 1
         SETBIT k -1 1
         SETBIT k 4294967296 1
         SETBIT k x 1
@@ -284,7 +284,7 @@ SCENARIOS = {
         MSETNX {t}a 1
         MSETNX one 1
         GET one
-        !crossgroup MSETNX x1 1 x2 2 x3 3 x4 4 x5 5 x6 6 x7 7 x8 8
+        MSETNX x1 1 x2 2 x3 3 x4 4 x5 5 x6 6 x7 7 x8 8
         EXISTS a a none b
         EXISTS none
         TOUCH a none c
@@ -350,9 +350,9 @@ SCENARIOS = {
         INCR {t}h
         MGET {t}d {t}h
         SET far1 v
-        !crossgroup COPY far1 other1
-        !crossgroup RENAMENX far1 other3
-        !crossgroup RENAME far1 other3
+        COPY far1 other1
+        RENAMENX far1 other3
+        RENAME far1 other3
         GET other2
     ''',
     'expiry': r'''
@@ -533,7 +533,7 @@ SCENARIOS = {
         MEMORY USAGE
         MEMORY FOO
         MEMORY
-        !refcount OBJECT REFCOUNT hallo
+        OBJECT REFCOUNT hallo
         OBJECT REFCOUNT none
         SET long "a value of more than forty-four bytes is kept raw"
         OBJECT ENCODING long
@@ -605,8 +605,8 @@ SCENARIOS = {
         !encoding OBJECT ENCODING n
         INCRBYFLOAT s inf
         SET w abc
-        !infinite INCRBYFLOAT w inf
-        !refused GETEX none EX 0
+        INCRBYFLOAT w inf
+        GETEX none EX 0
         MSETNX nx 1
         XADD nx 1-1 f v
         GET n

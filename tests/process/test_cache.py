@@ -28,7 +28,7 @@ def taken(reply, ours):
 
 # name: (how its row begins in docs/commands.md, what makes both replies equal (reply, is it Synaxis')), or None: a test of its own below.
 KNOWN = {
-    'crossgroup': ('MSETNX, RENAME, RENAMENX and COPY', lambda reply, ours: reply.startswith(b'-CROSSGROUP ') == ours),
+    'crossgroup': ('MSETNX, RENAME, RENAMENX and COPY', None),
     'parts': ('MSET, DEL, UNLINK, EXISTS, TOUCH and MGET', None),
     'pipeline': ('a pipeline', None),
     'transaction': ('a transaction', None),
@@ -41,10 +41,7 @@ KNOWN = {
     'scripted': ('streams in scripts', None),
     'many': ('how many streams', None),
     'topics': ('a topic that QUEUE.CREATE', None),
-    'refused': ('arguments that are wrong whatever the key holds', refused),
-    'infinite': ('an infinite increment', lambda reply, _: reply.startswith(b'-')),
     'encoding': ('OBJECT ENCODING', lambda reply, ours: reply == (b'$3\r\nint\r\n' if ours else b'$3\r\nraw\r\n')),
-    'refcount': ('OBJECT REFCOUNT', lambda reply, ours: reply == b':1\r\n' or not ours),
     'idle': ('OBJECT IDLETIME', None),
     'usage': ('MEMORY USAGE', lambda reply, ours: reply[:1] == b':'),
     'lcs': ('LCS', None),
@@ -139,7 +136,7 @@ def differs(step, theirs, ours):
 
 def compare(proto, env=None):
     wrong, steps = [], 0
-    with Redis() as redis, Cluster(3, env=env, sharded=True) as cluster:
+    with Redis() as redis, Cluster(3, env=env) as cluster:
         with Replies([redis.port], proto) as theirs, Replies([n.resp for n in cluster.nodes], proto) as ours:
             theirs.next().cmd('CONFIG', 'SET', 'proto-max-bulk-len', VALUE_BYTES_MAX)
             for name, script in SCENARIOS.items():
@@ -184,7 +181,7 @@ def test_cache_as_redis_in_pipelines():
     """KNOWN pipeline. All at once: each command sees what those before it in its pipeline did, and nothing of those behind it."""
     for env in ({}, BACK):
         wrong = []
-        with Redis() as redis, Cluster(3, env=env, sharded=True) as cluster:
+        with Redis() as redis, Cluster(3, env=env) as cluster:
             with Replies([redis.port], 3) as theirs, Replies([n.resp for n in cluster.nodes], 3) as ours:
                 theirs.next().cmd('CONFIG', 'SET', 'proto-max-bulk-len', VALUE_BYTES_MAX)
                 for name, script in SCENARIOS.items():

@@ -32,7 +32,7 @@ class Replies(test_cache.Replies):
 
 
 def compare(proto, env=None):
-    """Runs the Redis comparison of test_cache.py in database 5, where no command can fail with CROSSGROUP."""
+    """Runs the Redis comparison of test_cache.py in database 5."""
     wrong = []
     with Redis() as redis, Cluster(3, env=env) as cluster:
         wait_raised(cluster)
@@ -44,8 +44,7 @@ def compare(proto, env=None):
                 for line, known, row in steps_of(script):
                     if ' DB ' in line or line.startswith('SELECT '):
                         continue
-                    step = (line, [what for what in known or [] if what != 'crossgroup'], row)
-                    why = test_cache.differs(step, theirs.step(line), ours.step(line))
+                    why = test_cache.differs((line, known, row), theirs.step(line), ours.step(line))
                     wrong += [f'[{name}] {why}'] if why else []
     assert not wrong, f'{len(wrong)} replies:\n' + '\n'.join(wrong)
 

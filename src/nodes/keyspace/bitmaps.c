@@ -95,13 +95,20 @@ static void bitcount_command(struct command_context *c)
 {
     struct bit_range r = {.to = -1};
     struct key key;
-    bool valid = c->argc == 2 ||
-                 ((c->argc == 4 || c->argc == 5 || command_syntax_error(c)) && command_int(c, c->argv[2], &r.from) &&
-                  command_int(c, c->argv[3], &r.to) && (c->argc == 4 || parse_unit(c, 4, &r)));
-    if (!valid || !open_bits(c, &key)) {
+    if (!open_bits(c, &key)) {
         return;
     }
-    if ((r.from < 0 && r.to < 0 && r.from > r.to) || !resolve_range(&r, key.value.len)) {
+    /* Redis checks no further arguments once it knows that the count is 0. */
+    if (key.type != KEY_ABSENT && c->argc > 2 &&
+        ((c->argc != 4 && c->argc != 5 && !command_syntax_error(c)) || !command_int(c, c->argv[2], &r.from) ||
+         !command_int(c, c->argv[3], &r.to))) {
+        return;
+    }
+    bool empty = key.type == KEY_ABSENT || (r.from < 0 && r.to < 0 && r.from > r.to);
+    if (!empty && c->argc == 5 && !parse_unit(c, 4, &r)) {
+        return;
+    }
+    if (empty || !resolve_range(&r, key.value.len)) {
         resp_int(c->reply, 0);
     } else if (command_charge(c, (uint64_t)(r.to - r.from) / 8)) {
         resp_int(c->reply, count_bits(key.value, r.from, r.to));
@@ -122,10 +129,12 @@ static void bitpos_command(struct command_context *c)
     struct key key;
     int64_t bit;
     if (!command_int(c, c->argv[2], &bit) ||
-        (bit != 0 && bit != 1 && !command_error(c, "ERR", "The bit argument must be 1 or 0.")) ||
-        (c->argc > 6 && !command_syntax_error(c)) || (c->argc > 3 && !command_int(c, c->argv[3], &r.from)) ||
-        (c->argc > 5 && !parse_unit(c, 5, &r)) || (c->argc > 4 && !command_int(c, c->argv[4], &r.to)) ||
-        !open_bits(c, &key)) {
+        (bit != 0 && bit != 1 && !command_error(c, "ERR", "The bit argument must be 1 or 0.")) || !open_bits(c, &key)) {
+        return;
+    }
+    if (key.type != KEY_ABSENT &&
+        ((c->argc > 6 && !command_syntax_error(c)) || (c->argc > 3 && !command_int(c, c->argv[3], &r.from)) ||
+         (c->argc > 5 && !parse_unit(c, 5, &r)) || (c->argc > 4 && !command_int(c, c->argv[4], &r.to)))) {
         return;
     }
     if (key.type == KEY_ABSENT || !resolve_range(&r, key.value.len)) {

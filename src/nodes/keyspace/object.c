@@ -28,6 +28,15 @@ static const char *encoding_of(const struct key *key)
     return string_length(key) > EMBSTR_BYTES_MAX ? "raw" : number_parse(key->value, &number) ? "int" : "embstr";
 }
 
+/* Redis shares one object among all keys that hold the same small integer, and gives it the highest reference count. */
+static int64_t reference_count(const struct key *key)
+{
+    enum { SHARED_INTEGERS = 10000 };
+    int64_t number;
+    bool is_integer = key->type == KEY_STRING && !key->large && number_parse(key->value, &number);
+    return is_integer && number >= 0 && number < SHARED_INTEGERS ? INT32_MAX : 1;
+}
+
 static void object_help(struct command_context *c)
 {
     static const char *const LINES[] = {
@@ -73,7 +82,7 @@ static void object_command(struct command_context *c)
                       "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when "
                       "switching between policies at runtime LRU and LFU data will take some time to adjust.");
     } else {
-        resp_int(c->reply, sub == REFCOUNT ? 1 : key_idle_seconds(c, &key));
+        resp_int(c->reply, sub == REFCOUNT ? reference_count(&key) : key_idle_seconds(c, &key));
     }
 }
 

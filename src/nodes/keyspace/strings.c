@@ -125,8 +125,9 @@ static void getex_command(struct command_context *c)
             return;
         }
     }
-    if (!expiry_option_resolve(c, &expiry) || !key_open_write(c, c->argv[1], KEY_STRING, &key) ||
-        !string_reply(c, &key) || key.type == KEY_ABSENT || expiry.kind == EXPIRY_OMITTED) {
+    if (!key_open_write(c, c->argv[1], KEY_STRING, &key) ||
+        (key.type != KEY_ABSENT && !expiry_option_resolve(c, &expiry)) || !string_reply(c, &key) ||
+        key.type == KEY_ABSENT || expiry.kind == EXPIRY_OMITTED) {
         return;
     }
     if (expiry.kind != EXPIRY_PERSIST) {
@@ -175,7 +176,7 @@ static void append_command(struct command_context *c)
     slice_t more = c->argv[2];
     if (key_open_write(c, c->argv[1], KEY_STRING, &key)) {
         resp_int(c->reply, (int64_t)(string_length(&key) + more.len));
-        if (more.len > 0 || key.type == KEY_ABSENT) {
+        if (more.len > 0 || !key.large) {
             string_write_at(c, &key, key.value.len, more);
         }
     }
