@@ -39,7 +39,7 @@
     X(FULL, 507, "The disk or its reserve is full; nothing was done.", "Free space; reads and releases go on.")       \
     X(OOM, 507, "The keys have filled CACHE_MEMORY; nothing was done.",                                                    \
       "Delete keys, give them times to live, or raise CACHE_MEMORY.")                                                    \
-    X(NOSCRIPT, 404, "The node knows no script of that hash.", "Send its text with EVAL.")                              \
+    X(NOSCRIPT, 404, "The cluster knows no script of that hash.", "Send its text with EVAL.")                              \
     X(NOTBUSY, 409, "No script is running.", "Nothing to do: a script ends by itself.")                                \
     X(LIMIT, 422, "A bound was reached; the text names it. A key of the cache that is too long is ERR, as all bad arguments.",  \
       "Stay below it; docs/settings.md lists what can be set.")                                                          \

@@ -19,6 +19,7 @@ foreach t : [
   'overload',
   'parked_call',
   'retire_replica',
+  'script_table',
   'script_work',
   'service_layout',
   'snapshot_install',

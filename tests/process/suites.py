@@ -8,7 +8,7 @@ ON_PBFT = """
     test_events test_http test_http_usability test_idempotency_ids test_inspect test_keyspace_layout test_large_values test_lock_owners
     test_locks test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
-    test_reset_fence test_rotation test_script_limits test_server_info test_settings test_shared_memory
+    test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
     test_stream_keys test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_transactions_random
 """.split()
@@ -72,6 +72,7 @@ FULL_ONLY = [
     'test_console.test_accessibility_and_phone_layout',
     'test_console.test_the_protocol_step_by_step',
     'test_eval.test_random_commands_in_scripts_back',
+    'test_script_table.test_a_script_that_a_node_knew_survives_the_upgrade',
     'test_peer_keys.test_tampered_frames_are_detected_with_a_secret',
     'test_cluster_lifecycle',
     'test_machine_moves.test_nodes_move_with_their_data_where_hosts_have_names',

@@ -14,7 +14,7 @@ from test_transactions_random import NOT_TOGETHER, TiedWords, elements
 
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
 SCRIPTS = int(os.environ.get('SYN_TEST_SCRIPTS', '400'))
-NOT_IN_SCRIPTS = NOT_TOGETHER + ('LCS',)
+NOT_IN_SCRIPTS = NOT_TOGETHER
 SEVERAL_KEYS = ('DEL', 'UNLINK', 'EXISTS', 'TOUCH', 'MGET', 'MSET', 'MSETNX', 'RENAME', 'RENAMENX', 'COPY')
 KEYS = ['{t}a', '{t}b', '{t}c', 'other{t}']
 
@@ -134,7 +134,8 @@ def same_as_redis(proto):
             for client in (theirs, ours[at % 3]):
                 client.send(raw)
                 said.append(client.raw_value())
-            if said[0] != said[1]:
+            # Unlike Redis, Synaxis names an unknown command.
+            if said[0].replace(b'called from script', b"called from script: 'NOSUCH'") != said[1]:
                 different.append(f'{script}\n  Redis:   {said[0]}\n  Synaxis: {said[1]}')
         assert not different, f'{len(different)} scripts\n' + '\n'.join(different)
 
@@ -155,7 +156,7 @@ class ScriptWords(TiedWords):
                 return words
 
     def spoilt(self, words):
-        """Corrupts a command, but never so that it names a key outside KEYS, which Synaxis would refuse."""
+        """Corrupts a command, but never so that it names a key outside KEYS, which write-back would refuse."""
         spoilt = words if words[0] in SEVERAL_KEYS else super().spoilt(words)
         return spoilt if len(spoilt) < 2 or spoilt[1] in KEYS else words
 
@@ -237,18 +238,9 @@ def test_a_script_is_atomic_on_all_nodes():
             assert count >= sum(done), f'{sum(done)} scripts were acknowledged, {count} are there'
 
 
-def test_evalsha_uses_a_script_cache_per_node():
-    text = "return redis.call('SET', KEYS[1], ARGV[1])"
-    sha = hashlib.sha1(text.encode()).hexdigest()
-    with Cluster(3) as cluster, cluster.nodes[0].client() as one, cluster.nodes[1].client() as two:
+def test_errors_of_script_commands():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as one:
         wait_raised(cluster)
-        refused('NOSCRIPT', one.cmd, 'EVALSHA', sha, 1, 'k', 'v')
-        assert one.cmd('SCRIPT', 'LOAD', text) == sha
-        assert one.cmd('EVALSHA', sha.upper(), 1, 'k', 'v') == 'OK' and two.cmd('GET', 'k') == 'v'
-        refused('NOSCRIPT', two.cmd, 'EVALSHA', sha, 1, 'k', 'v')
-        assert two.cmd('EVAL', text, 1, 'k', 'w') == 'OK' and two.cmd('EVALSHA', sha, 1, 'k', 'w') == 'OK'
-        assert one.cmd('SCRIPT', 'EXISTS', sha, 'f' * 40) == [1, 0] and one.cmd('SCRIPT', 'FLUSH') == 'OK'
-        assert one.cmd('SCRIPT', 'EXISTS', sha) == [0]
         refused('ERR Error compiling script', one.cmd, 'SCRIPT', 'LOAD', 'if then')
         refused('ERR Error compiling script', one.cmd, 'EVAL', 'if then', 0)
         assert one.cmd('SCRIPT', 'EXISTS', hashlib.sha1(b'if then').hexdigest()) == [0]
@@ -261,8 +253,6 @@ def test_what_a_script_may_not_do():
     with Cluster(3, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', 'k', 1)
-        refused('KEYS', client.cmd, 'EVAL', "return redis.call('GET', 'k')", 0)
-        refused('KEYS', client.cmd, 'EVAL', "return redis.call('GET', ARGV[1])", 1, 'k', 'other')
         if not PBFT:  # PBFT has only one group.
             refused('CROSSGROUP', client.cmd, 'EVAL', 'return 1', 4, 'a', 'b', 'c', 'd')
         refused('read-only', client.cmd, 'EVAL_RO', "return redis.call('SET', KEYS[1], 2)", 1, 'k')
@@ -319,12 +309,12 @@ def test_each_selector_has_names_of_its_own_in_scripts():
         admin.cmd('ACL', 'SETUSER', 'both', 'on', '>pw', '~r:*', '+eval', '+get', '+select', '(~w:* +eval +set)')
         user.cmd('AUTH', 'both', 'pw')
         assert user.cmd('EVAL', get, 1, 'r:1') is None and user.cmd('EVAL', put, 1, 'w:1') == 'OK'
-        refused("can't run this command", user.cmd, 'EVAL', put, 1, 'r:1')
-        refused("can't run this command", user.cmd, 'EVAL', get, 1, 'w:1')
+        refused("can't access at least one of the keys", user.cmd, 'EVAL', put, 1, 'r:1')
+        refused("can't access at least one of the keys", user.cmd, 'EVAL', get, 1, 'w:1')
         refused("can't run this command", user.cmd, 'EVAL', "return redis.call('OBJECT', 'ENCODING', KEYS[1])", 1, 'w:1')
         user.cmd('SELECT', 2)
         assert user.cmd('EVAL', put, 1, 'w:1') == 'OK'
-        refused("can't run this command", user.cmd, 'EVAL', put, 1, 'r:1')
+        refused("can't access at least one of the keys", user.cmd, 'EVAL', put, 1, 'r:1')
 
 
 def test_a_node_without_a_cluster():
@@ -348,7 +338,7 @@ def test_untagged_names_share_a_database():
         assert other.cmd('GET', 'state') is None, 'database 0 has names of its own'
         copy = "return redis.call('COPY', KEYS[1], KEYS[2], 'DB', ARGV[1])"
         assert client.cmd('EVAL', copy, 2, 'state', 'copy', 3) == 1 and client.cmd('GET', 'copy') == 'v'
-        refused('within its database', client.cmd, 'EVAL', copy, 2, 'state', 'third', 0)
+        refused('within its own database', client.cmd, 'EVAL', copy, 2, 'state', 'third', 0)
         assert other.cmd('SELECT', 3) == 'OK' and other.cmd('MGET', 'state', 'count') == ['v', '1']
 
 

@@ -98,10 +98,60 @@ static void test_earlier_scripts_leave_no_trace(void **state)
     buf_fini(&ignored);
 }
 
+/* Runs a script as cluster version 8 does. Its reply, the work left and the work of compiling replace `out`. */
+static bool run_by_sha(struct scripts *s, slice_t text, struct buf *out)
+{
+    char sha[SCRIPT_SHA_BYTES + 1];
+    struct fake_host empty = {0};
+    int64_t work = SCRIPT_WORK / 4;
+    script_sha(text, sha);
+    buf_clear(out);
+    struct script_outcome outcome =
+        scripts_run(s, &(struct script_request){.text = text, .work = &work, .sha = sha, .seed = 7},
+                    &(struct script_host){&empty, fake_host_call}, out);
+    assert_true(outcome.compiled);
+    buf_put_u64(out, (uint64_t)work);
+    buf_put_u64(out, outcome.compile_work);
+    fake_host_fini(&empty);
+    return outcome.from_image;
+}
+
+/* One engine compiles each script. The other restores it from an image, after it has run something else. */
+static void test_an_image_changes_no_result_and_no_price(void **state)
+{
+    (void)state;
+    struct buf text = {0};
+    for (size_t i = 0; i < TEXTS; i++) {
+        buf_clear(&text);
+        buf_printf(&text, "%s%*s", texts[i], SCRIPT_IMAGE_TEXT_BYTES + (int)i, "");
+        assert_false(run_by_sha(scripts[0], buf_slice(&text), &reply[0]));
+        run_by_sha(scripts[1], buf_slice(&text), &reply[1]);
+        run_by_sha(scripts[1], slice_str(texts[0]), &reply[1]);
+        assert_true(run_by_sha(scripts[1], buf_slice(&text), &reply[1]));
+        assert_true(slice_eq(buf_slice(&reply[0]), buf_slice(&reply[1])));
+    }
+    buf_fini(&text);
+}
+
+static void test_the_cache_of_images_is_bounded(void **state)
+{
+    (void)state;
+    enum { MORE_THAN_FIT = 2000 };
+    struct buf text = {0};
+    for (int i = 0; i <= MORE_THAN_FIT; i++) {
+        buf_clear(&text);
+        buf_printf(&text, "return %*d", SCRIPT_IMAGE_TEXT_BYTES, i % MORE_THAN_FIT);
+        assert_false(run_by_sha(scripts[0], buf_slice(&text), &reply[0]));
+    }
+    buf_fini(&text);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_engines_give_equal_replies),
-                                       cmocka_unit_test(test_earlier_scripts_leave_no_trace)};
+                                       cmocka_unit_test(test_earlier_scripts_leave_no_trace),
+                                       cmocka_unit_test(test_an_image_changes_no_result_and_no_price),
+                                       cmocka_unit_test(test_the_cache_of_images_is_bounded)};
     for (int i = 0; i < 2; i++) {
         scripts[i] = scripts_new(NULL);
     }

@@ -9,6 +9,8 @@
 
 #include "nodes/service.h"
 
+/* The next three functions are for the entries of cluster versions before 8 (legacy/script_entries.c). */
+
 /* Returns true if op has a script, and the group's budget is spent. Depends only on the replicated state. */
 bool script_budget_defers(const struct node_group *g, slice_t op);
 

@@ -320,16 +320,11 @@ static void mark_searched(struct client_queue *q)
     }
 }
 
-void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown, slice_t error)
+void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown)
 {
     struct pending_unit *u = first_unit(&q->returned);
     list_remove(&u->link);
     change_work(q, -(int64_t)unit_work(u));
-    if (error.len > 0) {
-        send_error(q->n, u, (struct reply){REPLY_REFUSED, error});
-        finish_unit(u);
-        return;
-    }
     u = add_scripts(u, texts);
     list_push_front(&q->returned, &u->link);
     change_work(q, (int64_t)unit_work(u));

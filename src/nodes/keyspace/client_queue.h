@@ -70,8 +70,8 @@ struct unit_route {
 void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route);
 
 /* Resumes a queue whose first unit lacked scripts (scripts_search). `texts` are the ones that were found, each with a
- * length prefix. If `error` is not empty, it becomes the unit's reply instead. */
-void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown, slice_t error);
+ * length prefix. */
+void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown);
 
 /* Returns true if the connection has units that are not answered yet. */
 bool client_queue_is_busy(const struct conn *c);

@@ -160,10 +160,9 @@ static void handle_eval(struct call *c)
 /* A SCRIPT command, or a search for missing scripts, that waits for the replies of groups. */
 struct script_gather {
     struct cache_join join;
-    /* For a command: its encoded step, and the script_info, which is empty for EXISTS. For a search: the texts that
-     * were found, and the first error. */
-    struct buf step, info, texts, error;
-    struct buf found; /* a byte for each SHA */
+    struct buf step, info; /* of the units that it sends; only those that write have script_info */
+    struct buf texts;      /* those that a search has found */
+    struct buf found;      /* a byte for each SHA */
     uint32_t missing;
     bool replies_early;
     struct client_queue *queue; /* that of a search, until it has been given the outcome */
@@ -172,7 +171,7 @@ struct script_gather {
 static void free_gather(struct gather *g)
 {
     struct script_gather *s = (struct script_gather *)g;
-    struct buf *all[] = {&s->step, &s->info, &s->texts, &s->error, &s->found};
+    struct buf *all[] = {&s->step, &s->info, &s->texts, &s->found};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         buf_fini(all[i]);
     }
@@ -206,14 +205,13 @@ static void note_found(struct script_gather *s, uint32_t i)
     s->found.ptr[i] = true;
 }
 
-/* A group that does not reply matters only if a script is found nowhere else. */
+/* If a group has not replied, NOSCRIPT is still the most useful answer, because it makes the client send the text. */
 static void end_search(struct node *n, struct gather *g, struct buf *reply)
 {
     struct script_gather *s = (struct script_gather *)g;
     (void)n, (void)reply;
     gather_leave(g);
-    client_queue_supply_scripts(s->queue, buf_slice(&s->texts), s->missing > 0,
-                                s->missing > 0 ? buf_slice(&s->error) : SLICE_NONE);
+    client_queue_supply_scripts(s->queue, buf_slice(&s->texts), s->missing > 0);
 }
 
 static void take_text(struct node *n, struct gather *g, uint32_t number, slice_t reply)
@@ -221,9 +219,7 @@ static void take_text(struct node *n, struct gather *g, uint32_t number, slice_t
     struct script_gather *s = (struct script_gather *)g;
     struct reader r = reader_of(reply);
     struct resp_value v;
-    if (reply.ptr[0] == '-' && s->error.len == 0) {
-        buf_append_slice(&s->error, reply);
-    } else if (resp_next(&r, &v) && v.type == RT_BULK && !s->found.ptr[number]) {
+    if (resp_next(&r, &v) && v.type == RT_BULK && !s->found.ptr[number]) {
         buf_put_bytes(&s->texts, v.str);
         note_found(s, number);
     }

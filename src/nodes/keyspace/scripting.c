@@ -7,6 +7,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/keyspace/engine_machine.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
@@ -129,7 +130,7 @@ static bool is_declared(struct invocation *v, slice_t name)
 }
 
 /* Checks a name that has its database prefix. */
-static bool may_use_name(struct invocation *v, struct command_context *c, slice_t name)
+static bool may_use_name(struct invocation *v, struct command_context *c, enum name_kind kind, slice_t name)
 {
     const struct execution *x = c->run;
     int shown = shown_length(name);
@@ -145,7 +146,7 @@ static bool may_use_name(struct invocation *v, struct command_context *c, slice_
                              "database before you call the script",
                              shown, (const char *)name.ptr);
     }
-    return cache_group(x->n, name) == x->g->id ||
+    return node_name_group(x->n, kind == NAME_RESOURCE ? SERVICE_LOCKS : SERVICE_CACHE, name) == x->g->id ||
            command_error(c, "CROSSGROUP", "the script runs in another group than '%.*s'. " CROSSGROUP_HINT, shown,
                          (const char *)name.ptr);
 }
@@ -158,7 +159,7 @@ static bool may_use_names(struct invocation *v, struct command_context *c)
             slice_t name = c->argv[range.at + i * range.step];
             /* An empty topic or resource name has no prefix, and the command refuses it. */
             if (!command_charge(c, WORK_NAME + name.len) ||
-                ((name.len > 0 || range.kind == NAME_KEY) && !may_use_name(v, c, name))) {
+                ((name.len > 0 || range.kind == NAME_KEY) && !may_use_name(v, c, range.kind, name))) {
                 return false;
             }
         }
@@ -228,7 +229,7 @@ static void report_call(struct invocation *v, const struct command_context *c, c
     if (failed) {
         buf_append(&v->last_error, c->reply->ptr, c->reply->len - strlen("\r\n"));
     }
-    if (allowed) {
+    if (allowed && command_find(n->doors, argv[0]) != NULL) {
         struct command_stats *stats = command_stats_of(n->doors, argv[0]);
         stats->calls++;
         stats->failed += failed;
