@@ -51,15 +51,22 @@ static bool replica_has_script(struct node *n, uint32_t group, slice_t sha)
     return n->groups[group].hosted && script_table_find(&engine_machine(&n->groups[group])->scripts, sha) != NULL;
 }
 
+/* Records whether this node has sent a script's text to a group, and returns what was recorded before. */
+static bool mark_sent(struct node *n, uint32_t group, slice_t sha, bool sent)
+{
+    struct sent_scripts *all = &engine_node(n)->sent_scripts;
+    uint64_t hash = hash_bytes(group, sha), *slot = &all->hashes[hash % (sizeof all->hashes / sizeof hash)];
+    bool before = *slot == hash;
+    *slot = sent ? hash : 0;
+    return before;
+}
+
 /* Returns true if the group probably has the script by the time that the call reaches it. Otherwise the caller must
  * send the text. A wrong guess costs a round trip. */
 static bool may_omit_text(struct call *c, uint32_t group, slice_t sha)
 {
-    struct sent_scripts *sent = &engine_node(c->n)->sent_scripts;
     const struct transaction *t = c->transaction;
-    uint64_t hash = hash_bytes(group, sha), *slot = &sent->hashes[hash % (sizeof sent->hashes / sizeof hash)];
-    bool known = *slot == hash || replica_has_script(c->n, group, sha);
-    *slot = hash;
+    bool known = mark_sent(c->n, group, sha, true) || replica_has_script(c->n, group, sha);
     return known && !(t != NULL && t->script_info.len > 0 && t->script_info.ptr[0] & SCRIPT_INFO_FLUSHES);
 }
 
@@ -165,7 +172,10 @@ struct script_gather {
     struct buf found;      /* a byte for each SHA */
     uint32_t missing;
     bool replies_early;
-    struct client_queue *queue; /* that of a search, until it has been given the outcome */
+    /* Of a search: the queue that waits for it, the group that lacks the scripts, and the last SHA. */
+    struct client_queue *queue;
+    uint32_t group;
+    slice_t sha;
 };
 
 static void free_gather(struct gather *g)
@@ -209,8 +219,12 @@ static void note_found(struct script_gather *s, uint32_t i)
 static void end_search(struct node *n, struct gather *g, struct buf *reply)
 {
     struct script_gather *s = (struct script_gather *)g;
-    (void)n, (void)reply;
+    (void)reply;
     gather_leave(g);
+    /* Many clients may miss the same script at once. Only the search that ends first sends its text. */
+    if (s->found.len == 1 && s->missing == 0 && mark_sent(n, s->group, s->sha, true)) {
+        buf_clear(&s->texts);
+    }
     client_queue_supply_scripts(s->queue, buf_slice(&s->texts), s->missing > 0);
 }
 
@@ -234,11 +248,14 @@ void scripts_search(struct node *n, uint32_t group, slice_t shas, struct client_
         .size = sizeof(struct script_gather), .take = take_text, .end = end_search, .fini = free_gather};
     struct script_gather *s = gather_new(n, &kind, NULL);
     s->queue = q;
+    s->group = group;
     for (; s->missing < shas.len / SCRIPT_SHA_BYTES; s->missing++) {
         const slice_t argv[] = {SLICE_LIT("SCRIPT"), SLICE_LIT("SHOW"),
                                 slice_of(shas.ptr + s->missing * SCRIPT_SHA_BYTES, SCRIPT_SHA_BYTES)};
         buf_clear(&s->step);
         step_put_command(&s->step, 0, 0, argv, 3);
+        s->sha = slice_of(s->step.ptr + s->step.len - SCRIPT_SHA_BYTES, SCRIPT_SHA_BYTES);
+        mark_sent(n, group, s->sha, false);
         buf_put_u8(&s->found, false);
         ask_other_groups(n, s, group, s->missing);
     }

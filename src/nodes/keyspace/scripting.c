@@ -271,17 +271,17 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
 
 /* Runs the script, or only compiles it if `host` is NULL, and charges the unit and the group. Returns false if it does
  * not compile. */
-static bool run_stored(struct command_context *c, struct stored_script *s, struct script_request *request,
+static bool run_stored(struct command_context *c, struct stored_script *s, struct script_request request,
                        const struct script_host *host)
 {
     struct execution *x = c->run;
     /* The transaction's other commands keep the work that they need to store their own arguments. */
     int64_t reserve = (int64_t)x->current.unit->steps.len / 4, budget = x->current.work_left - reserve, left = budget;
-    request->text = s->text;
-    request->sha = s->sha;
-    request->seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ x->entry->index) + x->scripts_run++);
-    request->work = &left;
-    struct script_outcome outcome = scripts_run(cache_scripts(x->n), request, host, c->reply);
+    request.text = s->text;
+    request.sha = s->sha;
+    request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ x->entry->index) + x->scripts_run++);
+    request.work = &left;
+    struct script_outcome outcome = scripts_run(cache_scripts(x->n), &request, host, c->reply);
     if (outcome.compile_work > 0) {
         bool loads = host == NULL || s->class == SCRIPTS_LOADED;
         script_table_use(table_of(x), s, !outcome.compiled ? SCRIPTS_INVALID : loads ? SCRIPTS_LOADED : s->class);
@@ -311,7 +311,7 @@ static void run_script(struct command_context *c, struct stored_script *s)
     }
     struct script_request request = {
         .keys = keys, .n_keys = v.n_keys, .args = c->argv + 3 + n_keys, .n_args = c->argc - 3 - v.n_keys};
-    run_stored(c, s, &request, &(struct script_host){&v, call_command});
+    run_stored(c, s, request, &(struct script_host){&v, call_command});
     /* An error that ends the script is counted as the script's reply. */
     slice_t reply = slice_of(c->reply->ptr + c->reply_start, c->reply->len - c->reply_start);
     if (reply.len < v.last_error.len || !slice_eq(slice_of(reply.ptr, v.last_error.len), buf_slice(&v.last_error))) {
@@ -367,7 +367,7 @@ void script_command(struct command_context *c)
         command_syntax_error(c);
     } else if (!scripts_is_too_long(c->argv[2], c->reply)) {
         struct stored_script *s = script_table_add(table, c->argv[2]);
-        if (run_stored(c, s, &(struct script_request){0}, NULL)) {
+        if (run_stored(c, s, (struct script_request){0}, NULL)) {
             resp_bulk_str(c->reply, s->sha);
         }
     }
