@@ -21,7 +21,7 @@ struct index_scale {
 static const uint64_t SHORT_LIMIT = UINT64_C(100000000000000);
 static const struct index_scale SHORT_SCALE = {1704067200000 /* 2024 */, 128};
 /* Release 0.4 used this formula, which gives 15-digit indexes. Data that already has such indexes is restored with it
- * too, because fencing tokens must never decrease. */
+ * too, because fencing tokens must never decrease. The IDs of streams lie between the two scales. */
 static const struct index_scale LONG_SCALE = {1577836800000 /* 2020 */, 1024};
 
 static uint64_t index_at(struct index_scale scale, uint64_t wall_ms)

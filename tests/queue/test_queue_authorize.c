@@ -10,6 +10,7 @@
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/queue_authorize.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/topics.h"
 
 enum { LIAR = 3, OTHER = 1, INCARNATION = 5, MANY = WORLD_TOPIC, ONE = 8, GONE = 9, NODE = 4 };
@@ -38,6 +39,7 @@ static int setup(void **state)
 {
     (void)state;
     world_init(&w);
+    queue_sm_enable_key_streams(w.sm, true);
     open_topic(MANY, 2);
     open_topic(ONE, 1);
     return 0;
@@ -65,6 +67,7 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
                                                .parts = slice_of(eight, 4)});
         break;
     case QUEUE_OP_DROP:
+    case QUEUE_OP_MANAGE_STREAM:
         queue_put_drop(b, topic);
         break;
     case QUEUE_OP_PUBLISH:
@@ -137,14 +140,15 @@ static bool is_authorized(uint32_t kind, uint64_t origin, uint64_t topic)
 static void authorization_of_every_kind(void **state)
 {
     static const enum queue_authorization expected[] = {
-        [QUEUE_OP_OPEN] = QUEUE_ALLOW_NOBODY,    [QUEUE_OP_DROP] = QUEUE_ALLOW_NOBODY,
-        [QUEUE_OP_PUBLISH] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_ALLOW_CLIENT,
-        [QUEUE_OP_SETTLE] = QUEUE_ALLOW_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_ALLOW_CLIENT,
-        [QUEUE_OP_TICK] = QUEUE_ALLOW_EMPTY,     [QUEUE_OP_GROUP] = QUEUE_ALLOW_CLIENT,
-        [QUEUE_OP_SEEK] = QUEUE_ALLOW_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_ALLOW_CLIENT,
-        [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,    [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
-        [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,  [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
-        [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_OPEN] = QUEUE_ALLOW_NOBODY,          [QUEUE_OP_DROP] = QUEUE_ALLOW_NOBODY,
+        [QUEUE_OP_PUBLISH] = QUEUE_ALLOW_CLIENT,       [QUEUE_OP_CLAIM] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_SETTLE] = QUEUE_ALLOW_CLIENT,        [QUEUE_OP_RELEASE] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_TICK] = QUEUE_ALLOW_EMPTY,           [QUEUE_OP_GROUP] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_SEEK] = QUEUE_ALLOW_CLIENT,          [QUEUE_OP_REDRIVE] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,          [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
+        [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,        [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
+        [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT,
     };
     (void)state;
     /* This fails when a kind of operation is added. Decide whether a Byzantine node may propose it, and list it

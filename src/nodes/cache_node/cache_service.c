@@ -15,6 +15,8 @@
 #include "nodes/legacy/script_calls.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/legacy/cache_txn_ops.h"
+#include "nodes/legacy/legacy.h"
+#include "nodes/legacy/stream_adoption.h"
 #include "nodes/scripts/scripts.h"
 #include "nodes/services.h"
 
@@ -272,7 +274,10 @@ static bool must_settle(const struct node *n, const struct node_group *g, slice_
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind)
 {
-    if (must_settle(n, g, operation(buf_slice(&rd->query)))) {
+    bool lists_keys =
+        rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_COUNT);
+    if (must_settle(n, g, operation(buf_slice(&rd->query))) ||
+        (lists_keys && cluster_uses_engine(n) && streams_await_adoption(g))) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }

@@ -59,6 +59,7 @@ struct key {
     uint64_t token;     /* the highest fencing token of that resource */
     bool filled; /* set by SET ... FILL, so that the value is kept for CACHE.LEASE ... STALE when it is removed */
     bool moved;  /* set before a deletion if another key has taken over the handle */
+    bool grows;  /* the memory limit applies to the change, even if the command's row lacks TRAIT_GROWS */
     struct store_position position; /* private to key_access.c */
 };
 

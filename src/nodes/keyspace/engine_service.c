@@ -14,6 +14,8 @@
 #include "nodes/keyspace/engine_machine.h"
 #include "nodes/keyspace/execution.h"
 #include "nodes/legacy/legacy.h"
+#include "nodes/legacy/stream_adoption.h"
+#include "nodes/queue_node/group_queue.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -208,7 +210,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         return QUERY_UNKNOWN;
     }
     /* Reads that are over this turn's budget wait, like entries. */
-    if (bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done)) {
+    if (bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done) || streams_await_adoption(g)) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }
@@ -256,6 +258,28 @@ static enum space_need space_needed(slice_t payload)
                                                                                              : SPACE_CONSUMES;
 }
 
+/* Returns true if the batch has an XADD. With `follow`, the consumers that wait for its stream get their messages in
+ * entries right behind the batch. */
+static bool find_appends(struct node *n, struct node_group *g, const struct batch *b, bool follow)
+{
+    struct reader units = reader_of(b->units);
+    bool found = false;
+    for (struct unit u; batch_next_unit(&units, &u);) {
+        struct reader steps = reader_of(u.steps);
+        for (struct step s; step_next(&steps, &s);) {
+            struct reader arguments = reader_of(s.bytes);
+            bool appends = s.kind == STEP_COMMAND && slice_ieq(reader_bytes(&arguments), "XADD");
+            const struct topic *t =
+                appends && follow ? queue_topic_named(queue_machine(g)->sm, reader_bytes(&arguments)) : NULL;
+            if (t != NULL) {
+                queue_claims_follow(n, g, queue_topic_id(t), 0, !found);
+            }
+            found |= follow ? t != NULL : appends;
+        }
+    }
+    return found;
+}
+
 static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *st)
 {
@@ -266,6 +290,11 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
     }
     bool waits = cluster_version_of(n, g) < FEATURE_ENGINE || !batch_decode(operation(a->payload), &b) ||
                  (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
+    if (!waits && node_memory_above(n, 4) && find_appends(n, g, &b, false)) {
+        *st = FORWARD_BUSY;
+        return true;
+    }
+    waits = waits || streams_await_adoption(g);
     if (!waits && n->opt.cache_back) {
         put_declared_keys(&b, &scratch);
     }
@@ -294,6 +323,9 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
     put_declared_keys(&b, &scratch);
     cache_commands_proposed(n, g, a->from, buf_slice(&scratch),
                             dedup_find(dedup, b.req) != NULL || dedup_too_old(dedup, b.req));
+    if (group_queue(g)->n_parked > 0 && g->ready) {
+        find_appends(n, g, &b, true);
+    }
     services_each (s) {
         if ((*s)->write_proposed != NULL && service_request(n, &b, *s, &scratch)) {
             (*s)->write_proposed(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)});

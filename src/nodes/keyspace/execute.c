@@ -4,6 +4,7 @@
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/scripting.h"
+#include "nodes/legacy/stream_adoption.h"
 #include "utils/hash.h"
 
 enum {
@@ -342,7 +343,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     const struct bounds *bounds = x->n->opt.bounds;
     struct reader r = reader_of(b->units);
     size_t start = results->len, client_start = start;
-    bool batch_full = false, client_waits = false, has_lines = false;
+    bool batch_full = streams_await_adoption(x->g), client_waits = false, has_lines = false;
     *work = 0;
     for (struct unit u; batch_next_unit(&r, &u);) {
         size_t at = results->len;

@@ -261,13 +261,14 @@ static bool modify_store(struct command_context *c, struct key *key)
         item.expire_ms = key->expire_ms;
     }
     syn_assert(x->entry != NULL && c->cmd->flags & CMD_WRITE);
-    if (exists && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
+    if (key->type == KEY_STRING && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
         return false;
     }
     bool reversible = u->reversible && undo_log_add(x, key);
     /* A unit that can no longer be taken back may exceed the memory limit a little, so that it is not left half done.
      */
-    unsigned flags = !(c->cmd->traits & TRAIT_GROWS) ? STORE_UNBOUNDED : u->changed && !u->reversible ? STORE_SLACK : 0;
+    bool bounded = key->grows || (c->cmd->traits & TRAIT_GROWS);
+    unsigned flags = !bounded ? STORE_UNBOUNDED : u->changed && !u->reversible ? STORE_SLACK : 0;
     flags |= (key->moved ? STORE_MOVED : 0) | (key->filled ? STORE_FILLED : 0);
     enum store_result result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags);
     if (result == STORE_NO_MEMORY) {

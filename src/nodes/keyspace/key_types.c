@@ -1,9 +1,10 @@
 /* Lists the types of keys, and passes the store's notifications about handles on to them. */
 #include "nodes/keyspace/engine.h"
 #include "nodes/keyspace/engine_service.h"
+#include "nodes/keyspace/stream_key.h"
 
-static const struct key_type_info ABSENT = {.name = "none"}, STRING = {.name = "string"}, STREAM = {.name = "stream"};
-static const struct key_type_info *const TYPES[KEY_ANY] = {&ABSENT, &STRING, &STREAM};
+static const struct key_type_info ABSENT = {.name = "none"}, STRING = {.name = "string"};
+static const struct key_type_info *const TYPES[KEY_ANY] = {&ABSENT, &STRING, &STREAM_TYPE};
 
 const struct key_type_info *key_type_info(enum key_type type)
 {

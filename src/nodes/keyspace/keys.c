@@ -1,7 +1,7 @@
 /* Implements the commands that find, delete, rename and copy keys of any type. */
 #include "nodes/keyspace/engine_door.h"
 
-#include "nodes/keyspace/engine.h"
+#include "nodes/keyspace/stream_key.h"
 #include "utils/database.h"
 #include "utils/number.h"
 
@@ -63,7 +63,7 @@ static bool move_key(struct command_context *c, struct key *from, slice_t name, 
         return true;
     }
     take_value(&to, from);
-    if (!key_modified(c, &to)) {
+    if ((to.type == KEY_STREAM && !stream_may_take_name(c, name)) || !key_modified(c, &to)) {
         return false;
     }
     if (to.type != KEY_STRING) {

@@ -16,6 +16,7 @@ service_files += files(
   'script_table.c',
   'scripting.c',
   'set.c',
+  'stream_key.c',
   'strings.c',
   'unit.c',
 )

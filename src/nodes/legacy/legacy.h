@@ -10,6 +10,9 @@ struct call;
 struct command;
 struct transaction_format;
 
+/* Returns true if NODE_TYPE lets the cluster use the command engine, from FEATURE_ENGINE on. */
+bool layout_supports_engine(const struct node *n);
+
 /* Returns true if this node sends its clients' commands to the command engine. */
 bool cluster_uses_engine(const struct node *n);
 

@@ -2,6 +2,10 @@
  * services that own other key types (struct key_type_ops in service.h).
  *
  * Each command waits until its client's earlier commands on that name are answered, which preserves pipeline order. */
+#include "nodes/keyspace/engine_door.h"
+#include "nodes/keyspace/execution.h"
+#include "nodes/legacy/legacy.h"
+#include "utils/database.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "utils/alloc.h"
@@ -56,7 +60,7 @@ struct key_args *key_args_new(const slice_t *argv, uint32_t argc)
 const struct service *keys_beside_strings(const struct node *n, uint32_t i)
 {
     services_each (s) {
-        if ((*s)->keys == NULL || n->cluster_version < (*s)->keys->min_version) {
+        if ((*s)->keys == NULL || n->cluster_version < (*s)->keys->min_version || cluster_uses_engine(n)) {
             continue;
         }
         uint32_t bit = layout_service_bit(*s);
@@ -127,6 +131,28 @@ static const struct key_command *command_of(const struct service *s, slice_t nam
     return c->name != NULL ? c : NULL;
 }
 
+/* The cluster was upgraded while the command was under way, so the stream may have become a key of the engine. The new
+ * name of a MOVE already has the prefix of its database. */
+static void pass_to_engine(struct node *n, struct key_ask *take_k)
+{
+    struct key_args *w = take_k->args;
+    struct buf step = {0};
+    w->argv[0] = is(take_k, "MOVE") ? SLICE_LIT("RENAMENX") : w->argv[0];
+    struct engine_call e = {.cmd = engine_find_command(n, w->argv[0]),
+                            .argv = w->argv,
+                            .argc = w->argc,
+                            .db = database_of(take_k->call.key)};
+    uint64_t cookie =
+        cache_ask_new(n, take_k->conn, take_k->slot, e.cmd->flags & CMD_WRITE, take_k->join, take_k->part);
+    if (take_k->join != NULL) {
+        take_k->join->home_replied = true;
+    }
+    step_put_command(&step, e.db, 0, e.argv, e.argc);
+    engine_enqueue(n, &e, buf_slice(&step), cookie, 0);
+    buf_fini(&step);
+    ask_free(take_k);
+}
+
 static void ask_next(struct node *n, struct key_ask *k)
 {
     const struct service *s = keys_beside_strings(n, k->asked);
@@ -135,6 +161,8 @@ static void ask_next(struct node *n, struct key_ask *k)
     }
     if (s != NULL) {
         s->keys->find(n, &k->call);
+    } else if (cluster_uses_engine(n) && engine_find_command(n, k->call.argv[0]) != NULL) {
+        pass_to_engine(n, k);
     } else {
         answer_absent(n, k);
     }

@@ -18,11 +18,16 @@ static bool has_service(const struct node *n, uint8_t id)
 
 /* The engine keeps a stream in the group of its key. That is impossible if NODE_TYPE gives the cache and the queue
  * different groups, or leaves the cache out, so such a cluster keeps streams and strings apart. */
-bool cluster_uses_engine(const struct node *n)
+bool layout_supports_engine(const struct node *n)
 {
-    return n->cluster_version >= FEATURE_ENGINE && has_service(n, SERVICE_CACHE) &&
+    return has_service(n, SERVICE_CACHE) &&
            (!has_service(n, SERVICE_QUEUE) ||
             node_groups_of(n, SERVICE_QUEUE).first == node_groups_of(n, SERVICE_CACHE).first);
+}
+
+bool cluster_uses_engine(const struct node *n)
+{
+    return n->cluster_version >= FEATURE_ENGINE && layout_supports_engine(n);
 }
 
 const struct command *legacy_command(const char *name)

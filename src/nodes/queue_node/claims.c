@@ -426,6 +426,18 @@ static void wait_queue_follow_publish(struct node *n, struct node_group *g, stru
     w->spare -= w->spare > 0;
 }
 
+void queue_claims_follow(struct node *n, struct node_group *g, uint64_t topic, uint32_t partition, bool new_entry)
+{
+    struct parked_at *a = at_find(group_queue(g), topic, partition);
+    group_queue(g)->publishes += new_entry;
+    if (a == NULL) {
+        return;
+    }
+    list_each(l, &a->queues) {
+        wait_queue_follow_publish(n, g, CONTAINER_OF(l, struct wait_queue, of_partition));
+    }
+}
+
 void queue_claims_behind(struct node *n, struct node_group *g, slice_t op)
 {
     struct reader r = reader_of(op);
@@ -437,12 +449,8 @@ void queue_claims_behind(struct node *n, struct node_group *g, slice_t op)
     uint32_t count = reader_u32(&r);
     struct publish_item it;
     for (uint32_t i = 0; i < count && queue_get_item(&r, &it); i++) {
-        struct parked_at *a = it.delay_ms == 0 ? at_find(group_queue(g), it.topic, it.partition) : NULL;
-        if (a == NULL) {
-            continue;
-        }
-        list_each(l, &a->queues) {
-            wait_queue_follow_publish(n, g, CONTAINER_OF(l, struct wait_queue, of_partition));
+        if (it.delay_ms == 0) {
+            queue_claims_follow(n, g, it.topic, it.partition, false);
         }
     }
 }

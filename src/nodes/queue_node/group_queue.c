@@ -6,8 +6,10 @@
 #include "nodes/base_node/routing/outbox.h"
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/cache_node/string_keys.h"
+#include "nodes/keyspace/stream_key.h"
+#include "nodes/legacy/stream_adoption.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 
 static struct queue_out *out_for(struct node *n, const struct node_group *g, const struct applied_op *e)
 {
@@ -37,14 +39,27 @@ static void take_messages(struct node *n, struct node_group *g, struct queue_out
     }
 }
 
-static void tell_keys(struct node *n, struct node_group *g, struct queue_out *out, uint64_t index)
+static void tell_keys(struct node *n, struct node_group *g, struct queue_out *out, const struct applied_op *e)
 {
-    struct reader r = reader_of(buf_slice(&out->keys));
-    while (reader_left(&r) > 0) {
-        slice_t key = reader_bytes(&r);
-        cache_key_changed(n, g, key, index);
+    struct buf names = {0};
+    buf_swap(&names, &out->keys); /* Updating a key may change the machine again. */
+    for (struct reader r = reader_of(buf_slice(&names)); reader_left(&r) > 0;) {
+        stream_key_update(n, g, e, reader_bytes(&r), 0);
     }
-    buf_clear(&out->keys);
+    buf_fini(&names);
+}
+
+struct queue_sm *queue_direct_begin(struct node *n, struct node_group *g, const struct applied_op *e, bool report_keys)
+{
+    queue_sm_begin(queue_machine(g)->sm, e->index, e->term, e->time_ms, report_keys, out_for(n, g, e));
+    return queue_machine(g)->sm;
+}
+
+void queue_direct_end(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    queue_sm_end(queue_machine(g)->sm);
+    take_messages(n, g, &queue_here(n)->out);
+    tell_keys(n, g, &queue_here(n)->out, e);
 }
 
 static void apply_queue(struct node *n, struct node_group *g, const struct applied_op *e)
@@ -56,7 +71,7 @@ static void apply_queue(struct node *n, struct node_group *g, const struct appli
         n->observer.on_output(n->observer.arg, g->id, e, out, first);
     }
     take_messages(n, g, out);
-    tell_keys(n, g, out, e->index);
+    tell_keys(n, g, out, e);
 }
 
 void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
@@ -64,7 +79,7 @@ void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_
     struct queue_out *out = out_for(n, g, e);
     queue_sm_apply_txn(queue_machine(g)->sm, e->index, e->term, e->time_ms, e->op, out, answers);
     take_messages(n, g, out);
-    tell_keys(n, g, out, e->index);
+    tell_keys(n, g, out, e);
 }
 
 static void apply_topics(struct node *n, struct node_group *g, const struct applied_op *e)
@@ -137,7 +152,9 @@ static void open_here(struct node *n, struct node_group *g, const struct applied
 
 void queue_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
-    if (e->id == SERVICE_QUEUE) {
+    if (stream_adoption_owns(g, e)) {
+        stream_adoption_apply(n, g, e);
+    } else if (e->id == SERVICE_QUEUE) {
         apply_queue(n, g, e);
     } else if (e->id == SERVICE_TOPICS && queue_machine(g)->topics != NULL) {
         apply_topics(n, g, e);
@@ -234,6 +251,7 @@ void queue_deliver(struct node *n, struct node_group *g)
         deliver_topics(n, g);
     }
     leader_entry_applied(g, &group_queue(g)->due);
+    leader_entry_applied(g, &group_queue(g)->adoption);
     leader_entry_applied(g, &group_queue(g)->topics_due);
 }
 
@@ -250,6 +268,7 @@ void queue_propose_due(struct node *n, struct node_group *g)
     const struct queue_machine *m = queue_machine(g);
     uint64_t now = group_duty_now(n, g);
     struct buf op = {0};
+    stream_adoption_continue(n, g);
     if (leader_entry_can_propose(n, g, &q->due) && queue_sm_next_due_ms(m->sm) <= now && leader_entry_has_room(n, &q->due)) {
         buf_put_u8(&op, SERVICE_QUEUE);
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_TICK, .wall_ms = n->wall_ms});

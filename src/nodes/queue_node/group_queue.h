@@ -28,6 +28,8 @@ struct queue_machine {
 struct group_queue {
     uint32_t logs_made;         /* numbers of backlog files differ between them */
     struct leader_entry due, topics_due; /* TICK */
+    struct leader_entry adoption; /* legacy/stream_adoption.c, as the next */
+    bool adoption_asks;
     uint64_t tidy_ms;
     struct list parked;         /* leader: claims that found nothing, or are in the log (queue_node/claims.c) */
     struct map parked_by_req, parked_by_requester, parked_at;
@@ -76,12 +78,15 @@ enum { CLAIM_OP_AT = 2 };
  *   KEY        u8 enum named, u64 its topic (not 0 also where the stream is no key yet), u64 bytes      KEY_COUNT  u64
  *   KEYS       u64 the next cursor or 0, u32 n, then (name, u64 topic)
  *   EXPIRY     u8 enum expiry, u64 ms left, u64 Unix ms; of the directory of topics
- *   HELD       u8 1 when all of these deliveries are still in flight */
+ *   HELD       u8 1 when all of these deliveries are still in flight
+ *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
+ *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/stream_adoption.c */
 enum named { NAMED_NONE, NAMED_STREAM /* there is such a key */, NAMED_STRING };
 enum queue_query_kind {
     QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK, QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
     QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
     QQ_HELD,                                  /* from FEATURE_HELD_QUERY on */
+    QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
     QQ_MAX
 };
 enum expiry { EXPIRY_NEVER = 0, EXPIRY_SET, EXPIRY_NO_STREAM };
@@ -113,6 +118,9 @@ extern const struct machine_ops QUEUE_MACHINE;
 void queue_carry_duty(struct node *n, struct node_group *g);
 void queue_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers); /* a transaction's */
+/* Enclose changes that another part of the entry `e` makes to the machine (machine/queue_key_streams.h). */
+struct queue_sm *queue_direct_begin(struct node *n, struct node_group *g, const struct applied_op *e, bool report_keys);
+void queue_direct_end(struct node *n, struct node_group *g, const struct applied_op *e);
 extern const struct txn_ops QUEUE_TXN_OPS; /* queue_txn_ops.c */
 extern const struct script_command queue_callables[]; /* doors/script_queues.c */
 struct reply_format queue_reply_format(bool query, slice_t asked); /* service.reply_format */
@@ -133,10 +141,14 @@ void queue_claims_wake(struct node_group *g, uint64_t topic, uint32_t partition)
 /* Proposes as many waiting claims as the available messages can satisfy. If the log is busy, the next call continues. */
 void queue_claims_serve(struct node *n, struct node_group *g);
 void queue_claims_behind(struct node *n, struct node_group *g, slice_t op); /* op was proposed; if it is a PUBLISH, claims follow it */
+/* An entry with a message for this partition was just proposed. new_entry: this is the first call for that entry. */
+void queue_claims_follow(struct node *n, struct node_group *g, uint64_t topic, uint32_t partition, bool new_entry);
 void claims_free(struct group_queue *q);
 void queue_claims_drop(struct node_group *g, node_id_t from); /* from 0: all */
 
 /* queue_node/message_replies.c: answers with messages in them */
+/* As queue_log_get, but it also finds the messages of small streams. */
+enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m); /* u64 offset, id, u8 flags, body */
 bool reply_get_message(struct reader *r, struct queue_message *m);
 /* The result of a claim or take: its deliveries with their messages, sent when they are read. */

@@ -10,6 +10,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 
 #include "communication/resp.h"
 #include "utils/limits.h"
@@ -86,11 +87,21 @@ static void rest_add(struct message_reply *f, const struct delivery *d)
     f->n_rest++;
 }
 
+enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
+{
+    struct queue_appended small;
+    if (!queue_sm_small_message(queue_machine(g)->sm, topic, offset, &small)) {
+        return queue_log_get(queue_machine(g)->log, topic, partition, offset, m);
+    }
+    *m = (struct queue_message){.offset = offset, .id = small.id, .flags = small.flags, .body = small.body};
+    return QUEUE_LOG_OK;
+}
+
 /* What cannot be read now, or is not what was written, is not gone: it is tried again when queue_log has tidied, and another replica is asked to
  * lead meanwhile (node_group.damaged). A consumer sees what was published or nothing (Q2, Q3). */
 static enum queue_log_got look_up(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
 {
-    enum queue_log_got got = queue_log_get(queue_machine(g)->log, topic, partition, offset, m);
+    enum queue_log_got got = queue_get_message(g, topic, partition, offset, m);
     if (got == QUEUE_LOG_DAMAGED) {
         g->damaged = true;
         return QUEUE_LOG_LOADING;

@@ -2,7 +2,9 @@
  *
  * What reads messages (RANGE, DEAD, SEEK, RESOLVE) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
 #include "nodes/cache_node/string_keys.h"
+#include "nodes/legacy/stream_adoption.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 
 #include "utils/database.h"
 #include "utils/limits.h"
@@ -80,6 +82,9 @@ static void rows_end(struct rows *rows)
 static bool put_topic_row(void *arg, const struct topic_row *row)
 {
     struct rows *rows = arg;
+    if (row->config.stream && topics_streams_are_frozen(rows->q->topics)) {
+        return true;
+    }
     topic_put_row(rows->out, row);
     return ++rows->count < rows->max;
 }
@@ -175,7 +180,7 @@ static void topics_query(struct node_group *g, const struct queue_query *q, uint
 {
     struct topic_row row;
     bool known = q->kind == QQ_TOPIC ? topics_find(queue_machine(g)->topics, q->name, &row) : q->kind == QQ_LIST || topics_find_id(queue_machine(g)->topics, q->topic, &row);
-    if (!known) {
+    if (!known || (q->kind == QQ_TOPIC && row.config.stream && topics_streams_are_frozen(queue_machine(g)->topics))) {
         buf_put_u8(reply, TOPIC_UNKNOWN);
         return;
     }
@@ -188,6 +193,7 @@ static void topics_query(struct node_group *g, const struct queue_query *q, uint
     rows.now = now;
     if (q->kind == QQ_LIST) {
         rows.max = q->count;
+        rows.q = queue_machine(g);
         topics_list(queue_machine(g)->topics, q->first.ms, put_topic_row, &rows);
     } else if (q->kind == QQ_GROUPS) {
         topics_groups(queue_machine(g)->topics, q->topic, put_topic_group, &rows);
@@ -229,6 +235,74 @@ static void partition_query(struct node_group *g, const struct queue_query *q, u
         queue_sm_consumers(queue_machine(g)->sm, q->topic, q->partition, q->name, now, put_consumer, &rows);
     }
     rows_end(&rows);
+}
+
+static void put_stream_row(void *arg, uint64_t id)
+{
+    struct rows *rows = arg;
+    struct topic_row row = {.id = id, .groups = &rows->q->group};
+    queue_sm_topic(rows->q->sm, id, &row.config, &row.name, &row.version);
+    topic_put_row(rows->out, &row);
+    rows->count++;
+}
+
+static void stream_query(struct node_group *g, slice_t name, struct buf *reply)
+{
+    const struct queue_machine *m = queue_machine(g);
+    const struct topic *t = queue_topic_named(m->sm, name);
+    struct topic_config config;
+    if (t != NULL && queue_sm_topic(m->sm, queue_topic_id(t), &config, NULL, NULL) && config.stream) {
+        buf_put_u8(reply, TOPIC_DONE);
+        put_stream_row(&(struct rows){.out = reply, .q = m}, queue_topic_id(t));
+    } else {
+        buf_put_u8(reply, TOPIC_UNKNOWN);
+        buf_put_u8(reply, cache_has_string(g, name));
+    }
+}
+
+static void streams_query(struct node_group *g, const struct queue_query *q, struct buf *reply)
+{
+    buf_put_u8(reply, QUEUE_DONE);
+    size_t at = reply->len;
+    buf_put_u64(reply, 0);
+    struct rows rows = rows_begin(reply);
+    rows.q = queue_machine(g);
+    uint64_t next = queue_sm_list_streams(rows.q->sm, q->first.ms, LIMIT_LIST_REPLY, put_stream_row, &rows);
+    rows_end(&rows);
+    le64_put(reply->ptr + at, next);
+}
+
+/* A stream's consumers share its one partition and do not join the directory, so they are listed from that partition. */
+static void put_stream_group(void *arg, const struct group_info *g)
+{
+    put_topic_group(arg, &(struct topic_group_info){.name = g->name, .members = g->consumers});
+}
+
+static void put_stream_member(void *arg, const struct consumer_info *c)
+{
+    const struct rows *rows = arg;
+    uint64_t heard_ms = rows->now - c->idle_ms;
+    put_member(arg, &(struct topic_member_info){.consumer = c->name, .heard_ms = heard_ms, .n_parts = 1, .parts = &(uint32_t){0}});
+}
+
+/* Returns false, having appended nothing, if this group has no such stream or the directory knows its consumers. */
+static bool stream_members_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
+{
+    const struct queue_sm *sm = queue_machine(g)->sm;
+    struct topic_config config;
+    if (!queue_sm_has_key_streams(sm) || !queue_sm_topic(sm, q->topic, &config, NULL, NULL) || !config.stream) {
+        return false;
+    }
+    buf_put_u8(reply, TOPIC_DONE);
+    struct rows rows = rows_begin(reply);
+    rows.now = now;
+    if (q->kind == QQ_GROUPS) {
+        queue_sm_groups(sm, q->topic, 0, put_stream_group, &rows);
+    } else {
+        queue_sm_consumers(sm, q->topic, 0, q->name, now, put_stream_member, &rows);
+    }
+    rows_end(&rows);
+    return true;
 }
 
 static void put_key(void *arg, const struct stream_key *k)
@@ -296,6 +370,9 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_LIST:
     case QQ_GROUPS:
     case QQ_MEMBERS:
+        if (q->kind >= QQ_GROUPS && stream_members_query(g, q, now, reply)) {
+            return true;
+        }
         if (queue_machine(g)->topics == NULL) {
             buf_put_u8(reply, TOPIC_UNKNOWN);
         } else {
@@ -310,6 +387,9 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_KEY_COUNT:
     case QQ_EXPIRY: keys_query(g, q, now, reply); return true;
     case QQ_HELD: held_query(g, q, now, reply); return true;
+    case QQ_STREAM: stream_query(g, q->name, reply); return true;
+    case QQ_STREAMS: streams_query(g, q, reply); return true;
+    case QQ_ADOPTION: stream_adoption_query(n, g, q, reply); return true;
     default: return false;
     }
 }

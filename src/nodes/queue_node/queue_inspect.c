@@ -52,6 +52,9 @@ static void put_topic(void *arg, uint64_t topic, slice_t name, const struct topi
             queue_sm_partitions(s.sm, topic, add_partition, &s);
         }
     }
+    if (s.partitions == 0) {
+        return; /* FLUSHALL has deleted this stream. */
+    }
     struct buf *row = inspection_row(s.out, "topics");
     resp_map(row, 7);
     inspection_text(row, "topic", name);

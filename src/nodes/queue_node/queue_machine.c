@@ -8,7 +8,10 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/string_keys.h"
+#include "nodes/keyspace/stream_key.h"
+#include "nodes/legacy/legacy.h"
 #include "nodes/lock_manager/fencing.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/log/queue_log_bft.h"
 #include "utils/alloc.h"
 
@@ -53,6 +56,8 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
                                  .bounds = n->opt.bounds,
                                  .lock_fence = lock_fence,
                                  .has_string = has_string,
+                                 .key_stream = stream_key_root,
+                                 .has_room = stream_has_room,
                                  .lock_arg = &n->groups[group],
                                  .assigned_arg = &n->groups[group]};
     o.assigned = consensus_is_bft(n->opt.protocol) ? topic_assigned : NULL;
@@ -102,8 +107,11 @@ static void set_version(void *machine, uint32_t cluster_version, uint64_t log_ms
 {
     struct queue_machine *m = machine;
     (void)log_ms;
+    bool key_streams = cluster_version >= FEATURE_ENGINE && layout_supports_engine(m->n);
     queue_sm_set_version(m->sm, cluster_version);
+    queue_sm_enable_key_streams(m->sm, key_streams);
     if (m->topics != NULL) {
+        topics_freeze_streams(m->topics, key_streams);
         topics_set_version(m->topics, cluster_version);
     }
 }

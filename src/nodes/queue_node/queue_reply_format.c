@@ -29,6 +29,7 @@ static struct reply_format operation_format(slice_t request)
         [QUEUE_OP_TAKE] = "b{q[" DELIVERY MESSAGE "][q]}*",
         [QUEUE_OP_AGAIN] = "b",
         [QUEUE_OP_RESET_FENCE] = "b{q}",
+        [QUEUE_OP_MANAGE_STREAM] = "b",
     };
     struct reader r = reader_of(request);
     struct queue_head h;
@@ -86,6 +87,9 @@ static struct reply_format query_format(slice_t request)
         [QQ_KEY_COUNT] = "bq",
         [QQ_EXPIRY] = "bbqq",
         [QQ_HELD] = "bb",
+        [QQ_STREAM] = "b{" ROW "}*",
+        [QQ_STREAMS] = "bq[" ROW "]",
+        [QQ_ADOPTION] = "b*",
     };
     struct queue_query q;
     bool ok = queue_query_decode(request, &q);

@@ -8,6 +8,7 @@
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "storage/store.h"
 #include "utils/alloc.h"
@@ -26,12 +27,19 @@ static void add_op(struct reseeding *r, const struct buf *op)
     buf_put_bytes(&r->ops, buf_slice(op));
 }
 
+/* Returns true for a stream that belongs to a key. The directory has no say about it. */
+static bool belongs_to_key(const struct queue_sm *sm, uint64_t topic)
+{
+    uint64_t version;
+    return !queue_sm_topic(sm, topic, NULL, NULL, &version) || version >= STREAM_UNATTACHED;
+}
+
 static void drop_unknown(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
 {
     struct reseeding *r = arg;
     struct topic_row row;
     (void)name, (void)config;
-    if (!topics_find_id(r->topics, topic, &row)) {
+    if (!belongs_to_key(queue_machine(r->g)->sm, topic) && !topics_find_id(r->topics, topic, &row)) {
         struct buf op = {0};
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_DROP});
         queue_put_drop(&op, topic);
@@ -108,7 +116,9 @@ static void collect_topic(void *arg, uint64_t topic, slice_t name, const struct 
 {
     struct topic_search *f = arg;
     (void)name, (void)config;
-    buf_append(&f->all, &(struct found_topic){topic, f->sm}, sizeof(struct found_topic));
+    if (!belongs_to_key(f->sm, topic)) {
+        buf_append(&f->all, &(struct found_topic){topic, f->sm}, sizeof(struct found_topic));
+    }
 }
 
 static int by_topic(const void *a, const void *b)

@@ -3,6 +3,7 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/reads.h"
+#include "nodes/legacy/stream_adoption.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_authorize.h"
@@ -16,7 +17,7 @@ enum { TIDY_MS = 1000, CHECK_TURNS = 16 };
 /* Zeroes the gauges, which describe a replica's current contents, and keeps the cumulative counters. */
 static void clear_gauges(struct queue_sm_stats *s)
 {
-    s->topics = s->partitions = s->messages = s->bytes = s->in_flight = s->dead = s->memory = 0;
+    s->topics = s->partitions = s->messages = s->bytes = s->in_flight = s->dead = s->memory = s->key_streams = 0;
 }
 
 void queue_counts(const struct node *n, const struct node_group *g, struct queue_sm_stats *out)
@@ -161,7 +162,7 @@ void queue_before_install(struct node *n, struct node_group *g)
 
 static void leader_changed(struct node *n, struct node_group *g)
 {
-    group_queue(g)->due = group_queue(g)->topics_due = (struct leader_entry){0};
+    group_queue(g)->due = group_queue(g)->topics_due = group_queue(g)->adoption = (struct leader_entry){0};
     queue_claims_drop(g, 0);
     replies_drop(n, g, 0, true);
 }
@@ -169,6 +170,8 @@ static void leader_changed(struct node *n, struct node_group *g)
 static void cron(struct node *n, struct node_group *g)
 {
     queue_carry_duty(n, g);
+    stream_adoption_continue(n, g);
+    queue_sm_measure(queue_machine(g)->sm); /* This keeps the work for one poll of the metrics small. */
     queue_claims_serve(n, g);
     if (n->now_ms >= group_queue(g)->tidy_ms) {
         group_queue(g)->tidy_ms = n->now_ms + TIDY_MS;
@@ -242,7 +245,7 @@ static enum space_need space_needed(slice_t payload)
      * change that it carries. Without it, a renamed stream would be unreachable. */
     case SERVICE_QUEUE:
         frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
-                kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN;
+                kind == QUEUE_OP_ERASE || kind == QUEUE_OP_MANAGE_STREAM || kind == QUEUE_OP_OPEN;
         break;
     case SERVICE_TOPICS:
         frees = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_DELETE ||
@@ -312,8 +315,9 @@ struct reply_format queue_reply_format(bool query, slice_t asked)
 
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
-    return e->id == SERVICE_QUEUE ? queue_authorize(queue_machine(g)->sm, e->op, e->origin)
-                                  : e->id == SERVICE_TOPICS && topics_authorize(e->op, e->origin, e->requester);
+    return e->id == SERVICE_QUEUE
+               ? stream_adoption_owns(g, e) || queue_authorize(queue_machine(g)->sm, e->op, e->origin)
+               : e->id == SERVICE_TOPICS && topics_authorize(e->op, e->origin, e->requester);
 }
 
 const struct service QUEUE_SERVICE = {

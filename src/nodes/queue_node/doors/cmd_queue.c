@@ -2,6 +2,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/access_check.h"
+#include "nodes/legacy/legacy.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -109,7 +110,7 @@ static bool config_options(struct call *c, uint32_t from, struct topic_config *o
     return true;
 }
 
-enum { PART_OF_GROUP_0 = UINT32_MAX };
+enum { PART_OF_GROUP_0 = UINT32_MAX, PART_OF_KEYS = UINT32_MAX - 1 };
 
 static bool refused_by_group_0(struct multi *m, slice_t reply)
 {
@@ -123,10 +124,25 @@ static bool refused_by_group_0(struct multi *m, slice_t reply)
     return true;
 }
 
+/* Sends the directory the operation in m->side. */
+static void send_change(struct multi *m, enum topic_op_kind kind)
+{
+    struct request *r = multi_topic_op(m, kind);
+    r->arg2 = PART_OF_GROUP_0;
+    buf_append_slice(&r->payload, buf_slice(&m->side));
+    request_submit(m->n, r);
+}
+
 /* CREATE and ALTER: the topic's groups hear of it before the answer, so that what is done next finds it there. One that does not answer
  * is told by the leader of group 0 later. */
 static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
 {
+    if (part == PART_OF_KEYS && reply.ptr[0] == TOPIC_DONE) {
+        refused_by_group_0(m, slice_of(&(uint8_t){TOPIC_EXISTS}, 1));
+    } else if (part == PART_OF_KEYS) {
+        m->sees_missing = false;
+        send_change(m, TOPIC_OP_CREATE);
+    }
     if (part != PART_OF_GROUP_0 || refused_by_group_0(m, reply)) {
         return;
     }
@@ -151,10 +167,37 @@ static void end_ok(struct multi *m, struct buf *reply)
 static void change_topic(struct call *c, struct topic_ref *t, enum topic_op_kind kind, const struct topic_config *config)
 {
     struct multi *m = multi_new(c, t, topic_changed, end_ok);
-    struct request *r = multi_topic_op(m, kind);
-    r->arg2 = PART_OF_GROUP_0;
     buf_append_slice(&m->name, c->argv[1]);
-    topic_put_create(&r->payload, &(struct topic_create){.name = c->argv[1], .config = *config});
+    topic_put_create(&m->side, &(struct topic_create){.name = c->argv[1], .config = *config});
+    if (kind == TOPIC_OP_CREATE && cluster_uses_engine(c->n)) { /* A stream may have the name. */
+        struct queue_query q = {.kind = QQ_STREAM, .name = c->argv[1]};
+        m->sees_missing = true;
+        request_submit(c->n, multi_query(m, queue_group_of(c->n, q.name), PART_OF_KEYS, &q));
+    } else {
+        send_change(m, kind);
+    }
+    multi_begin(m);
+}
+
+static void stream_managed(struct multi *m, uint32_t part, slice_t reply)
+{
+    (void)part, (void)reply;
+    topic_invalidate(m->topic, m->topic_id);
+}
+
+/* Changes the options of a stream that belongs to a key, or deletes it if `config` is NULL. */
+static void manage_stream(struct call *c, struct topic_ref *t, const struct topic_config *config)
+{
+    if (config != NULL && (config->partitions != 1 || config->ordered)) {
+        topic_code_error(c->reply, TOPIC_BAD_CHANGE, topic_name(t));
+        return;
+    }
+    struct multi *m = multi_new(c, t, stream_managed, end_ok);
+    struct request *r = multi_op(m, t->groups[0], QUEUE_OP_MANAGE_STREAM, 0);
+    buf_put_u64(&r->payload, t->id);
+    if (config != NULL) {
+        topic_put_config(&r->payload, config);
+    }
     request_submit(c->n, r);
     multi_begin(m);
 }
@@ -173,7 +216,7 @@ static void handle_queue_alter(struct call *c)
     if (t != NULL) {
         struct topic_config config = t->config;
         if (config_options(c, 2, &config)) {
-            change_topic(c, t, TOPIC_OP_ALTER, &config);
+            topic_is_key(c->n, t) ? manage_stream(c, t, &config) : change_topic(c, t, TOPIC_OP_ALTER, &config);
         }
     }
 }
@@ -212,6 +255,10 @@ static void handle_queue_delete(struct call *c)
 {
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);
     if (t == NULL) {
+        return;
+    }
+    if (topic_is_key(c->n, t)) {
+        manage_stream(c, t, NULL);
         return;
     }
     struct multi *m = multi_new(c, t, deleted, end_deleted);
@@ -450,7 +497,7 @@ static bool local_member_options(struct call *c, struct local_member_options *m,
 /* Returns the member that a command names, with the TTL and MAXPOLL that the command gives it, if any. */
 static struct local_member *member_of(struct node *n, struct topic_ref *t, const struct local_member_options *o)
 {
-    struct local_member *member = local_member_get(n, t, o->group, o->consumer);
+    struct local_member *member = (topic_is_key(n, t) ? local_member_of_stream : local_member_get)(n, t, o->group, o->consumer);
     member->ttl_ms = o->ttl_ms > 0 ? o->ttl_ms : member->ttl_ms;
     member->max_poll_ms = o->max_poll_ms > 0 ? o->max_poll_ms : member->max_poll_ms;
     return member;
@@ -520,6 +567,10 @@ static void handle_queue_join(struct call *c)
         return;
     }
     struct local_member *member = member_of(c->n, t, &o);
+    if (topic_is_key(c->n, t)) { /* All consumers of a stream share its partition. */
+        buf_append_str(c->reply, "%2\r\n$10\r\ngeneration\r\n:1\r\n$10\r\npartitions\r\n*1\r\n:0\r\n");
+        return;
+    }
     member->conn = c->conn->id;
     member->force_join = true;
     local_member_join(c->n, member); /* this node keeps it alive from now on */
@@ -565,10 +616,13 @@ static void handle_queue_leave(struct call *c)
         local_member_left(n, member);
     }
     struct multi *m = multi_new(c, t, left, end_sum);
-    struct request *r = multi_topic_op(m, TOPIC_OP_LEAVE);
-    struct topic_member who = {.topic = t->id, .group = o.group, .consumer = o.consumer};
-    topic_put_member(&r->payload, &who);
-    request_submit(n, r);
+    if (topic_is_key(n, t)) {
+        m->sum = member != NULL;
+    } else {
+        struct request *r = multi_topic_op(m, TOPIC_OP_LEAVE);
+        topic_put_member(&r->payload, &(struct topic_member){.topic = t->id, .group = o.group, .consumer = o.consumer});
+        request_submit(n, r);
+    }
     for (uint32_t g = 0; g < n->opt.groups; g++) {
         bool has = false;
         for (uint32_t p = 0; p < t->config.partitions; p++) {

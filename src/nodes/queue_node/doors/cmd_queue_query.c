@@ -1,6 +1,7 @@
 /* QUEUE.* commands that look: topics, partitions, consumer groups, messages, the dead. Binary answers of groups (queue_node/group_queue.h) to RESP. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "nodes/legacy/legacy.h"
 #include "utils/database.h"
 
 #include <stdlib.h>
@@ -27,7 +28,12 @@ static void put_config(struct buf *b, const struct topic_config *c)
 }
 enum { CONFIG_FIELDS = 9 };
 
-/* LIST: pages of rows until there are no more. */
+/* LIST: pages of rows until there are no more, from the directory as part 0 and from each group's streams. */
+static void ask_streams(struct multi *m, uint32_t group, uint64_t cursor)
+{
+    request_submit(m->n, multi_query(m, group, group + 1, &(struct queue_query){.kind = QQ_STREAMS, .first = {.ms = cursor}}));
+}
+
 static void ask_list(struct multi *m, uint64_t after)
 {
     struct queue_query q = {.kind = QQ_LIST, .first = {.ms = after}, .count = LIMIT_LIST_REPLY};
@@ -36,26 +42,29 @@ static void ask_list(struct multi *m, uint64_t after)
 
 static void take_list(struct multi *m, uint32_t part, slice_t reply)
 {
-    (void)part;
     struct reader r = reader_of(reply);
     uint32_t *groups = malloc(LIMIT_PARTITIONS * sizeof *groups);
     syn_assert(groups != NULL);
     reader_u8(&r);
+    uint64_t cursor = part > 0 ? reader_u64(&r) : 0;
     uint32_t n = reader_u32(&r);
     struct topic_row row = {0};
     for (uint32_t i = 0; i < n && topic_get_row(&r, &row, groups); i++) {
         if (database_of(row.name) != m->want) {
             continue;
         }
+        multi_row_begin(m, topic_root(row.id));
         resp_map(&m->out, 1 + CONFIG_FIELDS);
         resp_bulk_str(&m->out, "topic");
         resp_bulk(&m->out, row.name);
         put_config(&m->out, &row.config);
-        m->rows++;
+        multi_row_end(m);
     }
     free(groups);
-    if (n == LIMIT_LIST_REPLY) {
+    if (part == 0 && n == LIMIT_LIST_REPLY) {
         ask_list(m, row.id);
+    } else if (cursor != 0) {
+        ask_streams(m, part - 1, cursor);
     }
 }
 
@@ -67,9 +76,13 @@ static void end_rows(struct multi *m, struct buf *reply)
 
 static void handle_queue_list(struct call *c)
 {
-    struct multi *m = multi_new(c, NULL, take_list, end_rows);
+    struct multi *m = multi_new(c, NULL, take_list, multi_put_rows);
+    struct group_span of = database_groups(c->n, SERVICE_QUEUE, c->conn->db);
     m->want = c->conn->db;
     ask_list(m, 0);
+    for (uint32_t i = 0; i < of.count && cluster_uses_engine(c->n); i++) {
+        ask_streams(m, of.first + i, 0);
+    }
     multi_begin(m);
 }
 
@@ -336,7 +349,7 @@ static void handle_queue_groups(struct call *c)
     }
     struct multi *m = multi_new(c, t, members ? take_members : take_groups, end_rows);
     struct queue_query q = {.kind = members ? QQ_MEMBERS : QQ_GROUPS, .topic = t->id, .name = members ? c->argv[3] : SLICE_NONE};
-    request_submit(c->n, multi_query(m, topics_group(m->n), 0, &q));
+    request_submit(c->n, multi_query(m, topic_owner_group(m->n, t), 0, &q));
     multi_begin(m);
 }
 
@@ -406,9 +419,9 @@ static void group_info(struct call *c)
     struct multi *m = multi_new(c, t, take_group_part, end_group);
     buf_append_slice(&m->name, group);
     struct queue_query q = {.kind = QQ_GROUPS, .topic = t->id};
-    request_submit(c->n, multi_query(m, topics_group(m->n), PART_GROUPS, &q));
+    request_submit(c->n, multi_query(m, topic_owner_group(m->n, t), PART_GROUPS, &q));
     q = (struct queue_query){.kind = QQ_MEMBERS, .topic = t->id, .name = group};
-    request_submit(c->n, multi_query(m, topics_group(m->n), PART_MEMBERS, &q));
+    request_submit(c->n, multi_query(m, topic_owner_group(m->n, t), PART_MEMBERS, &q));
     ask_info(m, t, group);
     multi_begin(m);
 }

@@ -320,10 +320,14 @@ static void handle_queue_forget(struct call *c)
     }
     struct multi *m = multi_new(c, t, forgotten, end_forget);
     buf_append_slice(&m->name, group);
-    struct request *r = multi_topic_op(m, TOPIC_OP_FORGET);
-    r->arg2 = FORGET_IN_GROUP_0;
-    topic_put_member(&r->payload, &(struct topic_member){.topic = t->id, .group = group});
-    request_submit(c->n, r);
+    if (topic_is_key(c->n, t)) {
+        forgotten(m, FORGET_IN_GROUP_0, slice_of(&(uint8_t){TOPIC_NO_GROUP}, 1));
+    } else {
+        struct request *r = multi_topic_op(m, TOPIC_OP_FORGET);
+        r->arg2 = FORGET_IN_GROUP_0;
+        topic_put_member(&r->payload, &(struct topic_member){.topic = t->id, .group = group});
+        request_submit(c->n, r);
+    }
     multi_begin(m);
 }
 

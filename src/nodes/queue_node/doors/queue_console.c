@@ -4,6 +4,7 @@
  * that serves the console adds up the reports (base_node/observability/console_views.h). */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 
 #include "communication/json.h"
 #include "communication/json_merge.h"
@@ -172,6 +173,10 @@ static void put_queues(struct node *n, struct buf *b)
     }
     if (views_reports_group(n, directory)) {
         topics_stats(queue_machine(directory)->topics, &all);
+    }
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        all.topics +=
+            views_reports_group(n, &n->groups[i]) ? queue_sm_stream_count(queue_machine(&n->groups[i])->sm) : 0;
     }
     buf_printf(b, "],\"more\":%llu}", (unsigned long long)(all.topics > shown ? all.topics - shown : 0));
 }

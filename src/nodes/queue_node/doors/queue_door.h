@@ -68,6 +68,7 @@ struct topic_ref {
     uint64_t id, version;
     uint64_t asked_ms;          /* when group 0 was asked for it last ... */
     bool asked_create;          /* ... and was to make it if there is none */
+    bool no_stream, is_string;  /* what the group of the name has answered to that question */
     struct topic_config config;
     uint32_t *groups;           /* owned; config.partitions of them */
     uint32_t turn;              /* partition of messages without a key ... */
@@ -109,6 +110,9 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
 struct topic_ref *topic_named(struct node *n, slice_t name);   /* asked for or not; until this call ends, unless it is held */
 void topic_hold(struct topic_ref *t);
 void topic_release(struct queue_doors *d, struct topic_ref *t);        /* may free it */
+/* Returns true for a stream that belongs to a key. Its own group answers for it instead of the directory. */
+bool topic_is_key(const struct node *n, const struct topic_ref *t);
+uint32_t topic_owner_group(const struct node *n, const struct topic_ref *t); /* that group, or the directory's */
 bool topic_has_group(const struct topic_ref *t, uint32_t group);
 uint32_t queue_group_of(const struct node *n, slice_t name); /* where a stream of this name is, or would be */
 void topics_release_txn(struct node *n, struct conn *c);                   /* a transaction of c needs no further row: lets go what it has asked for */
@@ -244,7 +248,7 @@ void put_streams_key(struct buf *b, int proto, slice_t key);
 
 /* queue_multi.c: one call, requests to several groups */
 struct multi;
-struct multi_row { uint32_t key; size_t off, len; };
+struct multi_row { uint64_t key; size_t off, len; };
 typedef void (*multi_part_fn)(struct multi *m, uint32_t part, slice_t reply); /* the result of part, never an error */
 typedef void (*multi_end_fn)(struct multi *m, struct buf *reply);
 struct multi {
@@ -273,7 +277,7 @@ struct multi {
 };
 /* What is appended to `out` from begin to end is one row; answers come in any order, rows are put in the order of keys. */
 void multi_hold(struct multi *m, struct topic_ref *t); /* a topic beside the one it began with */
-void multi_row_begin(struct multi *m, uint32_t key);
+void multi_row_begin(struct multi *m, uint64_t key);
 void multi_row_end(struct multi *m);
 void multi_put_rows(struct multi *m, struct buf *reply);     /* an array of them */
 void multi_fail(struct multi *m, slice_t error); /* the first error is the reply */

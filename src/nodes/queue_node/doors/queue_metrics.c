@@ -79,7 +79,7 @@ void queue_metrics(struct node *n, struct buf *out)
     uint64_t young;
     struct metrics *m = &n->metrics;
     sum_led(n, &s, &t, &young);
-    metrics_set(m, METRIC_QUEUE_TOPICS, t.topics);
+    metrics_set(m, METRIC_QUEUE_TOPICS, t.topics + s.key_streams);
     metrics_set(m, METRIC_QUEUE_PARTITIONS, s.partitions);
     metrics_set(m, METRIC_QUEUE_BYTES, s.bytes);
     metrics_set(m, METRIC_QUEUE_YOUNG_BYTES, young);
@@ -102,7 +102,7 @@ void queue_info(struct node *n, struct buf *b)
     const struct {
         const char *name;
         uint64_t value;
-    } rows[] = {{"topics", t.topics},
+    } rows[] = {{"topics", t.topics + s.key_streams},
                 {"queue_partitions", s.partitions},
                 {"queue_messages", s.messages},
                 {"queue_bytes", s.bytes},

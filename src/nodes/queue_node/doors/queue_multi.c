@@ -77,7 +77,7 @@ static void multi_end(struct node *n, struct gather *g, struct buf *reply)
     }
 }
 
-void multi_row_begin(struct multi *m, uint32_t key)
+void multi_row_begin(struct multi *m, uint64_t key)
 {
     if (m->n_order == m->cap_order) {
         m->cap_order = m->cap_order ? m->cap_order * 2 : 16;

@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/multi.h"
+#include "nodes/legacy/legacy.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -104,9 +105,19 @@ struct topic_config topic_defaults(const struct node *n, bool stream)
                                  .backoff_ms = 1000, .backoff_ms_max = 60000};
 }
 
+bool topic_is_key(const struct node *n, const struct topic_ref *t)
+{
+    return t->state == TOPIC_KNOWN && t->config.stream && cluster_uses_engine(n);
+}
+
+uint32_t topic_owner_group(const struct node *n, const struct topic_ref *t)
+{
+    return topic_is_key(n, t) ? t->groups[0] : topics_group(n);
+}
+
 void topic_learn(struct node *n, struct topic_ref *t, const struct topic_row *row)
 {
-    if (t->state == TOPIC_KNOWN && t->version > row->version) {
+    if (t->state == TOPIC_KNOWN && t->version > row->version && !topic_is_key(n, t)) {
         return;
     }
     if (t->id != row->id) {
@@ -269,6 +280,9 @@ static void name_known(struct node *n, struct request *r, struct reply a)
     bool makes = r->arg2 != 0;
     if (t->state != TOPIC_ASKED) { /* it was learned meanwhile */
         parked_calls_run(n, &t->put_off);
+    } else if (cluster_uses_engine(n)) { /* The cluster was upgraded meanwhile. */
+        t->state = TOPIC_NOT_ASKED;
+        put_off_all(n, t);
     } else if (makes && a.kind == REPLY_RESULT && is != NAMED_STRING) {
         create(n, t, true);
     } else if (is == NAMED_STREAM) {
@@ -309,16 +323,51 @@ static void done_row(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     bool looked = r->arg2 == 0, unknown = a.kind == REPLY_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_UNKNOWN;
-    if (t->state == TOPIC_ASKED && looked && unknown && n->cluster_version >= FEATURE_STREAM_KEYS) {
+    if (t->state == TOPIC_ASKED && looked && unknown && n->cluster_version >= FEATURE_STREAM_KEYS && !t->no_stream) {
         ask_for_name(n, t, false);
         topic_release(queue_doors(n), t);
         return;
     }
     if (t->state == TOPIC_ASKED) { /* else it was learned meanwhile, by a call that looked for itself */
         take_asked_row(n, t, r, a);
+        if (unknown && t->no_stream && t->is_string) {
+            buf_clear(&t->error);
+            buf_append_str(&t->error, "-" IS_STRING "\r\n");
+        }
     }
     if (t->state != TOPIC_ASKED) {
         parked_calls_run(n, &t->put_off);
+    }
+    topic_release(queue_doors(n), t);
+}
+
+static struct request *row_request(struct node *n, struct topic_ref *t, enum queue_query_kind kind, request_done_fn done)
+{
+    uint32_t group = kind == QQ_STREAM ? queue_group_of(n, topic_name(t)) : topics_group(n);
+    struct request *r = request_new(n, group, REQUEST_READ, false, done);
+    topic_hold(t); /* until done */
+    r->arg = (uintptr_t)t;
+    buf_put_u8(&r->payload, SERVICE_QUEUE);
+    queue_query_encode(&r->payload, &(struct queue_query){.kind = kind, .name = topic_name(t)});
+    return r;
+}
+
+/* The group of the name has answered whether it has such a stream. If it has none, the directory is next. */
+static void done_stream(struct node *n, struct request *r, struct reply a)
+{
+    struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
+    enum topic_want want = (enum topic_want)r->arg2;
+    if (t->state != TOPIC_ASKED || a.kind != REPLY_RESULT || a.bytes.ptr[0] != TOPIC_UNKNOWN) {
+        r->arg2 = 0;
+        done_row(n, r, a);
+        return;
+    }
+    t->no_stream = true;
+    t->is_string = a.bytes.len > 1 && a.bytes.ptr[1] != 0;
+    if (want == WANT_OR_CREATE || (want == WANT_OR_CREATE_STREAM && !t->is_string)) {
+        create(n, t, want == WANT_OR_CREATE_STREAM);
+    } else {
+        request_submit(n, row_request(n, t, QQ_TOPIC, done_row));
     }
     topic_release(queue_doors(n), t);
 }
@@ -365,13 +414,7 @@ static void done_fresh(struct node *n, struct request *r, struct reply a)
 
 struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done)
 {
-    struct request *r = request_new(n, topics_group(n), REQUEST_READ, false, done);
-    topic_hold(t); /* until done */
-    r->arg = (uintptr_t)t;
-    struct queue_query q = {.kind = QQ_TOPIC, .name = topic_name(t)};
-    buf_put_u8(&r->payload, SERVICE_QUEUE);
-    queue_query_encode(&r->payload, &q);
-    return r;
+    return row_request(n, t, topic_is_key(n, t) ? QQ_STREAM : QQ_TOPIC, done);
 }
 
 void topic_invalidate(struct topic_ref *t, uint64_t id)
@@ -396,6 +439,13 @@ static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool 
     t->state = TOPIC_ASKED;
     t->asked_ms = n->now_ms;
     t->asked_create = want >= WANT_OR_CREATE;
+    t->no_stream = false;
+    if (cluster_uses_engine(n)) {
+        struct request *r = row_request(n, t, QQ_STREAM, done_stream);
+        r->arg2 = want;
+        request_submit(n, r);
+        return;
+    }
     if (want < WANT_OR_CREATE) {
         request_submit(n, topic_row_request(n, t, done_row));
         return;

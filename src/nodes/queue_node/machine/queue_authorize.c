@@ -14,14 +14,15 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {
-    [QUEUE_OP_OPEN] = QUEUE_ALLOW_NOBODY,    [QUEUE_OP_DROP] = QUEUE_ALLOW_NOBODY,
-    [QUEUE_OP_PUBLISH] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_ALLOW_CLIENT,
-    [QUEUE_OP_SETTLE] = QUEUE_ALLOW_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_ALLOW_CLIENT,
-    [QUEUE_OP_TICK] = QUEUE_ALLOW_EMPTY,     [QUEUE_OP_GROUP] = QUEUE_ALLOW_CLIENT,
-    [QUEUE_OP_SEEK] = QUEUE_ALLOW_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_ALLOW_CLIENT,
-    [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,    [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
-    [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,  [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
-    [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_OPEN] = QUEUE_ALLOW_NOBODY,          [QUEUE_OP_DROP] = QUEUE_ALLOW_NOBODY,
+    [QUEUE_OP_PUBLISH] = QUEUE_ALLOW_CLIENT,       [QUEUE_OP_CLAIM] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_SETTLE] = QUEUE_ALLOW_CLIENT,        [QUEUE_OP_RELEASE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_TICK] = QUEUE_ALLOW_EMPTY,           [QUEUE_OP_GROUP] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_SEEK] = QUEUE_ALLOW_CLIENT,          [QUEUE_OP_REDRIVE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,          [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
+    [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,        [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
+    [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT,
 };
 
 static const uint8_t TOPIC_KINDS[TOPIC_OP_MAX] = {
@@ -100,7 +101,8 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
     struct queue_head h;
-    if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->cluster_version < FEATURE_RESET_FENCE)) {
+    if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->cluster_version < FEATURE_RESET_FENCE) ||
+        (h.kind == QUEUE_OP_MANAGE_STREAM && !sm->key_streams)) {
         return false;
     }
     enum queue_authorization rule = queue_authorization_of(h.kind);

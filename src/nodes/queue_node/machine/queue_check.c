@@ -129,6 +129,7 @@ static void check_partition(const struct partition *p)
     syn_assert(p->start <= p->floor && p->floor <= p->end && !p->dirty);
     syn_assert(!p->topic->config.stream || p->start == p->floor);
     check_messages(p);
+    syn_assert(small_is_complete(p));
     list_each(it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         syn_assert(pos->part == p && pos->next >= p->floor && pos->next <= p->end); /* Q12 */
@@ -160,6 +161,7 @@ void queue_sm_check(const struct queue_sm *sm)
     syn_assert(in_flight == sm->stats.in_flight && dead == sm->stats.dead);
     queue_sizes_check(sm);
     queue_keys_check(sm);
+    queue_key_streams_check(sm);
     queue_fences_check(sm);
     wheel_check(&sm->wheel);
 }

@@ -72,6 +72,7 @@ static void fence_add(struct queue_sm *sm, const struct fence_name *name, uint64
     struct fence *f = malloc(sizeof *f + name->resource.len);
     syn_assert(f != NULL);
     f->topic = name->topic;
+    topic_find_root(sm, name->topic)->has_fences = true;
     f->token = token;
     f->len = (uint16_t)name->resource.len;
     memcpy(f->resource, name->resource.ptr, name->resource.len);
@@ -136,6 +137,9 @@ void queue_op_reset_fence(struct queue_sm *sm, struct reader *r)
 
 void queue_fences_drop(struct queue_sm *sm, uint64_t topic)
 {
+    if (!topic_find_root(sm, topic)->has_fences) {
+        return;
+    }
     list_each_safe(it, &sm->fences.in_use) {
         struct fence *f = CONTAINER_OF(it, struct fence, in_use);
         if (f->topic == topic) {
@@ -185,7 +189,7 @@ void queue_fences_check(const struct queue_sm *sm)
     uint32_t n = 0;
     list_each(it, (struct list *)&sm->fences.in_use) {
         const struct fence *f = CONTAINER_OF(it, struct fence, in_use);
-        syn_assert(topic_find(sm, f->topic) != NULL);
+        syn_assert(topic_find_root(sm, f->topic) != NULL && topic_find_root(sm, f->topic)->id == f->topic);
         bytes += fence_cost(f);
         n++;
     }

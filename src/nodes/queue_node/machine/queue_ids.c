@@ -5,6 +5,8 @@
  * does a message alone. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "utils/alloc.h"
+
 enum { RUN_BYTES_MAX = 30 };
 
 static struct id_block *block_at(const struct id_index *ix, size_t i)
@@ -33,6 +35,25 @@ static bool get_varint(const struct id_block *b, size_t *at, uint64_t *v)
         }
     }
     return false;
+}
+
+/* Makes room for this many bytes of runs in the last block, which may move. */
+static struct id_block *last_block_reserve(struct id_index *ix, size_t bytes)
+{
+    struct id_block **last = vec_last(&ix->blocks, sizeof *last);
+    return *last = xreallocarray(*last, 1, sizeof **last + bytes);
+}
+
+struct id_block *ids_copy_block(const struct id_block *b)
+{
+    return memcpy(xmalloc(sizeof *b + b->used), b, sizeof *b + b->used);
+}
+
+void ids_copy(struct id_index *to, const struct id_index *from)
+{
+    for (size_t i = 0; i < from->blocks.len; i++) {
+        *(struct id_block **)vec_push(&to->blocks, sizeof(struct id_block *)) = ids_copy_block(block_at(from, i));
+    }
 }
 
 static struct id_block *block_new(struct id_index *ix, uint64_t offset, struct stream_id id)
@@ -68,6 +89,7 @@ void ids_append(struct id_index *ix, uint64_t offset, struct stream_id id)
         block_new(ix, offset, id);
         return;
     }
+    b = last_block_reserve(ix, b->used + RUN_BYTES_MAX);
     b->used = put_varint(b->bytes, b->used, b->run.ms - b->base.ms);
     b->used = put_varint(b->bytes, b->used, b->run.seq);
     b->used = put_varint(b->bytes, b->used, b->run_n);
@@ -251,6 +273,7 @@ bool ids_load_block(struct id_index *ix, struct reader *r)
     if (!r->ok || bytes.len > ID_BLOCK_BYTES) {
         return false;
     }
+    b = last_block_reserve(ix, bytes.len);
     b->used = (uint16_t)bytes.len;
     if (bytes.len > 0) {
         memcpy(b->bytes, bytes.ptr, bytes.len);

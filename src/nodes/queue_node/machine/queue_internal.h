@@ -9,7 +9,7 @@
 #define SYN_NODES_QUEUE_QUEUE_INTERNAL_H
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/machine/queue_sm.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "nodes/queue_node/machine/queue_vec.h"
@@ -23,6 +23,9 @@
 
 enum { MARK_MESSAGES = 1024, MARK_BYTES = 256 * 1024, MARK_SHARE = 8 /* of RETENTION, of MAXAGE: how exact they are */ };
 enum { ID_BLOCK_BYTES = 440, PENDS_PER_SLAB = 128 };
+
+/* Of a cluster that began from a backup: the one before may have had a topic of that name, with messages from 0 on, that the backup does not know. */
+#define LATER_TOPICS (1ull << 40)
 
 /* In the order in which those of one instant are done. */
 enum queue_due_kind { QDUE_PEND = 1, QDUE_DELAYED, QDUE_AGE };
@@ -125,7 +128,7 @@ struct id_block {
     uint64_t run_first;        /* offset of that */
     uint32_t run_n;
     uint16_t used;
-    uint8_t bytes[ID_BLOCK_BYTES];
+    uint8_t bytes[];           /* up to ID_BLOCK_BYTES; the block is reallocated as it fills */
 };
 struct id_index { struct vec blocks; /* struct id_block * */ };
 /* Offsets that were given to no message, since the cluster goes on from a backup (queue_offset_gaps.c). */
@@ -178,6 +181,8 @@ struct partition {
     uint32_t n_positions;
     struct partition *next_dirty;
     bool dirty;
+    bool is_small;             /* its messages are in `small` instead of the message store (queue_small_streams.c) */
+    struct { uint8_t *ptr /* owned */; uint32_t len; } small;
     uint64_t woken_index;      /* log index of the last apply that reported it as woken */
     uint32_t saved;            /* as in struct snap_item */
     struct part_view *view;    /* as it was when the snapshot began that has not written it yet; NULL: there is none (queue_snapshot_write.c) */
@@ -188,6 +193,7 @@ struct topic {
     struct map_node by_name;   /* of a stream, unless a newer one has its name */
     struct list of_streams;    /* sm.streams, in the order of creation */
     bool is_named;             /* in sm.streams_by_name */
+    bool has_fences;           /* sm.fences may have an entry for it */
     bool is_key;               /* counted in sm.keys */
     bool notified_is_key;             /* what queue_out.keys said of it last */
     struct map_node by_any_name; /* in sm.names, if no newer one has its name */
@@ -243,6 +249,12 @@ struct queue_sm {
     const struct topic *keys_at; /* where queue_sm_keys stopped last; NULL: unknown */
     uint64_t keys[DATABASES];  /* streams that are keys, as far as queue_sm_measure has looked */
     uint64_t n_partitions;
+    bool key_streams;          /* streams belong to keys (queue_key_streams.h) */
+    bool hides_keys;           /* during an apply whose caller updates the key itself: nothing goes to queue_out.keys */
+    uint64_t n_streams, n_directory_streams;
+    uint64_t stream_bytes;     /* what the streams of keys count against the memory limit */
+    uint64_t flushed_serial;   /* streams whose partition has a lower serial are deleted, and wait to be freed */
+    struct vec spilled;        /* uint8_t *, owned: bodies that queue_out.appended of the last apply points to */
     struct vec dropped;        /* struct dropped, oldest first */
     struct dedup dedup;
     struct { struct map by_name; struct list in_use; uint32_t n; uint64_t bytes; } fences; /* queue_fence.c */
@@ -273,6 +285,11 @@ static inline slice_t position_name(const struct position *p) { return slice_of(
 static inline slice_t consumer_name(const struct consumer *c) { return slice_of(c->name, c->name_len); }
 static inline uint32_t position_unsettled(const struct position *p) { return p->n_in_flight + p->n_available + p->n_waiting; }
 static inline bool topic_is_log(const struct topic *t) { return t->config.retention_bytes > 0 || t->config.max_age_ms > 0; }
+static inline bool topic_is_keyed(const struct topic *t) { return t->version >= STREAM_UNATTACHED; }
+static inline bool topic_is_flushed(const struct queue_sm *sm, const struct topic *t)
+{
+    return t->config.stream && t->n_parts > 0 && t->parts[0]->serial < sm->flushed_serial;
+}
 static inline uint64_t add_sat(uint64_t a, uint64_t b) { return a > UINT64_MAX - b ? UINT64_MAX : a + b; }
 static inline int stream_id_cmp(struct stream_id a, struct stream_id b)
 {
@@ -315,6 +332,8 @@ struct stream_id ids_get(const struct id_index *ix, struct id_cursor *c, uint64_
 uint64_t ids_find(const struct id_index *ix, struct stream_id id, uint64_t end); /* first covered offset with an id >= id */
 void ids_trim(struct id_index *ix, uint64_t floor);
 void ids_fini(struct id_index *ix);
+struct id_block *ids_copy_block(const struct id_block *b); /* the caller frees it */
+void ids_copy(struct id_index *to, const struct id_index *from);
 void ids_save(const struct id_index *ix, struct buf *out);
 void ids_save_block(const struct id_block *b, struct buf *out);
 void ids_release(struct id_index *ix);         /* blocks that were trimmed while blocks.keep was set go */
@@ -338,7 +357,9 @@ struct topic *topic_find(const struct queue_sm *sm, uint64_t id);
 struct topic *topic_live(const struct queue_sm *sm, uint64_t id); /* for clients: NULL also where a later stream has its name */
 const struct topic *queue_newest_named(const struct queue_sm *sm, slice_t name); /* queue_names.c */
 struct topic *topic_find_root(const struct queue_sm *sm, uint64_t id); /* whatever its name is now */
-struct topic *topic_new(struct queue_sm *sm, uint64_t id, slice_t name);
+struct topic *topic_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version);
+void topic_set_own_name(struct topic *t, slice_t name);
+void topic_destroy(struct queue_sm *sm, struct topic *t); /* frees it, and reports that to the message store and to waiting consumers */
 struct partition *topic_part(const struct topic *t, uint32_t number);
 struct partition *topic_add_part(struct queue_sm *sm, struct topic *t, uint32_t number);
 void topic_free(struct queue_sm *sm, struct topic *t);
@@ -447,9 +468,27 @@ static inline uint64_t position_lag(const struct position *pos)      /* messages
     return p->end - pos->next - (p->erased.len - part_erased_from(p, pos->next)) - part_gaps(p, pos->next, p->end);
 }
 
+/* queue_key_streams.c */
+void stream_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version); /* an empty one that belongs to a key */
+void stream_add(struct queue_sm *sm, struct topic *t);         /* any stream, once its configuration is known */
+void stream_remove(struct queue_sm *sm, struct topic *t);      /* before its partition is freed */
+bool stream_is_used(const struct topic *t);
+uint64_t stream_cursor(const struct topic *t);
+const struct list *streams_after(const struct queue_sm *sm, uint64_t cursor); /* in sm.streams */
+struct topic *stream_first_flushed(const struct queue_sm *sm); /* NULL: none waits to be freed */
+void streams_free_flushed(struct queue_sm *sm);                /* a bounded number of them */
+void queue_op_manage_stream(struct queue_sm *sm, struct reader *r);
+void queue_key_streams_check(const struct queue_sm *sm);
+
+/* queue_small_streams.c */
+/* Stores the next message of a small stream. Returns false if it does not fit; the stream is then no longer small. */
+bool small_append(struct queue_sm *sm, struct partition *p, const struct queue_appended *m);
+void small_trim(struct queue_sm *sm, struct partition *p);     /* after the floor has risen */
+bool small_load(struct partition *p, slice_t records);         /* false: malformed */
+bool small_is_complete(const struct partition *p);             /* it is not small, or has a record for exactly its messages */
+void small_free_spilled(struct queue_sm *sm);
+
 /* queue_keys.c */
-void queue_keys_add(struct queue_sm *sm, struct topic *t);     /* its configuration is known */
-void queue_keys_leave(struct queue_sm *sm, struct topic *t);
 void queue_keys_name(struct queue_sm *sm, struct topic *t);    /* it has this name from now on */
 void queue_keys_unname(struct queue_sm *sm, struct topic *t);  /* before it gets another one */
 void queue_keys_notify(struct queue_sm *sm, struct topic *t);    /* the same, at once: who has read that there is no such key hears of it */

@@ -22,40 +22,29 @@ static struct topic *stream_named(const struct queue_sm *sm, slice_t name)
 
 static bool is_key(const struct topic *t)
 {
-    if (!t->is_named || t->n_parts == 0) {
-        return false;
-    }
-    const struct partition *p = t->parts[0];
-    return p->entries_added > 0 || p->last_id.ms > 0 || p->last_id.seq > 0 || p->n_positions > 0;
+    return t->is_named && stream_is_used(t);
 }
 
 void queue_keys_notify(struct queue_sm *sm, struct topic *t)
 {
-    if (sm->out != NULL && is_key(t) != t->notified_is_key) {
-        t->notified_is_key = !t->notified_is_key;
+    bool changed = topic_is_keyed(t) ? !topic_is_flushed(sm, t) : is_key(t) != t->notified_is_key;
+    t->notified_is_key = sm->out != NULL ? is_key(t) : t->notified_is_key;
+    if (changed && sm->out != NULL && !sm->hides_keys) {
         buf_put_bytes(&sm->out->keys, topic_name(t));
     }
 }
 
 bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t)
 {
-    return t->config.stream && !is_key(t) && sm->opt.has_string != NULL &&
+    bool is_new = topic_is_keyed(t) ? t->version == STREAM_UNATTACHED && !stream_is_used(t) : !is_key(t);
+    return t->config.stream && is_new && sm->opt.has_string != NULL &&
            sm->opt.has_string(sm->opt.lock_arg, topic_name(t));
 }
 
 /* A stream that was deleted may still be here when the next of its name comes: the newer one counts. */
-void queue_keys_add(struct queue_sm *sm, struct topic *t)
-{
-    if (!t->config.stream) {
-        return;
-    }
-    list_push_back(&sm->streams, &t->of_streams);
-    queue_keys_name(sm, t);
-}
-
 void queue_keys_name(struct queue_sm *sm, struct topic *t)
 {
-    if (!t->config.stream) {
+    if (!t->config.stream || topic_is_keyed(t)) {
         return; /* Only streams are keys, even if an OPEN renames another kind of topic. */
     }
     struct topic *other = stream_named(sm, topic_name(t));
@@ -83,13 +72,6 @@ void queue_keys_unname(struct queue_sm *sm, struct topic *t)
     }
     t->is_named = t->is_key = false;
     queue_keys_notify(sm, t);
-}
-
-void queue_keys_leave(struct queue_sm *sm, struct topic *t)
-{
-    queue_keys_unname(sm, t);
-    sm->keys_at = sm->keys_at == t ? NULL : sm->keys_at;
-    list_remove(&t->of_streams);
 }
 
 void queue_keys_count(struct queue_sm *sm, struct topic *t)
@@ -121,28 +103,10 @@ bool queue_sm_key(const struct queue_sm *sm, slice_t name, struct stream_key *ou
     return t != NULL && is_key(t);
 }
 
-/* The serial of its partition is the same on every replica, and ascends in the list. */
-static uint64_t place_of(const struct topic *t)
-{
-    return t->n_parts > 0 ? t->parts[0]->serial : 0;
-}
-
-static const struct list *behind(const struct queue_sm *sm, uint64_t cursor)
-{
-    const struct list *it = sm->streams.next;
-    if (cursor > 0 && sm->keys_at != NULL && place_of(sm->keys_at) == cursor) {
-        return sm->keys_at->of_streams.next;
-    }
-    while (it != &sm->streams && place_of(CONTAINER_OF(it, struct topic, of_streams)) <= cursor && cursor > 0) {
-        it = it->next;
-    }
-    return it;
-}
-
 uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uint32_t database, bool empty,
                        void (*fn)(void *arg, const struct stream_key *k), void *arg)
 {
-    const struct list *it = behind(sm, cursor);
+    const struct list *it = streams_after(sm, cursor);
     const struct topic *last = NULL;
     for (uint32_t found = 0, looks = 0; it != &sm->streams && found < count && looks < LOOKS_MAX;
          it = it->next, looks++) {
@@ -155,7 +119,7 @@ uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uin
         }
     }
     sm->keys_at = last;
-    return it == &sm->streams || last == NULL ? 0 : place_of(last);
+    return it == &sm->streams || last == NULL ? 0 : stream_cursor(last);
 }
 
 void queue_keys_check(const struct queue_sm *sm)

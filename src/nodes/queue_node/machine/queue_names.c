@@ -20,8 +20,12 @@ static void put_first(struct queue_sm *sm, struct topic *t)
     map_insert(&sm->names, &t->by_any_name, hash_bytes(sm->opt.hash_key, topic_name(t)));
 }
 
+/* A stream that is attached to a key is found through that key instead. */
 void queue_names_add(struct queue_sm *sm, struct topic *t)
 {
+    if (t->version == STREAM_ATTACHED) {
+        return;
+    }
     struct topic *other = named(sm, topic_name(t));
     if (other == NULL || other->id < t->id) {
         if (other != NULL) {
@@ -40,6 +44,9 @@ void queue_names_add(struct queue_sm *sm, struct topic *t)
 
 void queue_names_leave(struct queue_sm *sm, struct topic *t)
 {
+    if (t->version == STREAM_ATTACHED) {
+        return;
+    }
     struct topic *at = named(sm, topic_name(t));
     if (at == t) {
         map_remove(&sm->names, &t->by_any_name);
@@ -57,16 +64,17 @@ void queue_names_leave(struct queue_sm *sm, struct topic *t)
 /* By its version: the id of one that was renamed says nothing of its age. */
 const struct topic *queue_newest_named(const struct queue_sm *sm, slice_t name)
 {
-    const struct topic *newest = named(sm, name);
-    for (const struct topic *t = newest; t != NULL; t = t->older) {
-        newest = t->version > newest->version ? t : newest;
+    const struct topic *newest = NULL;
+    for (const struct topic *t = named(sm, name); t != NULL; t = t->older) {
+        newest = !topic_is_flushed(sm, t) && (newest == NULL || t->version > newest->version) ? t : newest;
     }
     return newest;
 }
 
 const struct topic *queue_topic_named(const struct queue_sm *sm, slice_t name)
 {
-    return queue_newest_named(sm, name);
+    uint64_t root = sm->key_streams && sm->opt.key_stream != NULL ? sm->opt.key_stream(sm->opt.lock_arg, name) : 0;
+    return root != 0 ? topic_find_root(sm, root) : queue_newest_named(sm, name);
 }
 
 uint64_t queue_topic_id(const struct topic *t)

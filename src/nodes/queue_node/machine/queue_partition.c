@@ -203,6 +203,7 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
         part_delayed_gone(sm, delayed_at(p, 0));
     }
     ids_trim(&p->ids, to);
+    small_trim(sm, p);
     part_dirty(sm, p);
     return n;
 }
@@ -275,6 +276,10 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
         p->start = start;
         queue_emit_trimmed(sm, p, start);
     }
+    if (topic_is_keyed(p->topic) && !p->is_small && p->floor == p->end) {
+        p->is_small = true;
+        queue_emit_trimmed(sm, p, UINT64_MAX);
+    }
 }
 
 void parts_settle(struct queue_sm *sm)
@@ -301,6 +306,7 @@ void part_fini(struct queue_sm *sm, struct partition *p)
     wheel_cancel(&sm->wheel, &p->age.timer);
     map_fini(&p->positions);
     ids_fini(&p->ids);
+    free(p->small.ptr);
     vec_fini(&p->marks);
     vec_fini(&p->keys);
     vec_fini(&p->erased);
@@ -360,7 +366,10 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
     } else {
         queue_emit_woken(sm, p);
     }
-    queue_emit_appended(sm, &(struct queue_appended){p->topic->id, p->number, p->end, id, it->flags, it->body});
+    struct queue_appended m = {p->topic->id, p->number, p->end, id, it->flags, it->body};
+    if (!p->is_small || !small_append(sm, p, &m)) {
+        queue_emit_appended(sm, &m);
+    }
     p->end += MUTANT("Q3") && p->end % 32 == 9 ? 2 : 1;
     p->last_id = id;
     p->entries_added++;

@@ -23,7 +23,7 @@ uint64_t queue_sm_generation(const struct queue_sm *sm, uint64_t topic, uint32_t
 uint64_t queue_sm_topic_now(const struct queue_sm *sm, uint64_t topic)
 {
     const struct topic *t = topic_find_root(sm, topic);
-    return t != NULL ? t->id : 0;
+    return t != NULL && !topic_is_flushed(sm, t) ? t->id : 0;
 }
 
 bool queue_sm_topic(const struct queue_sm *sm, uint64_t topic, struct topic_config *config, slice_t *name, uint64_t *version)
@@ -349,6 +349,7 @@ void queue_sm_stats(struct queue_sm *sm, struct queue_sm_stats *out)
     queue_sm_measure(sm);
     *out = sm->stats;
     out->partitions = sm->n_partitions;
+    out->key_streams = queue_sm_stream_count(sm);
     out->messages = sm->sizes.sum.messages;
     out->bytes = sm->sizes.sum.bytes;
     out->memory = sm->n_slabs * sizeof(struct pend_slab) + sm->n_partitions * sizeof(struct partition) + sm->sizes.sum.memory;

@@ -30,10 +30,11 @@ static bool load_topic(struct queue_sm *sm, struct reader *r)
     if (!queue_get_open(r, &o) || o.n_parts != 0 || topic_find_root(sm, o.topic) != NULL) {
         return false;
     }
-    struct topic *t = topic_new(sm, o.topic, o.name);
-    t->version = o.version;
+    struct topic *t = topic_new(sm, o.topic, o.name, o.version);
     t->config = o.config;
-    queue_keys_add(sm, t);
+    if (t->config.stream) {
+        stream_add(sm, t);
+    }
     return true;
 }
 

@@ -59,8 +59,8 @@ void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
 static struct topic_size size_of(const struct partition *p)
 {
     struct topic_size s = {.messages = part_live(p), .bytes = part_bytes(p), .published = p->published};
-    s.memory = p->ids.blocks.len * sizeof(struct id_block) + p->marks.cap * sizeof(struct mark) +
-               p->keys.cap * sizeof(uint32_t) + p->erased.cap * sizeof(uint64_t) +
+    s.memory = p->small.len + p->ids.blocks.len * (sizeof(struct id_block) + ID_BLOCK_BYTES) +
+               p->marks.cap * sizeof(struct mark) + p->keys.cap * sizeof(uint32_t) + p->erased.cap * sizeof(uint64_t) +
                p->delayed.len * (sizeof(struct delayed) + sizeof(struct delayed *)) +
                p->n_positions * sizeof(struct position);
     list_each (it, (struct list *)&p->positions_all) {

@@ -122,6 +122,7 @@ void queue_sm_free(struct queue_sm *sm)
     map_fini(&sm->names);
     queue_sizes_fini(sm);
     vec_fini(&sm->dropped);
+    small_free_spilled(sm);
     queue_fences_fini(sm);
     dedup_fini(&sm->dedup);
     while (sm->slabs != NULL) {
@@ -211,6 +212,7 @@ static void op_tick(struct queue_sm *sm, struct reader *r)
     }
     if (sm->cluster_version > CLUSTER_VERSION_FIRST) {
         queue_end_due(sm, LIMIT_DUE_PER_ENTRY);
+        streams_free_flushed(sm);
     }
     queue_reply(sm, QUEUE_DONE);
 }
@@ -226,6 +228,7 @@ void queue_dispatch(struct queue_sm *sm, struct reader *r)
         [QUEUE_OP_SET_ID] = queue_op_set_id,   [QUEUE_OP_TAKE] = queue_op_take,
         [QUEUE_OP_AGAIN] = queue_op_again,
         [QUEUE_OP_RESET_FENCE] = queue_op_reset_fence,
+        [QUEUE_OP_MANAGE_STREAM] = queue_op_manage_stream,
     };
     uint32_t results = sm->out->n_results;
     ops[sm->head.kind](sm, r);
@@ -258,6 +261,7 @@ void queue_apply_begin(struct queue_sm *sm, uint64_t index, uint64_t term, uint6
     sm->index = index;
     sm->term = term;
     sm->out = out;
+    small_free_spilled(sm);
     sm->digest = hash_u64(sm->digest ^ hash_bytes(index, op));
     advance_time(sm, time_ms, wall_ms);
     if (sm->cluster_version == CLUSTER_VERSION_FIRST) {
@@ -284,7 +288,8 @@ void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t
     struct reader r = reader_of(op);
     struct queue_head h = {0};
     bool ok = queue_get_head(&r, &h) && (h.kind != QUEUE_OP_AGAIN || sm->cluster_version >= FEATURE_REDELIVERY) &&
-              (h.kind != QUEUE_OP_RESET_FENCE || sm->cluster_version >= FEATURE_RESET_FENCE);
+              (h.kind != QUEUE_OP_RESET_FENCE || sm->cluster_version >= FEATURE_RESET_FENCE) &&
+              (h.kind != QUEUE_OP_MANAGE_STREAM || sm->key_streams);
     queue_head_apply(sm, &h);
     queue_apply_begin(sm, index, term, time_ms, ok ? sm->head.wall_ms : 0, op, out);
     if (ok) {
@@ -306,7 +311,7 @@ bool queue_sm_answered(const struct queue_sm *sm, struct request_id req)
 
 uint64_t queue_sm_next_due_ms(const struct queue_sm *sm)
 {
-    return wheel_next_ms(&sm->wheel);
+    return stream_first_flushed(sm) != NULL ? 0 : wheel_next_ms(&sm->wheel);
 }
 
 bool queue_sm_has_pending(const struct queue_sm *sm)

@@ -51,6 +51,7 @@ enum queue_op_kind {
     QUEUE_OP_TAKE,        /* XCLAIM, XAUTOCLAIM: pending messages change their consumer */
     QUEUE_OP_AGAIN,       /* a consumer of a stream has read again what it has pending: one more delivery, now. From FEATURE_REDELIVERY on */
     QUEUE_OP_RESET_FENCE, /* lowers the fencing token that a topic remembers. From FEATURE_RESET_FENCE on */
+    QUEUE_OP_MANAGE_STREAM, /* topic id and config: QUEUE.ALTER of a stream; the id alone: QUEUE.DELETE. From FEATURE_ENGINE on */
     QUEUE_OP_MAX
 };
 
@@ -254,7 +255,11 @@ struct queue_sm_options {
     bool (*lock_fence)(void *arg, slice_t resource, uint64_t token, uint64_t *newest);
     /* May be NULL. True: after the same entries a string has this name, which no stream may get. */
     bool (*has_string)(void *arg, slice_t name);
-    void *lock_arg; /* of both */
+    /* May be NULL. Returns the root of the stream whose key has this name, or 0. */
+    uint64_t (*key_stream)(void *arg, slice_t name);
+    /* May be NULL. Returns true if this many more bytes fit within the group's memory limit for keys. */
+    bool (*has_room)(void *arg, uint64_t bytes);
+    void *lock_arg; /* of these four */
     /* Where replicas may lie; else NULL. The partition of a queue topic is this consumer's since that generation (topics_assigned): others get nothing there. */
     bool (*assigned)(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation, uint64_t *since);
     void *assigned_arg;
@@ -277,7 +282,7 @@ void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *
 bool queue_txn_publishes(slice_t all); /* false, too, of what is no transaction's */
 bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin); /* each of them: queue_authorize.h */
 bool queue_sm_validate(struct queue_sm *sm, slice_t all, struct buf *why);
-/* queue_names.c: of the topics that have partitions here. NULL: there is none of that name. */
+/* queue_names.c: of the streams and topics that have partitions here; a key goes first. NULL: there is none of that name. */
 struct topic;
 const struct topic *queue_topic_named(const struct queue_sm *sm, slice_t name);
 uint64_t queue_topic_id(const struct topic *t);
@@ -359,6 +364,7 @@ struct queue_sm_stats {
     uint64_t topics, partitions, messages, bytes, in_flight, dead;
     uint64_t published, duplicates, delivered, redelivered, acked, nacked, dead_lettered, redriven, expired, stale, refused_malformed;
     uint64_t memory; /* estimate */
+    uint64_t key_streams; /* those of `topics` that the directory does not know */
 };
 void queue_sm_stats(struct queue_sm *sm, struct queue_sm_stats *out); /* O(partitions that have changed since it was last asked) */
 

@@ -34,6 +34,12 @@ static void save_head(const struct queue_sm *sm, struct buf *out)
         buf_put_u64(out, d->time_ms);
     }
     record_end(out, at);
+    if (sm->stream_bytes > 0 || sm->flushed_serial > 0) {
+        at = record_begin(out, QREC_STREAMS);
+        buf_put_u64(out, sm->stream_bytes);
+        buf_put_u64(out, sm->flushed_serial);
+        record_end(out, at);
+    }
 }
 
 /* A topic is written as the OPEN that would make it, without partitions. */
@@ -159,6 +165,7 @@ static void save_position(const struct position *pos, struct buf *out)
 static void save_partition(const struct partition *p, struct buf *out)
 {
     save_partition_head(p, out);
+    queue_put_small(p, out);
     list_each(it, (struct list *)&p->positions_all) {
         save_position(CONTAINER_OF(it, struct position, all), out);
     }

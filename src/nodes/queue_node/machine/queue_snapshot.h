@@ -10,11 +10,13 @@ enum queue_record_kind {
     QREC_ORIGIN = 1,           /* and the next two: nodes/state_machine/dedup.h */
     QREC_HEAD = 10, QREC_TOPIC, QREC_PARTITION, QREC_POSITION, QREC_END, QREC_FENCES, QREC_FENCE,
     QREC_PART, QREC_MARKS, QREC_KEYS, QREC_ERASED, QREC_DELAYED, QREC_IDS, QREC_GROUP, QREC_CONSUMER, QREC_PEND,
+    QREC_STREAMS, QREC_SMALL,  /* from FEATURE_ENGINE on: follows HEAD; follows the PART of a small stream */
 };
 enum { QAT_TOPICS = 1, QAT_ORIGINS, QAT_RECORDS, QAT_IDEMS, QAT_FENCES, QAT_PARTS, QAT_END }; /* tables in their order */
 enum { QUEUE_COUNTERS = 10 };
 
 /* queue_snapshot_write.c */
+void queue_put_small(const struct partition *p, struct buf *out); /* its SMALL record, if it has one */
 bool queue_write_parts(struct queue_sm *sm, size_t max);        /* true: all of them */
 void queue_view_open(struct queue_sm *sm, struct partition *p); /* it is about to change: remembers how it was */
 void queue_view_leave(struct queue_sm *sm, struct partition *p);/* it is about to go: what was not written of it is copied */

@@ -45,7 +45,7 @@ static bool position_complete(struct queue_restore *re)
 /* Validates a partition's arrays after the last of their records has been read, and reconstructs its offset gaps. */
 static bool arrays_complete(struct partition *p)
 {
-    return marks_whole(p) && part_find_gaps(p) &&
+    return marks_whole(p) && part_find_gaps(p) && small_is_complete(p) &&
            p->keys.len == (p->topic->config.ordered ? p->end - p->floor - part_gaps(p, p->floor, p->end) : 0);
 }
 
@@ -241,6 +241,12 @@ bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
         return queue_fence_load(sm, r) && reader_done(r);
     case QREC_PART:
         return load_part(sm, r);
+    case QREC_STREAMS:
+        sm->stream_bytes = reader_u64(r);
+        sm->flushed_serial = reader_u64(r);
+        return reader_done(r) && sm->flushed_serial <= sm->next_serial;
+    case QREC_SMALL:
+        return sm->restore->later && small_load(sm->restore->part, reader_take(r, reader_left(r)));
     case QREC_GROUP:
         return load_group(sm, r);
     case QREC_CONSUMER:

@@ -35,7 +35,7 @@ struct view_position {
 /* The state of a partition when the snapshot began, and how much of it has been written. */
 struct part_view {
     struct buf heads;       /* the partition's record, followed by the record of each position */
-    size_t part_record_len; /* the length of the partition's record */
+    size_t part_record_len; /* the length of the partition's record, with the messages of a small stream */
     bool begun;             /* the partition's record has been written */
     uint8_t section;        /* the array that is being written */
     size_t done;            /* how many items of that array have been written */
@@ -60,6 +60,15 @@ static void put_id(struct buf *out, struct stream_id id)
 {
     buf_put_u64(out, id.ms);
     buf_put_u64(out, id.seq);
+}
+
+void queue_put_small(const struct partition *p, struct buf *out)
+{
+    if (p->is_small) {
+        size_t at = record_begin(out, QREC_SMALL);
+        buf_append_slice(out, slice_of(p->small.ptr, p->small.len));
+        record_end(out, at);
+    }
 }
 
 static void put_part(const struct partition *p, struct buf *out)
@@ -137,6 +146,7 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
     p->view = v;
     p->saved = sm->snap_writer.generation;
     put_part(p, &v->heads);
+    queue_put_small(p, &v->heads);
     v->part_record_len = v->heads.len;
     list_each (it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
@@ -153,8 +163,7 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
         v->last_mark = *(struct mark *)vec_last(&p->marks, sizeof(struct mark));
     }
     if (p->ids.blocks.len > 0) {
-        v->last_ids = xmalloc(sizeof *v->last_ids);
-        *v->last_ids = **(struct id_block **)vec_last(&p->ids.blocks, sizeof(struct id_block *));
+        v->last_ids = ids_copy_block(*(struct id_block **)vec_last(&p->ids.blocks, sizeof(struct id_block *)));
     }
 }
 

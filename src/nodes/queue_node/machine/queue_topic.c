@@ -8,9 +8,6 @@
 
 enum { DROPPED_MAX = 10000 }; /* remembered; by age like answered requests */
 
-/* Of a cluster that began from a backup: the one before may have had a topic of that name, with messages from 0 on, that the backup does not know. */
-static const uint64_t LATER_TOPICS = 1ull << 40;
-
 static bool topic_eq(const struct map_node *n, const void *key)
 {
     return CONTAINER_OF(n, struct topic, by_id)->id == *(const uint64_t *)key;
@@ -24,13 +21,14 @@ static bool root_eq(const struct map_node *n, const void *key)
 struct topic *topic_find(const struct queue_sm *sm, uint64_t id)
 {
     struct map_node *n = map_find((struct map *)&sm->topics, hash_u64(topic_root(id)), &id, topic_eq);
-    return n != NULL ? CONTAINER_OF(n, struct topic, by_id) : NULL;
+    struct topic *t = n != NULL ? CONTAINER_OF(n, struct topic, by_id) : NULL;
+    return t != NULL && !topic_is_flushed(sm, t) ? t : NULL;
 }
 
 /* Its name is another's by now: it was ended or renamed, and this group has not heard of that. */
 static bool is_former(const struct queue_sm *sm, const struct topic *t)
 {
-    return t->config.stream && !t->is_named && sm->cluster_version >= FEATURE_STREAM_KEYS && queue_newest_named(sm, topic_name(t)) != t;
+    return t->config.stream && !t->is_named && !topic_is_keyed(t) && sm->cluster_version >= FEATURE_STREAM_KEYS && queue_newest_named(sm, topic_name(t)) != t;
 }
 
 struct topic *topic_live(const struct queue_sm *sm, uint64_t id)
@@ -46,7 +44,7 @@ struct topic *topic_find_root(const struct queue_sm *sm, uint64_t id)
     return n != NULL ? CONTAINER_OF(n, struct topic, by_id) : NULL;
 }
 
-static void set_name(struct topic *t, slice_t name)
+void topic_set_own_name(struct topic *t, slice_t name)
 {
     free(t->name);
     t->name = malloc(name.len + 1);
@@ -55,13 +53,14 @@ static void set_name(struct topic *t, slice_t name)
     memcpy(t->name, name.ptr, name.len);
 }
 
-struct topic *topic_new(struct queue_sm *sm, uint64_t id, slice_t name)
+struct topic *topic_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version)
 {
     struct topic *t = calloc(1, sizeof *t);
     syn_assert(t != NULL);
     t->id = id;
     list_init(&t->of_streams);
-    set_name(t, name);
+    t->version = version;
+    topic_set_own_name(t, name);
     map_insert(&sm->topics, &t->by_id, hash_u64(topic_root(id)));
     queue_names_add(sm, t);
     snap_add(&sm->snap_writer, &sm->topics_all, &t->all);
@@ -118,6 +117,9 @@ struct partition *topic_add_part(struct queue_sm *sm, struct topic *t, uint32_t 
 
 void topic_free(struct queue_sm *sm, struct topic *t)
 {
+    if (t->config.stream) {
+        stream_remove(sm, t);
+    }
     for (uint32_t i = 0; i < t->n_parts; i++) {
         struct partition *p = t->parts[i];
         queue_snap_leave(sm, p);
@@ -127,7 +129,6 @@ void topic_free(struct queue_sm *sm, struct topic *t)
         free(p);
     }
     free(t->parts);
-    queue_keys_leave(sm, t);
     queue_names_leave(sm, t);
     map_remove(&sm->topics, &t->by_id);
     snap_remove(&sm->snap_writer, &queue_table_topics, &t->all);
@@ -167,8 +168,8 @@ static void topic_configure(struct queue_sm *sm, struct topic *t, const struct q
     t->config = o->config;
     t->config.ordered = ordered;
     t->config.stream = stream;
-    if (is_new) {
-        queue_keys_add(sm, t);
+    if (is_new && stream) {
+        stream_add(sm, t);
     }
     for (uint32_t i = 0; i < o->n_parts; i++) {
         uint32_t number = le32_get(o->parts.ptr + (size_t)i * 4);
@@ -183,6 +184,16 @@ static void topic_configure(struct queue_sm *sm, struct topic *t, const struct q
     }
 }
 
+void topic_destroy(struct queue_sm *sm, struct topic *t)
+{
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        queue_emit_trimmed(sm, t->parts[i], UINT64_MAX);
+        queue_emit_woken(sm, t->parts[i]);
+    }
+    queue_fences_drop(sm, t->id);
+    topic_free(sm, t);
+}
+
 static void drop(struct queue_sm *sm, uint64_t id)
 {
     struct topic *t = topic_find_root(sm, id);
@@ -194,12 +205,7 @@ static void drop(struct queue_sm *sm, uint64_t id)
         *(struct dropped *)vec_push(&sm->dropped, sizeof(struct dropped)) = (struct dropped){topic_root(id), sm->time_ms};
     }
     if (t != NULL) {
-        for (uint32_t i = 0; i < t->n_parts; i++) {
-            queue_emit_trimmed(sm, t->parts[i], UINT64_MAX);
-            queue_emit_woken(sm, t->parts[i]);
-        }
-        queue_fences_drop(sm, t->id);
-        topic_free(sm, t);
+        topic_destroy(sm, t);
     }
 }
 
@@ -220,7 +226,7 @@ static void topic_rename(struct queue_sm *sm, struct topic *t, const struct queu
     queue_names_leave(sm, t);
     t->id = o->topic;
     t->version = o->version;
-    set_name(t, o->name);
+    topic_set_own_name(t, o->name);
     queue_keys_name(sm, t);
     queue_names_add(sm, t);
 }
@@ -234,8 +240,15 @@ void queue_op_open(struct queue_sm *sm, struct reader *r)
     }
     drops_forget(sm);
     struct topic *t = topic_find_root(sm, o.topic);
-    if (t == NULL && !dropped_lately(sm, topic_root(o.topic))) {
-        topic_configure(sm, topic_new(sm, o.topic, o.name), &o, true);
+    bool is_new = t == NULL && !dropped_lately(sm, topic_root(o.topic));
+    if (is_new && o.config.stream && sm->key_streams) {
+        /* A request in the older format made it in the directory. It becomes a key with its first message. */
+        if (queue_topic_named(sm, o.name) == NULL &&
+            (sm->opt.has_room == NULL || sm->opt.has_room(sm->opt.lock_arg, STREAM_OVERHEAD_BYTES))) {
+            stream_new(sm, o.topic, o.name, STREAM_UNATTACHED);
+        }
+    } else if (is_new) {
+        topic_configure(sm, topic_new(sm, o.topic, o.name, o.version), &o, true);
     } else if (t != NULL && o.version > t->version) {
         if (t->id != o.topic) {
             topic_rename(sm, t, &o);

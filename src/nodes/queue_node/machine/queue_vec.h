@@ -44,7 +44,7 @@ static inline void *vec_push(struct vec *v, size_t width)
             memmove(v->ptr, v->ptr + unused * width, used * width);
             v->head = v->held;
         } else {
-            v->cap = v->cap ? v->cap * 2 : 16;
+            v->cap = v->cap ? v->cap * 2 : 1;
             v->ptr = realloc(v->ptr, v->cap * width);
             syn_assert(v->ptr != NULL);
         }

@@ -151,6 +151,7 @@ struct topic *topics_new_row(struct topics *t, uint64_t id, slice_t name, const 
     map_insert(&t->by_id, &x->by_id, hash_u64(id));
     snap_add(&t->snap_writer, &t->all, &x->all);
     t->n_topics++;
+    t->n_streams += config->stream;
     return x;
 }
 
@@ -166,6 +167,7 @@ void topic_delete(struct topics *t, struct topic *x)
     snap_add(&t->snap_writer, &t->deleted, &x->all);
     x->deleted = true;
     t->n_topics--;
+    t->n_streams -= x->config.stream;
 }
 
 void topic_drop(struct topics *t, struct topic *x)
@@ -311,7 +313,7 @@ static void execute(struct topics *t, enum topic_op_kind kind, struct reader *r,
     case TOPIC_OP_TICK:
         if (t->cluster_version > CLUSTER_VERSION_FIRST) {
             members_expire(t, LIMIT_DUE_PER_ENTRY);
-            streams_expire(t, LIMIT_DUE_PER_ENTRY);
+            streams_expire(t, t->streams_frozen ? 0 : LIMIT_DUE_PER_ENTRY);
         }
         break;
     case TOPIC_OP_END: topic_op_end(t, r, reply); break;
@@ -390,7 +392,7 @@ void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time
 
 uint64_t topics_next_due_ms(const struct topics *t)
 {
-    uint64_t members = wheel_next_ms(&t->wheel), ends = wheel_next_ms(&t->ends);
+    uint64_t members = wheel_next_ms(&t->wheel), ends = t->streams_frozen ? UINT64_MAX : wheel_next_ms(&t->ends);
     ends = ends == UINT64_MAX ? ends : ends > t->downtime_ms ? ends - t->downtime_ms : 0;
     return members < ends ? members : ends;
 }

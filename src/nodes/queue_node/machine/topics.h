@@ -114,6 +114,14 @@ struct topics *topics_new(const struct topics_options *o);
 void topics_free(struct topics *t);
 /* From now on operations are applied by these rules (nodes/base_node/membership/cluster_version.h); a new table has CLUSTER_VERSION_FIRST. */
 void topics_set_version(struct topics *t, uint32_t cluster_version);
+/* Freezes the rows of streams, which belong to keys from now on: they no longer end, expire or get renamed here. */
+void topics_freeze_streams(struct topics *t, bool frozen);
+bool topics_streams_are_frozen(const struct topics *t);
+bool topics_has_streams(const struct topics *t);
+/* Returns false if no stream has a row. Otherwise *group is the group of the oldest one. */
+bool topics_first_stream(const struct topics *t, uint32_t *group);
+/* Between entries: removes up to `max` rows of streams that `group` has adopted, without telling that group. */
+void topics_forget_streams(struct topics *t, uint32_t group, uint32_t max);
 void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct topics_out *out);
 uint64_t topics_next_due_ms(const struct topics *t);
 /* As topics_next_due_ms, for the members of consumer groups alone. */

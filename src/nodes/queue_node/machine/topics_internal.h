@@ -74,7 +74,8 @@ struct topics {
     struct map by_name, by_id, groups_by_name, members_by_name;
     struct list all, deleted;
     struct list changing;     /* in the order in which they changed; empty between operations */
-    uint32_t n_topics;
+    uint32_t n_topics, n_streams;
+    bool streams_frozen;      /* topics_freeze_streams */
     uint64_t n_unconfirmed;   /* over all topics */
     struct timer_wheel wheel; /* members */
     struct timer_wheel ends;  /* streams, by key time */

@@ -11,7 +11,47 @@ static const uint64_t LONGEST_MS = 1ull << 60;
 static struct topic *stream_get(const struct topics *t, uint64_t id)
 {
     struct topic *x = topic_get(t, id);
-    return x != NULL && x->config.stream ? x : NULL;
+    return x != NULL && x->config.stream && !t->streams_frozen ? x : NULL;
+}
+
+void topics_freeze_streams(struct topics *t, bool frozen)
+{
+    t->streams_frozen = frozen;
+}
+
+bool topics_streams_are_frozen(const struct topics *t)
+{
+    return t->streams_frozen;
+}
+
+bool topics_has_streams(const struct topics *t)
+{
+    return t->n_streams > 0;
+}
+
+bool topics_first_stream(const struct topics *t, uint32_t *group)
+{
+    for (const struct list *it = t->all.next; t->n_streams > 0; it = it->next) {
+        const struct topic *x = CONTAINER_OF(it, struct topic, all);
+        if (x->config.stream) {
+            *group = x->groups[0];
+            return true;
+        }
+    }
+    return false;
+}
+
+void topics_forget_streams(struct topics *t, uint32_t group, uint32_t max)
+{
+    list_each_safe (it, &t->all) {
+        struct topic *x = CONTAINER_OF(it, struct topic, all);
+        if (max > 0 && x->config.stream && x->groups[0] == group) {
+            t->digest = hash_u64(t->digest ^ x->id);
+            topic_delete(t, x);
+            topic_drop(t, x);
+            max--;
+        }
+    }
 }
 
 void topic_op_end(struct topics *t, struct reader *r, struct buf *reply)
