@@ -25,7 +25,8 @@ struct reply reply_malformed(void)
 
 bool reply_kind_is_sent(const struct node *n, const struct node_peer *to)
 {
-    return n->opt.version_max >= 2 && to->version_max >= 2;
+    /* The peer's own report may not have arrived yet, but no member is older than the cluster version. */
+    return n->cluster_version >= 2 || (n->opt.version_max >= 2 && to->version_max >= 2);
 }
 
 void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply a)
