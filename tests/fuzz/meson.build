@@ -3,6 +3,7 @@ fuzz_targets = {
   'cache_memory' : [cache_dep, cache_ops_dep],
   'cache_msgs' : [cache_dep, cache_ops_dep],
   'cache_ops' : [cache_ops_dep],
+  'engine_batches' : [forged_batches_dep],
   'http_requests' : [communication_dep, utils_dep],
   'json_bodies' : [communication_dep, utils_dep, jansson_dep],
   'lock_ops' : [locks_dep],

@@ -3,7 +3,10 @@
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
+#include "consensus/protocol.h"
 #include "nodes/access/freshness.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/files_mem.h"
 #include "utils/assert.h"
@@ -224,6 +227,38 @@ void one_start(struct one_node *o, uint32_t members)
 void one_start_in_term(struct one_node *o, uint32_t members, uint64_t term)
 {
     one_start_on(o, members, term, NULL);
+}
+
+static struct consensus_capabilities without_leases(const struct replica *r)
+{
+    struct consensus_capabilities capabilities = RAFT.capabilities(r);
+    capabilities.grant_leases = false;
+    return capabilities;
+}
+
+static uint64_t first_origin(const struct replica *r)
+{
+    (void)r;
+    return (uint64_t)1 << 32 | 1;
+}
+
+const struct protocol *one_bft_protocol(void)
+{
+    static struct protocol bft;
+    bft = RAFT;
+    bft.is_bft = true;
+    bft.capabilities = without_leases;
+    bft.origin = first_origin;
+    return &bft;
+}
+
+void one_set_version(struct one_node *o, uint32_t version)
+{
+    for (uint32_t i = 0; i < o->options.groups; i++) {
+        struct node_group *g = &o->node->groups[i];
+        cluster_version_advance(o->node, g, version, g->applied_time);
+    }
+    one_run(o, 100);
 }
 
 bool one_unconfirmed;

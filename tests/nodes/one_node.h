@@ -58,6 +58,9 @@ struct one_node {
 void one_start(struct one_node *o, uint32_t members);
 void one_start_in_term(struct one_node *o, uint32_t members, uint64_t term); /* of its groups' first leader */
 void one_start_on(struct one_node *o, uint32_t members, uint64_t term, const struct protocol *protocol); /* NULL: RAFT */
+/* Raft, altered to report itself as BFT. A node with it stays at FEATURE_BFT until one_set_version raises its groups. */
+const struct protocol *one_bft_protocol(void);
+void one_set_version(struct one_node *o, uint32_t version);
 extern void (*one_options)(struct node_options *o); /* changes them before the first start; NULL: they stay */
 /* No real leader confirms the access rules of a node with made-up peers, so the start does, unless this is set. */
 extern bool one_unconfirmed;

@@ -1,42 +1,27 @@
 /* Tests commands on keys in BFT mode, where nodes cache nothing: that replies equal those under Raft, the order of a
  * pipeline, fill leases, and the commands that are refused. The protocol is single-node Raft, altered to report itself
  * as BFT. */
-#include "consensus/protocol.h"
 #include "one_node.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <cmocka.h>
 
-static struct consensus_capabilities without_leases(const struct replica *r)
-{
-    struct consensus_capabilities capabilities = RAFT.capabilities(r);
-    capabilities.grant_leases = false;
-    return capabilities;
-}
-
-static uint64_t first_origin(const struct replica *r)
-{
-    (void)r;
-    return (uint64_t)1 << 32 | 1;
-}
-
 static struct one_node bft_node, raft_node;
-static struct protocol bft_protocol;
+static uint32_t bft_version;
 
 static int begin(void **state)
 {
-    bft_protocol = RAFT;
-    bft_protocol.is_bft = true;
-    bft_protocol.capabilities = without_leases;
-    bft_protocol.origin = first_origin;
     struct one_node *all[] = {&bft_node, &raft_node};
     for (int i = 0; i < 2; i++) {
-        one_start_on(all[i], 1, 1, i == 0 ? &bft_protocol : NULL);
+        one_start_on(all[i], 1, 1, i == 0 ? one_bft_protocol() : NULL);
         one_open(all[i], 1, DOOR_RESP);
         one_open(all[i], 2, DOOR_RESP);
     }
+    one_set_version(&bft_node, bft_version);
     *state = &bft_node;
     return 0;
 }
@@ -222,7 +207,7 @@ static void test_requests_before_bootstrap(void **state)
 {
     static struct one_node o;
     (void)state;
-    one_start_on(&o, 4, 1, &bft_protocol);
+    one_start_on(&o, 4, 1, one_bft_protocol());
     one_open(&o, 1, DOOR_RESP);
     assert_has(one_ask(&o, 1, "SET k v"), "-NOQUORUM ");
     assert_has(one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE"), "-NOQUORUM ");
@@ -251,5 +236,8 @@ int main(void)
         cmocka_unit_test(test_expiry),        cmocka_unit_test(test_fill_leases),
         cmocka_unit_test(test_introspection), cmocka_unit_test(test_low_disk_space),
         cmocka_unit_test(test_refused),       cmocka_unit_test(test_requests_before_bootstrap)};
-    return cmocka_run_group_tests(tests, begin, end);
+    bft_version = FEATURE_BFT;
+    int failed = cmocka_run_group_tests_name("first version with PBFT", tests, begin, end);
+    bft_version = CLUSTER_VERSION_NEWEST;
+    return failed + cmocka_run_group_tests_name("newest version", tests, begin, end);
 }

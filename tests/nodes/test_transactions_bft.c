@@ -1,5 +1,6 @@
 /* Tests transactions on four PBFT nodes: clients at every node, and a Byzantine node that replays or alters other
- * nodes' transactions in the format of cluster version 7. test_engine_bft.c forges the batches of later versions. */
+ * nodes' transactions in the format of cluster version 7. test_forged_batches.c forges the batches of later versions.
+ */
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"

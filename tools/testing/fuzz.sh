@@ -15,7 +15,7 @@ targets=("$@")
     sed -n '4s/^# *//p' "$0" >&2
     exit 2
 }
-[ ${#targets[@]} -gt 0 ] || targets=(cache_memory cache_msgs cache_ops http_requests json_bodies lock_ops log_recovery pbft_messages peer_frames resp_commands resp_replies scripts snapshot_load)
+[ ${#targets[@]} -gt 0 ] || targets=(cache_memory cache_msgs cache_ops engine_batches http_requests json_bodies lock_ops log_recovery pbft_messages peer_frames resp_commands resp_replies scripts snapshot_load)
 
 tools/setup.sh fuzz || exit 1
 if [ ! -f build-fuzz/build.ninja ]; then

@@ -1,0 +1,238 @@
+/* Tests the command engine against a Byzantine node, which can put any batch into the log of a PBFT cluster, and
+ * against a leader that sends malformed replies. Set the environment variable SEEDS for a longer run. */
+#include "forged_batches.h"
+#include "four_nodes.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/unit.h"
+#include "nodes/node_state.h"
+#include "utils/prng.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum { LIAR = 3, HONEST = 1, CHOICE_BYTES = 1024, BATCHES = 1500, PIPELINES = 1500, FIRST_SEQ = 1000000 };
+
+#define assert_has(text, part) assert_non_null(strstr(text, part))
+
+static uint64_t seed_count(void)
+{
+    const char *seeds = getenv("SEEDS");
+    return seeds != NULL ? strtoull(seeds, NULL, 10) : 1;
+}
+
+static struct reader random_choices(struct prng *g)
+{
+    static uint8_t bytes[CHOICE_BYTES];
+    for (size_t at = 0; at < sizeof bytes; at += sizeof(uint64_t)) {
+        le64_put(bytes + at, prng_u64(g));
+    }
+    return reader_of(slice_of(bytes, sizeof bytes));
+}
+
+static struct four *start(void)
+{
+    struct four *f = four_start();
+    for (int i = 0; i < 100 && node_cluster_version(four_node(f, 0)) < FEATURE_ENGINE; i++) {
+        four_run(f, 100);
+    }
+    four_run(f, 100);
+    assert_true(node_cluster_version(four_node(f, HONEST)) >= FEATURE_ENGINE);
+    return f;
+}
+
+static void assert_agreement_and_stop(struct four *f)
+{
+    assert_string_equal(four_ask(f, HONEST, 1, "SET still works"), "+OK\r\n");
+    four_run(f, 100);
+    for (int i = 1; i < FOUR; i++) {
+        assert_int_equal(node_digest(four_node(f, i), 0), node_digest(four_node(f, 0), 0));
+        assert_int_equal(node_state_hash(four_node(f, i), 0), node_state_hash(four_node(f, 0), 0));
+    }
+    four_stop(f);
+}
+
+static uint64_t refused_entries(struct four *f)
+{
+    return metrics_get_at(&four_node(f, HONEST)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY);
+}
+
+static void assert_refused(struct four *f, const struct buf *batch, bool refused)
+{
+    uint64_t before = refused_entries(f);
+    four_forge(f, LIAR, buf_slice(batch));
+    four_run(f, 100);
+    assert_int_equal(refused_entries(f), before + refused);
+}
+
+/* Keeps the first batch that is applied while the buffer is empty. */
+static void copy_batch(void *copy, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+{
+    (void)group, (void)index, (void)term, (void)digest;
+    if (((struct buf *)copy)->len == 0 && payload.len > ENTRY_TIME_BYTES &&
+        payload.ptr[ENTRY_TIME_BYTES] == SERVICE_ENGINE) {
+        buf_append(copy, payload.ptr + ENTRY_TIME_BYTES, payload.len - ENTRY_TIME_BYTES);
+    }
+}
+
+static void record(struct four *f, int n, const char *commands, struct buf *copy)
+{
+    buf_clear(copy);
+    node_observe(four_node(f, LIAR), &(struct node_observer){.arg = copy, .applied = copy_batch});
+    four_send(f, n, 0, commands);
+    four_run(f, 100);
+    node_observe(four_node(f, LIAR), NULL);
+    assert_null(strstr(four_take(f, n, 0), "\n-"));
+    assert_true(copy->len > 0);
+}
+
+/* If a foreign request ID were accepted, the result would go to that node's client, or its locks would be changed. */
+static void a_batch_in_the_name_of_another_node_is_refused(void **state)
+{
+    (void)state;
+    static const char *const WITH_SERVICES[] = {"MULTI\r\nINCR n\r\nLOCK.ACQUIRE l SHARED OWNER ann TTL 60000\r\nEXEC",
+                                                "MULTI\r\nINCR n\r\nQUEUE.PUBLISH t one\r\nEXEC"};
+    struct four *f = start();
+    struct buf copy = {0};
+    uint64_t liar = four_node(f, LIAR)->origin;
+    record(f, HONEST, "INCR n", &copy);
+    assert_refused(f, &copy, true);
+    le64_put(copy.ptr + 1, 0);
+    assert_refused(f, &copy, true);
+    le64_put(copy.ptr + 1, liar); /* A client of that node could have sent this. */
+    assert_refused(f, &copy, false);
+    assert_has(four_ask(f, 0, 0, "QUEUE.CREATE t PARTITIONS 1"), "+OK");
+    for (size_t i = 0; i < sizeof WITH_SERVICES / sizeof WITH_SERVICES[0]; i++) {
+        record(f, HONEST, WITH_SERVICES[i], &copy);
+        le64_put(copy.ptr + 1, liar); /* The operation inside still has the other node's origin. */
+        assert_refused(f, &copy, true);
+        copy.ptr[1 + 4 * sizeof(uint64_t)] &= (uint8_t)~BATCH_SERVICE_OPS; /* The unit is refused instead. */
+        assert_refused(f, &copy, false);
+    }
+    assert_string_equal(four_ask(f, 0, 0, "GET n"), "$1\r\n4\r\n");
+    buf_fini(&copy);
+    assert_agreement_and_stop(f);
+}
+
+static void damaged_copies_of_a_transaction_are_survived(void **state)
+{
+    (void)state;
+    struct four *f = start();
+    struct buf copy = {0};
+    assert_has(four_ask(f, 0, 0, "QUEUE.CREATE t PARTITIONS 1"), "+OK");
+    record(f, LIAR, "MULTI\r\nINCR n\r\nLOCK.INFO l\r\nLOCK.ACQUIRE l SHARED TTL 60000\r\nQUEUE.PUBLISH t one\r\nEXEC",
+           &copy);
+    for (size_t at = 1; at < copy.len; at++) {
+        four_forge(f, LIAR, slice_of(copy.ptr, at));
+        copy.ptr[at] ^= 0xff;
+        four_forge(f, LIAR, buf_slice(&copy));
+        copy.ptr[at] ^= 0xff;
+        four_run(f, at % 8 == 0 ? 5 : 0);
+    }
+    buf_fini(&copy);
+    assert_agreement_and_stop(f);
+}
+
+/* Appends a batch of `units` equal units, each of which has `steps` equal commands. */
+static void put_repeated(struct four *f, struct buf *out, uint32_t units, uint32_t steps, const slice_t *argv,
+                         uint32_t argc)
+{
+    struct buf all = {0}, unit = {0};
+    for (uint32_t i = 0; i < steps; i++) {
+        step_put_command(&all, 0, 0, argv, argc);
+    }
+    unit_put(&unit, &(struct unit){.flags = UNIT_NEW_CLIENT | UNIT_TRANSACTION, .steps = buf_slice(&all)});
+    buf_clear(out);
+    buf_put_u8(out, SERVICE_ENGINE);
+    batch_put_head(out, &(struct batch){.req = {four_node(f, LIAR)->origin, FIRST_SEQ}});
+    for (uint32_t i = 0; i < units; i++) {
+        buf_put_bytes(out, buf_slice(&unit));
+    }
+    buf_fini(&all);
+    buf_fini(&unit);
+}
+
+static long long string_length(struct four *f)
+{
+    return strtoll(four_ask(f, 0, 0, "STRLEN big") + 1, NULL, 10);
+}
+
+/* Each APPEND copies half a megabyte, so the number of those that ran shows how much work the batch was allowed. */
+static void the_work_of_a_batch_is_bounded(void **state)
+{
+    (void)state;
+    enum { BIG = 500000 };
+    const slice_t append[] = {SLICE_LIT("APPEND"), SLICE_LIT("big"), SLICE_LIT("x")};
+    struct four *f = start();
+    struct buf batch = {0};
+    assert_has(four_ask(f, 0, 0, "SETRANGE big 499999 x"), ":500000");
+    put_repeated(f, &batch, LIMIT_BATCH_UNITS + 1, 1, append, 3);
+    assert_refused(f, &batch, true);
+    put_repeated(f, &batch, 1, LIMIT_TRANSACTION_COMMANDS + 1, append, 3);
+    assert_refused(f, &batch, false);
+    put_repeated(f, &batch, 3, LIMIT_TRANSACTION_COMMANDS, append, 3);
+    assert_refused(f, &batch, false);
+    assert_int_equal(string_length(f), BIG);
+    put_repeated(f, &batch, LIMIT_BATCH_UNITS, 1, append, 3);
+    assert_refused(f, &batch, false);
+    assert_in_range(string_length(f), BIG + 1, BIG + 200);
+    buf_fini(&batch);
+    assert_agreement_and_stop(f);
+}
+
+static void random_batches_are_survived(void **state)
+{
+    (void)state;
+    struct buf batch = {0};
+    for (uint64_t seed = 1; seed <= seed_count(); seed++) {
+        struct four *f = start();
+        struct prng g;
+        prng_init(&g, seed);
+        for (uint64_t i = 0; i < BATCHES; i++) {
+            struct reader choices = random_choices(&g);
+            buf_clear(&batch);
+            forge_batch(&choices, (struct request_id){four_node(f, LIAR)->origin, FIRST_SEQ + i}, &batch);
+            run_as_query(four_node(f, HONEST), buf_slice(&batch));
+            four_forge(f, LIAR, buf_slice(&batch));
+            four_run(f, i % 16 == 0 ? 10 : 0);
+        }
+        four_run(f, 100);
+        assert_in_range(refused_entries(f), 1, BATCHES / 2);
+        assert_agreement_and_stop(f);
+    }
+    buf_fini(&batch);
+}
+
+static void random_replies_are_survived(void **state)
+{
+    (void)state;
+    static struct one_node o;
+    for (uint64_t seed = 1; seed <= seed_count(); seed++) {
+        struct prng g;
+        uint32_t replies = 0;
+        prng_init(&g, seed);
+        one_start(&o, 2);
+        for (conn_id_t conn = 1; conn <= PIPELINES; conn++) {
+            struct reader choices = random_choices(&g);
+            replies += forged_leader_serve(&o, conn, &choices);
+        }
+        assert_true(replies > PIPELINES / 2);
+        assert_in_range(metrics_get_at(&o.node->metrics, METRIC_REFUSED_TOTAL, REFUSED_ANSWER), 1, replies - 1);
+        one_stop(&o);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_batch_in_the_name_of_another_node_is_refused),
+        cmocka_unit_test(damaged_copies_of_a_transaction_are_survived),
+        cmocka_unit_test(the_work_of_a_batch_is_bounded),
+        cmocka_unit_test(random_batches_are_survived),
+        cmocka_unit_test(random_replies_are_survived),
+    };
+    return cmocka_run_group_tests_name("forged_batches", tests, NULL, NULL);
+}
