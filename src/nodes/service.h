@@ -137,18 +137,6 @@ struct leader_request {
     slice_t payload; /* the service's one-byte ID, followed by the operation */
 };
 
-struct script_host_call;
-/* A command of a service that Lua scripts may call. It runs while the script's entry is applied, so its effect must
- * depend only on that entry and the replicated state. */
-struct script_command {
-    const char *name; /* in upper case; NULL ends the table */
-    uint32_t argc_min;
-    bool read_only; /* true if the command changes no state */
-    /* Executes the call `c`, and appends its RESP reply to `reply`. */
-    void (*run)(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
-                struct buf *reply);
-};
-
 /* The result of validating a service's part of a transaction. */
 enum txn_verdict {
     TXN_OK,
@@ -176,18 +164,10 @@ struct txn_ops {
     /* Called by the command engine after the last step of a transaction or script that has used the service. `apply`
      * may have been called several times for it. May be NULL. */
     void (*finish)(struct node *n, struct node_group *g, const struct applied_op *e);
-    /* Returns true if applying the part may create a key called `name`. NULL means that it never does. */
-    bool (*creates_key)(const struct node_group *g, slice_t all, slice_t name);
-    /* Called instead of `apply` if the transaction is not applied, to release what the leader prepared for it. May be
-     * NULL. */
-    void (*on_abort)(struct node *n, struct node_group *g, const struct applied_op *e);
     /* Called on the requesting node after TXN_UNREGISTERED. Sessions live in group 0, and must be registered with
      * another group before they are used there. This registers the part's session and resends `r`. Returns false if the
      * part uses no session. NULL if `validate` never returns TXN_UNREGISTERED. */
     bool (*register_missing)(struct node *n, struct request *r, slice_t all);
-    /* Called on the requesting node when the client receives the replies of the transaction at log index `index`. May
-     * be NULL. */
-    void (*on_reply)(struct node *n, struct conn *c, slice_t all, uint64_t index);
     /* A command's handler may run several times while EXEC prepares a transaction. This hook is called on the
      * requesting node once no handler has to run again, so that the service can release what it kept between their
      * runs. May be NULL. */
@@ -198,7 +178,6 @@ struct txn_ops {
     /* Returns the format of one command's reply, as service.reply_format does. NULL means that every reply is one RESP
      * value, whatever format the same request has outside a transaction. */
     struct reply_format (*reply_format)(bool query, slice_t request);
-    const struct script_command *script_commands; /* NULL if scripts cannot call the service */
 };
 
 struct key_command;

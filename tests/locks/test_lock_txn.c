@@ -42,7 +42,8 @@ static void put_acquire(struct buf *all, const char *name, const char *owner, en
 static void apply(struct world *w, struct buf *all)
 {
     struct buf replies = {0};
-    lock_sm_apply_txn(w->sm, ++w->index, 1, w->time_ms, buf_slice(all), &w->out, &replies);
+    lock_sm_apply_steps(w->sm, ++w->index, 1, w->time_ms, buf_slice(all), &w->out, &replies);
+    lock_sm_end_txn(w->sm);
     lock_out_clear(&w->out);
     lock_sm_check(w->sm);
     buf_clear(all);

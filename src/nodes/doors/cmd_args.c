@@ -33,8 +33,8 @@ bool arg_u64(struct call *c, slice_t s, const char *what, uint64_t min, uint64_t
 bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
 {
     if (s.len == 0 || s.len > max) {
-        size_t before = name_db_prefix_len(c->conn, s);
-        call_error(c, s.len == 0 ? "ERR" : "LIMIT", "%s must have between 1 and %zu bytes, not %zu", what, max - before, s.len - before);
+        size_t before = c->script != NULL ? 0 : name_db_prefix_len(c->conn, s);
+        call_error(c, s.len == 0 || c->script != NULL ? "ERR" : "LIMIT", "%s must have between 1 and %zu bytes, not %zu", what, max - before, s.len - before);
         return false;
     }
     return true;
@@ -42,6 +42,9 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
 
 bool arg_needs_version(struct call *c, const char *what, uint32_t version)
 {
+    if (c->script != NULL) {
+        return true; /* The engine's version is newer than any that a command asks for. */
+    }
     if (c->n->cluster_version < version) {
         call_error(c, "LOADING",
                    "%s needs version %u of the cluster, which has %u: retry if it was started just now, else upgrade "

@@ -47,7 +47,7 @@ static void handle_ping(struct call *c)
 {
     if (c->argc > 2) {
         call_error(c, "ERR", "wrong number of arguments for 'ping' command");
-    } else if (conn_is_subscriber(c->conn) && c->conn->proto < 3) {
+    } else if (c->script == NULL && conn_is_subscriber(c->conn) && c->conn->proto < 3) {
         resp_array(c->reply, 2);
         resp_bulk_str(c->reply, "pong");
         resp_bulk(c->reply, c->argc == 2 ? c->argv[1] : SLICE_NONE);
@@ -160,8 +160,8 @@ static void handle_hello(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK, handle_ping, "connection", "Answers PONG, or the message.", "[message]", "0.1.0", NO_NAMES},
-    {"ECHO", 2, CMD_TXN_OK | CMD_FAST, handle_echo, "connection", "Answers the message.", "message", "0.1.0", NO_NAMES},
+    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK, handle_ping, "connection", "Answers PONG, or the message.", "[message]", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
+    {"ECHO", 2, CMD_TXN_OK | CMD_FAST, handle_echo, "connection", "Answers the message.", "message", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
     {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Chooses the protocol version; may authenticate and name.",
      "[protover [AUTH username password] [SETNAME clientname]]", "0.1.0", NO_NAMES},
     {"AUTH", -2, CMD_FAST | CMD_NO_AUTH, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", NO_NAMES},

@@ -2,6 +2,7 @@
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
+#include "nodes/keyspace/engine.h"
 #include "utils/number.h"
 
 #include <stdio.h>
@@ -9,8 +10,9 @@
 static void handle_time(struct call *c)
 {
     char s[24], us[24];
-    snprintf(s, sizeof s, "%llu", (unsigned long long)c->n->wall_ms / 1000);
-    snprintf(us, sizeof us, "%llu", (unsigned long long)(c->n->wall_ms % 1000) * 1000);
+    uint64_t wall_ms = c->script != NULL ? c->script->wall_ms : c->n->wall_ms;
+    snprintf(s, sizeof s, "%llu", (unsigned long long)wall_ms / 1000);
+    snprintf(us, sizeof us, "%llu", (unsigned long long)(wall_ms % 1000) * 1000);
     resp_array(c->reply, 2);
     resp_bulk_str(c->reply, s);
     resp_bulk_str(c->reply, us);
@@ -136,7 +138,7 @@ static void handle_shutdown(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"TIME", 1, CMD_FAST, handle_time, "server", "Shows this node's wall clock.", "", "0.1.0", NO_NAMES},
+    {"TIME", 1, CMD_TXN_OK | CMD_FAST, handle_time, "server", "Shows this node's wall clock.", "", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
     {"ROLE", 1, CMD_FAST, handle_role, "server", "Answers master on every node that serves, and slave on one that cannot.", "", "0.1.0", NO_NAMES},
     {"WAIT", 3, CMD_FAST, handle_wait, "server", "Answers how many replicas hold what was acknowledged: a majority always does.",
      "numreplicas timeout", "0.1.0", NO_NAMES},

@@ -164,6 +164,10 @@ struct command {
     uint32_t traits; /* a combination of enum command_traits */
 };
 
+/* Follows the names in the row of a command that scripts call through its ordinary handler (call.script). */
+#define EXEC_BY_HANDLER command_run_handler, TRAIT_SCRIPTS_ONLY
+void command_run_handler(struct command_context *c);
+
 /* Returns true if the command's handler hands it to the engine, which keeps such commands of a pipeline in order. */
 static inline bool command_uses_engine(const struct command *cmd)
 {
@@ -232,6 +236,9 @@ struct call {
     struct buf *reply;
     /* The transaction to which the command's requests are added if EXEC runs it, and NULL otherwise. */
     struct transaction *transaction;
+    /* The engine's context if a script has called the command (EXEC_BY_HANDLER), and NULL otherwise. Every replica then
+     * runs the handler, so `n` and `conn` are NULL, and the handler must reply at once. */
+    struct command_context *script;
     /* Set by a handler whose request uses no key or other name, so that any group can run it. In a transaction, it goes
      * to the same group as the other commands. */
     bool any_group;

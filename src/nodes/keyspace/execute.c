@@ -16,6 +16,7 @@ enum {
     SHORT_REPLY_BYTES = 64,
     KEYS_READ_BYTES = 256 * 1024,
     WRITE_FILTER_BITS = 4096,
+    HANDLER_WORK = 3000, /* about the cost of an operation on a lock or a queue */
 };
 
 void execute_command(struct command_context *c)
@@ -24,6 +25,16 @@ void execute_command(struct command_context *c)
     c->now_ms = c->run->now_ms;
     c->wall_ms = c->run->wall_ms;
     c->cmd->exec(c);
+}
+
+void command_run_handler(struct command_context *c)
+{
+    struct buf reply = {0};
+    if (command_charge(c, HANDLER_WORK)) {
+        c->cmd->fn(&(struct call){.cmd = c->cmd, .argc = c->argc, .argv = c->argv, .reply = &reply, .script = c});
+        buf_append_slice(c->reply, buf_slice(&reply));
+    }
+    buf_fini(&reply);
 }
 
 void execution_use_service(struct execution *x, uint8_t service)
@@ -80,6 +91,12 @@ static void run_service_op(struct execution *x, const struct step *s, struct buf
     execution_use_service(x, s->service);
     ops->apply(x->n, x->g, &op, out);
     buf_fini(&part);
+}
+
+void execution_apply_op(struct execution *x, uint8_t service, slice_t op, struct buf *result)
+{
+    run_service_op(x, &(struct step){.service = service, .bytes = op}, result);
+    buf_consume(result, sizeof(uint32_t));
 }
 
 /* Returns the row for a step, or NULL if no node of this release would have sent the step. */

@@ -56,6 +56,9 @@ struct execution {
     const struct cache_item *line;
     struct cache_change *line_change;
 
+    /* A command increments this to get a number that no other command of the batch has, even in another unit. */
+    uint32_t serial;
+
     struct unit_state current;
     uint32_t scripts_run; /* by the whole batch */
     struct undo_log undo;
@@ -83,6 +86,9 @@ uint64_t script_user(const struct command_context *c);
 /* Announces that the current unit changes the state of a service directly, which cannot be undone. The service's
  * txn_ops.finish is called when the unit ends. */
 void execution_use_service(struct execution *x, uint8_t service);
+
+/* Applies a lock or queue operation for a script. `result` must be empty, and receives the operation's result. */
+void execution_apply_op(struct execution *x, uint8_t service, slice_t op, struct buf *result);
 
 /* Returns the service of a STEP_SERVICE_OP, or NULL if it takes no part in transactions. */
 const struct service *step_service(const struct step *s);

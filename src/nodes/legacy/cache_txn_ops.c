@@ -177,12 +177,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     buf_append_slice(replies, reader_bytes(&r));
 }
 
-static void on_abort(struct node *n, struct node_group *g, const struct applied_op *e)
-{
-    cache_dropped(n, g, e->index, e->op);
-}
-
-static void on_reply(struct node *n, struct conn *c, slice_t entry, uint64_t index)
+void cache_txn_track(struct node *n, struct conn *c, slice_t entry, uint64_t index)
 {
     struct cache_conn *k = cache_conn(c);
     if (k->tracks_txn) {
@@ -191,12 +186,7 @@ static void on_reply(struct node *n, struct conn *c, slice_t entry, uint64_t ind
     }
 }
 
-const struct txn_ops CACHE_TXN_OPS = {.add_op = add_op,
-                                      .authorize = authorize,
-                                      .validate = validate,
-                                      .apply = apply,
-                                      .on_abort = on_abort,
-                                      .on_reply = on_reply};
+const struct txn_ops CACHE_TXN_OPS = {.add_op = add_op, .authorize = authorize, .validate = validate, .apply = apply};
 
 void cache_put_one(struct buf *out, slice_t key, slice_t op)
 {

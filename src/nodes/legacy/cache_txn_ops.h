@@ -9,6 +9,9 @@
  * entry (the log entry of one multi-key command or script). */
 extern const struct txn_ops CACHE_TXN_OPS;
 
+/* Tracks the keys that a client has read in the transaction at log index `index` (CLIENT TRACKING). */
+void cache_txn_track(struct node *n, struct conn *c, slice_t entry, uint64_t index);
+
 /* Begins an ATOMIC entry that will hold several commands, by writing its header to the empty buffer `entry`. `kind` is
  * CACHE_MULTI_TXN or CACHE_MULTI_SCRIPTS. `wall_ms` is the current Unix time, for commands such as EXPIREAT. */
 void cache_txn_begin(struct buf *entry, enum cache_multi kind, uint64_t wall_ms);

@@ -61,7 +61,7 @@ static void exec_done(struct node *n, struct request *r, struct reply a)
     buf_swap(&keys, &t->all[valid ? SERVICE_CACHE : 0]);
     transaction_finish(t, valid ? reply_result(buf_slice(&replies)) : reply_malformed(), false);
     if (c != NULL && index != 0 && keys.len > 0) {
-        CACHE_TXN_OPS.on_reply(n, c, buf_slice(&keys), index);
+        cache_txn_track(n, c, buf_slice(&keys), index);
     }
     buf_fini(&replies);
     buf_fini(&keys);

@@ -1,17 +1,19 @@
 /* Dispatches the commands that scripts call on other services, such as LOCK.RELEASE or XADD, through those services'
- * tables (struct script_command in service.h). */
+ * tables (struct script_command in legacy/script_commands.h). */
 #include "nodes/legacy/script_calls.h"
 
 #include "nodes/cache_node/group_cache.h"
 
 #include "communication/resp.h"
+#include "nodes/legacy/script_commands.h"
 #include "nodes/scripts/script_host_call.h"
+
+static const struct script_command *const TABLES[] = {lock_callables, queue_callables};
 
 static const struct script_command *find(slice_t name)
 {
-    services_each (s) {
-        const struct script_command *c = (*s)->txn_ops != NULL ? (*s)->txn_ops->script_commands : NULL;
-        for (; c != NULL && c->name != NULL; c++) {
+    for (size_t t = 0; t < sizeof TABLES / sizeof TABLES[0]; t++) {
+        for (const struct script_command *c = TABLES[t]; c->name != NULL; c++) {
             if (slice_ieq(name, c->name)) {
                 return c;
             }
@@ -22,9 +24,8 @@ static const struct script_command *find(slice_t name)
 
 const char *cache_callable_name(uint32_t i)
 {
-    services_each (s) {
-        const struct script_command *c = (*s)->txn_ops != NULL ? (*s)->txn_ops->script_commands : NULL;
-        for (; c != NULL && c->name != NULL; c++) {
+    for (size_t t = 0; t < sizeof TABLES / sizeof TABLES[0]; t++) {
+        for (const struct script_command *c = TABLES[t]; c->name != NULL; c++) {
             if (i-- == 0) {
                 return c->name;
             }

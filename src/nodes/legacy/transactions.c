@@ -16,7 +16,10 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/legacy/legacy.h"
+#include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine_machine.h"
+#include "nodes/lock_manager/group_locks.h"
+#include "nodes/queue_node/group_queue.h"
 
 #include "communication/resp.h"
 #include "utils/alloc.h"
@@ -38,14 +41,32 @@ static struct applied_op part_of(const struct applied_op *e, const struct transa
     return part;
 }
 
+struct named_topic {
+    const struct queue_sm *sm;
+    slice_t name;
+    bool found;
+};
+
+static void match_name(void *arg, uint64_t topic)
+{
+    struct named_topic *search = arg;
+    struct topic_config config;
+    slice_t name;
+    uint64_t version;
+    search->found =
+        search->found || (queue_sm_topic(search->sm, topic, &config, &name, &version) && slice_eq(name, search->name));
+}
+
 bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g, slice_t name)
 {
-    bool creates = false;
-    for (uint32_t i = 0; i < t->n && !creates; i++) {
-        const struct txn_ops *x = t->parts[i].service->txn_ops;
-        creates = x->creates_key != NULL && x->creates_key(g, transaction_part_op(&t->parts[i]), name);
+    struct named_topic search = {.name = name};
+    for (uint32_t i = 0; i < t->n; i++) {
+        if (t->parts[i].service->id == SERVICE_QUEUE) {
+            search.sm = queue_machine(g)->sm;
+            queue_txn_topics(transaction_part_op(&t->parts[i]), match_name, &search);
+        }
     }
-    return creates;
+    return search.found;
 }
 
 /* Returns the verdict of the first part that cannot be applied, or TXN_OK if all can. */
@@ -89,6 +110,9 @@ static void apply_all(struct node *n, struct node_group *g, const struct applied
     for (uint32_t i = 0; i < t->n; i++) {
         struct applied_op part = part_of(e, t, i);
         t->parts[i].service->txn_ops->apply(n, g, &part, replies);
+        if (part.id == SERVICE_LOCKS) {
+            t->parts[i].service->txn_ops->finish(n, g, &part);
+        }
     }
 }
 
@@ -108,15 +132,14 @@ static bool replace_oversized_reply(struct buf *replies)
     return true;
 }
 
-/* Tells each service that its part will not be applied, so that it releases what it prepared. */
+/* Tells the cache that its part will not be applied, so that it releases what it prepared. */
 static void abort_all(struct node *n, struct node_group *g, const struct applied_op *e,
                       const struct transaction_entry *t)
 {
     for (uint32_t i = 0; i < t->n; i++) {
         struct applied_op part = part_of(e, t, i);
-        const struct txn_ops *x = t->parts[i].service->txn_ops;
-        if (x->on_abort != NULL) {
-            x->on_abort(n, g, &part);
+        if (part.id == SERVICE_CACHE) {
+            cache_dropped(n, g, part.index, part.op);
         }
     }
 }

@@ -53,8 +53,6 @@ const char *lock_event_name(enum lock_event_kind kind);
 /* The lock service's hooks for transactions (lock_txn_ops.c). */
 extern const struct txn_ops LOCK_TXN_OPS;
 
-/* The lock commands that scripts can call, terminated by a NULL name (doors/script_locks.c). */
-extern const struct script_command lock_callables[];
 /* Returns the group's lock state machine, or NULL if this node has no replica of the group. */
 static inline struct lock_sm *lock_machine(const struct node_group *g)
 {

@@ -32,7 +32,13 @@ static enum txn_verdict validate(const struct node_group *g, const struct applie
 
 static void apply(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *replies)
 {
-    lock_sm_apply_txn(lock_machine(g), e->index, e->term, e->time_ms, e->op, locks_out(n), replies);
+    lock_sm_apply_steps(lock_machine(g), e->index, e->term, e->time_ms, e->op, locks_out(n), replies);
+}
+
+static void finish(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    (void)n, (void)e;
+    lock_sm_end_txn(lock_machine(g));
 }
 
 struct session_registration {
@@ -59,5 +65,5 @@ const struct txn_ops LOCK_TXN_OPS = {.add_op = add_op,
                                      .authorize = authorize,
                                      .validate = validate,
                                      .apply = apply,
-                                     .register_missing = register_sessions,
-                                     .script_commands = lock_callables};
+                                     .finish = finish,
+                                     .register_missing = register_sessions};

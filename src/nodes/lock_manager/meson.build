@@ -7,4 +7,4 @@ locks_lib = static_library('locks',
   include_directories : src_inc)
 locks_dep = declare_dependency(link_with : locks_lib, include_directories : src_inc, dependencies : [dedup_dep, communication_dep, utils_dep])
 service_files += files('deadlock_search.c', 'lock_inspect.c', 'lock_propose_due.c', 'lock_service.c', 'lock_reseed.c', 'sessions.c', 'lock_txn_ops.c', 'orphaned_grant.c', 'doors/cmd_lock.c', 'doors/cmd_lock_query.c',
-        'doors/cmd_walk.c', 'doors/conn_session.c', 'doors/http_lock.c', 'doors/lock_api.c', 'doors/lock_metrics.c', 'doors/lock_console.c', 'doors/script_locks.c', 'doors/lock_unblock.c', 'doors/watch.c')
+        'doors/cmd_walk.c', 'doors/conn_session.c', 'doors/http_lock.c', 'doors/lock_api.c', 'doors/lock_metrics.c', 'doors/lock_console.c', 'doors/lock_unblock.c', 'doors/watch.c')

@@ -122,7 +122,6 @@ void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_
 struct queue_sm *queue_direct_begin(struct node *n, struct node_group *g, const struct applied_op *e, bool report_keys);
 void queue_direct_end(struct node *n, struct node_group *g, const struct applied_op *e);
 extern const struct txn_ops QUEUE_TXN_OPS; /* queue_txn_ops.c */
-extern const struct script_command queue_callables[]; /* doors/script_queues.c */
 struct reply_format queue_reply_format(bool query, slice_t asked); /* service.reply_format */
 void queue_deliver(struct node *n, struct node_group *g);   /* results and wake-ups of what was applied since */
 void queue_propose_due(struct node *n, struct node_group *g);

@@ -22,29 +22,6 @@ static enum txn_verdict validate(const struct node_group *g, const struct applie
     return queue_sm_validate(queue_machine(g)->sm, e->op, why) ? TXN_OK : TXN_REFUSED;
 }
 
-struct named_topic {
-    const struct queue_sm *sm;
-    slice_t name;
-    bool found;
-};
-
-static void match_name(void *arg, uint64_t topic)
-{
-    struct named_topic *search = arg;
-    struct topic_config config;
-    slice_t name;
-    uint64_t version;
-    search->found =
-        search->found || (queue_sm_topic(search->sm, topic, &config, &name, &version) && slice_eq(name, search->name));
-}
-
-static bool creates_key(const struct node_group *g, slice_t all, slice_t name)
-{
-    struct named_topic search = {.sm = queue_machine(g)->sm, .name = name};
-    queue_txn_topics(all, match_name, &search);
-    return search.found;
-}
-
 /* Marks this node's cached directory entry of a topic as stale, so that the next command fetches it again. The
  * transaction may have been refused because the topic was deleted and created again, which gives it a new ID. */
 static void invalidate(void *arg, uint64_t topic)
@@ -63,9 +40,7 @@ static void on_refused(struct node *n, slice_t all)
 const struct txn_ops QUEUE_TXN_OPS = {.add_op = add_op,
                                       .authorize = authorize,
                                       .validate = validate,
-                                      .creates_key = creates_key,
                                       .apply = queue_apply_txn,
                                       .on_submit = topics_release_txn,
                                       .on_refused = on_refused,
-                                      .reply_format = queue_reply_format,
-                                      .script_commands = queue_callables};
+                                      .reply_format = queue_reply_format};

@@ -4,6 +4,7 @@
  * other, whatever connection they came from (connection pools; docs/internals/decisions/002-owner-of-a-lock.md). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/keyspace/execution.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"
@@ -198,29 +199,63 @@ static void submit(struct call *c, struct request *r, struct lock_op *op, slice_
     call_submit(c, r);
 }
 
+bool script_reaches_lock(struct call *c, slice_t resource)
+{
+    const struct execution *x = c->script->run;
+    if (lock_home(x->n, resource) != x->g->id) {
+        call_error(c, "CROSSGROUP", "the lock '%.*s' lives in another group than this script. " CROSSGROUP_HINT, shown_length(resource), (const char *)resource.ptr);
+        return false;
+    }
+    return true;
+}
+
+/* Applies the operation of a script. `needs_client` is true if it has SESSION, CONNECTION or KEY. */
+static void apply_in_script(struct call *c, const struct lock_op *op, bool needs_client)
+{
+    struct buf encoded = {0};
+    if (op->wait_ms > 0) {
+        call_error(c, "ERR", "a script does not wait for a lock: leave WAIT out, and try again when it is LOCKED");
+    } else if (needs_client || op->idem.len > 0) {
+        call_error(c, "ERR", "a script cannot use SESSION, CONNECTION, KEY or IDEM: send the command outside of it");
+    } else if (script_reaches_lock(c, op->resources[0])) {
+        lock_op_encode(&encoded, op);
+        execution_apply_op(c->script->run, SERVICE_LOCKS, buf_slice(&encoded), c->reply);
+    }
+    buf_fini(&encoded);
+}
+
 static void acquire(struct call *c, const slice_t *names, uint32_t count, enum lock_mode mode, uint32_t options_at)
 {
     struct acquire_options o;
-    if (!acquire_options(c, options_at, &o) || !use_connection_session(c, &o)) {
+    if (!acquire_options(c, options_at, &o) || (c->script == NULL && !use_connection_session(c, &o))) {
         return;
     }
-    struct request *r = call_request(c, lock_home(c->n, names[0]), REQUEST_WRITE, o.wait_ms > 0);
-    /* A group that does not know the session yet refuses the request, which is then sent again. */
-    conn_slot(c->conn, c->slot)->may_retry = o.session != 0 && r->group != 0 && !r->waits;
     struct lock_op op = {
         .kind = LOCK_OP_ACQUIRE,
         .idem = o.idem,
         .n = count,
         .resources = names,
         .mode = mode,
-        .owner = default_owner(c, &o, r, &locks_of_node(c->n)->owner),
         .once = o.once,
         .session = o.session,
-        .ttl_ms = o.ttl_ms != 0 || o.session != 0 || MUTANT("K12") ? o.ttl_ms : c->n->opt.lock_ttl_ms, /* replicas may have other settings */
+        .ttl_ms = o.ttl_ms,
         .maxhold_ms = o.maxhold_ms,
         .wait_ms = o.wait_ms,
         .meta = o.meta,
     };
+    if (c->script != NULL) {
+        char owner[64];
+        struct execution *x = c->script->run;
+        snprintf(owner, sizeof owner, "script:%llu/%u", (unsigned long long)x->entry->index, ++x->serial);
+        op.owner = o.owner.len > 0 ? o.owner : slice_str(owner);
+        apply_in_script(c, &op, o.session != 0 || o.connection || o.key.len > 0);
+        return;
+    }
+    struct request *r = call_request(c, lock_home(c->n, names[0]), REQUEST_WRITE, o.wait_ms > 0);
+    /* A group that does not know the session yet refuses the request, which is then sent again. */
+    conn_slot(c->conn, c->slot)->may_retry = o.session != 0 && r->group != 0 && !r->waits;
+    op.owner = default_owner(c, &o, r, &locks_of_node(c->n)->owner);
+    op.ttl_ms = o.ttl_ms != 0 || o.session != 0 || MUTANT("K12") ? o.ttl_ms : c->n->opt.lock_ttl_ms; /* replicas may have other settings */
     submit(c, r, &op, o.key);
 }
 
@@ -314,6 +349,10 @@ static void change_held(struct call *c, enum lock_op_kind kind, uint32_t options
         call_error(c, "ERR", "LOCK.FORCE needs REASON: it is kept in the log");
         return;
     }
+    if (c->script != NULL) {
+        apply_in_script(c, &op, key.len > 0);
+        return;
+    }
     struct request *r = call_request(c, lock_home(c->n, c->argv[1]), REQUEST_WRITE, op.wait_ms > 0);
     submit(c, r, &op, key);
 }
@@ -392,17 +431,17 @@ static void handle_session_end(struct call *c)
 static const struct command ROWS[] = {
     {"LOCK.ACQUIRE", -3, CMD_WRITE | CMD_BLOCKING | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(LOCK_ACQUIRE), handle_lock_acquire, "lock",
      "Takes a lock, or waits for it in the order of arrival. Replies with its lock_id and fencing token.",
-     "resource <SHARED | EXCLUSIVE> " OPTIONS_ACQUIRE, "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource")},
+     "resource <SHARED | EXCLUSIVE> " OPTIONS_ACQUIRE, "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), EXEC_BY_HANDLER},
     {"LOCK.ACQUIREALL", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_BLOCKING | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(LOCK_ACQUIRE), handle_lock_acquireall, "lock",
      "Takes several locks in one step, all or none. The resources must share a group: give them one {tag}, or use a database from 1 to 15.",
      "<SHARED | EXCLUSIVE> numresources resource [resource ...] " OPTIONS_ACQUIRE, "0.1.0", NAMES(3, 3, 1, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .reply_names = "resource"})},
     {"LOCK.RELEASE", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(LOCK_RELEASE), handle_lock_release, "lock", "Releases a lock by its lock_id or token, from any connection.",
-     "resource lock_id [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+     "resource lock_id [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
     {"LOCK.RENEW", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(LOCK_RENEW), handle_lock_renew, "lock", "Gives a held lock a new time to live.",
-     "resource lock_id [TTL milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+     "resource lock_id [TTL milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
     {"LOCK.CONVERT", -4, CMD_WRITE | CMD_BLOCKING | CMD_TXN_OK | CMD_METRIC(LOCK_ACQUIRE), handle_lock_convert, "lock",
      "Upgrades a held lock to EXCLUSIVE (perhaps waiting for the other readers) or downgrades it to SHARED, in place.",
-     "resource lock_id <SHARED | EXCLUSIVE> [WAIT milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource")},
+     "resource lock_id <SHARED | EXCLUSIVE> [WAIT milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), EXEC_BY_HANDLER},
     {"LOCK.FORCE", -4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_METRIC(LOCK_RELEASE), handle_lock_force, "lock", "Frees a resource from its holders by name. The reason is logged.",
      "resource REASON reason [IDEM id]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"SESSION.CREATE", -1, CMD_WRITE | CMD_SELF_ORDERED | CMD_METRIC(SESSION), handle_session_create, "session", "Begins a session; what it holds ends with it.",

@@ -2,6 +2,7 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/execution.h"
 #include "utils/limits.h"
 
 static void ask(struct call *c, uint32_t group, const struct lock_query *q)
@@ -12,11 +13,20 @@ static void ask(struct call *c, uint32_t group, const struct lock_query *q)
     call_submit(c, r);
 }
 
+static void ask_about_resource(struct call *c, const struct lock_query *q)
+{
+    if (c->script == NULL) {
+        ask(c, lock_home(c->n, q->resource), q);
+    } else if (script_reaches_lock(c, q->resource)) {
+        lock_sm_query(lock_machine(c->script->run->g), c->script->now_ms, q, c->reply);
+    }
+}
+
 static void handle_lock_check(struct call *c)
 {
     struct lock_query q = {.kind = LOCK_Q_CHECK, .resource = c->argv[1]};
     if (arg_name(c, c->argv[1], "the resource", LIMIT_KEY_BYTES) && arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token)) {
-        ask(c, lock_home(c->n, q.resource), &q);
+        ask_about_resource(c, &q);
     }
 }
 
@@ -34,7 +44,7 @@ static void handle_lock_verify(struct call *c)
         arg_name(c, q.owner, "the owner", 4 * LIMIT_OWNER_BYTES) &&
         (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES)) &&
         arg_needs_version(c, "LOCK.VERIFY", FEATURE_VERIFY_HOLDER)) {
-        ask(c, lock_home(c->n, q.resource), &q);
+        ask_about_resource(c, &q);
     }
 }
 
@@ -42,7 +52,7 @@ static void handle_lock_info(struct call *c)
 {
     struct lock_query q = {.kind = LOCK_Q_INFO, .resource = c->argv[1]};
     if (arg_name(c, c->argv[1], "the resource", LIMIT_KEY_BYTES)) {
-        ask(c, lock_home(c->n, q.resource), &q);
+        ask_about_resource(c, &q);
     }
 }
 
@@ -130,13 +140,13 @@ static void handle_lock_unwatch(struct call *c)
 
 static const struct command ROWS[] = {
     {"LOCK.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "Replies 1 while no newer token of the resource was granted, even if the time of this one is over; else 0 and the newest.", "resource token",
-     "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+     "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
+    {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
     {"LOCK.VERIFY", -5, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_verify, "lock",
      "Replies for how many more milliseconds this owner holds the lock with this token, in this mode or a stronger "
      "one, and with this META if one is given; 0 if it does not. Under PBFT, believe f+1 nodes.",
      "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.5.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource")},
+    {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), EXEC_BY_HANDLER},
     {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists locks that are held or waited for, page by page.",
      "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WAITGRAPH", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_waitgraph, "lock", "Shows who waits for whom, as edges or as Graphviz text.",

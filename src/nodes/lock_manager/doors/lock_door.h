@@ -53,6 +53,8 @@ static inline uint32_t lock_home(const struct node *n, slice_t resource)
 /* cmd_lock.c */
 /* Parses SHARED or EXCLUSIVE. Returns false with the error in the call. */
 bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
+/* Returns true if the lock is in the group of the calling script. Otherwise the call has an error. */
+bool script_reaches_lock(struct call *c, slice_t resource);
 
 /* lock_unblock.c */
 /* Implements CLIENT UNBLOCK for one pending command of `c`, identified by its place `slot` in the order of replies.

@@ -144,7 +144,9 @@ enum lock_txn_verdict { LOCK_TXN_OK, LOCK_TXN_REFUSED /* why */, LOCK_TXN_NEEDS_
 /* A LOCK_Q_CHECK that is not true makes the whole impossible. */
 enum lock_txn_verdict lock_sm_validate(const struct lock_sm *sm, slice_t all, struct buf *why);
 /* Does it, if it stands. answers: u32 length and RESP3 of each. Nobody waits in a transaction. */
-void lock_sm_apply_txn(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct lock_out *out, struct buf *answers);
+void lock_sm_apply_steps(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct lock_out *out, struct buf *answers);
+/* Grants the released locks to their waiters. It must follow the last lock_sm_apply_steps() of a transaction. */
+void lock_sm_end_txn(struct lock_sm *sm);
 
 /* CLUSTER_VERSION_FIRST, on becoming leader: what LOCK_OP_RESTART_TTLS does, for this replica alone (K5, "a new leader never shortens a TTL"). */
 void lock_sm_lead(struct lock_sm *sm, uint64_t now_log_ms);

@@ -142,8 +142,8 @@ void lock_txn_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), voi
     buf_fini(&found);
 }
 
-void lock_sm_apply_txn(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
-                       struct lock_out *out, struct buf *answers)
+void lock_sm_apply_steps(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
+                         struct lock_out *out, struct buf *answers)
 {
     struct reader r = reader_of(all);
     struct step s;
@@ -161,5 +161,9 @@ void lock_sm_apply_txn(struct lock_sm *sm, uint64_t index, uint64_t term, uint64
         }
         le32_put(answers->ptr + at - 4, (uint32_t)(answers->len - at));
     }
+}
+
+void lock_sm_end_txn(struct lock_sm *sm)
+{
     lock_apply_end(sm);
 }

@@ -2,6 +2,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/access_check.h"
+#include "nodes/keyspace/execution.h"
 #include "nodes/legacy/legacy.h"
 #include "utils/hash.h"
 
@@ -334,19 +335,25 @@ static bool publish_options(struct call *c, uint32_t from, struct publish_option
     return true;
 }
 
-static void publish_one(struct call *c, struct topic_ref *t, slice_t payload, const struct publish_options *o, struct gather *all, uint32_t at)
+/* Returns a message without its topic, partition and user. It points into `body`. */
+static struct publish_item item_of(slice_t payload, const struct publish_options *o, uint64_t wall_ms, struct buf *body)
 {
-    struct buf *body = &queue_doors(c->n)->body;
     struct publish_item it = {.delay_ms = o->delay_ms, .dedup = o->id, .trim_maxlen = UINT64_MAX, .guard = o->guard, .token = o->token};
-    it.user = o->id.len > 0 ? access_id_user(c) : 0;
-    it.partition = topic_partition_of(c->n, t, o->has_key ? &o->key : NULL, o->id);
     if (o->has_key) {
         uint64_t h = hash_bytes(0x6b6579, o->key); /* the same on every node: it goes into the log */
         it.key_hash = (uint32_t)(h ^ h >> 32) | 1u;
     }
     buf_clear(body);
-    message_put(body, c->n->wall_ms, o->has_key ? &o->key : NULL, o->n_headers, o->headers, payload);
+    message_put(body, wall_ms, o->has_key ? &o->key : NULL, o->n_headers, o->headers, payload);
     it.body = buf_slice(body);
+    return it;
+}
+
+static void publish_one(struct call *c, struct topic_ref *t, slice_t payload, const struct publish_options *o, struct gather *all, uint32_t at)
+{
+    struct publish_item it = item_of(payload, o, c->n->wall_ms, &queue_doors(c->n)->body);
+    it.user = o->id.len > 0 ? access_id_user(c) : 0;
+    it.partition = topic_partition_of(c->n, t, o->has_key ? &o->key : NULL, o->id);
     publish_add(c, t, &it, VIEW_MESSAGE_ID, all, at);
 }
 
@@ -354,6 +361,14 @@ static void handle_queue_publish(struct call *c)
 {
     struct publish_options o;
     if (!publish_options(c, 3, &o)) {
+        return;
+    }
+    if (c->script != NULL) {
+        struct buf body = {0};
+        struct publish_item it = item_of(c->argv[2], &o, c->script->wall_ms, &body);
+        it.user = o.id.len > 0 ? script_user(c->script) : 0;
+        publish_in_script(c, &it, o.has_key ? &o.key : NULL);
+        buf_fini(&body);
         return;
     }
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_OR_CREATE);
@@ -649,7 +664,7 @@ static const struct command ROWS[] = {
     {"QUEUE.DELETE", 2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message; answered topic:partition:offset once a majority has it on disk. Makes the topic if there is none.",
-     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES})},
+     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), EXEC_BY_HANDLER},
     {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, each with its own answer.",
      "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",

@@ -479,7 +479,7 @@ static void put_dead(struct buf *b, const struct topic_ref *t, uint32_t partitio
     }
     resp_map(b, 7);
     resp_bulk_str(b, "id");
-    put_message_id(b, t, partition, m->offset);
+    put_message_id(b, topic_name(t), partition, m->offset);
     resp_bulk_str(b, "key");
     if (msg.has_key) {
         resp_bulk(b, msg.key);

@@ -1,6 +1,8 @@
 /* QUEUE.* commands on deliveries and positions: ACK, NACK, EXTEND, REDRIVE, SEEK. Each asks every group that it concerns, and sums up. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "nodes/keyspace/execution.h"
+
 #include <stdlib.h>
 
 /* Settling: items of one call, group by group. */
@@ -28,13 +30,13 @@ static void end_settled(struct multi *m, struct buf *reply)
 }
 
 /* All receipts must be well formed before anything is sent. */
-static bool parse_receipts(struct call *c, struct topic_ref *t, uint32_t from, uint32_t to, struct receipt *out)
+static bool parse_receipts(struct call *c, uint32_t partitions, uint32_t from, uint32_t to, struct receipt *out)
 {
     for (uint32_t i = from; i < to; i++) {
         struct receipt *r = &out[i - from];
-        if (!get_receipt(c->argv[i], r) || r->partition >= t->config.partitions) {
+        if (!get_receipt(c->argv[i], r) || r->partition >= partitions) {
             call_error(c, "ERR", "'%.*s' is not a receipt of topic '%.*s'", shown_length(c->argv[i]),
-                       (const char *)c->argv[i].ptr, (int)t->name_len, t->name);
+                       (const char *)c->argv[i].ptr, (int)c->argv[1].len, (const char *)c->argv[1].ptr);
             return false;
         }
     }
@@ -72,16 +74,38 @@ static void settle(struct call *c, struct topic_ref *t, slice_t group, const str
     multi_begin(m);
 }
 
+/* A receipt of a partition that is not in the script's group counts as stale. */
+static void settle_in_script(struct call *c, const struct topic *t, slice_t group, const struct receipt *receipts, uint32_t n, struct settle_item it)
+{
+    struct buf op = {0}, result = {0};
+    struct multi counts = {0};
+    queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_SETTLE, .wall_ms = c->script->wall_ms});
+    queue_put_settle(&op, queue_topic_id(t), group, n);
+    for (uint32_t i = 0; i < n; i++) {
+        it.receipt = receipts[i];
+        queue_put_settle_item(&op, &it);
+    }
+    execution_apply_op(c->script->run, SERVICE_QUEUE, buf_slice(&op), &result);
+    settled(&counts, 0, buf_slice(&result));
+    end_settled(&counts, c->reply);
+    buf_fini(&op);
+    buf_fini(&result);
+}
+
 static void settle_range(struct call *c, uint32_t from, uint32_t to, slice_t group, const struct settle_item *like)
 {
-    struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
-    if (t == NULL) {
-        return;
-    }
     struct receipt *receipts = malloc((to - from) * sizeof *receipts);
     syn_assert(receipts != NULL);
-    if (parse_receipts(c, t, from, to, receipts)) {
-        settle(c, t, group, receipts, to - from, like);
+    if (c->script != NULL) {
+        const struct topic *t = script_topic(c);
+        if (t != NULL && parse_receipts(c, UINT32_MAX, from, to, receipts)) {
+            settle_in_script(c, t, group, receipts, to - from, *like);
+        }
+    } else {
+        struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
+        if (t != NULL && parse_receipts(c, t->config.partitions, from, to, receipts)) {
+            settle(c, t, group, receipts, to - from, like);
+        }
     }
     free(receipts);
 }
@@ -333,12 +357,12 @@ static void handle_queue_forget(struct call *c)
 
 static const struct command ROWS[] = {
     {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries: their messages are done for the group. Replies how many; STALERECEIPT when none was left to acknowledge.",
-     "topic GROUP group receipt [receipt ...]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group receipt [receipt ...]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
     {"QUEUE.NACK", -5, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(NACK), handle_queue_nack, "queue",
      "Gives a delivery back: after a delay, uncounted (SILENT), or to the dead letters at once (FATAL).",
-     "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
     {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Moves the visibility deadline of a delivery to so long from now.",
-     "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
      "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds).",
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},

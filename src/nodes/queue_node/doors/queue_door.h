@@ -164,6 +164,10 @@ enum publish_view { VIEW_MESSAGE_ID, VIEW_STREAM_ID, VIEW_STREAM_ID_IF_THERE /* 
 struct gather *publish_array_new(struct call *c, uint32_t n);
 /* Adds one message to this turn's batch; its reply goes to place `at` of all (NULL: it is the reply). */
 void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, enum publish_view view, struct gather *all, uint32_t at);
+/* Returns the topic argv[1] of a script's call, as the script's group has it, or NULL with an error in the call. */
+const struct topic *script_topic(struct call *c);
+/* Publishes a script's message and replies. Without a key or an ID, it goes to a partition of the script's group. */
+void publish_in_script(struct call *c, struct publish_item *it, const slice_t *key);
 void publish_flush(struct node *n);
 void publish_timers(struct node *n);
 void queue_publish_fini(struct queue_doors *d);
@@ -236,7 +240,7 @@ void queue_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t con
 /* queue_view.c */
 void put_receipt(struct buf *b, const struct receipt *r);    /* a bulk string */
 bool get_receipt(slice_t s, struct receipt *r);
-void put_message_id(struct buf *b, const struct topic_ref *t, uint32_t partition, uint64_t offset);
+void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset);
 /* The map of one message as QUEUE.CONSUME and QUEUE.PEEK show it. */
 void put_message(struct buf *b, const struct topic_ref *t, const struct delivery *d, uint32_t partition, const struct queue_message *m);
 /* [id, [field, value ...]]; the fields of a native message are payload, key and its headers. */

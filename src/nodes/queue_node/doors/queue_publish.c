@@ -6,6 +6,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/multi.h"
+#include "nodes/keyspace/execution.h"
 
 #include <stdlib.h>
 
@@ -218,7 +219,7 @@ static void target_reply(struct node *n, const struct publish_target *t, slice_t
 static void put_id(struct buf *b, const struct publish_target *t, uint64_t offset, struct stream_id id)
 {
     if (t->view == VIEW_MESSAGE_ID) {
-        put_message_id(b, t->topic, t->partition, offset);
+        put_message_id(b, topic_name(t->topic), t->partition, offset);
         return;
     }
     char text[48];
@@ -227,7 +228,7 @@ static void put_id(struct buf *b, const struct publish_target *t, uint64_t offse
 }
 
 /* newest: of a fencing token that was refused; items: at this message, when it was. */
-static void put_refusal(struct buf *b, enum publish_status st, const struct publish_target *t, uint64_t newest, struct reader items)
+static void put_refusal(struct buf *b, enum publish_status st, slice_t topic, uint64_t newest, struct reader items)
 {
     struct publish_item it = {0};
     switch (st) {
@@ -246,8 +247,48 @@ static void put_refusal(struct buf *b, enum publish_status st, const struct publ
         resp_error(b, "FENCED", "token %llu of '%.*s' is old, %llu was seen: the lock was lost, stop", (unsigned long long)it.token,
                    it.guard.len < LIMIT_ERROR_ECHO_BYTES ? (int)it.guard.len : LIMIT_ERROR_ECHO_BYTES, (const char *)it.guard.ptr, (unsigned long long)newest);
         break;
-    default: topic_code_error(b, TOPIC_UNKNOWN, topic_name(t->topic)); break;
+    default: topic_code_error(b, TOPIC_UNKNOWN, topic); break;
     }
+}
+
+const struct topic *script_topic(struct call *c)
+{
+    const struct topic *t = queue_topic_named(queue_machine(c->script->run->g)->sm, c->argv[1]);
+    if (t == NULL) {
+        call_error(c, "NOTOPIC", "there is no topic '%.*s' in this script's group, and a script cannot create one: send QUEUE.CREATE first",
+                   shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
+    }
+    return t;
+}
+
+void publish_in_script(struct call *c, struct publish_item *it, const slice_t *key)
+{
+    struct execution *x = c->script->run;
+    const struct topic *t = script_topic(c);
+    if (t == NULL) {
+        return;
+    }
+    uint32_t partitions = queue_topic_partitions(t);
+    it->topic = queue_topic_id(t);
+    it->partition = partitions > 1 && (key != NULL || it->dedup.len > 0) ? topic_partition_by(x->n, partitions, key != NULL ? *key : it->dedup)
+                                                                         : queue_topic_part_here(t, x->entry->index + ++x->serial);
+    struct buf op = {0}, result = {0};
+    queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_PUBLISH, .wall_ms = x->wall_ms});
+    queue_put_publish(&op, 1);
+    size_t item_at = op.len;
+    queue_put_item(&op, it);
+    execution_apply_op(x, SERVICE_QUEUE, buf_slice(&op), &result);
+    struct reader r = reader_of(buf_slice(&result));
+    reader_u8(&r), reader_u32(&r);
+    enum publish_status st = (enum publish_status)reader_u8(&r);
+    uint64_t offset = reader_u64(&r);
+    if (r.ok && (st == PUBLISH_OK || st == PUBLISH_DUPLICATE)) {
+        put_message_id(c->reply, c->argv[1], it->partition, offset);
+    } else {
+        put_refusal(c->reply, st, c->argv[1], offset, reader_of(slice_of(op.ptr + item_at, op.len - item_at)));
+    }
+    buf_fini(&op);
+    buf_fini(&result);
 }
 
 /* Its group does not have the topic yet, or any more: the row is asked for anew, and the message sent again. */
@@ -290,7 +331,7 @@ static void batch_answers(struct node *n, struct publish_batch *b, struct reader
         if (st == PUBLISH_OK || st == PUBLISH_DUPLICATE) {
             put_id(&out, t, offset, id);
         } else {
-            put_refusal(&out, st, t, offset, items);
+            put_refusal(&out, st, topic_name(t->topic), offset, items);
         }
         if (st != PUBLISH_NO_TOPIC && queue_doors(n)->walking_items) {
             struct publish_item skip;

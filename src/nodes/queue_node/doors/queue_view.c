@@ -39,14 +39,14 @@ bool get_receipt(slice_t s, struct receipt *r)
     return at == s.len;
 }
 
-void put_message_id(struct buf *b, const struct topic_ref *t, uint32_t partition, uint64_t offset)
+void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset)
 {
     char tail[48];
     uint8_t text[LIMIT_KEY_BYTES + sizeof tail];
     int len = snprintf(tail, sizeof tail, ":%u:%llu", partition, (unsigned long long)offset);
-    memcpy(text, t->name, t->name_len);
-    memcpy(text + t->name_len, tail, (size_t)len);
-    resp_bulk(b, slice_of(text, t->name_len + (size_t)len));
+    memcpy(text, topic.ptr, topic.len);
+    memcpy(text + topic.len, tail, (size_t)len);
+    resp_bulk(b, slice_of(text, topic.len + (size_t)len));
 }
 
 static void put_stream_fields(struct buf *b, slice_t body)
@@ -101,7 +101,7 @@ void put_message(struct buf *b, const struct topic_ref *t, const struct delivery
     }
     resp_map(b, d != NULL ? 7 : 5);
     resp_bulk_str(b, "id");
-    put_message_id(b, t, partition, m->offset);
+    put_message_id(b, topic_name(t), partition, m->offset);
     resp_bulk_str(b, "key");
     if (msg.has_key) {
         resp_bulk(b, msg.key);

@@ -6,6 +6,7 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/lock_manager/group_locks.h"
 
+#include "nodes/legacy/script_commands.h"
 #include "nodes/scripts/script_host_call.h"
 #include "utils/limits.h"
 
@@ -48,7 +49,8 @@ static void run(struct node *n, struct node_group *g, const struct applied_op *e
     struct buf all = {0}, answers = {0};
     const struct door_slot slot = {.db = (uint8_t)c->database, .reply_names = "resource"};
     lock_txn_add(&all, query, op);
-    lock_sm_apply_txn(lock_machine(g), e->index, e->term, e->time_ms, buf_slice(&all), locks_out(n), &answers);
+    lock_sm_apply_steps(lock_machine(g), e->index, e->term, e->time_ms, buf_slice(&all), locks_out(n), &answers);
+    lock_sm_end_txn(lock_machine(g));
     struct reader r = reader_of(buf_slice(&answers));
     slice_t said = reader_bytes(&r);
     buf_append_slice(reply, c->database != 0 ? reply_strip_db_prefix(n, &slot, said) : said);

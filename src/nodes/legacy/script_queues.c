@@ -6,6 +6,7 @@
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/group_queue.h"
 
+#include "nodes/legacy/script_commands.h"
 #include "nodes/scripts/script_host_call.h"
 #include "utils/hash.h"
 
