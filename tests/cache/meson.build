@@ -2,6 +2,7 @@ memory_world = static_library('memory_world', 'memory_world.c', 'fake_ops.c', de
 memory_world_dep = declare_dependency(link_with : memory_world, dependencies : [cache_dep, cmocka_dep])
 test('cache_sm', executable('test_cache_sm', 'test_cache_sm.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
 test('cache_sm_cases', executable('test_cache_sm_cases', 'test_cache_sm_cases.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
+test('cache_scan', executable('test_cache_scan', 'test_cache_scan.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
 test('cache_sm_fill', executable('test_cache_sm_fill', 'test_cache_sm_fill.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
 test('cache_snapshot', executable('test_cache_snapshot', 'test_cache_snapshot.c', dependencies : memory_world_dep), suite : ['cache', 'slow'], timeout : 120)
 test('cache_script', executable('test_cache_script', 'test_cache_script.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120, env : unfilled)

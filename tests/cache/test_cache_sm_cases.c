@@ -1,5 +1,7 @@
 /* Memory behind the cache, one thing at a time: damage, late flushes, the floor, what is due, holders, the bound, SCAN. test_cache_sm.c has the model. */
 #include "memory_world.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
+#include "utils/database.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 
@@ -298,6 +300,18 @@ static void note_key(void *arg, slice_t key)
     seen[k < KEYS ? k : KEYS]++;
 }
 
+static uint64_t scan_page(struct cache_sm *m, uint64_t cursor, uint32_t count, uint32_t *seen)
+{
+    struct buf keys = {0};
+    struct store_scan scan = {.cursor = cursor, .count = count, .database = DATABASES, .types = UINT8_MAX, .keys = &keys};
+    cache_sm_scan(m, mem.now_ms, &scan);
+    for (struct reader r = reader_of(buf_slice(&keys)); reader_left(&r) > 0;) {
+        note_key(seen, reader_bytes(&r));
+    }
+    buf_fini(&keys);
+    return scan.cursor;
+}
+
 /* Each call goes to the other memory, as when leaders change all the time. True: no key was missed. */
 static bool scan_in_turns(void)
 {
@@ -305,7 +319,7 @@ static bool scan_in_turns(void)
     uint64_t cursor = 0;
     int turn = 0;
     do {
-        cursor = cache_sm_scan(mem.sm[turn++ % 2], cursor, 5, mem.now_ms, note_key, seen);
+        cursor = scan_page(mem.sm[turn++ % 2], cursor, 5, seen);
     } while (cursor != 0);
     for (uint32_t k = 0; k < KEYS; k++) {
         missed += seen[k] == 0;
@@ -372,7 +386,7 @@ static void test_scan(void **state)
             mem_run_op(mem_key(others++), FAKE_SET, 0, "x");
         }
         do {
-            cursor = cache_sm_scan(mem.sm[0], cursor, (uint32_t)prng_range(&mem.g, 1, 5), mem.now_ms, note_key, seen);
+            cursor = scan_page(mem.sm[0], cursor, (uint32_t)prng_range(&mem.g, 1, 5), seen);
             for (int i = 0; i < 60 && (grows ? others < 5000 : others > KEYS); i++) {
                 mem_run_op(mem_key(grows ? others++ : --others), grows ? FAKE_SET : FAKE_DEL, 0, "");
             }

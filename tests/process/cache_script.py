@@ -479,7 +479,7 @@ SCENARIOS = {
         KEYS ??
         KEYS ""
         KEYS none*
-        !empty KEYS **
+        KEYS **
         KEYS *o
         KEYS *l*o
         KEYS a*b
@@ -499,7 +499,7 @@ SCENARIOS = {
         WALK TYPE nothing
         WALK count 5 match *
         SCAN x
-        !cursor SCAN -1
+        SCAN -1
         SCAN 0 COUNT
         SCAN 0 COUNT 0
         SCAN 0 COUNT -1

@@ -16,11 +16,6 @@ VALUE_BYTES_MAX = 1024 * 1024
 NEAR = {'TTL': 3, 'PTTL': 3500, 'EXPIRETIME': 3, 'PEXPIRETIME': 3500}
 
 
-def refused(reply, ours):
-    """An error here alone."""
-    return reply.startswith(b'-') == ours
-
-
 def taken(reply, ours):
     """An error in Redis alone."""
     return reply.startswith(b'-') != ours
@@ -28,12 +23,10 @@ def taken(reply, ours):
 
 # name: (how its row begins in docs/commands.md, what makes both replies equal (reply, is it Synaxis')), or None: a test of its own below.
 KNOWN = {
-    'crossgroup': ('MSETNX, RENAME, RENAMENX and COPY', None),
-    'parts': ('MSET, DEL, UNLINK, EXISTS, TOUCH and MGET', None),
+    'crossgroup': ('database 0 with `KEYSPACE=sharded`', None),
+    'parts': ('commands on very many keys', None),
     'pipeline': ('a pipeline', None),
-    'transaction': ('a transaction', None),
-    'databases': ('COPY ... DB to another database', lambda reply, ours: reply.startswith(b'-CROSSGROUP ') == ours),
-    'flushdb': ('FLUSHDB', None),
+    'databases': ('several databases at once', lambda reply, ours: reply.startswith(b'-CROSSGROUP ') == ours),
     'both': ('SET, MSET, RENAME and COPY ... REPLACE on to a stream', lambda reply, ours: reply == b':1\r\n' if ours else reply.startswith(b'-WRONGTYPE')),
     'wrongtype': ('-WRONGTYPE', None),
     'rename': ('RENAME of a stream', None),
@@ -45,9 +38,6 @@ KNOWN = {
     'idle': ('OBJECT IDLETIME', None),
     'usage': ('MEMORY USAGE', lambda reply, ours: reply[:1] == b':'),
     'lcs': ('LCS', None),
-    'cursor': ('the cursor of SCAN', refused),
-    'empty': ('an empty key', lambda reply, ours: reply.removesuffix(b' |') if ours else reply),
-    'scan': ('SCAN, KEYS, RANDOMKEY and DBSIZE', None),
     'ifeq': ('IFEQ, IFNE, FENCE, FILL and DELEX', taken),
     'missing': ('commands that are not there', None),
     'tracking': ('CLIENT TRACKING', None),
@@ -324,7 +314,7 @@ def test_cache_sizes():
 
 
 def test_cache_scan_of_many_keys():
-    """KNOWN scan. Every key that stays is seen, whatever comes and goes meanwhile, and no cursor runs in circles."""
+    """Every key that stays is seen, whatever comes and goes meanwhile, and no cursor runs in circles."""
     with Cluster(3) as cluster, Replies([n.resp for n in cluster.nodes], 2) as all_nodes:
         client = all_nodes.next()
         for begin in range(0, 6000, 500):
@@ -349,7 +339,7 @@ def test_cache_scan_of_many_keys():
 
 
 def test_cache_scan_misses_what_is_not_flushed():
-    """KNOWN scan, with write-back: a new key is counted once its owner has flushed it."""
+    """KNOWN parts, with write-back: a new key is counted once its owner has flushed it."""
     with Cluster(3, env=BACK) as cluster, cluster.nodes[0].client() as client:
         assert client.cmd('SET', 'k', 'v') == 'OK' and client.cmd('GET', 'k') == 'v'
         assert client.cmd('DBSIZE') == 0 and client.cmd('KEYS', '*') == []

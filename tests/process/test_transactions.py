@@ -110,11 +110,11 @@ def test_a_stream_that_was_only_waited_for_does_not_exist():
 
 
 def test_an_invalid_transaction_is_refused_and_changes_nothing():
-    """This covers the known difference from Redis that test_cache.py labels "transaction"."""
+    """This covers the known difference from Redis that test_cache.py labels "crossgroup"."""
     with Cluster(1, env={'GROUPS': '4'}, sharded=True) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
-        for bad in (('NOSUCH', 'x'), ('GET',), ('KEYS', '*'), ('SUBSCRIBE', 'x'), ('MULTI',), ('WATCH', '{a}1')):
+        for bad in (('NOSUCH', 'x'), ('GET',), ('INFO',) if PBFT else ('KEYS', '*'), ('SUBSCRIBE', 'x'), ('MULTI',), ('WATCH', '{a}1')):
             assert client.cmd('MULTI') == 'OK' and client.cmd('SET', '{a}1', 'x') == 'QUEUED'
             expect_error('ERR', client.cmd, *bad)
             if bad[0] in ('MULTI', 'WATCH'):
@@ -422,7 +422,7 @@ def test_transactions_by_http():
         apart = [['SET', name, 1] for name in 'abcd']
         fenced = [['SET', '{a}k', 'x'], ['LOCK.CHECK', '{a}lock', 7]]
         crosses = [] if PBFT else [(apart, 422, 'CROSSGROUP')]
-        for commands, code, word in (*crosses, ([['KEYS', '*']], 400, 'ERR'), ([['GET']], 400, 'ERR'), ([['NOSUCH']], 400, 'ERR'),
+        for commands, code, word in (*crosses, ([['INFO'] if PBFT else ['KEYS', '*']], 400, 'ERR'), ([['GET']], 400, 'ERR'), ([['NOSUCH']], 400, 'ERR'),
                                      (fenced, 412, 'FENCED'), ([[]], 400, 'ERR'), ([], 400, 'ERR')):
             status, refused = node.request('POST', '/txn', {'commands': commands})
             assert status == code and refused['code'] == word, (commands, status, refused)

@@ -89,6 +89,7 @@ static void hold_reply(struct node *n, struct group_cache *q, const struct comma
     h->ticket = w->index;
     h->req = w->req;
     h->repeated = w->repeated;
+    h->cleared = w->cleared;
     h->writer = cache_node_of_origin(n, w->req.origin & ~(uint64_t)1);
     buf_swap(&h->keys, w->declared);
     buf_swap(&h->reply, w->reply);
@@ -98,6 +99,10 @@ static void hold_reply(struct node *n, struct group_cache *q, const struct comma
     h->n_written = count_keys(w->line_writes) + h->n_others;
     list_push_back(&q->held, &h->link);
     home_clock(q->home, n->now_ms);
+    if (w->cleared) {
+        q->absence_changed = w->index;
+        home_applied_all(q->home, w->index);
+    }
     /* A line's write is reported even if it changed nothing, because only the newest entry may grant ownership. */
     for (struct reader r = reader_of(buf_slice(&h->keys)); reader_left(&r) > 0;) {
         bool through_line = reader_u8(&r) != 0;
@@ -120,6 +125,9 @@ void cache_commands_applied(struct node *n, struct node_group *g, const struct c
         /* No node caches keys, and each replies to its own clients. Those that wait for a lease to fill are woken. */
         for (struct reader r = reader_of(w->other_writes); doors_cache_waits(n) && reader_left(&r) > 0;) {
             doors_cache_gone(n, reader_bytes(&r));
+        }
+        if (w->cleared && doors_cache_waits(n)) {
+            doors_cache_lost(n, g->id);
         }
         if (w->reply->len > 0 && (w->req.origin & ~(uint64_t)1) == n->origin) {
             group_send_result(n, g, w->req, buf_slice(w->reply));

@@ -141,7 +141,7 @@ static void home_written(void *arg, uint64_t ticket, struct home_written *w)
         return;
     }
     if (h->commands) {
-        *w = (struct home_written){.writer = h->writer, .n = h->n_written, .n_others = h->n_others, .keys = buf_slice(&h->written)};
+        *w = (struct home_written){.writer = h->writer, .all = h->cleared, .n = h->n_written, .n_others = h->n_others, .keys = buf_slice(&h->written)};
         return;
     }
     struct reader keys = reader_of(buf_slice(&h->keys)), r = reader_of(buf_slice(&h->reply));

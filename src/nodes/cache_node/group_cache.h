@@ -19,6 +19,7 @@ struct cache_held {
     struct request_id req;
     node_id_t writer;
     bool repeated;
+    bool cleared;                  /* the command engine has deleted all keys */
     bool no_reply;               /* of expiry: there is no reply */
     bool commands;                 /* of the command engine: keys are as in command_writes.h, and the next three are set */
     struct buf written;            /* the keys that have changed, buf_put_bytes each, ... */
@@ -156,7 +157,7 @@ void cache_batch_free(struct node *n, struct cache_batch *b);
 /* Queries, after the service byte: u8 kind, ... Replies are RESP3, but for SCAN: u64 next cursor, u32 n, keys. */
 enum cache_query_kind {
     CACHE_QUERY_VOUCH = 1,      /* the home's own: u64 when it was begun */
-    CACHE_QUERY_SCAN,           /* u64 cursor, u32 count */
+    CACHE_QUERY_SCAN,           /* u64 cursor, u32 count, then perhaps u8 database, and u8 types as in struct store_scan */
     CACHE_QUERY_STATE,          /* key: u8 1, u64 epoch, u64 version, u8 exists, u8 home_state, u32 owner, u32 n, u32 sharers */
     CACHE_QUERY_COUNT,          /* u64 keys, u64 bytes */
     CACHE_QUERY_RANDOM,         /* u64 any: u8 found, key */

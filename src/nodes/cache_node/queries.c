@@ -7,21 +7,6 @@
 #include "communication/resp.h"
 #include "utils/database.h"
 
-enum { OTHERS_MAX = 10000 /* keys of other databases that one question goes past */ };
-
-struct scan { struct buf *out; uint32_t n, others, database; bool all; };
-
-static void scan_key(void *arg, slice_t key)
-{
-    struct scan *s = arg;
-    if (!s->all && database_of(key) != s->database) {
-        s->others++;
-        return;
-    }
-    buf_put_bytes(s->out, key);
-    s->n++;
-}
-
 /* Who asks says it behind the rest from FEATURE_DATABASES on. False: all databases are meant. */
 static bool asked_database(struct reader *r, uint32_t *database)
 {
@@ -32,22 +17,16 @@ static bool asked_database(struct reader *r, uint32_t *database)
 
 static void answer_scan(struct node_group *g, uint64_t now, struct reader *r, struct buf *reply)
 {
-    uint64_t cursor = reader_u64(r);
-    uint32_t count = reader_u32(r);
-    struct scan s = {.out = reply};
-    struct cache_sm *m = cache_machine(g);
+    struct store_scan s = {.cursor = reader_u64(r), .keys = reply};
     size_t at = reply->len;
+    s.count = reader_u32(r);
+    s.database = asked_database(r, &s.database) ? s.database : DATABASES;
+    s.types = reader_left(r) > 0 ? reader_u8(r) : UINT8_MAX;
     buf_put_u64(reply, 0);
     buf_put_u32(reply, 0);
-    s.all = !asked_database(r, &s.database);
-    uint64_t next = 0;
-    if (s.all || cache_sm_database(m, s.database).keys > 0) {
-        do {
-            next = cache_sm_scan(m, next != 0 ? next : cursor, count - s.n, now, scan_key, &s);
-        } while (next != 0 && s.others > 0 && s.n < count && s.others < OTHERS_MAX);
-    }
-    le64_put(reply->ptr + at, next);
-    le32_put(reply->ptr + at + 8, s.n);
+    cache_sm_scan(cache_machine(g), now, &s);
+    le64_put(reply->ptr + at, s.cursor);
+    le32_put(reply->ptr + at + 8, s.found);
 }
 
 static void answer_count(struct node_group *g, struct reader *r, struct buf *reply)

@@ -20,7 +20,8 @@ enum { ARG_BYTES = 256, LINE_BYTES = 1536 };
 /* The audit line of a command whose request has not completed yet. */
 struct audit {
     struct list link; /* in doors.audits */
-    uint64_t seq;     /* the request's sequence number */
+    bool has_request;
+    uint64_t seq; /* the request's sequence number */
     struct buf who, what;
 };
 
@@ -122,13 +123,27 @@ static void audit_record_free(struct audit *a)
     free(a);
 }
 
+struct audit *audit_begin(const struct call *c)
+{
+    struct audit *a = xcalloc(1, sizeof *a);
+    audit_who(&a->who, c->conn);
+    audit_what(&a->what, c);
+    list_push_back(&c->n->doors->audits, &a->link);
+    return a;
+}
+
+void audit_end(struct node *n, struct audit *take_a, slice_t reply)
+{
+    audit_write(n, reply, buf_slice(&take_a->who), buf_slice(&take_a->what));
+    audit_record_free(take_a);
+}
+
 void audit_done(struct node *n, struct request *r, struct reply answer)
 {
     list_each_safe (it, &n->doors->audits) {
         struct audit *a = CONTAINER_OF(it, struct audit, link);
-        if (a->seq == r->seq) {
-            audit_write(n, answer.bytes, buf_slice(&a->who), buf_slice(&a->what));
-            audit_record_free(a);
+        if (a->has_request && a->seq == r->seq) {
+            audit_end(n, a, answer.bytes);
             break;
         }
     }
@@ -137,11 +152,9 @@ void audit_done(struct node *n, struct request *r, struct reply answer)
 
 void audit_attach(struct call *c, struct request *r)
 {
-    struct audit *a = xcalloc(1, sizeof *a);
+    struct audit *a = audit_begin(c);
+    a->has_request = true;
     a->seq = r->seq;
-    audit_who(&a->who, c->conn);
-    audit_what(&a->what, c);
-    list_push_back(&c->n->doors->audits, &a->link);
     r->done = audit_done;
 }
 

@@ -13,6 +13,10 @@ void audit_attach(struct call *c, struct request *r);
  * callback must call this from there. */
 void audit_done(struct node *n, struct request *r, struct reply answer);
 
+/* Record a call whose reply does not come from a request of its own, and write its line once the reply is known. */
+struct audit *audit_begin(const struct call *c);
+void audit_end(struct node *n, struct audit *take_a, slice_t reply);
+
 /* Writes the audit line of a command that was answered immediately, with its reply in c->reply. */
 void audit_call(struct call *c);
 

@@ -99,6 +99,10 @@ enum command_traits {
     TRAIT_OWN_HANDLER = 64,
     /* Only scripts call `exec`. In a transaction the handler replies by itself, or adds an operation of its service. */
     TRAIT_SCRIPTS_ONLY = 128,
+    /* The command works on the whole selected database, or on all databases. A transaction accepts it only if their
+     * keys are in one group. */
+    TRAIT_WHOLE_DATABASE = 1 << 14,
+    TRAIT_ALL_DATABASES = 1 << 15,
 };
 
 /* The kinds of names that a command's arguments can contain. NAME_STREAM covers both streams and queue topics. */

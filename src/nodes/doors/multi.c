@@ -6,6 +6,7 @@
 #include "nodes/doors/multi.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/engine_door.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -74,7 +75,7 @@ static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
         call_error(c, "LIMIT", "a transaction may have at most %d commands and %d MiB: split it into smaller ones",
                    LIMIT_TRANSACTION_COMMANDS, LIMIT_COMMAND_BYTES >> 20);
     } else {
-        return false;
+        return !engine_fits_transaction(c, "ERR");
     }
     return true;
 }

@@ -443,8 +443,8 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
                                     struct list *all)
 {
     struct open_batch **filling = &engine_group(n, u->route.group)->filling[class], *b = *filling;
-    if (b != NULL && !u->route.service_ops && b->n < LIMIT_BATCH_UNITS &&
-        !bound_reached(n->opt.bounds, BOUND_BATCH_BYTES, b->bytes + u->len)) {
+    if (b != NULL && !u->route.service_ops && b->n + u->route.followers < LIMIT_BATCH_UNITS &&
+        (u->bytes[0] & UNIT_CONTINUES || !bound_reached(n->opt.bounds, BOUND_BATCH_BYTES, b->bytes + u->len))) {
         return b;
     }
     if (u->queue->in_flight > 0 && (b != NULL || u->route.service_ops)) {

@@ -55,8 +55,9 @@ struct unit_route {
     uint32_t group;
     enum unit_order order;
     bool reads_only;
-    bool frees;       /* see BATCH_FREES */
-    bool service_ops; /* see BATCH_SERVICE_OPS */
+    bool frees;         /* see BATCH_FREES */
+    bool service_ops;   /* see BATCH_SERVICE_OPS */
+    uint32_t followers; /* the number of UNIT_CONTINUES after it, for which its batch must have room */
     /* The texts of EVALs that are sent as EVALSHA, each with a length prefix. They are added to the unit if its group
      * lacks a script. */
     slice_t omitted_scripts;

@@ -7,7 +7,10 @@
 
 extern const struct command_table set_rows, strings_rows, bitmaps_rows, keys_rows, expire_rows, object_rows;
 extern const struct command_table script_rows;
+extern const struct command_table scan_rows, flush_rows, reset_fence_rows;
 
-#define KEY_COMMAND_TABLES &set_rows, &strings_rows, &keys_rows, &expire_rows, &bitmaps_rows, &object_rows
+#define KEY_COMMAND_TABLES                                                                                             \
+    &set_rows, &strings_rows, &keys_rows, &expire_rows, &bitmaps_rows, &object_rows, &scan_rows, &flush_rows,          \
+        &reset_fence_rows
 
 #endif

@@ -100,6 +100,21 @@ bool command_can_afford(struct command_context *c, uint64_t work);
 /* Returns true if the command may write `name`, which is in another database. Otherwise the reply has an error. */
 bool key_may_cross_databases(struct command_context *c, slice_t name);
 
+/* Returns true if this group holds all keys of `database`, which is DATABASES for all of them. Otherwise the reply has
+ * an error. */
+bool command_has_database(struct command_context *c, uint32_t database);
+
+/* Lists one page of keys (cache_sm_scan) and charges for it. Returns false as command_charge() does. */
+bool command_scan(struct command_context *c, struct store_scan *scan);
+enum { SCAN_STEP_WORK = 150 }; /* the charge for each of store_scan.steps */
+
+/* Deletes all keys of the group in constant time. This cannot be undone. */
+void command_clear_group(struct command_context *c);
+
+/* The text of the error for a command, given as %s, whose database is spread over several groups. */
+#define SPREAD_DATABASE_TEXT                                                                                           \
+    "%s needs the keys of several groups, so it cannot be part of a transaction or script: send it by itself"
+
 /* --- Types of keys (key_types.c) */
 
 /* What the generic commands need to know about a type whose value is a handle. */

@@ -2,6 +2,7 @@
 #include "nodes/keyspace/engine_door.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/doors/audit.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/execution.h"
 #include "nodes/keyspace/line_command.h"
@@ -79,6 +80,20 @@ static uint8_t client_flags(const struct conn *c)
 }
 
 /* --- Transactions */
+
+struct group_span engine_groups_of(const struct call *c)
+{
+    return database_groups(c->n, SERVICE_CACHE, c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->conn->db);
+}
+
+bool engine_fits_transaction(struct call *c, const char *word)
+{
+    if (c->cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES) && engine_groups_of(c).count > 1) {
+        call_error(c, word, SPREAD_DATABASE_TEXT, c->cmd->name);
+        return false;
+    }
+    return true;
+}
 
 static void add_to_transaction(struct call *c, const struct engine_call *e, const struct command_keys *keys)
 {
@@ -162,8 +177,11 @@ void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, u
                                .reads_only = reads_only(n, e->cmd),
                                .frees = e->cmd->traits & TRAIT_FREES,
                                .omitted_scripts = e->omitted_scripts,
+                               .followers = e->together && e->join != NULL ? e->join->n - e->part - 1 : 0,
                                .cookie = cookie};
-    if (e->cmd->traits & TRAIT_CACHED) {
+    unit.flags |= e->together && e->part > 0 ? UNIT_CONTINUES : 0;
+    /* The hits and misses of read_at_leader() are counted by the copies that it fetches. */
+    if (e->cmd->traits & TRAIT_CACHED && (!e->together || cache_here(n)->is_bft)) {
         *(e->cmd->flags & CMD_WRITE ? &cache_here(n)->writes : &cache_here(n)->reads) += 1;
     }
     client_queue_add(n, cache_asker(cache_doors(n), cookie), &unit, &route);
@@ -274,6 +292,7 @@ static void start(struct call *c, const struct engine_call *e, slice_t key, stru
     uint64_t cookie = cache_ask_new(n, c->conn->id, c->slot, writes, e->join, e->part);
     struct cache_ask *ask = cache_ask_find(cache_doors(n), cookie);
     ask->operation = (uint8_t)command_operation(e->cmd);
+    ask->audit = e->cmd->flags & CMD_AUDITED ? audit_begin(c) : NULL;
     c->later = true;
     slice_t step = encode_step(n, e, c->long_at);
     if (c->long_at > 0) {
@@ -311,7 +330,10 @@ void engine_submit(struct call *c, const struct engine_call *e)
     } else if (keys.n == 0 && e->cmd->traits & TRAIT_CACHED) {
         run_here(c, e);
     } else if (c->transaction != NULL) {
-        add_to_transaction(c, e, &keys);
+        /* A SELECT may have changed the database since the command was queued. */
+        if (engine_fits_transaction(c, "CROSSGROUP")) {
+            add_to_transaction(c, e, &keys);
+        }
     } else {
         bool cached = e->cmd->traits & TRAIT_CACHED && keys.n == 1 && !e->skip_line && !cache_here(n)->is_bft;
         struct cache_place at = {0};
@@ -340,8 +362,53 @@ void engine_handle_get(struct call *c)
 
 /* --- Commands on any number of keys */
 
-/* A write to keys of one group is atomic. Otherwise each key is handled by itself: reads use the cached copies, and so
- * do writes with write-back. */
+/* Returns true if cached copies can answer for all keys within this call. They then show one moment, because no copy of
+ * a new value is granted until all copies that its entry replaced are gone. */
+static bool all_keys_are_cached(const struct call *c)
+{
+    const struct cacher *lines = cache_here(c->n)->cacher;
+    const struct doors *d = c->n->doors;
+    struct cache_item item;
+    uint64_t large_bytes = 0;
+    if (!engine_may_use_line(c)) {
+        return false;
+    }
+    for (uint32_t i = 1; i < c->argc; i++) {
+        if (!cacher_peek(lines, cache_place(c->n, c->argv[i]), c->argv[i], &item) || (!item.exists && item.other)) {
+            return false;
+        }
+        large_bytes += item.value.len >= d->large_min ? item.value.len : 0;
+    }
+    /* Large values beyond this turn's allowance are read later. If they are too many for the leader to read at once
+     * either, the copies are the cheaper source. */
+    return large_bytes == 0 || d->turn_bytes + large_bytes < d->turn_max || large_bytes > 2 * LIMIT_VALUE_BYTES;
+}
+
+/* Reads several keys of one group at one moment at the leader, and fetches their copies for the next time. MGET is sent
+ * as one GET for each key, so that the size of its reply is not limited. */
+static void read_at_leader(struct call *c, bool gets)
+{
+    struct engine_call e = engine_call_of(c);
+    e.skip_line = e.together = true;
+    if (gets) {
+        e.cmd = engine_find_command(c->n, SLICE_LIT("GET"));
+        e.argc = 2;
+        e.join = cache_join_new(c, JOIN_ARRAY, c->argc - 1);
+        for (; e.part < c->argc - 1; e.part++) {
+            const slice_t argv[] = {SLICE_LIT("GET"), c->argv[e.part + 1]};
+            e.argv = argv;
+            engine_submit(c, &e);
+        }
+    } else {
+        engine_submit(c, &e);
+    }
+    for (uint32_t i = 1; i < c->argc && !cache_here(c->n)->is_bft; i++) {
+        cache_fetch(c->n, gets ? "STRLEN" : c->cmd->name, c->argv[i]);
+    }
+}
+
+/* A command on keys of one group is atomic, unless it has very many or the node uses write-back. Otherwise each key is
+ * handled by itself. */
 void engine_handle_keys(struct call *c)
 {
     struct engine_call e = engine_call_of(c);
@@ -354,9 +421,17 @@ void engine_handle_keys(struct call *c)
     }
     bool atomic = c->cmd->flags & CMD_WRITE && !c->n->opt.cache_back && fits && bytes <= LIMIT_COMMAND_BYTES &&
                   keys.n <= LIMIT_ATOMIC_KEYS;
+    bool reads_at_once = c->cmd->flags & CMD_READ && !c->n->opt.cache_back && !keys.several_groups && keys.n > 1 &&
+                         !c->large && keys.n <= bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
     if (!keys.several_groups && (c->transaction != NULL || atomic || (keys.n == 1 && !gets))) {
         engine_submit(c, &e);
-    } else if (has_whole_pairs(c, &e) && cache_key_ok(c, keys.too_long) && engine_may_split(c)) {
+    } else if (!has_whole_pairs(c, &e) || !cache_key_ok(c, keys.too_long)) {
+        return;
+    } else if (reads_at_once && !all_keys_are_cached(c)) {
+        if (lines_are_done(c)) {
+            read_at_leader(c, gets);
+        }
+    } else if (engine_may_split(c)) {
         cache_each_key(c,
                        gets     ? JOIN_ARRAY
                        : values ? JOIN_OK

@@ -25,6 +25,7 @@ struct engine_call {
     /* If `join` is set, the reply becomes its part number `part`, instead of filling the call's reply slot. */
     struct cache_join *join;
     uint32_t part;
+    bool together; /* the leader executes all parts of the join without another command in between */
 };
 
 /* Returns the client's command as it is. */
@@ -35,6 +36,12 @@ static inline struct engine_call engine_call_of(const struct call *c)
 
 /* Runs `e` on behalf of the client's call, with the usual duties of a handler (command_fn). */
 void engine_submit(struct call *c, const struct engine_call *e);
+
+/* Returns the groups that have the keys of a TRAIT_WHOLE_DATABASE or TRAIT_ALL_DATABASES command. */
+struct group_span engine_groups_of(const struct call *c);
+
+/* Returns false, with the error `word` in the call, if the command needs more groups than a transaction can use. */
+bool engine_fits_transaction(struct call *c, const char *word);
 
 /* Returns true if a command that is split into single-key parts may begin now. Otherwise it sets c->again. */
 bool engine_may_split(struct call *c);

@@ -184,6 +184,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     struct command_writes writes = {.index = e->index,
                                     .req = b.req,
                                     .repeated = !is_new,
+                                    .cleared = x.cleared,
                                     .declared = &declared,
                                     .line_writes = buf_slice(&x.line_writes),
                                     .other_writes = buf_slice(&x.other_writes),

@@ -349,7 +349,7 @@ static void mark_shared_lines(const struct execution *x, const struct batch *b, 
     for (struct unit u; batch_next_unit(&units, &u) && unit_result_next(&r, u.flags, &result);) {
         struct reader keys = reader_of(u.keys);
         uint64_t bit = u.flags & UNIT_LINE ? hash_bytes(0, reader_bytes(&keys)) % WRITE_FILTER_BITS : 0;
-        if (u.flags & UNIT_LINE && filter[bit / 64] >> bit % 64 & 1) {
+        if (u.flags & UNIT_LINE && (x->cleared || filter[bit / 64] >> bit % 64 & 1)) {
             results->ptr[result.body.ptr + result.body.len - results->ptr] = LINE_OUTCOME_UNKNOWN;
         }
     }
@@ -371,7 +371,10 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         batch_full |= bound_reached(bounds, BOUND_BATCH_WORK, *work) ||
                       (x->entry != NULL && bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, at - start));
         enum unit_status status = UNIT_DONE;
-        if (batch_full || client_waits || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, at - client_start)) {
+        bool continues = (u.flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && *work <= UNIT_WORK &&
+                         at - start <= UNIT_REPLY_BYTES - LIMIT_VALUE_BYTES;
+        if (client_waits ||
+            (!continues && (batch_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, at - client_start)))) {
             status = UNIT_DEFERRED;
         } else if (u.flags & UNIT_SCRIPTS && cache_sm_scripts_must_wait(cache_machine(x->g))) {
             status = UNIT_AWAITS_BUDGET;
@@ -391,7 +394,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         has_lines |= (u.flags & UNIT_LINE) != 0;
         *work += x->current.work_left < UNIT_WORK ? (uint64_t)(UNIT_WORK - x->current.work_left) : 0;
     }
-    if (has_lines && x->other_writes.len > 0) {
+    if (has_lines && (x->other_writes.len > 0 || x->cleared)) {
         mark_shared_lines(x, b, results, start);
     }
     return true;

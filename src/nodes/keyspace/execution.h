@@ -66,6 +66,7 @@ struct execution {
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
     struct buf line_writes, other_writes;
+    bool cleared; /* all keys of the group were deleted, which those lists do not show */
     /* If both are set, a lock grant or a message could reveal the batch while old values are still cached. */
     bool changed_cached_state, changed_services;
 };

@@ -13,6 +13,7 @@
 
 enum {
     UNDO_BYTES_MAX = 16 * 1024 * 1024,
+    LISTED_BYTE_WORK = 4,    /* This also limits a list of keys to 16 MB. */
     COPY_BYTES_PER_WORK = 4, /* Copying and hashing a value costs one unit of work for this many bytes. */
 };
 
@@ -43,6 +44,38 @@ bool key_may_cross_databases(struct command_context *c, slice_t name)
     }
     return cache_group(c->run->n, name) == c->run->g->id ||
            command_error(c, "CROSSGROUP", "the databases live in different groups: nothing was done");
+}
+
+/* --- Whole databases */
+
+bool command_has_database(struct command_context *c, uint32_t database)
+{
+    struct group_span groups = database_groups(c->run->n, SERVICE_CACHE, database);
+    return (groups.count == 1 && groups.first == c->run->g->id) ||
+           command_error(c, "ERR", SPREAD_DATABASE_TEXT, c->cmd->name);
+}
+
+bool command_scan(struct command_context *c, struct store_scan *scan)
+{
+    size_t before = scan->keys->len;
+    if (!command_can_afford(c, (uint64_t)scan->count * SCAN_STEP_WORK)) {
+        return false;
+    }
+    cache_sm_scan(cache_machine(c->run->g), c->now_ms, scan);
+    uint64_t work = scan->steps * SCAN_STEP_WORK + (scan->keys->len - before) * LISTED_BYTE_WORK;
+    if (command_charge(c, work)) {
+        return true;
+    }
+    c->run->current.work_left = 0; /* The work has been done, and a script must not be able to repeat it for free. */
+    return false;
+}
+
+void command_clear_group(struct command_context *c)
+{
+    struct execution *x = c->run;
+    cache_sm_clear(cache_machine(x->g));
+    x->current.reversible = false;
+    x->current.changed = x->cleared = x->changed_cached_state = x->changed_services = true;
 }
 
 /* --- Opening */

@@ -34,6 +34,9 @@ enum unit_flags {
     UNIT_TRACKED = 16,       /* The result lists the keys that were read, for CLIENT TRACKING. */
     UNIT_RESP3 = 32,         /* The client uses RESP3. */
     UNIT_DECLARED_ONLY = 64, /* Other nodes may own keys (write-back), so scripts may use only the declared ones. */
+    /* The unit reads the next key of an MGET. Unless the replies are very large, it runs together with the unit before
+       it. */
+    UNIT_CONTINUES = 128,
 };
 
 struct unit {

@@ -200,8 +200,33 @@ static bool reset_fence(struct cache_sm *m, const struct batch_op *o, struct buf
         sm_put(m, c, o->key, &item, m->index);
         sm_touched(m, o->key, m->index, item.exists);
     }
-    resp_int(out, sm_guard_lower_floor(m, o->key, resource, token) || lowers);
+    resp_int(out, cache_sm_lower_floor(m, o->key, resource, token) || lowers);
     return lowers;
+}
+
+/* True: the key has changed. */
+static bool sm_fill_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms, struct buf *out)
+{
+    uint64_t token = le64_get(o->op.ptr);
+    struct batch_op set = {o->key, slice_of(o->op.ptr + 8, o->op.len - 8)};
+    if (!cache_sm_may_fill(m, o->key, token, out)) {
+        return false;
+    }
+    bool changed = sm_run(m, &set, wall_ms, out);
+    struct cell *c = sm_cell(m, o->key);
+    if (changed && c != NULL && c->key_bits & CELL_EXISTS) {
+        sm_mark_filled(m, c);
+    }
+    return changed;
+}
+
+static void sm_abandon_run(struct cache_sm *m, const struct batch_op *o, struct buf *out)
+{
+    bool held = cache_sm_holds_fill(m, o->key, le64_get(o->op.ptr));
+    if (held) {
+        sm_fill_end(m, o->key);
+    }
+    resp_int(out, held);
 }
 
 bool multi_run(struct cache_sm *m, struct reader r, struct buf *out)

@@ -1,5 +1,5 @@
 /* SET as cluster versions 1 to 7 have it. */
-#include "nodes/cache_node/doors/fill_right.h"
+#include "nodes/legacy/cache_ops_door.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -69,7 +69,7 @@ static void handle_cache_set(struct call *c)
     memcpy(argv, c->argv, at * sizeof *argv);
     memcpy(argv + at, c->argv + at + 2, (c->argc - at - 2) * sizeof *argv);
     if (cache_op_encode(argv, c->argc - 2, &op, &access, c->reply)) {
-        right_submit_fill(c, CACHE_MULTI_FILL, token, buf_slice(&op));
+        legacy_submit_fill(c, CACHE_MULTI_FILL, token, buf_slice(&op));
     }
     buf_fini(&op);
     free(argv);

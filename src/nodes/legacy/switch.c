@@ -8,8 +8,9 @@
 
 #include <string.h>
 
-static const struct command_table *const TABLES[] = {&legacy_set_rows, &legacy_keys_rows, &cmd_cache_expiretime_rows,
-                                                     &cmd_cache_look_rows, &cmd_script_rows};
+static const struct command_table *const TABLES[] = {
+    &legacy_set_rows,     &legacy_keys_rows,       &cmd_cache_expiretime_rows, &cmd_cache_look_rows,
+    &cmd_cache_keys_rows, &cmd_cache_flushdb_rows, &cmd_cache_fence_rows,      &cmd_script_rows};
 
 static bool has_service(const struct node *n, uint8_t id)
 {

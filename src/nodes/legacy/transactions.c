@@ -91,7 +91,7 @@ static bool has_cached_part(const struct transaction_entry *t)
     return any;
 }
 
-/* Sends the reply once no node can serve a value that the transaction replaced (transactions.md, T3). */
+/* Sends the reply once no node can serve a value that the transaction replaced (T3). */
 static void send_reply(struct node *n, struct node_group *g, const struct applied_op *e,
                        const struct transaction_entry *t, bool refused, slice_t bytes)
 {
@@ -145,7 +145,7 @@ static void abort_all(struct node *n, struct node_group *g, const struct applied
 }
 
 /* Returns true if the request must be skipped, because it was applied before or is so old that the group no longer
- * remembers whether it was (transactions.md, T2). Resends the remembered reply, if there is one. */
+ * remembers whether it was (T2). Resends the remembered reply, if there is one. */
 static bool is_duplicate(struct node *n, struct node_group *g, const struct applied_op *e,
                          const struct transaction_entry *t)
 {

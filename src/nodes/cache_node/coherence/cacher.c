@@ -130,6 +130,17 @@ bool cacher_hit(struct cacher *c, struct cache_place at, slice_t key, struct cac
     return true;
 }
 
+bool cacher_peek(const struct cacher *c, struct cache_place at, slice_t key, struct cache_item *item)
+{
+    const struct cacher_group *g = &c->groups[at.group];
+    const struct line *l = lines_find_hashed(&c->lines, at.hash, at.group, key);
+    if (l == NULL || !lease_lives(c, g) || l->life != g->life || !is_readable(l->state) || line_flight(l) != NULL || is_over(c, l)) {
+        return false;
+    }
+    *item = lines_item(l);
+    return true;
+}
+
 /* The op on the line's value: its reply leaves, and what it changes is in the line. */
 static void run(struct cacher *c, struct line *l, slice_t op, uint64_t cookie)
 {

@@ -4,17 +4,9 @@
 #include "nodes/keyspace/client_queue.h"
 #include "nodes/keyspace/command_tables.h"
 
-static const struct command_table *const COMMANDS[] = {KEY_COMMAND_TABLES,
-                                                       &cmd_cache_lease_rows,
-                                                       &cmd_cache_rows,
-                                                       &cmd_cache_watch_rows,
-                                                       &cmd_cache_keys_rows,
-                                                       &cmd_cache_fence_rows,
-                                                       &cmd_cache_flush_rows,
-                                                       &cmd_cache_flushdb_rows,
-                                                       &script_rows,
-                                                       &cmd_tracking_rows,
-                                                       NULL};
+static const struct command_table *const COMMANDS[] = {
+    KEY_COMMAND_TABLES,    &cmd_cache_lease_rows, &cmd_cache_rows,    &cmd_cache_watch_rows,
+    &cmd_cache_flush_rows, &script_rows,          &cmd_tracking_rows, NULL};
 
 static const struct route_table *const ROUTES[] = {&http_cache_routes, NULL};
 

@@ -2,6 +2,7 @@
  * request (base_node/requests.c). A client that is gone leaves its commands to their end: a write that began is done. */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include "nodes/doors/audit.h"
 #include "nodes/keyspace/engine_door.h"
 #include "nodes/keyspace/execution.h"
 #include "nodes/keyspace/line_command.h"
@@ -236,6 +237,9 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
     metrics_request(&n->metrics, a.write ? METRIC_REQUEST_WRITE : METRIC_REQUEST_READ, a.operation != 0 ? a.operation : a.write ? METRIC_OPERATION_CACHE_WRITE : METRIC_OPERATION_CACHE_READ, resp,
                     n->now_ms - a.began_ms);
     struct buf error = {0};
+    if (a.audit != NULL) {
+        audit_end(n, a.audit, resp);
+    }
     if (a.right != NULL) {
         right_read(n, a.right, whole_answer(resp, &error));
     } else if (a.renamed != NULL) {
@@ -305,6 +309,14 @@ void cache_delete(struct node *n, slice_t key, struct key_ask *k)
 void cache_read_tracked(struct node *n, struct conn *c, slice_t key, uint64_t index)
 {
     run_inside(n, "STRLEN", key, &(struct cache_ask){.conn = c->id, .since = index});
+}
+
+void cache_fetch(struct node *n, const char *command, slice_t key)
+{
+    struct cache_place at = cache_place(n, key);
+    if (!cacher_has_waiters(cache_here(n)->cacher, at, key) && !cacher_is_writing(cache_here(n)->cacher, at, key)) {
+        run_inside(n, command, key, &(struct cache_ask){.since = UINT64_MAX}); /* It is tracked for no connection. */
+    }
 }
 
 static void put_entry(struct node *n, const struct cache_join *j, struct buf *out)

@@ -45,6 +45,7 @@ struct cache_ask {
     uint8_t operation;         /* its label in metrics; 0: a read or write of the cache */
     bool large;                 /* a read whose answer is the value, or a part of it */
     bool deferred;              /* it was, once (cache_defer.c) */
+    struct audit *audit;        /* of a CMD_AUDITED command, else NULL */
     struct cache_join *join;
     struct right_wait *right;   /* who is told instead (fill_right.c); NULL: nobody */
     struct key_ask *renamed;    /* the same (other_keys.c) */
@@ -157,6 +158,7 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
 struct cache_join *cache_join_new(struct call *c, enum cache_join_kind kind, uint32_t n);
 /* The same with GET, for those who wait for a right to fill: right_read hears of the value. */
 void cache_read(struct node *n, slice_t key, struct right_wait *w);
+void cache_fetch(struct node *n, const char *command, slice_t key); /* runs a read on the key's line, so that it is cached, and drops the reply */
 void cache_delete(struct node *n, slice_t key, struct key_ask *k); /* with DEL: key_string_gone hears of it */
 conn_id_t cache_asker(struct cache_doors *d, uint64_t cookie); /* whose command it is; 0: nobody's any more */
 struct cache_ask *cache_ask_find(struct cache_doors *d, uint64_t cookie); /* NULL: it is answered */

@@ -56,33 +56,6 @@ void cache_join_lcs(struct call *c)
     }
 }
 
-/* --- several keys in one step: one entry of the group that they share */
-
-/* The reply of an entry, which comes as that of a batch of one (cache_node/group_cache.c). */
-struct reply cache_atomic_answer(struct reply a)
-{
-    struct reader in = reader_of(a.bytes);
-    reader_u64(&in), reader_u32(&in);
-    slice_t resp = reader_bytes(&in);
-    return a.kind == REPLY_RESULT ? reply_from_resp(resp) : a;
-}
-
-void cache_done_atomic(struct node *n, struct request *r, struct reply a)
-{
-    door_done(n, r, cache_atomic_answer(a));
-}
-
-struct request *cache_atomic_begin(struct call *c, uint32_t group, enum cache_multi multi)
-{
-    struct request *r = call_request(c, group, REQUEST_WRITE, false);
-    r->done = cache_done_atomic;
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_ATOMIC, request_id_of(c->n, r), request_low(c->n, r->group, false));
-    buf_put_u8(&r->payload, (uint8_t)multi);
-    buf_put_u64(&r->payload, c->n->wall_ms);
-    return r;
-}
-
 /* --- the cache itself */
 
 static void handle_cache_look(struct call *c)

@@ -1,10 +1,14 @@
-/* CACHE.LEASE: words, options, and the entries of a right's end, by its fill or by ABANDON (docs/internals/cache.md, "Filling a miss").
+/* CACHE.LEASE: its options, and ABANDON (docs/internals/cache.md, "Filling a miss").
  *
  * Not here: who waits for a right (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
 #include "nodes/doors/door.h"
+#include "nodes/keyspace/engine_door.h"
+#include "nodes/keyspace/execution.h"
+#include "nodes/legacy/cache_ops_door.h"
 
 #include "utils/limits.h"
+#include "utils/number.h"
 
 #include <stdlib.h>
 
@@ -31,29 +35,34 @@ static bool right_words(struct call *c, struct right_words *o)
     return true;
 }
 
-void right_put_fill(struct buf *out, enum cache_multi multi, uint64_t wall_ms, slice_t key, uint64_t token, slice_t op)
+/* Only ABANDON is a command of the engine. */
+static void abandon_command(struct command_context *c)
 {
-    struct buf o = {0};
-    buf_put_u64(&o, token);
-    buf_append_slice(&o, op);
-    buf_put_u8(out, (uint8_t)multi);
-    buf_put_u64(out, wall_ms);
-    buf_put_u32(out, 1);
-    cache_put_op(out, key, buf_slice(&o));
-    buf_fini(&o);
+    struct key key;
+    uint64_t token;
+    if (c->nested || c->argc != 4 || !digits_u64(c->argv[3], &token)) {
+        command_error(c, "ERR", "This Redis command is not allowed from script: 'CACHE.LEASE'");
+    } else if (!cache_sm_holds_fill(cache_machine(c->run->g), c->argv[1], token)) {
+        resp_int(c->reply, 0);
+    } else if (key_open_write(c, c->argv[1], KEY_ANY, &key)) { /* This ends the lease. */
+        resp_int(c->reply, 1);
+    }
 }
 
-void right_submit_fill(struct call *c, enum cache_multi multi, uint64_t token, slice_t op)
+void right_abandon(struct node *n, slice_t key, uint64_t token)
 {
-    if (!call_alone(c)) {
+    if (!n->doors->use_engine) {
+        legacy_abandon_fill(n, key, token);
         return;
     }
-    struct request *r = call_request(c, cache_group(c->n, c->argv[1]), REQUEST_WRITE, false);
-    r->done = cache_done_atomic;
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_ATOMIC, request_id_of(c->n, r), request_low(c->n, r->group, false));
-    right_put_fill(&r->payload, multi, c->n->wall_ms, c->argv[1], token, op);
-    call_submit(c, r);
+    struct buf number = {0}, step = {0};
+    number_append(&number, token);
+    const slice_t argv[] = {SLICE_LIT("CACHE.LEASE"), key, SLICE_LIT("ABANDON"), buf_slice(&number)};
+    struct engine_call e = {.cmd = engine_find_command(n, argv[0]), .argv = argv, .argc = 4};
+    step_put_command(&step, 0, 0, argv, e.argc);
+    engine_enqueue(n, &e, buf_slice(&step), cache_ask_new(n, 0, 0, true, NULL, 0), 0);
+    buf_fini(&number);
+    buf_fini(&step);
 }
 
 static bool answered_here(struct call *c, slice_t key)
@@ -79,11 +88,11 @@ static void handle_cache_lease(struct call *c)
     if (!cache_key_ok(c, c->argv[1]) || !right_words(c, &o)) {
         return;
     }
-    if (o.abandon) {
-        right_submit_fill(c, CACHE_MULTI_ABANDON, o.token, SLICE_NONE);
-        return;
-    }
-    if (!answered_here(c, c->argv[1])) {
+    if (o.abandon && !c->n->doors->use_engine) {
+        legacy_submit_fill(c, CACHE_MULTI_ABANDON, o.token, SLICE_NONE);
+    } else if (o.abandon && call_alone(c)) {
+        engine_handle(c);
+    } else if (!o.abandon && !answered_here(c, c->argv[1])) {
         right_join(c, &o);
     }
 }
@@ -91,6 +100,6 @@ static void handle_cache_lease(struct call *c)
 static const struct command ROWS[] = {
     {"CACHE.LEASE", -2, CMD_WRITE | CMD_BLOCKING | CMD_METRIC(CACHE_READ), handle_cache_lease, "cache",
      "Returns a value; of a key that is missing it gives one caller the right to fill it, with SET ... FILL, and lets the others wait.",
-     "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+     "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1), abandon_command, TRAIT_OWN_HANDLER},
 };
 const struct command_table cmd_cache_lease_rows = COMMAND_TABLE(ROWS);

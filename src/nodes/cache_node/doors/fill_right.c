@@ -90,14 +90,6 @@ static struct request *entry_begin(struct node *n, enum cache_entry_kind kind, u
     return r;
 }
 
-/* L1: whom it was for is gone. Should this be lost, the right ends by its time. */
-static void give_up(struct node *n, const struct right_wait *w, uint64_t token)
-{
-    struct request *r = entry_begin(n, CACHE_ENTRY_ATOMIC, w->group, request_done_ignore);
-    right_put_fill(&r->payload, CACHE_MULTI_ABANDON, n->wall_ms, right_key(w), token, SLICE_NONE);
-    request_submit(n, r);
-}
-
 static bool caller_is_there(struct node *n, const struct right_caller *l)
 {
     return conn_find(n, l->call.conn) != NULL;
@@ -190,7 +182,7 @@ static void on_given(struct node *n, struct right_wait *w, uint64_t token, uint6
         }
     }
     if (!given) {
-        give_up(n, w, token);
+        right_abandon(n, right_key(w), token);
     }
     round_end(n, w, left_ms, again);
 }

@@ -42,10 +42,7 @@ void right_answer_wait(struct node *n, struct right_caller *l, uint64_t left_ms)
 void right_answer_fill(struct node *n, struct right_caller *l, uint64_t token, uint64_t fill_ms);
 void right_answer_stale(struct node *n, struct right_caller *l, const struct right_held *h);
 
-/* cmd_cache_lease.c: what an ATOMIC entry says of one right, behind its head */
-void right_put_fill(struct buf *out, enum cache_multi multi, uint64_t wall_ms, slice_t key, uint64_t token, slice_t op);
-
-/* Submits such an entry for the key argv[1] of a call. */
-void right_submit_fill(struct call *c, enum cache_multi multi, uint64_t token, slice_t op);
+/* cmd_cache_lease.c: gives up a lease whose client has gone (L1). If the request is lost, the lease expires. */
+void right_abandon(struct node *n, slice_t key, uint64_t token);
 
 #endif

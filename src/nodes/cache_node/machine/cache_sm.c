@@ -455,27 +455,6 @@ void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s)
     s->fill_bytes = m->fills.bytes + m->stales.bytes;
 }
 
-struct scan { uint64_t now_ms; uint32_t found; void (*fn)(void *arg, slice_t key); void *arg; };
-
-static void scan_cell(void *arg, struct cell *c)
-{
-    struct scan *s = arg;
-    if (cell_lives(c, s->now_ms)) {
-        s->found++;
-        s->fn(s->arg, cell_key(c));
-    }
-}
-
-uint64_t cache_sm_scan(struct cache_sm *m, uint64_t cursor, uint32_t count, uint64_t now_ms, void (*fn)(void *arg, slice_t key), void *arg)
-{
-    struct scan s = {.now_ms = now_ms + m->downtime_ms, .fn = fn, .arg = arg};
-    uint64_t looks = (uint64_t)count * 10; /* buckets may be empty, or hold what has expired: a call ends nevertheless, as Redis' does */
-    do {
-        cursor = table_walk(m->table, cursor, scan_cell, &s);
-    } while (cursor != 0 && s.found < count && looks-- > 0);
-    return cursor;
-}
-
 void cache_sm_reset_digest(struct cache_sm *m)
 {
     m->history = 0;

@@ -116,9 +116,6 @@ struct cache_usage cache_sm_usage(const struct cache_sm *m);
 struct cache_database { uint64_t keys, with_expiry; };
 struct cache_database cache_sm_database(const struct cache_sm *m, uint32_t database); /* what it has there of a database (utils/database.h) */
 void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s);
-/* Keys in the order of a cursor that stays good while keys come and go (as Redis' SCAN): calls fn for at least `count` keys or until the end; returns the
- * next cursor, 0: that was all. Expired ones are left out. */
-uint64_t cache_sm_scan(struct cache_sm *m, uint64_t cursor, uint32_t count, uint64_t now_ms, void (*fn)(void *arg, slice_t key), void *arg);
 
 /* Encoders of entries. The head of HOLD, UNHOLD and DUE is the kind alone. */
 void cache_put_head(struct buf *out, enum cache_entry_kind kind, struct request_id req, uint64_t low);

@@ -300,41 +300,21 @@ void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct bu
 }
 
 /* A right that is not the newest, or that ended, is refused (F1, F2). */
-bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out)
+bool cache_sm_holds_fill(struct cache_sm *m, slice_t key, uint64_t token)
 {
     const struct fill *f = fill_find(m, key);
+    return f != NULL && f->token == token;
+}
+
+bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out)
+{
     const struct cell *c = sm_cell(m, key);
-    if (f != NULL && f->token == token && !(c != NULL && cell_lives(c, m->now_ms))) {
+    if (cache_sm_holds_fill(m, key, token) && !(c != NULL && cell_lives(c, m->now_ms))) {
         return true;
     }
     resp_error(out, "STALEFILL", "the right %llu to fill is over, nothing was written: use the value for this one answer, and ask CACHE.LEASE again",
                (unsigned long long)token);
     return false;
-}
-
-bool sm_fill_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms, struct buf *out)
-{
-    uint64_t token = le64_get(o->op.ptr);
-    struct batch_op set = {o->key, slice_of(o->op.ptr + 8, o->op.len - 8)};
-    if (!cache_sm_may_fill(m, o->key, token, out)) {
-        return false;
-    }
-    bool changed = sm_run(m, &set, wall_ms, out);
-    struct cell *c = sm_cell(m, o->key);
-    if (changed && c != NULL && c->key_bits & CELL_EXISTS) {
-        sm_mark_filled(m, c);
-    }
-    return changed;
-}
-
-void sm_abandon_run(struct cache_sm *m, const struct batch_op *o, struct buf *out)
-{
-    struct fill *f = fill_find(m, o->key);
-    bool held = f != NULL && f->token == le64_get(o->op.ptr);
-    if (held) {
-        fill_free(m, f);
-    }
-    resp_int(out, held);
 }
 
 /* --- life, snapshots */

@@ -108,7 +108,7 @@ void sm_guard_from_floor(const struct cache_sm *m, slice_t key, slice_t op, stru
     item->guard = item->token > 0 ? item->guard : SLICE_NONE;
 }
 
-bool sm_guard_lower_floor(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token)
+bool cache_sm_lower_floor(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token)
 {
     bool lowers = cache_sm_fence_floor(m, key, resource) > token;
     if (lowers) {

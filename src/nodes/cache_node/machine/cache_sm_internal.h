@@ -81,6 +81,8 @@ void table_step(struct cache_table *t);                             /* a little 
  * whatever is inserted and removed between the calls. */
 uint64_t table_walk(const struct cache_table *t, uint64_t cursor, cell_fn fn, void *arg);
 uint64_t table_order(const struct cache_table *t, slice_t key);     /* table_walk comes by in this order, ascending from call to call */
+/* Like table_walk, but as if the table had mask + 1 buckets, and without the cells that come before the cursor. */
+uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t mask, cell_fn fn, void *arg);
 bool table_free_some(struct cache_table *t, size_t buckets);        /* cells too; true: all is freed */
 void table_each(const struct cache_table *t, cell_fn fn, void *arg); /* every cell, once */
 void table_check(const struct cache_table *t);
@@ -248,8 +250,6 @@ bool sm_votes_restore(struct cache_sm *m, struct reader *r);
 /* Prepares `item`, the state of `key`, for running `op`. If the key has no guard and the op has FENCE, the item gets the
  * floor of the op's resource as its guard. Every write with FENCE must call this first. The guard points into `op`. */
 void sm_guard_from_floor(const struct cache_sm *m, slice_t key, slice_t op, struct cache_item *item);
-/* Lowers the floor of `resource` in the database of `key` to `token`. Returns false if it was not higher. */
-bool sm_guard_lower_floor(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
 void sm_guard_stored(struct cache_sm *m, struct cell *c);       /* Call it after writing a cell that has a guard. */
 void sm_guard_unlink(struct cache_sm *m, const struct cell *c); /* Call it before changing an absent key's cell. */
 void sm_guards_clear(struct cache_sm *m);                       /* Frees the index and the floors. */
@@ -302,8 +302,6 @@ bool scripts_run_batch(struct cache_sm *m, struct reader r, const struct multi *
 struct cache_lease_ask { slice_t key; uint64_t fill_ms, stale_ms; };
 bool get_lease(struct reader r, struct cache_lease_ask *a);
 void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct buf *out);
-bool sm_fill_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms, struct buf *out); /* true: the key has changed */
-void sm_abandon_run(struct cache_sm *m, const struct batch_op *o, struct buf *out);
 void sm_fill_end(struct cache_sm *m, slice_t key);                  /* whoever has the right to fill it comes too late */
 void sm_stale_keep(struct cache_sm *m, const struct cell *c);       /* its value is about to go */
 void sm_stale_drop(struct cache_sm *m, slice_t key);                /* it has a value again */

@@ -57,6 +57,12 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
     return created ? STORE_CREATED : STORE_CHANGED;
 }
 
+void cache_sm_clear(struct cache_sm *m)
+{
+    m->puts++;
+    sm_clear(m);
+}
+
 bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes)
 {
     return sm_has_room(m, 0, bytes);

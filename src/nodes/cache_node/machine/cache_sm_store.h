@@ -35,6 +35,24 @@ enum store_result { STORE_CHANGED, STORE_CREATED, STORE_NO_MEMORY, STORE_PARTS_M
 enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct cache_item *item,
                                  const struct store_position *position, unsigned flags);
 
+/* Deletes all keys of all databases, with their guards and leases, in constant time. */
+void cache_sm_clear(struct cache_sm *m);
+
+/* One page of a scan. The caller sets the first five fields. */
+struct store_scan {
+    uint64_t cursor;   /* 0 to begin; it becomes the cursor of the next page, or 0 after the last one */
+    uint32_t count;    /* about how many keys of the database the page covers */
+    uint32_t database; /* DATABASES means all of them */
+    uint8_t types;     /* a bit for each cache_item.type that is listed */
+    struct buf *keys;  /* receives the keys, each with a length prefix */
+    uint32_t found;    /* the number of those keys */
+    uint64_t steps;    /* the work that was done, as a number of cells and slots */
+};
+
+/* Lists a page of keys. As with Redis' SCAN, a key that exists from the first page to the last is listed, and a page
+ * may be empty. All results depend only on the replicated state, and not on the size of this replica's hash table. */
+void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan);
+
 /* Returns true if this many more bytes fit within the memory limit. */
 bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes);
 
@@ -43,6 +61,12 @@ bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, ui
 
 /* Returns true if the key has seen a fencing token of `resource` that is newer than `token`. */
 bool cache_sm_is_fenced(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
+
+/* Lowers the floor of `resource` in the database of `key` to `token`. Returns false if it was not higher. */
+bool cache_sm_lower_floor(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
+
+/* Returns true if `token` is the current lease to fill the key. */
+bool cache_sm_holds_fill(struct cache_sm *m, slice_t key, uint64_t token);
 
 /* Returns true if `token` is the current lease to fill the key, and the key is absent. Otherwise it appends an error.
  */

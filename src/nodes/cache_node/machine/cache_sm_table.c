@@ -313,6 +313,27 @@ uint64_t table_walk(const struct cache_table *t, uint64_t cursor, cell_fn fn, vo
     return cursor;
 }
 
+struct slot { const struct cache_table *t; uint64_t first, last; cell_fn fn; void *arg; };
+
+static void visit_if_in_slot(void *arg, struct cell *c)
+{
+    const struct slot *s = arg;
+    uint64_t order = table_order(s->t, cell_key(c));
+    if (order >= s->first && order <= s->last) {
+        s->fn(s->arg, c);
+    }
+}
+
+uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t mask, cell_fn fn, void *arg)
+{
+    struct slot s = {t, reverse_bits(cursor), reverse_bits(cursor | ~mask), fn, arg};
+    uint64_t at = cursor;
+    do {
+        at = table_walk(t, at, visit_if_in_slot, &s);
+    } while (at != 0 && reverse_bits(at) <= s.last);
+    return cursor_next(cursor, mask);
+}
+
 static void free_cell(void *arg, struct cell *c)
 {
     (void)arg;

@@ -1,0 +1,69 @@
+/* Lists the keys of a group's store page by page (cache_sm_store.h).
+ *
+ * The size of the hash table and the order within a bucket differ between replicas. A scan therefore goes through the
+ * "slots" of an imaginary table whose size follows from the number of cells, and sorts each slot by name. */
+#include "nodes/cache_node/machine/cache_sm_internal.h"
+
+#include "utils/array.h"
+
+#include <stdlib.h>
+
+enum {
+    SLOT_CELLS = 4, /* On average a slot has at least this many cells, and fewer than twice as many. */
+    /* A page ends after this many steps beyond its count, even if it has met only expired keys or other databases. */
+    SKIPPED_MAX = 10000,
+    PAGE_BYTES = 1024 * 1024,
+};
+
+struct slot_cells {
+    struct cell **cells;
+    uint32_t n, cap;
+};
+
+static void collect(void *arg, struct cell *c)
+{
+    struct slot_cells *slot = arg;
+    *array_push(slot->cells, slot->n, slot->cap) = c;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    slice_t x = cell_key(*(struct cell *const *)a), y = cell_key(*(struct cell *const *)b);
+    return x.len != y.len ? (x.len < y.len ? -1 : 1) : memcmp(x.ptr, y.ptr, x.len);
+}
+
+void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
+{
+    struct slot_cells slot = {0};
+    uint64_t mask = 0, covered = 0;
+    size_t start = scan->keys->len;
+    scan->found = 0;
+    scan->steps = 0;
+    if (scan->database < DATABASES && cache_sm_database(m, scan->database).keys == 0) {
+        scan->cursor = 0;
+        return;
+    }
+    while ((mask + 1) * 2 * SLOT_CELLS <= m->table->count) {
+        mask = mask * 2 + 1;
+    }
+    do {
+        slot.n = 0;
+        scan->cursor = table_walk_slot(m->table, scan->cursor, mask, collect, &slot);
+        scan->steps += 1 + slot.n;
+        if (slot.n > 1) {
+            qsort((void *)slot.cells, slot.n, sizeof *slot.cells, by_name);
+        }
+        for (uint32_t i = 0; i < slot.n; i++) {
+            const struct cell *c = slot.cells[i];
+            bool counts = cell_lives(c, now_ms + m->downtime_ms) &&
+                          (scan->database == DATABASES || database_of(cell_key(c)) == scan->database);
+            covered += counts;
+            if (counts && scan->types >> c->type & 1) {
+                buf_put_bytes(scan->keys, cell_key(c));
+                scan->found++;
+            }
+        }
+    } while (scan->cursor != 0 && covered < scan->count && scan->steps - covered < SKIPPED_MAX &&
+             scan->keys->len - start < PAGE_BYTES);
+    free((void *)slot.cells);
+}
