@@ -125,8 +125,9 @@ static void set_expiry(struct command_context *c, unsigned form)
     struct expire_options o = {0};
     struct key key;
     int64_t ms;
+    /* IFEQ renews a lock, so it must not delete the key. */
     if (!parse_expire_options(c, form, &o) || !parse_time(c, c->argv[2], form, &ms) ||
-        !key_open_write(c, c->argv[1], KEY_ANY, &key)) {
+        (o.if_equal && ms < (o.adds ? 0 : 1) && !invalid_time(c)) || !key_open_write(c, c->argv[1], KEY_ANY, &key)) {
         return;
     }
     int64_t deadline_ms = o.adds ? clamp((__int128)key.expire_ms + ms) : deadline_of(c, form, ms);
