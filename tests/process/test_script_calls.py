@@ -65,7 +65,9 @@ def test_the_rules_apply_to_undeclared_keys_and_survive_a_replay():
                 assert call(user, 'SET', 'app:1', 'v') == 'OK' and call(user, 'GET', 'shared:1') is None
                 for words in (('SET', 'shared:1', 'v'), ('GET', 'secret'), ('MSET', 'app:1', 'w', 'secret', 'w')):
                     assert "can't access at least one of the keys" in expect_error('ERR', call, user, *words)
-                assert "can't run this command" in expect_error('ERR', call, user, 'APPEND', 'app:1', 'w')
+                for words in (('APPEND', 'app:1', 'w'), ('KEYS', '*'), ('FLUSHDB',)):
+                    assert "can't run this command" in expect_error('ERR', call, user, *words)
+                assert call(user, 'SCAN', 0, 'COUNT', 1000) == ['0', ['app:1']]
                 _, denied = transaction(user, ('EVAL', 'return 1', 0), ('EVAL', CALL, 0, 'SET', 'secret', 'w'))
                 assert isinstance(denied, RespError), denied
             for words in (('ACL', 'WHOAMI'), ('CLUSTER.UPGRADE',), ('SCRIPT', 'FLUSH'), ('EVAL', 'return 1', 0)):
