@@ -114,7 +114,8 @@ def wait_for(what, condition, timeout=20.0):
 def blocked(node):
     """How many requests of a node's clients are under way: who has only sent one does not wait yet."""
     with node.client() as client:
-        return int(re.search(r'blocked_clients:(\d+)', client.cmd('INFO', 'clients'))[1])
+        # Releases before 0.6 have no pending_requests, and report that number as blocked_clients.
+        return int(re.findall(r'(?:blocked_clients|pending_requests):(\d+)', client.cmd('INFO', 'clients'))[-1])
 
 
 def cluster_version(node):

@@ -2,6 +2,7 @@
  * expect. Each service can add a section of its own. */
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/command_stats.h"
+#include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/service_calls.h"
@@ -40,9 +41,15 @@ static void info_server(struct node *n, struct buf *b)
 
 static void info_clients(struct node *n, struct buf *b)
 {
+    uint64_t blocked = 0;
+    list_each (it, &n->doors->all) {
+        const struct conn *c = CONTAINER_OF(it, struct conn, all);
+        blocked += c->kind == DOOR_RESP ? pipeline_is_blocked(c) : client_unblock(n, c, UNBLOCK_PROBE);
+    }
     buf_printf(b, "# Clients\r\nconnected_clients:%llu\r\nblocked_clients:%llu\r\nmaxclients:%llu\r\n",
-               (unsigned long long)n->doors->n_conns, (unsigned long long)n->n_requests,
+               (unsigned long long)n->doors->n_conns, (unsigned long long)blocked,
                (unsigned long long)clients_limit(n));
+    buf_printf(b, "pending_requests:%llu\r\n", (unsigned long long)n->n_requests);
 }
 
 static void info_stats(struct node *n, struct buf *b)
