@@ -294,7 +294,7 @@ static void convert_one(struct buf *out, const struct resp_value *v)
     case RT_ERROR: resp_put_line(out, '-', v->str); break;
     case RT_INT: resp_int(out, v->num); break;
     case RT_BOOL: resp_int(out, v->num); break;
-    case RT_NULL: buf_append(out, "$-1\r\n", 5); break;
+    case RT_NULL: buf_append(out, v->str.len > 0 && v->str.ptr[-1] == '*' ? "*-1\r\n" : "$-1\r\n", 5); break; /* A null array stays one. */
     case RT_BULK:
     case RT_VERBATIM:
     case RT_DOUBLE:

@@ -6,6 +6,7 @@ import shlex
 import shutil
 import subprocess
 import tempfile
+import time
 
 import harness
 from harness import SLOW, Skip, free_port, wait_for
@@ -57,6 +58,15 @@ class Redis:
         shutil.rmtree(self.base, ignore_errors=True)
 
 
+def without_times(value):
+    """Replaces the Unix times in the reply of XINFO STREAM FULL, which are its only large numbers."""
+    if isinstance(value, dict):
+        return {k: without_times(v) for k, v in value.items()}
+    if isinstance(value, list):
+        return [without_times(v) for v in value]
+    return 'ms' if isinstance(value, int) and abs(value - time.time() * 1000) < 3_600_000 else value
+
+
 class Replies:
     """One server's replies to the steps of one scenario. Its keys get a prefix of the scenario's own, which replies do not show."""
 
@@ -95,6 +105,8 @@ class Replies:
         reply = text(reply)
         if line.upper().startswith('XPENDING') and isinstance(reply, list) and reply and isinstance(reply[0], list):
             reply = [[i, consumer, 'ms' if idle >= 0 else idle, n] for i, consumer, idle, n in reply]
+        if ' FULL' in line.upper():
+            reply = without_times(reply)
         return self.named(reply)
 
     def named(self, value, key=None):
@@ -113,13 +125,12 @@ class Replies:
 
 
 def steps_of(script):
-    """[(command, names of its known differences, is it to be repeated?)] of a scenario."""
+    """[(command, names of its known differences)] of a scenario."""
     out = []
     for line in filter(None, (line.strip() for line in script.splitlines())):
         known = ()
         if line.startswith('!'):
             known, line = line[1:].split(' ', 1)
             known = tuple(known.split(','))
-        again = line.startswith('~ ')
-        out.append((line[2:] if again else line, known, again))
+        out.append((line, known))
     return out

@@ -1,12 +1,57 @@
 """The X* commands that test_streams.py sends to a Redis server and to Synaxis: scenarios with keys of their own, as one types them.
 
 What may stand in front of a command: '@name& ' sends it on a connection of that name without waiting for its reply, '... name' reads that;
-'~ ' repeats it on Synaxis until its reply is Redis'; '!difference,... ' says that replies differ in what test_streams.py's table knows under
+'!difference,... ' says that replies differ in what test_streams.py's table knows under
 that name. A word in double quotes may be empty.
 """
 import streams_script_groups
 
 SCENARIOS = {
+    'xsetid lowers the last ID': '''
+        XADD a 5-1 f v
+        XDEL a 5-1
+        XSETID a 2-0
+        XADD a 3-0 f v
+        XSETID a 9-0
+        XSETID a 2-0 ENTRIESADDED 0
+        XSETID a 4-0
+        XADD a 4-* f v
+        XTRIM a MAXLEN 0
+        XSETID a 0-0
+        XADD a MINID 1 0-1 f v
+        XADD a 1-1 f v
+        XRANGE a - +
+        XINFO STREAM a
+        XADD a 2-1 f v
+        XDEL a 2-1
+        !lower XSETID a 1-5
+    ''',
+    'a group keeps the ID that it is given': '''
+        XGROUP CREATE a g 5-0 MKSTREAM
+        XADD a 4-0 f v
+        XREADGROUP GROUP g c STREAMS a >
+        XADD a 5-0 f v
+        XADD a 6-0 f v
+        !reads XINFO GROUPS a
+        XREADGROUP GROUP g c STREAMS a >
+        XGROUP SETID a g +
+        XADD a 7-0 f v
+        XREADGROUP GROUP g c STREAMS a >
+        !reads XINFO GROUPS a
+        XGROUP SETID a g -
+        XREADGROUP GROUP g c COUNT 1 STREAMS a >
+        XCLAIM a g d 0 4-0 LASTID 6-5
+        XCLAIM a g d 0 4-0 LASTID 1-0
+        XREADGROUP GROUP g e STREAMS a >
+        XGROUP CREATE a h -
+        XAUTOCLAIM a g d 0 0 COUNT 9223372036854775807
+        XAUTOCLAIM a g d 0 0 COUNT 576460752303423488
+        XREADGROUP GROUP none c STREAMS a x
+        !reads XINFO STREAM a FULL
+        !reads XINFO STREAM a FULL COUNT 1
+        !reads XINFO STREAM a FULL COUNT 0
+        XINFO STREAM none FULL x
+    ''',
     'xadd': '''
         XADD a * f v
         XADD a * f v g w
@@ -31,8 +76,8 @@ SCENARIOS = {
         XADD b * f v
         XADD b 9-9 f v
         XADD b 18446744073709551615-18446744073709551615 f v
-        !last XADD b 18446744073709551615-* f v
-        !last XADD b * f v
+        XADD b 18446744073709551615-* f v
+        XADD b * f v
         XADD c 1-1 "" ""
         XADD c 1-2 f f f g
         XRANGE c - +
@@ -102,9 +147,9 @@ SCENARIOS = {
         XADD a 2-2 f v
         XADD a 2-3 f v
         XADD a MINID 2-2 2-4 f v
-        ~ XRANGE a - +
+        XRANGE a - +
         XADD a MINID = 2-4 2-5 f v
-        ~ XRANGE a - +
+        XRANGE a - +
         XADD b 1-1 f v
         XADD b MAXLEN ~ 100 1-2 f v
         XADD b MINID ~ 1-1 1-3 f v
@@ -248,7 +293,7 @@ SCENARIOS = {
         XINFO STREAM gone
         XGROUP CREATE gone g $ MKSTREAM
         XGROUP DESTROY gone g
-        !lone EXISTS gone
+        EXISTS gone
         XREAD count 1 block 10 streams a 0
         XDEL a 2-1
         XREAD STREAMS a 1-2
@@ -378,10 +423,10 @@ SCENARIOS = {
         XTRIM a MAXLEN 0
         XINFO STREAM a
         !reads XINFO GROUPS a
-        !full XINFO STREAM a FULL
-        !full XINFO STREAM a FULL COUNT 1
+        !reads XINFO STREAM a FULL
+        !reads XINFO STREAM a FULL COUNT 1
         XINFO
-        !help XINFO HELP
+        XINFO HELP
         XINFO BOGUS
         XINFO BOGUS a
         XINFO STREAM
@@ -402,7 +447,7 @@ SCENARIOS = {
         XADD a 9-10 n 2
         XSETID a 9-9
         XSETID a 10-0 ENTRIESADDED 20 MAXDELETEDID 4-0
-        !deleted XINFO STREAM a
+        XINFO STREAM a
         XSETID a 11 ENTRIESADDED 1 MAXDELETEDID 1-0
         XSETID a 11 ENTRIESADDED 100 MAXDELETEDID 99-0
         XSETID a 11 ENTRIESADDED -1

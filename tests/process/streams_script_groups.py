@@ -15,7 +15,7 @@ SCENARIOS = {
         XGROUP CREATE a end $
         XGROUP CREATE a far 9-9
         XGROUP CREATE a gap 1
-        !reads,ids XINFO GROUPS a
+        !reads XINFO GROUPS a
         XREADGROUP GROUP mid c STREAMS a >
         XREADGROUP GROUP end c STREAMS a >
         XREADGROUP GROUP far c STREAMS a >
@@ -50,7 +50,7 @@ SCENARIOS = {
     'xgroup errors': '''
         XADD a 1-1 f v
         XGROUP
-        !help XGROUP HELP
+        XGROUP HELP
         XGROUP BOGUS
         XGROUP BOGUS a g
         XGROUP CREATE
@@ -66,8 +66,8 @@ SCENARIOS = {
         XGROUP CREATE a g4 0 MKSTREAM BOGUS
         XGROUP SETID a
         XGROUP SETID a g
-        !first XGROUP SETID a g x
-        !first XGROUP SETID a none x
+        XGROUP SETID a g x
+        XGROUP SETID a none x
         XGROUP SETID a g 0 MKSTREAM
         XGROUP DESTROY a
         XGROUP DESTROY a g h
@@ -95,7 +95,7 @@ SCENARIOS = {
         XREADGROUP GROUP g bob STREAMS a 0
         XREADGROUP GROUP g carol STREAMS a 0
         XREADGROUP GROUP g carol STREAMS a >
-        !inactive,consumers XINFO CONSUMERS a g
+        !inactive XINFO CONSUMERS a g
         XACK a g 1-1
         XREADGROUP GROUP g alice STREAMS a 0
         XDEL a 1-4
@@ -114,7 +114,7 @@ SCENARIOS = {
         XREADGROUP COUNT 10 GROUP g bob STREAMS a 0
         xreadgroup group g bob count 1 noack block 10 streams a >
         XREADGROUP GROUP g bob COUNT 1 NOACK STREAMS a 0
-        !consumers XINFO GROUPS a
+        XINFO GROUPS a
         XREADGROUP GROUP g alice STREAMS a $
     ''',
     'xreadgroup of several streams': '''
@@ -262,10 +262,10 @@ SCENARIOS = {
         XCLAIM a g bob 0 1-3 LASTID 1-4
         XCLAIM a g carol 0 1-1 1-2 1-3 1-4
         XPENDING a g
-        !forced XPENDING a g - + 10
+        XPENDING a g - + 10
         XDEL a 1-2
         XCLAIM a g bob 0 1-1 1-2
-        !forced XPENDING a g - + 10
+        XPENDING a g - + 10
         XCLAIM a g bob -5 1-1
         XCLAIM a g bob 0 1-1 IDLE -1
         !inactive XINFO CONSUMERS a g

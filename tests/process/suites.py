@@ -9,7 +9,7 @@ ON_PBFT = """
     test_locks test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
-    test_stream_keys test_streams
+    test_stream_keys test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_transactions_random
 """.split()
 

@@ -11,33 +11,19 @@ from test_client_unblock import waits
 from test_drivers import node_modules, run
 
 
-def maps(reply):
-    """A map, or a list of maps, of either protocol as dicts."""
-    if isinstance(reply, list) and (not reply or isinstance(reply[0], (list, dict))):
-        return [as_map(r) for r in reply]
-    return as_map(reply)
-
-
 def without(*fields):
-    """The replies of XINFO without some fields."""
-    def forgive(reply, _):
-        rows = maps(reply)
-        for row in rows if isinstance(rows, list) else [rows]:
-            for field in fields:
-                row.pop(field, None)
-        return rows
+    """The replies of XINFO without the values of some fields, at any depth."""
+    def forgive(reply, ours):
+        if isinstance(reply, dict):
+            return {name: forgive(value, ours) for name, value in reply.items() if name not in fields}
+        if isinstance(reply, list) and reply and reply[0] in ('name', 'length'):
+            return forgive(as_map(reply), ours)
+        return [forgive(item, ours) for item in reply] if isinstance(reply, list) else reply
     return forgive
 
 
 def is_error(reply, _):
     return isinstance(reply, str) and reply.startswith('-')
-
-
-def consumers_read(reply, _):
-    """carol, who only read what was not there, is known to Redis alone."""
-    if 'consumers' in maps(reply)[0]:
-        return [{**row, 'consumers': None} for row in maps(reply)]
-    return [row for row in maps(reply) if row['name'] != 'carol']
 
 
 def unbalanced(reply, _):
@@ -48,30 +34,20 @@ def unbalanced(reply, _):
 KNOWN = {
     'several': ('XREADGROUP of several streams', lambda reply, ours: is_error(reply, ours) != ours),
     'exact': ('`~` trims exactly', lambda reply, ours: reply == (2 if ours else 5)),
-    'minid': ('XADD ... MINID trims beside the addition', None),
-    'lone': ('a stream whose last consumer group goes', lambda reply, ours: reply == (0 if ours else 1)),
-    'full': ('XINFO STREAM FULL is as without FULL', lambda reply, ours: 'first-entry' in as_map(reply) if ours else 'entries' in as_map(reply)),
-    'radix': ('radix tree figures of XINFO', None),
-    'limit': ('XRANGE replies of more than 3 MB', None),
-    'count': ('XREAD and XREADGROUP without COUNT', None),
-    'reads': ('entries-read and lag', without('entries-read', 'lag')),
-    'ids': ('a consumer group made at an id', without('last-delivered-id')),
-    'last': ('behind the highest id there can be', is_error),
-    'words': ('the words of Redis 7.2', unbalanced),
-    'inactive': ('the words of Redis 7.2', without('inactive')),
-    'first': ('of two things that are wrong', is_error),
-    'consumers': ('an XREADGROUP that finds nothing', consumers_read),
-    'forced': ('XCLAIM FORCE counts one delivery', lambda reply, _: [row[:3] + [row[3] if row[0] != '1-4' else 0] for row in reply]),
-    'deleted': ('XSETID ... MAXDELETEDID', without('max-deleted-entry-id')),
-    'help': ('XGROUP HELP and XINFO HELP', lambda reply, _: isinstance(reply, list) and all(isinstance(line, str) for line in reply)),
-    'names': ('names of streams, groups and consumers', lambda reply, ours: is_error(reply, ours) == ours),
-    'cut': ('entries that are too large for one reply of XREADGROUP', None),
-    'cursor': ('XAUTOCLAIM from an id amid pending entries that were trimmed', None),
-    'nil': ('nothing is `$-1`', None),
-    'woken': ('XGROUP SETID lets a waiting XREADGROUP', None),
-    'empty': ('a waiting XREAD is answered with entries', None),
-    'pending': ('a consumer group has at most', None),
-    'partitions': ('a topic with several partitions', None),
+    'radix': ('XINFO always knows', None),
+    'reads': ('XINFO always knows', without('entries-read', 'lag')),
+    'limit': ('Replies are limited', None),
+    'count': ('Replies are limited', None),
+    'cut': ('Replies are limited', None),
+    'words': ('Some replies are those of Redis 7.2', unbalanced),
+    'inactive': ('Some replies are those of Redis 7.2', without('inactive')),
+    'names': ('A consumer group has at most', lambda reply, ours: is_error(reply, ours) == ours),
+    'pending': ('A consumer group has at most', None),
+    'lower': ('XSETID refuses an ID', lambda reply, ours: is_error(reply, ours) == ours),
+    'woken': ('A blocked XREADGROUP gets entries', None),
+    'empty': ('A blocked XREADGROUP gets entries', None),
+    'partitions': ('A topic with several partitions', None),
+    'nested': ('In a transaction or script', None),  # See test_stream_transactions.py.
 }
 
 
@@ -86,7 +62,7 @@ def test_streams_differences_are_documented():
         assert any(row.startswith(begins) for row in rows), f'docs/commands.md has no row that begins with {begins!r} ({name})'
     for row in rows:
         assert any(row.startswith(begins) for begins, _ in KNOWN.values()), f'no test looks at the difference {row!r}'
-    used = {name for script in SCENARIOS.values() for _, known, _ in steps_of(script) for name in known}
+    used = {name for script in SCENARIOS.values() for _, known in steps_of(script) for name in known}
     wanted = {name for name, (_, forgive) in KNOWN.items() if forgive}
     assert used == wanted, f'differences without a step, or steps without a difference: {used ^ wanted}'
 
@@ -99,7 +75,7 @@ def forgiven(reply, known, ours):
 
 def differs(step, theirs, ours):
     """What is wrong with a pair of replies; None: nothing."""
-    line, known, _ = step
+    line, known = step
     if not known:
         return None if theirs == ours else f'{line}\n    Redis:   {theirs}\n    Synaxis: {ours}'
     if theirs == ours:
@@ -111,11 +87,7 @@ def differs(step, theirs, ours):
 def run_scenario(name, script, redis, synaxis):
     wrong = []
     for step in steps_of(script):
-        line, _, again = step
-        theirs, ours = redis.step(line), synaxis.step(line)
-        if again and theirs != ours:
-            wait_for(f'{line} to answer {theirs}', lambda line=line, theirs=theirs: synaxis.step(line) == theirs)
-            ours = theirs
+        theirs, ours = redis.step(step[0]), synaxis.step(step[0])
         why = differs(step, theirs, ours)
         wrong += [f'[{name}] {why}'] if why else []
     return wrong
@@ -159,13 +131,31 @@ def answer(client, *words):
 
 
 def test_streams_nothing_is_nil():
-    """KNOWN nil: drivers read both as nothing."""
+    """RESP2 has one null for a missing array and another for a missing string."""
     def script(client):
         client.cmd('XADD', 's', '1-1', 'f', 'v')
-        client.send(encode('XREAD', 'STREAMS', 's', '1-1') + encode('PING'))
-        wait_for('both replies', lambda: client.buffer.endswith(b'+PONG\r\n') or client._fill(None))
-        return client.buffer[:-len('+PONG\r\n')]
-    assert both(script) == [b'*-1\r\n', b'$-1\r\n']
+        client.cmd('XGROUP', 'CREATE', 's', 'g', '0')
+        client.send(b''.join(encode(*line.split()) for line in (
+            'XREAD STREAMS s 1-1', 'XREAD STREAMS none 0', 'XREAD BLOCK 1 STREAMS s $', 'XRANGE s - + COUNT 0', 'XPENDING s g',
+            'XADD none NOMKSTREAM * f v', 'XREADGROUP GROUP g c STREAMS s >', 'XREADGROUP GROUP g c STREAMS s >',
+            'XREADGROUP GROUP g c STREAMS s s > >', 'XDEL s 1-1', 'XREADGROUP GROUP g c STREAMS s 0', 'MULTI', 'XREAD STREAMS s 0', 'EXEC',
+            'PING')))
+        wait_for('all replies', lambda: client.buffer.endswith(b'+PONG\r\n') or client._fill(None))
+        return client.buffer
+    theirs, ours = both(script)
+    assert theirs.startswith(b'*-1\r\n') and ours == theirs, (theirs, ours)
+
+
+def test_streams_count_a_blocked_client_once():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as reader, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        reader_id = reader.cmd('CLIENT', 'ID')
+        reader.send(encode('XREAD', 'BLOCK', 0, 'STREAMS', 'a', 'b', 'c', 0, 0, 0))
+        wait_for('a request for each stream', lambda: waits(client, reader_id) and blocked(cluster.nodes[0]) == 3)
+        assert 'blocked_clients:1\r' in client.cmd('INFO', 'clients')
+        client.cmd('XADD', 'b', '1-1', 'f', 'v')
+        assert reader.cmd_reply() == [['b', [['1-1', ['f', 'v']]]]]
+        assert 'blocked_clients:0\r' in client.cmd('INFO', 'clients')
 
 
 def test_streams_that_are_large():
@@ -213,7 +203,7 @@ def test_streams_pending_that_is_large():
 
 
 def test_streams_pending_that_are_many():
-    """KNOWN cursor. More than fits into one page, or one frame between nodes; and all but ten of them trimmed away meanwhile."""
+    """More than fits into one page, or one frame between nodes; and all but ten of them trimmed away meanwhile."""
     def script(client):
         for begin in range(1, 75_001, 5000):
             client.send(b''.join(encode('XADD', 's', f'{i}-1', 'f', 'v') for i in range(begin, begin + 5000)))
@@ -223,12 +213,12 @@ def test_streams_pending_that_are_many():
         while client.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', '10000', 'STREAMS', 's', '>'):
             pass
         return [[row[:2] if isinstance(row, list) else row for row in client.cmd(*line.split())] for line in (
-            'XPENDING s g', 'XPENDING s g 74990 + 3', 'XREADGROUP GROUP g c COUNT 2 STREAMS s 70000-1', 'XAUTOCLAIM s g e 0 74000 COUNT 2 JUSTID')
+            'XPENDING s g', 'XPENDING s g 74990 + 3', 'XPENDING s g 2 74000 100000',
+            'XREADGROUP GROUP g c COUNT 2 STREAMS s 70000-1', 'XAUTOCLAIM s g e 0 74000 COUNT 2 JUSTID')
         ] + [client.cmd(*line.split()) for line in (
             'XDEL s 74999-1', 'XCLAIM s g d 0 74999-1 74998-1 5-1 JUSTID', 'XTRIM s MAXLEN 10', 'XAUTOCLAIM s g e 0 0 COUNT 3',
             'XAUTOCLAIM s g e 0 4-1 COUNT 3', 'XAUTOCLAIM s g e 0 74993 COUNT 2', 'XCLAIM s g d 0 100-1', 'XAUTOCLAIM s g e 0 74980 COUNT 1')]
     theirs, ours = both(script)
-    assert (theirs.pop()[2], ours.pop()[1]) == (['74980-1'], [['74990-1', ['f', 'v']]]), 'KNOWN cursor'
     for their, our in zip(theirs, ours):
         assert our == their, f'Redis {their}, Synaxis {our}'
 

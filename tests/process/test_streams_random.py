@@ -12,8 +12,9 @@ import random
 import select
 
 from harness import SLOW, Cluster, needs_raft, wait_for, wait_raised
-from resp import RespError, as_map, encode
+from resp import encode
 from streams_compare import Redis, Replies
+from test_streams import unbalanced, without
 
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
 SEEDS, COMMANDS = (30, 3000) if os.environ.get('SYN_FULL') else (2, 1500)
@@ -21,7 +22,8 @@ CLIENTS = 7
 TEMPLATES = """XADD key next pairs|XADD key next pairs|XADD key next pairs|XADD key next pairs|XADD key next pairs|XADD key * pairs|XADD key id pairs
 XADD key NOMKSTREAM next pairs|XADD key MAXLEN few next pairs|XADD key MAXLEN = few next pairs|XLEN key|XRANGE key from to
 XRANGE key from to COUNT few|XREVRANGE key to from|XREVRANGE key to from COUNT few|XDEL key ids|XDEL key ids|XTRIM key MAXLEN few
-XTRIM key MINID id|XSETID key next|XREAD STREAMS key id|XREAD COUNT few STREAMS key key id id|XREAD BLOCK 0 STREAMS there end
+XTRIM key MINID id|XADD key MINID id next pairs|XSETID key next|XSETID key next MAXDELETEDID 1
+XREAD STREAMS key id|XREAD COUNT few STREAMS key key id id|XREAD BLOCK 0 STREAMS there end
 XREAD BLOCK 0 COUNT 1 STREAMS there there end end|XREAD BLOCK 2 STREAMS there end|XGROUP CREATE key group start MKSTREAM
 XGROUP CREATE key group start MKSTREAM|XGROUP CREATE key group start|XGROUP SETID key group start|XGROUP DESTROY key group
 XGROUP CREATECONSUMER key group consumer|XGROUP DELCONSUMER key group consumer|XREADGROUP GROUP group consumer STREAMS key >
@@ -31,11 +33,12 @@ XREADGROUP GROUP group consumer BLOCK 0 STREAMS key >|XREADGROUP GROUP group con
 XREADGROUP GROUP group consumer BLOCK 2 STREAMS key >|XREADGROUP GROUP group consumer BLOCK 0 NOACK STREAMS key >|XACK key group ids
 XACK key group ids|XPENDING key group|XPENDING key group from to few|XPENDING key group from to few consumer
 XPENDING key group IDLE 0 from to few|XCLAIM key group consumer 0 ids|XCLAIM key group consumer 0 ids JUSTID
-XCLAIM key group consumer 0 ids FORCE RETRYCOUNT few|XCLAIM key group consumer 0 ids RETRYCOUNT few
-XCLAIM key group consumer 100000000 ids|XAUTOCLAIM key group consumer 0 0-0|XAUTOCLAIM key group consumer 0 0-0 COUNT few
-XAUTOCLAIM key group consumer 0 0-0 JUSTID|XINFO STREAM key|XINFO GROUPS key|XINFO CONSUMERS key group|DEL key""".replace('\n', '|').split('|')
-DIFFER = {'XINFO STREAM': ('radix-tree-keys', 'radix-tree-nodes'), 'XINFO GROUPS': ('consumers', 'last-delivered-id', 'entries-read', 'lag'),
-          'XINFO CONSUMERS': ('inactive',)}
+XCLAIM key group consumer 0 ids FORCE RETRYCOUNT few|XCLAIM key group consumer 0 ids FORCE LASTID id
+XCLAIM key group consumer 0 ids RETRYCOUNT few
+XCLAIM key group consumer 100000000 ids|XAUTOCLAIM key group consumer 0 0-0|XAUTOCLAIM key group consumer 0 from COUNT few
+XAUTOCLAIM key group consumer 0 0-0 JUSTID|XINFO STREAM key
+XINFO STREAM key FULL COUNT few|XINFO GROUPS key|XINFO CONSUMERS key group|DEL key""".replace('\n', '|').split('|')
+DIFFER = without('radix-tree-keys', 'radix-tree-nodes', 'entries-read', 'lag', 'inactive')
 
 
 # Redis 7.0 ends a blocked XREADGROUP with these errors. Redis 7.2 and Synaxis run the command again instead.
@@ -69,7 +72,7 @@ class Words:
         return self.pick('$', '$', self.id())
 
     def start(self):
-        return self.pick('$', '0', '0')
+        return self.pick('$', '0', '0', self.id())
 
     def to(self):
         return self.pick('+', '+', self.id(), '(' + self.id())
@@ -87,7 +90,7 @@ class Words:
         return self.pick('x', 'y', 'z')
 
     def spoilt(self, words):
-        """Drops, repeats or replaces one argument. The two servers may then report different errors."""
+        """Drops, repeats or replaces one argument."""
         self.wrong = True
         at = self.random.randrange(1, len(words))
         return words[:at] + self.pick([], [words[at]] * 2, ['x'], ['-1'], ['99999999999999999999']) + words[at + 1:]
@@ -118,20 +121,12 @@ class Server(Replies):
         return bool(client.buffer or select.select([client.sock], [], [], 0)[0])
 
 
-def common(line, reply, wrong):
-    """Reduces a reply to the parts that must match on both servers. `wrong` means that the command may be malformed."""
+def common(line, reply):
+    """Reduces a reply to the parts that must match on both servers."""
     words = line.split()
     if reply in ENDED:
         return f"-NOGROUP No such key '{streams_of(line)[0]}' or consumer group '{words[2]}' in XREADGROUP with GROUP option"
-    if isinstance(reply, str) and reply.startswith('-'):
-        return '-' if wrong else reply
-    if wrong and words[0] == 'XACK' and reply == 0:  # Redis does not validate the IDs if the group is missing.
-        return '-'
-    if words[0] == 'XINFO':
-        rows = [as_map(row) for row in reply] if words[1] != 'STREAM' else [as_map(reply)]
-        rows = [{k: v for k, v in row.items() if k not in DIFFER[' '.join(words[:2])]} for row in rows]
-        return [row for row in rows if words[1] != 'CONSUMERS' or row['pending']]
-    return 0 if words[:2] == ['XGROUP', 'CREATECONSUMER'] else reply
+    return unbalanced(reply, None) if isinstance(reply, str) else DIFFER(reply, None)
 
 
 def streams_of(line):
@@ -151,7 +146,7 @@ class Compared:
 
     def same(self, line, theirs, ours, who=''):
         self.told.append(f'{who}{line} -> {theirs}')
-        assert common(line, theirs, self.words.wrong) == common(line, ours, self.words.wrong), (
+        assert common(line, theirs) == common(line, ours), (
             f'seed {self.seed}: {line}\n  Redis:   {theirs}\n  Synaxis: {ours}\n  waiting: {self.waits}\n  before:\n  ' + '\n  '.join(self.told[-41:-1]))
 
     def waiting(self):
@@ -184,19 +179,6 @@ class Compared:
         assert not early, f'seed {self.seed}: Synaxis answered {early} after {self.told[-3:]}'
         if woken or waits_now:
             self.both_wait()
-
-    def delete(self, key):
-        """Deletes a stream: with DEL on Redis, and with QUEUE.DELETE on the cluster, where a stream is a topic."""
-        there = self.control.cmd('DEL', key)
-        try:
-            ours = self.ours.client('0').cmd('QUEUE.DELETE', key) == 'OK'
-        except RespError as error:
-            assert error.word == 'NOTOPIC', error.text
-            ours = False
-        self.same(f'DEL {key}', there, int(ours))
-        if any(key in streams_of(line) for line in self.waits.values() if line.startswith('XREAD ')):
-            # The blocked XREAD has recreated the topic on the cluster, so create the stream on both servers.
-            self.one(f'XADD {key} 1-1 f v', '0')
 
     def one(self, line, name):
         waits = ' BLOCK 0 ' in line
@@ -233,10 +215,7 @@ class Compared:
         free = [str(i) for i in range(1, CLIENTS) if str(i) not in self.waits]
         if len(free) == 1:  # Keep one client unblocked, to send commands.
             line = line.replace('BLOCK 0 ', '')
-        if line.startswith('DEL '):
-            self.delete(line[4:])
-        else:
-            self.one(line, self.words.pick(*free))
+        self.one(line, self.words.pick(*free))
         if self.waits:
             self.woken(' BLOCK 0 ' in line)
 
@@ -244,12 +223,9 @@ class Compared:
         return self
 
     def __exit__(self, *_):
-        self.control.cmd('FLUSHALL')
         for server in (self.theirs, self.ours):
+            server.client('100').cmd('FLUSHALL')
             server.__exit__()
-        with self.nodes[0].client() as client:
-            for row in map(as_map, client.cmd('QUEUE.LIST')):
-                client.cmd('QUEUE.DELETE', row['topic'])
 
 
 def test_streams_random_commands():

@@ -55,7 +55,7 @@ static void group_op(enum group_action action, const char *group, const char *co
 static void seek(enum seek_to to, uint64_t offset)
 {
     world_begin(&w, QUEUE_OP_SEEK);
-    queue_put_seek(&w.op, &(struct queue_seek){WORLD_TOPIC, 0, SLICE_LIT("g"), to, offset});
+    queue_put_seek(&w.op, &(struct queue_seek){WORLD_TOPIC, 0, SLICE_LIT("g"), .to = to, .offset = offset});
     world_apply(&w);
 }
 
@@ -515,11 +515,11 @@ static void stream_ids_rise(void **state)
     assert_int_equal(queue_sm_find_id(w.sm, WORLD_TOPIC, 0, (struct stream_id){1000 + 200 * 1000000, 5}), 203);
     assert_int_equal(queue_sm_find_id(w.sm, WORLD_TOPIC, 0, (struct stream_id){UINT64_MAX, 5}), 303);
     world_begin(&w, QUEUE_OP_SET_ID);
-    queue_put_set_id(&w.op, &(struct queue_set_id){WORLD_TOPIC, 0, {7, 7}, UINT64_MAX});
+    queue_put_set_id(&w.op, &(struct queue_set_id){WORLD_TOPIC, 0, {7, 7}, .added = UINT64_MAX});
     world_apply(&w);
     assert_int_equal(w.code, QUEUE_BAD_ID);
     world_begin(&w, QUEUE_OP_SET_ID);
-    queue_put_set_id(&w.op, &(struct queue_set_id){WORLD_TOPIC, 0, {UINT64_MAX, UINT64_MAX}, 1000});
+    queue_put_set_id(&w.op, &(struct queue_set_id){WORLD_TOPIC, 0, {UINT64_MAX, UINT64_MAX}, .added = 1000});
     world_apply(&w);
     assert_int_equal(w.code, QUEUE_DONE);
     assert_int_equal(world_part(&w, 0).entries_added, 1000);

@@ -4,6 +4,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/line_command.h"
+#include "nodes/keyspace/stream_fetch.h"
 #include "nodes/keyspace/scripting.h"
 #include "utils/alloc.h"
 
@@ -24,6 +25,7 @@ struct client_queue {
     conn_id_t conn;       /* 0 if the client has gone */
     struct list waiting;  /* the units that have not been sent */
     struct list returned; /* the units that were sent and not executed, which go before `waiting` */
+    struct list fetching; /* the units in flight whose replies stream_fetch.c is completing */
     uint32_t in_flight;
     uint64_t wave;        /* the pacer's number for the requests in flight */
     uint64_t progress_ms; /* when the queue was last empty or had a unit answered */
@@ -111,6 +113,7 @@ static struct client_queue *queue_of(struct node *n, conn_id_t id)
     list_init(&q->ready);
     list_init(&q->waiting);
     list_init(&q->returned);
+    list_init(&q->fetching);
     list_push_back(&engine_node(n)->queues, &q->link);
     if (c != NULL) {
         q->conn = id;
@@ -347,6 +350,13 @@ static void find_scripts(struct pending_unit *u, slice_t shas)
     scripts_search(q->n, u->route.group, shas, q);
 }
 
+void client_queue_finish(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index)
+{
+    list_remove(&u->link);
+    deliver_result(n, u, result, index);
+    finish_unit(u);
+}
+
 /* Handles the result of one unit. `grant` says whether the leader has made this node the owner of a UNIT_LINE's key. */
 static void complete_unit(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index,
                           const struct line_grant *grant)
@@ -354,6 +364,12 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
     struct client_queue *q = u->queue;
     struct unit unit = unit_of(u);
     bool executed = result->status < UNIT_DEFERRED;
+    if (result->status == UNIT_NEEDS_ENTRIES && !(unit.flags & (UNIT_LINE | UNIT_TRANSACTION))) {
+        struct incomplete_unit of = {u, u->route.group, index, unit.flags & UNIT_RESP3 ? 3 : 2, u->route.reads_only};
+        list_push_back(&q->fetching, &u->link);
+        stream_fetch_begin(n, &of, result);
+        return;
+    }
     if (unit.flags & UNIT_LINE && result->before != result->version) {
         line_write_notify(n, &unit, u->route.cookie);
     }
@@ -578,6 +594,7 @@ void client_queues_close(struct node *n)
         struct client_queue *q = CONTAINER_OF(it, struct client_queue, link);
         free_units(&q->waiting);
         free_units(&q->returned);
+        free_units(&q->fetching);
         free(q);
     }
     buf_fini(&e->keys);

@@ -12,6 +12,7 @@ struct client_queue;
 struct command;
 struct conn;
 struct open_batch;
+struct pending_unit;
 struct transaction;
 
 /* The reads of a batch need no log entry. Scripts that wait for their group's budget must not delay other clients. */
@@ -73,6 +74,9 @@ void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, c
 /* Resumes a queue whose first unit lacked scripts (scripts_search). `texts` are the ones that were found, each with a
  * length prefix. */
 void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown);
+
+/* Delivers the completed result of a unit that had the status UNIT_NEEDS_ENTRIES, and frees the unit. */
+void client_queue_finish(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index);
 
 /* Returns true if the connection has units that are not answered yet. */
 bool client_queue_is_busy(const struct conn *c);

@@ -13,4 +13,10 @@ extern const struct command_table scan_rows, flush_rows, reset_fence_rows;
     &set_rows, &strings_rows, &keys_rows, &expire_rows, &bitmaps_rows, &object_rows, &scan_rows, &flush_rows,          \
         &reset_fence_rows
 
+extern const struct command_table stream_write_rows, stream_read_rows, stream_groups_rows, stream_claim_rows,
+    stream_info_rows;
+
+#define STREAM_COMMAND_TABLES                                                                                          \
+    &stream_write_rows, &stream_read_rows, &stream_groups_rows, &stream_claim_rows, &stream_info_rows
+
 #endif

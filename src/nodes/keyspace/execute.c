@@ -288,7 +288,7 @@ static enum unit_status run_single(struct execution *x, struct buf *out)
         out->len = start;
         resp_error(out, "LIMIT", "the reply would have more than 3 MiB: read less at a time");
     }
-    return UNIT_DONE;
+    return u->needs_entries ? UNIT_NEEDS_ENTRIES : UNIT_DONE;
 }
 
 static void finish_services(struct execution *x)
@@ -390,7 +390,8 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
             status = run_unit(x, b, UNIT_DEFERRED, results);
             batch_full = true;
         }
-        client_waits = status >= UNIT_DEFERRED;
+        /* The client's later writes could delete the entries that its node has yet to fetch. */
+        client_waits = status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && x->entry != NULL);
         has_lines |= (u.flags & UNIT_LINE) != 0;
         *work += x->current.work_left < UNIT_WORK ? (uint64_t)(UNIT_WORK - x->current.work_left) : 0;
     }

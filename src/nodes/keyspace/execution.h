@@ -29,12 +29,13 @@ struct unit_state {
     bool changed; /* the unit has had an effect */
     /* True while the undo log can take back all of the unit's effects, which then are changes to small strings. */
     bool reversible;
-    bool overwrites;   /* see key_overwritten() */
-    bool needs_store;  /* the command used something that a cached copy does not have */
-    bool large_stored; /* the command's large argument became the value of a key */
-    uint64_t version;  /* the version that the last opened key had */
-    uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
-    uint32_t calls;    /* the number of commands that the unit's scripts have called */
+    bool overwrites;    /* see key_overwritten() */
+    bool needs_store;   /* the command used something that a cached copy does not have */
+    bool needs_entries; /* see UNIT_NEEDS_ENTRIES */
+    bool large_stored;  /* the command's large argument became the value of a key */
+    uint64_t version;   /* the version that the last opened key had */
+    uint32_t services;  /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
+    uint32_t calls;     /* the number of commands that the unit's scripts have called */
     struct script_caller caller;
 };
 

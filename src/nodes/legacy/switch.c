@@ -4,13 +4,15 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine_door.h"
+#include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 
 #include <string.h>
 
 static const struct command_table *const TABLES[] = {
     &legacy_set_rows,     &legacy_keys_rows,       &cmd_cache_expiretime_rows, &cmd_cache_look_rows,
-    &cmd_cache_keys_rows, &cmd_cache_flushdb_rows, &cmd_cache_fence_rows,      &cmd_script_rows};
+    &cmd_cache_keys_rows, &cmd_cache_flushdb_rows, &cmd_cache_fence_rows,      &cmd_script_rows,
+    &cmd_stream_rows,     &cmd_stream_group_rows,  &cmd_stream_claim_rows,     &cmd_stream_info_rows};
 
 static bool has_service(const struct node *n, uint8_t id)
 {

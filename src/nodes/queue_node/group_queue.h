@@ -146,6 +146,8 @@ void claims_free(struct group_queue *q);
 void queue_claims_drop(struct node_group *g, node_id_t from); /* from 0: all */
 
 /* queue_node/message_replies.c: answers with messages in them */
+enum { FILL_BYTES_MAX = 2 * 1024 * 1024 }; /* a reply takes no further message beyond this size */
+enum { MESSAGE_GONE = 255 };                /* the flags of a message that is deleted, and has no body */
 /* As queue_log_get, but it also finds the messages of small streams. */
 enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m); /* u64 offset, id, u8 flags, body */

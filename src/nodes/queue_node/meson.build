@@ -16,8 +16,10 @@ queue_lib = static_library('queue',
   include_directories : src_inc)
 queue_dep = declare_dependency(link_with : [queue_lib, queue_log_lib], include_directories : src_inc, dependencies : [dedup_dep, communication_dep, utils_dep])
 service_files += files('claims.c', 'message_replies.c', 'group_log.c', 'group_queue.c', 'queue_inspect.c', 'queries.c', 'queue_reply_format.c', 'queue_state_transfer.c', 'queue_machine.c', 'queue_service.c', 'queue_reseed.c', 'queue_txn_ops.c',
-        'doors/cmd_queue.c', 'doors/cmd_queue_fence.c', 'doors/cmd_queue_query.c', 'doors/cmd_queue_settle.c', 'doors/cmd_stream.c', 'doors/cmd_stream_claim.c',
-        'doors/cmd_stream_group.c', 'doors/cmd_stream_info.c', 'doors/cmd_stream_read.c', 'doors/cmd_stream_multi_read.c', 'doors/http_queue.c', 'doors/http_queue_view.c',
+        'doors/cmd_queue.c', 'doors/cmd_queue_fence.c', 'doors/cmd_queue_query.c', 'doors/cmd_queue_settle.c',
+        'doors/cmd_stream_read.c', 'doors/cmd_stream_multi_read.c', 'doors/http_queue.c', 'doors/http_queue_view.c',
         'doors/queue_deferred_call.c', 'doors/queue_console.c', 'doors/queue_consume.c', 'doors/queue_consume_claims.c', 'doors/queue_api.c', 'doors/queue_metrics.c', 'doors/queue_prefetch.c', 'doors/queue_topic_metrics.c',
-        'doors/local_members.c', 'doors/queue_multi.c', 'doors/queue_publish.c', 'doors/queue_topics.c', 'doors/queue_view.c', 'doors/stream_ids.c', 'doors/stream_keys.c', 'doors/streams_clear.c')
+        'doors/local_members.c', 'doors/queue_multi.c', 'doors/queue_publish.c', 'doors/queue_topics.c', 'doors/queue_view.c', 'doors/stream_keys.c', 'doors/streams_clear.c')
 service_files += files('doors/queue_settle_by_id.c')
+service_files += files('../legacy/streams/cmd_stream.c', '../legacy/streams/cmd_stream_claim.c', '../legacy/streams/cmd_stream_group.c',
+        '../legacy/streams/cmd_stream_info.c', '../legacy/streams/stream_ids.c')

@@ -17,10 +17,7 @@
 
 #include <stdlib.h>
 
-enum { FILL_BYTES_MAX = 2 * 1024 * 1024, TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
-
-/* A message that is gone for good, in a stream or among the dead: no body. */
-enum { MESSAGE_GONE = 255 };
+enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
 
 struct message_reply {
     struct list link;

@@ -119,7 +119,7 @@ static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, sl
             buf_clear(&x->error);
             buf_append_slice(&x->error, reply);
         }
-    } else if (reply.len > 0 && (reply.ptr[0] == '*' || reply.ptr[0] == '%')) {
+    } else if (reply.len > 0 && ((reply.ptr[0] == '*' && reply.ptr[1] != '-') || reply.ptr[0] == '%')) {
         buf_append_slice(&x->replies[i], reply);
         x->found++;
     }
@@ -163,7 +163,7 @@ static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
     } else if (x->unblocked) {
         buf_append_slice(reply, UNBLOCKED_REPLY);
     } else {
-        resp_null(reply);
+        put_null_array(reply, conn != NULL ? conn->proto : 3);
     }
 }
 

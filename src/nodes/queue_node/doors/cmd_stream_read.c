@@ -2,87 +2,94 @@
  *
  * XREAD with BLOCK first puts ids in the place of $, then looks at all keys, then has the leader of each key's group keep the question until there is
  * something; it is asked anew before a request's time is over. Nothing is made for who reads: of a name that no stream has, the group where one would be
- * keeps the question until one is. XREADGROUP with > is a claim like QUEUE.CONSUME's; with an id it is the consumer's own pending messages. */
+ * keeps the question until one is. XREADGROUP with > is a claim like QUEUE.CONSUME's; with an id, and in transactions, the engine executes it
+ * (keyspace/stream_read.c). */
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/engine.h"
+#include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include <stdlib.h>
 
-enum { STEP_LOOK = 0, STEP_WAIT = 1, STEP_SHIFT = 16, XREAD_KEYS_MAX = 64, XREAD_COUNT = 1000, FILLED_BYTES = 2 * 1024 * 1024 };
+enum { STEP_LOOK = 0, STEP_WAIT = 1, STEP_SHIFT = 16, XREAD_KEYS_MAX = 64 };
 _Static_assert(XREAD_KEYS_MAX <= 64, "kept_call.absent has a bit for each");
 
 /* topic NULL: nothing had the name, which is this word, when the directory was asked. */
 struct xread_key { struct topic_ref *topic; uint64_t topic_id; struct stream_id after; uint32_t word; };
 
-static bool read_block(struct call *c, slice_t s, struct read_options *o)
+bool stream_in_turn(struct call *c, enum stream_kind kind)
 {
-    int64_t ms;
-    if (!arg_stream_int(c, s, "timeout is not an integer or out of range", &ms)) {
+    if (c->transaction != NULL) {
+        return true; /* it stands alone */
+    }
+    struct conn *conn = c->conn;
+    if (c->deferred != NULL || conn->kind != DOOR_RESP) {
+        return true;
+    }
+    if (queue_conn(conn)->stream_end > conn->first_slot && (kind == STREAM_ONE || kind != queue_conn(conn)->stream_kind)) {
+        c->again = conn->alone = true;
         return false;
     }
-    if (ms < 0) {
-        call_error(c, "ERR", "timeout is negative");
-        return false;
-    }
-    o->block = true;
-    o->block_ms = ms < LIMIT_TTL_MS ? (uint64_t)ms : LIMIT_TTL_MS;
+    queue_conn(conn)->stream_kind = (uint8_t)kind;
+    queue_conn(conn)->stream_end = c->slot + 1;
     return true;
 }
 
-/* One option at *i; false: an error was told, or (no error) there is none that is known. */
-static bool read_option(struct call *c, uint32_t *i, bool group, struct read_options *o)
+struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want)
 {
-    slice_t word = c->argv[*i];
-    bool value = *i + 1 < c->argc, names = slice_ieq(word, "GROUP") && *i + 2 < c->argc;
-    if (slice_ieq(word, "COUNT") && value) {
-        int64_t v;
-        if (!arg_stream_int(c, c->argv[*i + 1], NULL, &v)) {
-            return false;
-        }
-        o->count = v <= 0 || v > LIMIT_CLAIM_MESSAGES ? LIMIT_CLAIM_MESSAGES : (uint32_t)v;
-        *i += 2;
-    } else if (slice_ieq(word, "BLOCK") && value) {
-        if (!read_block(c, c->argv[*i + 1], o)) {
-            return false;
-        }
-        *i += 2;
-    } else if (!group && (names || slice_ieq(word, "NOACK"))) {
-        call_error(c, "ERR", "The %s option is only supported by XREADGROUP. You called XREAD instead.", names ? "GROUP" : "NOACK");
-        return false;
-    } else if (slice_ieq(word, "NOACK")) {
-        o->no_ack = true;
-        *i += 1;
-    } else if (names) {
-        o->group = c->argv[*i + 1];
-        o->consumer = c->argv[*i + 2];
-        *i += 3;
-    } else {
-        call_error(c, "ERR", "syntax error");
-        return false;
+    struct topic_ref *t = call_topic(c, key, want);
+    if (t != NULL && t->config.partitions != 1) {
+        call_error(c, "WRONGTYPE", "Operation against a key holding the wrong kind of value: topic '%.*s' has %u partitions; Streams commands "
+                   "take one (QUEUE.* takes any)", (int)(t->name_len < 64 ? t->name_len : 64), t->name, t->config.partitions);
+        return NULL;
     }
-    return true;
+    return t;
 }
 
-static bool read_options(struct call *c, bool group, struct read_options *o)
+bool info_row(slice_t reply, uint64_t *start, uint64_t *end, uint64_t *deleted, struct stream_id *last)
 {
-    *o = (struct read_options){.count = XREAD_COUNT};
-    for (uint32_t i = 1; o->keys_at == 0 && i < c->argc;) {
-        if (slice_ieq(c->argv[i], "STREAMS") && i + 1 < c->argc) {
-            o->keys_at = i + 1;
-        } else if (!read_option(c, &i, group, o)) {
-            return false;
-        }
+    struct reader r = reader_of(reply);
+    reader_u8(&r);
+    if (reader_u32(&r) == 0) {
+        return false;
     }
-    uint32_t rest = o->keys_at > 0 ? c->argc - o->keys_at : 0;
-    if (rest % 2 != 0) {
-        call_error(c, "ERR", "Unbalanced '%s' list of streams: for each stream key an ID or '%c' must be specified.",
-                   group ? "xreadgroup" : "xread", group ? '>' : '$');
-    } else if (rest == 0) {
-        call_error(c, "ERR", "syntax error");
+    reader_u32(&r);
+    *start = reader_u64(&r);
+    *end = reader_u64(&r);
+    *deleted = reader_u64(&r);
+    for (int i = 0; i < 6; i++) {
+        reader_u64(&r); /* bytes, delayed, published, expired, first id */
     }
-    o->n_keys = rest / 2;
-    return rest != 0 && rest % 2 == 0;
+    last->ms = reader_u64(&r);
+    last->seq = reader_u64(&r);
+    return r.ok;
+}
+
+static bool stream_last_id(slice_t reply, struct stream_id *last)
+{
+    uint64_t start, end, deleted;
+    return info_row(reply, &start, &end, &deleted, last);
+}
+
+/* The parsers that the handlers share with the command functions use only these fields. */
+static struct command_context context_of(const struct call *c)
+{
+    return (struct command_context){.cmd = c->cmd, .argv = c->argv, .argc = c->argc, .reply = c->reply};
+}
+
+/* Leaves the reply to the command function if it can open all streams. As Redis does, it reports a missing group or a
+ * wrong type before an invalid ID. */
+static void refuse_id(struct call *c, const struct read_options *o)
+{
+    bool one_group = c->n->doors->use_engine;
+    for (uint32_t i = 1; i < o->n_keys; i++) {
+        one_group = one_group && queue_group_of(c->n, c->argv[o->keys_at + i]) == queue_group_of(c->n, c->argv[o->keys_at]);
+    }
+    if (one_group) {
+        buf_clear(c->reply);
+        engine_handle(c);
+    }
 }
 
 static struct xread_key *keys_of(struct multi *m)
@@ -128,7 +135,7 @@ static void end_xread(struct multi *m, struct buf *reply)
 {
     const struct conn *c = conn_find(m->n, m->g.conn);
     if (m->rows == 0) {
-        resp_null(reply);
+        put_null_array(reply, c != NULL ? c->proto : 3);
         return;
     }
     put_streams_head(reply, c != NULL ? c->proto : 3, m->rows);
@@ -221,7 +228,7 @@ static void take_xread(struct multi *m, uint32_t part, slice_t reply)
 
 /* $ in the place of an id: behind what the stream has now. First the row of a topic that this node does not know, then its last id; what is not there
  * begins at 0-0. `name`: an end for each. */
-struct stream_end { struct topic_ref *topic; uint64_t topic_id; uint32_t word; bool row_is_new; char id[44]; };
+struct stream_end { struct topic_ref *topic; uint64_t topic_id; uint32_t word; bool row_is_new, no_key; char id[44]; };
 
 static struct stream_end *end_of(struct multi *m, uint32_t i)
 {
@@ -233,16 +240,26 @@ static void ask_end(struct multi *m, uint32_t i)
     struct stream_end *e = end_of(m, i);
     struct queue_query q = {.kind = QQ_TOPIC, .name = topic_name(e->topic)};
     e->topic_id = e->topic->state == TOPIC_KNOWN ? e->topic->id : 0;
+    uint32_t group = topics_group(m->n);
     if (e->topic_id != 0) {
         q = (struct queue_query){.kind = QQ_INFO, .topic = e->topic_id};
+        group = e->topic->groups[0];
+    } else if (!e->no_key) { /* The key's own group is asked before the directory. */
+        q.kind = QQ_STREAM;
+        group = queue_group_of(m->n, q.name);
     }
-    request_submit(m->n, multi_query(m, e->topic_id != 0 ? e->topic->groups[0] : topics_group(m->n), i, &q));
+    request_submit(m->n, multi_query(m, group, i, &q));
 }
 
 static void take_end(struct multi *m, uint32_t i, slice_t reply)
 {
     struct stream_end *e = end_of(m, i);
     struct stream_id last = {0, 0};
+    if (e->topic_id == 0 && !e->no_key && reply.ptr[0] == TOPIC_UNKNOWN) {
+        e->no_key = true;
+        ask_end(m, i);
+        return;
+    }
     if (e->topic_id == 0) {
         e->row_is_new = true;
         if (topic_take_row(m->n, e->topic, reply) && e->topic->state == TOPIC_KNOWN) {
@@ -266,7 +283,7 @@ static void read_from_ends(struct call *c, const struct read_options *o)
     for (uint32_t i = 0; i < o->n_keys; i++) {
         uint32_t word = o->keys_at + o->n_keys + i;
         if (slice_eq(c->argv[word], SLICE_LIT("$"))) {
-            struct stream_end e = {.topic = topic_named(c->n, c->argv[o->keys_at + i]), .word = word};
+            struct stream_end e = {.topic = topic_named(c->n, c->argv[o->keys_at + i]), .word = word, .no_key = !c->n->doors->use_engine};
             multi_hold(m, e.topic);
             buf_append(&m->name, &e, sizeof e);
             n++;
@@ -283,14 +300,13 @@ static bool xread_ids(struct call *c, const struct read_options *o, struct xread
 {
     *ends = false;
     for (uint32_t i = 0; i < o->n_keys; i++) {
-        slice_t id = c->argv[o->keys_at + o->n_keys + i];
-        bool end = slice_eq(id, SLICE_LIT("$"));
-        if (slice_eq(id, SLICE_LIT(">"))) {
-            call_error(c, "ERR", "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
+        struct command_context args = context_of(c);
+        bool end;
+        if (!stream_read_id(&args, o, i, &keys[i].after, &end)) {
+            refuse_id(c, o);
             return false;
         }
-        keys[i].after = (struct stream_id){UINT64_MAX, UINT64_MAX};
-        if ((!end && !arg_stream_id(c, id, 0, &keys[i].after)) || !arg_name(c, c->argv[o->keys_at + i], "the topic", LIMIT_KEY_BYTES)) {
+        if (!arg_name(c, c->argv[o->keys_at + i], "the topic", LIMIT_KEY_BYTES)) {
             return false;
         }
         *ends |= end;
@@ -313,8 +329,12 @@ static bool xread_topic(struct call *c, uint32_t word, uint32_t i, bool waits, s
     return *t != NULL || c->missing;
 }
 
-static void handle_xread(struct call *c)
+void handle_xread(struct call *c)
 {
+    if (c->transaction != NULL) {
+        engine_handle(c);
+        return;
+    }
     if (!stream_in_turn(c, STREAM_READS)) {
         return;
     }
@@ -322,7 +342,8 @@ static void handle_xread(struct call *c)
     struct xread_key keys[XREAD_KEYS_MAX];
     bool ends;
     uint32_t n = 0;
-    if (!read_options(c, false, &o)) {
+    struct command_context args = context_of(c);
+    if (!stream_read_options(&args, false, &o)) {
         return;
     }
     if (o.n_keys > XREAD_KEYS_MAX) {
@@ -346,7 +367,7 @@ static void handle_xread(struct call *c)
         }
     }
     if (n == 0) {
-        resp_null(c->reply);
+        put_null_array(c->reply, c->conn->proto);
         return;
     }
     struct multi *m = multi_new(c, NULL, take_xread, end_xread);
@@ -368,146 +389,29 @@ static void handle_xread(struct call *c)
     multi_begin(m);
 }
 
-/* XREADGROUP with an id: what the consumer has pending behind it. Step 0: a page of rows, until there are enough, 1: the messages, 2: what was
- * read is counted. `side`: the names; `name`: offset and id of each row. */
-static void history_messages(struct multi *m, struct reader *r, uint32_t n, struct buf *shown)
+void handle_xreadgroup(struct call *c)
 {
-    struct queue_message msg;
-    size_t all = reader_left(r);
-    for (uint32_t i = 0; i < n && reply_get_message(r, &msg); i++) {
-        if (msg.flags == 255 && all - reader_left(r) >= FILLED_BYTES) {
-            return; /* not deleted, but beyond what one answer holds: the reader goes on behind its last id */
-        }
-        if (msg.flags == 255) {
-            const uint8_t *row = m->name.ptr + (size_t)i * 24;
-            msg.id = (struct stream_id){le64_get(row + 8), le64_get(row + 16)};
-        } else {
-            buf_put_u64(shown, msg.offset);
-        }
-        put_stream_entry(&m->out, &msg);
-        m->rows++;
-    }
-}
-
-static void ask_history_messages(struct multi *m)
-{
-    struct buf offsets = {0};
-    for (size_t at = 0; at < m->name.len; at += 24) {
-        buf_put_u64(&offsets, le64_get(m->name.ptr + at));
-    }
-    struct queue_query q = {.kind = QQ_FETCH, .topic = m->topic->id, .count = (uint32_t)(offsets.len / 8), .ids = buf_slice(&offsets)};
-    request_submit(m->n, multi_query(m, m->topic->groups[0], 1, &q));
-    buf_fini(&offsets);
-}
-
-/* Each counts one delivery more, as in Redis; they are shown even when that cannot be written now. */
-static void count_again(struct multi *m, slice_t group, slice_t consumer, slice_t offsets)
-{
-    if (offsets.len == 0 || !m->topic->config.stream || m->n->cluster_version < FEATURE_REDELIVERY) {
+    if (c->transaction != NULL) {
+        engine_handle(c);
         return;
     }
-    m->keep_errors = true;
-    struct request *r = multi_op(m, m->topic->groups[0], QUEUE_OP_AGAIN, 2);
-    queue_put_again(&r->payload, &(struct queue_again){.topic = m->topic->id, .group = group, .consumer = consumer,
-                                                       .n = (uint32_t)(offsets.len / 8), .offsets = offsets});
-    request_submit(m->n, r);
-}
-
-static void take_history(struct multi *m, uint32_t step, slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    uint8_t code = reader_u8(&r);
-    uint32_t n = reader_u32(&r);
-    slice_t group = slice_of(m->side.ptr, m->args[2]), consumer = slice_of(m->side.ptr + group.len, m->side.len - group.len);
-    if (step == 2) {
-        return;
-    }
-    if (code == QUEUE_NO_GROUP) {
-        fail_no_group(m, group, " in XREADGROUP with GROUP option");
-        return;
-    }
-    if (step == 1) {
-        struct buf shown = {0};
-        history_messages(m, &r, n, &shown);
-        count_again(m, group, consumer, buf_slice(&shown));
-        buf_fini(&shown);
-        return;
-    }
-    struct pending_row p = {0};
-    struct stream_id after = {m->args[0], m->args[1]};
-    for (uint32_t i = 0; i < n && m->name.len / 24 < m->want && get_pending_row(&r, &p); i++) {
-        if (stream_id_less(after, p.id)) {
-            buf_put_u64(&m->name, p.offset);
-            buf_put_u64(&m->name, p.id.ms);
-            buf_put_u64(&m->name, p.id.seq);
-        }
-    }
-    if (n == PENDING_PAGE && m->name.len / 24 < m->want) {
-        ask_pending(m, 0, group, consumer, p.offset + 1);
-    } else if (m->name.len > 0) {
-        ask_history_messages(m);
-    }
-}
-
-static void end_history(struct multi *m, struct buf *reply)
-{
-    const struct conn *c = conn_find(m->n, m->g.conn);
-    int proto = c != NULL ? c->proto : 3;
-    put_streams_head(reply, proto, 1);
-    put_streams_key(reply, proto, topic_name(m->topic));
-    resp_array(reply, m->rows);
-    buf_append_slice(reply, buf_slice(&m->out));
-}
-
-static void read_history(struct call *c, struct topic_ref *t, const struct read_options *o, struct stream_id after)
-{
-    struct multi *m = multi_new(c, t, take_history, end_history);
-    m->want = o->count;
-    m->args[0] = after.ms;
-    m->args[1] = after.seq;
-    m->args[2] = o->group.len;
-    buf_append_slice(&m->side, o->group);
-    buf_append_slice(&m->side, o->consumer);
-    ask_pending(m, 0, o->group, o->consumer, 0);
-    multi_begin(m);
-}
-
-/* Where a consumer reads a stream from: what is new, or what it has pending behind an id. False: answered. */
-static bool group_id(struct call *c, slice_t id, bool *fresh, struct stream_id *after)
-{
-    *fresh = slice_eq(id, SLICE_LIT(">"));
-    if (slice_eq(id, SLICE_LIT("$"))) {
-        call_error(c, "ERR", "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a "
-                   "proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.");
-        return false;
-    }
-    return *fresh || arg_stream_id(c, id, 0, after);
-}
-
-static void handle_xreadgroup(struct call *c)
-{
     if (!stream_in_turn(c, STREAM_ONE)) {
         return;
     }
     if (multi_read_is_late(c)) {
-        resp_null(c->reply);
+        put_null_array(c->reply, c->conn->proto);
         return;
     }
     struct read_options o;
     struct stream_id after = {0};
     bool fresh = false;
-    if (!read_options(c, true, &o)) {
-        return;
-    }
-    if (o.group.len == 0 || !arg_name(c, o.group, "the group", LIMIT_CONSUMER_BYTES) ||
-        !arg_name(c, o.consumer, "the consumer", LIMIT_CONSUMER_BYTES)) {
-        if (o.group.len == 0) {
-            call_error(c, "ERR", "Missing GROUP option for XREADGROUP");
-        }
+    struct command_context args = context_of(c);
+    if (!stream_read_options(&args, true, &o)) {
         return;
     }
     for (uint32_t i = 0; i < o.n_keys; i++) {
-        if (!group_id(c, c->argv[o.keys_at + o.n_keys + i], &fresh, &after)) {
+        if (!stream_read_id(&args, &o, i, &after, &fresh)) {
+            refuse_id(c, &o);
             return;
         }
     }
@@ -517,6 +421,10 @@ static void handle_xreadgroup(struct call *c)
     }
     if (o.n_keys > 1) {
         multi_read_begin(c, &o);
+        return;
+    }
+    if (!fresh && c->n->doors->use_engine) {
+        engine_handle(c);
         return;
     }
     slice_t key = c->argv[o.keys_at];
@@ -529,18 +437,10 @@ static void handle_xreadgroup(struct call *c)
         return;
     }
     if (!fresh) {
-        read_history(c, t, &o, after);
+        legacy_read_history(c, t, &o, after);
         return;
     }
     struct consume_options co = {.count = o.count, .block = o.block, .block_ms = o.block_ms, .no_ack = o.no_ack, .view = VIEW_STREAM};
     struct local_member *m = t->config.stream ? local_member_of_stream(c->n, t, o.group, o.consumer) : local_member_get(c->n, t, o.group, o.consumer);
     consume_begin(c, m, &co);
 }
-
-static const struct command ROWS[] = {
-    {"XREAD", -4, CMD_READ | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread, "stream", "Reads entries of streams behind given ids; may wait for them.",
-     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .keyword = "STREAMS", .options = "COUNT BLOCK", .first_half = true, .reply_names = REPLY_NAMES_STREAMS})},
-    {"XREADGROUP", -7, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xreadgroup, "stream", "Reads new or own pending entries for a consumer of a group.",
-     "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .keyword = "STREAMS", .options = "GROUP GROUP COUNT BLOCK", .first_half = true, .reply_names = REPLY_NAMES_STREAMS})},
-};
-const struct command_table cmd_stream_read_rows = COMMAND_TABLE(ROWS);

@@ -2,9 +2,10 @@
  * (doors/service_api.h). */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "nodes/keyspace/command_tables.h"
+
 static const struct command_table *const COMMANDS[] = {
-    &cmd_queue_rows,       &cmd_queue_settle_rows, &cmd_queue_fence_rows,  &cmd_queue_query_rows, &cmd_stream_rows,
-    &cmd_stream_read_rows, &cmd_stream_group_rows, &cmd_stream_claim_rows, &cmd_stream_info_rows, NULL};
+    &cmd_queue_rows, &cmd_queue_settle_rows, &cmd_queue_fence_rows, &cmd_queue_query_rows, STREAM_COMMAND_TABLES, NULL};
 
 static const struct route_table *const ROUTES[] = {&http_queue_routes, NULL};
 

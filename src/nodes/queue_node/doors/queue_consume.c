@@ -84,7 +84,8 @@ void consume_reply_nothing(struct node *n, struct consume *x)
     if (x->unblocked) {
         buf_append_slice(&b, UNBLOCKED_REPLY);
     } else if (x->o.view == VIEW_STREAM) {
-        resp_null(&b);
+        const struct conn *c = conn_find(n, x->conn);
+        put_null_array(&b, c != NULL ? c->proto : 3);
     } else {
         resp_array(&b, 0);
     }

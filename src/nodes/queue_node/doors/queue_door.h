@@ -5,6 +5,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
+#include "nodes/keyspace/stream_format.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/message.h"
 #include "utils/hash_ring.h"
@@ -14,8 +15,7 @@
 
 extern const struct service_api queue_api;
 extern const struct route_table http_queue_routes;
-extern const struct command_table cmd_queue_rows, cmd_queue_fence_rows, cmd_queue_settle_rows, cmd_queue_query_rows, cmd_stream_rows, cmd_stream_read_rows, cmd_stream_group_rows,
-    cmd_stream_claim_rows, cmd_stream_info_rows;
+extern const struct command_table cmd_queue_rows, cmd_queue_fence_rows, cmd_queue_settle_rows, cmd_queue_query_rows;
 
 /* queue_metrics.c */
 void queue_info(struct node *n, struct buf *b);
@@ -243,12 +243,6 @@ bool get_receipt(slice_t s, struct receipt *r);
 void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset);
 /* The map of one message as QUEUE.CONSUME and QUEUE.PEEK show it. */
 void put_message(struct buf *b, const struct topic_ref *t, const struct delivery *d, uint32_t partition, const struct queue_message *m);
-/* [id, [field, value ...]]; the fields of a native message are payload, key and its headers. */
-void put_stream_entry(struct buf *b, const struct queue_message *m);
-void put_stream_id(struct buf *b, struct stream_id id);
-/* XREAD and XREADGROUP: RESP3 has a map of keys, RESP2 an array of pairs. */
-void put_streams_head(struct buf *b, int proto, uint32_t n);
-void put_streams_key(struct buf *b, int proto, slice_t key);
 
 /* queue_multi.c: one call, requests to several groups */
 struct multi;

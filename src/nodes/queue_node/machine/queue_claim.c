@@ -123,10 +123,17 @@ static bool position_full(const struct queue_sm *sm, const struct position *pos)
     return bound_reached(sm->opt.bounds, BOUND_PENDING, position_unsettled(pos)) || bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead);
 }
 
+uint64_t position_next_unread(const struct position *pos)
+{
+    uint64_t after = pos->part->topic->config.stream ? part_offset_after(pos->part, pos->last_id) : 0;
+    return after > pos->next ? after : pos->next;
+}
+
 static void claim_new(struct queue_sm *sm, struct claiming *cl)
 {
     struct position *pos = cl->pos;
     struct partition *p = pos->part;
+    pos->next = sm->cluster_version >= FEATURE_ENGINE ? position_next_unread(pos) : pos->next;
     size_t hole = part_erased_from(p, pos->next);
     uint64_t last = list_empty(&pos->pends) ? 0 : CONTAINER_OF(pos->pends.prev, struct pend, all)->offset;
     bool ahead = !list_empty(&pos->pends) && last >= pos->next;
@@ -179,6 +186,14 @@ static struct consumer *claim_consumer(struct queue_sm *sm, struct position *pos
     return c;
 }
 
+/* As in Redis 7.0, an operation on a stream that delivers nothing does not create its consumer. `before` is the number of consumers that the group had. */
+static void drop_idle_newcomer(struct queue_sm *sm, struct position *pos, struct consumer *c, uint32_t before)
+{
+    if (sm->cluster_version >= FEATURE_ENGINE && pos->part->topic->config.stream && pos->n_consumers > before && c->active_ms == UINT64_MAX) {
+        consumer_free(sm, pos, c);
+    }
+}
+
 /* What a claim met at its partitions, when it brings nothing back. */
 struct claim_refusal {
     enum queue_code code;  /* DONE: none refused it */
@@ -216,6 +231,7 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
         pos = position_new(sm, p, cl->op->group);
         position_adopt(sm, pos);
     }
+    uint32_t consumers = pos->n_consumers;
     struct consumer *c = claim_consumer(sm, pos, cl->op->consumer);
     if (c == NULL) {
         *no = (struct claim_refusal){.code = QUEUE_LIMIT, .limit = "consumers of a group"};
@@ -231,6 +247,7 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
     cl->ids = (struct id_cursor){0};
     claim_available(sm, cl);
     claim_new(sm, cl);
+    drop_idle_newcomer(sm, pos, c, consumers);
 }
 
 /* A claim that brings nothing: refused when any of its partitions refused it, else parked again by whoever asks. */
@@ -378,6 +395,7 @@ static struct pend *take_forced(struct queue_sm *sm, struct claiming *cl, const 
         return NULL;
     }
     struct pend *r = pend_new(sm, cl->pos, offset, ids_get(&p->ids, &cl->ids, offset));
+    r->deliveries = sm->cluster_version >= FEATURE_ENGINE; /* Redis counts the creation as a delivery. */
     part_dirty(sm, p);
     return r;
 }
@@ -434,6 +452,7 @@ void queue_op_take(struct queue_sm *sm, struct reader *r)
         return;
     }
     struct position *pos = position_find(sm, p, o.group);
+    uint32_t consumers = pos != NULL ? pos->n_consumers : 0;
     struct consumer *c = pos != NULL ? claim_consumer(sm, pos, o.consumer) : NULL;
     if (c == NULL) {
         if (pos == NULL) {
@@ -461,6 +480,7 @@ void queue_op_take(struct queue_sm *sm, struct reader *r)
     }
     c->held = false;
     consumer_rest(sm, pos, c);
+    drop_idle_newcomer(sm, pos, c, consumers);
     le32_put(cl.out->ptr + at + 8, cl.n);
     buf_put_u32(cl.out, (uint32_t)(gone.len / 8));
     buf_append_slice(cl.out, buf_slice(&gone));

@@ -293,6 +293,10 @@ void queue_put_seek(struct buf *out, const struct queue_seek *o)
     put_short(out, o->group);
     buf_put_u8(out, (uint8_t)o->to);
     buf_put_u64(out, o->offset);
+    if (o->to == SEEK_ID) {
+        buf_put_u64(out, o->id.ms);
+        buf_put_u64(out, o->id.seq);
+    }
 }
 
 bool queue_get_seek(struct reader *r, struct queue_seek *o)
@@ -303,7 +307,9 @@ bool queue_get_seek(struct reader *r, struct queue_seek *o)
     uint8_t to = reader_u8(r);
     o->to = (enum seek_to)to;
     o->offset = reader_u64(r);
-    return reader_done(r) && to >= SEEK_BEGIN && to <= SEEK_OFFSET;
+    o->id.ms = to == SEEK_ID ? reader_u64(r) : 0;
+    o->id.seq = to == SEEK_ID ? reader_u64(r) : 0;
+    return reader_done(r) && to >= SEEK_BEGIN && to <= SEEK_ID;
 }
 
 void queue_put_redrive(struct buf *out, const struct queue_redrive *o)
@@ -360,6 +366,10 @@ void queue_put_set_id(struct buf *out, const struct queue_set_id *o)
     buf_put_u64(out, o->id.ms);
     buf_put_u64(out, o->id.seq);
     buf_put_u64(out, o->added);
+    if (o->may_lower) {
+        buf_put_u64(out, o->max_deleted.ms);
+        buf_put_u64(out, o->max_deleted.seq);
+    }
 }
 
 bool queue_get_set_id(struct reader *r, struct queue_set_id *o)
@@ -369,6 +379,9 @@ bool queue_get_set_id(struct reader *r, struct queue_set_id *o)
     o->id.ms = reader_u64(r);
     o->id.seq = reader_u64(r);
     o->added = reader_u64(r);
+    o->may_lower = reader_left(r) > 0;
+    o->max_deleted.ms = o->may_lower ? reader_u64(r) : 0;
+    o->max_deleted.seq = o->may_lower ? reader_u64(r) : 0;
     return reader_done(r);
 }
 

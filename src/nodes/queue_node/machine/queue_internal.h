@@ -1,4 +1,4 @@
-/* Inside the queue state machine: its records, shared by the files of this room. Nothing outside src/nodes/queue includes this.
+/* Inside the queue state machine: its records, shared by the files of this room. The stream commands (keyspace/stream_state.h) also read them.
  *
  * A topic has partitions; a partition has offsets [start, end) and positions; a position (a consumer group at a partition) has pends,
  * one for each message that was taken up and is not done: in flight, available again, waiting, behind its key, or dead.
@@ -400,6 +400,7 @@ void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint6
 void part_delayed_gone(struct queue_sm *sm, struct delayed *d);
 void part_delayed_tidy(struct partition *p);
 uint64_t part_live(const struct partition *p);  /* messages at or above the floor that are not erased */
+uint64_t part_floor_of_newest(const struct partition *p, uint64_t most); /* requires most <= part_live(p) */
 uint64_t part_bytes(const struct partition *p);
 uint64_t part_min_next(const struct partition *p); /* of its positions; UINT64_MAX: it has none */
 void part_fini(struct queue_sm *sm, struct partition *p);
@@ -446,6 +447,8 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r);
 void queue_op_take(struct queue_sm *sm, struct reader *r);
 void queue_op_again(struct queue_sm *sm, struct reader *r);
 bool pend_exhausted(const struct pend *r);
+/* Returns the offset at which a group goes on reading. It skips the entries of a stream that were added at or below the group's last delivered ID. */
+uint64_t position_next_unread(const struct position *pos);
 
 /* queue_settle.c */
 void queue_op_settle(struct queue_sm *sm, struct reader *r);
@@ -497,6 +500,8 @@ void queue_keys_count(struct queue_sm *sm, struct topic *t);   /* it may have be
 void queue_keys_check(const struct queue_sm *sm);
 
 /* queue_stream.c */
+uint64_t part_offset_after(const struct partition *p, struct stream_id id); /* the first offset with a greater ID, or p->end */
+struct stream_id part_lowest_last_id(const struct partition *p);            /* the lowest ID that XSETID may set */
 void queue_op_group(struct queue_sm *sm, struct reader *r);
 void queue_op_seek(struct queue_sm *sm, struct reader *r);
 void queue_op_trim(struct queue_sm *sm, struct reader *r);

@@ -336,7 +336,7 @@ static bool choose_id(const struct queue_sm *sm, const struct partition *p, cons
 }
 
 /* The lowest floor above which so many are left. Erased messages and gaps are holes alike. */
-static uint64_t floor_of_newest(const struct partition *p, uint64_t most)
+uint64_t part_floor_of_newest(const struct partition *p, uint64_t most)
 {
     uint64_t to = p->floor, left = part_live(p) - most;
     for (size_t i = 0, k = 0;;) {
@@ -383,7 +383,7 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
         part_dirty(sm, p);
     }
     if (it->trim_maxlen < part_live(p)) {
-        part_raise(sm, p, floor_of_newest(p, it->trim_maxlen));
+        part_raise(sm, p, part_floor_of_newest(p, it->trim_maxlen));
     }
 }
 

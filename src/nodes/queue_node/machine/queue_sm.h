@@ -114,7 +114,7 @@ enum settle_status { SETTLE_OK = 0, SETTLE_STALE, SETTLE_NO_GROUP };
 struct claim_part { uint32_t partition; uint64_t generation; };
 #undef SEEK_END /* that of stdio.h, if it came first, has the same value */
 enum group_action { GROUP_CREATE = 1, GROUP_DESTROY, GROUP_CREATE_CONSUMER, GROUP_DELETE_CONSUMER };
-enum seek_to { SEEK_BEGIN = 1, SEEK_END, SEEK_OFFSET };
+enum seek_to { SEEK_BEGIN = 1, SEEK_END, SEEK_OFFSET, SEEK_ID /* after an ID; only for SEEK, from FEATURE_ENGINE on */ };
 
 /* Decoded operations; slices point into the entry. Arrays come out of iterators, so that nothing is allocated per message. */
 struct queue_open { uint64_t topic, version; slice_t name; struct topic_config config; uint32_t n_parts; slice_t parts; /* u32 each */ };
@@ -131,11 +131,12 @@ struct queue_claim {
 struct queue_settle { uint64_t topic; slice_t group; uint32_t n; slice_t items; };
 struct queue_release { uint64_t topic; slice_t group, consumer; };
 struct queue_group { uint64_t topic; uint32_t partition; slice_t group, consumer; enum group_action action; enum seek_to start; uint64_t offset; };
-struct queue_seek { uint64_t topic; uint32_t partition; slice_t group; enum seek_to to; uint64_t offset; };
+struct queue_seek { uint64_t topic; uint32_t partition; slice_t group; enum seek_to to; uint64_t offset; struct stream_id id; };
 struct queue_redrive { uint64_t topic; slice_t group; uint32_t count; };
 struct queue_trim { uint64_t topic; uint32_t partition; uint64_t start; };
 struct queue_erase { uint64_t topic; uint32_t partition; uint32_t n; slice_t offsets; /* u64 each */ };
-struct queue_set_id { uint64_t topic; uint32_t partition; struct stream_id id; uint64_t added; };
+/* may_lower needs FEATURE_ENGINE. With it, `id` may be as low as part_lowest_last_id(), and max_deleted is stored unless it is 0-0. */
+struct queue_set_id { uint64_t topic; uint32_t partition; struct stream_id id; uint64_t added; bool may_lower; struct stream_id max_deleted; };
 struct queue_take {        /* XCLAIM for `offsets`; XAUTOCLAIM when n is 0: from `from` on, up to count, idle for at least min_idle_ms */
     uint64_t topic; uint32_t partition; slice_t group, consumer;
     uint64_t min_idle_ms, idle_ms /* set the idle time to; UINT64_MAX: 0 */;

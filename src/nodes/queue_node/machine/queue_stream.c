@@ -6,9 +6,33 @@
 
 static uint64_t seek_target(const struct partition *p, enum seek_to to, uint64_t offset)
 {
-    uint64_t at = to == SEEK_END ? p->end : to == SEEK_OFFSET ? offset : p->floor;
+    uint64_t at = to == SEEK_END ? p->end : to >= SEEK_OFFSET ? offset : p->floor;
     at = at < p->floor ? p->floor : at;
     return at < p->end ? part_skip_gap(p, at) : p->end;
+}
+
+uint64_t part_offset_after(const struct partition *p, struct stream_id id)
+{
+    bool highest = ++id.seq == 0 && ++id.ms == 0;
+    return seek_target(p, SEEK_OFFSET, highest ? p->end : ids_find(&p->ids, id, p->end));
+}
+
+/* IDs must ascend with offsets, both in the index of IDs and among each group's pending entries. */
+struct stream_id part_lowest_last_id(const struct partition *p)
+{
+    if (!p->topic->config.stream) {
+        return p->last_id;
+    }
+    if (p->floor < p->end) {
+        return ids_get(&p->ids, &(struct id_cursor){0}, part_before(p, p->end));
+    }
+    struct stream_id lowest = {0, 0};
+    list_each(it, (struct list *)&p->positions_all) {
+        const struct list *pends = &CONTAINER_OF(it, struct position, all)->pends;
+        const struct pend *last = list_empty(pends) ? NULL : CONTAINER_OF(pends->prev, struct pend, all);
+        lowest = last != NULL && stream_id_cmp(last->id, lowest) > 0 ? last->id : lowest;
+    }
+    return lowest;
 }
 
 static void group_create(struct queue_sm *sm, struct partition *p, const struct queue_group *o)
@@ -124,7 +148,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
 void queue_op_seek(struct queue_sm *sm, struct reader *r)
 {
     struct queue_seek o;
-    if (!queue_get_seek(r, &o)) {
+    if (!queue_get_seek(r, &o) || (o.to == SEEK_ID && sm->cluster_version < FEATURE_ENGINE)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -139,6 +163,7 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
         queue_reply(sm, QUEUE_NO_GROUP);
         return;
     }
+    o.offset = o.to == SEEK_ID ? part_offset_after(p, o.id) : o.offset;
     uint64_t next = seek_target(p, o.to, o.offset);
     if (!p->topic->config.stream) {
         forget_pends(sm, pos, o.to == SEEK_BEGIN ? 0 : o.to == SEEK_END ? p->end : o.offset, next);
@@ -150,6 +175,7 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
     position_ready_new(sm, pos);
     struct id_cursor c = {0};
     pos->last_id = next > p->floor ? ids_get(&p->ids, &c, part_before(p, next)) : (struct stream_id){0, 0};
+    pos->last_id = o.to == SEEK_ID && p->topic->config.stream ? o.id : pos->last_id;
     part_dirty(sm, p);
     queue_emit_woken(sm, p);
     queue_reply_u64(sm, QUEUE_DONE, next);
@@ -223,7 +249,7 @@ void queue_op_erase(struct queue_sm *sm, struct reader *r)
 void queue_op_set_id(struct queue_sm *sm, struct reader *r)
 {
     struct queue_set_id o;
-    if (!queue_get_set_id(r, &o)) {
+    if (!queue_get_set_id(r, &o) || (o.may_lower && sm->cluster_version < FEATURE_ENGINE)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -231,11 +257,12 @@ void queue_op_set_id(struct queue_sm *sm, struct reader *r)
     if (p == NULL) {
         return;
     }
-    if (stream_id_cmp(o.id, p->last_id) < 0) {
+    if (stream_id_cmp(o.id, o.may_lower ? part_lowest_last_id(p) : p->last_id) < 0) {
         queue_reply(sm, QUEUE_BAD_ID);
         return;
     }
     p->last_id = o.id;
+    p->max_deleted_id = o.max_deleted.ms > 0 || o.max_deleted.seq > 0 ? o.max_deleted : p->max_deleted_id;
     p->entries_added = o.added != UINT64_MAX ? o.added : p->entries_added;
     queue_keys_notify(sm, p->topic);
     queue_reply(sm, QUEUE_DONE);

@@ -1,8 +1,9 @@
-/* XCLAIM and XAUTOCLAIM: messages that are pending change their consumer. Both ask for offsets first, then take (QUEUE_OP_TAKE), which waits in
- * `name` meanwhile.
+/* XCLAIM and XAUTOCLAIM: messages that are pending change their consumer. Both ask for offsets first, then take
+ * (QUEUE_OP_TAKE), which waits in `name` meanwhile.
  *
- * Not here: XGROUP, XACK (cmd_stream_group.c), XPENDING, which shows the rows that are looked through here (cmd_stream_info.c). */
-#include "nodes/queue_node/doors/cmd_stream.h"
+ * Not here: XGROUP, XACK (cmd_stream_group.c), XPENDING, which shows the rows that are looked through here
+ * (cmd_stream_info.c). */
+#include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 static void end_rows(struct multi *m, struct buf *reply)
@@ -26,7 +27,8 @@ static void put_taken(struct multi *m, struct reader *r, uint32_t n, bool just_i
     }
 }
 
-/* The take waits in `name` until its offsets are known: itself, its names, then (XCLAIM) its ids. Offsets so far are in `side`. */
+/* The take waits in `name` until its offsets are known: itself, its names, then (XCLAIM) its ids. Offsets so far are in
+ * `side`. */
 static struct queue_take take_of(struct multi *m)
 {
     struct queue_take o;
@@ -68,8 +70,8 @@ static bool take_answered(struct multi *m, slice_t reply)
     return !multi_limit(m, reply) && reply.ptr[0] == QUEUE_DONE;
 }
 
-/* XCLAIM. Step 0: the offsets of the ids that are there, 2: rows of what is pending, in which those that were deleted still are, 1: what was
- * taken. */
+/* XCLAIM. Step 0: the offsets of the ids that are there, 2: rows of what is pending, in which those that were deleted
+ * still are, 1: what was taken. */
 static void claim_found(struct multi *m)
 {
     struct queue_take o = take_of(m);
@@ -266,9 +268,10 @@ static void handle_xclaim(struct call *c)
     buf_fini(&ids);
 }
 
-/* XAUTOCLAIM. Step 3: rows of what is pending, which name what turns out to be deleted: all, then, when they begin below the id asked for, from
- * where that id is (step 0; places of what was trimmed are not known by id). 1: what was taken, 2: the id to go on with, when no row has it.
- * args[0..1]: that id. args[4..5]: the id asked for, args[6]: its place was looked up. */
+/* XAUTOCLAIM. Step 3: rows of what is pending, which name what turns out to be deleted: all, then, when they begin
+ * below the id asked for, from where that id is (step 0; places of what was trimmed are not known by id). 1: what was
+ * taken, 2: the id to go on with, when no row has it. args[0..1]: that id. args[4..5]: the id asked for, args[6]: its
+ * place was looked up. */
 enum { AUTOCLAIM_LOOKS = 10 }; /* queue_op_take looks at so many times COUNT */
 
 static bool row_id(const struct multi *m, uint64_t offset, struct stream_id *id)
@@ -284,7 +287,10 @@ static bool row_id(const struct multi *m, uint64_t offset, struct stream_id *id)
 static void ask_autoclaim_rows(struct multi *m, const struct queue_take *o)
 {
     uint64_t count = (uint64_t)o->count * AUTOCLAIM_LOOKS + 1;
-    struct queue_query q = {.kind = QQ_PENDING, .topic = m->topic->id, .name = o->group, .first = {o->from, 0},
+    struct queue_query q = {.kind = QQ_PENDING,
+                            .topic = m->topic->id,
+                            .name = o->group,
+                            .first = {o->from, 0},
                             .count = count < PENDING_PAGE ? (uint32_t)count : PENDING_PAGE};
     request_submit(m->n, multi_query(m, m->topic->groups[0], 3, &q));
 }
@@ -308,7 +314,8 @@ static void autoclaim_taken(struct multi *m, struct reader *r, bool just_id)
     } else if (next != UINT64_MAX) {
         uint8_t offset[8];
         le64_put(offset, next);
-        struct queue_query q = {.kind = QQ_FETCH, .topic = m->topic->id, .count = 1, .ids = slice_of(offset, sizeof offset)};
+        struct queue_query q = {
+            .kind = QQ_FETCH, .topic = m->topic->id, .count = 1, .ids = slice_of(offset, sizeof offset)};
         request_submit(m->n, multi_query(m, m->topic->groups[0], 2, &q));
     }
 }
@@ -386,7 +393,8 @@ static void handle_xautoclaim(struct call *c)
     if (!stream_in_turn(c, STREAM_ONE)) {
         return;
     }
-    struct queue_take o = {.group = c->argv[2], .consumer = c->argv[3], .idle_ms = UINT64_MAX, .retries = UINT32_MAX, .count = 100};
+    struct queue_take o = {
+        .group = c->argv[2], .consumer = c->argv[3], .idle_ms = UINT64_MAX, .retries = UINT32_MAX, .count = 100};
     struct stream_id start;
     int64_t idle;
     if (!arg_stream_int(c, c->argv[4], "Invalid min-idle-time argument for XAUTOCLAIM", &idle) ||
@@ -411,10 +419,13 @@ static void handle_xautoclaim(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"XCLAIM", -6, CMD_WRITE | CMD_MANY_ARGS | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xclaim, "stream", "Takes over pending entries.",
-     "key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME unix-time] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
+    {"XCLAIM", -6, CMD_WRITE | CMD_MANY_ARGS | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xclaim, "stream",
+     "Takes over pending entries.",
+     "key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME unix-time] [RETRYCOUNT count] [FORCE] "
+     "[JUSTID] [LASTID id]",
      "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XAUTOCLAIM", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xautoclaim, "stream", "Takes over pending entries that are idle for long.",
+    {"XAUTOCLAIM", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xautoclaim, "stream",
+     "Takes over pending entries that are idle for long.",
      "key group consumer min-idle-time start [COUNT count] [JUSTID]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_stream_claim_rows = COMMAND_TABLE(ROWS);

@@ -1,5 +1,5 @@
 /* XINFO and XPENDING: what a stream, its consumer groups and their consumers are like, and what is pending, in Redis' fields. */
-#include "nodes/queue_node/doors/cmd_stream.h"
+#include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include <stdlib.h>

@@ -1,8 +1,9 @@
 /* Redis Streams' consumer groups: XGROUP and XACK, and what the files about groups share: subcommands, and Redis' words for a group that is not there.
  * Ids become offsets where the state machine wants those; replies are Redis' own.
  *
- * Not here: XCLAIM and XAUTOCLAIM (cmd_stream_claim.c), XREADGROUP (cmd_stream_read.c), XINFO and XPENDING (cmd_stream_info.c). */
-#include "nodes/queue_node/doors/cmd_stream.h"
+ * Not here: XCLAIM and XAUTOCLAIM (cmd_stream_claim.c), XREADGROUP with > (queue_node/doors/cmd_stream_read.c), XINFO and XPENDING (cmd_stream_info.c). */
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 void call_no_group(struct call *c, slice_t key, slice_t group)
@@ -250,9 +251,117 @@ static void handle_xack(struct call *c)
     buf_fini(&items);
 }
 
+/* XREADGROUP with an id: what the consumer has pending behind it. Step 0: a page of rows, until there are enough, 1: the messages, 2: what was
+ * read is counted. `side`: the names; `name`: offset and id of each row. */
+static void history_messages(struct multi *m, struct reader *r, uint32_t n, struct buf *shown)
+{
+    struct queue_message msg;
+    size_t all = reader_left(r);
+    for (uint32_t i = 0; i < n && reply_get_message(r, &msg); i++) {
+        if (msg.flags == 255 && all - reader_left(r) >= FILL_BYTES_MAX) {
+            return; /* not deleted, but beyond what one answer holds: the reader goes on behind its last id */
+        }
+        if (msg.flags == 255) {
+            const uint8_t *row = m->name.ptr + (size_t)i * 24;
+            msg.id = (struct stream_id){le64_get(row + 8), le64_get(row + 16)};
+        } else {
+            buf_put_u64(shown, msg.offset);
+        }
+        put_stream_entry(&m->out, &msg);
+        m->rows++;
+    }
+}
+
+static void ask_history_messages(struct multi *m)
+{
+    struct buf offsets = {0};
+    for (size_t at = 0; at < m->name.len; at += 24) {
+        buf_put_u64(&offsets, le64_get(m->name.ptr + at));
+    }
+    struct queue_query q = {.kind = QQ_FETCH, .topic = m->topic->id, .count = (uint32_t)(offsets.len / 8), .ids = buf_slice(&offsets)};
+    request_submit(m->n, multi_query(m, m->topic->groups[0], 1, &q));
+    buf_fini(&offsets);
+}
+
+/* Each counts one delivery more, as in Redis; they are shown even when that cannot be written now. */
+static void count_again(struct multi *m, slice_t group, slice_t consumer, slice_t offsets)
+{
+    if (offsets.len == 0 || !m->topic->config.stream || m->n->cluster_version < FEATURE_REDELIVERY) {
+        return;
+    }
+    m->keep_errors = true;
+    struct request *r = multi_op(m, m->topic->groups[0], QUEUE_OP_AGAIN, 2);
+    queue_put_again(&r->payload, &(struct queue_again){.topic = m->topic->id, .group = group, .consumer = consumer,
+                                                       .n = (uint32_t)(offsets.len / 8), .offsets = offsets});
+    request_submit(m->n, r);
+}
+
+static void take_history(struct multi *m, uint32_t step, slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    uint8_t code = reader_u8(&r);
+    uint32_t n = reader_u32(&r);
+    slice_t group = slice_of(m->side.ptr, m->args[2]), consumer = slice_of(m->side.ptr + group.len, m->side.len - group.len);
+    if (step == 2) {
+        return;
+    }
+    if (code == QUEUE_NO_GROUP) {
+        fail_no_group(m, group, " in XREADGROUP with GROUP option");
+        return;
+    }
+    if (step == 1) {
+        struct buf shown = {0};
+        history_messages(m, &r, n, &shown);
+        count_again(m, group, consumer, buf_slice(&shown));
+        buf_fini(&shown);
+        return;
+    }
+    struct pending_row p = {0};
+    struct stream_id after = {m->args[0], m->args[1]};
+    for (uint32_t i = 0; i < n && m->name.len / 24 < m->want && get_pending_row(&r, &p); i++) {
+        if (stream_id_less(after, p.id)) {
+            buf_put_u64(&m->name, p.offset);
+            buf_put_u64(&m->name, p.id.ms);
+            buf_put_u64(&m->name, p.id.seq);
+        }
+    }
+    if (n == PENDING_PAGE && m->name.len / 24 < m->want) {
+        ask_pending(m, 0, group, consumer, p.offset + 1);
+    } else if (m->name.len > 0) {
+        ask_history_messages(m);
+    }
+}
+
+static void end_history(struct multi *m, struct buf *reply)
+{
+    const struct conn *c = conn_find(m->n, m->g.conn);
+    int proto = c != NULL ? c->proto : 3;
+    put_streams_head(reply, proto, 1);
+    put_streams_key(reply, proto, topic_name(m->topic));
+    resp_array(reply, m->rows);
+    buf_append_slice(reply, buf_slice(&m->out));
+}
+
+void legacy_read_history(struct call *c, struct topic_ref *t, const struct read_options *o, struct stream_id after)
+{
+    struct multi *m = multi_new(c, t, take_history, end_history);
+    m->want = o->count;
+    m->args[0] = after.ms;
+    m->args[1] = after.seq;
+    m->args[2] = o->group.len;
+    buf_append_slice(&m->side, o->group);
+    buf_append_slice(&m->side, o->consumer);
+    ask_pending(m, 0, o->group, o->consumer, 0);
+    multi_begin(m);
+}
+
 static const struct command ROWS[] = {
     {"XACK", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_TXN_OK | CMD_METRIC(ACK), handle_xack, "stream", "Acknowledges entries.", "key group id [id ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"XGROUP", -2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_xgroup, "stream", "Makes, moves and destroys consumer groups; makes and deletes consumers.",
      "subcommand [argument ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1)},
+    {"XREAD", -4, CMD_READ | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread, "stream", "Reads entries of streams behind given ids; may wait for them.",
+     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("COUNT BLOCK")},
+    {"XREADGROUP", -7, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xreadgroup, "stream", "Reads new or own pending entries for a consumer of a group.",
+     "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("GROUP GROUP COUNT BLOCK")},
 };
 const struct command_table cmd_stream_group_rows = COMMAND_TABLE(ROWS);

@@ -1,40 +1,11 @@
 /* Redis Streams over topics of one partition: XADD, XLEN, XRANGE, XREVRANGE, XDEL, XTRIM, XSETID. XREAD is
  * cmd_stream_read.c's, consumer groups are cmd_stream_group.c's and cmd_stream_claim.c's. Replies and error words are Redis' own; what differs is listed in docs/commands.md. */
-#include "nodes/queue_node/doors/cmd_stream.h"
+#include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include <stdlib.h>
 
 enum { RANGE_PAGE = 1000, RANGE_BYTES_MAX = 3 * 1024 * 1024 };
-
-bool stream_in_turn(struct call *c, enum stream_kind kind)
-{
-    if (c->transaction != NULL) {
-        return true; /* it stands alone */
-    }
-    struct conn *conn = c->conn;
-    if (c->deferred != NULL || conn->kind != DOOR_RESP) {
-        return true;
-    }
-    if (queue_conn(conn)->stream_end > conn->first_slot && (kind == STREAM_ONE || kind != queue_conn(conn)->stream_kind)) {
-        c->again = conn->alone = true;
-        return false;
-    }
-    queue_conn(conn)->stream_kind = (uint8_t)kind;
-    queue_conn(conn)->stream_end = c->slot + 1;
-    return true;
-}
-
-struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want)
-{
-    struct topic_ref *t = call_topic(c, key, want);
-    if (t != NULL && t->config.partitions != 1) {
-        call_error(c, "WRONGTYPE", "Operation against a key holding the wrong kind of value: topic '%.*s' has %u partitions; Streams commands "
-                   "take one (QUEUE.* takes any)", (int)(t->name_len < 64 ? t->name_len : 64), t->name, t->config.partitions);
-        return NULL;
-    }
-    return t;
-}
 
 /* What XADD and XTRIM say before an id. LIMIT bounds the work of ~ in Redis; here ~ is done exactly. */
 struct trim_options { bool maxlen, minid, approx, limited, no_make; uint64_t keep; struct stream_id id; };
@@ -201,32 +172,6 @@ static void handle_xadd(struct call *c)
     if (trim.minid) {
         trim_minid_aside(c->n, t, trim.id);
     }
-}
-
-/* The one partition's row out of an INFO answer. False: its group does not know it yet. */
-static bool info_row(slice_t reply, uint64_t *start, uint64_t *end, uint64_t *deleted, struct stream_id *last)
-{
-    struct reader r = reader_of(reply);
-    reader_u8(&r);
-    if (reader_u32(&r) == 0) {
-        return false;
-    }
-    reader_u32(&r);
-    *start = reader_u64(&r);
-    *end = reader_u64(&r);
-    *deleted = reader_u64(&r);
-    for (int i = 0; i < 6; i++) {
-        reader_u64(&r); /* bytes, delayed, published, expired, first id */
-    }
-    last->ms = reader_u64(&r);
-    last->seq = reader_u64(&r);
-    return r.ok;
-}
-
-bool stream_last_id(slice_t reply, struct stream_id *last)
-{
-    uint64_t start, end, deleted;
-    return info_row(reply, &start, &end, &deleted, last);
 }
 
 static void take_len(struct multi *m, uint32_t part, slice_t reply)

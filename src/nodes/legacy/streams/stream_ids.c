@@ -1,22 +1,5 @@
 /* Parses the integers, stream IDs and range bounds in the arguments of stream commands, by the same rules as Redis. */
-#include "nodes/queue_node/doors/cmd_stream.h"
-
-bool stream_number(slice_t s, uint64_t *out)
-{
-    uint64_t v = 0;
-    if (s.len == 0 || s.len > 20) {
-        return false;
-    }
-    for (size_t i = 0; i < s.len; i++) {
-        uint64_t d = (uint64_t)s.ptr[i] - '0';
-        if (s.ptr[i] < '0' || s.ptr[i] > '9' || v > (UINT64_MAX - d) / 10) {
-            return false;
-        }
-        v = v * 10 + d;
-    }
-    *out = v;
-    return true;
-}
+#include "nodes/legacy/streams/streams.h"
 
 bool arg_stream_int(struct call *c, slice_t s, const char *error, int64_t *out)
 {
@@ -32,39 +15,12 @@ bool arg_stream_int(struct call *c, slice_t s, const char *error, int64_t *out)
     return true;
 }
 
-bool get_stream_id(slice_t s, uint64_t no_seq, struct stream_id *id)
-{
-    const uint8_t *dash = s.len > 0 ? memchr(s.ptr, '-', s.len) : NULL;
-    slice_t ms = dash != NULL ? slice_of(s.ptr, (size_t)(dash - s.ptr)) : s;
-    slice_t seq = dash != NULL ? slice_of(dash + 1, s.len - ms.len - 1) : SLICE_NONE;
-    id->seq = no_seq;
-    return stream_number(ms, &id->ms) && (dash == NULL || stream_number(seq, &id->seq));
-}
-
 bool arg_stream_id(struct call *c, slice_t s, uint64_t no_seq, struct stream_id *id)
 {
     if (!get_stream_id(s, no_seq, id)) {
         call_error(c, "ERR", INVALID_ID);
         return false;
     }
-    return true;
-}
-
-bool stream_id_next(struct stream_id *id)
-{
-    if (++id->seq == 0) {
-        id->ms++;
-    }
-    return id->ms != 0 || id->seq != 0;
-}
-
-bool stream_id_before(struct stream_id *id)
-{
-    if (id->ms == 0 && id->seq == 0) {
-        return false;
-    }
-    id->ms -= id->seq == 0;
-    id->seq--;
     return true;
 }
 

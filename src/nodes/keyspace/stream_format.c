@@ -1,0 +1,199 @@
+/* Parses the arguments of stream commands by the same rules as Redis, and writes the common parts of their replies. */
+#include "nodes/keyspace/stream_format.h"
+
+#include "nodes/keyspace/engine.h"
+#include "utils/number.h"
+
+#include <string.h>
+
+/* XREAD and XREADGROUP return at most this many entries of a stream unless COUNT is given. */
+enum { DEFAULT_READ_COUNT = 1000 };
+
+bool stream_number(slice_t s, uint64_t *out)
+{
+    uint64_t v = 0;
+    if (s.len == 0 || s.len > 20) {
+        return false;
+    }
+    for (size_t i = 0; i < s.len; i++) {
+        uint64_t d = (uint64_t)s.ptr[i] - '0';
+        if (s.ptr[i] < '0' || s.ptr[i] > '9' || v > (UINT64_MAX - d) / 10) {
+            return false;
+        }
+        v = v * 10 + d;
+    }
+    *out = v;
+    return true;
+}
+
+bool get_stream_id(slice_t s, uint64_t no_seq, struct stream_id *id)
+{
+    const uint8_t *dash = s.len > 0 ? memchr(s.ptr, '-', s.len) : NULL;
+    slice_t ms = dash != NULL ? slice_of(s.ptr, (size_t)(dash - s.ptr)) : s;
+    slice_t seq = dash != NULL ? slice_of(dash + 1, s.len - ms.len - 1) : SLICE_NONE;
+    id->seq = no_seq;
+    return stream_number(ms, &id->ms) && (dash == NULL || stream_number(seq, &id->seq));
+}
+
+bool stream_id_next(struct stream_id *id)
+{
+    if (++id->seq == 0) {
+        id->ms++;
+    }
+    return id->ms != 0 || id->seq != 0;
+}
+
+bool stream_id_before(struct stream_id *id)
+{
+    if (id->ms == 0 && id->seq == 0) {
+        return false;
+    }
+    id->ms -= id->seq == 0;
+    id->seq--;
+    return true;
+}
+
+/* --- Arguments */
+
+bool stream_arg_id(struct command_context *c, slice_t arg, struct stream_id *id)
+{
+    return get_stream_id(arg, 0, id) || command_error(c, "ERR", INVALID_ID);
+}
+
+bool stream_arg_bound(struct command_context *c, slice_t arg, bool start, struct stream_id *id)
+{
+    bool exclusive = arg.len > 1 && arg.ptr[0] == '(';
+    if (slice_eq(arg, SLICE_LIT("-")) || slice_eq(arg, SLICE_LIT("+"))) {
+        *id = arg.ptr[0] == '+' ? STREAM_ID_MAX : (struct stream_id){0, 0};
+        return true;
+    }
+    if (!get_stream_id(slice_of(arg.ptr + exclusive, arg.len - exclusive), start ? 0 : UINT64_MAX, id)) {
+        return command_error(c, "ERR", INVALID_ID);
+    }
+    return !exclusive || (start ? stream_id_next(id) : stream_id_before(id)) ||
+           command_error(c, "ERR", "invalid %s ID for the interval", start ? "start" : "end");
+}
+
+bool stream_arg_int(struct command_context *c, slice_t arg, const char *error, int64_t *out)
+{
+    return number_parse(arg, out) || command_error(c, "ERR", "%s", error);
+}
+
+bool stream_arg_name(struct command_context *c, slice_t name, const char *what)
+{
+    return (name.len > 0 && name.len <= LIMIT_CONSUMER_BYTES) ||
+           command_error(c, name.len == 0 ? "ERR" : "LIMIT", "%s must have between 1 and %d bytes, not %zu", what,
+                         LIMIT_CONSUMER_BYTES, name.len);
+}
+
+/* Parses the option at argv[*i], and leaves *i at its last argument. */
+static bool read_option(struct command_context *c, uint32_t *i, bool grouped, struct read_options *o)
+{
+    slice_t word = c->argv[*i];
+    bool has_value = *i + 1 < c->argc, is_group = slice_ieq(word, "GROUP") && *i + 2 < c->argc;
+    int64_t value;
+    if (slice_ieq(word, "COUNT") && has_value) {
+        if (!command_int(c, c->argv[++*i], &value)) {
+            return false;
+        }
+        o->count = value <= 0 || value > LIMIT_CLAIM_MESSAGES ? LIMIT_CLAIM_MESSAGES : (uint32_t)value;
+    } else if (slice_ieq(word, "BLOCK") && has_value) {
+        if (!stream_arg_int(c, c->argv[++*i], "timeout is not an integer or out of range", &value)) {
+            return false;
+        }
+        o->block = true;
+        o->block_ms = value < LIMIT_TTL_MS ? (uint64_t)value : LIMIT_TTL_MS;
+        return value >= 0 || command_error(c, "ERR", "timeout is negative");
+    } else if (!is_group && !slice_ieq(word, "NOACK")) {
+        return command_syntax_error(c);
+    } else if (!grouped) {
+        return command_error(c, "ERR", "The %s option is only supported by XREADGROUP. You called XREAD instead.",
+                             is_group ? "GROUP" : "NOACK");
+    } else if (is_group) {
+        o->group = c->argv[++*i];
+        o->consumer = c->argv[++*i];
+    } else {
+        o->no_ack = true;
+    }
+    return true;
+}
+
+bool stream_read_options(struct command_context *c, bool grouped, struct read_options *o)
+{
+    uint32_t i = 1;
+    *o = (struct read_options){.count = DEFAULT_READ_COUNT};
+    for (; i < c->argc && !(slice_ieq(c->argv[i], "STREAMS") && i + 1 < c->argc); i++) {
+        if (!read_option(c, &i, grouped, o)) {
+            return false;
+        }
+    }
+    if (i == c->argc) {
+        return command_syntax_error(c);
+    }
+    o->keys_at = i + 1;
+    o->n_keys = (c->argc - o->keys_at) / 2;
+    if ((c->argc - o->keys_at) % 2 != 0) {
+        return command_error(c, "ERR",
+                             "Unbalanced '%s' list of streams: for each stream key an ID or '%c' must be specified.",
+                             grouped ? "xreadgroup" : "xread", grouped ? '>' : '$');
+    }
+    if (grouped && o->group.len == 0) {
+        return command_error(c, "ERR", "Missing GROUP option for XREADGROUP");
+    }
+    return !grouped || (stream_arg_name(c, o->group, "the group") && stream_arg_name(c, o->consumer, "the consumer"));
+}
+
+bool stream_read_id(struct command_context *c, const struct read_options *o, uint32_t i, struct stream_id *after,
+                    bool *only_new)
+{
+    slice_t id = c->argv[o->keys_at + o->n_keys + i];
+    bool grouped = o->group.len > 0, last = slice_eq(id, SLICE_LIT("$")), unread = slice_eq(id, SLICE_LIT(">"));
+    *only_new = last || unread;
+    *after = STREAM_ID_MAX;
+    if (grouped && last) {
+        return command_error(c, "ERR",
+                             "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
+                             "this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID "
+                             "would just return an empty result set.");
+    }
+    if (!grouped && unread) {
+        return command_error(
+            c, "ERR",
+            "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
+    }
+    return *only_new || stream_arg_id(c, id, after);
+}
+
+/* --- Replies. Those that contain messages are in queue_node/doors/queue_view.c. */
+
+void put_deleted_entry(struct buf *b, int proto, struct stream_id id)
+{
+    resp_array(b, 2);
+    put_stream_id(b, id);
+    put_null_array(b, proto);
+}
+
+void put_pending_entry(struct buf *b, const struct pending_info *p)
+{
+    resp_array(b, 4);
+    put_stream_id(b, p->id);
+    resp_bulk(b, p->consumer);
+    resp_int(b, (int64_t)p->idle_ms);
+    resp_int(b, p->deliveries);
+}
+
+void put_null_array(struct buf *b, int proto)
+{
+    buf_append_str(b, proto == 3 ? "_\r\n" : "*-1\r\n");
+}
+
+void insert_aggregate_head(struct buf *b, size_t at, bool is_map, uint32_t n)
+{
+    uint8_t head[16];
+    size_t end = b->len;
+    (is_map ? resp_map : resp_array)(b, n);
+    size_t len = b->len - end;
+    memcpy(head, b->ptr + end, len);
+    memmove(b->ptr + at + len, b->ptr + at, end - at);
+    memcpy(b->ptr + at, head, len);
+}

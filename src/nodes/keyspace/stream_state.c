@@ -1,0 +1,279 @@
+/* Finds consumer groups, entries and pending entries for the stream commands, and applies their changes. */
+#include "nodes/keyspace/stream_state.h"
+
+/* The offset of an entry that has not been found. */
+#define NO_OFFSET UINT64_MAX
+
+bool stream_open(struct command_context *c, slice_t name, struct stream *s)
+{
+    /* An empty name gets no database prefix, so it would be the same key in every database. */
+    if (name.len == 0) {
+        command_error(c, "ERR", "the topic must have between 1 and %d bytes, not 0", LIMIT_KEY_BYTES);
+        return false;
+    }
+    return c->cmd->flags & CMD_WRITE ? stream_open_write(c, name, s) : stream_open_read(c, name, s);
+}
+
+uint64_t stream_length(const struct stream *s)
+{
+    struct partition_info p;
+    return s->topic != 0 && queue_sm_partition(s->sm, s->topic, 0, &p) ? p.end - p.start - p.deleted : 0;
+}
+
+const struct position *stream_find_group(const struct stream *s, slice_t name)
+{
+    return s->topic != 0 ? position_find(s->sm, stream_partition(s), name) : NULL;
+}
+
+static slice_t shown_key(const struct command_context *c, const struct stream *s)
+{
+    return c->db != 0 ? database_name(s->key.name) : s->key.name;
+}
+
+const struct position *stream_need_key_and_group(struct command_context *c, const struct stream *s, slice_t name,
+                                                 const char *suffix)
+{
+    const struct position *group = stream_find_group(s, name);
+    slice_t key = shown_key(c, s);
+    if (group == NULL) {
+        command_error(c, "NOGROUP", "No such key '%.*s' or consumer group '%.*s'%s", shown_length(key),
+                      (const char *)key.ptr, shown_length(name), (const char *)name.ptr, suffix);
+    }
+    return group;
+}
+
+const struct position *stream_need_group(struct command_context *c, const struct stream *s, slice_t name)
+{
+    const struct position *group = stream_find_group(s, name);
+    slice_t key = shown_key(c, s);
+    if (group == NULL) {
+        command_error(c, "NOGROUP", "No such consumer group '%.*s' for key name '%.*s'", shown_length(name),
+                      (const char *)name.ptr, shown_length(key), (const char *)key.ptr);
+    }
+    return group;
+}
+
+bool stream_change(struct command_context *c, const struct stream *s, enum queue_op_kind kind, struct buf *op,
+                   struct reader *result)
+{
+    struct buf out = {0};
+    stream_apply(c, s, kind, buf_slice(op), &out);
+    buf_swap(op, &out);
+    buf_fini(&out);
+    *result = reader_of(buf_slice(op));
+    uint8_t code = reader_u8(result);
+    if (code == QUEUE_LIMIT) {
+        return command_error(c, "LIMIT", "too many %.*s", (int)reader_left(result), (const char *)result->p);
+    }
+    if (code == QUEUE_GROUP_EXISTS) {
+        return command_error(c, "BUSYGROUP", "Consumer Group name already exists");
+    }
+    if (code == QUEUE_BAD_ID) {
+        return command_error(c, "ERR", "The ID specified in XSETID is smaller than the target stream top item");
+    }
+    return (result->ok && code == QUEUE_DONE) ||
+           command_error(c, "ERR", "the stream refused the operation with code %u: nothing was done", code);
+}
+
+int64_t stream_change_count(struct command_context *c, const struct stream *s, enum queue_op_kind kind,
+                            struct buf *take_op)
+{
+    struct reader result;
+    int64_t count = stream_change(c, s, kind, take_op, &result) ? (int64_t)reader_u64(&result) : -1;
+    buf_fini(take_op);
+    return count;
+}
+
+bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id)
+{
+    /* A queue's beginning also has the messages that other groups still hold. */
+    bool to_begin = stream_is_queue(s) && id.ms == 0 && id.seq == 0;
+    struct buf op = {0};
+    queue_put_seek(
+        &op, &(struct queue_seek){.topic = s->topic, .group = group, .to = to_begin ? SEEK_BEGIN : SEEK_ID, .id = id});
+    return stream_change_count(c, s, QUEUE_OP_SEEK, &op) >= 0;
+}
+
+int stream_subcommand(struct command_context *c, const struct stream_subcommand *table, int n)
+{
+    for (int i = 0; i < n; i++) {
+        if (!slice_ieq(c->argv[1], table[i].name)) {
+            continue;
+        }
+        if (command_arity_ok(&(struct command){.arity = table[i].arity}, c->argc)) {
+            return i;
+        }
+        char command[COMMAND_NAME_MAX + 1];
+        command_lower_name(c->cmd, command);
+        command_error(c, "ERR", "wrong number of arguments for '%s|%s' command", command, table[i].name);
+        return -1;
+    }
+    command_error(c, "ERR", "unknown subcommand '%.*s'. Try %s HELP.", shown_length(c->argv[1]),
+                  (const char *)c->argv[1].ptr, c->cmd->name);
+    return -1;
+}
+
+bool stream_subcommand_syntax_error(struct command_context *c)
+{
+    return command_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
+                         shown_length(c->argv[1]), (const char *)c->argv[1].ptr, c->cmd->name);
+}
+
+/* --- Finding entries */
+
+static uint64_t erased_at(const struct partition *p, size_t i)
+{
+    return *(const uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t));
+}
+
+uint64_t stream_next_entry(const struct partition *p, uint64_t offset)
+{
+    offset = part_skip_gap(p, offset);
+    for (size_t i = part_erased_from(p, offset); i < p->erased.len && erased_at(p, i) == offset; i++) {
+        offset = part_skip_gap(p, offset + 1);
+    }
+    return offset;
+}
+
+uint64_t stream_entries_end(const struct partition *p, uint64_t end)
+{
+    for (size_t i = part_erased_from(p, end); end > p->floor; i--) {
+        end = part_before(p, end);
+        if (i == 0 || erased_at(p, i - 1) != end) {
+            return end + 1;
+        }
+    }
+    return p->floor;
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    return stream_id_cmp(((const struct pending_info *)a)->id, ((const struct pending_info *)b)->id);
+}
+
+/* Finds the offsets of pending entries that have been trimmed, which the stream's index of IDs no longer has. Returns
+ * the work that it took. */
+static uint64_t find_trimmed(const struct position *group, struct stream_id highest, struct entry_list *list)
+{
+    struct entry_list trimmed = {0};
+    list_each (it, (struct list *)&group->pends) {
+        const struct pend *r = CONTAINER_OF(it, struct pend, all);
+        if (r->offset >= group->part->floor || stream_id_less(highest, r->id)) {
+            break;
+        }
+        *array_push(trimmed.items, trimmed.n, trimmed.cap) = (struct pending_info){.offset = r->offset, .id = r->id};
+    }
+    for (uint32_t i = 0; i < list->n && trimmed.n > 0; i++) {
+        const struct pending_info *found =
+            bsearch(&list->items[i], trimmed.items, trimmed.n, sizeof *found, compare_ids);
+        list->items[i].offset = found != NULL ? found->offset : list->items[i].offset;
+    }
+    free(trimmed.items);
+    return (uint64_t)trimmed.n * 4 * STEP_WORK;
+}
+
+bool stream_list_ids(struct command_context *c, const struct stream *s, const struct position *group, uint32_t first,
+                     uint32_t n, struct entry_list *list)
+{
+    const struct partition *p = stream_partition(s);
+    struct stream_id id, highest_missing = {0, 0};
+    if (!command_charge(c, (uint64_t)n * ENTRY_WORK)) {
+        return false;
+    }
+    for (uint32_t i = first; i < first + n; i++) {
+        if (!stream_arg_id(c, c->argv[i], &id)) {
+            return false;
+        }
+        uint64_t offset = part_skip_gap(p, queue_sm_find_id(s->sm, s->topic, 0, id));
+        bool found = offset < p->end && stream_id_cmp(stream_id_at(p, offset), id) == 0;
+        highest_missing = !found && stream_id_less(highest_missing, id) ? id : highest_missing;
+        *array_push(list->items, list->n, list->cap) =
+            (struct pending_info){.offset = found ? offset : NO_OFFSET, .id = id};
+    }
+    uint64_t work = group != NULL ? find_trimmed(group, highest_missing, list) : 0;
+    list->n = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        if (list->items[i].offset != NO_OFFSET) {
+            list->items[list->n++] = list->items[i];
+        }
+    }
+    return command_charge(c, work);
+}
+
+void stream_list_deliveries(struct reader *result, uint32_t n, struct entry_list *list)
+{
+    for (struct delivery d; n > 0 && queue_get_delivery(result, &d); n--) {
+        *array_push(list->items, list->n, list->cap) = (struct pending_info){.offset = d.receipt.offset, .id = d.id};
+    }
+}
+
+uint64_t stream_elapsed_ms(const struct command_context *c, uint64_t since_ms)
+{
+    /* XCLAIM IDLE can move a delivery to before the log's first millisecond, so the subtraction may wrap around. */
+    int64_t elapsed = (int64_t)(c->now_ms - since_ms);
+    return elapsed > 0 ? (uint64_t)elapsed : 0;
+}
+
+static void add_pending(const struct command_context *c, const struct pend *r, const struct pending_filter *f,
+                        struct entry_list *list)
+{
+    uint64_t idle_ms = stream_elapsed_ms(c, r->delivered_ms);
+    if ((r->consumer != NULL || f->unassigned) && !stream_id_less(r->id, f->first) && !stream_id_less(f->last, r->id) &&
+        idle_ms >= f->min_idle_ms) {
+        *array_push(list->items, list->n, list->cap) =
+            (struct pending_info){.offset = r->offset,
+                                  .id = r->id,
+                                  .consumer = r->consumer != NULL ? consumer_name(r->consumer) : SLICE_NONE,
+                                  .idle_ms = idle_ms,
+                                  .deliveries = r->deliveries};
+    }
+}
+
+void stream_list_pending(const struct command_context *c, const struct position *group, const struct pending_filter *f,
+                         struct entry_list *list)
+{
+    if (f->consumer == NULL) {
+        for (const struct list *it = group->pends.next; it != &group->pends && list->n < f->count; it = it->next) {
+            add_pending(c, CONTAINER_OF(it, struct pend, all), f, list);
+        }
+        return;
+    }
+    /* A consumer keeps its entries in the order of their deliveries. */
+    list_each (it, (struct list *)&f->consumer->pends) {
+        add_pending(c, CONTAINER_OF(it, struct pend, in_consumer), f, list);
+    }
+    if (list->n > 1) {
+        qsort(list->items, list->n, sizeof *list->items, compare_ids);
+    }
+    list->n = list->n < f->count ? list->n : (uint32_t)f->count;
+}
+
+uint64_t stream_pending_work(const struct position *group, const struct pending_filter *f)
+{
+    enum { SORT_WORK = 100 };
+    uint64_t n = f->consumer != NULL ? f->consumer->n_pends : (uint64_t)position_unsettled(group) + group->n_dead;
+    return n * (f->consumer != NULL ? SORT_WORK : STEP_WORK) + (n < f->count ? n : f->count) * ENTRY_WORK;
+}
+
+int stream_compare_names(slice_t a, slice_t b)
+{
+    int order = memcmp(a.ptr, b.ptr, a.len < b.len ? a.len : b.len);
+    return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
+}
+
+static int compare_consumers(const void *a, const void *b)
+{
+    return stream_compare_names(consumer_name(*(const struct consumer *const *)a),
+                                consumer_name(*(const struct consumer *const *)b));
+}
+
+const struct consumer **stream_sorted_consumers(const struct position *group)
+{
+    const struct consumer **all = xcalloc(group->n_consumers + 1, sizeof *all);
+    uint32_t n = 0;
+    list_each (it, (struct list *)&group->consumers) {
+        all[n++] = CONTAINER_OF(it, struct consumer, all);
+    }
+    qsort((void *)all, n, sizeof *all, compare_consumers);
+    return all;
+}
