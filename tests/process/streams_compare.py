@@ -125,12 +125,13 @@ class Replies:
 
 
 def steps_of(script):
-    """[(command, names of its known differences)] of a scenario."""
+    """[(command, names of its known differences, is it to be repeated?)] of a scenario."""
     out = []
     for line in filter(None, (line.strip() for line in script.splitlines())):
         known = ()
         if line.startswith('!'):
             known, line = line[1:].split(' ', 1)
             known = tuple(known.split(','))
-        out.append((line, known))
+        again = line.startswith('~ ')
+        out.append((line[2:] if again else line, known, again))
     return out

@@ -449,7 +449,7 @@ def test_forbidden_calls_in_a_script_get_specific_errors():
         wrong = (('NOSUCH', 'Unknown Redis command'), ('LOCK.ACQUIRE {a}l EXCLUSIVE WAIT 10', 'does not wait'),
                  ('LOCK.ACQUIRE {a}l EXCLUSIVE SESSION 1', 'outside of it'), ('LOCK.RELEASE {a}other 1', 'STALE'),
                  ('LOCK.RELEASE {a}l x', 'must be the number'), ('LOCK.RELEASE {a}l', 'Wrong number'), ('LOCK.RELEASE {a}l 1', 'STALE'),
-                 ('XADD {a}l * a b', 'NOTOPIC'), ('XADD {a}l 0-0 a b', 'greater than 0-0'), ('QUEUE.PUBLISH {a}l x WHAT', 'syntax error'))
+                 ('XADD {a}l * a b c', 'wrong number'), ('XADD {a}l 0-0 a b', 'greater than 0-0'), ('QUEUE.PUBLISH {a}l x WHAT', 'syntax error'))
         for words, why in never + [(words.split(), why) for words, why in wrong]:
             refused(why, client.cmd, 'EVAL', call, 1, '{a}l', *words)
         assert client.cmd('EVAL', call, 1, '{a}l', 'XADD', '{a}l', 'NOMKSTREAM', '*', 'a', 'b') is None

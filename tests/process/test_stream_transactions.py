@@ -42,11 +42,11 @@ def compare_scenarios(path, proto, skipped):
             if '@' in script:
                 continue
             with Replies(redis.port, proto, f's{number}:') as theirs, path(cluster.nodes[0].resp, proto, f's{number}:') as ours:
-                for line, known in steps_of(script):
+                for line, known, again in steps_of(script):
                     expected = theirs.step(line)
                     if line.startswith(('X', 'x', 'DEL ', 'SET ')) and not skipped(expected):
                         # Here XREADGROUP checks all of its streams first, as Redis does.
-                        why = differs((line, () if known == ('several',) else known), expected, ours.step(line))
+                        why = differs((line, () if known == ('several',) else known, again), expected, ours.step(line))
                         wrong += [f'[{name}] {why}'] if why else []
     assert not wrong, '\n'.join(wrong)
 

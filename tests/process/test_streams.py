@@ -62,7 +62,7 @@ def test_streams_differences_are_documented():
         assert any(row.startswith(begins) for row in rows), f'docs/commands.md has no row that begins with {begins!r} ({name})'
     for row in rows:
         assert any(row.startswith(begins) for begins, _ in KNOWN.values()), f'no test looks at the difference {row!r}'
-    used = {name for script in SCENARIOS.values() for _, known in steps_of(script) for name in known}
+    used = {name for script in SCENARIOS.values() for _, known, _ in steps_of(script) for name in known}
     wanted = {name for name, (_, forgive) in KNOWN.items() if forgive}
     assert used == wanted, f'differences without a step, or steps without a difference: {used ^ wanted}'
 
@@ -75,7 +75,7 @@ def forgiven(reply, known, ours):
 
 def differs(step, theirs, ours):
     """What is wrong with a pair of replies; None: nothing."""
-    line, known = step
+    line, known, _ = step
     if not known:
         return None if theirs == ours else f'{line}\n    Redis:   {theirs}\n    Synaxis: {ours}'
     if theirs == ours:

@@ -105,8 +105,7 @@ def test_a_stream_that_was_only_waited_for_does_not_exist():
         client.cmd('SELECT', 1)
         assert client.cmd('XREAD', 'BLOCK', 1, 'STREAMS', 's', '$') is None
         assert together(client, ('EXISTS', 's'), ('TYPE', 's'), ('DEL', 's'), ('TTL', 's')) == [0, 'none', 0, -2]
-        said = together(client, ('XADD', 's', '1-1', 'n', 1), ('EXISTS', 's'))
-        assert said.word == 'ERR' and 'is a stream' in said.text and client.cmd('XLEN', 's') == 0, said
+        assert together(client, ('XADD', 's', '1-1', 'n', 1), ('EXISTS', 's')) == ['1-1', 1]
 
 
 def test_an_invalid_transaction_is_refused_and_changes_nothing():
@@ -404,7 +403,7 @@ def test_a_transaction_waiting_for_a_topic_stores_its_arguments_once():
         wait_raised(cluster)
         node = cluster.leader()
         with no_majority(cluster, node):
-            answer = node.request('POST', '/txn', {'commands': [['XADD', 'new', '*', 'f', 'x' * 900_000]]}, timeout=30)
+            answer = node.request('POST', '/txn', {'commands': [['QUEUE.PUBLISH', 'new', 'x' * 900_000]]}, timeout=30)
         with open(f'/proc/{node.proc.pid}/status', encoding='ascii') as status:
             peak = next(int(line.split()[1]) for line in status if line.startswith('VmHWM'))
         assert answer[1].get('code') == 'LOADING' and peak < 150_000 * MEMORY_SLACK, (answer, peak)
