@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "nodes/cache_node/machine/cache_sm.h"
+#include "nodes/legacy/cache_entries.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/prng.h"
 

@@ -1,5 +1,6 @@
 /* Rights to fill and last values in the cache's memory (cache_sm_fill.c), on two replicas whose tables differ; with a naive model of rights. */
 #include "memory_world.h"
+#include "nodes/legacy/cache_entries.h"
 
 #include <stdlib.h>
 

@@ -15,6 +15,7 @@
 #include "nodes/legacy/script_calls.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/legacy/cache_txn_ops.h"
+#include "nodes/legacy/cache_writes.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/legacy/stream_adoption.h"
 #include "nodes/scripts/scripts.h"

@@ -85,7 +85,6 @@ static uint32_t count_keys(slice_t keys)
 static void hold_reply(struct node *n, struct group_cache *q, const struct command_writes *w)
 {
     struct cache_held *h = xcalloc(1, sizeof *h);
-    h->commands = true;
     h->ticket = w->index;
     h->req = w->req;
     h->repeated = w->repeated;

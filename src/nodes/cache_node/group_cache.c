@@ -11,11 +11,10 @@
 #include "nodes/cache_node/command_writes.h"
 
 
-#include "communication/resp.h"
 #include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/legacy/cache_writes.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/hash.h"
-#include "utils/mutant.h"
 
 #include <stdlib.h>
 
@@ -47,11 +46,6 @@ void cache_leader_changed(struct node *n, struct node_group *g)
     cacher_home_changed(cache_here(n)->cacher, g->id);
 }
 
-static node_id_t self_or(const struct node *n, node_id_t from)
-{
-    return from != 0 ? from : n->opt.self;
-}
-
 /* --- replies that wait */
 
 node_id_t cache_node_of_origin(const struct node *n, uint64_t origin)
@@ -67,59 +61,13 @@ node_id_t cache_node_of_origin(const struct node *n, uint64_t origin)
     return 0;
 }
 
-/* The answer begins with it. Epoch 0 is no home's: by such an answer a write is done, and nobody owns a line. */
-static uint64_t epoch_for(const struct group_cache *q, struct request_id requester)
-{
-    uint64_t epoch = cache_group_of(q)->term;
-    const struct node_peer *p = node_peer_of(q->n, cache_node_of_origin(q->n, requester.origin & ~(uint64_t)1));
-    bool misread = (uint8_t)epoch == '-' && p != NULL && !reply_kind_is_sent(q->n, p) && !MUTANT("S67-upgrade");
-    return misread ? 0 : epoch;
-}
-
-/* H2. The reply as the cacher's node wants it: epoch, then each op's result with whether the line is the writer's, and the home's number of that word. */
-static void held_send(struct group_cache *q, struct cache_held *h)
-{
-    struct node *n = q->n;
-    struct reader keys = reader_of(buf_slice(&h->keys)), r = reader_of(buf_slice(&h->reply));
-    struct buf out = {0};
-    uint32_t count = reader_u32(&r), n_keys = reader_u32(&keys);
-    uint64_t epoch = epoch_for(q, h->req);
-    buf_put_u64(&out, epoch);
-    buf_put_u32(&out, count);
-    for (uint32_t i = 0; i < n_keys; i++) {
-        uint64_t seq = 0;
-        bool owned = q->home != NULL && home_owned(q->home, h->writer, reader_bytes(&keys), h->ticket, &seq) && !h->repeated && epoch != 0;
-        if (i < count) {
-            buf_put_bytes(&out, reader_bytes(&r));
-            buf_put_u64(&out, reader_u64(&r));
-            buf_put_u64(&out, reader_u64(&r));
-            buf_put_u8(&out, reader_u8(&r));
-            buf_put_u8(&out, owned);
-            buf_put_u64(&out, seq);
-        }
-    }
-    for (uint32_t i = n_keys; i < count; i++) { /* FLUSHALL has no keys */
-        buf_put_bytes(&out, reader_bytes(&r));
-        buf_put_u64(&out, reader_u64(&r));
-        buf_put_u64(&out, reader_u64(&r));
-        buf_put_u8(&out, reader_u8(&r));
-        buf_put_u8(&out, 0);
-        buf_put_u64(&out, 0);
-    }
-    if (h->req.origin != 0) { /* else it is a part of a transaction, which is answered as one */
-        settled_reply(n, cache_group_of(q), h->ticket, h->req, reply_result(buf_slice(&out)));
-    }
-    buf_fini(&out);
-    cache_held_free(h);
-}
-
 static void home_release(void *arg, uint64_t ticket)
 {
     struct group_cache *q = arg;
     list_each(it, &q->held) {
         struct cache_held *h = CONTAINER_OF(it, struct cache_held, link);
         if (h->ticket == ticket) {
-            h->commands ? cache_commands_release(q, h) : h->no_reply ? cache_held_free(h) : held_send(q, h);
+            h->legacy ? legacy_held_send(q, h) : cache_commands_release(q, h);
             return;
         }
     }
@@ -137,33 +85,11 @@ static void home_written(void *arg, uint64_t ticket, struct home_written *w)
         }
         h = NULL;
     }
-    if (h == NULL) {
-        return;
-    }
-    if (h->commands) {
+    if (h != NULL && h->legacy) {
+        legacy_held_written(q, h, w);
+    } else if (h != NULL) {
         *w = (struct home_written){.writer = h->writer, .all = h->cleared, .n = h->n_written, .n_others = h->n_others, .keys = buf_slice(&h->written)};
-        return;
     }
-    struct reader keys = reader_of(buf_slice(&h->keys)), r = reader_of(buf_slice(&h->reply));
-    uint32_t n = reader_u32(&keys), count = h->no_reply ? 0 : reader_u32(&r);
-    uint64_t before = 0, version = 1;
-    buf_clear(&q->written);
-    for (uint32_t i = 0; i < n; i++) {
-        slice_t key = reader_bytes(&keys);
-        if (i < count) { /* what goes in one step has one answer */
-            reader_bytes(&r);
-            before = reader_u64(&r);
-            version = reader_u64(&r);
-            reader_u8(&r);
-        }
-        if (before != version) {
-            buf_put_bytes(&q->written, key);
-            w->n++;
-        }
-    }
-    w->writer = h->writer;
-    w->all = n == 0;
-    w->keys = buf_slice(&q->written);
 }
 
 /* The key of a LEASE, which changes none and so keeps nobody's copy back; an owner may know more than memory, and goes first. */
@@ -194,51 +120,6 @@ static void right_applied(struct node *n, struct group_cache *q, slice_t op)
     }
 }
 
-static void each_key(const struct buf *keys, void (*fn)(struct home *h, node_id_t writer, slice_t key, uint64_t arg), struct home *h, node_id_t writer,
-                     uint64_t arg)
-{
-    struct reader r = reader_of(buf_slice(keys));
-    uint32_t n = reader_u32(&r);
-    for (uint32_t i = 0; i < n; i++) {
-        if (i % HOME_PREFETCH_MAX == 0 && n - i > 1) {
-            home_prefetch(h, r);
-        }
-        fn(h, writer, reader_bytes(&r), arg);
-    }
-}
-
-static void tell_proposed(struct home *h, node_id_t writer, slice_t key, uint64_t arg)
-{
-    home_proposed(h, writer, key, arg != 0);
-}
-
-/* Commands over several keys have no line of their own that could be owned by who asked. */
-static node_id_t writer_of(slice_t op, node_id_t from)
-{
-    return op.ptr[0] == CACHE_ENTRY_BATCH ? from : 0;
-}
-
-/* Memory has this write already: its node asked again before it had the answer. */
-static bool is_done(struct group_cache *q, slice_t op)
-{
-    struct reader r = reader_of(op);
-    reader_u8(&r);
-    struct request_id req = {.origin = reader_u64(&r)};
-    req.seq = reader_u64(&r);
-    return cache_sm_knows(cache_machine(cache_group_of(q)), req);
-}
-
-static bool all_settled(struct home *h, const struct buf *keys)
-{
-    struct reader r = reader_of(buf_slice(keys));
-    uint32_t n = reader_u32(&r);
-    bool all = true;
-    for (uint32_t i = 0; i < n; i++) {
-        all &= home_settle(h, reader_bytes(&r));
-    }
-    return all;
-}
-
 static void propose_number(struct group_cache *q, struct leader_entry *o, enum cache_entry_kind kind, uint64_t v)
 {
     struct buf e = {0};
@@ -266,7 +147,6 @@ enum forward_status cache_take(struct node *n, struct node_group *g, slice_t pay
         return FORWARD_NOT_READY;
     }
     slice_t op = slice_of(payload.ptr + 1, payload.len - 1);
-    struct buf keys = {0};
     slice_t key;
     home_clock(q->home, n->now_ms);
     if (op.len > 0 && op.ptr[0] == CACHE_ENTRY_PART) { /* no key changes */
@@ -276,67 +156,21 @@ enum forward_status cache_take(struct node *n, struct node_group *g, slice_t pay
         return !n->opt.cache_back || home_settle(q->home, key) ? FORWARD_OK : FORWARD_NOT_READY;
     }
     cache_propose_scan_order(n, g);
-    bool ok = op.len > 0 && cache_write_keys(op, &keys) && (op.ptr[0] != CACHE_ENTRY_ATOMIC || !n->opt.cache_back || all_settled(q->home, &keys));
-    buf_fini(&keys);
-    return ok ? FORWARD_OK : FORWARD_NOT_READY;
+    return legacy_write_admit(n, q, op) ? FORWARD_OK : FORWARD_NOT_READY;
 }
 
 void cache_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t payload)
 {
     slice_t op = slice_of(payload.ptr + 1, payload.len - 1);
-    struct buf keys = {0};
     slice_t key;
     if (right_key(op, &key)) {
         right_proposed(n, group_cache(g), key);
-    } else if (cache_write_keys(op, &keys)) {
-        each_key(&keys, tell_proposed, group_cache(g)->home, writer_of(op, self_or(n, from)), is_done(group_cache(g), op));
+    } else {
+        legacy_write_proposed(group_cache(g), from != 0 ? from : n->opt.self, op);
     }
-    buf_fini(&keys);
 }
 
 /* --- applying */
-
-static void tell_applied(struct home *h, node_id_t writer, slice_t key, uint64_t ticket)
-{
-    (void)writer;
-    home_applied(h, key, ticket);
-}
-
-/* One of database 0 alone does nothing where others have keys. */
-static bool is_cleared(slice_t replies)
-{
-    struct reader r = reader_of(replies);
-    reader_u32(&r);
-    slice_t reply = reader_bytes(&r);
-    return reply.len > 0 && reply.ptr[0] == '+';
-}
-
-static void write_applied(struct node *n, struct group_cache *q, uint64_t index, slice_t op, const struct cache_result *res)
-{
-    struct cache_held *h = calloc(1, sizeof *h);
-    syn_assert(h != NULL);
-    if (!cache_write_keys(op, &h->keys)) {
-        free(h);
-        return;
-    }
-    node_id_t from = cache_node_of_origin(n, res->req.origin & ~(uint64_t)1);
-    h->ticket = index;
-    h->req = res->req;
-    h->writer = writer_of(op, from);
-    h->repeated = res->repeated;
-    buf_append(&h->reply, cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len);
-    list_push_back(&q->held, &h->link);
-    home_clock(q->home, n->now_ms);
-    if (op.ptr[0] == CACHE_ENTRY_CLEAR && is_cleared(buf_slice(&h->reply))) {
-        q->absence_changed = index;
-        home_applied_all(q->home, index);
-    }
-    struct buf keys = {0};
-    buf_append_slice(&keys, buf_slice(&h->keys));
-    each_key(&keys, tell_applied, q->home, h->writer, index);
-    buf_fini(&keys);
-    home_close(q->home, index);
-}
 
 static node_id_t take_proposed(struct group_cache *q, uint64_t index)
 {
@@ -396,10 +230,9 @@ static void due_applied(struct node *n, struct group_cache *q, uint64_t index, c
         struct cache_held *h = calloc(1, sizeof *h);
         syn_assert(h != NULL);
         h->ticket = index;
-        h->no_reply = true;
-        buf_put_u32(&h->keys, res->n_touched);
+        h->n_written = res->n_touched;
         for (uint32_t i = 0; i < res->n_touched; i++) {
-            buf_put_bytes(&h->keys, cache_here(n)->out.touched[res->first_touched + i].key);
+            buf_put_bytes(&h->written, cache_here(n)->out.touched[res->first_touched + i].key);
         }
         list_push_back(&q->held, &h->link);
     }
@@ -421,7 +254,7 @@ static void notify_home(struct node *n, struct group_cache *q, uint64_t index, s
     switch (reader_u8(&r)) {
     case CACHE_ENTRY_BATCH:
     case CACHE_ENTRY_ATOMIC:
-    case CACHE_ENTRY_CLEAR: write_applied(n, q, index, op, res); break;
+    case CACHE_ENTRY_CLEAR: legacy_write_applied(n, q, index, op, res); break;
     case CACHE_ENTRY_PART:
     case CACHE_ENTRY_LEASE:
         right_applied(n, q, op);
@@ -445,32 +278,37 @@ static void notify_home(struct node *n, struct group_cache *q, uint64_t index, s
     }
 }
 
-static void tell_dropped(struct home *h, node_id_t writer, slice_t key, uint64_t arg)
-{
-    uint64_t seq;
-    (void)writer, (void)arg;
-    home_owned(h, 0, key, 0, &seq);
-}
-
 /* A write that nobody waits for any more: it was answered long ago. */
 static void write_dropped(struct node *n, struct group_cache *q, uint64_t index, slice_t op)
 {
-    struct buf keys = {0};
     home_clock(q->home, n->now_ms);
     right_applied(n, q, op);
     if (op.len > 0 && op.ptr[0] == CACHE_ENTRY_FLUSH) {
         flush_dropped(q, index, op);
     }
-    if (cache_write_keys(op, &keys)) {
-        each_key(&keys, tell_dropped, q->home, 0, 0);
-    }
-    buf_fini(&keys);
+    legacy_write_dropped(q, op);
 }
 
 void cache_dropped(struct node *n, struct node_group *g, uint64_t index, slice_t op)
 {
     if (group_cache(g)->home != NULL) {
         write_dropped(n, group_cache(g), index, op);
+    }
+}
+
+/* Under PBFT, wakes this node's clients that wait for a lease to fill, and replies to its own requests. */
+static void bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res)
+{
+    struct reader r = reader_of(op);
+    uint8_t kind = reader_u8(&r);
+    if (kind == CACHE_ENTRY_UNFILL && doors_cache_waits(n)) {
+        reader_u64(&r), reader_u64(&r), reader_u64(&r);
+        doors_cache_gone(n, reader_bytes(&r));
+    }
+    if (kind != CACHE_ENTRY_LEASE && kind != CACHE_ENTRY_PART) {
+        legacy_bft_applied(n, g, op, res);
+    } else if ((res->req.origin & ~(uint64_t)1) == n->origin) {
+        group_send_result(n, g, res->req, slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len));
     }
 }
 
@@ -495,7 +333,7 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied_op *
     } else if (q->home != NULL) {
         write_dropped(n, q, index, op);
     } else if (cache_here(n)->is_bft && out->n_results > 0) {
-        cache_bft_applied(n, g, op, &out->results[0]);
+        bft_applied(n, g, op, &out->results[0]);
     }
     leader_entry_applied(g, &q->due);
     leader_entry_applied(g, &q->bound);

@@ -19,25 +19,15 @@ struct cache_held {
     struct request_id req;
     node_id_t writer;
     bool repeated;
+    bool legacy;                   /* of an entry before FEATURE_ENGINE, which does not use the next three lines */
     bool cleared;                  /* the command engine has deleted all keys */
-    bool no_reply;               /* of expiry: there is no reply */
-    bool commands;                 /* of the command engine: keys are as in command_writes.h, and the next three are set */
     struct buf written;            /* the keys that have changed, buf_put_bytes each, ... */
     uint32_t n_written, n_others;  /* ... of which the last n_others were not written through a line */
-    struct buf keys;            /* u32 n, then the keys */
-    struct buf reply;           /* as cache_sm gave it */
+    struct buf keys;            /* the declared keys (command_writes.h); if legacy: u32 n, then the keys */
+    struct buf reply;           /* empty if there is none, as for an expiry */
 };
 
-/* Writes of this node for one group that leave together. */
-struct cache_batch {
-    struct list link;           /* node_cache.batches */
-    uint32_t group, n;
-    uint64_t wave;              /* of node_cache.pace */
-    struct buf ops;             /* (key, op) each */
-    struct buf cookies;         /* u64 each */
-    struct buf reads;           /* without lines (cache_bft.c): (u64 cookie, key, op) each, done when the writes are, ... */
-    uint64_t readers[16];       /* ... and a bit for each client and key that is read */
-};
+struct cache_batch;
 
 struct group_cache {
     struct node *n;             /* for the callbacks of home */
@@ -103,10 +93,6 @@ void cache_lead(struct node *n, struct node_group *g);      /* ready: the home b
 void cache_leader_changed(struct node *n, struct node_group *g);
 enum forward_status cache_take(struct node *n, struct node_group *g, slice_t payload); /* before it is proposed */
 void cache_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t payload);
-/* The keys of a write, as an entry or a forwarded payload has them: u32 n, then the keys; false: of no write. */
-bool cache_write_keys(slice_t op, struct buf *keys);
-bool cache_only_reads(slice_t op); /* cache_bft.c: an entry for the sake of reads, as an ordered read is one */
-bool cache_shrinks(slice_t op); /* an entry after which memory is not larger: a full disk takes it. False also for a damaged one */
 void cache_unfill(struct node_group *g, slice_t key); /* at its home: whoever has the right to fill the key comes too late */
 void cache_propose_due(struct node *n, struct node_group *g);
 uint64_t cache_next_due_ms(const struct node_group *g);     /* log time */
@@ -140,19 +126,8 @@ void cache_turn(struct node *n);                            /* batches of the tu
 void cache_flush_links(struct node *n);                     /* this turn's messages into the frames of the peers */
 void cache_timers(struct node *n);
 uint64_t cache_deadline(const struct node *n);
-
-/* cache_bft.c: a command on one key, on its line or, where there are none, by the log. The reply goes to doors_cache_reply. who: the client, in whose order it is done */
-void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, enum cache_access access, uint64_t cookie, uint64_t who);
 /* The state of this node's line, and the version of the value that was just read here. */
 enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version);
-void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply a);
-void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res);
-
-/* write_batches.c */
-struct cache_batch *cache_batch_of(struct node *n, uint32_t group); /* the one that leaves next */
-void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64_t cookie); /* with the others of its wave */
-void cache_batch_submit(struct node *n, struct cache_batch *b);
-void cache_batch_free(struct node *n, struct cache_batch *b);
 
 /* Queries, after the service byte: u8 kind, ... Replies are RESP3, but for SCAN: u64 next cursor, u32 n, keys. */
 enum cache_query_kind {

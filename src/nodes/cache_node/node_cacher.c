@@ -12,6 +12,7 @@
 #include "nodes/scripts/scripts.h"
 
 #include "communication/resp.h"
+#include "nodes/legacy/cache_writes.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -172,6 +173,18 @@ static void on_write(void *arg, uint32_t group, slice_t key, slice_t op, uint64_
 static void on_moved(void *arg, uint32_t group, slice_t key, enum mesi_state from, enum mesi_state to, const char *bus, const char *why)
 {
     cache_trace_line(arg, group, key, &(struct cache_step){from, to, bus, why});
+}
+
+enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version)
+{
+    struct node_group *g = &n->groups[group];
+    struct cache_item item;
+    if (!cache_here(n)->is_bft) {
+        return cacher_state(cache_here(n)->cacher, group, key, version);
+    }
+    cache_sm_get(cache_machine(g), key, g->applied_time, &item, version);
+    *version = item.exists ? *version : 0;
+    return MESI_I;
 }
 
 /* True: some did. */

@@ -5,6 +5,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/legacy/cache_sm_entries.h"
 
 static bool is_of_one(enum cache_multi kind)
 {

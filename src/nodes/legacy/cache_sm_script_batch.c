@@ -4,6 +4,7 @@
  * script, or its replies are too long, the remaining scripts are skipped. Their replies are empty, and the proposing
  * node sends them again. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
+#include "nodes/legacy/cache_sm_entries.h"
 
 #include "nodes/scripts/scripts.h"
 

@@ -1,6 +1,7 @@
 /* Applies a transaction's key operations (CACHE_MULTI_TXN) in order, either all or none. The limits on memory and on
  * reply size are checked before the first operation runs. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
+#include "nodes/legacy/cache_sm_entries.h"
 
 enum {
     HEAD_BYTES = 1 + 3 * 8,

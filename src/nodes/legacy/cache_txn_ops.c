@@ -11,6 +11,7 @@
 #include "nodes/legacy/transactions.h"
 
 #include "communication/resp.h"
+#include "nodes/legacy/cache_ops_door.h"
 
 /* An ATOMIC entry begins with a u8 kind and three u64 fields that identify the request (cache_put_head), which make up
  * HEAD_BYTES. Then come a u8 enum cache_multi, the u64 wall time and, at COUNT_AT, the u32 number of operations. */
@@ -175,6 +176,23 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     struct reader r = reader_of(slice_of(out->replies.ptr + out->results[0].reply_off, out->results[0].reply_len));
     reader_u32(&r); /* skips the reply count: one reply covers all commands */
     buf_append_slice(replies, reader_bytes(&r));
+}
+
+/* A script may read any key that it is given, so all of its keys are tracked. */
+void track_txn(struct node *n, struct conn *c, slice_t ops, uint64_t index)
+{
+    struct reader r = reader_of(ops);
+    bool script = false;
+    while (r.ok && reader_left(&r) > 0 && cache_conn(c)->tracking) {
+        slice_t key = reader_bytes(&r), op = reader_bytes(&r);
+        uint8_t first = op.len > 0 ? op.ptr[0] : 0;
+        script =
+            first == CACHE_NAMED ? script : first == CACHE_SEVERAL && op.len > 1 && op.ptr[1] == CACHE_MULTI_SCRIPT;
+        if (r.ok && (script || (first != CACHE_NAMED && first != CACHE_SEVERAL && first != CACHE_WATCHED &&
+                                op.len > 0 && cache_op_reads(op)))) {
+            track_logged_read(n, c, key, index);
+        }
+    }
 }
 
 void cache_txn_track(struct node *n, struct conn *c, slice_t entry, uint64_t index)

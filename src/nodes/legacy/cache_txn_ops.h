@@ -3,6 +3,7 @@
 #define SYN_NODES_LEGACY_CACHE_TXN_OPS_H
 
 #include "nodes/cache_node/machine/cache_sm.h"
+#include "nodes/legacy/cache_entries.h"
 #include "nodes/service.h"
 
 /* The cache's transaction hooks. add_op accepts the output of cache_put_one() or cache_put_watched(), or an ATOMIC

@@ -10,6 +10,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "communication/resp.h"
+#include "nodes/legacy/cache_ops_door.h"
 #include "utils/assert.h"
 
 static void handle_cache_expiretime(struct call *c)

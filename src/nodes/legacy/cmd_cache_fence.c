@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/audit.h"
+#include "nodes/legacy/cache_ops_door.h"
 
 static void reset_done(struct node *n, struct request *r, struct reply a)
 {

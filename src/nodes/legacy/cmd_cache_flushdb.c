@@ -3,6 +3,7 @@
  * services delete their own key types (struct key_type_ops in service.h). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/legacy/cache_ops_door.h"
 #include "utils/database.h"
 
 /* Each result of the gather (the fan-out to all groups) carries a number that tells its source. A CLEAR request uses

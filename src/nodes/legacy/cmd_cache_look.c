@@ -2,6 +2,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "communication/resp.h"
+#include "nodes/legacy/cache_ops_door.h"
 
 #include <stdio.h>
 

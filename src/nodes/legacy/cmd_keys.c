@@ -2,6 +2,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/legacy/cache_ops_door.h"
 #include "utils/database.h"
 #include "utils/limits.h"
 

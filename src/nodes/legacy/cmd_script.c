@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/script_calls.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/legacy/cache_ops_door.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/database.h"
 

@@ -7,6 +7,7 @@
 #include "nodes/legacy/legacy.h"
 #include "utils/database.h"
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/legacy/cache_ops_door.h"
 
 #include "utils/alloc.h"
 #include "utils/assert.h"

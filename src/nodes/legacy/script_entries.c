@@ -2,6 +2,7 @@
 #include "nodes/cache_node/script_budget.h"
 
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/legacy/cache_entries.h"
 
 static bool has_script(slice_t op)
 {

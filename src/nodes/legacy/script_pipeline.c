@@ -7,6 +7,7 @@
 
 #include "nodes/legacy/cache_txn_ops.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/legacy/cache_ops_door.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

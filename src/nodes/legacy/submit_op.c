@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/multi.h"
+#include "nodes/legacy/cache_ops_door.h"
 #include "nodes/legacy/cache_txn_ops.h"
 
 /* A value in parts is never dirty in a line: with CACHE_WRITE_POLICY=back, too, its command is done in memory. */

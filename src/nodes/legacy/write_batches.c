@@ -7,6 +7,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/legacy/cache_writes.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -3,6 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/client_queue.h"
 #include "nodes/keyspace/command_tables.h"
+#include "nodes/legacy/cache_ops_door.h"
 
 static const struct command_table *const COMMANDS[] = {
     KEY_COMMAND_TABLES,    &cmd_cache_lease_rows, &cmd_cache_rows,    &cmd_cache_watch_rows,

@@ -6,6 +6,7 @@
 #include "nodes/keyspace/engine_door.h"
 #include "nodes/keyspace/execution.h"
 #include "nodes/keyspace/line_command.h"
+#include "nodes/legacy/cache_ops_door.h"
 #include "nodes/legacy/legacy.h"
 #include "utils/limits.h"
 

@@ -75,8 +75,7 @@ struct cache_poll {
 
 extern const struct service_api cache_api;
 extern const struct route_table http_cache_routes;
-extern const struct command_table cmd_cache_rows, cmd_cache_lease_rows, cmd_cache_expiretime_rows, cmd_cache_watch_rows, cmd_cache_look_rows, cmd_cache_keys_rows, cmd_cache_fence_rows, cmd_cache_flush_rows, cmd_cache_flushdb_rows,
-    cmd_script_rows, cmd_tracking_rows;
+extern const struct command_table cmd_cache_rows, cmd_cache_lease_rows, cmd_cache_watch_rows, cmd_cache_flush_rows, cmd_tracking_rows;
 
 /* cache_metrics.c */
 void cache_info(struct node *n, struct buf *b);
@@ -140,7 +139,6 @@ struct cache_conn {
 static inline struct cache_conn *cache_conn(const struct conn *c) { return c->priv[SERVICE_CACHE]; }
 
 void cache_doors_open(struct node *n);
-extern const struct command_table legacy_set_rows, legacy_keys_rows;
 uint64_t cache_ask_new(struct node *n, conn_id_t conn, uint64_t slot, bool write, struct cache_join *join, uint32_t part); /* returns its cookie */
 void cache_ask_keep_key(struct cache_ask *a, slice_t key); /* so that it is tracked when the read is answered, ... */
 void cache_ask_drop_key(struct cache_ask *a);              /* ... or after all not */
@@ -148,7 +146,6 @@ bool cache_get_hit(struct call *c);                        /* cmd_cache.c: answe
 void cache_each_key(struct call *c, enum cache_join_kind kind, const char *each); /* runs `each` for every key (JOIN_OK: with its value), and joins the replies */
 void cache_join_lcs(struct call *c);                       /* reads the two keys of LCS each by itself */
 void track_keys_read(struct node *n, struct conn *c, slice_t keys, uint64_t index); /* track_txn.c: unit_result.keys_read, as of that entry */
-void handle_cache_op(struct call *c); /* cmd_cache.c: any command on one key that changes or reads its value alone */
 uint32_t cache_group(const struct node *n, slice_t key);
 struct cache_place cache_place(const struct node *n, slice_t key);
 struct cache_place call_place(const struct call *c);        /* of argv[1] */
@@ -166,21 +163,6 @@ void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t ke
 void cache_ask_set_work(struct node *n, struct cache_ask *a, uint32_t work); /* changes its share of pending work */
 void cache_ask_forget(struct node *n, uint64_t cookie);              /* nobody waits for it any more */
 void cache_reply_to(struct node *n, conn_id_t id, uint64_t slot, slice_t reply); /* if it is still there */
-/* cmd_cache.c. An ATOMIC entry, whose result is the command's reply; what follows the wall time is still to be written. */
-struct reply cache_atomic_answer(struct reply a); /* the RESP reply in the result of a CACHE_ENTRY_ATOMIC */
-struct request *cache_atomic_begin(struct call *c, uint32_t group, enum cache_multi multi);
-void cache_done_atomic(struct node *n, struct request *r, struct reply a);
-/* other_keys.c: commands for keys of any type (CMD_ANY_TYPE), when no string has the key */
-const struct service *keys_beside_strings(const struct node *n, uint32_t i); /* a service that has such keys in this cluster; NULL: there are not so many */
-struct key_args *key_args_new(const slice_t *argv, uint32_t argc);   /* a copy; the caller's, free */
-bool key_is_absent(slice_t reply);                                     /* the reply may mean that no string has it */
-void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_args *take_words, slice_t absent); /* answers a, with `absent` if nobody has the key */
-void key_asks_turn(struct node *n);
-/* RENAME, RENAMENX, MOVE and COPY of strings, which go by one entry: its answer is looked at first. */
-void key_ask_after(struct call *c, struct request *r, slice_t to);
-void key_string_gone(struct node *n, struct key_ask *k, slice_t reply);
-bool key_asks_wait(const struct node *n);                              /* one could go on in the next turn */
-void key_asks_free(struct cache_doors *d);
 /* cache_many.c. True: there are so many keys that they are done in portions. each: the command of one key; values: each has one. */
 bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, bool values);
 /* Deletes the keys of a database in these groups (u32 each), a page at a time, and answers OK. */
@@ -193,9 +175,6 @@ void cache_many_turn(struct node *n);
 bool cache_has_no_room(struct call *c);
 void back_pressure_turn(struct node *n);
 void back_pressure_timers(struct node *n);
-/* cmd_cache_expiretime.c. The line has answered: if there is an expiry the home is asked when it is, as one part more. */
-void cache_expiretime_query(struct node *n, struct cache_join *j);
-void cache_expiretime_on_reply(struct cache_join *j, slice_t result);
 /* cmd_cache_flush.c */
 void cache_flushes_timers(struct node *n);
 /* large_upload.c */
@@ -231,14 +210,6 @@ void cache_doors_free(struct cache_doors *d);
 void cache_doors_timers(struct node *n);
 bool cache_many_can_resume(const struct node *n);                           /* cache_many.c: one could go on in the next turn */
 
-/* cmd_cache_look.c: answers <name> HELP: these lines and those about HELP. */
-void cache_help(struct call *c, const char *name, const char *const *lines, uint32_t n);
-
-/* script_pipeline.c: the call's script, to be sent with those of its connection that came right before it; the call is put off if something else did. */
-void script_pipeline(struct call *c, uint32_t group, const struct cache_script *script);
-void script_runs_turn(struct node *n);
-void script_runs_free(struct cache_doors *d);
-
 /* track.c */
 #define TRACK_CHANNEL "__redis__:invalidate"
 void track_push(struct node *n, struct conn *c, const slice_t *key);  /* NULL: everything may be old */
@@ -247,8 +218,8 @@ bool track_wants(const struct conn *c);                               /* of the 
 void track_read(struct node *n, struct conn *c, slice_t key);         /* its value was just sent */
 void track_forget(struct node *n, struct conn *c);                    /* the keys it has read; it does not track any more */
 
-/* track_txn.c: ops: (key, op) each, as an ATOMIC entry of a transaction or of scripts has them; index: of that entry */
-void track_txn(struct node *n, struct conn *c, slice_t ops, uint64_t index);
+/* track_txn.c */
+void track_logged_read(struct node *n, struct conn *c, slice_t key, uint64_t index); /* the client read it in that entry */
 void track_since(struct node *n, struct conn *c, slice_t key, uint64_t index); /* it was read then, and this node has just asked for it */
 void cache_read_tracked(struct node *n, struct conn *c, slice_t key, uint64_t index); /* cache_door.c: asks for it, then track_since */
 

@@ -1,8 +1,6 @@
 /* Implements CLIENT TRACKING for keys that a client read in a transaction or a script. Tracking relies on the
  * invalidation of this node's cached copy, but such reads go to the replicated store and leave no copy. So the node
- * fetches one afterwards, and pushes an invalidation at once if it is newer than what the client saw.
- *
- * A script may read any key that it is given, so all of its keys are tracked. */
+ * fetches one afterwards, and pushes an invalidation at once if it is newer than what the client saw. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 /* Returns true if a cached copy in this state has no local changes, so that it equals the replicated value of the same
@@ -23,7 +21,7 @@ void track_since(struct node *n, struct conn *c, slice_t key, uint64_t index)
     }
 }
 
-static void track(struct node *n, struct conn *c, slice_t key, uint64_t index)
+void track_logged_read(struct node *n, struct conn *c, slice_t key, uint64_t index)
 {
     uint64_t version;
     enum mesi_state s = cacher_state(cache_here(n)->cacher, cache_group(n, key), key, &version);
@@ -39,25 +37,9 @@ void track_keys_read(struct node *n, struct conn *c, slice_t keys, uint64_t inde
     for (struct reader r = reader_of(keys); r.ok && reader_left(&r) > 0 && cache_conn(c)->tracking;) {
         slice_t key = reader_bytes(&r);
         if (r.ok && key.len <= LIMIT_KEY_BYTES) {
-            track(n, c, key, index);
+            track_logged_read(n, c, key, index);
         } else {
             track_push(n, c, NULL);
-        }
-    }
-}
-
-void track_txn(struct node *n, struct conn *c, slice_t ops, uint64_t index)
-{
-    struct reader r = reader_of(ops);
-    bool script = false;
-    while (r.ok && reader_left(&r) > 0 && cache_conn(c)->tracking) {
-        slice_t key = reader_bytes(&r), op = reader_bytes(&r);
-        uint8_t first = op.len > 0 ? op.ptr[0] : 0;
-        script =
-            first == CACHE_NAMED ? script : first == CACHE_SEVERAL && op.len > 1 && op.ptr[1] == CACHE_MULTI_SCRIPT;
-        if (r.ok && (script || (first != CACHE_NAMED && first != CACHE_SEVERAL && first != CACHE_WATCHED &&
-                                op.len > 0 && cache_op_reads(op)))) {
-            track(n, c, key, index);
         }
     }
 }

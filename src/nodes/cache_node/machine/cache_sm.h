@@ -28,22 +28,8 @@ enum cache_entry_kind {
     CACHE_ENTRY_REFILL,    /* u64 refills so far: the budget of scripts is whole again. Not before FEATURE_SCRIPT_BUDGET */
     CACHE_ENTRY_MAX
 };
-/* MSETNX has an op for each key, which writes it; FILL and ABANDON have one; the others have the source and the destination, with empty ops. */
-enum cache_multi { CACHE_MULTI_MSETNX = 1, CACHE_MULTI_RENAME, CACHE_MULTI_RENAMENX, CACHE_MULTI_COPY, CACHE_MULTI_COPY_REPLACE,
-                   CACHE_MULTI_FILL,    /* one key; op: u64 token of the right, then the op that writes it: -STALEFILL when the right is over */
-                   CACHE_MULTI_ABANDON, /* one key; op: u64 token: the right ends; 1, or 0 when it was over */
-                   CACHE_MULTI_TXN,     /* a transaction's: any ops, done in order; a key may come several times. Its reply is no RESP: u32 length and RESP3 of each */
-                   CACHE_MULTI_SCRIPT,  /* the keys that a script names; the first has the script (cache_put_script). Not before FEATURE_SCRIPTS */
-                   CACHE_MULTI_SCRIPTS, /* several of them in their order, each by itself: as ALL, with SEVERAL and NAMED. An empty answer: it was not run, and is to be sent again */
-                   CACHE_MULTI_ONE,     /* one key; op: any, as in a batch, but that no line has it first. Not before FEATURE_LARGE_VALUES */
-                   CACHE_MULTI_RESET_FENCE, /* one key; op: u64 token, then the resource. Not before FEATURE_RESET_FENCE */
-                   CACHE_MULTI_MAX };
-/* In ALL, instead of an op, by its first byte. STILL: u64 index, u8 CACHE_WAS_*: the key has not changed since that entry (WATCH). SEVERAL: one of the others, with its
- * kind and all that follows; its further keys come behind it with NAMED, which says nothing more. STILL and NAMED have no reply. */
-enum { CACHE_NAMED = 253, CACHE_SEVERAL, CACHE_WATCHED };
 /* OWNED, from FEATURE_ABSENT_KEY_CHANGES on: it may have had owners since, of whose values memory never heard when all was cleared. */
 enum { CACHE_WAS_THERE = 1, CACHE_WAS_OWNED = 2 };
-enum cache_txn_verdict { CACHE_TXN_OK, CACHE_TXN_WATCH_FAILED, CACHE_TXN_FENCED, CACHE_TXN_OOM, CACHE_TXN_REPLY_LIMIT, CACHE_TXN_WORK_LIMIT, CACHE_TXN_MALFORMED /* it is something else, or damaged */ };
 /* What a LEASE is answered: u8 kind, u64 token, u64 left_ms; HELD: u8 has a last value, u64 its age_ms, u64 its version, value. ERROR: a RESP error, of which
  * the kind is the first byte. */
 enum cache_lease_kind { CACHE_LEASE_HIT = 1, CACHE_LEASE_GIVEN, CACHE_LEASE_HELD, CACHE_LEASE_ERROR = '-' };
@@ -89,8 +75,6 @@ void cache_sm_set_downtime(struct cache_sm *m, uint64_t downtime_ms);
 /* Appends to out. A damaged entry changes nothing and has no result, nor has a request whose origin said that it has its answer. One that was answered before
  * gets the same reply again (repeated). HOLD, UNHOLD and DUE have a result with request 0. index grows, now_ms does not fall. */
 void cache_sm_apply(struct cache_sm *m, uint64_t index, uint64_t now_ms, slice_t entry, struct cache_out *out);
-/* May this ATOMIC entry with ALL be done now? Then every op of it will be. */
-enum cache_txn_verdict cache_sm_validate(struct cache_sm *m, uint64_t now_ms, slice_t entry);
 bool cache_sm_knows(struct cache_sm *m, struct request_id req);    /* it was answered before, or its origin has its answer: applied again it changes nothing */
 
 /* Looking. The item is borrowed until the next apply; one that has expired at now_ms does not exist. version: of the value, or when it is absent, the greatest
@@ -119,19 +103,13 @@ void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s);
 
 /* Encoders of entries. The head of HOLD, UNHOLD and DUE is the kind alone. */
 void cache_put_head(struct buf *out, enum cache_entry_kind kind, struct request_id req, uint64_t low);
-void cache_put_op(struct buf *out, slice_t key, slice_t op);       /* of a batch; the caller counts */
 void cache_put_item(struct buf *out, const struct cache_item *item);
 bool cache_get_item(struct reader *r, struct cache_item *item);
-/* A script as it comes behind kind and wall time of an ATOMIC entry. Its keys all begin with `prefix`, which it does not see; without keys it belongs to where `prefix` does. */
-struct cache_script { slice_t prefix, text; slice_t denied /* commands that it may not call, each with a space behind it */; const slice_t *keys; uint32_t n_keys; const slice_t *args; uint32_t n_args; bool reads_only;
-                      uint64_t user; /* who sent it (idem_user), or 0; not before FEATURE_SCOPED_IDS */ };
-void cache_put_script(struct buf *out, const struct cache_script *s);
 /* The work of scripts since the last CACHE_ENTRY_REFILL, and the number of those. Both are 0 before FEATURE_SCRIPT_BUDGET. */
 struct script_account { uint64_t spent, refills; };
 struct script_account cache_sm_script_account(const struct cache_sm *m);
 /* Returns true if the budget is spent: the caller must not apply an entry that runs a script. */
 bool cache_sm_scripts_must_wait(const struct cache_sm *m);
-const char *cache_script_command(uint32_t i); /* that a script may call, in upper case; NULL: there are not so many */
 void cache_put_lease(struct buf *out, slice_t key, uint64_t fill_ms, uint64_t stale_ms); /* what follows the head */
 
 /* Snapshots in slices while applying goes on, exactly as lock_sm_snapshot_* and lock_sm_restore_* do it (what is seen is the state at _begin). */

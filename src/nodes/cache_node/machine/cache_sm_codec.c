@@ -20,12 +20,6 @@ void cache_put_head(struct buf *out, enum cache_entry_kind kind, struct request_
     buf_put_u64(out, low);
 }
 
-void cache_put_op(struct buf *out, slice_t key, slice_t op)
-{
-    buf_put_bytes(out, key);
-    buf_put_bytes(out, op);
-}
-
 void cache_put_item(struct buf *out, const struct cache_item *item)
 {
     buf_put_u8(out, (uint8_t)(item->exists + (item->exists && item->large)));
@@ -54,11 +48,4 @@ void cache_put_lease(struct buf *out, slice_t key, uint64_t fill_ms, uint64_t st
     buf_put_bytes(out, key);
     buf_put_u64(out, fill_ms);
     buf_put_u64(out, stale_ms);
-}
-
-bool next_op(struct reader *r, struct batch_op *o)
-{
-    o->key = reader_bytes(r);
-    o->op = reader_bytes(r);
-    return r->ok && o->key.len <= LIMIT_KEY_BYTES;
 }

@@ -98,16 +98,6 @@ uint64_t cache_sm_fence_floor(const struct cache_sm *m, slice_t key, slice_t res
     return floor_of(&m->guards, database_of(key), resource_id(resource));
 }
 
-void sm_guard_from_floor(const struct cache_sm *m, slice_t key, slice_t op, struct cache_item *item)
-{
-    if (item->guard.len > 0 || m->guards.floors[database_of(key)] == NULL) {
-        return;
-    }
-    item->guard = cache_op_fence_resource(op);
-    item->token = item->guard.len > 0 ? cache_sm_fence_floor(m, key, item->guard) : 0;
-    item->guard = item->token > 0 ? item->guard : SLICE_NONE;
-}
-
 bool cache_sm_lower_floor(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token)
 {
     bool lowers = cache_sm_fence_floor(m, key, resource) > token;

@@ -247,9 +247,6 @@ void sm_votes_save(struct cache_sm *m);
 bool sm_votes_restore(struct cache_sm *m, struct reader *r);
 
 /* cache_sm_guards.c */
-/* Prepares `item`, the state of `key`, for running `op`. If the key has no guard and the op has FENCE, the item gets the
- * floor of the op's resource as its guard. Every write with FENCE must call this first. The guard points into `op`. */
-void sm_guard_from_floor(const struct cache_sm *m, slice_t key, slice_t op, struct cache_item *item);
 void sm_guard_stored(struct cache_sm *m, struct cell *c);       /* Call it after writing a cell that has a guard. */
 void sm_guard_unlink(struct cache_sm *m, const struct cell *c); /* Call it before changing an absent key's cell. */
 void sm_guards_clear(struct cache_sm *m);                       /* Frees the index and the floors. */
@@ -268,35 +265,14 @@ bool sm_changes_restore(struct cache_sm *m, struct reader *r);
 bool cache_entry_is_bare(enum cache_entry_kind kind);               /* it has no request head */
 
 /* cache_sm_apply.c */
-struct batch_op { slice_t key, op; };
-bool next_op(struct reader *r, struct batch_op *o);                 /* of a batch or an atomic entry */
 void sm_touched(struct cache_sm *m, slice_t key, uint64_t version, bool exists);
-/* Returns true, with an error in `out`, if an operation from before FEATURE_ENGINE meets a key that is not a string. */
-bool sm_refuses_typed(const struct cache_sm *m, const struct cell *c, struct buf *out);
 void sm_say_full(struct buf *out);                                  /* the error of who finds no room */
-/* Runs one op on one key, its reply goes to out. True: the key has changed. */
-bool sm_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms, struct buf *out);
-/* cache_sm_multi.c: what follows the head of an atomic entry; true: something has changed. */
-/* Returns true if the cluster version of this machine is at least `rules`, or was never set. */
-bool sm_has_version(const struct cache_sm *m, uint32_t cluster_version);
-bool multi_valid(const struct cache_sm *m, struct reader r);
-bool multi_run(struct cache_sm *m, struct reader r, struct buf *out);
+void sm_put_versions(struct buf *out, uint64_t before, uint64_t version, bool exists); /* the end of a result (struct cache_out) */
 
-struct multi { enum cache_multi kind; uint64_t wall_ms; uint32_t n; };
-bool get_multi(struct reader *r, struct multi *x);                  /* r: at its ops, then */
-/* cache_sm_txn.c: CACHE_MULTI_TXN */
-bool txn_op_valid(const struct cache_sm *m, slice_t op);
-bool txn_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
-
-/* cache_sm_script.c: CACHE_MULTI_SCRIPT; r: at its ops */
-bool script_valid(const struct cache_sm *m, struct reader r, uint32_t n);
-bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
-/* cache_sm_script_batch.c, cache_sm_script_account.c */
-bool scripts_op_valid(const struct cache_sm *m, slice_t op);
+/* cache_sm_script_account.c */
 void scripts_refill(struct cache_sm *m, uint64_t refills);           /* CACHE_ENTRY_REFILL */
 void scripts_account_save(struct cache_sm *m);                       /* into the snapshot that begins */
 bool scripts_account_restore(struct cache_sm *m, struct reader *r);  /* false: the record is damaged */
-bool scripts_run_batch(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 
 /* cache_sm_fill.c */
 struct cache_lease_ask { slice_t key; uint64_t fill_ms, stale_ms; };

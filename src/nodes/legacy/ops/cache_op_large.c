@@ -4,6 +4,7 @@
 #include "nodes/legacy/ops/cache_op_internal.h"
 
 #include "communication/resp.h"
+#include "nodes/legacy/ops/cache_op.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 

@@ -11,6 +11,7 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/base_node/requests.h"
+#include "nodes/legacy/cache_writes.h"
 #include "utils/hash.h"
 
 /* A write that would grow a batch beyond this size starts a new one. A single write may be larger. */
@@ -48,18 +49,6 @@ void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, e
         buf_put_u64(&b->reads, cookie);
         cache_put_op(&b->reads, key, op);
     }
-}
-
-enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version)
-{
-    struct node_group *g = &n->groups[group];
-    struct cache_item item;
-    if (!cache_here(n)->is_bft) {
-        return cacher_state(cache_here(n)->cacher, group, key, version);
-    }
-    cache_sm_get(cache_machine(g), key, g->applied_time, &item, version);
-    *version = item.exists ? *version : 0;
-    return MESI_I;
 }
 
 bool cache_only_reads(slice_t op)
@@ -132,14 +121,8 @@ static void send_result(struct node *n, struct node_group *g, struct request_id 
 static void wake_fill_waiters(struct node *n, struct node_group *g, slice_t op)
 {
     struct buf *keys = &group_cache(g)->written;
-    struct reader r = reader_of(op);
-    if (reader_u8(&r) == CACHE_ENTRY_UNFILL) {
-        reader_u64(&r), reader_u64(&r), reader_u64(&r);
-        doors_cache_gone(n, reader_bytes(&r));
-        return;
-    }
     buf_clear(keys);
-    r = cache_write_keys(op, keys) ? reader_of(buf_slice(keys)) : (struct reader){0};
+    struct reader r = cache_write_keys(op, keys) ? reader_of(buf_slice(keys)) : (struct reader){0};
     uint32_t count = reader_u32(&r);
     for (uint32_t i = 0; i < count; i++) {
         doors_cache_gone(n, reader_bytes(&r));
@@ -149,18 +132,13 @@ static void wake_fill_waiters(struct node *n, struct node_group *g, slice_t op)
     }
 }
 
-void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res)
+void legacy_bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res)
 {
     slice_t replies = slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len);
     if (doors_cache_waits(n)) {
         wake_fill_waiters(n, g, op);
     }
-    if ((res->req.origin & ~(uint64_t)1) != n->origin) {
-        return;
-    }
-    if (op.ptr[0] == CACHE_ENTRY_LEASE || op.ptr[0] == CACHE_ENTRY_PART) {
-        group_send_result(n, g, res->req, replies);
-    } else {
+    if ((res->req.origin & ~(uint64_t)1) == n->origin) {
         send_result(n, g, res->req, replies);
     }
 }
