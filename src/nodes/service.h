@@ -22,8 +22,8 @@
 struct conn;
 struct service_api;
 struct event;
-struct gather;
 struct inspection;
+struct key_type_ops;
 struct node;
 struct node_group;
 struct node_peer;
@@ -180,58 +180,6 @@ struct txn_ops {
     struct reply_format (*reply_format)(bool query, slice_t request);
 };
 
-struct key_command;
-/* One command on one key that may belong to a service other than the cache. A command that accepts keys of any type
- * (CMD_ANY_TYPE) is passed to the other services if no string has that name. */
-struct key_call {
-    /* The command's arguments, in which key names include their database prefix. A command with several keys makes one
-     * call per key, whose arguments are EXISTS or DEL and that key. */
-    const slice_t *argv;
-    uint32_t argc;
-    slice_t key;
-    const struct key_command *command;
-    bool new_is_string; /* for RENAMENX and MOVE: a string already has the new name */
-    uint64_t priv[5];   /* private to the service; initially 0 */
-    /* Completes the call, and returns ownership of `k` to the caller. Called once. `reply` is RESP, or empty if the key
-     * does not exist. */
-    void (*done)(struct node *n, struct key_call *k, slice_t reply);
-    /* Called instead of `done` if another client has just deleted or renamed the key, so that nothing was done. The
-     * caller looks the key up again shortly, because the reply must be consistent with later commands. */
-    void (*retry)(struct node *n, struct key_call *k);
-};
-/* A generic key command, such as DEL or EXPIRE, as a service implements it for its own type of key. */
-struct key_command {
-    const char *name; /* in upper case; NULL ends the table */
-    bool writes;      /* if true, it waits for the client's earlier reads of the key, not only its writes */
-    void (*run)(struct node *n, struct key_call *k); /* called only if the key exists */
-};
-/* The result of key_type_ops.lookup. KEY_RESERVED means that the name is taken by an object that is not a key yet. */
-enum key_presence { KEY_NONE, KEY_RESERVED, KEY_EXISTS };
-/* The operations on a type of key other than strings, such as streams. */
-struct key_type_ops {
-    const char *type; /* the name that TYPE returns */
-    /* The cluster version that introduced the type (base_node/membership/cluster_version.h). */
-    uint32_t min_version;
-    const struct key_command *commands;
-    /* Looks up k->key, and runs k->command if the key exists. Otherwise it calls k->done with an empty reply. */
-    void (*find)(struct node *n, struct key_call *k);
-    /* Encodes a query for a group's leader that counts the keys of a database. After its first byte, the reply is a
-     * u64. */
-    void (*encode_count_query)(struct buf *out, uint32_t database);
-    /* Encodes a query for one page of a database's keys. After its first byte, the reply has the u64 cursor of the next
-     * page (0 after the last page), a u32 count, and that many keys. */
-    void (*encode_page_query)(struct buf *out, uint32_t database, uint64_t cursor, uint32_t count);
-    /* Reads one key from the reply to a page query. */
-    slice_t (*decode_key)(struct reader *r);
-    /* Deletes all keys of this type in `database`, or in all databases if it is DATABASES. Then completes sub-request
-     * `number` of the gather `g` with +OK or an error. */
-    void (*clear)(struct node *n, uint32_t database, struct gather *g, uint32_t number);
-    /* Returns the number of keys of `database` in this replica's state. */
-    uint64_t (*count)(const struct node_group *g, uint32_t database);
-    /* Returns whether `key` exists in this replica's state. */
-    enum key_presence (*lookup)(const struct node_group *g, slice_t key);
-};
-
 /* The result of service.query. After QUERY_LATER, the service sends the reply itself with reads_answer. */
 enum query_result { QUERY_DONE, QUERY_LATER, QUERY_UNKNOWN };
 /* How a write affects disk space. SPACE_NONE means that the request is not written to the log. */
@@ -250,7 +198,7 @@ struct service {
     const struct machine_ops *machine;
     const struct service_api *api;   /* Its commands and routes; NULL: it has none. */
     const struct txn_ops *txn_ops;   /* NULL: its commands cannot be part of a transaction. */
-    const struct key_type_ops *keys; /* NULL: it has no keys of a type of its own. */
+    const struct key_type_ops *keys; /* Its keys outside the key table (legacy/other_types.h); may be NULL. */
     const struct view *view;         /* What the console shows of it (base_node/observability/console_views.h). */
 
     /* The sizes of the service's private memory, priv[id] of the node and of each group. The node allocates and zeroes

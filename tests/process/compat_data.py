@@ -5,7 +5,7 @@ list of stages. All nodes are restarted between stages. In a stage, `ask` lists 
 matches; later stages list only the reads whose reply has changed. `do` lists commands that are sent once.
 
 The expected replies come from the release that wrote the data. "about N ms" and "above N" match numbers that differ
-between runs. {"error": WORD} matches any error that starts with WORD, and {"one of": [...]} any of several replies.
+between runs. {"error": WORD} matches any error that starts with WORD.
 """
 import json
 import os
@@ -24,8 +24,6 @@ NEAR_MS = 15 * 60 * 1000
 
 def matches(expected, got):
     """Returns whether a reply matches the expected one. Later versions may add fields to a map, but not remove any."""
-    if isinstance(expected, dict) and 'one of' in expected:
-        return any(matches(choice, got) for choice in expected['one of'])
     if isinstance(expected, dict):
         return isinstance(got, dict) and all(name in got and matches(value, got[name]) for name, value in expected.items())
     if isinstance(expected, list):
@@ -179,16 +177,16 @@ def shared_names(stage):
 def upgraded(stage):
     """Adjusts a stage's expected replies for the newest cluster version.
 
-    Where a string and a stream share a name, the string is the key. The stream must still answer as a topic, but stream
-    commands may reply WRONGTYPE, and DBSIZE may count the name once.
+    Where a string and a stream share a name, the string is the key. The stream still answers as a topic, but stream
+    commands reply WRONGTYPE, and DBSIZE counts the name once.
     """
     stage, shared = with_streams(stage), shared_names(stage)
 
     def adjust(database, command, expected):
         if command == ['DBSIZE']:
-            return {'one of': [expected, expected - sum(number == database for number, _ in shared)]}
+            return expected - sum(number == database for number, _ in shared)
         if command[0].startswith('X') and any((database, word) in shared for word in command[1:3]):
-            return {'one of': [expected, {'error': 'WRONGTYPE'}]}
+            return {'error': 'WRONGTYPE'}
         return expected
     return {**stage, 'ask': [(command, adjust(*split_database(command), expected)) for command, expected in stage['ask']]}
 

@@ -9,7 +9,7 @@ ON_PBFT = """
     test_locks test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
-    test_stream_keys test_stream_transactions test_streams
+    test_stream_keys test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_transactions_random
 """.split()
 
@@ -56,6 +56,7 @@ FULL_ONLY = [
     'test_queue_disk.test_a_replica_without_its_disk_catches_up_with_the_backlog',
     'test_queue_disk.test_kill_9_during_snapshots_and_backlog_writes',
     'test_streams.test_streams_pending_that_are_many',
+    'test_stream_storage.test_streams_are_adopted_while_clients_write',
     'test_streams_random',
     # These are variants of a test that stays in the default tier.
     'test_cache_coherence.test_cache_counters_over_all_nodes_back',

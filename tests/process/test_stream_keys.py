@@ -348,7 +348,7 @@ def test_rename_into_another_group_says_what_to_do():
         other = next(name for name in (f'b{i}' for i in range(100)) if crosses(client, 'a', name))
         expect_error('CROSSGROUP', client.cmd, 'RENAME', 'a', other)
         assert client.cmd('XLEN', 'a') == 1
-        assert 'COPY supports only strings' in expect_error('ERR', client.cmd, 'COPY', 'a', '{a}')
+        expect_error('CROSSGROUP', client.cmd, 'COPY', 'a', other)
 
 
 def crosses(client, one, other):
@@ -384,41 +384,28 @@ def test_topics_are_no_keys_and_flushall_leaves_them():
         assert len(nodes[0].cmd('QUEUE.CONSUME', 'orders', 'GROUP', 'g', 'CONSUMER', 'c')) == 1
 
 
-def test_a_string_and_a_stream_of_one_name():
-    """Applications that use one name for both keep working: key commands apply to the string while it exists."""
+def test_set_replaces_a_stream():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]
         client.cmd('XADD', 'x', '1-1', 'n', 1)
-        client.cmd('SET', 'x', 'text', 'EX', 100)
-        assert client.cmd('TYPE', 'x') == 'string' and client.cmd('XLEN', 'x') == 1
-        assert client.cmd('EXPIRE', 'x', 10, 'NX') == 0 and client.cmd('PERSIST', 'x') == 1 and client.cmd('PERSIST', 'x') == 0
-        assert client.cmd('DEL', 'x') == 1
-        assert client.cmd('TYPE', 'x') == 'stream' and client.cmd('TTL', 'x') == -1
+        client.cmd('SET', 'x', 'text')
+        expect_error('WRONGTYPE', client.cmd, 'XLEN', 'x')
+        assert client.cmd('KEYS', '*') == ['x'] and client.cmd('QUEUE.LIST') == []
         assert client.cmd('DEL', 'x') == 1 and client.cmd('EXISTS', 'x') == 0
 
 
-def test_a_transaction_refuses_unsupported_key_commands_on_streams():
+def test_transactions_and_scripts_run_key_commands_on_streams():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]
         client.cmd('SELECT', 1)
         client.cmd('XADD', 's', '1-1', 'n', 1)
-
-        def together(*commands):
-            client.cmd('MULTI')
-            for command in commands:
-                client.cmd(*command)
-            return client.cmd('EXEC')
-        for command in (('DEL', 's'), ('TTL', 's'), ('EXPIRE', 's', 10), ('RENAME', 's', 't')):
-            assert "'s' is a stream" in expect_error('ERR', together, ('SET', 'k', 1), command), command
-        assert client.cmd('EXISTS', 'k') == 0 and client.cmd('XLEN', 's') == 1
-        assert together(('EXISTS', 's', 'none', 's'), ('TYPE', 's'), ('SET', 'k', 1)) == [2, 'stream', 'OK']
-        script = "return {redis.call('EXISTS', KEYS[1]), redis.call('TYPE', KEYS[1])['ok'], redis.call('EXISTS', KEYS[2])}"
-        assert client.cmd('EVAL', script, 2, 's', 'none') == [1, 'stream', 0]
-        assert 'is a stream' in expect_error('ERR', client.cmd, 'EVAL', "return redis.call('DEL', KEYS[1])", 1, 's') and client.cmd('XLEN', 's') == 1
-        assert together(('SET', 's', 'text'), ('EXPIRE', 's', 10), ('XADD', 's', '2-2', 'n', 2)) == ['OK', 1, '2-2']
-        assert together(('DEL', 's'), ('EXISTS', 'none')) == [1, 0] and client.cmd('XLEN', 's') == 2
+        client.cmd('MULTI')
+        for command in (('EXPIRE', 's', 100), ('RENAME', 's', 't'), ('TYPE', 't'), ('TTL', 't'), ('EXISTS', 's')):
+            client.cmd(*command)
+        assert client.cmd('EXEC') == [1, 'OK', 'stream', 100, 0]
+        assert client.cmd('EVAL', "return redis.call('DEL', KEYS[1])", 1, 't') == 1 and client.cmd('XLEN', 't') == 0
 
 
 def test_a_pipeline_sees_its_own_commands_in_their_order():

@@ -53,7 +53,6 @@ NODE_PARTS = ('lock_manager', 'queue_node', 'cache_node')
 # The public headers of services, each with the other services that may include it. Their PARTS_OF_THEIR_OWN still may not.
 SERVICE_ARROWS = {
     'src/nodes/lock_manager/fencing.h': {'queue_node'},
-    'src/nodes/cache_node/string_keys.h': {'queue_node'},
 }
 # These reach services only through src/nodes/service.h and service_calls.h.
 KNOWS_NO_SERVICE = re.compile(r'src/nodes/(base_node/.*|doors/.*|state_machine/.*|node\.c|service\.[ch]|service_calls\.h)$')

@@ -10,10 +10,11 @@
 #include "nodes/cache_node/directory_cost.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/cache_authorize.h"
-#include "nodes/cache_node/other_types.h"
+#include "nodes/legacy/other_types.h"
 #include "nodes/cache_node/script_budget.h"
 #include "nodes/legacy/script_calls.h"
 #include "nodes/keyspace/engine_service.h"
+#include "nodes/keyspace/stream_key.h"
 #include "nodes/legacy/cache_txn_ops.h"
 #include "nodes/legacy/cache_writes.h"
 #include "nodes/legacy/legacy.h"
@@ -53,6 +54,7 @@ static void *create(struct node *n, uint32_t group)
                                  .release = key_types_release,
                                  .release_all = key_types_release_all,
                                  .external_bytes = key_types_bytes,
+                                 .has_unlisted = stream_may_lack_key,
                                  .other_arg = &n->groups[group]};
     /* Under PBFT (members > 0) no node caches keys, so there is no directory of cached copies. */
     o.directory_keys = members == 0 ? DIRECTORY_KEYS / node_groups_of(n, SERVICE_CACHE).count : 0;

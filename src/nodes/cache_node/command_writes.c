@@ -133,3 +133,15 @@ void cache_commands_applied(struct node *n, struct node_group *g, const struct c
         }
     }
 }
+
+void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64_t index)
+{
+    struct home *h = group_cache(g)->home;
+    group_cache(g)->absence_changed = index;
+    settled_raise_barrier(g, index);
+    if (h != NULL) {
+        home_clock(h, n->now_ms);
+        home_applied(h, key, index);
+        home_close(h, index);
+    }
+}

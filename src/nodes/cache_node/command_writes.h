@@ -34,6 +34,10 @@ struct command_writes {
  * older copy can be read. The reply is followed by a struct line_grant for each key that was written through a line. */
 void cache_commands_applied(struct node *n, struct node_group *g, const struct command_writes *w);
 
+/* Called on every replica when an operation of the queue, in the entry at `index`, has created or deleted the key of a
+ * stream. The leader invalidates the cached copies of that key. */
+void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64_t index);
+
 /* Sends and frees a reply that was held for invalidations. */
 void cache_commands_release(struct group_cache *q, struct cache_held *take_h);
 

@@ -14,7 +14,7 @@ cache_ops_lib = static_library('cache_ops',
   cache_ops_files,
   include_directories : src_inc)
 cache_ops_dep = declare_dependency(link_with : cache_ops_lib, include_directories : src_inc, dependencies : [communication_dep, utils_dep])
-service_files += files('cache_reply_format.c', 'command_writes.c', 'cache_service.c', 'counts.c', '../legacy/entry_keys.c', '../legacy/write_replies.c', 'group_cache.c', 'group_home.c', 'cache_inspect.c', 'cache_sim_probes.c', 'node_cacher.c', '../legacy/cache_bft.c', 'other_types.c', 'queries.c', 'cache_reseed.c', '../legacy/script_calls.c', '../legacy/script_entries.c', '../legacy/cache_txn_ops.c',
+service_files += files('cache_reply_format.c', 'command_writes.c', 'cache_service.c', 'counts.c', '../legacy/entry_keys.c', '../legacy/write_replies.c', 'group_cache.c', 'group_home.c', 'cache_inspect.c', 'cache_sim_probes.c', 'node_cacher.c', '../legacy/cache_bft.c', 'queries.c', 'cache_reseed.c', '../legacy/script_calls.c', '../legacy/script_entries.c', '../legacy/cache_txn_ops.c',
         'memory_sharing.c', '../legacy/write_batches.c',
         'doors/back_pressure.c', 'doors/cache_api.c', 'doors/cache_defer.c', 'doors/cache_door.c', 'doors/cache_metrics.c', 'doors/cache_console.c', 'doors/fill_right.c', 'doors/large_upload.c', 'doors/large_download.c',
         'doors/fill_right_reply.c', 'doors/cache_many.c', 'doors/cache_poll.c', 'doors/cmd_cache.c', '../legacy/cmd_cache_flushdb.c', '../legacy/cmd_cache_fence.c', 'doors/cmd_cache_flush.c',

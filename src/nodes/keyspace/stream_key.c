@@ -2,7 +2,6 @@
 #include "nodes/keyspace/stream_key.h"
 
 #include "nodes/cache_node/command_writes.h"
-#include "nodes/cache_node/string_keys.h"
 #include "nodes/keyspace/execution.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
@@ -228,6 +227,11 @@ const struct key_type_info STREAM_TYPE = {.name = "stream",
 static uint64_t root_in(const struct cache_item *item)
 {
     return item->exists && item->type == KEY_STREAM - KEY_STRING ? root_of(item->value) : 0;
+}
+
+bool stream_may_lack_key(void *group)
+{
+    return queue_sm_has_streams_without_keys(sm_of(group));
 }
 
 bool stream_has_room(void *group, uint64_t bytes)

@@ -56,6 +56,9 @@ bool stream_may_take_name(struct command_context *c, slice_t name);
 uint64_t stream_key_root(void *group, slice_t name);
 bool stream_has_room(void *group, uint64_t bytes);
 
+/* The callback has_unlisted of struct cache_sm_options. */
+bool stream_may_lack_key(void *group);
+
 /* Updates a key after an operation of the queue has changed or deleted the stream of that name. If the name is free and
  * has an unattached stream that was used, the key is created with this TTL, where 0 means none. */
 void stream_key_update(struct node *n, struct node_group *g, const struct applied_op *e, slice_t name, uint64_t ttl_ms);

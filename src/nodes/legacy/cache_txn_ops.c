@@ -5,7 +5,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/cache_node/other_types.h"
+#include "nodes/legacy/other_types.h"
 #include "nodes/cache_node/script_budget.h"
 #include "nodes/doors/command.h"
 #include "nodes/legacy/transactions.h"

@@ -1,9 +1,10 @@
 /* Implements FLUSHALL and FLUSHDB. One CLEAR entry deletes all strings of a group. FLUSHDB of database 0 uses it too,
  * in groups that hold no keys of other databases. Otherwise FLUSHDB deletes keys in portions (cache_many.c). Other
- * services delete their own key types (struct key_type_ops in service.h). */
+ * services delete their own key types (struct key_type_ops in legacy/other_types.h). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/other_types.h"
 #include "utils/database.h"
 
 /* Each result of the gather (the fan-out to all groups) carries a number that tells its source. A CLEAR request uses

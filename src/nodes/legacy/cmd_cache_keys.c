@@ -1,9 +1,10 @@
-/* SCAN, KEYS, RANDOMKEY and DBSIZE: what the groups have of a database, strings and then what other services have (struct key_type_ops of service.h), asked of one leader after the other. Databases 1 to 15 have one group each. With write-back a key that only its owner has is not
+/* SCAN, KEYS, RANDOMKEY and DBSIZE: what the groups have of a database, strings and then what other services have (struct key_type_ops of legacy/other_types.h), asked of one leader after the other. Databases 1 to 15 have one group each. With write-back a key that only its owner has is not
  * among them until it is flushed. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/gather.h"
 #include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/other_types.h"
 
 #include "utils/database.h"
 #include "utils/glob.h"

@@ -1,5 +1,5 @@
 /* Handles generic key commands (DEL, EXISTS, TYPE and so on) when no string has the name, by passing them to the
- * services that own other key types (struct key_type_ops in service.h).
+ * services that own other key types (struct key_type_ops in legacy/other_types.h).
  *
  * Each command waits until its client's earlier commands on that name are answered, which preserves pipeline order. */
 #include "nodes/keyspace/engine_door.h"
@@ -8,6 +8,7 @@
 #include "utils/database.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/other_types.h"
 
 #include "utils/alloc.h"
 #include "utils/assert.h"

@@ -6,11 +6,11 @@ queue_log_lib = static_library('queue_log',
   include_directories : src_inc)
 queue_log_dep = declare_dependency(link_with : queue_log_lib, include_directories : src_inc, dependencies : [utils_dep])
 queue_files = files('machine/queue_authorize.c', 'machine/queue_check.c', 'machine/queue_claim.c', 'machine/queue_codec.c', 'machine/queue_snapshot_write.c', 'machine/queue_fence.c', 'machine/queue_offset_gaps.c',
-        'machine/queue_ids.c', 'machine/queue_key_streams.c', 'machine/queue_small_streams.c', 'machine/queue_keys.c', 'machine/queue_snapshot_load.c', 'machine/queue_names.c', 'machine/queue_partition.c', 'machine/queue_position.c', 'machine/queue_query.c',
+        'machine/queue_ids.c', 'machine/queue_key_streams.c', 'machine/queue_small_streams.c', 'machine/queue_snapshot_load.c', 'machine/queue_names.c', 'machine/queue_partition.c', 'machine/queue_position.c', 'machine/queue_query.c',
         'machine/queue_restore.c', 'machine/queue_settle.c', 'machine/queue_sm.c', 'machine/queue_sizes.c', 'machine/queue_snapshot.c', 'machine/queue_stream.c',
         'machine/queue_txn.c', 'machine/queue_topic.c', 'machine/queue_tree.c', 'machine/topic_assign.c', 'machine/topics.c', 'machine/topics_codec.c',
-        'machine/topics_snapshot_write.c', 'machine/topics_keys.c', 'machine/topics_snapshot_load.c', 'machine/topics_members.c', 'machine/topics_save.c')
-queue_files += files('../legacy/snapshots/queue_v1.c', '../legacy/snapshots/topics_v1.c')
+        'machine/topics_snapshot_write.c', 'machine/topics_snapshot_load.c', 'machine/topics_members.c', 'machine/topics_save.c')
+queue_files += files('../legacy/queue_keys.c', '../legacy/topics_keys.c', '../legacy/snapshots/queue_v1.c', '../legacy/snapshots/topics_v1.c')
 queue_lib = static_library('queue',
   queue_files,
   include_directories : src_inc)
@@ -19,7 +19,7 @@ service_files += files('claims.c', 'message_replies.c', 'group_log.c', 'group_qu
         'doors/cmd_queue.c', 'doors/cmd_queue_fence.c', 'doors/cmd_queue_query.c', 'doors/cmd_queue_settle.c',
         'doors/cmd_stream_read.c', 'doors/cmd_stream_multi_read.c', 'doors/http_queue.c', 'doors/http_queue_view.c',
         'doors/queue_deferred_call.c', 'doors/queue_console.c', 'doors/queue_consume.c', 'doors/queue_consume_claims.c', 'doors/queue_api.c', 'doors/queue_metrics.c', 'doors/queue_prefetch.c', 'doors/queue_topic_metrics.c',
-        'doors/local_members.c', 'doors/queue_multi.c', 'doors/queue_publish.c', 'doors/queue_topics.c', 'doors/queue_view.c', 'doors/stream_keys.c', 'doors/streams_clear.c')
+        'doors/local_members.c', 'doors/queue_multi.c', 'doors/queue_publish.c', 'doors/queue_topics.c', 'doors/queue_view.c')
 service_files += files('doors/queue_settle_by_id.c')
 service_files += files('../legacy/streams/cmd_stream.c', '../legacy/streams/cmd_stream_claim.c', '../legacy/streams/cmd_stream_group.c',
         '../legacy/streams/cmd_stream_info.c', '../legacy/streams/stream_ids.c')

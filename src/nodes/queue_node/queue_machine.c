@@ -7,7 +7,7 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/string_keys.h"
+#include "nodes/legacy/other_types.h"
 #include "nodes/keyspace/stream_key.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/lock_manager/fencing.h"

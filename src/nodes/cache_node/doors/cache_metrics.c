@@ -1,6 +1,7 @@
 /* Reports the cache's statistics in INFO and /metrics. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/state_machine/counts.h"
+#include "nodes/legacy/other_types.h"
 #include "utils/database.h"
 
 _Static_assert((int)METRIC_STATE_COUNT == (int)MESI_STATES, "every state has a label");

@@ -235,7 +235,8 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
         break;
     case CACHE_ENTRY_DUE: due_run(m, reader_u64(&r) + m->downtime_ms); break;
     case CACHE_ENTRY_CLEAR:
-        if (reader_left(&r) > 0 && cache_sm_database(m, 0).keys < m->stats.keys) {
+        if (reader_left(&r) > 0 && (cache_sm_database(m, 0).keys < m->stats.keys ||
+                                    (m->opt.has_unlisted != NULL && m->opt.has_unlisted(m->opt.other_arg)))) {
             answer(m, ":0\r\n", 0, m->index, false);
             break;
         }

@@ -252,6 +252,7 @@ struct queue_sm {
     bool key_streams;          /* streams belong to keys (queue_key_streams.h) */
     bool hides_keys;           /* during an apply whose caller updates the key itself: nothing goes to queue_out.keys */
     uint64_t n_streams, n_directory_streams;
+    uint64_t n_unattached_elsewhere; /* unattached streams outside database 0 */
     uint64_t stream_bytes;     /* what the streams of keys count against the memory limit */
     uint64_t flushed_serial;   /* streams whose partition has a lower serial are deleted, and wait to be freed */
     struct vec spilled;        /* uint8_t *, owned: bodies that queue_out.appended of the last apply points to */
@@ -491,7 +492,7 @@ bool small_load(struct partition *p, slice_t records);         /* false: malform
 bool small_is_complete(const struct partition *p);             /* it is not small, or has a record for exactly its messages */
 void small_free_spilled(struct queue_sm *sm);
 
-/* queue_keys.c */
+/* legacy/queue_keys.c */
 void queue_keys_name(struct queue_sm *sm, struct topic *t);    /* it has this name from now on */
 void queue_keys_unname(struct queue_sm *sm, struct topic *t);  /* before it gets another one */
 void queue_keys_notify(struct queue_sm *sm, struct topic *t);    /* the same, at once: who has read that there is no such key hears of it */

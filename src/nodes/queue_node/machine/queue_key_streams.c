@@ -284,6 +284,11 @@ void queue_sm_flush_streams(struct queue_sm *sm)
 
 /* --- Queries */
 
+bool queue_sm_has_streams_without_keys(const struct queue_sm *sm)
+{
+    return sm->key_streams && sm->n_unattached_elsewhere + sm->n_directory_streams > 0;
+}
+
 uint64_t queue_sm_topic_without_key(const struct queue_sm *sm, slice_t name, struct topic_config *config)
 {
     const struct topic *t = queue_newest_named(sm, name);

@@ -55,6 +55,9 @@ void queue_sm_flush_streams(struct queue_sm *sm);
 uint64_t queue_sm_stream_bytes(const struct queue_sm *sm);
 uint64_t queue_sm_stream_count(const struct queue_sm *sm);
 
+/* Returns true if a database other than 0 may have a stream that no key refers to. */
+bool queue_sm_has_streams_without_keys(const struct queue_sm *sm);
+
 /* Returns the ID and the configuration of the topic or unattached stream with this name, or 0 if there is none. */
 uint64_t queue_sm_topic_without_key(const struct queue_sm *sm, slice_t name, struct topic_config *config);
 

@@ -26,6 +26,7 @@ void queue_names_add(struct queue_sm *sm, struct topic *t)
     if (t->version == STREAM_ATTACHED) {
         return;
     }
+    sm->n_unattached_elsewhere += topic_is_keyed(t) && database_of(topic_name(t)) != 0;
     struct topic *other = named(sm, topic_name(t));
     if (other == NULL || other->id < t->id) {
         if (other != NULL) {
@@ -47,6 +48,7 @@ void queue_names_leave(struct queue_sm *sm, struct topic *t)
     if (t->version == STREAM_ATTACHED) {
         return;
     }
+    sm->n_unattached_elsewhere -= topic_is_keyed(t) && database_of(topic_name(t)) != 0;
     struct topic *at = named(sm, topic_name(t));
     if (at == t) {
         map_remove(&sm->names, &t->by_any_name);

@@ -105,7 +105,7 @@ void topic_notify_groups(struct topics *t, struct topic *x);    /* its groups ar
 void topic_refuse(struct buf *reply, size_t at, enum topic_code code); /* at: where the code of the reply stands */
 void topic_end(struct topics *t, struct topic *x);            /* the same, and its groups are to hear of it */
 void topic_drop(struct topics *t, struct topic *x);           /* nothing remembers it any more */
-/* topics_keys.c: streams as keys */
+/* legacy/topics_keys.c: streams as keys */
 void topic_op_end(struct topics *t, struct reader *r, struct buf *reply);
 void topic_op_expire(struct topics *t, struct reader *r, struct buf *reply);
 void topic_op_rename(struct topics *t, struct reader *r, struct buf *reply, size_t at);

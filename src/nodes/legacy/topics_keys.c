@@ -1,5 +1,5 @@
-/* Applies DEL, FLUSHALL and EXPIRE of streams to the topic directory (docs/internals/queue.md, "Streams are keys").
- * Whether a stream exists as a key is decided by the group that has its partition (queue_keys.c). */
+/* Applies DEL, FLUSHALL and EXPIRE of streams to the topic directory (docs/internals/queue.md, "Streams without the
+ * engine"). Whether a stream exists as a key is decided by the group that has its partition (queue_keys.c). */
 #include "nodes/queue_node/machine/topics_internal.h"
 
 #include "utils/hash.h"

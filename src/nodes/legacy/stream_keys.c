@@ -1,11 +1,12 @@
-/* Implements the generic key commands, such as DEL, EXPIRE and RENAME, for streams (struct key_type_ops in service.h;
- * docs/internals/queue.md, "Streams are keys").
+/* Implements the generic key commands, such as DEL, EXPIRE and RENAME, for streams (struct key_type_ops in
+ * legacy/other_types.h; docs/internals/queue.md, "Streams without the engine").
  *
  * The group that has the stream's partition decides whether the stream exists. The topic directory is contacted only if
  * it does. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/legacy/other_types.h"
 #include "utils/number.h"
 
 enum { /* of key_call.kept */

@@ -1,9 +1,7 @@
-/* Connects strings with the key types of other services, which share one namespace (other_types.h, string_keys.h;
- * docs/internals/cache.md, "Keys of other types"). */
-#include "nodes/cache_node/other_types.h"
+/* Connects strings with the key types of other services, which share one namespace (other_types.h). */
+#include "nodes/legacy/other_types.h"
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/cache_node/string_keys.h"
 
 const char *cache_other_type(const struct node_group *g, slice_t key, bool named)
 {
@@ -32,16 +30,4 @@ bool cache_has_string(const struct node_group *g, slice_t name)
 const char *cache_sm_other_type(void *arg, slice_t key)
 {
     return cache_other_type(arg, key, false);
-}
-
-void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64_t index)
-{
-    struct home *h = group_cache(g)->home;
-    group_cache(g)->absence_changed = index;
-    settled_raise_barrier(g, index);
-    if (h != NULL) {
-        home_clock(h, n->now_ms);
-        home_applied(h, key, index);
-        home_close(h, index);
-    }
 }

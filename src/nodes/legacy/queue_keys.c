@@ -1,5 +1,5 @@
-/* Looks up, lists and counts streams as Redis keys (docs/internals/queue.md, "Streams are keys"). Their deletion and
- * expiry are decided in the topic directory (topics_keys.c).
+/* Looks up, lists and counts streams as Redis keys without the command engine (docs/internals/queue.md, "Streams
+ * without the engine"). Their deletion and expiry are decided in the topic directory (topics_keys.c).
  *
  * The tables here are derived from the topics, so they are not part of snapshots or digests. */
 #include "nodes/queue_node/machine/queue_internal.h"
