@@ -62,7 +62,8 @@ static void write_done(struct node *n, const struct cache_batch *b, uint64_t coo
     slice_t resp = reader_bytes(r);
     uint64_t before = reader_u64(r), version = reader_u64(r);
     reader_u8(r);
-    bool owned = reader_u8(r) == 1 && !sent_again;
+    /* The reply does not say whether a stream has the name, so a key that was never written gets no copy from it. */
+    bool owned = reader_u8(r) == 1 && !sent_again && version != 0;
     uint64_t seq = reader_u64(r);
     if (before != version) {
         doors_cache_told(n, key, false, cookie);
