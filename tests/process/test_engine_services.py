@@ -1,8 +1,8 @@
 """Locks, queues and whole-database commands in transactions and scripts, and reads of several keys at one moment."""
-import threading
+import contextlib
 
 from harness import PBFT, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
-from resp import as_map, encode, text
+from resp import as_map, encode
 from test_transactions import together
 
 CALL = 'return redis.call(unpack(ARGV))'
@@ -102,6 +102,10 @@ def test_keys_are_listed_alone_in_transactions_and_in_scripts():
             drawn = client.cmd('EVAL', "local t = {} for i = 1, 20 do t[i] = redis.call('RANDOMKEY') end return t", 0)
             assert len(set(drawn)) > 1
             assert together(client, ('SET', 'new', 1), ('KEYS', 'new'), ('DEL', 'new'), ('KEYS', 'new')) == ['OK', ['new'], 1, []]
+            client.cmd('XADD', 'stream', '*', 'field', 1)
+            for way in ways:
+                assert way('SCAN', 0, 'COUNT', 1000, 'TYPE', 'stream') == ['0', ['stream']]
+                assert way('SCAN', 0, 'COUNT', 1000, 'TYPE', 'string', 'MATCH', 's*') == ['0', []]
 
 
 def test_flushdb_in_a_transaction_invalidates_copies_and_spares_other_databases():
@@ -119,6 +123,15 @@ def test_flushdb_in_a_transaction_invalidates_copies_and_spares_other_databases(
                 assert pipeline(client, [('SELECT', database), ('GET', 'a'), ('SELECT', 0)])[1] == str(database)
 
 
+def test_a_database_too_large_for_one_entry_is_flushed_only_by_itself():
+    with new_cluster() as cluster, connect(cluster) as client:
+        client.cmd('SELECT', 3)
+        for first in range(0, 70000, 5000):
+            client.cmd('EVAL', "for i = ARGV[1], ARGV[1] + 4999 do redis.call('SET', 'k' .. i, 1) end", 0, first)
+        assert together(client, ('SET', 'a', 1), ('FLUSHDB',)).word == 'LIMIT' and client.cmd('DBSIZE') == 70000
+        assert client.cmd('FLUSHDB', timeout=30 * SLOW) == 'OK' and client.cmd('DBSIZE') == 0
+
+
 def test_a_database_in_several_groups_cannot_be_listed_in_a_transaction_or_script():
     needs_raft('PBFT has one group')
     with new_cluster(sharded=True) as cluster, connect(cluster) as client:
@@ -134,33 +147,21 @@ def test_a_database_in_several_groups_cannot_be_listed_in_a_transaction_or_scrip
 
 
 def test_nobody_sees_half_of_an_mset():
-    names = [f'key{i}' for i in range(8)]
-    with new_cluster(3) as cluster, connect(cluster) as writer, connect(cluster, 1) as reader, connect(cluster, 1) as mixer:
-        finished = threading.Event()
-
-        def write():
-            try:
-                for i in range(150):
-                    pipeline(writer, [('MSET', *(word for name in names for word in (name, i)))] + [('DEL', *names)] * (i % 3 == 1))
-            finally:
-                finished.set()
-
-        thread = threading.Thread(target=write)
-        thread.start()
-        try:
-            turn = 0
-            while not finished.is_set():
-                # Single reads leave the node with copies of only some keys, and with fetches of others under way.
-                turn += 1
-                some = [('GET', name) for name in names[turn % 7::2]]
-                mixer.send(b''.join(encode(*command) for command in some))
-                for values, count in zip(*[iter(pipeline(reader, [('MGET', *names), ('EXISTS', *names)] * 3))] * 2):
-                    assert len(set(values)) == 1 and count in (0, len(names)), (values, count)
-                for _ in some:
-                    mixer.cmd_reply(10 * SLOW)
-        finally:
-            thread.join()
-        assert text(reader.cmd('MGET', *names)) == ['149'] * len(names)
+    with new_cluster(3) as cluster, contextlib.ExitStack() as stack:
+        writers = [stack.enter_context(connect(cluster, number)) for number in range(3)]
+        readers = [stack.enter_context(connect(cluster, number)) for number in range(3)]
+        for turn in range(150):
+            # Each reader's node has a copy of only one key, and fetches the other while the write is under way.
+            cached, missing = f'cached{turn}', f'missing{turn}'
+            writer, read = writers[turn % 3], 'MGET' if turn % 2 else 'EXISTS'
+            for reader in readers:
+                assert reader.cmd('GET', cached) is None
+            writer.send(encode('MSET', cached, 1, missing, 1))
+            for reader in readers:
+                reader.send(encode(read, cached, missing))
+            for reader in readers:
+                assert (seen := reader.cmd_reply(10 * SLOW)) in ([None, None], ['1', '1'], 0, 2), (turn, seen)
+            assert writer.cmd_reply(10 * SLOW) == 'OK'
 
 
 def test_mget_fills_and_uses_cached_copies():
