@@ -499,7 +499,7 @@ SCENARIOS = {
         WALK TYPE nothing
         WALK count 5 match *
         SCAN x
-        SCAN -1
+        SCAN -1 MATCH nothing-at-all
         SCAN 0 COUNT
         SCAN 0 COUNT 0
         SCAN 0 COUNT -1
