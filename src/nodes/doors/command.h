@@ -142,6 +142,12 @@ struct name_spec {
     const char *reply_names;
 };
 
+/* A subcommand, which the command's first argument selects. */
+struct subcommand_spec {
+    const char *name; /* lower case; NULL ends a list */
+    int arity;        /* as in struct command */
+};
+
 /* The static description of one command: a row of a command table. */
 struct command {
     const char *name; /* upper case */
@@ -166,6 +172,8 @@ struct command {
     /* The function with which the command engine executes the command (keyspace/engine.h), or NULL if it does not. */
     void (*exec)(struct command_context *c);
     uint32_t traits; /* a combination of enum command_traits */
+    /* The subcommands that are checked together with the arity, before MULTI queues the command; or NULL. */
+    const struct subcommand_spec *subcommands;
 };
 
 /* Follows the names in the row of a command that scripts call through its ordinary handler (call.script). */
@@ -279,6 +287,11 @@ void command_lower_name(const struct command *cmd, char *out);
 
 /* Returns true if the command accepts argc arguments, counting its name. */
 bool command_arity_ok(const struct command *cmd, uint32_t argc);
+
+/* Returns the index of argv[1] in cmd->subcommands, or 0 if the command has none. A negative result comes with an error
+ * that is appended to `error`. The command's own arity must have been checked. */
+enum { SUBCOMMAND_UNKNOWN = -1, SUBCOMMAND_WRONG_ARITY = -2 };
+int command_subcommand(const struct command *cmd, const slice_t *argv, uint32_t argc, struct buf *error);
 
 /* Returns the i-th command of all command tables, or NULL if i >= command_count(). */
 const struct command *command_at(uint32_t i);

@@ -162,6 +162,28 @@ bool command_arity_ok(const struct command *cmd, uint32_t argc)
     return cmd->arity >= 0 ? argc == (uint32_t)cmd->arity : argc >= (uint32_t)-cmd->arity;
 }
 
+int command_subcommand(const struct command *cmd, const slice_t *argv, uint32_t argc, struct buf *error)
+{
+    const struct subcommand_spec *sub = cmd->subcommands;
+    if (sub == NULL) {
+        return 0;
+    }
+    while (sub->name != NULL && !slice_ieq(argv[1], sub->name)) {
+        sub++;
+    }
+    if (sub->name == NULL) {
+        resp_error(error, "ERR", "unknown subcommand '%.*s'. Try %s HELP.", shown_length(argv[1]), (const char *)argv[1].ptr, cmd->name);
+        return SUBCOMMAND_UNKNOWN;
+    }
+    if (!command_arity_ok(&(struct command){.arity = sub->arity}, argc)) {
+        char name[COMMAND_NAME_MAX + 1];
+        command_lower_name(cmd, name);
+        resp_error(error, "ERR", "wrong number of arguments for '%s|%s' command", name, sub->name);
+        return SUBCOMMAND_WRONG_ARITY;
+    }
+    return (int)(sub - cmd->subcommands);
+}
+
 struct request *call_request(struct call *c, uint32_t group, enum request_kind kind, bool waits)
 {
     struct request *r = request_new(c->n, group, kind, waits, door_done);
@@ -271,7 +293,7 @@ bool command_resolve(struct call *c)
         wrong_arity(c);
         return false;
     }
-    return c->cmd != NULL;
+    return c->cmd != NULL && (c->cmd->subcommands == NULL || command_subcommand(c->cmd, c->argv, c->argc, c->reply) >= 0);
 }
 
 /* From here on its answer is what it came to. */

@@ -21,6 +21,7 @@ struct command_context {
     /* The arguments. Those that the row declares as names carry the prefix of their database (utils/database.h). */
     const slice_t *argv;
     uint32_t argc;
+    int subcommand; /* the index in cmd->subcommands */
     struct buf *reply;
     size_t reply_start; /* where this command's reply begins in `reply` */
     uint32_t db;

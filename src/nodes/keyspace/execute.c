@@ -24,7 +24,10 @@ void execute_command(struct command_context *c)
     c->reply_start = c->reply->len;
     c->now_ms = c->run->now_ms;
     c->wall_ms = c->run->wall_ms;
-    c->cmd->exec(c);
+    c->subcommand = command_subcommand(c->cmd, c->argv, c->argc, c->reply);
+    if (c->subcommand >= 0) {
+        c->cmd->exec(c);
+    }
 }
 
 void command_run_handler(struct command_context *c)

@@ -5,17 +5,13 @@
 #include "nodes/keyspace/string_value.h"
 #include "utils/number.h"
 
-static bool unknown_subcommand(struct command_context *c)
-{
-    return command_error(c, "ERR", "unknown subcommand '%.*s'. Try %s HELP.",
-                         c->argv[1].len < LIMIT_ERROR_ECHO_BYTES ? (int)c->argv[1].len : LIMIT_ERROR_ECHO_BYTES,
-                         (const char *)c->argv[1].ptr, c->cmd->name);
-}
+enum { OBJECT_ENCODING, OBJECT_REFCOUNT, OBJECT_IDLETIME, OBJECT_FREQ, OBJECT_HELP };
+static const struct subcommand_spec OBJECT_SUBCOMMANDS[] = {{"encoding", 3}, {"refcount", 3}, {"idletime", 3},
+                                                            {"freq", 3},     {"help", 2},     {0}};
 
-static bool wrong_arity(struct command_context *c, const char *command, const char *subcommand)
-{
-    return command_error(c, "ERR", "wrong number of arguments for '%s|%s' command", command, subcommand);
-}
+enum { MEMORY_USAGE, MEMORY_DOCTOR, MEMORY_PURGE, MEMORY_HELP };
+static const struct subcommand_spec MEMORY_SUBCOMMANDS[] = {
+    {"usage", -3}, {"doctor", 2}, {"purge", 2}, {"help", 2}, {"stats", 2}, {"malloc-stats", 2}, {0}};
 
 /* Returns the encoding that Redis would choose for a value that SET has stored. */
 static const char *encoding_of(const struct key *key)
@@ -58,31 +54,22 @@ static void object_help(struct command_context *c)
 
 static void object_command(struct command_context *c)
 {
-    enum { ENCODING, REFCOUNT, IDLETIME, FREQ, HELP, UNKNOWN };
-    static const char *const SUBCOMMANDS[] = {"encoding", "refcount", "idletime", "freq", "help"};
     struct key key;
-    unsigned sub = ENCODING;
-    while (sub < UNKNOWN && !slice_ieq(c->argv[1], SUBCOMMANDS[sub])) {
-        sub++;
-    }
-    if (sub == UNKNOWN) {
-        unknown_subcommand(c);
-    } else if (c->argc != (sub == HELP ? 2 : 3)) {
-        wrong_arity(c, "object", SUBCOMMANDS[sub]);
-    } else if (sub == HELP) {
+    int sub = c->subcommand;
+    if (sub == OBJECT_HELP) {
         object_help(c);
     } else if (!key_open_read(c, c->argv[2], KEY_ANY, &key)) {
         return;
     } else if (key.type == KEY_ABSENT) {
         resp_null(c->reply);
-    } else if (sub == ENCODING) {
+    } else if (sub == OBJECT_ENCODING) {
         resp_bulk_str(c->reply, encoding_of(&key));
-    } else if (sub == FREQ) {
+    } else if (sub == OBJECT_FREQ) {
         command_error(c, "ERR",
                       "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when "
                       "switching between policies at runtime LRU and LFU data will take some time to adjust.");
     } else {
-        resp_int(c->reply, sub == REFCOUNT ? reference_count(&key) : key_idle_seconds(c, &key));
+        resp_int(c->reply, sub == OBJECT_REFCOUNT ? reference_count(&key) : key_idle_seconds(c, &key));
     }
 }
 
@@ -92,7 +79,7 @@ static void memory_usage(struct command_context *c)
     enum { KEY_BYTES = 52, EXPIRING_KEY_BYTES = 85 };
     struct key key;
     int64_t samples = 0;
-    bool valid = c->argc >= 3 || wrong_arity(c, "memory", "usage");
+    bool valid = true;
     for (uint32_t i = 3; i < c->argc && valid; i += 2) {
         valid = ((slice_ieq(c->argv[i], "SAMPLES") && i + 1 < c->argc) || command_syntax_error(c)) &&
                 command_int(c, c->argv[i + 1], &samples) && (samples >= 0 || command_syntax_error(c));
@@ -119,16 +106,17 @@ static void memory_command(struct command_context *c)
         "    Return memory in bytes used by <key> and its value. Nested values are",
         "    sampled up to <count> times (default: 5, 0 means sample all).",
     };
-    if (slice_ieq(c->argv[1], "USAGE")) {
+    if (c->subcommand == MEMORY_USAGE) {
         memory_usage(c);
-    } else if (slice_ieq(c->argv[1], "DOCTOR") && c->argc == 2) {
+    } else if (c->subcommand == MEMORY_DOCTOR) {
         resp_bulk_str(c->reply, "Nothing to report.");
-    } else if (slice_ieq(c->argv[1], "PURGE") && c->argc == 2) {
+    } else if (c->subcommand == MEMORY_PURGE) {
         resp_simple(c->reply, "OK"); /* The allocator returns free memory by itself. */
-    } else if (slice_ieq(c->argv[1], "HELP") && c->argc == 2) {
+    } else if (c->subcommand == MEMORY_HELP) {
         command_help(c->reply, "MEMORY", LINES, sizeof LINES / sizeof LINES[0]);
     } else {
-        unknown_subcommand(c);
+        command_error(c, "ERR", "unknown subcommand '%.*s'. Try MEMORY HELP.", shown_length(c->argv[1]),
+                      (const char *)c->argv[1].ptr);
     }
 }
 
@@ -167,9 +155,9 @@ static const struct command ROWS[] = {
      "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1), lcs_command},
     {"OBJECT", -2, KEY_READ, engine_handle, "generic", "Shows how the value of a key is stored.",
      "<ENCODING | REFCOUNT | IDLETIME | FREQ> key | HELP", "0.3.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1), object_command,
-     TRAIT_CACHED | TRAIT_NO_TOUCH},
+     TRAIT_CACHED | TRAIT_NO_TOUCH, OBJECT_SUBCOMMANDS},
     {"MEMORY", -2, CMD_READ | CMD_TXN_OK, engine_handle, "server", "Estimates the memory that a key uses.",
      "<USAGE key [SAMPLES count] | DOCTOR | PURGE | HELP>", "0.1.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1), memory_command,
-     TRAIT_CACHED | TRAIT_NO_TOUCH},
+     TRAIT_CACHED | TRAIT_NO_TOUCH, MEMORY_SUBCOMMANDS},
 };
 const struct command_table object_rows = COMMAND_TABLE(ROWS);

@@ -180,7 +180,13 @@ static bool may_call(const struct invocation *v, struct command_context *c)
                                     : "Unknown Redis command called from script",
                              shown_length(c->argv[0]), (const char *)c->argv[0].ptr);
     }
-    if (!command_arity_ok(cmd, c->argc)) {
+    int sub =
+        command_arity_ok(cmd, c->argc) ? command_subcommand(cmd, c->argv, c->argc, c->reply) : SUBCOMMAND_WRONG_ARITY;
+    if (sub == SUBCOMMAND_UNKNOWN) {
+        return command_error(c, "ERR", "Unknown Redis command called from script: '%s %.*s'", cmd->name,
+                             shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
+    }
+    if (sub == SUBCOMMAND_WRONG_ARITY) {
         return command_error(c, "ERR", "Wrong number of args calling Redis command from script");
     }
     if (caller->rights != NULL && !command_charge(c, (uint64_t)caller->rule_bytes * c->argc)) {

@@ -2,6 +2,8 @@
 #include "nodes/keyspace/stream_state.h"
 
 enum { XGROUP_CREATE, XGROUP_SETID, XGROUP_DESTROY, XGROUP_CREATECONSUMER, XGROUP_DELCONSUMER, XGROUP_HELP };
+static const struct subcommand_spec XGROUP_SUBCOMMANDS[] = {
+    {"create", -5}, {"setid", -5}, {"destroy", 4}, {"createconsumer", 5}, {"delconsumer", 5}, {"help", 2}, {0}};
 
 static void xgroup_help(struct command_context *c)
 {
@@ -118,17 +120,15 @@ static void xgroup_consumer(struct command_context *c, const struct stream *s, e
 
 static void xgroup_command(struct command_context *c)
 {
-    static const struct stream_subcommand SUBCOMMANDS[] = {{"create", -5},        {"setid", -5},      {"destroy", 4},
-                                                           {"createconsumer", 5}, {"delconsumer", 5}, {"help", 2}};
-    int sub = stream_subcommand(c, SUBCOMMANDS, XGROUP_HELP + 1);
+    int sub = c->subcommand;
     bool make_stream = false;
     struct stream s;
     if (sub == XGROUP_HELP) {
         xgroup_help(c);
         return;
     }
-    if (sub < 0 || !stream_arg_name(c, c->argv[3], "the group") ||
-        !parse_group_options(c, sub == XGROUP_CREATE, &make_stream) || !stream_open(c, c->argv[2], &s)) {
+    if (!stream_arg_name(c, c->argv[3], "the group") || !parse_group_options(c, sub == XGROUP_CREATE, &make_stream) ||
+        !stream_open(c, c->argv[2], &s)) {
         return;
     }
     if (s.topic == 0 && !make_stream) {
@@ -281,7 +281,7 @@ static void xpending_command(struct command_context *c)
 static const struct command ROWS[] = {
     {"XGROUP", -2, STREAM_WRITE(QUEUE_CHANGE), engine_handle, "stream",
      "Creates, moves and destroys consumer groups, and creates and deletes consumers.", "subcommand [argument ...]",
-     "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1), xgroup_command, TRAIT_GROWS},
+     "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1), xgroup_command, TRAIT_GROWS, XGROUP_SUBCOMMANDS},
     {"XACK", -4, STREAM_WRITE(ACK) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream", "Acknowledges entries.",
      "key group id [id ...]", "0.2.0", ONE_STREAM, xack_command, TRAIT_FREES},
     {"XPENDING", -3, STREAM_READ, engine_handle, "stream",

@@ -2,6 +2,8 @@
 #include "nodes/keyspace/stream_state.h"
 
 enum { XINFO_STREAM, XINFO_GROUPS, XINFO_CONSUMERS, XINFO_HELP };
+static const struct subcommand_spec XINFO_SUBCOMMANDS[] = {
+    {"stream", -3}, {"groups", 3}, {"consumers", 4}, {"help", 2}, {0}};
 
 /* XINFO STREAM FULL shows this many entries of each list unless COUNT is given. */
 enum { FULL_DEFAULT_COUNT = 10 };
@@ -184,8 +186,6 @@ static void xinfo_stream(struct command_context *c, const struct stream *s)
 
 static void xinfo_command(struct command_context *c)
 {
-    static const struct stream_subcommand SUBCOMMANDS[] = {
-        {"stream", -3}, {"groups", 3}, {"consumers", 4}, {"help", 2}};
     static const char *const HELP[] = {
         "CONSUMERS <key> <groupname>",
         "    Show consumers of <groupname>.",
@@ -194,12 +194,12 @@ static void xinfo_command(struct command_context *c)
         "STREAM <key> [FULL [COUNT <count>]",
         "    Show information about the stream.",
     };
-    int sub = stream_subcommand(c, SUBCOMMANDS, XINFO_HELP + 1);
+    int sub = c->subcommand;
     const struct position *group = NULL;
     struct stream s;
     if (sub == XINFO_HELP) {
         command_help(c->reply, "XINFO", HELP, sizeof HELP / sizeof HELP[0]);
-    } else if (sub < 0 || !stream_open(c, c->argv[2], &s)) {
+    } else if (!stream_open(c, c->argv[2], &s)) {
         return;
     } else if (s.topic == 0) {
         command_error(c, "ERR", "no such key");
@@ -214,6 +214,7 @@ static void xinfo_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"XINFO", -2, STREAM_READ, engine_handle, "stream", "Shows a stream, its groups or their consumers.",
-     "<STREAM | GROUPS | CONSUMERS> key [group]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1), xinfo_command},
+     "<STREAM | GROUPS | CONSUMERS> key [group]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1), xinfo_command, 0,
+     XINFO_SUBCOMMANDS},
 };
 const struct command_table stream_info_rows = COMMAND_TABLE(ROWS);

@@ -5,6 +5,7 @@
 #include "nodes/keyspace/execution.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "utils/database.h"
 
 enum {
     HANDLE_BYTES = sizeof(uint64_t), /* the root of the stream's ID */
@@ -63,6 +64,9 @@ bool stream_open_write(struct command_context *c, slice_t name, struct stream *s
 bool stream_may_take_name(struct command_context *c, slice_t name)
 {
     struct topic_config config;
+    if (database_name(name).len == 0) {
+        return command_error(c, "ERR", "the name of a stream must not be empty: nothing was done");
+    }
     return queue_sm_topic_without_key(sm_of(c->run->g), name, &config) == 0 || config.stream ||
            command_error(c, "ERR",
                          "the new name belongs to a topic, which a stream cannot replace: nothing was done. Delete the "

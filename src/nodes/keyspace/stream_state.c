@@ -94,25 +94,6 @@ bool stream_set_group_id(struct command_context *c, const struct stream *s, slic
     return stream_change_count(c, s, QUEUE_OP_SEEK, &op) >= 0;
 }
 
-int stream_subcommand(struct command_context *c, const struct stream_subcommand *table, int n)
-{
-    for (int i = 0; i < n; i++) {
-        if (!slice_ieq(c->argv[1], table[i].name)) {
-            continue;
-        }
-        if (command_arity_ok(&(struct command){.arity = table[i].arity}, c->argc)) {
-            return i;
-        }
-        char command[COMMAND_NAME_MAX + 1];
-        command_lower_name(c->cmd, command);
-        command_error(c, "ERR", "wrong number of arguments for '%s|%s' command", command, table[i].name);
-        return -1;
-    }
-    command_error(c, "ERR", "unknown subcommand '%.*s'. Try %s HELP.", shown_length(c->argv[1]),
-                  (const char *)c->argv[1].ptr, c->cmd->name);
-    return -1;
-}
-
 bool stream_subcommand_syntax_error(struct command_context *c)
 {
     return command_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",

@@ -56,12 +56,7 @@ int64_t stream_change_count(struct command_context *c, const struct stream *s, e
 /* Sets the last delivered ID of a consumer group that exists. */
 bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id);
 
-/* Finds the subcommand of XGROUP or XINFO and checks its arity. Returns its index, or -1 after an error. */
-struct stream_subcommand {
-    const char *name; /* in lower case */
-    int arity;        /* as in struct command */
-};
-int stream_subcommand(struct command_context *c, const struct stream_subcommand *table, int n);
+/* Replies that a subcommand of XGROUP or XINFO has invalid options. Always returns false. */
 bool stream_subcommand_syntax_error(struct command_context *c);
 
 /* --- Finding entries (stream_state.c) */
