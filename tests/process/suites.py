@@ -2,7 +2,7 @@
 
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
-    test_access_rules test_acl test_bad_http test_bad_resp test_cache_lease test_cache_ops test_cache_random
+    test_access_rules test_acl test_bad_http test_bad_resp test_cache_lease test_cache_ops
     test_cache_scripts test_can_stop test_client_unblock test_clients test_cluster_lifecycle test_combined
     test_command_keys test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_engine_services test_eval
     test_events test_http test_http_usability test_idempotency_ids test_inspect test_keyspace_layout test_large_values test_lock_owners
@@ -10,7 +10,7 @@ ON_PBFT = """
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
     test_stream_keys test_stream_storage test_stream_transactions test_streams
-    test_streams_random test_suspend test_transactions test_transactions_drivers test_transactions_random
+    test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
 """.split()
 
 # These run under --store redis. They do not depend on a data directory.
@@ -55,6 +55,9 @@ FULL_ONLY = [
     'test_queue_disk.test_a_backlog_is_written_out_and_read_back_after_kill_9_of_all',
     'test_queue_disk.test_a_replica_without_its_disk_catches_up_with_the_backlog',
     'test_queue_disk.test_kill_9_during_snapshots_and_backlog_writes',
+    'test_random_commands.test_long_run',
+    'test_random_commands.test_long_run_with_write_back',
+    'test_random_commands.test_long_run_with_write_back_and_three_cached_copies',
     'test_streams.test_streams_pending_that_are_many',
     'test_stream_storage.test_streams_are_adopted_while_clients_write',
     'test_streams_random',
@@ -66,13 +69,10 @@ FULL_ONLY = [
     'test_cache_coherence.test_cache_written_back_at_one_node_is_read_at_all',
     'test_cache_faults.test_cache_kill_9_of_homes_under_load',
     'test_cache_faults.test_cache_pauses_under_load',
-    'test_cache_random.test_cache_random_commands_back',
-    'test_cache_random.test_cache_random_commands_with_few_lines',
     'test_console.test_actions_ask_first',
     'test_console.test_keyboard_alone',
     'test_console.test_accessibility_and_phone_layout',
     'test_console.test_the_protocol_step_by_step',
-    'test_eval.test_random_commands_in_scripts_back',
     'test_script_table.test_a_script_that_a_node_knew_survives_the_upgrade',
     'test_peer_keys.test_tampered_frames_are_detected_with_a_secret',
     'test_cluster_lifecycle',
@@ -85,7 +85,6 @@ FULL_ONLY = [
     'test_compat_data.test_streams_are_upgraded_in_a_redis_store',
     'test_compat_data.test_streams_are_upgraded_under_pbft',
     'test_compat_data.test_streams_are_used_before_the_upgrade',
-    'test_transactions_random.test_random_transactions_back',
     'test_upgrade.test_upgrade_by_snapshots_from_the_others',
     'test_upgrade.test_upgrade_from_version_6_under_pbft',
     'test_upgrade.test_upgrade_node_by_node_and_back',

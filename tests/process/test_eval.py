@@ -1,22 +1,12 @@
 """Tests EVAL and related commands: first against a real Redis, then for behaviour that is specific to a cluster."""
 import hashlib
-import os
 import threading
 
 from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, Skip, acquire, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
 from streams_compare import Redis
 from test_cache import VALUE_BYTES_MAX, Bytes
-from test_cache_coherence import BACK
-from test_cache_ops import TEMPLATES, shown
-from test_cache_random import SEVERAL, alike
-from test_transactions_random import NOT_TOGETHER, TiedWords, elements
 
-SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
-SCRIPTS = int(os.environ.get('SYN_TEST_SCRIPTS', '400'))
-NOT_IN_SCRIPTS = NOT_TOGETHER
-SEVERAL_KEYS = ('DEL', 'UNLINK', 'EXISTS', 'TOUCH', 'MGET', 'MSET', 'MSETNX', 'RENAME', 'RENAMENX', 'COPY')
-KEYS = ['{t}a', '{t}b', '{t}c', 'other{t}']
 
 # Each line is `script @ keys @ arguments`, with one letter per key. The scripts run in order on the same keys.
 SAME = [line.split(' @ ') for line in r'''
@@ -91,16 +81,6 @@ return pcall(function() error('caught') end) @ @
 return {type(redis), type(KEYS), type(os), type(io), type(require), type(print)} @ @
 '''.strip().split('\n')]
 
-EACH = '''
-local out, at = {}, 1
-while at <= #ARGV do
-  local n, words = tonumber(ARGV[at]), {}
-  for i = 1, n do words[i] = ARGV[at + i] end
-  out[#out + 1] = redis.pcall(unpack(words))
-  at = at + n + 1
-end
-return out'''
-
 
 def refused(why, call, *words):
     try:
@@ -146,54 +126,6 @@ def test_scripts_as_redis_resp2():
 
 def test_scripts_as_redis_resp3():
     same_as_redis(3)
-
-
-class ScriptWords(TiedWords):
-    def one(self, templates):
-        while True:
-            words = self.command(templates)
-            if words[0].upper() not in NOT_IN_SCRIPTS and words[0]:
-                return words
-
-    def spoilt(self, words):
-        """Corrupts a command, but never so that it names a key outside KEYS, which write-back would refuse."""
-        spoilt = words if words[0] in SEVERAL_KEYS else super().spoilt(words)
-        return spoilt if len(spoilt) < 2 or spoilt[1] in KEYS else words
-
-    def script(self, templates):
-        commands = [self.one(templates) for _ in range(self.random.randint(1, 8))]
-        return commands, [word for words in commands for word in (str(len(words)), *words)]
-
-
-def run(env, seed):
-    words, told = ScriptWords(seed), []
-    templates = TEMPLATES + SEVERAL * 2
-    with Redis() as redis, Cluster(3, env={**env, 'GROUPS': '1'}) as cluster:
-        wait_raised(cluster)
-        theirs = Bytes(redis.port, timeout=20 * SLOW)
-        theirs.cmd('CONFIG', 'SET', 'proto-max-bulk-len', VALUE_BYTES_MAX)
-        ours = [Bytes(node.resp, timeout=20 * SLOW) for node in cluster.nodes]
-        for at in range(SCRIPTS):
-            commands, args = words.script(templates)
-            raw = encode(*(word.encode('latin-1') for word in ['EVAL', EACH, str(len(KEYS)), *KEYS, *args]))
-            said = []
-            for client in (theirs, ours[at % 3]):
-                client.send(raw)
-                said.append(elements(client))
-            told.append(f'{commands!r:.500} -> {said[0]!r:.300}')
-            assert len(said[0]) == len(said[1]) == len(commands), f'seed {seed}: {commands}: {said}'
-            for command, one, other in zip(commands, *said):
-                assert alike(command, one, other), (
-                    f'seed {seed}: {command}\n  Redis:   {shown(one)}\n  Synaxis: {shown(other)}\n  before:\n  ' + '\n  '.join(told[-20:]))
-
-
-def test_random_commands_in_scripts_through():
-    run({}, SEED)
-
-
-def test_random_commands_in_scripts_back():
-    needs_raft('write-back')
-    run(BACK, SEED + 1)
 
 
 def test_a_script_is_atomic_on_all_nodes():

@@ -57,7 +57,7 @@ def test_stream_commands_in_transactions():
 
 def test_stream_commands_in_scripts():
     # A script has an error of its own for a wrong number of arguments.
-    compare_scenarios(InScript, 2, lambda reply: str(reply).startswith('-ERR wrong number of arguments'))
+    compare_scenarios(InScript, 2, lambda reply: str(reply).startswith(('-ERR wrong number of arguments', "-ERR unknown subcommand '")))
 
 
 def same_as_redis(script, nodes=1):

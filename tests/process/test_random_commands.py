@@ -1,0 +1,331 @@
+"""Runs random sequences of all key and stream commands on Redis and on a cluster with the default layout.
+
+Each sequence runs on four paths: one command at a time, in pipelines, in transactions and in scripts. The replies and
+the final state must match those of Redis on the same path, and those of the other paths. Apart from clocks, only what
+docs/commands.md lists under "What differs from Redis" is ignored. test_streams_random.py covers blocking reads.
+"""
+import os
+import random
+import re
+import shlex
+import time
+
+from harness import CALM, SLOW, Cluster, needs_one_program, needs_raft, wait_raised
+from random_commands import NAMES, OWN_NAMES, Commands
+from resp import Client, as_map, encode
+from streams_compare import Redis
+from test_cache_coherence import BACK
+from test_cache_ops import VALUE_BYTES_MAX, WORDS_THAT_ARE_WRONG
+
+SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
+SHORT_RUN, LONG_RUN = 12, int(os.environ.get('SYN_TEST_SEQUENCES', '400' if os.environ.get('SYN_FULL') else '40'))
+LENGTH = 150
+
+# The cluster refuses these in transactions and scripts, so those paths send them by themselves.
+NOT_NESTED = ('FLUSHALL', 'SWAPDB')
+# With write-back these do not see the strings that have not been flushed.
+LISTING = ('KEYS', 'SCAN', 'DBSIZE', 'RANDOMKEY', 'FLUSHDB')
+STREAM_READS = ('XLEN', 'XRANGE', 'XREVRANGE', 'XREAD', 'XREADGROUP', 'XPENDING', 'XINFO')
+# These errors go on in other words than those of Redis 7.0.
+REWORDED_ERRORS = ('-ERR Unknown Redis command called from script', '-ERR Unbalanced ')
+
+RUN_ALL = """
+redis.setresp(tonumber(ARGV[1]))
+local replies, at = {}, 2
+while at <= #ARGV do
+  local count = tonumber(ARGV[at])
+  replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, at + count)) or false
+  at = at + count + 1
+end
+return replies"""
+
+
+class Connection(Client):
+    """A client that keeps the RESP types. A reply is a string that begins with its type, or a list that does."""
+
+    def reply(self):
+        line = self._line(None).decode('latin-1')
+        if line in ('$-1', '*-1'):
+            return f'_{line[0]}'
+        if line[0] == '$':
+            return '$' + self._bulk(int(line[1:]), None).decode('latin-1')
+        if line[0] in '*%~':
+            return [line[0]] + [self.reply() for _ in range(int(line[1:]) * (2 if line[0] == '%' else 1))]
+        return line
+
+    def pipeline(self, commands):
+        # Redis 7.0 has no DELEX. Without a condition it is DEL.
+        if self.is_redis:
+            commands = [['DEL' if word == 'DELEX' else word for word in words] for words in commands]
+        self.send(b''.join(encode(*(word.encode('latin-1') for word in words)) for words in commands))
+        return [self.reply() for _ in commands]
+
+    def one(self, *words):
+        return self.pipeline([words])[0]
+
+
+class Server:
+    """Redis or a cluster. Consecutive calls of client() return different connections, on a cluster to different nodes."""
+
+    def __init__(self, ports, proto, is_redis):
+        self.clients = [Connection(port, proto=proto, timeout=20 * SLOW) for port in ports]
+        self.proto, self.turn = proto, 0
+        for client in self.clients:
+            client.is_redis = is_redis
+
+    def client(self):
+        self.turn += 1
+        return self.clients[self.turn % len(self.clients)]
+
+    def close(self):
+        for client in self.clients:
+            client.close()
+
+
+# The four paths. Each returns one reply for each command, and appends (command, reply) to `extra` for what else it sent.
+
+def chunks(commands, rng, sends_alone=lambda words: False):
+    """Splits the commands into runs of random length. Yields each run and whether it may be nested."""
+    run = []
+    for words in commands:
+        if run and (sends_alone(words) or rng.random() < 0.12):
+            yield run, True
+            run = []
+        if sends_alone(words):
+            yield [words], False
+        else:
+            run.append(words)
+    if run:
+        yield run, True
+
+
+def alone(server, commands, _rng, _extra):
+    return [server.client().one(*words) for words in commands]
+
+
+def pipelined(server, commands, rng, _extra):
+    return [reply for run, _ in chunks(commands, rng) for reply in server.client().pipeline(run)]
+
+
+def transaction(client, commands, extra):
+    """Repeats a transaction until it commits, without its WATCH and without the commands that could not be queued."""
+    _, *queued, result = client.pipeline([['MULTI'], *commands, ['EXEC']])
+    if isinstance(result, list):
+        extra.append((['EXEC'], 'committed'))
+        return result[1:]
+    extra.append((['EXEC', *map(' '.join, commands)], result))
+    accepted = [words for words, reply in zip(commands, queued) if reply == '+QUEUED']
+    assert len(accepted) < len(commands) or result[0] == '_', f'EXEC of {commands} failed: {result}'
+    replies = iter(transaction(client, accepted, extra))
+    return [next(replies) if reply == '+QUEUED' else reply for reply in queued]
+
+
+def in_transactions(server, commands, rng, extra):
+    """Half of the transactions watch some keys, and their first command is sent by another client after the WATCH."""
+    replies = []
+    for run, nested in chunks(commands, rng, lambda words: words[0] in NOT_NESTED):
+        client = server.client()
+        # Redis 7.0 stores a key whose expiry has passed, and removes it later. The cluster never creates it.
+        if nested and rng.random() < 0.5 and not {'EXAT', 'PXAT'} & {word.upper() for word in run[0]}:
+            watched = [name for name in NAMES if rng.random() < (0.8 if name in run[0][1:3] else 0.3)]
+            extra.append((['WATCH', *watched, 'and then', *run[0]], client.one('WATCH', *watched)))
+            replies.append(server.client().one(*run.pop(0)))
+        replies += transaction(client, run, extra) if nested else client.pipeline(run)
+    return replies
+
+
+def in_scripts(server, commands, rng, _extra):
+    def sends_alone(words):
+        return words[0] in NOT_NESTED or words[0] == 'MOVE' or (words[0] == 'COPY' and 'DB' in words)
+
+    replies = []
+    for run, nested in chunks(commands, rng, sends_alone):
+        if nested:
+            # With write-back a script must declare its keys, and a corrupted command may take any argument for one.
+            keys = sorted({word for words in run for word in words[1:] if len(word) < 1000}) if server.declares_keys else []
+            arguments = [word for words in run for word in (str(len(words)), *words)]
+            result = server.client().one('EVAL', RUN_ALL, str(len(keys)), *keys, str(server.proto), *arguments)
+            assert isinstance(result, list) and len(result) == len(run) + 1, f'the script of {run} failed: {result}'
+            replies += result[1:]
+        else:
+            replies += server.client().pipeline(run)
+    return replies
+
+
+PATHS = (alone, pipelined, in_transactions, in_scripts)
+
+
+def final_state(server, databases, can_list):
+    """Returns (command, reply) pairs that describe every key."""
+    client, state = server.client(), []
+
+    def ask(*commands):
+        state.extend(zip(commands, client.pipeline(commands)))
+        return state[-1][1]
+
+    for database in databases:
+        names = ask(['SELECT', str(database)], ['KEYS', '*'])[1:] if can_list else []
+        for name in sorted({*NAMES, *OWN_NAMES, *(name[1:] for name in names)}):
+            kind = ask(['SELECT', str(database)], ['PTTL', name], ['TYPE', name])
+            if kind == '+string':
+                ask(['GET', name])
+            elif kind == '+stream':
+                for group in ask(['XRANGE', name, '-', '+'], ['XINFO', 'STREAM', name], ['XINFO', 'GROUPS', name])[1:]:
+                    group_name = group[2][1:]
+                    ask(['XPENDING', name, group_name, '-', '+', '1000'], ['XINFO', 'CONSUMERS', name, group_name])
+    client.one('SELECT', '0')
+    return state
+
+
+# Comparing replies
+
+def without(reply, fields=()):
+    """Removes these fields and their values at any depth, and sorts RESP3 maps, whose order a script changes."""
+    if isinstance(reply, str):
+        return reply
+    items = [without(item, fields) for before, item in zip(reply, reply[1:]) if item not in fields and before not in fields]
+    if reply[0] == '%':
+        items = [item for pair in sorted(zip(items[::2], items[1::2])) for item in pair]
+    return [reply[0], *items]
+
+
+def replaced(reply, pattern, replacement):
+    if isinstance(reply, list):
+        return [replaced(item, pattern, replacement) for item in reply]
+    return replacement if re.fullmatch(pattern, reply) else reply
+
+
+def repeatable(words, reply):
+    """Removes from a reply what may differ between two runs on the same server: clocks, chance and the order of keys."""
+    name, reply = words[0].upper(), replaced(reply, r'\$\d{13}-\d+', 'a generated ID')
+    if isinstance(reply, str):
+        if name == 'RANDOMKEY' and reply[0] == '$':
+            return 'a key'
+        return 'seconds' if words[:2] == ['OBJECT', 'IDLETIME'] and reply[0] == ':' else reply
+    if name in ('KEYS', 'SCAN'):
+        return sorted(reply) if name == 'KEYS' else [reply[1], sorted(reply[2])]
+    if name == 'XPENDING' and len(words) > 3:
+        return [row[:3] + row[4:] for row in reply[1:]]
+    return without(replaced(reply, r':\d{13}', 'a time'), ('$idle', '$inactive')) if name == 'XINFO' else without(reply)
+
+
+def portable(words, reply):
+    """Removes the documented differences from Redis from a repeatable reply."""
+    command = ' '.join(words[:2]).upper()
+    if isinstance(reply, str) and reply[0] in '-_':
+        return next((start for start in REWORDED_ERRORS if reply.startswith(start)), reply)
+    if command == 'OBJECT ENCODING':
+        return 'a string' if reply in ('$int', '$embstr', '$raw') else reply
+    if command in ('OBJECT REFCOUNT', 'MEMORY USAGE'):
+        return reply[0]
+    if words[0] == 'XINFO':
+        return without(reply, ('$radix-tree-keys', '$radix-tree-nodes', '$entries-read', '$lag'))
+    return reply
+
+
+def same(words, one, other, seconds):
+    """Compares two replies. Expiries may differ by the time that has passed between them, at most `seconds`."""
+    per_second = {'TTL': 1, 'EXPIRETIME': 1, 'PTTL': 1000, 'PEXPIRETIME': 1000}.get(words[0].upper())
+    if per_second and one[0] == other[0] == ':' and int(one[1:]) > 0 and int(other[1:]) > 0:
+        return abs(int(one[1:]) - int(other[1:])) <= seconds * per_second
+    return one == other
+
+
+class Comparison:
+    """Redis and a cluster that receive the same sequences; a context manager."""
+
+    def __init__(self, redis, cluster, write_back=False):
+        needs_one_program('it has no command engine')
+        wait_raised(cluster)
+        self.write_back = write_back
+        self.servers = {proto: (Server([redis.port] * 2, proto, True), Server([node.resp for node in cluster.nodes], proto, False))
+                        for proto in (2, 3)}
+        self.servers[2][0].client().one('CONFIG', 'SET', 'proto-max-bulk-len', str(VALUE_BYTES_MAX))
+        with cluster.nodes[0].client() as client:
+            groups = [client.cmd('SELECT', number) and as_map(client.cmd('CACHE.STATE', 'a'))['group'] for number in range(16)]
+        # MOVE and COPY reach only the databases that are in the same group.
+        self.other_database = groups.index(groups[0], 1)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for pair in self.servers.values():
+            for server in pair:
+                server.close()
+
+    def run(self, server, path, commands, seed):
+        """Returns the (command, repeatable reply) pairs of the sequence and the final state, and those of the path."""
+        server.declares_keys, extra = self.write_back or seed % 3 == 0, []
+        assert server.client().one('FLUSHALL') == '+OK'
+        replies = path(server, commands, random.Random(seed), extra)
+        pairs = [*zip(commands, replies), *final_state(server, (0, self.other_database), not self.write_back)]
+        return [(words, repeatable(words, reply)) for words, reply in pairs], extra
+
+    def may_miss_a_string(self, words, *replies):
+        return self.write_back and words[0] in STREAM_READS and any(reply[0] == '-' and 'WRONGTYPE' in reply for reply in replies if reply)
+
+    def check(self, commands, seed, proto):
+        began, first = time.monotonic(), None
+        for path in PATHS:
+            (theirs, their_extra), (ours, our_extra) = (self.run(server, path, commands, seed) for server in self.servers[proto])
+            seconds, where = time.monotonic() - began + 2, f'seed {seed}, RESP{proto}, {path.__name__}'
+            first = first or (theirs, ours)
+            for expected, actual in ((theirs, ours), (their_extra, our_extra)):
+                for at, ((words, one), (_, other)) in enumerate(zip(expected, actual)):
+                    if not self.may_miss_a_string(words, one, other):
+                        assert same(words, portable(words, one), portable(words, other), seconds), report(where, expected, at, 'Redis', one, other)
+                assert len(expected) == len(actual), where
+            # A path changes some replies in Redis too, for example the errors and large integers of a script.
+            for at, ((words, one), (_, other)) in enumerate(zip(first[1], ours)):
+                if same(words, first[0][at][1], theirs[at][1], seconds) and not self.may_miss_a_string(words, theirs[at][1], one, other):
+                    assert same(words, one, other, seconds), report(where, theirs, at, 'Alone', one, other)
+
+
+def report(where, pairs, at, label, expected, actual):
+    words = pairs[at][0]
+    names = set(words[1:]) & set(NAMES)
+    before = [pair for pair in pairs[:at] if not names or names & set(pair[0][1:]) or len(pair[0]) == 1]
+    lines = [f'{where}: {words!r:.600}', f'{label}: {expected!r:.900}', f'Synaxis: {actual!r:.900}', 'Before, on Redis:']
+    return '\n  '.join(lines + [f'{shlex.join(words)!r:.150} -> {reply!r:.150}' for words, reply in before[-25:]])
+
+
+def compare(seeds, env):
+    with Redis() as redis, Cluster(3, env=env) as cluster, Comparison(redis, cluster, env.get('CACHE_WRITE_POLICY') == 'back') as both:
+        for seed in seeds:
+            commands = Commands(seed, both.other_database).sequence(LENGTH)
+            both.check([words for words in commands if not (both.write_back and words[0] in LISTING)], seed, 2 + seed % 2)
+
+
+def test_short_run():
+    compare(range(SEED, SEED + SHORT_RUN), CALM)
+
+
+def test_long_run():
+    compare(range(SEED + 1000, SEED + 1000 + LONG_RUN), CALM)
+
+
+def test_long_run_with_write_back():
+    needs_raft('there is no write-back')
+    compare(range(SEED + 2000, SEED + 2000 + LONG_RUN), BACK)
+
+
+def test_long_run_with_write_back_and_three_cached_copies():
+    needs_raft('there is no write-back')
+    compare(range(SEED + 3000, SEED + 3000 + LONG_RUN), {**BACK, 'CACHE_SIZE': '3', 'CACHE_POLICY': 's3fifo'})
+
+
+def test_invalid_arguments():
+    """Checks the text of each error, and which of two errors is reported."""
+    with Redis() as redis, Cluster(3, env=CALM) as cluster, Comparison(redis, cluster) as both:
+        both.check([shlex.split(line) for line in WORDS_THAT_ARE_WRONG], 1, 3)
+
+
+def test_the_short_run_has_every_command():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        listed = {name for category in ('string', 'bitmap', 'keyspace', 'stream')
+                  for name in client.cmd('COMMAND', 'LIST', 'FILTERBY', 'ACLCAT', category)}
+    assert {'get', 'setbit', 'del', 'xadd', 'xgroup|setid'} <= listed
+    commands = [words for seed in range(1, 1 + SHORT_RUN) for words in Commands(seed, 1).sequence(LENGTH)]
+    generated = {'|'.join(words[:length]).lower() for words in commands for length in (1, 2)}
+    assert not listed - generated, f'add templates to random_commands.py for {sorted(listed - generated)}'
