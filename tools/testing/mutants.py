@@ -122,6 +122,13 @@ WHAT = {
     'W14': 'what is left of a replica that has ended counts again after a start',
     'SETTLED_BARRIER': 'locks and messages of a transaction are seen before its keys',
     'SETTLED_VALUE': 'one key of a transaction is seen before another',
+    'ENGINE_DEFERRED': 'deferred units are sent again out of order',
+    'ENGINE_ORIGIN': 'PBFT: a batch may carry the request ID of another node',
+    'ENGINE_OVERTAKE': 'a write overtakes a read that waits for a cached copy',
+    'ENGINE_RESENT': 'a batch that is sent again is executed again',
+    'ENGINE_SHARED': 'a node keeps its copy of a key that another unit of the entry wrote',
+    'ENGINE_UNDECLARED': 'the copies of keys that a script did not declare stay valid',
+    'ENGINE_WATCH': 'a transaction runs although a watched key has changed',
     'SNAPSHOT_STEP': 'a table is written into a snapshot in one step',
     'SNAPSHOT_COPY': 'what changes is in the snapshot as it is later',
     'SNAPSHOT_PIECE': 'all of a state machine is one piece of the snapshot',
@@ -209,7 +216,7 @@ def failing_seed(mutant, seeds):
     once_failed = os.path.join(ROOT, 'tests/sim/seeds/regression.txt')
     portion = f'1..{max(seeds // 5, 1)}'
     for words in (['--replay', once_failed], ['--work', 'cache', '--seeds', portion], ['--consensus', 'pbft', '--on', 'op_snapshot', '--seeds', portion],
-                  ['--work', 'transactions', '--seeds', portion], ['--seeds', f'1..{seeds}']):
+                  ['--work', 'transactions', '--seeds', portion], ['--work', 'keyspace', '--seeds', portion], ['--seeds', f'1..{seeds}']):
         try:
             done = subprocess.run([found[0], *words, '--quiet'], cwd=ROOT, env=env, capture_output=True, text=True, errors='replace',
                                   timeout=TIMEOUT_S, check=False)

@@ -14,6 +14,8 @@ SEEDS = {
     'simulator-cache':             ('--work cache',                    (4, 100, 600, 60, 50000)),
     'simulator-transactions':      ('--work transactions',             (2, 30, 150, 15, 12500)),
     'simulator-streams':           ('--work streams',                  (2, 15, 75, 7, 6250)),
+    'simulator-keyspace':          ('--work keyspace',                 (2, 40, 300, 20, 12500)),
+    'simulator-keyspace-pbft':     ('--work keyspace --consensus pbft', (1, 10, 80, 5, 3000)),
     'simulator-pbft':              ('--consensus pbft',                (2, 60, 500, 30, 25000)),
     'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 10, 10, 10, 0)),
     'simulator-diverged-follower': ('--work locks --diverge follower', (0, 10, 10, 10, 0)),

@@ -4,6 +4,7 @@
 
 #include "nodes/cache_node/machine/cache_large.h"
 #include "utils/alloc.h"
+#include "utils/mutant.h"
 
 bool cache_commands_admit(struct node *n, struct node_group *g, slice_t declared)
 {
@@ -110,7 +111,7 @@ static void hold_reply(struct node *n, struct group_cache *q, const struct comma
             home_applied(q->home, key, w->index);
         }
     }
-    for (struct reader r = reader_of(w->other_writes); reader_left(&r) > 0;) {
+    for (struct reader r = reader_of(w->other_writes); reader_left(&r) > 0 && !MUTANT("ENGINE_UNDECLARED");) {
         home_applied(q->home, reader_bytes(&r), w->index);
     }
     home_close(q->home, w->index);

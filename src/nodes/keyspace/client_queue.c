@@ -7,6 +7,7 @@
 #include "nodes/keyspace/stream_fetch.h"
 #include "nodes/keyspace/scripting.h"
 #include "utils/alloc.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -201,7 +202,7 @@ static void land(struct client_queue *q)
     while (!list_empty(&q->returned)) {
         struct list *last = q->returned.prev;
         list_remove(last);
-        list_push_front(&q->waiting, last);
+        (MUTANT("ENGINE_DEFERRED") ? list_push_back : list_push_front)(&q->waiting, last);
     }
     if (!list_empty(&q->waiting)) {
         stall_if_full(q);

@@ -8,6 +8,7 @@
 #include "nodes/keyspace/line_command.h"
 #include "nodes/legacy/legacy.h"
 #include "utils/database.h"
+#include "utils/mutant.h"
 
 #include <string.h>
 
@@ -153,7 +154,7 @@ static void transaction_submit(struct call *c, struct transaction *t)
  * that goes to the leader could overtake that one. */
 static bool lines_are_done(struct call *c)
 {
-    return cache_conn(c->conn)->lines_end <= c->conn->first_slot || call_alone(c);
+    return cache_conn(c->conn)->lines_end <= c->conn->first_slot || MUTANT("ENGINE_OVERTAKE") || call_alone(c);
 }
 
 const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = lines_are_done,

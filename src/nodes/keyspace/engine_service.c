@@ -18,6 +18,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 
@@ -111,7 +112,7 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
     if (e->id != SERVICE_ENGINE) {
         return legacy_transaction_authorize(g, e);
     }
-    bool allowed = batch_decode(e->op, &b) && origin_is(b.req.origin, e->origin);
+    bool allowed = batch_decode(e->op, &b) && (origin_is(b.req.origin, e->origin) || MUTANT("ENGINE_ORIGIN"));
     services_each (s) {
         if (allowed && service_request(group_cache(g)->n, &b, *s, &payload)) {
             struct applied_op part = *e;
@@ -174,7 +175,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     bool unregistered = is_new && !execute_entry(&x, &b, &reply);
     if (unregistered) {
         buf_clear(&reply); /* The same request comes again when the session is registered, and must be applied then. */
-    } else if (is_new && !m->no_dedup) {
+    } else if (is_new && !m->no_dedup && !MUTANT("ENGINE_RESENT")) {
         dedup_add(&m->dedup, b.req, e->time_ms, 0, buf_slice(&reply));
     }
     m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));

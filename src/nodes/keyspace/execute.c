@@ -6,6 +6,7 @@
 #include "nodes/keyspace/scripting.h"
 #include "nodes/legacy/stream_adoption.h"
 #include "utils/hash.h"
+#include "utils/mutant.h"
 
 enum {
     UNIT_WORK = 64 * 1000 * 1000,
@@ -208,7 +209,8 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         const struct command *cmd = s.kind == STEP_COMMAND ? step_command(x, &s) : NULL;
         commands += s.kind != STEP_WATCH;
         if (s.kind == STEP_WATCH) {
-            changed = changed || cache_sm_changed_since(store, s.bytes, x->now_ms, s.index, s.was);
+            changed = changed ||
+                      (cache_sm_changed_since(store, s.bytes, x->now_ms, s.index, s.was) && !MUTANT("ENGINE_WATCH"));
         } else if (cmd != NULL) {
             fenced = fenced || (cmd->names[1].no_db_prefix && is_fenced(x, cmd, &s));
             growth += cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY ? s.bytes.len : 0;
@@ -398,7 +400,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         has_lines |= (u.flags & UNIT_LINE) != 0;
         *work += x->current.work_left < UNIT_WORK ? (uint64_t)(UNIT_WORK - x->current.work_left) : 0;
     }
-    if (has_lines && (x->other_writes.len > 0 || x->cleared)) {
+    if (has_lines && (x->other_writes.len > 0 || x->cleared) && !MUTANT("ENGINE_SHARED")) {
         mark_shared_lines(x, b, results, start);
     }
     return true;
