@@ -354,6 +354,12 @@ static void find_scripts(struct pending_unit *u, slice_t shas)
 void client_queue_finish(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index)
 {
     list_remove(&u->link);
+    if (result->body.len == 0) {
+        list_push_front(&u->queue->returned, &u->link);
+        change_work(u->queue, (int64_t)unit_work(u));
+        land(u->queue);
+        return;
+    }
     deliver_result(n, u, result, index);
     finish_unit(u);
 }

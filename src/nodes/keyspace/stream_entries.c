@@ -129,6 +129,7 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
         put_placeholder(c, start, range->single,
                         &(struct queue_query){.kind = QQ_RANGE,
                                               .topic = s->topic,
+                                              .ids = s->key.type == KEY_STREAM ? s->key.name : SLICE_NONE,
                                               .by_id = !range->single,
                                               .reverse = range->reverse,
                                               .first = range->first,

@@ -20,7 +20,7 @@ struct stream_fetch {
     struct buf source, keys_read; /* copied from the unit's result */
     struct reader rest;           /* the part of `source` that has not been processed */
     struct buf out;
-    bool failed; /* `out` holds an error */
+    bool failed; /* `out` holds an error, or is empty if the command must be repeated */
 
     /* The placeholder that is being replaced. `query` selects the entries that are still missing. */
     struct queue_query query;
@@ -122,7 +122,13 @@ static void on_page(struct node *n, struct gather *g, uint32_t number, slice_t r
     struct stream_fetch *f = (struct stream_fetch *)g;
     struct reader page = reader_of(result);
     (void)n, (void)number;
-    uint32_t rows = reader_u8(&page) == QUEUE_DONE ? reader_u32(&page) : 0;
+    bool exists = reader_u8(&page) == QUEUE_DONE;
+    uint32_t rows = exists ? reader_u32(&page) : 0;
+    if (!exists && f->of.reads_only && f->query.kind == QQ_RANGE && f->query.ids.len > 0) {
+        buf_clear(&f->out);
+        f->failed = true;
+        return;
+    }
     (f->query.kind == QQ_RANGE ? take_range : f->query.kind == QQ_FETCH ? take_listed : take_pending)(f, &page, rows);
 }
 

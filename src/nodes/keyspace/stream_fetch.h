@@ -4,7 +4,7 @@
  * In such a reply, a placeholder stands for an array of entries. It is a verbatim string, which no stream command
  * returns otherwise. It holds a byte that is 1 if a single entry is meant instead of an array, and a struct
  * queue_query:
- * - QQ_RANGE selects a range of entries.
+ * - QQ_RANGE selects a range of entries. Its `ids` hold the key. If the stream loses it, the command is repeated.
  * - QQ_FETCH lists offsets. Its `name` holds their IDs, for the entries that are deleted before they are fetched.
  * - QQ_PENDING selects rows of XPENDING from the offset first.ms up to the ID `last`, with first.seq as the least idle
  *   time. */

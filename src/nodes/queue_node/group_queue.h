@@ -101,7 +101,8 @@ struct queue_query {
     struct stream_id first, last; /* offsets in .ms unless by_id; both included. SEEK: first. PENDING: offsets. KEYS: the cursor */
     uint32_t count;
     uint32_t wait_ms;           /* RANGE: nothing there yet: answered when there is, or after so long */
-    slice_t ids;                /* RESOLVE: u64 ms, u64 seq each. FETCH: u64 offset each. PENDING: this consumer's alone. HELD: u32 partition, u64 offset, u64 delivery each */
+    slice_t ids;                /* RESOLVE: u64 ms, u64 seq each. FETCH: u64 offset each. PENDING: this consumer's alone. HELD: u32 partition, u64 offset, u64 delivery each.
+                                 * RANGE: if not empty, the key that must still hold the stream */
 };
 void queue_query_encode(struct buf *out, const struct queue_query *q);
 bool queue_query_decode(slice_t bytes, struct queue_query *q);

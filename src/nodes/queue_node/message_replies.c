@@ -324,13 +324,23 @@ static bool step_name(struct node_group *g, struct message_reply *f)
     return there || f->until_ms == 0;
 }
 
+/* Returns true if a QQ_RANGE names the stream's key in `ids`, and that key no longer holds the stream. */
+static bool lost_its_key(struct node_group *g, const struct message_reply *f)
+{
+    if (f->query.kind != QQ_RANGE || f->query.ids.len == 0) {
+        return false;
+    }
+    const struct topic *t = queue_topic_named(queue_machine(g)->sm, f->query.ids);
+    return t == NULL || queue_topic_id(t) != f->topic;
+}
+
 static bool step_query(struct node_group *g, struct message_reply *f)
 {
     struct partition_info p;
     if (f->query.kind == QQ_RANGE && f->query.name.len > 0) {
         return step_name(g, f);
     }
-    if (!queue_sm_partition(queue_machine(g)->sm, f->topic, f->query.partition, &p)) {
+    if (lost_its_key(g, f) || !queue_sm_partition(queue_machine(g)->sm, f->topic, f->query.partition, &p)) {
         buf_clear(&f->out);
         buf_put_u8(&f->out, QUEUE_NO_TOPIC);
         return true;
