@@ -5,6 +5,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/cache_ops_door.h"
 #include "nodes/legacy/other_types.h"
+#include "nodes/legacy/legacy.h"
 #include "utils/database.h"
 
 /* Each result of the gather (the fan-out to all groups) carries a number that tells its source. A CLEAR request uses
@@ -47,7 +48,10 @@ static void clear_end(struct node *n, struct gather *g, struct buf *reply)
 {
     struct clear *x = (struct clear *)g;
     struct conn *c = conn_find(n, g->conn);
-    if (x->shared.len == 0) {
+    if (cluster_uses_engine(n)) {
+        /* Streams that have become keys in the meantime may have been missed by both kinds of request. */
+        resp_error(reply, "UNCERTAIN", "the cluster was upgraded during the command, so some keys may be left: retry");
+    } else if (x->shared.len == 0) {
         resp_simple(reply, "OK");
     } else if (c != NULL) {
         uint8_t database = x->database < DATABASES ? (uint8_t)x->database : 0;
