@@ -50,6 +50,9 @@ static uint64_t read_result(enum verb verb, const struct model_key *k)
     if (verb == VERB_TYPE) {
         return text_result(TYPES[k->type]);
     }
+    if (verb == VERB_MGET) {
+        return k->type == MODEL_STRING ? k->hash : RESULT_NULL;
+    }
     if (k->type == MODEL_ABSENT) {
         return verb == VERB_GET ? RESULT_NULL : verb == VERB_XLEN ? 0 : CSIM_HASH_NONE;
     }
@@ -268,7 +271,7 @@ void keyspace_check_reply(struct sim *s, const struct keyspace_request *q, slice
     }
     uint32_t key = q->commands[0].key, position = q->position;
     bool cached = q->form == REQUEST_SINGLE && q->commands[0].verb <= VERB_TYPE && !consensus_is_bft(s->o.protocol);
-    uint32_t after = cached ? newer(view->ordered, view->of_key[key]) : view->newest;
+    uint32_t after = cached ? newer(view->ordered, view->of_key[key]) : q->writes ? view->any : view->not_range;
     const char *broken = NULL;
     if (!valid || !reader_done(&r)) {
         broken = "a reply has the wrong shape";
@@ -286,8 +289,11 @@ void keyspace_check_reply(struct sim *s, const struct keyspace_request *q, slice
         return;
     }
     s->r->checked_ops++;
-    view->newest = newer(view->newest, position);
-    *(cached ? &view->of_key[key] : &view->ordered) = position;
+    view->any = newer(view->any, position);
+    if (q->commands[0].verb != VERB_XRANGE) {
+        view->not_range = newer(view->not_range, position);
+        *(cached ? &view->of_key[key] : &view->ordered) = position;
+    }
     if (position > h->seen) {
         h->seen = position;
         check_cached_copies(s, q->group, h);

@@ -13,6 +13,7 @@ enum verb {
     VERB_TYPE,
     VERB_XLEN,
     VERB_XRANGE,
+    VERB_MGET, /* one of its keys */
     VERB_SET,
     VERB_APPEND,
     VERB_XADD,
@@ -27,7 +28,7 @@ struct model_command {
     uint32_t arg; /* the milliseconds of PEXPIRE, or the target key of RENAME */
 };
 
-enum request_form { REQUEST_SINGLE, REQUEST_TRANSACTION, REQUEST_SCRIPT };
+enum request_form { REQUEST_SINGLE, REQUEST_MGET, REQUEST_TRANSACTION, REQUEST_SCRIPT };
 
 /* One command, transaction or script. A request that writes has the marker "#<its index>." among its arguments. That
  * identifies it in the log, and is also the value that it stores. */
@@ -54,9 +55,13 @@ struct model_state {
     struct model_key keys[MODEL_KEYS];
 };
 
-/* The positions that a client has seen. Reads from cached copies are ordered among themselves only for each key. */
+/* The newest positions that a client has seen. Two kinds of read may overlap with the reads after them in a pipeline:
+ * those from cached copies with such reads of other keys, and XRANGE, whose entries may be fetched later, with any. */
 struct client_view {
-    uint32_t newest, ordered, of_key[MODEL_KEYS];
+    uint32_t any;                /* what a write must follow */
+    uint32_t not_range;          /* what a read at the leader must follow */
+    uint32_t ordered;            /* what a read from a cached copy must follow, */
+    uint32_t of_key[MODEL_KEYS]; /* together with the earlier ones of its key */
 };
 
 /* The states that a group's keys have had. The initial one is at position 0, and each executed write adds one. */

@@ -48,7 +48,7 @@ static struct keyspace_request *request_of(const struct sim *s, const struct sim
 
 static void put_command(struct buf *out, const struct model_command *c, uint32_t marker)
 {
-    static const char *const VERBS[] = {"GET",    "TYPE", "XLEN", "XRANGE",  "SET",
+    static const char *const VERBS[] = {"GET",    "TYPE", "XLEN", "XRANGE",  "MGET",  "SET",
                                         "APPEND", "XADD", "DEL",  "PEXPIRE", "RENAME"};
     buf_printf(out, "%s %s", VERBS[c->verb], MODEL_KEY_NAMES[c->key]);
     if (c->verb == VERB_SET || c->verb == VERB_APPEND || c->verb == VERB_XADD) {
@@ -86,6 +86,10 @@ void keyspace_ask_write(const struct sim *s, const struct sim_op *o, struct buf 
         put_script(s, q, o->ask, out);
         return;
     }
+    if (q->form == REQUEST_MGET) {
+        buf_printf(out, "MGET %s %s\r\n", MODEL_KEY_NAMES[q->commands[0].key], MODEL_KEY_NAMES[q->commands[1].key]);
+        return;
+    }
     buf_append_str(out, q->form == REQUEST_TRANSACTION ? "MULTI\r\n" : "");
     for (uint32_t i = 0; i < q->n; i++) {
         put_command(out, &q->commands[i], o->ask);
@@ -112,7 +116,7 @@ static struct model_command random_command(struct sim_client *c, uint32_t family
 }
 
 /* A request that writes must carry its marker, which DEL, PEXPIRE and RENAME do only beside another command. With
- * write-back, SET and APPEND reach the log only as part of a transaction or script. */
+ * write-back, SET and APPEND reach the log only as part of a transaction or script, and MGET is not atomic. */
 static void choose_commands(const struct sim *s, struct sim_client *c, struct keyspace_request *q)
 {
     static const uint8_t SINGLE[] = {VERB_GET,    VERB_GET,  VERB_GET, VERB_GET, VERB_TYPE,  VERB_XLEN,
@@ -123,6 +127,12 @@ static void choose_commands(const struct sim *s, struct sim_client *c, struct ke
     enum { SINGLE_STRING_WRITES = 3, NESTED_READS = 3 };
     uint32_t family = (uint32_t)prng_below(&c->prng, FAMILIES), kind = (uint32_t)prng_below(&c->prng, 100);
     q->form = kind < 65 ? REQUEST_SINGLE : kind < 88 ? REQUEST_TRANSACTION : REQUEST_SCRIPT;
+    if (kind < 8 && !s->cache->back) {
+        for (q->form = REQUEST_MGET; q->n < 2; q->n++) {
+            q->commands[q->n] = random_command(c, family, &(uint8_t){VERB_MGET}, 1);
+        }
+        return;
+    }
     if (q->form == REQUEST_SINGLE) {
         q->commands[q->n++] =
             random_command(c, family, SINGLE, sizeof SINGLE - (s->cache->back ? SINGLE_STRING_WRITES : 0));

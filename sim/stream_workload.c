@@ -462,7 +462,8 @@ static size_t to_model_ops(const struct sim *s, uint64_t op, struct wgl_op *out)
     if (o->mode != FORM_EXPIRE || out[0].result == 0) {
         return 1;
     }
-    out[0].arg[2] = clocks_trusted(s) ? earliest_expiry_us(o) : o->call_us;
+    /* The time also identifies the expiry, so it must differ between the commands of a pipeline. */
+    out[0].arg[2] = (clocks_trusted(s) ? earliest_expiry_us(o) : o->call_us) - op % SIM_EXPECT_MAX;
     out[1] = (struct wgl_op){
         .kind = MODEL_EXPIRY, .call_at = out[0].arg[2], .return_at = WGL_NEVER, .arg = {0, 0, out[0].arg[2]}};
     return 2;

@@ -84,6 +84,8 @@
     X(BATCH_REPLY_BYTES, "batch_reply_bytes", 256 * 1024)                                                              \
     /* bytes of one client's results after which a batch starts no further unit of that client (replicated) */         \
     X(CLIENT_REPLY_BYTES, "client_reply_bytes", 1024 * 1024)                                                           \
+    /* bytes of entries up to which a stream keeps them in the replicated state (replicated) */                        \
+    X(SMALL_STREAM_BYTES, "small_stream_bytes", LIMIT_SMALL_STREAM_BYTES)                                              \
     /* keys of one command that are processed in one loop iteration */                                                 \
     X(PORTION_KEYS, "portion_keys", 1024)                                                                              \
     /* size up to which a cache value is stored whole; a larger one is split into parts */                             \

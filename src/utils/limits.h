@@ -23,6 +23,7 @@ enum {
     LIMIT_INLINE_BYTES = 4 * 1024,                 /* typed by hand; without a newline it must end somewhere */
     LIMIT_ERROR_ECHO_BYTES = 128,                  /* of a client's words in an error: Redis' bound */
     LIMIT_RESP_STALL_MS = 60 * 1000,               /* a command begun, and not a byte more: its sender is gone; its buffer is freed */
+    LIMIT_SMALL_STREAM_BYTES = 32 * 1024,          /* entries of a stream that transactions and scripts can read */
     LIMIT_BATCH_UNITS = 4096,                      /* commands and transactions in one entry, so that their results fit a frame */
     LIMIT_ATOMIC_KEYS = 10 * 1000,                 /* MSET or DEL of more keys runs in portions, so that others are served in between */
     LIMIT_MGET_BYTES = 16 * 1024 * 1024,           /* the reply of MGET in a script, which has no more memory */

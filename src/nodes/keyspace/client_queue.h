@@ -75,7 +75,8 @@ void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, c
  * length prefix. */
 void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown);
 
-/* Delivers the completed result of a unit that had the status UNIT_NEEDS_ENTRIES, and frees the unit. If the result is empty, the unit is sent again instead. */
+/* Delivers the completed result of a unit that had the status UNIT_NEEDS_ENTRIES, and frees the unit. If the result is
+ * empty, the unit is sent again instead. */
 void client_queue_finish(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index);
 
 /* Returns true if the connection has units that are not answered yet. */

@@ -7,10 +7,11 @@
 #define SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_KEY_STREAMS_H
 
 #include "nodes/queue_node/machine/queue_sm.h"
+#include "utils/limits.h"
 
 enum {
     /* A stream is small, and keeps its messages in the replicated state, while they take no more than this. */
-    SMALL_STREAM_BYTES = 32 * 1024,
+    SMALL_STREAM_BYTES = LIMIT_SMALL_STREAM_BYTES,
     /* What a stream counts against the memory limit, besides its name and the messages of a small one. */
     STREAM_OVERHEAD_BYTES = 1024,
 };

@@ -61,7 +61,8 @@ void small_free_spilled(struct queue_sm *sm)
 bool small_append(struct queue_sm *sm, struct partition *p, const struct queue_appended *m)
 {
     size_t at = p->small.len, bytes = RECORD_HEAD_BYTES + m->body.len;
-    if (at + bytes > SMALL_STREAM_BYTES || (sm->opt.has_room != NULL && !sm->opt.has_room(sm->opt.lock_arg, bytes))) {
+    if (bound_reached(sm->opt.bounds, BOUND_SMALL_STREAM_BYTES, at + bytes - 1) ||
+        (sm->opt.has_room != NULL && !sm->opt.has_room(sm->opt.lock_arg, bytes))) {
         spill(sm, p);
         return false;
     }
