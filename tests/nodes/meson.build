@@ -35,6 +35,8 @@ foreach t : [
   test(t, executable('test_' + t, 'test_' + t + '.c', link_with : one_node_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]),
     suite : t in ['doors', 'snapshot_install', 'script_work', 'snapshots'] ? ['nodes', 'slow'] : 'nodes')
 endforeach
+test('recorded_log', executable('test_recorded_log', 'test_recorded_log.c', link_with : one_node_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]),
+  args : [meson.project_source_root() / 'tests' / 'transcripts' / 'engine'], suite : 'nodes', env : unfilled)
 
 four_nodes_lib = static_library('four_nodes', files('four_nodes.c'), dependencies : [nodes_dep, storage_dep, pbft_dep])
 test('locks_bft', executable('test_locks_bft', 'test_locks_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
