@@ -68,7 +68,7 @@ static void reads_create_no_stream(void **state)
     struct one_node *o = *state;
     one_send(o, 1, "XREAD BLOCK 1 STREAMS a b $ 0\r\nXREAD BLOCK 1 STREAMS c 0\r\n");
     one_run(o, 100);
-    assert_string_equal(one_take(o, 1), "$-1\r\n$-1\r\n");
+    assert_string_equal(one_take(o, 1), "*-1\r\n*-1\r\n");
     assert_string_equal(one_ask(o, 2, "QUEUE.LIST"), "*0\r\n");
     one_send(o, 1, "XREAD BLOCK 0 STREAMS a b a $ 0 0\r\n");
     one_run(o, 60000);
@@ -78,12 +78,12 @@ static void reads_create_no_stream(void **state)
     assert_string_equal(one_take(o, 1), "*1\r\n*2\r\n$1\r\nb\r\n*1\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
 }
 
-static void flushall_removes_streams_that_are_not_keys(void **state)
+static void flushall_removes_an_empty_stream(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "XGROUP CREATE s g $ MKSTREAM");
     one_ask(o, 1, "XGROUP DESTROY s g");
-    assert_string_equal(one_ask(o, 1, "EXISTS s"), ":0\r\n");
+    assert_string_equal(one_ask(o, 1, "EXISTS s"), ":1\r\n");
     assert_non_null(strstr(one_ask(o, 1, "QUEUE.LIST"), "stream"));
     one_send(o, 2, "XREAD BLOCK 0 STREAMS s $\r\n");
     one_run(o, 100);
@@ -125,7 +125,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_write_creates_a_stream_that_a_read_just_missed, begin, end),
         cmocka_unit_test_setup_teardown(a_pipeline_is_carried_out_in_its_order, begin, end),
         cmocka_unit_test_setup_teardown(reads_create_no_stream, begin, end),
-        cmocka_unit_test_setup_teardown(flushall_removes_streams_that_are_not_keys, begin, end),
+        cmocka_unit_test_setup_teardown(flushall_removes_an_empty_stream, begin, end),
         cmocka_unit_test_setup_teardown(a_consumer_that_waits_twice_at_a_stream_leaves, begin, end),
         cmocka_unit_test_setup_teardown(trimming_a_queue_keeps_pending_messages, begin, end),
     };

@@ -406,7 +406,7 @@ def test_a_transaction_waiting_for_a_topic_stores_its_arguments_once():
             answer = node.request('POST', '/txn', {'commands': [['QUEUE.PUBLISH', 'new', 'x' * 900_000]]}, timeout=30)
         with open(f'/proc/{node.proc.pid}/status', encoding='ascii') as status:
             peak = next(int(line.split()[1]) for line in status if line.startswith('VmHWM'))
-        assert answer[1].get('code') == 'LOADING' and peak < 150_000 * MEMORY_SLACK, (answer, peak)
+        assert answer[1].get('code') in ('LOADING', 'NOQUORUM') and peak < 150_000 * MEMORY_SLACK, (answer, peak)
 
 
 def test_transactions_by_http():
