@@ -617,7 +617,7 @@ SCENARIOS = {
         GET st
         SETNX st v
         SET st v
-        !both XLEN st
+        XLEN st
         SELECT 1000
         SELECT abc
         SELECT -1

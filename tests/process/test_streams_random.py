@@ -37,7 +37,7 @@ XCLAIM key group consumer 0 ids FORCE RETRYCOUNT few|XCLAIM key group consumer 0
 XCLAIM key group consumer 0 ids RETRYCOUNT few
 XCLAIM key group consumer 100000000 ids|XAUTOCLAIM key group consumer 0 0-0|XAUTOCLAIM key group consumer 0 from COUNT few
 XAUTOCLAIM key group consumer 0 0-0 JUSTID|XINFO STREAM key
-XINFO STREAM key FULL COUNT few|XINFO GROUPS key|XINFO CONSUMERS key group|DEL key""".replace('\n', '|').split('|')
+XINFO STREAM key FULL COUNT few|RENAME key key|SET key 1|EXPIRE key expiry|XINFO GROUPS key|XINFO CONSUMERS key group|DEL key""".replace('\n', '|').split('|')
 DIFFER = without('radix-tree-keys', 'radix-tree-nodes', 'entries-read', 'lag', 'inactive')
 
 
@@ -81,7 +81,11 @@ class Words:
         return str(self.random.randint(1, 5))
 
     def pairs(self):
-        return [self.pick('f', 'g', 'v') for _ in range(2 * self.random.randint(1, 2))]
+        large = ['large', 'x' * 40_000] if self.random.random() < 0.02 else []  # The stream is then no longer small.
+        return [self.pick('f', 'g', 'v') for _ in range(2 * self.random.randint(1, 2))] + large
+
+    def expiry(self):
+        return self.pick('0', '10000', '10000')
 
     def group(self):
         return self.pick('g', 'g', 'h')
@@ -102,7 +106,7 @@ class Words:
         for word in template.split():
             made = self.pick('-', '-', self.id()) if word == 'from' else getattr(self, word)() if word.islower() else word
             out += made if isinstance(made, list) else [made]
-        return self.spoilt(out) if self.random.random() < 0.04 and not {'BLOCK', 'DEL', 'FORCE'} & set(out) else out
+        return self.spoilt(out) if self.random.random() < 0.04 and not {'BLOCK', 'DEL', 'FORCE', 'RENAME', 'SET', 'EXPIRE'} & set(out) else out
 
 
 class Server(Replies):
@@ -212,6 +216,9 @@ class Compared:
         # Avoid the known differences from Redis that test_streams.py labels "woken" and "empty".
         if line.startswith(('XGROUP SETID ', 'XSETID ')) and self.waits:
             line = 'XINFO GROUPS a'
+        # Redis 7.0 has errors of its own for readers whose stream is replaced while they wait.
+        if line.startswith(('RENAME ', 'SET ')) and self.waits:
+            line = 'XLEN a'
         free = [str(i) for i in range(1, CLIENTS) if str(i) not in self.waits]
         if len(free) == 1:  # Keep one client unblocked, to send commands.
             line = line.replace('BLOCK 0 ', '')
