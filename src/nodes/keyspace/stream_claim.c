@@ -91,6 +91,10 @@ static bool claim_listed(struct command_context *c, const struct stream *s, stru
 {
     struct buf offsets = {0}, op = {0};
     struct reader result;
+    if (list->n == 0) {
+        resp_array(c->reply, 0);
+        return true;
+    }
     for (uint32_t i = 0; i < list->n; i++) {
         buf_put_u64(&offsets, list->items[i].offset);
     }
