@@ -59,6 +59,7 @@ FULL_ONLY = [
     'test_random_commands.test_long_run_with_write_back',
     'test_random_commands.test_long_run_with_write_back_and_three_cached_copies',
     'test_streams.test_streams_pending_that_are_many',
+    'test_stream_storage.test_streams_go_through_snapshots_and_a_backup',
     'test_stream_storage.test_streams_are_adopted_while_clients_write',
     'test_streams_random',
     # These are variants of a test that stays in the default tier.

@@ -32,6 +32,19 @@ def delete_shared_strings(cluster, stage):
         messages = say('QUEUE.PEEK', name, 0, 0, 'COUNT', 10)
         assert say('DEL', name) == 1 and say('TYPE', name) != 'string', name
         assert messages and say('QUEUE.PEEK', name, 0, 0, 'COUNT', 10) == messages, name
+    # The fast path of FLUSHDB must not take the other databases' streams that have no key.
+    others = sorted((database, name) for database, name in shared if database != 0)
+    for database in sorted({database for database, _ in others}):
+        say('SELECT', database)
+        for key in say('KEYS', '*'):
+            say('DEL', key)
+    say('SELECT', 0)
+    say('FLUSHDB')
+    for database, name in others:
+        say('SELECT', database)
+        length = say('XLEN', name)
+        say('XADD', name, '*', 'f', 'v')
+        assert length > 0 and say('TYPE', name) == 'stream' and say('XLEN', name) == length + 1, name
 
 
 def upgrade_streams(name):

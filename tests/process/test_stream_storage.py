@@ -1,9 +1,12 @@
 """Tests how streams are stored as keys: their memory, their size limits, the QUEUE.* commands and the upgrade."""
+import os
+import shutil
 import threading
 
-from compat_data import restart, speaker
+from compat_data import make_snapshots, restart, speaker
 from harness import Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, encode
+from test_backup import back_up, restore
 
 
 def pipeline(client, commands):
@@ -34,6 +37,36 @@ def test_small_and_large_streams_survive_a_restart():
         assert say('XTRIM', 'large', 'MAXLEN', 0) == 40 and say('COPY', 'large', 'emptied') == 1
 
 
+def test_streams_go_through_snapshots_and_a_backup():
+    with Cluster(3) as cluster:
+        wait_raised(cluster)
+        say, lost = speaker(cluster.nodes[0]), cluster.nodes[2]
+        for i in range(1, 41):
+            say('XADD', 'large', f'1-{i}', 'f', 'v' * 1000)
+            say('XADD', f'small{i % 4}', f'1-{i}', 'f', i)
+        expected = {name: say('XRANGE', name, '-', '+') for name in ('large', 'small1')}
+        make_snapshots(say, cluster.all, ['a'])
+        lost.kill()
+        shutil.rmtree(lost.data)
+        lost.start()
+        wait_for('the snapshot to arrive', lambda: 'caught up by a snapshot' in lost.log(), 60)
+        assert {name: speaker(lost)('XRANGE', name, '-', '+') for name in expected} == expected
+        if 'PEER_KEYS' in lost.env:
+            return  # A PBFT cluster cannot consist of the one node that is restored below.
+        path = os.path.join(cluster.base, 'backup')
+        back_up(cluster, path)
+        with Cluster(1, start=False, env={'GROUPS': str(len(say('CLUSTER.GROUPS')))}) as restored:
+            restore(path, restored)
+            restored.start()
+            say = speaker(restored.nodes[0])
+            say('XADD', 'small1', '2-1', 'f', 'later')
+            say('XADD', 'new', '*', 'f', 'v')
+            expected['small1'].append(['2-1', ['f', 'later']])
+            assert say('COPY', 'small1', 'copy') == 1 and say('XRANGE', 'copy', '-', '+') == expected['small1']
+            assert {name: say('XRANGE', name, '-', '+') for name in expected} == expected
+            assert say('DBSIZE') == len(say('QUEUE.LIST')) == 7
+
+
 def test_queue_commands_take_streams():
     with Cluster(3, sharded=True) as cluster:
         wait_raised(cluster)
@@ -48,6 +81,7 @@ def test_queue_commands_take_streams():
         one('RENAME', '{s}', '{s}2')
         expect_error('NOTOPIC', two, 'QUEUE.INFO', '{s}')
         assert [(row['topic'], row['kind']) for row in two('QUEUE.LIST')] == [('{s}2', 'stream')]
+        assert two('QUEUE.LIST', 'NOSTREAMS') == []
         assert two('QUEUE.ALTER', '{s}2', 'MAXDELIVER', 7) == 'OK' and one('QUEUE.INFO', '{s}2')['max_deliver'] == 7
         (message,) = two('QUEUE.CONSUME', '{s}2', 'GROUP', 'g', 'CONSUMER', 'c')
         assert [(row['group'], row['members']) for row in one('QUEUE.GROUPS', '{s}2')] == [('g', 1)]

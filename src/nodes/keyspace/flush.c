@@ -5,6 +5,7 @@
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine_door.h"
+#include "nodes/keyspace/stream_key.h"
 #include "utils/database.h"
 #include "utils/errors.h"
 
@@ -43,7 +44,7 @@ static void flush_command(struct command_context *c)
         command_syntax_error(c);
     } else if (c->nested && !command_has_database(c, database)) {
         return;
-    } else if (database == DATABASES || (database == 0 && n_keys == all.keys)) {
+    } else if (database == DATABASES || (database == 0 && n_keys == all.keys && !stream_may_lack_key(c->run->g))) {
         command_clear_group(c);
         resp_simple(c->reply, "OK");
     } else if (c->run->current.unit->flags & UNIT_DECLARED_ONLY) {

@@ -50,7 +50,7 @@ static void take_list(struct multi *m, uint32_t part, slice_t reply)
     uint32_t n = reader_u32(&r);
     struct topic_row row = {0};
     for (uint32_t i = 0; i < n && topic_get_row(&r, &row, groups); i++) {
-        if (database_of(row.name) != m->want) {
+        if (database_of(row.name) != m->want || (row.config.stream && m->args[0])) {
             continue;
         }
         multi_row_begin(m, topic_root(row.id));
@@ -61,7 +61,9 @@ static void take_list(struct multi *m, uint32_t part, slice_t reply)
         multi_row_end(m);
     }
     free(groups);
-    if (part == 0 && n == LIMIT_LIST_REPLY) {
+    if (m->n_order > 2 * LIMIT_TOPICS) {
+        multi_fail(m, SLICE_LIT("-LIMIT there are too many streams for one reply: use QUEUE.LIST NOSTREAMS for the topics, and SCAN with TYPE stream for the streams\r\n"));
+    } else if (part == 0 && n == LIMIT_LIST_REPLY) {
         ask_list(m, row.id);
     } else if (cursor != 0) {
         ask_streams(m, part - 1, cursor);
@@ -76,11 +78,16 @@ static void end_rows(struct multi *m, struct buf *reply)
 
 static void handle_queue_list(struct call *c)
 {
+    if (c->argc > 2 || (c->argc == 2 && !slice_ieq(c->argv[1], "NOSTREAMS"))) {
+        call_error(c, "ERR", "syntax error: QUEUE.LIST [NOSTREAMS]");
+        return;
+    }
     struct multi *m = multi_new(c, NULL, take_list, multi_put_rows);
     struct group_span of = database_groups(c->n, SERVICE_QUEUE, c->conn->db);
     m->want = c->conn->db;
+    m->args[0] = c->argc == 2;
     ask_list(m, 0);
-    for (uint32_t i = 0; i < of.count && cluster_uses_engine(c->n); i++) {
+    for (uint32_t i = 0; i < of.count && c->argc == 1 && cluster_uses_engine(c->n); i++) {
         ask_streams(m, of.first + i, 0);
     }
     multi_begin(m);
@@ -547,7 +554,7 @@ static void handle_queue_dlq(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.LIST", 1, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_list, "queue", "Lists the topics.", "", "0.2.0", NAMES(0, 0, 0, {.reply_names = "topic"})},
+    {"QUEUE.LIST", -1, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_list, "queue", "Lists the topics and, without NOSTREAMS, the streams. More than 200,000 of them are refused with LIMIT.", "[NOSTREAMS]", "0.2.0", NAMES(0, 0, 0, {.reply_names = "topic"})},
     {"QUEUE.GROUPS", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_groups, "queue", "Lists a topic's consumer groups, or the members of one.",
      "topic [MEMBERS group]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.LAG", 4, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_lag, "queue", "Shows how far behind a consumer group is, in messages and time.",
