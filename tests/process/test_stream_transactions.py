@@ -19,7 +19,7 @@ class InTransaction(Replies):
         words = [self.prefix + word if word in KEYS else word for word in shlex.split(line)]
         client.send(encode('MULTI') + encode(*words) + encode('EXEC'))
         _, queued, replies = (client.read(20 * SLOW) for _ in range(3))
-        # Redis refuses an unknown subcommand when it is queued, and Synaxis when it is executed.
+        # An unknown subcommand or a wrong number of arguments is refused when it is queued.
         return self.plain(line, queued if isinstance(queued, RespError) else replies[0])
 
 
