@@ -193,7 +193,7 @@ void bank_next(struct sim *s, struct sim_client *c)
     }
     /* If nodes have different NODE_TYPEs, keys and locks are in different groups. The operations of check_visibility.c
      * write both together, so they cannot run. */
-    if (!s->healed && !s->has_node_types && prng_chance(&c->prng, 600000)) {
+    if (!s->healed && !s->has_node_types && (s->bank.reader == c || prng_chance(&c->prng, 600000))) {
         uint64_t mark = 0;
         uint8_t form = visibility_choose(s, c, &mark);
         send_request(s, c, form, 0, mark);

@@ -26,6 +26,16 @@ enum { LOCK_MS = 1500, WRITES_OF_PIPELINE = 2 };
 /* These operations reuse two fields of struct sim_op: `owner` holds the mark, and `token` counts the successful replies
  * before the last one. */
 
+/* Has another client read the lock at about the time at which a write that is sent now is applied. */
+static void wake_reader(struct sim *s, const struct sim_client *writer)
+{
+    struct sim_client *c = &s->clients[(writer->index + 1) % s->n_clients];
+    if (c != writer && c->state == CLIENT_IDLE) {
+        s->bank.reader = c;
+        client_wake(s, c, draw_exp(&c->prng, 2 * (s->latency_us_min + s->latency_us_mean) + s->disk_us_mean));
+    }
+}
+
 uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
 {
     static const uint8_t FORMS[] = {VISIBILITY_EXEC,  VISIBILITY_SCRIPT, VISIBILITY_PIPELINE, VISIBILITY_OWN_LOCK,
@@ -36,6 +46,14 @@ uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
         /* Use a transaction instead, because write-back caching may lose a write outside one. */
         form = VISIBILITY_EXEC;
     }
+    const struct sim_node *n = &s->nodes[c->node];
+    if (form == VISIBILITY_SCRIPT && !s->cache->back && n->up && node_cluster_version(n->node) >= FEATURE_ENGINE) {
+        form = VISIBILITY_UNDECLARED; /* The copies of its keys are invalidated only after it has been applied. */
+    }
+    if (s->bank.reader == c) {
+        s->bank.reader = NULL;
+        return VISIBILITY_INFO;
+    }
     if (form >= VISIBILITY_GET_A) {
         return form;
     }
@@ -43,7 +61,8 @@ uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
         return VISIBILITY_GET_A;
     }
     *mark = s->bank.n_marks++;
-    s->bank.marks[*mark] = (struct sim_marker){.atomic = form == VISIBILITY_EXEC || form == VISIBILITY_SCRIPT};
+    s->bank.marks[*mark] = (struct sim_marker){.atomic = form < VISIBILITY_PIPELINE};
+    wake_reader(s, c);
     return form;
 }
 
@@ -63,6 +82,13 @@ void visibility_write(const struct sim_op *o, struct buf *out)
         buf_printf(out, "redis.pcall('LOCK.ACQUIRE', KEYS[3], 'SHARED', 'OWNER', '" OWNER "%u', 'TTL', %d) ", mark,
                    LOCK_MS);
         buf_append_str(out, "return 1\" 3 " KEY_A " " KEY_B " " LOCK "\r\n");
+        break;
+    case VISIBILITY_UNDECLARED:
+        buf_printf(out,
+                   "EVAL \"for i = 1, 2 do redis.call('SETBIT', ARGV[i], ARGV[3], 1) end redis.pcall('LOCK.ACQUIRE', "
+                   "KEYS[1], 'SHARED', 'OWNER', ARGV[4], 'TTL', %d) return 1\" 1 " LOCK " " KEY_A " " KEY_B " %u " OWNER
+                   "%u\r\n",
+                   LOCK_MS, mark, mark);
         break;
     case VISIBILITY_OWN_LOCK:
         buf_printf(out, "LOCK.ACQUIRE {bank}own%u EXCLUSIVE TTL 15000\r\nLOCK.INFO {bank}own%u\r\n", mark, mark);

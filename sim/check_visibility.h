@@ -10,6 +10,7 @@
 enum visibility_op {
     VISIBILITY_EXEC = 32,
     VISIBILITY_SCRIPT,
+    VISIBILITY_UNDECLARED, /* a script that does not declare its keys */
     VISIBILITY_PIPELINE,
     VISIBILITY_OWN_LOCK,
     VISIBILITY_GET_A,

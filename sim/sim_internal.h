@@ -328,6 +328,7 @@ struct sim {
         uint64_t asked, done, changed; /* transfers that were sent, acknowledged, stopped by a WATCH (bank_workload.c) */
         struct sim_marker marks[SIM_MARKERS_MAX];
         uint32_t n_marks;
+        const struct sim_client *reader; /* was woken to read the lock while a write is in flight */
     } bank;
     bool has_stream_keys;           /* some node has had streams as keys (stream_workload.c) */
     struct bounds bounds;
