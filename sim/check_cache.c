@@ -5,6 +5,7 @@
  * (check_cache_history.c): when it died, or when its lease was over, with writes that memory does not have. */
 #include "sim_cache.h"
 
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
@@ -268,12 +269,13 @@ static bool key_settled(const struct sim *s, uint32_t k, char *why, size_t size)
 }
 
 /* Returns the most that any node with a replica of `group` uses for its other groups and for directories. */
-static uint64_t used_beside(const struct sim *s, uint32_t group)
+static uint64_t used_beside(const struct sim *s, const struct sim_node *leader, uint32_t group)
 {
     uint64_t most = 0;
     struct cache_replica_memory replica;
     for (uint32_t i = 0; i < s->n_nodes; i++) {
-        if (!s->nodes[i].up || !cache_serves(s, i) || !node_cache_replica_memory(s->nodes[i].node, group, &replica)) {
+        bool member = config_find(consensus_config_now(node_consensus(leader->node, group)), i + 1) >= 0;
+        if (!s->nodes[i].up || !member || !node_cache_replica_memory(s->nodes[i].node, group, &replica)) {
             continue;
         }
         uint64_t sum = replica.directories;
@@ -294,7 +296,7 @@ static bool bounds_settled(const struct sim *s, const struct sim_node *leader, c
         if (!node_cache_replica_memory(leader->node, g, &replica) || !replica.sets_bound) {
             continue;
         }
-        uint64_t limit = leader->opt.cache_memory_bytes, others = used_beside(s, g);
+        uint64_t limit = leader->opt.cache_memory_bytes, others = used_beside(s, leader, g);
         uint64_t room = limit > others ? limit - others : 1, drift = room > replica.used ? (room - replica.used) / 8 : 0;
         if (replica.bound > room + drift || replica.bound + drift < room) {
             snprintf(why, size, "MC15: group %u has the bound %llu, but the other groups leave %llu of %llu bytes", g,
