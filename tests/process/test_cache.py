@@ -23,21 +23,23 @@ def taken(reply, ours):
 
 # name: (how its row begins in docs/commands.md, what makes both replies equal (reply, is it Synaxis')), or None: a test of its own below.
 KNOWN = {
-    'crossgroup': ('database 0 with `KEYSPACE=sharded`', None),
-    'parts': ('commands on very many keys', None),
-    'pipeline': ('a pipeline', None),
-    'databases': ('several databases at once', lambda reply, ours: reply.startswith(b'-CROSSGROUP ') == ours),
-    'wrongtype': ('-WRONGTYPE', None),
-    'copy': ('COPY of a stream', None),
-    'topics': ('a topic that QUEUE.CREATE', None),
+    'crossgroup': ('`KEYSPACE=sharded`', None),
+    'back': ('`CACHE_WRITE_POLICY=back`', None),
+    'pbft': ('`CONSENSUS_TYPE=pbft`', None),
+    'apart': ('`NODE_TYPE`', None),
+    'parts': ('Commands on very many keys', None),
+    'pipeline': ('Pipelines', None),
+    'transaction': ('Transactions', None),
+    'past': ('SET with an expiry in the past', None),
+    'databases': ('Several databases at once', lambda reply, ours: reply.startswith(b'-CROSSGROUP ') == ours),
     'encoding': ('OBJECT ENCODING', lambda reply, ours: reply == (b'$3\r\nint\r\n' if ours else b'$3\r\nraw\r\n')),
     'idle': ('OBJECT IDLETIME', None),
-    'usage': ('MEMORY USAGE', lambda reply, ours: reply[:1] == b':'),
+    'usage': ('MEMORY', lambda reply, ours: reply[:1] == b':'),
     'lcs': ('LCS', None),
-    'ifeq': ('IFEQ, IFNE, FENCE, FILL and DELEX', taken),
-    'missing': ('commands that are not there', None),
+    'ifeq': ('', taken),  # An addition has no row.
+    'missing': ('Missing commands', None),
     'tracking': ('CLIENT TRACKING', None),
-    'sizes': ('a key has at most', None),
+    'sizes': ('Sizes', None),
 }
 
 
@@ -253,7 +255,7 @@ def test_cache_differences_are_documented():
     for name, (begins, _) in KNOWN.items():
         assert any(row.startswith(begins) for row in rows), f'docs/commands.md has no row that begins with {begins!r} ({name})'
     for row in rows:
-        assert any(row.startswith(begins) for begins, _ in KNOWN.values()), f'no test looks at the difference {row!r}'
+        assert any(row.startswith(begins) for begins, _ in KNOWN.values() if begins), f'no test looks at the difference {row!r}'
     used = {name for script in SCENARIOS.values() for _, known, _ in steps_of(script) for name in known}
     wanted = {name for name, (_, forgive) in KNOWN.items() if forgive}
     assert used == wanted, f'differences without a step, or steps without a difference: {used ^ wanted}'
@@ -335,7 +337,7 @@ def test_cache_scan_of_many_keys():
 
 
 def test_cache_scan_misses_what_is_not_flushed():
-    """KNOWN parts, with write-back: a new key is counted once its owner has flushed it."""
+    """KNOWN back: a new key is counted once its owner has flushed it."""
     with Cluster(3, env=BACK) as cluster, cluster.nodes[0].client() as client:
         assert client.cmd('SET', 'k', 'v') == 'OK' and client.cmd('GET', 'k') == 'v'
         assert client.cmd('DBSIZE') == 0 and client.cmd('KEYS', '*') == []

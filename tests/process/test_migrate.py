@@ -25,11 +25,14 @@ def test_keys_come_along():
         for i in range(1, 1500):
             old.cmd('XADD', 'log', f'{i}-1', 'n', i, 'm', i)
         old.cmd('XGROUP', 'CREATE', 'log', 'g', '1000-1')
+        old.cmd('EXPIRE', 'log', 10 ** 6)
+        old.cmd('XGROUP', 'CREATE', 'empty', 'g', '$', 'MKSTREAM')
         old.cmd('LPUSH', 'list', 1)
         done = subprocess.run([PYTHON, '-c', program(redis.port, cluster.nodes[0].resp)], capture_output=True, text=True, timeout=60 * SLOW, check=False)
         assert (done.returncode, done.stdout) == (0, "stays behind: list b'list'\n"), done
-        assert new.cmd('DBSIZE') == 2502 and new.cmd('GET', 'k2499') == 'v2499' and new.cmd('TTL', 'k0') == -1
+        assert new.cmd('DBSIZE') == 2503 and new.cmd('GET', 'k2499') == 'v2499' and new.cmd('TTL', 'k0') == -1
         assert new.cmd('GET', b'\xff\r\n') == '' and 0 < new.cmd('PTTL', b'\xff\r\n') <= 10 ** 9
         assert new.cmd('XRANGE', 'log', '-', '+', 'COUNT', 5000) == old.cmd('XRANGE', 'log', '-', '+')
+        assert 0 < new.cmd('TTL', 'log') <= 10 ** 6 and len(new.cmd('XINFO', 'GROUPS', 'empty')) == 1
         [[_, [[first, _]]]] = new.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', 1, 'STREAMS', 'log', '>')
         assert first == '1001-1'

@@ -100,6 +100,14 @@ def test_watch_of_an_absent_key_notices_that_it_was_created_and_deleted():
                 assert together(one, ('SET', 'done', 1)) is None, create
 
 
+def test_a_key_that_expires_in_the_past_is_never_created():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        client.cmd('WATCH', 'k')
+        assert client.cmd('SET', 'k', 1, 'EXAT', 1) == 'OK'
+        assert together(client, ('DBSIZE',)) == [0]
+
+
 def test_ttl_type_and_exists_do_not_reset_the_idle_time():
     needs_raft('there are no cached copies, which record the idle time')
     with NewCluster() as cluster:

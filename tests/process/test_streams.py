@@ -33,21 +33,20 @@ def unbalanced(reply, _):
 # name: (how its row begins in docs/commands.md, what makes both replies equal (reply, is it Synaxis')), or None: a test of its own below.
 KNOWN = {
     'several': ('XREADGROUP of several streams', lambda reply, ours: is_error(reply, ours) != ours),
-    'exact': ('`~` trims exactly', lambda reply, ours: reply == (2 if ours else 5)),
-    'radix': ('XINFO always knows', None),
-    'reads': ('XINFO always knows', without('entries-read', 'lag')),
-    'limit': ('Replies are limited', None),
-    'count': ('Replies are limited', None),
-    'cut': ('Replies are limited', None),
-    'words': ('Some replies are those of Redis 7.2', unbalanced),
-    'inactive': ('Some replies are those of Redis 7.2', without('inactive')),
-    'names': ('A consumer group has at most', lambda reply, ours: is_error(reply, ours) == ours),
-    'pending': ('A consumer group has at most', None),
-    'lower': ('XSETID refuses an ID', lambda reply, ours: is_error(reply, ours) == ours),
-    'woken': ('A blocked XREADGROUP gets entries', None),
-    'empty': ('A blocked XREADGROUP gets entries', None),
-    'partitions': ('A topic with several partitions', None),
-    'nested': ('In a transaction or script', None),  # See test_stream_transactions.py.
+    'exact': ('Trimming with `~`', lambda reply, ours: reply == (2 if ours else 5)),
+    'radix': ('XINFO', None),
+    'reads': ('XINFO', without('entries-read', 'lag')),
+    'limit': ('Reply sizes', None),
+    'count': ('Reply sizes', None),
+    'cut': ('Reply sizes', None),
+    'words': ('Replies of Redis 7.2', unbalanced),
+    'inactive': ('Replies of Redis 7.2', without('inactive')),
+    'names': ('Names', lambda reply, ours: is_error(reply, ours) == ours),
+    'pending': ('Pending entries', None),
+    'lower': ('XSETID', lambda reply, ours: is_error(reply, ours) == ours),
+    'woken': ('Waking blocked readers', None),
+    'empty': ('Waking blocked readers', None),
+    'nested': ('Large streams', None),  # See test_stream_transactions.py.
 }
 
 
@@ -241,7 +240,7 @@ def test_streams_say_when_too_much_is_pending():
 
 
 def test_streams_take_topics_of_one_partition():
-    """KNOWN partitions; and a topic of one partition is a stream to them."""
+    """The stream commands refuse a topic with several partitions, and treat a topic with one as a stream."""
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         client.cmd('QUEUE.CREATE', 'four', 'PARTITIONS', '4')
         client.cmd('QUEUE.CREATE', 'one', 'PARTITIONS', '1')

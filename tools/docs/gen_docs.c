@@ -245,13 +245,14 @@ static const struct command_group {
      "| `KEY secret` | 16 to 128 bytes. Without them nobody releases, renews or converts the lock, takes it again as its owner, or forces it: [locks.md](locks.md#keys) |\n"
      "| `IDEM id` | asking again with the same id within 2 minutes, on any node, is answered as the first time and not done again. Who still waits keeps the time of the first "
      "WAIT. A grant may be over by then: LOCK.RENEW says so. An id belongs to one user and one request: [locks.md](locks.md#retries) |\n"},
-    {"stream", "Streams", "Redis Streams over topics of one partition. What differs from Redis: [below](#what-differs-from-redis).\n"},
+    {"stream", "Streams", "A stream is a key, as in Redis ([details](queues.md#redis-streams), [what differs](#what-differs-from-redis)).\n"},
     {"queue", "Queues", "What a topic, a consumer group and a receipt are, what is promised and what goes when: [queues.md](queues.md). Options may come in any "
      "order behind the fixed arguments.\n"},
-    {"string", "Strings", "Values under keys, held coherently on every node: [cache.md](cache.md). As in Redis 7.0 but for [what differs](#what-differs-from-redis).\n"},
+    {"string", "Strings", "Values under keys, held coherently on every node: [cache.md](cache.md). As in Redis 7.0 but for [what differs](#what-differs-from-redis).\n"
+     "The options IFEQ, IFNE, FENCE and FILL are additions.\n"},
     {"bitmap", "Bits", "Of the same values.\n"},
-    {"generic", "Keys", "Of the same values.\n"},
-    {"script", "Scripts", "Those that release, extend and take locks in redis-py and redlock, in any spacing; the native commands are DELEX, PEXPIRE with IFEQ, and LOCK.*.\n"},
+    {"generic", "Keys", "These work on strings and on streams. DELEX and the option IFEQ are additions to Redis 7.0.\n"},
+    {"script", "Scripts", "Lua scripts, as in Redis: [redis.md](redis.md#scripts).\n"},
     {"cache", "The cache itself", "Where lines are, and what they did: [cache.md](cache.md).\n"},
     {"session", "Sessions", "A session is kept alive by its client, and what was taken under it ends with it.\n"},
     {"cluster", "Cluster", ""},
@@ -265,7 +266,7 @@ static const struct command_group {
  * stand on the page: they give it its order. The second line may be a note for that test: "varies: WORD ...", or "not typed". */
 extern const unsigned char command_examples[];
 extern const size_t command_examples_bytes;
-extern const unsigned char redis_differences[]; /* rows of a table, as redis_differences.txt has them */
+extern const unsigned char redis_differences[]; /* the text of redis_differences.txt */
 extern const size_t redis_differences_bytes;
 
 static size_t line_bytes(slice_t text)
@@ -381,7 +382,7 @@ static void print_commands(struct buf *out)
             printed += print_group(out, command_at(i)->group);
         }
     }
-    buf_append_str(out, "\n## What differs from Redis\n\nAll else answers as Redis 7.0 does, in RESP2 and in RESP3; tests send the same commands to both and compare.\n\n| of | what | here |\n| --- | --- | --- |\n");
+    buf_append_str(out, "\n## What differs from Redis\n\n");
     buf_append(out, redis_differences, redis_differences_bytes);
     if (printed != command_count()) {
         fprintf(stderr, "gen_docs: %u commands, %u of them with an example in tools/docs/command_examples.txt\n", command_count(), printed);
