@@ -95,6 +95,17 @@ def test_queue_commands_take_streams():
         assert 'belongs to a topic' in expect_error('ERR', one, 'RENAME', '{s}', '{s}2')
 
 
+def test_a_pipelined_xadd_goes_to_the_topic_created_before_it():
+    with Cluster(3, sharded=True) as cluster:
+        wait_raised(cluster)
+        client = cluster.nodes[1].client()
+        for i in range(6):
+            replies = pipeline(client, [('QUEUE.CREATE', f't{i}', 'PARTITIONS', 1), ('XADD', f't{i}', '1-1', 'f', 'v'),
+                                        ('EXISTS', f't{i}'), ('XADD', f's{i}', '1-1', 'f', 'v'), ('QUEUE.PUBLISH', f's{i}', 'm'),
+                                        ('XLEN', f's{i}')])
+            assert replies == [b'OK', b'1-1', 0, b'1-1', f's{i}:0:1'.encode(), 2], replies
+
+
 def test_full_memory_refuses_new_streams_only():
     with Cluster(1, env={'CACHE_MEMORY': '16mb'}) as cluster:
         wait_raised(cluster)

@@ -138,6 +138,7 @@ static void send_change(struct multi *m, enum topic_op_kind kind)
  * is told by the leader of group 0 later. */
 static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
 {
+    m->sum += part == queue_group_of(m->n, buf_slice(&m->name));
     if (part == PART_OF_KEYS && reply.ptr[0] == TOPIC_DONE) {
         refused_by_group_0(m, slice_of(&(uint8_t){TOPIC_EXISTS}, 1));
     } else if (part == PART_OF_KEYS) {
@@ -165,9 +166,19 @@ static void end_ok(struct multi *m, struct buf *reply)
     resp_simple(reply, "OK");
 }
 
+/* Until the group of the name knows the topic, XADD would create a stream of that name there. */
+static void end_created(struct multi *m, struct buf *reply)
+{
+    if (m->stale > 0 && m->sum == 0 && cluster_uses_engine(m->n)) {
+        resp_error(reply, "UNCERTAIN", "the topic is created, but the group of its name has not confirmed it: send the command again");
+    } else {
+        resp_simple(reply, "OK");
+    }
+}
+
 static void change_topic(struct call *c, struct topic_ref *t, enum topic_op_kind kind, const struct topic_config *config)
 {
-    struct multi *m = multi_new(c, t, topic_changed, end_ok);
+    struct multi *m = multi_new(c, t, topic_changed, kind == TOPIC_OP_CREATE ? end_created : end_ok);
     buf_append_slice(&m->name, c->argv[1]);
     topic_put_create(&m->side, &(struct topic_create){.name = c->argv[1], .config = *config});
     if (kind == TOPIC_OP_CREATE && cluster_uses_engine(c->n)) { /* A stream may have the name. */
