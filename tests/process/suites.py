@@ -11,6 +11,7 @@ ON_PBFT = """
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
     test_stream_keys test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
+    test_upgrade_switch
 """.split()
 
 # These run under --store redis. They do not depend on a data directory.
@@ -51,6 +52,7 @@ FULL_ONLY = [
     'test_client_memory.test_senders_take_turns',
     'test_many_keys.test_a_million_keys',
     'test_client_output.test_a_client_that_reads_nothing_holds_little',
+    'test_old_version.test_long_run',
     'test_pbft.test_a_lost_disk_is_filled_again_while_clients_write',
     'test_queue_disk.test_a_backlog_is_written_out_and_read_back_after_kill_9_of_all',
     'test_queue_disk.test_a_replica_without_its_disk_catches_up_with_the_backlog',
@@ -70,6 +72,9 @@ FULL_ONLY = [
     'test_cache_coherence.test_cache_written_back_at_one_node_is_read_at_all',
     'test_cache_faults.test_cache_kill_9_of_homes_under_load',
     'test_cache_faults.test_cache_pauses_under_load',
+    'test_combined.test_all_features_together_across_the_upgrade',
+    'test_combined.test_all_features_together_across_the_upgrade_with_write_back',
+    'test_combined.test_all_features_together_with_write_back',
     'test_console.test_actions_ask_first',
     'test_console.test_keyboard_alone',
     'test_console.test_accessibility_and_phone_layout',
@@ -91,6 +96,7 @@ FULL_ONLY = [
     'test_upgrade.test_upgrade_node_by_node_and_back',
     'test_upgrade.test_upgrade_with_secrets_and_write_back',
     'test_upgrade_replicas.test_upgrade_and_back_with_every_record',
+    'test_upgrade_switch.test_clients_do_not_notice_the_switch_with_write_back',
     # These wait for long timeouts.
     'test_keyspace_layout.test_directories_of_earlier_releases_stay_sharded',
     'test_disconnects.test_a_machine_that_vanishes_is_noticed',

@@ -1,5 +1,5 @@
 """The checkers of test_combined.py accept correct histories and find each kind of anomaly."""
-from combined_load import processing_anomalies, token_anomalies
+from combined_load import forgive_lost_writes, processing_anomalies, token_anomalies
 from list_append import APPEND, FAILED, OBSERVE, READ, UNKNOWN, Transaction, anomalies
 
 
@@ -44,7 +44,7 @@ def test_wrong_reads_are_found():
 
 def test_cycles_are_found():
     write_both, write_x = concurrent((APPEND, 'x', 1), (APPEND, 'y', 2)), concurrent((APPEND, 'x', 1))
-    write_y = concurrent((APPEND, 'y', 2))
+    write_y, new_x = concurrent((APPEND, 'y', 2)), concurrent((READ, 'x', [1]))
     histories = {
         'read skew': [write_both, concurrent((READ, 'x', [1]), (READ, 'y', []))],
         'write skew': [concurrent((READ, 'y', []), (APPEND, 'x', 1)), concurrent((READ, 'x', []), (APPEND, 'y', 2))],
@@ -53,12 +53,30 @@ def test_cycles_are_found():
                                     Transaction([(READ, 'y', [])], 3, 4)],
         'old key after a delivery': [write_both, Transaction([(OBSERVE, 'x', 1)], 1, 2),
                                      Transaction([(READ, 'y', [])], 3, 4)],
-        'pipeline out of order': [write_x, write_y, concurrent((READ, 'x', []), after=write_x)],
+        'pipeline out of order': [write_x, write_y, concurrent((READ, 'x', []), after=(write_x,))],
+        'pipeline out of order across keys': [write_both, new_x, concurrent((READ, 'y', []), after=(new_x,))],
     }
     for name, history in histories.items():
         assert kinds(anomalies(history, {'x': [1], 'y': [2]})) == ['cycle'], name
     crossed = [write_both, concurrent((APPEND, 'x', 3), (APPEND, 'y', 4))]
     assert kinds(anomalies(crossed, {'x': [1, 3], 'y': [4, 2]})) == ['cycle']
+
+
+def test_a_regular_read_must_see_acknowledged_writes():
+    write, final = Transaction([(APPEND, 'x', 1)], 0, 5), {'x': [1]}
+    new, old = Transaction([(READ, 'x', [1])], 1, 2), Transaction([(READ, 'x', [])], 3, 4, regular=True)
+    assert anomalies([write, new, old], final) == []
+    for stale in (Transaction(old.steps, 6, 7, regular=True), Transaction(old.steps, 0, 5, after=(write,), regular=True)):
+        assert kinds(anomalies([write, stale], final)) == ['stale read']
+
+
+def test_write_back_may_lose_only_single_writes_during_a_fault():
+    write, read, final = Transaction([(APPEND, 'x', 1)], 1, 2), Transaction([(READ, 'x', [1])], 3, 4), {'x': []}
+    for on_copies, faults, expected in [({write, read}, [(0, 9)], []),
+                                        ({write, read}, [(5, 9)], ['lost write', 'dirty read']),
+                                        ({read}, [(0, 9)], ['lost write', 'dirty read']),
+                                        ({write}, [(0, 9)], ['dirty read'])]:
+        assert kinds(anomalies(forgive_lost_writes([write, read], final, on_copies, faults), final)) == expected
 
 
 def test_wrong_tokens_and_deliveries_are_found():
