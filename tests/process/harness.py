@@ -123,12 +123,17 @@ def cluster_version(node):
         return int(re.search(r'cluster_version:(\d+)', client.cmd('INFO', 'server'))[1])
 
 
+def _version_of(release):
+    """Returns the cluster version of the clusters that a binary of released() creates."""
+    return {'3d04532': 1, 'a027c02': 6}[os.path.basename(release).split('-')[1][:7]]
+
+
 def wait_raised(cluster):
-    """All nodes know that the cluster has the newest version of this program."""
+    """All nodes know that the cluster has the newest version of this program, or under --beside that of the earlier release."""
     def raised(node):
         with node.client() as client:
             newest = min(as_map(row)['newest_version'] for row in client.cmd('CLUSTER.NODES'))
-        return cluster_version(node) == newest > 1
+        return cluster_version(node) in {newest, cluster.begun_at} - {1}
     for node in cluster.nodes:
         wait_for(f'{node.name} to know the version', lambda node=node: raised(node))
 
@@ -328,6 +333,7 @@ class Cluster:
     """n nodes on loopback; a context manager that ends them all."""
 
     may_diverge = False  # True: the test plants a difference between replicas
+    begun_at = None  # the cluster version, if the release of --beside has begun the cluster
     place = None  # the folder that has their data; None: where temporary files are
 
     def __init__(self, count=3, env=None, names=None, start=True, per_node=None, **options):
@@ -397,7 +403,7 @@ class Cluster:
                     assert self.may_diverge or not re.search(r"state differs|states differ", line), f'{node.name}: {report}'
 
     def start(self):
-        if BESIDE and len(self.all) > 1 and not any(node.proc for node in self.all):
+        if BESIDE and not any(node.proc for node in self.all):
             self._begin_older()
         for node in self.all:
             if not node.alive():
@@ -405,12 +411,16 @@ class Cluster:
         self.wait_ready()
 
     def _begin_older(self):
-        """An earlier release begins the cluster; then all but the second node are upgraded."""
-        for node in self.nodes:
+        """An earlier release begins the cluster; then all but the second node are upgraded. A single node is, too, and keeps the old cluster version."""
+        for node in self.all:
             node.start(BESIDE)
         self.wait_ready()
-        self.nodes[1].program = BESIDE
-        for node in self.nodes:
+        self.begun_at = _version_of(BESIDE)
+        if self.begun_at > 1:
+            wait_raised(self)
+        for node in self.all[1:2]:
+            node.program = BESIDE
+        for node in self.all:
             if node.program != BESIDE:
                 node.terminate()
                 node.start()

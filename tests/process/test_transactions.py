@@ -4,7 +4,7 @@ import re
 import threading
 import time
 
-from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, acquire, expect_error, retry, wait_for, wait_raised
+from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import ProtocolError, RespError, as_map, encode, text
 from test_lock_owners import hang_up, no_majority
 
@@ -399,6 +399,7 @@ def test_a_topic_that_was_made_again_is_found():
 
 
 def test_a_transaction_waiting_for_a_topic_stores_its_arguments_once():
+    needs_one_program('it answers UNCERTAIN')
     with Cluster(3) as cluster:
         wait_raised(cluster)
         node = cluster.leader()
