@@ -35,7 +35,7 @@ slice_t access_next_token(slice_t *rest)
         end++;
     }
     slice_t token = slice_of(rest->ptr, end);
-    *rest = slice_of(rest->ptr + end, rest->len - end);
+    *rest = end > 0 ? slice_of(rest->ptr + end, rest->len - end) : *rest;
     return token;
 }
 
