@@ -112,8 +112,8 @@ static uint64_t create_stream(struct command_context *c, struct key *key)
         queue_sm_create_stream(sm, id, key->name);
     }
     end_change(c);
-    key->type = KEY_STREAM;
-    return id;
+    /* The key's guard pointed into the record that has just been replaced. */
+    return key_open_write(c, key->name, KEY_STREAM, key) ? id : 0;
 }
 
 bool stream_create(struct command_context *c, struct stream *s)
