@@ -20,9 +20,8 @@
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 enum { QUIESCE_FAR_MS = 2000, CLOCK_SAY_MS = 60000 };
 
@@ -396,8 +395,7 @@ static void group_wait_persist(struct node *n, struct node_group *g, uint64_t pe
 {
     if (n->waits_count == n->waits_cap) {
         uint32_t cap = n->waits_cap ? n->waits_cap * 2 : 64;
-        struct persist_wait *w = calloc(cap, sizeof *w);
-        syn_assert(w != NULL);
+        struct persist_wait *w = xcalloc(cap, sizeof *w);
         for (uint32_t i = 0; i < n->waits_count; i++) {
             w[i] = n->waits[(n->waits_head + i) % n->waits_cap];
         }

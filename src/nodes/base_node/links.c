@@ -20,12 +20,12 @@
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 #include "utils/mutant.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 enum { DIAL_FIRST_MS = 20, DIAL_MS_MAX = 250, HELLO_MS_MAX = 3000, SILENT_ELECTIONS = 3 };
 
@@ -142,8 +142,8 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
     if (peer == 0) {
         links_make_room(n);
     }
-    struct link *l = calloc(1, sizeof *l);
-    syn_assert(l != NULL && link_find(n, id) == NULL);
+    struct link *l = xcalloc(1, sizeof *l);
+    syn_assert(link_find(n, id) == NULL);
     l->id = id;
     l->peer = peer;
     l->accepted = peer == 0;

@@ -12,10 +12,10 @@
 #include "nodes/service_calls.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/mutant.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 enum { DUTY_EVERY_MS = 200, VERSION_WAIT_MS = 3000 };
 
@@ -111,8 +111,7 @@ bool members_restore(struct node *n, struct reader *r)
     if (!r->ok || count == 0 || count > NODE_MEMBERS_MAX) {
         return false;
     }
-    struct node_member *list = calloc(count, sizeof *list);
-    syn_assert(list != NULL);
+    struct node_member *list = xcalloc(count, sizeof *list);
     bool ok = true;
     for (uint32_t i = 0; i < count && ok; i++) {
         ok = member_decode(r, &list[i]);

@@ -16,14 +16,13 @@
 #include "nodes/service_calls.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
-
-#include <stdlib.h>
 
 bool reads_add(struct node *n, struct node_group *g, uint64_t req, node_id_t from, slice_t query)
 {
-    struct pending_read *rd = calloc(1, sizeof *rd);
-    syn_assert(rd != NULL && g->may.read);
+    struct pending_read *rd = xcalloc(1, sizeof *rd);
+    syn_assert(g->may.read);
     rd->req = req;
     rd->from = from;
     buf_append_slice(&rd->query, query);

@@ -20,12 +20,12 @@
 #include "nodes/service_calls.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 #include "utils/mutant.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 enum { PARKED_RETRY_MS = 10, SETTLING_RETRY_MS = 2, SETTLING_RETRIES = 8, REQUEST_KEEP_BYTES = 4096 };
 
@@ -53,8 +53,7 @@ struct request *request_new(struct node *n, uint32_t group, enum request_kind ki
         payload = r->payload;
         buf_clear(&payload);
     } else {
-        r = malloc(sizeof *r);
-        syn_assert(r != NULL);
+        r = xmalloc(sizeof *r);
     }
     *r = (struct request){.seq = n->next_seq++, .group = group, .kind = kind, .waits = waits, .done = done, .began_ms = n->now_ms};
     r->payload = payload;

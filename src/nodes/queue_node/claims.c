@@ -14,10 +14,9 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
-
-#include <stdlib.h>
 
 struct parked_at { /* one partition that somebody waits at */
     struct map_node by_key;
@@ -103,8 +102,7 @@ static struct parked_at *at_get(struct group_queue *q, uint64_t topic, uint32_t 
 {
     struct parked_at *a = at_find(q, topic, partition);
     if (a == NULL) {
-        a = calloc(1, sizeof *a);
-        syn_assert(a != NULL);
+        a = xcalloc(1, sizeof *a);
         a->topic = topic;
         a->partition = partition;
         list_init(&a->queues);
@@ -127,8 +125,7 @@ static struct wait_queue *wait_queue_get(struct parked_at *a, slice_t group)
             return w;
         }
     }
-    struct wait_queue *w = calloc(1, sizeof *w);
-    syn_assert(w != NULL);
+    struct wait_queue *w = xcalloc(1, sizeof *w);
     w->at = a;
     buf_append_slice(&w->group, group);
     list_init(&w->to_check);
@@ -218,8 +215,7 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
     if (!claim_decode(op, &h, &c)) {
         return NULL;
     }
-    struct parked *p = calloc(1, sizeof *p + c.n_parts * sizeof p->links[0]);
-    syn_assert(p != NULL);
+    struct parked *p = xcalloc(1, sizeof *p + c.n_parts * sizeof p->links[0]);
     buf_append_slice(&p->op, op);
     bool ok = claim_decode(buf_slice(&p->op), &h, &p->claim);
     syn_assert(ok);

@@ -13,9 +13,8 @@
 #include "nodes/queue_node/machine/queue_key_streams.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
-
-#include <stdlib.h>
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
 
@@ -402,8 +401,7 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
     if (!wanted(n, g, r->req, reader_u32(&head))) {
         return;
     }
-    struct message_reply *f = calloc(1, sizeof *f);
-    syn_assert(f != NULL);
+    struct message_reply *f = xcalloc(1, sizeof *f);
     list_init(&f->link);
     f->req = r->req;
     f->kind = r->kind;
@@ -426,8 +424,7 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
 
 void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_t from, const struct queue_query *q)
 {
-    struct message_reply *f = calloc(1, sizeof *f);
-    syn_assert(f != NULL);
+    struct message_reply *f = xcalloc(1, sizeof *f);
     list_init(&f->link);
     f->is_query = true;
     f->from = from;

@@ -4,9 +4,8 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "nodes/doors/access_check.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 struct watch {
     struct map_node by_name;
@@ -40,8 +39,7 @@ void watch_add(struct node *n, struct conn *c, slice_t name)
             return;
         }
     }
-    struct watch *w = calloc(1, sizeof *w + name.len);
-    syn_assert(w != NULL);
+    struct watch *w = xcalloc(1, sizeof *w + name.len);
     w->conn = c->id;
     w->name_len = name.len;
     memcpy(w->name, name.ptr, name.len);

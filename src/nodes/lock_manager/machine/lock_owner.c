@@ -1,9 +1,8 @@
 /* Owners: who holds and who waits, by name. An owner exists while it does either. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 struct owner_id { slice_t name, key; };
 
@@ -36,8 +35,7 @@ struct owner *owner_get(struct lock_sm *sm, slice_t name, slice_t key)
 struct owner_waits *owner_waits_get(struct owner *o)
 {
     if (o->waits == NULL) {
-        o->waits = malloc(sizeof *o->waits);
-        syn_assert(o->waits != NULL);
+        o->waits = xmalloc(sizeof *o->waits);
         *o->waits = (struct owner_waits){.owner = o, .node.is_owner = true};
         list_init(&o->waits->list);
     }

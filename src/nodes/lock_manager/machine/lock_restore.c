@@ -4,9 +4,8 @@
 #include "nodes/lock_manager/machine/lock_snapshot_records.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 #include "nodes/state_machine/snapshot_records.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 struct lock_restore {
     struct record_reader in;
@@ -92,8 +91,7 @@ static bool load_waiter(struct lock_sm *sm, struct reader *r)
         meta.len > LIMIT_META_BYTES || idem.len > LOCK_KEYED_IDEM_BYTES || (idem.len > 0 && waiter_find_idem(sm, id) != NULL)) {
         return false;
     }
-    struct waiter *w = calloc(1, sizeof *w + n * sizeof w->places[0]);
-    syn_assert(w != NULL);
+    struct waiter *w = xcalloc(1, sizeof *w + n * sizeof w->places[0]);
     w->owner = owner_get(sm, owner, key);
     w->session = s;
     w->req = req;
@@ -335,8 +333,7 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
 bool lock_sm_restore_piece(struct lock_sm *sm, slice_t piece)
 {
     if (sm->restore == NULL) {
-        sm->restore = calloc(1, sizeof *sm->restore);
-        syn_assert(sm->restore != NULL);
+        sm->restore = xcalloc(1, sizeof *sm->restore);
         map_init(&sm->restore->waiters);
     }
     return record_reader_feed(&sm->restore->in, piece, load_any, sm);

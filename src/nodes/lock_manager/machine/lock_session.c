@@ -6,10 +6,10 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp.h"
+#include "utils/array.h"
 #include "utils/hash.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 static bool session_eq(const struct map_node *n, const void *key)
 {
@@ -24,8 +24,8 @@ struct session *session_find(struct lock_sm *sm, uint64_t id)
 
 struct session *session_new(struct lock_sm *sm, uint64_t id, uint64_t ttl_ms, slice_t name)
 {
-    struct session *s = calloc(1, sizeof *s + name.len);
-    syn_assert(s != NULL && session_find(sm, id) == NULL);
+    struct session *s = xcalloc(1, sizeof *s + name.len);
+    syn_assert(session_find(sm, id) == NULL);
     s->id = id;
     s->ttl_ms = ttl_ms;
     s->created_ms = sm->time_ms;
@@ -86,8 +86,7 @@ static int holder_order(const void *a, const void *b)
 static void free_holders(struct lock_sm *sm, struct session *s)
 {
     uint32_t n = 0, count = s->n_holders;
-    struct holder **all = malloc((count + 1) * sizeof *all);
-    syn_assert(all != NULL);
+    struct holder **all = xmalloc((count + 1) * sizeof *all);
     list_each(it, &s->holders) {
         all[n++] = CONTAINER_OF(it, struct holder, in_session);
     }
@@ -131,12 +130,7 @@ bool session_attach(struct session *s, uint32_t group)
             return true;
         }
     }
-    if (s->n_groups == s->cap_groups) {
-        s->cap_groups = s->cap_groups ? s->cap_groups * 2 : 4;
-        s->groups = realloc(s->groups, s->cap_groups * sizeof *s->groups);
-        syn_assert(s->groups != NULL);
-    }
-    s->groups[s->n_groups++] = group;
+    *array_push(s->groups, s->n_groups, s->cap_groups) = group;
     return true;
 }
 

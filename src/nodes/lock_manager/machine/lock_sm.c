@@ -5,11 +5,11 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp.h"
+#include "utils/array.h"
 #include "utils/hash.h"
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 void lock_out_init(struct lock_out *o)
 {
@@ -35,18 +35,13 @@ void lock_out_fini(struct lock_out *o)
 
 static struct lock_result *out_add_result(struct lock_out *o)
 {
-    if (o->n_results == o->cap_results) {
-        o->cap_results = o->cap_results ? o->cap_results * 2 : 64;
-        o->results = realloc(o->results, o->cap_results * sizeof *o->results);
-        syn_assert(o->results != NULL);
-    }
-    return &o->results[o->n_results++];
+    return array_push(o->results, o->n_results, o->cap_results);
 }
 
 struct lock_sm *lock_sm_new(const struct lock_sm_options *o)
 {
-    struct lock_sm *sm = calloc(1, sizeof *sm);
-    syn_assert(sm != NULL && o->default_ttl_ms > 0);
+    struct lock_sm *sm = xcalloc(1, sizeof *sm);
+    syn_assert(o->default_ttl_ms > 0);
     sm->opt = *o;
     sm->opt.bounds = bounds_or_default(o->bounds);
     sm->cluster_version = CLUSTER_VERSION_FIRST;
@@ -133,8 +128,7 @@ struct lock_bytes *lock_bytes_new(slice_t s)
     if (s.len == 0) {
         return NULL;
     }
-    struct lock_bytes *b = malloc(sizeof *b + s.len);
-    syn_assert(b != NULL);
+    struct lock_bytes *b = xmalloc(sizeof *b + s.len);
     b->len = (uint32_t)s.len;
     memcpy(b->bytes, s.ptr, s.len);
     return b;
@@ -192,12 +186,7 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
     if (!out->want_events) {
         return;
     }
-    if (out->n_events == out->cap_events) {
-        out->cap_events = out->cap_events ? out->cap_events * 2 : 64;
-        out->events = realloc(out->events, out->cap_events * sizeof *out->events);
-        syn_assert(out->events != NULL);
-    }
-    struct lock_event *e = &out->events[out->n_events++];
+    struct lock_event *e = array_push(out->events, out->n_events, out->cap_events);
     *e = (struct lock_event){.kind = kind, .lock_id = lock_id, .token = token};
     e->resource_off = out->names.len;
     e->resource_len = r->name_len;

@@ -6,9 +6,8 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 static bool resource_eq(const struct map_node *n, const void *key)
 {
@@ -77,8 +76,7 @@ struct resource *resource_get(struct lock_sm *sm, slice_t name)
         resource_wake(sm, r);
         return r;
     }
-    r = malloc(sizeof *r + name.len);
-    syn_assert(r != NULL);
+    r = xmalloc(sizeof *r + name.len);
     *r = (struct resource){.name_len = (uint16_t)name.len};
     memcpy(r->name, name.ptr, name.len);
     list_init(&r->holders);
@@ -156,8 +154,7 @@ static void count_mode(struct lock_sm *sm, uint8_t mode, int by)
 
 struct holder *holder_new(struct lock_sm *sm, struct resource *r, struct owner *o, struct session *s, uint8_t mode)
 {
-    struct holder *h = malloc(sizeof *h);
-    syn_assert(h != NULL);
+    struct holder *h = xmalloc(sizeof *h);
     *h = (struct holder){.resource = r, .owner = o, .session = s, .mode = mode, .count = 1, .saved = sm->snap_writer.generation};
     h->due.mark.kind = DUE_HOLDER;
     list_push_back(&r->holders, &h->in_resource);

@@ -6,9 +6,8 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 static bool waiter_eq(const struct map_node *n, const void *key)
 {
@@ -122,8 +121,7 @@ static void waiter_enter(struct lock_sm *sm, struct waiter *w, struct resource *
 
 static struct waiter *waiter_new(struct lock_sm *sm, const struct lock_op *op, struct owner *o, struct session *s, struct holder *converts)
 {
-    struct waiter *w = malloc(sizeof *w + op->n * sizeof w->places[0]);
-    syn_assert(w != NULL);
+    struct waiter *w = xmalloc(sizeof *w + op->n * sizeof w->places[0]);
     *w = (struct waiter){
         .owner = o,
         .session = s,

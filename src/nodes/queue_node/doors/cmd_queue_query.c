@@ -2,9 +2,8 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/legacy/legacy.h"
+#include "utils/alloc.h"
 #include "utils/database.h"
-
-#include <stdlib.h>
 
 static void put_field(struct buf *b, const char *name, uint64_t v)
 {
@@ -43,8 +42,7 @@ static void ask_list(struct multi *m, uint64_t after)
 static void take_list(struct multi *m, uint32_t part, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    uint32_t *groups = malloc(LIMIT_PARTITIONS * sizeof *groups);
-    syn_assert(groups != NULL);
+    uint32_t *groups = xmalloc(LIMIT_PARTITIONS * sizeof *groups);
     reader_u8(&r);
     uint64_t cursor = part > 0 ? reader_u64(&r) : 0;
     uint32_t n = reader_u32(&r);

@@ -2,8 +2,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/keyspace/execution.h"
-
-#include <stdlib.h>
+#include "utils/alloc.h"
 
 /* Settling: items of one call, group by group. */
 static void settled(struct multi *m, uint32_t part, slice_t reply)
@@ -46,9 +45,8 @@ static bool parse_receipts(struct call *c, uint32_t partitions, uint32_t from, u
 static void settle(struct call *c, struct topic_ref *t, slice_t group, const struct receipt *receipts, uint32_t n, const struct settle_item *like)
 {
     struct multi *m = multi_new(c, t, settled, end_settled);
-    uint8_t *sent = calloc(n, 1);
+    uint8_t *sent = xcalloc(n, 1);
     struct buf items = {0};
-    syn_assert(sent != NULL);
     for (uint32_t i = 0; i < n; i++) {
         if (sent[i]) {
             continue;
@@ -94,8 +92,7 @@ static void settle_in_script(struct call *c, const struct topic *t, slice_t grou
 
 static void settle_range(struct call *c, uint32_t from, uint32_t to, slice_t group, const struct settle_item *like)
 {
-    struct receipt *receipts = malloc((to - from) * sizeof *receipts);
-    syn_assert(receipts != NULL);
+    struct receipt *receipts = xmalloc((to - from) * sizeof *receipts);
     if (c->script != NULL) {
         const struct topic *t = script_topic(c);
         if (t != NULL && parse_receipts(c, UINT32_MAX, from, to, receipts)) {

@@ -4,8 +4,7 @@
  * place, whatever the door. */
 #include "nodes/queue_node/doors/http_queue_view.h"
 #include "nodes/queue_node/doors/queue_door.h"
-
-#include <stdlib.h>
+#include "utils/array.h"
 
 enum { MESSAGES_MAX = 1000, RECEIPTS_MAX = 10000, HEADERS_MAX = 64, MAX_MESSAGES_DEFAULT = 10, RECEIPT_BYTES = 96 };
 
@@ -19,12 +18,7 @@ struct args {
 
 static void arg(struct args *a, slice_t s)
 {
-    if (a->n == a->cap) {
-        a->cap = a->cap ? a->cap * 2 : 32;
-        a->v = realloc(a->v, a->cap * sizeof *a->v);
-        syn_assert(a->v != NULL);
-    }
-    a->v[a->n++] = s;
+    *array_push(a->v, a->n, a->cap) = s;
 }
 
 static void arg_str(struct args *a, const char *s)
@@ -35,8 +29,7 @@ static void arg_str(struct args *a, const char *s)
 /* A copy that lives as long as the arguments. */
 static slice_t keep(struct args *a, slice_t s)
 {
-    struct made *m = malloc(sizeof *m + s.len);
-    syn_assert(m != NULL);
+    struct made *m = xmalloc(sizeof *m + s.len);
     m->next = a->made;
     a->made = m;
     if (s.len > 0) {

@@ -6,9 +6,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 enum { MEMBER_TTL_MS = 10000, JOIN_ITEMS_MAX = 512, MAX_POLL_DEFAULT_MIN_MS = 20000 };
 
@@ -39,8 +38,7 @@ struct local_member *local_member_of_stream(struct node *n, struct topic_ref *t,
     struct local_member *m = local_member_get(n, t, group, consumer);
     if (!m->stream) {
         m->stream = m->joined = true;
-        m->parts = malloc(sizeof *m->parts);
-        syn_assert(m->parts != NULL);
+        m->parts = xmalloc(sizeof *m->parts);
         m->parts[0] = (struct local_member_part){.group = t->groups[0]};
         m->n_parts = 1;
     }
@@ -52,8 +50,7 @@ struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice
     struct local_member *m = local_member_find(n, t, group, consumer);
     if (m == NULL) {
         struct local_member_key k = {t->id, group, consumer};
-        m = calloc(1, sizeof *m + group.len + consumer.len);
-        syn_assert(m != NULL);
+        m = xcalloc(1, sizeof *m + group.len + consumer.len);
         *m = (struct local_member){.topic = t, .topic_id = t->id, .ttl_ms = MEMBER_TTL_MS, .group_len = (uint16_t)group.len,
                              .consumer_len = (uint16_t)consumer.len};
         memcpy(m->bytes, group.ptr, group.len);
@@ -118,8 +115,7 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
     if (!r->ok || count > LIMIT_PARTITIONS) {
         return false;
     }
-    struct local_member_part *parts = malloc((count + 1) * sizeof *parts);
-    syn_assert(parts != NULL);
+    struct local_member_part *parts = xmalloc((count + 1) * sizeof *parts);
     for (uint32_t i = 0; i < count; i++) {
         parts[i].partition = reader_u32(r);
         parts[i].since = reader_u64(r);
@@ -261,8 +257,7 @@ void local_member_join(struct node *n, struct local_member *m)
         m->rejoin = true;
         return;
     }
-    struct join *j = malloc(sizeof *j + sizeof j->members[0]);
-    syn_assert(j != NULL);
+    struct join *j = xmalloc(sizeof *j + sizeof j->members[0]);
     j->n = 1;
     j->renew = renews(n, m);
     j->members[0] = m;
@@ -332,8 +327,7 @@ void local_members_timers(struct node *n)
             continue;
         }
         if (j == NULL) {
-            j = malloc(sizeof *j + JOIN_ITEMS_MAX * sizeof j->members[0]);
-            syn_assert(j != NULL);
+            j = xmalloc(sizeof *j + JOIN_ITEMS_MAX * sizeof j->members[0]);
             j->n = 0;
             j->renew = renews(n, m);
         }

@@ -4,8 +4,7 @@
  * Invariants: X1 a consume is answered exactly once. X2 deliveries that came for a consume that was answered are its consumer's next
  * (queue_prefetch.c); else, and when its client is gone, they are given back uncounted. X3 it is freed only when none of its claims is on its way. */
 #include "nodes/queue_node/doors/queue_consume.h"
-
-#include <stdlib.h>
+#include "utils/alloc.h"
 
 void consume_free(struct queue_doors *d, struct consume *x)
 {
@@ -96,8 +95,7 @@ void consume_reply_nothing(struct node *n, struct consume *x)
 void consume_begin(struct call *c, struct local_member *m, const struct consume_options *o)
 {
     struct node *n = c->n;
-    struct consume *x = calloc(1, sizeof *x);
-    syn_assert(x != NULL);
+    struct consume *x = xcalloc(1, sizeof *x);
     *x = (struct consume){.conn = c->conn->id, .slot = c->slot, .member = m, .topic = m->topic, .topic_id = m->topic_id, .o = *o,
                           .began_ms = c->began_ms != 0 ? c->began_ms : n->now_ms, .state = CONSUME_JOINING, .deferred = deferred_call_new(c)};
     x->until_ms = o->block && o->block_ms > 0 ? x->began_ms + o->block_ms : UINT64_MAX;

@@ -2,14 +2,12 @@
  *
  * Not here: its beginning, its end and its time (queue_consume.c), what a message looks like (queue_view.c). */
 #include "nodes/queue_node/doors/queue_consume.h"
-
-#include <stdlib.h>
+#include "utils/array.h"
 
 void consume_withdraw(struct node *n, struct consume *x)
 {
     uint32_t count = 0;
-    uint64_t *seqs = malloc((x->n_sent + 1) * sizeof *seqs);
-    syn_assert(seqs != NULL);
+    uint64_t *seqs = xmalloc((x->n_sent + 1) * sizeof *seqs);
     for (uint32_t i = 0; i < x->n_sent; i++) {
         if (!x->sent[i].is_check) {
             seqs[count++] = x->sent[i].seq;
@@ -129,12 +127,7 @@ static void claim_done(struct node *n, struct request *r, struct reply a);
 
 void consume_sent(struct consume *x, const struct request *r, bool look)
 {
-    if (x->n_sent == x->cap_sent) {
-        x->cap_sent = x->cap_sent ? x->cap_sent * 2 : 4;
-        x->sent = realloc(x->sent, x->cap_sent * sizeof *x->sent);
-        syn_assert(x->sent != NULL);
-    }
-    x->sent[x->n_sent++] = (struct claim_sent){.seq = r->seq, .group = r->group, .is_check = look};
+    *array_push(x->sent, x->n_sent, x->cap_sent) = (struct claim_sent){.seq = r->seq, .group = r->group, .is_check = look};
 }
 
 static void send_claim(struct node *n, struct consume *x, uint32_t first, bool wait)

@@ -5,8 +5,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-
-#include <stdlib.h>
+#include "utils/array.h"
 
 void multi_hold(struct multi *m, struct topic_ref *t)
 {
@@ -79,12 +78,7 @@ static void multi_end(struct node *n, struct gather *g, struct buf *reply)
 
 void multi_row_begin(struct multi *m, uint64_t key)
 {
-    if (m->n_order == m->cap_order) {
-        m->cap_order = m->cap_order ? m->cap_order * 2 : 16;
-        m->order = realloc(m->order, m->cap_order * sizeof *m->order);
-        syn_assert(m->order != NULL);
-    }
-    m->order[m->n_order++] = (struct multi_row){.key = key, .off = m->out.len};
+    *array_push(m->order, m->n_order, m->cap_order) = (struct multi_row){.key = key, .off = m->out.len};
 }
 
 void multi_row_end(struct multi *m)

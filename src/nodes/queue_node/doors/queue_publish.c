@@ -7,8 +7,7 @@
 
 #include "nodes/doors/multi.h"
 #include "nodes/keyspace/execution.h"
-
-#include <stdlib.h>
+#include "utils/array.h"
 
 enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_MESSAGES_MAX = 8192 };
 
@@ -77,8 +76,7 @@ struct gather *publish_array_new(struct call *c, uint32_t n)
 {
     struct publish_array *m = gather_new(c->n, &PUBLISH_ARRAY, c);
     syn_assert(n > 0);
-    m->replies = calloc(n, sizeof *m->replies);
-    syn_assert(m->replies != NULL);
+    m->replies = xcalloc(n, sizeof *m->replies);
     m->n = n;
     gather_expect(&m->g, n);
     return &m->g;
@@ -90,8 +88,7 @@ static struct publish_batch *batch_new(struct queue_doors *d)
     if (b != NULL) {
         d->free_batches = (struct publish_batch *)b->link.next;
     } else {
-        b = calloc(1, sizeof *b);
-        syn_assert(b != NULL);
+        b = xcalloc(1, sizeof *b);
     }
     b->n = 0;
     buf_clear(&b->items);
@@ -101,20 +98,14 @@ static struct publish_batch *batch_new(struct queue_doors *d)
 
 static void target_add(struct publish_batch *b, const struct publish_target *t)
 {
-    if (b->n == b->cap) {
-        b->cap = b->cap ? b->cap * 2 : 64;
-        b->targets = realloc(b->targets, b->cap * sizeof *b->targets);
-        syn_assert(b->targets != NULL);
-    }
-    b->targets[b->n++] = *t;
+    *array_push(b->targets, b->n, b->cap) = *t;
 }
 
 static struct publish_batch *batch_of(struct node *n, uint32_t group)
 {
     struct queue_doors *d = queue_doors(n);
     if (d->publishing == NULL) {
-        d->publishing = calloc(n->opt.groups, sizeof *d->publishing);
-        syn_assert(d->publishing != NULL);
+        d->publishing = xcalloc(n->opt.groups, sizeof *d->publishing);
     }
     struct publish_batch *b = d->publishing[group];
     if (b == NULL) {
@@ -301,8 +292,7 @@ static bool try_again(struct node *n, const struct publish_target *t, struct rea
     }
     topic_refresh(n, t->topic);
     n->rerouted_ms = n->now_ms;
-    struct publish_retry *r = calloc(1, sizeof *r);
-    syn_assert(r != NULL);
+    struct publish_retry *r = xcalloc(1, sizeof *r);
     r->at_ms = n->now_ms + RETRY_TOPIC_MS;
     r->target = *t;
     buf_append(&r->item, from, (size_t)(items->p - from));

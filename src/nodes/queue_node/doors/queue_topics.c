@@ -7,9 +7,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/multi.h"
 #include "nodes/legacy/legacy.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 enum { RING_POINTS_MAX = 16384, TIDY_LOOKS = 8 };
 
@@ -79,8 +78,7 @@ struct topic_ref *topic_named(struct node *n, slice_t name)
         return CONTAINER_OF(m, struct topic_ref, by_name);
     }
     topics_tidy(d, n->turn_no);
-    struct topic_ref *t = calloc(1, sizeof *t + name.len);
-    syn_assert(t != NULL);
+    struct topic_ref *t = xcalloc(1, sizeof *t + name.len);
     t->named_in = n->turn_no;
     t->name_len = (uint32_t)name.len;
     memcpy(t->name, name.ptr, name.len);
@@ -129,8 +127,7 @@ void topic_learn(struct node *n, struct topic_ref *t, const struct topic_row *ro
     }
     t->version = row->version;
     t->config = row->config;
-    t->groups = realloc(t->groups, row->config.partitions * sizeof *t->groups);
-    syn_assert(t->groups != NULL);
+    t->groups = xreallocarray(t->groups, row->config.partitions, sizeof *t->groups);
     memcpy(t->groups, row->groups, row->config.partitions * sizeof *t->groups);
     t->state = TOPIC_KNOWN;
 }
@@ -226,8 +223,7 @@ static void open_groups(struct node *n, struct topic_ref *t)
 
 static void take_asked_row(struct node *n, struct topic_ref *t, const struct request *r, struct reply a)
 {
-    uint32_t *groups = malloc(LIMIT_PARTITIONS * sizeof *groups);
-    syn_assert(groups != NULL);
+    uint32_t *groups = xmalloc(LIMIT_PARTITIONS * sizeof *groups);
     struct reader rd = reader_of(a.bytes);
     uint8_t code = reader_u8(&rd);
     struct topic_row row;
@@ -374,8 +370,7 @@ static void done_stream(struct node *n, struct request *r, struct reply a)
 
 bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result)
 {
-    uint32_t *groups = malloc(LIMIT_PARTITIONS * sizeof *groups);
-    syn_assert(groups != NULL);
+    uint32_t *groups = xmalloc(LIMIT_PARTITIONS * sizeof *groups);
     struct reader rd = reader_of(result);
     uint8_t code = reader_u8(&rd);
     struct topic_row row;
@@ -559,9 +554,8 @@ static const struct hash_ring *ring_of(struct node *n, uint32_t partitions)
             return &d->rings[i];
         }
     }
-    d->rings = realloc(d->rings, (d->n_rings + 1) * sizeof *d->rings);
-    uint32_t *ids = malloc(partitions * sizeof *ids);
-    syn_assert(d->rings != NULL && ids != NULL);
+    d->rings = xreallocarray(d->rings, d->n_rings + 1, sizeof *d->rings);
+    uint32_t *ids = xmalloc(partitions * sizeof *ids);
     for (uint32_t i = 0; i < partitions; i++) {
         ids[i] = i;
     }

@@ -5,8 +5,7 @@
  * queue_log_write.c; reading and the cache: queue_log_read.c; emptying files that are mostly dead: queue_log_tidy.c; snapshots:
  * queue_log_save.c; chunks that all replicas have alike: queue_log_bft.c; the proof of the invariants L1 to L5 (queue_log_internal.h): queue_log_check.c. */
 #include "nodes/queue_node/log/queue_log_internal.h"
-
-#include <stdlib.h>
+#include "utils/alloc.h"
 
 enum {
     CHUNK_BYTES_DEFAULT = 256 * 1024,       /* one read of a disk is worth it; one chunk of a thousand open partitions still fits */
@@ -24,8 +23,7 @@ static uint64_t or_default(uint64_t value, uint64_t otherwise, uint64_t max)
 struct queue_log *queue_log_new(const struct queue_log_options *o)
 {
     syn_assert(o->write != NULL && o->read != NULL && o->needed != NULL);
-    struct queue_log *q = calloc(1, sizeof *q);
-    syn_assert(q != NULL);
+    struct queue_log *q = xcalloc(1, sizeof *q);
     q->o = *o;
     q->o.chunk_bytes = (uint32_t)or_default(o->chunk_bytes, CHUNK_BYTES_DEFAULT, CHUNK_BYTES_MAX);
     q->o.young_bytes = or_default(o->young_bytes, YOUNG_BYTES_DEFAULT, UINT64_MAX);
@@ -92,8 +90,7 @@ uint64_t queue_log_young_bytes(const struct queue_log *q)
 
 static struct chunk *open_chunk(struct queue_log *q, struct part *p, const struct queue_appended *m)
 {
-    struct young *y = calloc(1, sizeof *y);
-    syn_assert(y != NULL);
+    struct young *y = xcalloc(1, sizeof *y);
     y->part = p;
     y->base = m->offset;
     y->serial = q->next_serial++;

@@ -6,9 +6,8 @@
  * place and length, first and last id. After that its positions are as good as our own. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
+#include "utils/array.h"
 #include "utils/crc32c.h"
-
-#include <stdlib.h>
 
 enum { CHUNK_MAGIC = 0x31435153 /* "SQC1" */, CRC_FROM = 8 };
 
@@ -34,12 +33,7 @@ void chunk_data_fini(struct chunk_data *d)
 void chunk_data_add(struct chunk_data *d, uint32_t delta, const struct queue_appended *m)
 {
     syn_assert(m->body.len <= CHUNK_BYTES_MAX);
-    if (d->n == d->cap) {
-        d->cap = d->cap ? d->cap * 2 : 4;
-        d->at = realloc(d->at, d->cap * sizeof *d->at);
-        syn_assert(d->at != NULL);
-    }
-    d->at[d->n++] = (uint32_t)d->bytes.len;
+    *array_push(d->at, d->n, d->cap) = (uint32_t)d->bytes.len;
     uint8_t *p = buf_reserve(&d->bytes, RECORD_HEAD_BYTES + m->body.len);
     le32_put(p, delta);
     le64_put(p + 4, m->id.ms);
@@ -55,9 +49,9 @@ void chunk_data_fit(struct chunk_data *d)
     syn_assert(d->n > 0);
     d->bytes.ptr = realloc(d->bytes.ptr, d->bytes.len);
     d->bytes.cap = d->bytes.len;
-    d->at = realloc(d->at, d->n * sizeof *d->at);
+    d->at = xreallocarray(d->at, d->n, sizeof *d->at);
     d->cap = d->n;
-    syn_assert(d->bytes.ptr != NULL && d->at != NULL);
+    syn_assert(d->bytes.ptr != NULL);
 }
 
 void chunk_data_seal(struct chunk_data *d, uint64_t topic, uint32_t partition, uint64_t base)
@@ -120,9 +114,9 @@ bool chunk_data_load(struct chunk_data *d, slice_t bytes, uint64_t topic, uint32
         return false;
     }
     d->bytes = (struct buf){.ptr = malloc(bytes.len), .len = bytes.len, .cap = bytes.len};
-    d->at = malloc(c->count * sizeof *d->at);
+    d->at = xmalloc(c->count * sizeof *d->at);
     d->cap = c->count;
-    syn_assert(d->bytes.ptr != NULL && d->at != NULL);
+    syn_assert(d->bytes.ptr != NULL);
     memcpy(d->bytes.ptr, bytes.ptr, bytes.len);
     if (!index_records(d, c)) {
         chunk_data_fini(d);

@@ -5,9 +5,8 @@
  * at its end and mostly go at its front; taking some out of the middle moves the descriptors behind them. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 struct part_key { uint64_t topic; uint32_t partition; };
 
@@ -34,8 +33,7 @@ struct part *part_get(struct queue_log *q, uint64_t topic, uint32_t partition)
 {
     struct part *p = part_find(q, topic, partition);
     if (p == NULL) {
-        p = malloc(sizeof *p);
-        syn_assert(p != NULL);
+        p = xmalloc(sizeof *p);
         *p = (struct part){.topic = topic_root(topic), .partition = partition, .equal = q->o.digest != NULL};
         list_push_back(&q->parts, &p->all);
         map_insert(&q->parts_by_id, &p->by_id, part_hash(p->topic, partition));

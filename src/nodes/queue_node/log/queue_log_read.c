@@ -6,9 +6,8 @@
  * ahead of it. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 uint64_t place_hash(uint64_t file, uint64_t at)
 {
@@ -40,8 +39,7 @@ bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, 
     if (q->n_loads >= max) {
         return false;
     }
-    struct load *l = calloc(1, sizeof *l);
-    syn_assert(l != NULL);
+    struct load *l = xcalloc(1, sizeof *l);
     l->file = c->file->number;
     l->at = c->at;
     l->topic = p->topic;

@@ -7,8 +7,7 @@
  * Files that the newest table names are kept (queue_log_files) although chunks have left them since: the snapshot may still be on its
  * way to the disk. */
 #include "nodes/queue_node/log/queue_log_internal.h"
-
-#include <stdlib.h>
+#include "utils/alloc.h"
 
 enum { TABLE_MAGIC = 0x31545153 /* "SQT1" */, CHUNK_ROW_BYTES = 64, PART_ROW_BYTES = 16 };
 
@@ -88,8 +87,7 @@ static int by_number(const void *a, const void *b)
 /* All files by their numbers; to be freed. */
 static struct log_file **files_sorted(const struct queue_log *q)
 {
-    struct log_file **all = malloc((q->files_by_number.count + 1) * sizeof *all);
-    syn_assert(all != NULL);
+    struct log_file **all = xmalloc((q->files_by_number.count + 1) * sizeof *all);
     size_t n = 0;
     list_each(it, &q->files) {
         all[n++] = CONTAINER_OF(it, struct log_file, all);
@@ -221,8 +219,7 @@ bool places_are_apart(const struct queue_log *q)
     list_each(it, &q->parts) {
         n += CONTAINER_OF(it, struct part, all)->n;
     }
-    struct place *all = malloc((n + 1) * sizeof *all);
-    syn_assert(all != NULL);
+    struct place *all = xmalloc((n + 1) * sizeof *all);
     n = 0;
     list_each(it, &q->parts) {
         const struct part *p = CONTAINER_OF(it, struct part, all);

@@ -4,8 +4,7 @@
  * is alive is read (through the cache) and written anew at the end of the current file. The old place stays the true one until the new
  * one is written: a snapshot made meanwhile names the old one, and a chunk that is trimmed meanwhile is dead in both. */
 #include "nodes/queue_node/log/queue_log_internal.h"
-
-#include <stdlib.h>
+#include "utils/alloc.h"
 
 static struct move *move_find(struct queue_log *q, const struct part *p, const struct chunk *c)
 {
@@ -77,8 +76,7 @@ static void move_begin(struct queue_log *q, struct part *p, struct chunk *c)
     if (l == NULL && !load_ask(q, p, c, LOADS_MAX / 2)) {
         return;
     }
-    struct move *m = malloc(sizeof *m);
-    syn_assert(m != NULL);
+    struct move *m = xmalloc(sizeof *m);
     *m = (struct move){.part = p, .base = c->base};
     list_push_back(&q->moves, &m->link);
     q->n_moves++;

@@ -6,9 +6,8 @@
  * chunk is tried whenever another one is full, so that a disk that is full for an hour is asked seldom and does not make small chunks. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 static bool file_eq(const struct map_node *n, const void *key)
 {
@@ -23,8 +22,7 @@ struct log_file *file_find(struct queue_log *q, uint64_t number)
 
 struct log_file *file_new(struct queue_log *q, uint64_t number)
 {
-    struct log_file *f = calloc(1, sizeof *f);
-    syn_assert(f != NULL);
+    struct log_file *f = xcalloc(1, sizeof *f);
     f->number = number;
     list_push_back(&q->files, &f->all);
     map_insert(&q->files_by_number, &f->by_number, hash_u64(number));
@@ -92,8 +90,7 @@ struct write *write_find(struct queue_log *q, uint64_t file, uint64_t at)
 
 static struct write *write_begin(struct queue_log *q, struct part *p, uint64_t base, slice_t bytes, bool move)
 {
-    struct write *w = malloc(sizeof *w);
-    syn_assert(w != NULL);
+    struct write *w = xmalloc(sizeof *w);
     *w = (struct write){.bytes = (uint32_t)bytes.len, .part = p, .base = base, .move = move};
     w->file = place_take(q, w->bytes, &w->at);
     w->file->live += w->bytes;

@@ -5,6 +5,7 @@
  * forgotten. N3: all of it is replicated, and the locks that are asked besides are those of the same group as of the same entry. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 enum { FENCES_BYTES_MAX = 8 * 1024 * 1024, FENCE_COST = 32 /* its place in the map, the allocator */ };
@@ -69,8 +70,7 @@ static void fence_free(struct queue_sm *sm, struct fence *f)
 
 static void fence_add(struct queue_sm *sm, const struct fence_name *name, uint64_t token)
 {
-    struct fence *f = malloc(sizeof *f + name->resource.len);
-    syn_assert(f != NULL);
+    struct fence *f = xmalloc(sizeof *f + name->resource.len);
     f->topic = name->topic;
     topic_find_root(sm, name->topic)->has_fences = true;
     f->token = token;

@@ -58,8 +58,7 @@ void ids_copy(struct id_index *to, const struct id_index *from)
 
 static struct id_block *block_new(struct id_index *ix, uint64_t offset, struct stream_id id)
 {
-    struct id_block *b = malloc(sizeof *b);
-    syn_assert(b != NULL);
+    struct id_block *b = xmalloc(sizeof *b);
     b->first = b->run_first = offset;
     b->base = b->run = id;
     b->run_n = 1;

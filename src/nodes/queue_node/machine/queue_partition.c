@@ -6,6 +6,7 @@
  *
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "utils/alloc.h"
 
 static struct mark *mark_at(const struct partition *p, size_t i)
 {
@@ -105,8 +106,7 @@ struct delayed *part_delayed(const struct partition *p, uint64_t offset)
 
 void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint64_t at_ms)
 {
-    struct delayed *d = calloc(1, sizeof *d);
-    syn_assert(d != NULL);
+    struct delayed *d = xcalloc(1, sizeof *d);
     d->due.kind = QDUE_DELAYED;
     timer_init(&d->due.timer);
     d->part = p;

@@ -8,6 +8,7 @@
  * both. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 static bool position_eq(const struct map_node *n, const void *key)
@@ -38,8 +39,7 @@ struct position *position_find(const struct queue_sm *sm, const struct partition
 
 struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t name)
 {
-    struct position *pos = calloc(1, sizeof *pos + name.len);
-    syn_assert(pos != NULL);
+    struct position *pos = xcalloc(1, sizeof *pos + name.len);
     pos->part = p;
     pos->serial = sm->next_serial++;
     pos->next = p->floor;
@@ -133,8 +133,7 @@ struct consumer *consumer_get(struct queue_sm *sm, struct position *pos, slice_t
     if (c != NULL) {
         return c;
     }
-    c = calloc(1, sizeof *c + name.len);
-    syn_assert(c != NULL);
+    c = xcalloc(1, sizeof *c + name.len);
     c->seen_ms = sm->time_ms;
     c->active_ms = UINT64_MAX;
     c->saved = sm->snap_writer.generation;
@@ -175,8 +174,7 @@ struct pend *pend_find(const struct position *pos, uint64_t offset)
 static struct pend *pend_alloc(struct queue_sm *sm)
 {
     if (sm->free_pends == NULL) {
-        struct pend_slab *s = malloc(sizeof *s);
-        syn_assert(s != NULL);
+        struct pend_slab *s = xmalloc(sizeof *s);
         s->next = sm->slabs;
         sm->slabs = s;
         sm->n_slabs++;
@@ -305,8 +303,7 @@ void pend_set_dead(struct queue_sm *sm, struct pend *r, uint64_t wall_ms, slice_
 {
     syn_assert(r->state == PEND_NEW && r->chain == NULL);
     r->state = PEND_DEAD;
-    r->note = malloc(sizeof *r->note + reason.len);
-    syn_assert(r->note != NULL);
+    r->note = xmalloc(sizeof *r->note + reason.len);
     r->note->wall_ms = wall_ms;
     r->note->len = (uint32_t)reason.len;
     if (reason.len > 0) {
@@ -327,8 +324,7 @@ struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, uint32_t 
     if (ch != NULL) {
         sm->free_chains = ch->next_free;
     } else {
-        ch = malloc(sizeof *ch);
-        syn_assert(ch != NULL);
+        ch = xmalloc(sizeof *ch);
     }
     *ch = (struct key_chain){.key = key};
     list_init(&ch->pends);

@@ -1,6 +1,7 @@
 /* Restoring the queue state machine from a snapshot's records; queue_snapshot_load.c has those of partitions by the newest rules. What is malformed is refused whole and never asserts: every number
  * is checked against the invariants before anything relies on it. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
+#include "utils/alloc.h"
 
 static bool load_head(struct queue_sm *sm, struct reader *r)
 {
@@ -136,8 +137,7 @@ bool queue_sm_restore_piece(struct queue_sm *sm, slice_t piece)
 {
     if (sm->restore == NULL) {
         syn_assert(sm->index == 0 && list_empty(&sm->topics_all));
-        sm->restore = calloc(1, sizeof *sm->restore);
-        syn_assert(sm->restore != NULL);
+        sm->restore = xcalloc(1, sizeof *sm->restore);
     }
     return record_reader_feed(&sm->restore->in, piece, load_any, sm);
 }

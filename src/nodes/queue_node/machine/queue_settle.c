@@ -7,6 +7,7 @@
  * Deadlines that pass in one entry are done in the order of (time, topic, partition, kind, position, offset), whatever order they were set in:
  * a restored replica does the same. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "utils/alloc.h"
 
 static uint64_t backoff_ms(const struct pend *r)
 {
@@ -282,8 +283,7 @@ static void due_add(struct queue_sm *sm, uint32_t n, struct timer *t)
 {
     if (n == sm->cap_due) {
         sm->cap_due = sm->cap_due ? sm->cap_due * 2 : 64;
-        sm->due = realloc(sm->due, sm->cap_due * sizeof(struct queue_due *));
-        syn_assert(sm->due != NULL);
+        sm->due = xreallocarray(sm->due, sm->cap_due, sizeof(struct queue_due *));
     }
     sm->due[n] = CONTAINER_OF(t, struct queue_due, timer);
 }

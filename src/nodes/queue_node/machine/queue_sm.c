@@ -5,6 +5,7 @@
  * before it (under CLUSTER_VERSION_FIRST before every entry). */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "utils/array.h"
 #include "utils/hash.h"
 
 void queue_out_init(struct queue_out *o)
@@ -33,16 +34,6 @@ void queue_out_fini(struct queue_out *o)
     *o = (struct queue_out){0};
 }
 
-/* Room for one more item of `width` bytes. */
-static void grow(void **items, uint32_t n, uint32_t *cap, size_t width)
-{
-    if (n == *cap) {
-        *cap = *cap ? *cap * 2 : 64;
-        *items = realloc(*items, *cap * width);
-        syn_assert(*items != NULL);
-    }
-}
-
 void queue_emit_event(struct queue_sm *sm, enum queue_event_kind kind, const struct topic *t, const struct position *pos)
 {
     struct queue_out *o = sm->out;
@@ -52,8 +43,7 @@ void queue_emit_event(struct queue_sm *sm, enum queue_event_kind kind, const str
         last->count++;
         return;
     }
-    grow((void **)&o->events, o->n_events, &o->cap_events, sizeof *o->events);
-    struct queue_event *e = &o->events[o->n_events++];
+    struct queue_event *e = array_push(o->events, o->n_events, o->cap_events);
     *e = (struct queue_event){.kind = kind, .topic = t->id, .count = 1, .topic_off = o->names.len, .topic_len = t->name_len, .group_off = o->names.len + t->name_len, .group_len = group.len};
     buf_append_slice(&o->names, topic_name(t));
     buf_append_slice(&o->names, group);
@@ -62,15 +52,13 @@ void queue_emit_event(struct queue_sm *sm, enum queue_event_kind kind, const str
 void queue_emit_appended(struct queue_sm *sm, const struct queue_appended *m)
 {
     struct queue_out *o = sm->out;
-    grow((void **)&o->appended, o->n_appended, &o->cap_appended, sizeof *m);
-    o->appended[o->n_appended++] = *m;
+    *array_push(o->appended, o->n_appended, o->cap_appended) = *m;
 }
 
 void queue_emit_trimmed(struct queue_sm *sm, const struct partition *p, uint64_t start)
 {
     struct queue_out *o = sm->out;
-    grow((void **)&o->trimmed, o->n_trimmed, &o->cap_trimmed, sizeof *o->trimmed);
-    o->trimmed[o->n_trimmed++] = (struct queue_trimmed){p->topic->id, p->number, start};
+    *array_push(o->trimmed, o->n_trimmed, o->cap_trimmed) = (struct queue_trimmed){p->topic->id, p->number, start};
 }
 
 void queue_emit_woken(struct queue_sm *sm, struct partition *p)
@@ -80,14 +68,12 @@ void queue_emit_woken(struct queue_sm *sm, struct partition *p)
         return;
     }
     p->woken_index = sm->index;
-    grow((void **)&o->woken, o->n_woken, &o->cap_woken, sizeof *o->woken);
-    o->woken[o->n_woken++] = (struct queue_woken){p->topic->id, p->number};
+    *array_push(o->woken, o->n_woken, o->cap_woken) = (struct queue_woken){p->topic->id, p->number};
 }
 
 struct queue_sm *queue_sm_new(const struct queue_sm_options *o)
 {
-    struct queue_sm *sm = calloc(1, sizeof *sm);
-    syn_assert(sm != NULL);
+    struct queue_sm *sm = xcalloc(1, sizeof *sm);
     sm->opt = *o;
     sm->opt.bounds = bounds_or_default(o->bounds);
     sm->cluster_version = CLUSTER_VERSION_FIRST;
@@ -142,8 +128,7 @@ void queue_sm_free(struct queue_sm *sm)
 static struct queue_result *add_result(struct queue_sm *sm)
 {
     struct queue_out *o = sm->out;
-    grow((void **)&o->results, o->n_results, &o->cap_results, sizeof *o->results);
-    struct queue_result *r = &o->results[o->n_results++];
+    struct queue_result *r = array_push(o->results, o->n_results, o->cap_results);
     *r = (struct queue_result){.req = sm->head.req, .kind = sm->head.kind, .reply_off = o->replies.len};
     return r;
 }

@@ -4,6 +4,7 @@
  * Not responsible for names or placement: topics.h. `ordered` and `stream` of a topic never change: messages were kept for them. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 enum { DROPPED_MAX = 10000 }; /* remembered; by age like answered requests */
@@ -47,16 +48,14 @@ struct topic *topic_find_root(const struct queue_sm *sm, uint64_t id)
 void topic_set_own_name(struct topic *t, slice_t name)
 {
     free(t->name);
-    t->name = malloc(name.len + 1);
-    syn_assert(t->name != NULL);
+    t->name = xmalloc(name.len + 1);
     t->name_len = (uint16_t)name.len;
     memcpy(t->name, name.ptr, name.len);
 }
 
 struct topic *topic_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version)
 {
-    struct topic *t = calloc(1, sizeof *t);
-    syn_assert(t != NULL);
+    struct topic *t = xcalloc(1, sizeof *t);
     t->id = id;
     list_init(&t->of_streams);
     t->version = version;
@@ -92,8 +91,7 @@ struct partition *topic_part(const struct topic *t, uint32_t number)
 
 struct partition *topic_add_part(struct queue_sm *sm, struct topic *t, uint32_t number)
 {
-    struct partition *p = calloc(1, sizeof *p);
-    syn_assert(p != NULL);
+    struct partition *p = xcalloc(1, sizeof *p);
     p->topic = t;
     p->number = number;
     p->serial = sm->next_serial++;
@@ -107,8 +105,7 @@ struct partition *topic_add_part(struct queue_sm *sm, struct topic *t, uint32_t 
     list_push_back(&sm->partitions, &p->all);
     sm->n_partitions++;
     uint32_t i = part_index(t, number);
-    t->parts = realloc(t->parts, (t->n_parts + 1) * sizeof(struct partition *));
-    syn_assert(t->parts != NULL);
+    t->parts = xreallocarray(t->parts, t->n_parts + 1, sizeof(struct partition *));
     memmove(t->parts + i + 1, t->parts + i, (t->n_parts - i) * sizeof(struct partition *));
     t->parts[i] = p;
     t->n_parts++;

@@ -4,11 +4,11 @@
 #define SYN_NODES_QUEUE_QUEUE_VEC_H
 
 #include "utils/assert.h"
+#include "utils/alloc.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <stdlib.h>
 #include <string.h>
 
 struct vec {
@@ -45,8 +45,7 @@ static inline void *vec_push(struct vec *v, size_t width)
             v->head = v->held;
         } else {
             v->cap = v->cap ? v->cap * 2 : 1;
-            v->ptr = realloc(v->ptr, v->cap * width);
-            syn_assert(v->ptr != NULL);
+            v->ptr = xreallocarray(v->ptr, v->cap, width);
         }
     }
     return vec_at(v, v->len++, width);
@@ -67,8 +66,7 @@ static inline void vec_pop_front(struct vec *v, size_t n, size_t width)
         memmove(v->ptr, v->ptr + v->head * width, v->len * width);
         v->head = 0;
         v->cap /= 2;
-        v->ptr = realloc(v->ptr, v->cap * width);
-        syn_assert(v->ptr != NULL);
+        v->ptr = xreallocarray(v->ptr, v->cap, width);
     }
 }
 

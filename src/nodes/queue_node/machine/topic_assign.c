@@ -1,12 +1,11 @@
 /* Pure rules of placement: which group gets a partition, which member gets a partition (docs/internals/queue.md; Q10). */
 #include "nodes/queue_node/machine/topics.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/hash_ring.h"
 #include "utils/mutant.h"
-
-#include <stdlib.h>
 
 void topic_place(enum name_spread spread, slice_t name, uint32_t partitions, uint32_t groups, uint32_t *out)
 {
@@ -23,8 +22,7 @@ void topic_place(enum name_spread spread, slice_t name, uint32_t partitions, uin
 /* The first `partitions mod members` members, by what they hold already, may keep one more than the others. */
 static uint32_t *quotas(const uint32_t *owner, uint32_t partitions, uint32_t members)
 {
-    uint32_t *has = calloc(members, sizeof *has), *quota = malloc(members * sizeof *quota);
-    syn_assert(has != NULL && quota != NULL);
+    uint32_t *has = xcalloc(members, sizeof *has), *quota = xmalloc(members * sizeof *quota);
     uint32_t least = partitions / members, more = partitions % members;
     for (uint32_t p = 0; p < partitions; p++) {
         if (owner[p] != UINT32_MAX) {

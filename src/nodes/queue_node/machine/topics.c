@@ -4,9 +4,8 @@
  * twice; a partition never changes its group (Q11); a deleted topic is remembered until every group has confirmed that it dropped it. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
+#include "utils/array.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 void topics_out_init(struct topics_out *o)
 {
@@ -60,8 +59,8 @@ struct topic *topic_get(const struct topics *t, uint64_t id)
 
 struct topics *topics_new(const struct topics_options *o)
 {
-    struct topics *t = calloc(1, sizeof *t);
-    syn_assert(t != NULL && o->groups > 0);
+    struct topics *t = xcalloc(1, sizeof *t);
+    syn_assert(o->groups > 0);
     t->opt = *o;
     t->opt.bounds = bounds_or_default(o->bounds);
     t->opt.count = o->count > 0 ? o->count : o->groups;
@@ -122,8 +121,7 @@ void topic_notify_groups(struct topics *t, struct topic *x)
 void topic_set_name(struct topics *t, struct topic *x, slice_t name)
 {
     free(x->name);
-    x->name = malloc(name.len + 1);
-    syn_assert(x->name != NULL);
+    x->name = xmalloc(name.len + 1);
     x->name_len = (uint32_t)name.len;
     memcpy(x->name, name.ptr, name.len);
     map_insert(&t->by_name, &x->by_name, hash_bytes(t->opt.hash_key, name));
@@ -131,15 +129,14 @@ void topic_set_name(struct topics *t, struct topic *x, slice_t name)
 
 struct topic *topics_new_row(struct topics *t, uint64_t id, slice_t name, const struct topic_config *config)
 {
-    struct topic *x = calloc(1, sizeof *x);
-    syn_assert(x != NULL && config->partitions > 0);
+    struct topic *x = xcalloc(1, sizeof *x);
+    syn_assert(config->partitions > 0);
     x->id = id;
     x->version = topic_root(id);
     x->config = *config;
-    x->groups = calloc(config->partitions, sizeof *x->groups);
-    x->unconfirmed = calloc(t->opt.groups, 1);
+    x->groups = xcalloc(config->partitions, sizeof *x->groups);
+    x->unconfirmed = xcalloc(t->opt.groups, 1);
     x->n_groups = t->opt.groups;
-    syn_assert(x->groups != NULL && x->unconfirmed != NULL);
     list_init(&x->consumer_groups);
     timer_init(&x->end);
     topic_place(t->opt.spread, name, config->partitions, t->opt.count, x->groups);
@@ -326,12 +323,7 @@ static void execute(struct topics *t, enum topic_op_kind kind, struct reader *r,
 
 static struct topics_result *add_result(struct topics_out *o, struct request_id req)
 {
-    if (o->n_results == o->cap_results) {
-        o->cap_results = o->cap_results ? o->cap_results * 2 : 16;
-        o->results = realloc(o->results, o->cap_results * sizeof *o->results);
-        syn_assert(o->results != NULL);
-    }
-    struct topics_result *r = &o->results[o->n_results++];
+    struct topics_result *r = array_push(o->results, o->n_results, o->cap_results);
     *r = (struct topics_result){.req = req, .reply_off = o->replies.len};
     return r;
 }

@@ -4,9 +4,8 @@
  * with every change of an assignment and never otherwise, so that an old one can be told; a JOIN of a known member only moves its deadline. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
+#include "utils/array.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 struct name_key { const void *of; slice_t name; };
 
@@ -43,14 +42,12 @@ struct consumer_group *consumer_group_find(const struct topics *t, const struct 
 
 struct consumer_group *consumer_group_new(struct topics *t, struct topic *x, slice_t name)
 {
-    struct consumer_group *g = calloc(1, sizeof *g + name.len);
-    syn_assert(g != NULL);
+    struct consumer_group *g = xcalloc(1, sizeof *g + name.len);
     g->topic = x;
     g->name_len = (uint32_t)name.len;
     memcpy(g->name, name.ptr, name.len);
-    g->since = calloc(x->config.partitions, sizeof *g->since);
-    g->owner = calloc(x->config.partitions, sizeof(void *));
-    syn_assert(g->since != NULL && g->owner != NULL);
+    g->since = xcalloc(x->config.partitions, sizeof *g->since);
+    g->owner = xcalloc(x->config.partitions, sizeof(void *));
     list_init(&g->members);
     list_init(&g->changing);
     g->generation = x->floor;
@@ -70,8 +67,7 @@ struct member_row *member_row_find(const struct topics *t, const struct consumer
 
 struct member_row *member_row_new(struct topics *t, struct consumer_group *g, slice_t name)
 {
-    struct member_row *m = calloc(1, sizeof *m + name.len);
-    syn_assert(m != NULL);
+    struct member_row *m = xcalloc(1, sizeof *m + name.len);
     m->group = g;
     m->name_len = (uint32_t)name.len;
     memcpy(m->name, name.ptr, name.len);
@@ -121,12 +117,7 @@ static void tell_changed(struct topics *t, struct consumer_group *g)
     if (out == NULL) {
         return;
     }
-    if (out->n_changed == out->cap_changed) {
-        out->cap_changed = out->cap_changed ? out->cap_changed * 2 : 8;
-        out->changed = realloc(out->changed, out->cap_changed * sizeof *out->changed);
-        syn_assert(out->changed != NULL);
-    }
-    struct topics_changed *c = &out->changed[out->n_changed++];
+    struct topics_changed *c = array_push(out->changed, out->n_changed, out->cap_changed);
     *c = (struct topics_changed){.topic = g->topic->id, .group_off = out->names.len, .group_len = g->name_len, .generation = g->generation};
     buf_append_slice(&out->names, consumer_group_name(g));
 }
@@ -144,9 +135,8 @@ void members_number(const struct consumer_group *g)
 static void reassign(struct topics *t, struct consumer_group *g)
 {
     uint32_t partitions = g->topic->config.partitions;
-    uint32_t *owner = malloc(partitions * sizeof *owner);
-    struct member_row **members = malloc((g->n_members + 1) * sizeof *members);
-    syn_assert(owner != NULL && members != NULL);
+    uint32_t *owner = xmalloc(partitions * sizeof *owner);
+    struct member_row **members = xmalloc((g->n_members + 1) * sizeof *members);
     members_number(g);
     list_each(it, &g->members) {
         struct member_row *m = CONTAINER_OF(it, struct member_row, of_group);
@@ -227,8 +217,7 @@ void members_expire(struct topics *t, uint32_t max)
     if (wheel_next_ms(&t->wheel) > t->time_ms) {
         return;
     }
-    struct member_row **gone = malloc(t->stats.members * sizeof *gone);
-    syn_assert(gone != NULL);
+    struct member_row **gone = xmalloc(t->stats.members * sizeof *gone);
     size_t n = members_due(t, max, gone);
     qsort(gone, n, sizeof(void *), by_serial);
     for (size_t i = 0; i < n; i++) {
@@ -435,8 +424,7 @@ void topics_members(const struct topics *t, uint64_t topic, slice_t group, void 
     if (g == NULL) {
         return;
     }
-    uint32_t *parts = malloc(x->config.partitions * sizeof *parts), *begin = malloc((g->n_members + 2) * sizeof *begin);
-    syn_assert(parts != NULL && begin != NULL);
+    uint32_t *parts = xmalloc(x->config.partitions * sizeof *parts), *begin = xmalloc((g->n_members + 2) * sizeof *begin);
     sort_parts(g, parts, begin);
     list_each(it, (struct list *)&g->members) {
         const struct member_row *m = CONTAINER_OF(it, struct member_row, of_group);

@@ -1,9 +1,8 @@
 /* Encodes and decodes a topic's snapshot record, and hashes and checks the topic directory. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
-
-#include <stdlib.h>
 
 void topic_put_saved(const struct topic *x, struct buf *out)
 {
@@ -59,9 +58,8 @@ static bool add_row(struct topics *t, const struct topic_row *row, slice_t uncon
 bool topic_get_saved(struct topics *t, slice_t body)
 {
     struct reader r = reader_of(body);
-    uint32_t *groups = malloc(LIMIT_PARTITIONS * sizeof *groups);
+    uint32_t *groups = xmalloc(LIMIT_PARTITIONS * sizeof *groups);
     struct topic_row row;
-    syn_assert(groups != NULL);
     bool ok = topic_get_row(&r, &row, groups);
     bool deleted = reader_u8(&r) != 0;
     slice_t unconfirmed = reader_take(&r, t->opt.groups);
@@ -79,11 +77,10 @@ bool topic_get_saved(struct topics *t, slice_t body)
 
 const char *consumer_group_wrong(const struct consumer_group *g)
 {
-    uint32_t *has = calloc(g->n_members + 1, sizeof *has), partitions = g->topic->config.partitions;
+    uint32_t *has = xcalloc(g->n_members + 1, sizeof *has), partitions = g->topic->config.partitions;
     uint32_t least = g->n_members > 0 ? partitions / g->n_members : 0;
     uint64_t before = 0;
     const char *why = g->n_members > 0 && g->generation == 0 ? "members, but no generation" : NULL;
-    syn_assert(has != NULL);
     members_number(g);
     for (uint32_t p = 0; p < partitions; p++) {
         why = (g->owner[p] == NULL) != (g->n_members == 0) ? "Q10: not total" : g->since[p] > g->generation ? "Q5: since is to come" : why;
