@@ -1,4 +1,5 @@
 dedup_files = files('state_machine/counts.c', 'state_machine/snapshot_writer.c', 'state_machine/dedup.c', 'state_machine/idem.c', 'state_machine/snapshot_records.c')
+dedup_files += files('legacy/snapshots/dedup_v1.c')
 dedup_lib = static_library('dedup', dedup_files, include_directories : src_inc)
 dedup_dep = declare_dependency(link_with : dedup_lib, include_directories : src_inc, dependencies : [utils_dep])
 subdir('scripts')

@@ -11,6 +11,7 @@ queue_files = files('machine/queue_authorize.c', 'machine/queue_check.c', 'machi
         'machine/queue_txn.c', 'machine/queue_topic.c', 'machine/queue_tree.c', 'machine/topic_assign.c', 'machine/topics.c', 'machine/topics_codec.c',
         'machine/topics_snapshot_write.c', 'machine/topics_snapshot_load.c', 'machine/topics_members.c', 'machine/topics_save.c')
 queue_files += files('../legacy/queue_keys.c', '../legacy/topics_keys.c', '../legacy/snapshots/queue_v1.c', '../legacy/snapshots/topics_v1.c')
+queue_files += files('../legacy/snapshots/queue_v1_write.c')
 queue_lib = static_library('queue',
   queue_files,
   include_directories : src_inc)

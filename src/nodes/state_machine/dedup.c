@@ -287,17 +287,6 @@ bool dedup_write(struct dedup *d, unsigned which, size_t max)
     return snap_write(d->snap_writer, &d->tables[which], table_of(d, which), max);
 }
 
-void dedup_save(const struct dedup *d, struct buf *out, uint8_t first_kind)
-{
-    for (unsigned i = 0; i < DEDUP_TABLES; i++) {
-        list_each(it, (struct list *)table_of(d, i)) {
-            size_t body = record_begin(out, (uint8_t)(first_kind + i));
-            d->tables[i].save(CONTAINER_OF(it, struct snap_item, link), out);
-            record_end(out, body);
-        }
-    }
-}
-
 static bool restore_origin(struct dedup *d, struct reader *r, uint64_t now_ms)
 {
     uint64_t id = reader_u64(r), low = reader_u64(r), active = reader_u64(r);

@@ -1,12 +1,19 @@
 /* Reads the records that only cluster version 1 writes into a snapshot of the queue state machine. One record holds a
  * whole partition, a consumer group's whole position, or all fences. Malformed input is refused and never asserts. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
+#include "nodes/legacy/snapshots/v1.h"
 
 static struct stream_id get_id(struct reader *r)
 {
     struct stream_id id = {reader_u64(r), 0};
     id.seq = reader_u64(r);
     return id;
+}
+
+static bool ids_whole(const struct id_index *ix, uint64_t floor, uint64_t end)
+{
+    uint64_t first = 0;
+    return floor == end || (ids_covered(ix, &first) == end && first <= floor);
 }
 
 static bool load_marks(struct partition *p, struct reader *r)

@@ -1,6 +1,7 @@
 /* Writes and reads the topic directory in one piece, as the head of a snapshot holds it at cluster version 1. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
+#include "nodes/legacy/snapshots/v1.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/alloc.h"
 

@@ -2,7 +2,7 @@
  *
  * Waiters come before the resources that queue them. By rules 1 resources came in any order, and LOCK.LIST walks them by serial: they are sorted then. */
 #include "nodes/lock_manager/machine/lock_snapshot_records.h"
-#include "nodes/lock_manager/machine/lock_internal.h"
+#include "nodes/legacy/snapshots/v1.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -121,7 +121,7 @@ static bool load_waiter(struct lock_sm *sm, struct reader *r)
     return true;
 }
 
-static bool load_holder(struct lock_sm *sm, struct resource *res, struct reader *r, bool whole_record)
+bool lock_load_holder(struct lock_sm *sm, struct resource *res, struct reader *r, bool whole_record)
 {
     slice_t owner = reader_bytes(r);
     uint64_t session = reader_u64(r), lock_id = reader_u64(r), token = reader_u64(r), granted = reader_u64(r), due = reader_u64(r);
@@ -198,7 +198,7 @@ static bool resource_complete(struct lock_restore *re)
 }
 
 /* NULL: malformed. */
-static struct resource *load_name(struct lock_sm *sm, struct reader *r)
+struct resource *lock_load_name(struct lock_sm *sm, struct reader *r)
 {
     slice_t name = reader_bytes(r);
     uint64_t token = reader_u64(r);
@@ -211,8 +211,9 @@ static struct resource *load_name(struct lock_sm *sm, struct reader *r)
     return res;
 }
 
-static bool load_serial(struct lock_restore *re, struct resource *res, struct reader *r)
+bool lock_load_serial(struct lock_sm *sm, struct resource *res, struct reader *r)
 {
+    struct lock_restore *re = sm->restore;
     uint64_t serial = reader_u64(r);
     res->all.order = serial;
     re->unsorted = re->unsorted || serial <= re->resource_serial;
@@ -222,7 +223,7 @@ static bool load_serial(struct lock_restore *re, struct resource *res, struct re
 
 static bool load_free(struct lock_sm *sm, struct reader *r)
 {
-    struct resource *res = load_name(sm, r);
+    struct resource *res = lock_load_name(sm, r);
     bool ok = res != NULL && reader_done(r) && res->token != 0;
     if (ok) {
         resource_rest(sm, res);
@@ -237,15 +238,15 @@ static bool load_resource(struct lock_sm *sm, struct reader *r)
         return false;
     }
     lock_pack_some(sm);
-    struct resource *res = load_name(sm, r);
+    struct resource *res = lock_load_name(sm, r);
     if (res == NULL) {
         return false;
     }
     re->resource = res;
-    return load_serial(re, res, r) && reader_done(r) && !re->unsorted;
+    return lock_load_serial(sm, res, r) && reader_done(r) && !re->unsorted;
 }
 
-static bool load_queue(struct lock_sm *sm, struct resource *res, struct reader *r)
+bool lock_load_queue(struct lock_sm *sm, struct resource *res, struct reader *r)
 {
     uint32_t places = reader_u32(r);
     for (uint32_t i = 0; i < places; i++) {
@@ -254,28 +255,6 @@ static bool load_queue(struct lock_sm *sm, struct resource *res, struct reader *
         }
     }
     return reader_done(r);
-}
-
-static bool load_whole(struct lock_sm *sm, struct reader *r)
-{
-    struct lock_restore *re = sm->restore;
-    struct resource *res = load_name(sm, r);
-    if (res == NULL || !load_serial(re, res, r)) {
-        return false;
-    }
-    uint32_t holders = reader_u32(r);
-    for (uint32_t i = 0; i < holders; i++) {
-        if (!load_holder(sm, res, r, false)) {
-            return false;
-        }
-    }
-    if (!load_queue(sm, res, r)) {
-        return false;
-    }
-    if (res->n_holders == 0 && res->n_places == 0) {
-        resource_rest(sm, res);
-    }
-    return true;
 }
 
 static bool load_end(struct lock_sm *sm, struct reader *r)
@@ -302,11 +281,11 @@ static bool load_record(struct lock_sm *sm, uint8_t kind, slice_t body)
     case REC_IDEM: return dedup_restore(&sm->dedup, kind - REC_ORIGIN, body, sm->time_ms);
     case REC_SESSION: return load_session(sm, &r);
     case REC_WAITER: return load_waiter(sm, &r);
-    case REC_RESOURCE_WHOLE: return load_whole(sm, &r);
+    case REC_RESOURCE_WHOLE: return lock_v1_load_resource(sm, &r);
     case REC_FREE: return load_free(sm, &r);
     case REC_RESOURCE: return load_resource(sm, &r);
-    case REC_HOLDER: return res != NULL && load_holder(sm, res, &r, true);
-    case REC_QUEUE: return res != NULL && res->n_places == 0 && load_queue(sm, res, &r);
+    case REC_HOLDER: return res != NULL && lock_load_holder(sm, res, &r, true);
+    case REC_QUEUE: return res != NULL && res->n_places == 0 && lock_load_queue(sm, res, &r);
     case REC_END: return load_end(sm, &r);
     default: return false;
     }

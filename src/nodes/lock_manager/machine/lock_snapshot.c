@@ -4,11 +4,10 @@
  * An object's own record is complete once it was written or copied; the holders of a resource are objects of their own, so that one that thousands
  * share is written in steps, too. By rules 1 they are part of the resource's record, and so is its queue. */
 #include "nodes/lock_manager/machine/lock_snapshot_records.h"
-#include "nodes/lock_manager/machine/lock_internal.h"
+#include "nodes/legacy/snapshots/v1.h"
 #include "nodes/state_machine/snapshot_records.h"
 
 enum { LOOKS_PER_STEP = 4096, LAST_VERSION_NESTED = 1 /* the last that has holders within their resource's record */ };
-enum { AT_SESSIONS = 1, AT_ENDED, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_WAITERS, AT_FREE, AT_RESOURCES, AT_END };
 enum { OF_RESOURCE, OF_HOLDER, OF_QUEUE }; /* records of one resource, in this order */
 
 static void save_session(const struct snap_item *x, struct buf *out)
@@ -54,7 +53,7 @@ static void save_waiter(const struct snap_item *x, struct buf *out)
     buf_append_slice(out, owner_key(w->owner));
 }
 
-static void save_holder(const struct holder *h, struct buf *out)
+void lock_save_holder(const struct holder *h, struct buf *out)
 {
     buf_put_bytes(out, owner_name(h->owner));
     buf_put_u64(out, h->session ? h->session->id : 0);
@@ -71,7 +70,7 @@ static void save_holder(const struct holder *h, struct buf *out)
     buf_append_slice(out, owner_key(h->owner)); /* older rules, whose records go on here, have none */
 }
 
-static void save_queue(const struct resource *r, struct buf *out)
+void lock_save_queue(const struct resource *r, struct buf *out)
 {
     buf_put_u32(out, r->n_places);
     list_each(it, &r->places) {
@@ -84,20 +83,6 @@ static void save_queue(const struct resource *r, struct buf *out)
         buf_put_u32(out, which);
         buf_put_u8(out, w->places[which].ahead);
     }
-}
-
-static void save_whole(const struct snap_item *x, struct buf *out)
-{
-    struct lock_view v;
-    const struct resource *r = resource_peek(x, &v);
-    buf_put_bytes(out, resource_name(r));
-    buf_put_u64(out, r->token);
-    buf_put_u64(out, x->order);
-    buf_put_u32(out, r->n_holders);
-    list_each(it, &r->holders) {
-        save_holder(CONTAINER_OF(it, struct holder, in_resource), out);
-    }
-    save_queue(r, out);
 }
 
 static void save_free(const struct snap_item *x, struct buf *out)
@@ -115,8 +100,7 @@ static void save_resource(const struct snap_item *x, struct buf *out)
 
 static const struct snap_table sessions = {AT_SESSIONS, REC_SESSION, save_session}, ended = {AT_ENDED, REC_SESSION, save_session},
                               waiters = {AT_WAITERS, REC_WAITER, save_waiter}, resources = {AT_RESOURCES, REC_RESOURCE, save_resource},
-                              free_ones = {AT_FREE, REC_FREE, save_free}, resources_whole = {AT_RESOURCES, REC_RESOURCE_WHOLE, save_whole},
-                              free_ones_whole = {AT_FREE, REC_RESOURCE_WHOLE, save_whole};
+                              free_ones = {AT_FREE, REC_FREE, save_free};
 
 static struct snap_position place_of(const struct resource *r, uint64_t what, uint64_t token)
 {
@@ -132,7 +116,7 @@ static void copy_queue(struct lock_sm *sm, const struct resource *r)
     if (r->n_places > 0) {
         struct buf *out = snap_scratch(&sm->snap_writer);
         size_t body = record_begin(out, REC_QUEUE);
-        save_queue(r, out);
+        lock_save_queue(r, out);
         record_end(out, body);
         snap_defer_scratch(&sm->snap_writer, place_of(r, OF_QUEUE, 0));
     }
@@ -141,7 +125,7 @@ static void copy_queue(struct lock_sm *sm, const struct resource *r)
 void snap_resource(struct lock_sm *sm, struct resource *r)
 {
     if (snap_needs_copy(&sm->snap_writer, r->all.generation)) {
-        snap_touch(&sm->snap_writer, sm->snap.whole ? &resources_whole : &resources, &r->all);
+        snap_touch(&sm->snap_writer, sm->snap.whole ? &lock_v1_resources : &resources, &r->all);
         if (!sm->snap.whole) {
             copy_queue(sm, r);
         }
@@ -156,7 +140,7 @@ void snap_holder(struct lock_sm *sm, struct holder *h)
         h->saved = sm->snap_writer.generation;
         struct buf *out = snap_scratch(&sm->snap_writer);
         size_t body = record_begin(out, REC_HOLDER);
-        save_holder(h, out);
+        lock_save_holder(h, out);
         record_end(out, body);
         snap_defer_scratch(&sm->snap_writer, place_of(h->resource, OF_HOLDER, h->token));
     }
@@ -188,7 +172,7 @@ void snap_leave_waiter(struct lock_sm *sm, struct waiter *w)
 
 void snap_leave_free(struct lock_sm *sm, struct resource *r)
 {
-    snap_remove(&sm->snap_writer, sm->snap.whole ? &free_ones_whole : &free_ones, &r->all);
+    snap_remove(&sm->snap_writer, sm->snap.whole ? &lock_v1_free : &free_ones, &r->all);
 }
 
 void snap_leave_resource(struct lock_sm *sm, struct resource *r)
@@ -242,7 +226,7 @@ static bool write_holders(struct lock_sm *sm, size_t max, int *looks)
             }
             h->saved = sm->snap_writer.generation;
             size_t body = record_begin(&sm->snap_writer.out, REC_HOLDER);
-            save_holder(h, &sm->snap_writer.out);
+            lock_save_holder(h, &sm->snap_writer.out);
             record_end(&sm->snap_writer.out, body);
         }
     }
@@ -264,7 +248,7 @@ static bool write_packed(struct snap_writer *c, struct snap_item *x, size_t max)
         save_resource(&r->all, &c->out);
         record_end(&c->out, body);
         body = record_begin(&c->out, REC_HOLDER);
-        save_holder(&v.holder, &c->out);
+        lock_save_holder(&v.holder, &c->out);
         record_end(&c->out, body);
     }
     c->next = c->next->next;
@@ -320,8 +304,8 @@ static bool write_table(struct lock_sm *sm, size_t max)
     case AT_SESSIONS: return snap_write(c, &sessions, &sm->sessions_all, max);
     case AT_ENDED: return snap_write(c, &ended, &sm->sessions_ended, max);
     case AT_WAITERS: return snap_write(c, &waiters, &sm->waiters_all, max);
-    case AT_FREE: return snap_write(c, sm->snap.whole ? &free_ones_whole : &free_ones, &sm->retained, max);
-    case AT_RESOURCES: return sm->snap.whole ? snap_write(c, &resources_whole, &sm->resources_all, max) : write_resources(sm, max);
+    case AT_FREE: return snap_write(c, sm->snap.whole ? &lock_v1_free : &free_ones, &sm->retained, max);
+    case AT_RESOURCES: return sm->snap.whole ? snap_write(c, &lock_v1_resources, &sm->resources_all, max) : write_resources(sm, max);
     default: return dedup_write(&sm->dedup, sm->snap.table - AT_ORIGINS, max);
     }
 }

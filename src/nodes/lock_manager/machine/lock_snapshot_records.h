@@ -3,6 +3,8 @@
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_SNAPSHOT_RECORDS_H
 #define SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_SNAPSHOT_RECORDS_H
 
+#include "nodes/lock_manager/machine/lock_internal.h"
+
 /* The first byte of a record. These values are stored on disk and must not change. */
 enum lock_record_kind {
     REC_HEAD = 1,
@@ -18,5 +20,16 @@ enum lock_record_kind {
     REC_HOLDER,
     REC_QUEUE,
 };
+
+/* The tables of a snapshot, in their order. */
+enum { AT_SESSIONS = 1, AT_ENDED, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_WAITERS, AT_FREE, AT_RESOURCES, AT_END };
+
+/* These write and read the parts of a resource. Reading returns false or NULL if the record is malformed. */
+void lock_save_holder(const struct holder *h, struct buf *out);
+void lock_save_queue(const struct resource *r, struct buf *out);
+struct resource *lock_load_name(struct lock_sm *sm, struct reader *r);
+bool lock_load_serial(struct lock_sm *sm, struct resource *res, struct reader *r);
+bool lock_load_holder(struct lock_sm *sm, struct resource *res, struct reader *r, bool whole_record);
+bool lock_load_queue(struct lock_sm *sm, struct resource *res, struct reader *r);
 
 #endif

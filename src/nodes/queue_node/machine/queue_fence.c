@@ -162,15 +162,6 @@ void queue_fences_fini(struct queue_sm *sm)
     map_fini(&sm->fences.by_name);
 }
 
-/* The one that goes first is first. */
-void queue_fences_save(const struct queue_sm *sm, struct buf *out)
-{
-    buf_put_u32(out, sm->fences.n);
-    list_each(it, (struct list *)&sm->fences.in_use) {
-        save(CONTAINER_OF(it, struct snap_item, link), out);
-    }
-}
-
 bool queue_fence_load(struct queue_sm *sm, struct reader *r)
 {
     struct fence_name name = {.topic = reader_u64(r)};

@@ -230,14 +230,6 @@ void ids_save_block(const struct id_block *b, struct buf *out)
     buf_put_bytes(out, slice_of(b->bytes, b->used));
 }
 
-void ids_save(const struct id_index *ix, struct buf *out)
-{
-    buf_put_u32(out, (uint32_t)ix->blocks.len);
-    for (size_t i = 0; i < ix->blocks.len; i++) {
-        ids_save_block(block_at(ix, i), out);
-    }
-}
-
 /* A block from a snapshot: its runs must lead to its last one, ids ascending. */
 static bool block_sound(const struct id_block *b)
 {
@@ -286,10 +278,4 @@ bool ids_gap(const struct id_index *ix, size_t block, struct gap *out)
     const struct id_block *before = block_at(ix, block - 1);
     *out = (struct gap){before->run_first + before->run_n, block_at(ix, block)->first};
     return out->from < out->to;
-}
-
-bool ids_whole(const struct id_index *ix, uint64_t floor, uint64_t end)
-{
-    uint64_t first = 0;
-    return floor == end || (ids_covered(ix, &first) == end && first <= floor);
 }

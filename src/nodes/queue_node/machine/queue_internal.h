@@ -335,11 +335,9 @@ void ids_trim(struct id_index *ix, uint64_t floor);
 void ids_fini(struct id_index *ix);
 struct id_block *ids_copy_block(const struct id_block *b); /* the caller frees it */
 void ids_copy(struct id_index *to, const struct id_index *from);
-void ids_save(const struct id_index *ix, struct buf *out);
 void ids_save_block(const struct id_block *b, struct buf *out);
 void ids_release(struct id_index *ix);         /* blocks that were trimmed while blocks.keep was set go */
 bool ids_load_block(struct id_index *ix, struct reader *r);
-bool ids_whole(const struct id_index *ix, uint64_t floor, uint64_t end);
 uint64_t ids_covered(const struct id_index *ix, uint64_t *first); /* end of what is covered; 0: nothing */
 bool ids_gap(const struct id_index *ix, size_t block, struct gap *out); /* before that block, which is not the first; false: there is none */
 
@@ -383,7 +381,6 @@ void queue_op_reset_fence(struct queue_sm *sm, struct reader *r);
 void queue_fences_drop(struct queue_sm *sm, uint64_t topic);
 void queue_fences_init(struct queue_sm *sm);
 void queue_fences_fini(struct queue_sm *sm);
-void queue_fences_save(const struct queue_sm *sm, struct buf *out);
 bool queue_fence_load(struct queue_sm *sm, struct reader *r);
 void queue_fences_check(const struct queue_sm *sm);
 

@@ -16,7 +16,7 @@ enum { QAT_TOPICS = 1, QAT_ORIGINS, QAT_RECORDS, QAT_IDEMS, QAT_FENCES, QAT_PART
 enum { QUEUE_COUNTERS = 10 };
 
 /* queue_snapshot_write.c */
-void queue_put_small(const struct partition *p, struct buf *out); /* its SMALL record, if it has one */
+void queue_put_partition(struct partition *p, struct buf *out); /* all of its present state, for the state hash */
 bool queue_write_parts(struct queue_sm *sm, size_t max);        /* true: all of them */
 void queue_view_open(struct queue_sm *sm, struct partition *p); /* it is about to change: remembers how it was */
 void queue_view_leave(struct queue_sm *sm, struct partition *p);/* it is about to go: what was not written of it is copied */
@@ -25,8 +25,6 @@ void queue_views_close(struct queue_sm *sm);                    /* nobody needs 
 /* queue_snapshot_load.c: records that queue_snapshot_write.c writes. */
 bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r);
 bool queue_load_complete(struct queue_sm *sm);                  /* before a record that begins something new */
-/* legacy/snapshots/queue_v1.c: loads a PARTITION, POSITION or FENCES record. Returns false if it is malformed. */
-bool queue_v1_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r);
 /* queue_restore.c: shared with queue_snapshot_load.c. */
 bool load_state(struct queue_sm *sm, struct pend *r, uint8_t state, struct consumer *c, struct reader *in);
 bool load_mark(struct partition *p, struct reader *r);

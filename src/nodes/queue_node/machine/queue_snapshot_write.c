@@ -62,7 +62,7 @@ static void put_id(struct buf *out, struct stream_id id)
     buf_put_u64(out, id.seq);
 }
 
-void queue_put_small(const struct partition *p, struct buf *out)
+static void put_small(const struct partition *p, struct buf *out)
 {
     if (p->is_small) {
         size_t at = record_begin(out, QREC_SMALL);
@@ -146,7 +146,7 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
     p->view = v;
     p->saved = sm->snap_writer.generation;
     put_part(p, &v->heads);
-    queue_put_small(p, &v->heads);
+    put_small(p, &v->heads);
     v->part_record_len = v->heads.len;
     list_each (it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
@@ -197,30 +197,74 @@ static void view_close(struct partition *p)
     p->view = NULL;
 }
 
-static void put_item(const struct queue_sm *sm, struct partition *p, unsigned section, size_t i, struct buf *out)
+static const size_t ITEM_BYTES[SECTIONS] = {sizeof(struct mark), sizeof(uint32_t), sizeof(uint64_t),
+                                            sizeof(struct delayed *), sizeof(struct id_block *)};
+
+/* Encodes one item of a partition's array. */
+static void put_item(unsigned section, const void *item, struct buf *out)
 {
-    const struct part_view *v = p->view;
     if (section == MARKS) {
-        const struct mark *m = i + 1 < v->n[MARKS] ? vec_at_held(&p->marks, i, sizeof *m) : &v->last_mark;
+        const struct mark *m = item;
         buf_put_u64(out, m->first);
         buf_put_u64(out, m->bytes);
         buf_put_u64(out, m->first_ms);
         buf_put_u64(out, m->last_ms);
     } else if (section == KEYS) {
-        buf_put_u32(out, *(uint32_t *)vec_at_held(&p->keys, i, sizeof(uint32_t)));
+        buf_put_u32(out, *(const uint32_t *)item);
     } else if (section == ERASED) {
-        buf_put_u64(out, v->erased != NULL ? v->erased[i] : *(uint64_t *)vec_at_held(&p->erased, i, sizeof(uint64_t)));
+        buf_put_u64(out, *(const uint64_t *)item);
     } else if (section == DELAYED) {
-        const struct delayed *d = *(struct delayed **)vec_at_held(&p->delayed, i, sizeof d);
-        if (!d->gone || d->in_snapshot == sm->snap_writer.generation) {
-            buf_put_u64(out, d->offset);
-            buf_put_u64(out, d->due.timer.at_ms);
-        }
+        const struct delayed *d = *(struct delayed *const *)item;
+        buf_put_u64(out, d->offset);
+        buf_put_u64(out, d->due.timer.at_ms);
     } else {
-        ids_save_block(i + 1 < v->n[IDS]
-                           ? *(struct id_block **)vec_at_held(&p->ids.blocks, i, sizeof(struct id_block *))
-                           : v->last_ids,
-                       out);
+        ids_save_block(*(struct id_block *const *)item, out);
+    }
+}
+
+/* Encodes an item of the array that is being written, as it was when the view was opened. */
+static void put_viewed_item(const struct queue_sm *sm, struct partition *p, size_t i, struct buf *out)
+{
+    const struct part_view *v = p->view;
+    bool last = i + 1 == v->n[v->section];
+    const void *item = v->section == MARKS && last ? (const void *)&v->last_mark
+                       : v->section == IDS && last ? (const void *)&v->last_ids
+                       : v->section == ERASED && v->erased != NULL
+                           ? &v->erased[i]
+                           : vec_at_held(array_of(p, v->section), i, ITEM_BYTES[v->section]);
+    const struct delayed *d = v->section == DELAYED ? *(struct delayed *const *)item : NULL;
+    if (d == NULL || !d->gone || d->in_snapshot == sm->snap_writer.generation) {
+        put_item(v->section, item, out);
+    }
+}
+
+void queue_put_partition(struct partition *p, struct buf *out)
+{
+    put_part(p, out);
+    put_small(p, out);
+    for (unsigned section = 0; section < SECTIONS; section++) {
+        size_t at = record_begin(out, (uint8_t)(QREC_MARKS + section));
+        for (size_t i = 0; i < array_of(p, section)->len; i++) {
+            const void *item = vec_at(array_of(p, section), i, ITEM_BYTES[section]);
+            if (section != DELAYED || !(*(struct delayed *const *)item)->gone) {
+                put_item(section, item, out);
+            }
+        }
+        record_end(out, at);
+    }
+    list_each (it, &p->positions_all) {
+        struct position *pos = CONTAINER_OF(it, struct position, all);
+        put_position(pos, out);
+        list_each (in, &pos->consumers) {
+            struct consumer *c = CONTAINER_OF(in, struct consumer, all);
+            put_consumer(c, out);
+            list_each (held, &c->pends) {
+                buf_put_u64(out, CONTAINER_OF(held, struct pend, in_consumer)->offset);
+            }
+        }
+        list_each (in, &pos->pends) {
+            put_pend(CONTAINER_OF(in, struct pend, all), out);
+        }
     }
 }
 
@@ -240,7 +284,7 @@ static bool put_items(const struct queue_sm *sm, struct partition *p, struct buf
            n = left < limit ? left : limit;
     size_t at = record_begin(out, (uint8_t)(QREC_MARKS + v->section));
     for (size_t i = 0; i < n; i++) {
-        put_item(sm, p, v->section, v->done++, out);
+        put_viewed_item(sm, p, v->done++, out);
     }
     record_end(out, at);
     return true;

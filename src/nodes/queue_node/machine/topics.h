@@ -158,9 +158,6 @@ bool topics_snapshot_step(struct topics *t, size_t max_bytes, struct buf *out); 
 void topics_snapshot_abort(struct topics *t);
 bool topics_restore_piece(struct topics *t, slice_t piece);
 bool topics_restore_end(struct topics *t);            /* false: not complete, or not what topics_check asserts */
-/* Cluster version 1 writes and reads them in one piece (legacy/snapshots/topics_v1.c); topics_restore_end follows. */
-void topics_save(const struct topics *t, struct buf *out);
-bool topics_restore(struct topics *t, slice_t saved); /* into a new one */
 uint64_t topics_digest(const struct topics *t);
 void topics_reset_digest(struct topics *t); /* from now on it covers only later operations */
 uint64_t topics_state_hash(const struct topics *t);
