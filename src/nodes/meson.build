@@ -12,6 +12,7 @@ service_files += files('doors/pipeline_order.c')
 subdir('keyspace')
 service_files += files('legacy/switch.c', 'legacy/exec.c', 'legacy/cmd_keys.c', 'legacy/cmd_set.c', 'legacy/submit_op.c')
 service_files += files('legacy/other_types.c', 'legacy/stream_adoption.c', 'legacy/stream_keys.c', 'legacy/streams_clear.c')
+service_files += files('legacy/stream_queries.c', 'legacy/old_peers.c')
 service_files += files('legacy/script_locks.c', 'legacy/script_queues.c', 'legacy/atomic_entries.c')
 service_files += files('legacy/transaction_codec.c',  'legacy/transactions.c')
 openapi_c = custom_target('openapi', input : '../../share/openapi.json', output : 'openapi_json.c',

@@ -339,7 +339,7 @@ void group_send_result(struct node *n, struct node_group *g, struct request_id r
     group_send_reply(n, g, req, reply_result(result));
 }
 
-static void group_send_refusal(struct node *n, struct node_group *g, struct request_id req, enum forward_status status)
+void group_send_refusal(struct node *n, struct node_group *g, struct request_id req, enum forward_status status)
 {
     struct node_peer *p = is_ours(n, req) ? NULL : asker(n, g, req);
     if (is_ours(n, req)) {
@@ -355,15 +355,6 @@ static void group_send_refusal(struct node *n, struct node_group *g, struct requ
 void group_send_unregistered(struct node *n, struct node_group *g, struct request_id req)
 {
     group_send_refusal(n, g, req, FORWARD_NEED_ATTACH);
-}
-
-/* A refusal must count once for one attempt, so only the leader that proposed the entry sends it. After a change of
- * leader the request is sent again in any case. */
-void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req)
-{
-    if (g->may.keeps_proposals || (g->leads && e->term == g->term)) {
-        group_send_refusal(n, g, req, FORWARD_NOT_READY);
-    }
 }
 
 uint64_t group_digest(const struct node_group *g)

@@ -4,6 +4,7 @@
  * The tables here are derived from the topics, so they are not part of snapshots or digests. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "nodes/legacy/queue_keys.h"
 #include "utils/hash.h"
 
 enum { LOOKS_MAX = 10000 }; /* streams that one question goes past */
@@ -133,4 +134,63 @@ void queue_keys_check(const struct queue_sm *sm)
         keys[database_of(topic_name(t))] += t->is_key;
     }
     syn_assert(named == sm->streams_by_name.count && memcmp(keys, sm->keys, sizeof keys) == 0);
+}
+
+void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o)
+{
+    snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        queue_emit_woken(sm, t->parts[i]);
+    }
+    struct stream_key other = {0};
+    queue_sm_key(sm, o->name, &other);
+    if (other.id != 0 && other.id != t->id) {
+        topic_drop_id(sm, other.id);
+    }
+    queue_fences_drop(sm, t->id);
+    queue_keys_unname(sm, t);
+    queue_names_leave(sm, t);
+    t->id = o->topic;
+    t->version = o->version;
+    topic_set_own_name(t, o->name);
+    queue_keys_name(sm, t);
+    queue_names_add(sm, t);
+}
+
+/* --- Adoption */
+
+uint64_t queue_sm_directory_streams(const struct queue_sm *sm)
+{
+    return sm->n_directory_streams;
+}
+
+void queue_sm_put_directory_streams(const struct queue_sm *sm, uint32_t count, struct buf *out)
+{
+    uint64_t left = count < sm->n_directory_streams ? count : sm->n_directory_streams;
+    for (const struct list *it = sm->streams.next; left > 0; it = it->next) {
+        const struct topic *t = CONTAINER_OF(it, struct topic, of_streams);
+        if (!topic_is_keyed(t)) {
+            buf_put_u64(out, t->id);
+            left--;
+        }
+    }
+}
+
+bool queue_sm_adopt_stream(struct queue_sm *sm, uint64_t id, uint64_t new_id, slice_t name)
+{
+    struct topic *t = topic_find_root(sm, id);
+    if (t == NULL || !t->config.stream || topic_is_keyed(t)) {
+        return false;
+    }
+    if (topic_root(new_id) != topic_root(id) || t->n_parts == 0 || topic_is_flushed(sm, t)) {
+        topic_destroy(sm, t);
+        return true;
+    }
+    queue_keys_unname(sm, t);
+    sm->n_directory_streams--;
+    sm->stream_bytes += stream_counted_bytes(t);
+    stream_set_identity(sm, t, new_id, name, STREAM_UNATTACHED);
+    queue_snap_touch(sm, t->parts[0]);
+    part_dirty(sm, t->parts[0]);
+    return true;
 }

@@ -3,6 +3,7 @@
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/old_peers.h"
 
 static bool has_script(slice_t op)
 {

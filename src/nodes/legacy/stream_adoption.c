@@ -12,6 +12,8 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/keyspace/stream_key.h"
 #include "nodes/legacy/legacy.h"
+#include "nodes/legacy/queue_keys.h"
+#include "nodes/legacy/topics_keys.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 

@@ -7,6 +7,9 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/other_types.h"
+#include "nodes/legacy/queue_keys.h"
+#include "nodes/legacy/stream_queries.h"
+#include "nodes/legacy/topics_keys.h"
 #include "utils/number.h"
 
 enum { /* of key_call.kept */

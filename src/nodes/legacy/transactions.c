@@ -14,6 +14,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/legacy/old_peers.h"
 #include "nodes/node_state.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/cache_node/group_cache.h"

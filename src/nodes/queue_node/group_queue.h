@@ -75,13 +75,10 @@ enum { CLAIM_OP_AT = 2 };
  *   SEEK       u64 offset
  *   PENDING    u32 n rows    CONSUMERS  u32 n rows    RESOLVE  u32 n, u64 offsets (UINT64_MAX: no such id)
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
- *   KEY        u8 enum named, u64 its topic (not 0 also where the stream is no key yet), u64 bytes      KEY_COUNT  u64
- *   KEYS       u64 the next cursor or 0, u32 n, then (name, u64 topic)
- *   EXPIRY     u8 enum expiry, u64 ms left, u64 Unix ms; of the directory of topics
+ *   KEY, KEYS, KEY_COUNT, EXPIRY  see legacy/stream_queries.h
  *   HELD       u8 1 when all of these deliveries are still in flight
  *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
  *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/stream_adoption.c */
-enum named { NAMED_NONE, NAMED_STREAM /* there is such a key */, NAMED_STRING };
 enum queue_query_kind {
     QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK, QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
     QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
@@ -89,7 +86,6 @@ enum queue_query_kind {
     QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
     QQ_MAX
 };
-enum expiry { EXPIRY_NEVER = 0, EXPIRY_SET, EXPIRY_NO_STREAM };
 struct queue_query {
     enum queue_query_kind kind;
     slice_t name;               /* TOPIC, KEY: of the topic. MEMBERS, DEAD, PENDING, CONSUMERS, HELD: of the consumer group; INFO: that group only.
@@ -151,6 +147,8 @@ enum { FILL_BYTES_MAX = 2 * 1024 * 1024 }; /* a reply takes no further message b
 enum { MESSAGE_GONE = 255 };                /* the flags of a message that is deleted, and has no body */
 /* As queue_log_get, but it also finds the messages of small streams. */
 enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
+/* The same for a reply that can wait: a damaged chunk counts as loading. */
+enum queue_log_got queue_read_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m); /* u64 offset, id, u8 flags, body */
 bool reply_get_message(struct reader *r, struct queue_message *m);
 /* The result of a claim or take: its deliveries with their messages, sent when they are read. */

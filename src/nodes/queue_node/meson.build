@@ -23,4 +23,4 @@ service_files += files('claims.c', 'message_replies.c', 'group_log.c', 'group_qu
         'doors/local_members.c', 'doors/queue_multi.c', 'doors/queue_publish.c', 'doors/queue_topics.c', 'doors/queue_view.c')
 service_files += files('doors/queue_settle_by_id.c')
 service_files += files('../legacy/streams/cmd_stream.c', '../legacy/streams/cmd_stream_claim.c', '../legacy/streams/cmd_stream_group.c',
-        '../legacy/streams/cmd_stream_info.c', '../legacy/streams/stream_ids.c')
+        '../legacy/streams/cmd_stream_info.c', '../legacy/streams/stream_ids.c', '../legacy/streams/stream_replies.c')

@@ -9,6 +9,7 @@
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/legacy/stream_queries.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 
@@ -95,7 +96,7 @@ enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint3
 
 /* What cannot be read now, or is not what was written, is not gone: it is tried again when queue_log has tidied, and another replica is asked to
  * lead meanwhile (node_group.damaged). A consumer sees what was published or nothing (Q2, Q3). */
-static enum queue_log_got look_up(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
+enum queue_log_got queue_read_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
 {
     enum queue_log_got got = queue_get_message(g, topic, partition, offset, m);
     if (got == QUEUE_LOG_DAMAGED) {
@@ -128,7 +129,7 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
             continue;
         }
         struct queue_message m;
-        enum queue_log_got got = look_up(g, f->topic, d.receipt.partition, d.receipt.offset, &m);
+        enum queue_log_got got = queue_read_message(g, f->topic, d.receipt.partition, d.receipt.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             f->at = (size_t)(before - f->in.ptr);
             return false;
@@ -199,7 +200,7 @@ static bool step_range(struct node_group *g, struct message_reply *f, const stru
         struct queue_message m;
         enum queue_log_got got = QUEUE_LOG_GONE;
         if (!queue_sm_deleted(queue_machine(g)->sm, f->topic, q->partition, offset)) {
-            got = look_up(g, f->topic, q->partition, offset, &m);
+            got = queue_read_message(g, f->topic, q->partition, offset, &m);
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
@@ -231,7 +232,7 @@ static bool step_fetch(struct node_group *g, struct message_reply *f)
         struct queue_message m;
         enum queue_log_got got = QUEUE_LOG_GONE;
         if (f->out.len < FILL_BYTES_MAX && !queue_sm_deleted(queue_machine(g)->sm, f->topic, f->query.partition, offset)) {
-            got = look_up(g, f->topic, f->query.partition, offset, &m);
+            got = queue_read_message(g, f->topic, f->query.partition, offset, &m);
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
@@ -265,7 +266,7 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
             break;
         }
         struct queue_message m;
-        enum queue_log_got got = look_up(g, f->topic, q->partition, o.d.offset, &m);
+        enum queue_log_got got = queue_read_message(g, f->topic, q->partition, o.d.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             return false;
         }
@@ -278,28 +279,6 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
         reply_put_message(&f->out, o.d.offset, &m);
         f->count++;
         f->next = o.d.offset + 1;
-    }
-    le32_put(f->out.ptr + f->count_at, f->count);
-    return true;
-}
-
-/* For each id its offset, when exactly that message is here. */
-static bool step_resolve(struct node_group *g, struct message_reply *f, const struct partition_info *p)
-{
-    while (f->count < f->query.count) {
-        const uint8_t *at = f->query.ids.ptr + (size_t)f->count * 16;
-        struct stream_id id = {le64_get(at), le64_get(at + 8)};
-        uint64_t offset = queue_sm_find_id(queue_machine(g)->sm, f->topic, f->query.partition, id), found = UINT64_MAX;
-        struct queue_message m;
-        if (offset < p->end && !queue_sm_deleted(queue_machine(g)->sm, f->topic, f->query.partition, offset)) {
-            enum queue_log_got got = look_up(g, f->topic, f->query.partition, offset, &m);
-            if (got == QUEUE_LOG_LOADING) {
-                return false;
-            }
-            found = got == QUEUE_LOG_OK && m.id.ms == id.ms && m.id.seq == id.seq ? offset : UINT64_MAX;
-        }
-        buf_put_u64(&f->out, found);
-        f->count++;
     }
     le32_put(f->out.ptr + f->count_at, f->count);
     return true;
@@ -348,7 +327,7 @@ static bool step_query(struct node_group *g, struct message_reply *f)
     case QQ_RANGE: return step_range(g, f, &p);
     case QQ_DEAD: return step_dead(g, f);
     case QQ_SEEK: return step_seek(g, f, &p);
-    case QQ_RESOLVE: return step_resolve(g, f, &p);
+    case QQ_RESOLVE: return legacy_resolve_ids(g, &f->query, p.end, &f->out, f->count_at);
     case QQ_FETCH: return step_fetch(g, f);
     default: SYN_UNREACHABLE();
     }

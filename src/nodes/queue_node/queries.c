@@ -3,10 +3,11 @@
  * What reads messages (RANGE, DEAD, SEEK, RESOLVE) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
 #include "nodes/legacy/other_types.h"
 #include "nodes/legacy/stream_adoption.h"
+#include "nodes/legacy/stream_queries.h"
+#include "nodes/legacy/topics_keys.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 
-#include "utils/database.h"
 #include "utils/limits.h"
 
 enum { HELD_BYTES = 20 };
@@ -305,44 +306,6 @@ static bool stream_members_query(struct node_group *g, const struct queue_query 
     return true;
 }
 
-static void put_key(void *arg, const struct stream_key *k)
-{
-    struct rows *rows = arg;
-    buf_put_bytes(rows->out, k->name);
-    buf_put_u64(rows->out, k->id);
-    rows->count++;
-}
-
-/* Streams as keys. */
-static void keys_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
-{
-    struct queue_machine *m = queue_machine(g);
-    struct stream_key key = {0};
-    uint64_t left = 0, unix_ms = 0;
-    buf_put_u8(reply, QUEUE_DONE);
-    if (q->kind == QQ_KEY) {
-        bool stream = queue_sm_key(m->sm, q->name, &key);
-        buf_put_u8(reply, stream ? NAMED_STREAM : cache_has_string(g, q->name) ? NAMED_STRING : NAMED_NONE);
-        buf_put_u64(reply, key.id);
-        buf_put_u64(reply, key.bytes);
-    } else if (q->kind == QQ_KEY_COUNT) {
-        buf_put_u64(reply, q->partition < DATABASES ? queue_sm_key_count(m->sm, q->partition) : 0);
-    } else if (q->kind == QQ_EXPIRY) {
-        struct topic_row row;
-        bool known = m->topics != NULL && topics_find_id(m->topics, q->topic, &row);
-        buf_put_u8(reply, !known ? EXPIRY_NO_STREAM : topics_expiry(m->topics, q->topic, now, &left, &unix_ms));
-        buf_put_u64(reply, left);
-        buf_put_u64(reply, unix_ms);
-    } else {
-        size_t at = reply->len;
-        buf_put_u64(reply, 0);
-        struct rows rows = rows_begin(reply);
-        uint64_t next = queue_sm_keys(m->sm, q->first.ms, q->count, q->partition, q->by_id, put_key, &rows);
-        rows_end(&rows);
-        le64_put(reply->ptr + at, next);
-    }
-}
-
 static void see_delivery(void *arg, const struct pending_info *p)
 {
     *(uint64_t *)arg = p->delivery;
@@ -385,7 +348,7 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_KEY:
     case QQ_KEYS:
     case QQ_KEY_COUNT:
-    case QQ_EXPIRY: keys_query(g, q, now, reply); return true;
+    case QQ_EXPIRY: legacy_keys_query(g, q, now, reply); return true;
     case QQ_HELD: held_query(g, q, now, reply); return true;
     case QQ_STREAM: stream_query(g, q->name, reply); return true;
     case QQ_STREAMS: streams_query(g, q, reply); return true;

@@ -11,6 +11,7 @@
 #include "nodes/keyspace/stream_key.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/legacy/snapshots/v1.h"
+#include "nodes/legacy/topics_keys.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/log/queue_log_bft.h"

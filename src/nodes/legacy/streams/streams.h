@@ -12,6 +12,12 @@ bool arg_stream_id(struct call *c, slice_t s, uint64_t no_seq, struct stream_id 
 bool arg_stream_int(struct call *c, slice_t s, const char *error, int64_t *out);
 bool arg_stream_bound(struct call *c, slice_t s, bool start, struct stream_id *id);
 
+/* Reads the one partition's row of a QQ_INFO reply. Returns false if its group does not know the topic. */
+bool info_row(slice_t reply, uint64_t *start, uint64_t *end, uint64_t *deleted, struct stream_id *last);
+
+/* Returns true if the reply is QUEUE_LIMIT, and then fails the call with that error. */
+bool multi_limit(struct multi *m, slice_t reply);
+
 /* A pending entry, as a page of QQ_PENDING has it. */
 enum { PENDING_PAGE = 10000 };
 struct pending_row {

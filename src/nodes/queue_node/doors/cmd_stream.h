@@ -12,8 +12,6 @@ enum stream_kind { STREAM_ONE, STREAM_ADDS, STREAM_SETTLES, STREAM_READS };
 bool stream_in_turn(struct call *c, enum stream_kind kind);
 /* The stream of a command; NULL: put off, answered, or (c->missing) there is none. */
 struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want);
-/* Reads the one partition's row of a QQ_INFO reply. Returns false if its group does not know the topic. */
-bool info_row(slice_t reply, uint64_t *start, uint64_t *end, uint64_t *deleted, struct stream_id *last);
 
 /* cmd_stream_multi_read.c: XREADGROUP of several streams. The words are known to be right but for the names of streams and groups. */
 void multi_read_begin(struct call *c, const struct read_options *o);

@@ -47,29 +47,14 @@ struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want)
     return t;
 }
 
-bool info_row(slice_t reply, uint64_t *start, uint64_t *end, uint64_t *deleted, struct stream_id *last)
+static bool stream_last_id(slice_t reply, struct stream_id *last)
 {
     struct reader r = reader_of(reply);
     reader_u8(&r);
-    if (reader_u32(&r) == 0) {
-        return false;
-    }
-    reader_u32(&r);
-    *start = reader_u64(&r);
-    *end = reader_u64(&r);
-    *deleted = reader_u64(&r);
-    for (int i = 0; i < 6; i++) {
-        reader_u64(&r); /* bytes, delayed, published, expired, first id */
-    }
-    last->ms = reader_u64(&r);
-    last->seq = reader_u64(&r);
-    return r.ok;
-}
-
-static bool stream_last_id(slice_t reply, struct stream_id *last)
-{
-    uint64_t start, end, deleted;
-    return info_row(reply, &start, &end, &deleted, last);
+    uint32_t partitions = reader_u32(&r);
+    reader_take(&r, sizeof(uint32_t) + 9 * sizeof(uint64_t)); /* the fields of a QQ_INFO row before its last ID */
+    *last = stream_id_read(&r);
+    return partitions > 0 && r.ok;
 }
 
 /* The parsers that the handlers share with the command functions use only these fields. */

@@ -122,6 +122,7 @@ void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group);
 struct topic_ref *topic_by_id(struct node *n, uint64_t id);
 void topic_learn(struct node *n, struct topic_ref *t, const struct topic_row *row);
 void topic_make(struct node *n, struct topic_ref *t, bool stream); /* asks for its row, and for the topic if there is none */
+void topic_send_create(struct node *n, struct topic_ref *t, bool stream); /* of one that is TOPIC_ASKED, with the default options */
 void topic_invalidate(struct topic_ref *t, uint64_t id);          /* a group did not know it by this id: who needs the row next asks for it */
 void topic_refresh(struct node *n, struct topic_ref *t);     /* a group did not know it: asks for its row beside what goes on */
 /* Takes group 0's answer about its row. False: there is no such topic. */
@@ -279,7 +280,6 @@ void multi_row_begin(struct multi *m, uint64_t key);
 void multi_row_end(struct multi *m);
 void multi_put_rows(struct multi *m, struct buf *reply);     /* an array of them */
 void multi_fail(struct multi *m, slice_t error); /* the first error is the reply */
-bool multi_limit(struct multi *m, slice_t reply); /* true: QUEUE_LIMIT, which is its error now */
 void multi_no_topic(struct multi *m, bool harmless); /* an answer says so in its own way */
 struct multi *multi_new(struct call *c, struct topic_ref *t, multi_part_fn part, multi_end_fn end);
 /* One more request of it, with its head: the caller appends the operation or query and submits it. */

@@ -111,18 +111,6 @@ void multi_fail(struct multi *m, slice_t error)
 
 _Static_assert((int)QUEUE_NO_TOPIC == (int)TOPIC_UNKNOWN, "group 0 and the others say it in one way");
 
-bool multi_limit(struct multi *m, slice_t reply)
-{
-    if (reply.ptr[0] != QUEUE_LIMIT) {
-        return false;
-    }
-    struct buf b = {0};
-    queue_limit_error(&b, slice_of(reply.ptr + 1, reply.len - 1));
-    multi_fail(m, buf_slice(&b));
-    buf_fini(&b);
-    return true;
-}
-
 static void multi_refused(struct node *n, struct gather *g, uint32_t part, slice_t error)
 {
     (void)n, (void)part;

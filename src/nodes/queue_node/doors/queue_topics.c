@@ -7,6 +7,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/multi.h"
 #include "nodes/legacy/legacy.h"
+#include "nodes/legacy/stream_queries.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -245,9 +246,7 @@ static void take_asked_row(struct node *n, struct topic_ref *t, const struct req
 
 static void done_row(struct node *n, struct request *r, struct reply a);
 
-/* --- the directory knows none: a string may have the name. And a stream that was ended or renamed is there until its group has heard of that, for every command */
-
-static void create(struct node *n, struct topic_ref *t, bool stream)
+void topic_send_create(struct node *n, struct topic_ref *t, bool stream)
 {
     struct request *r = topics_request(n, TOPIC_OP_CREATE, done_row);
     topic_hold(t);
@@ -258,61 +257,9 @@ static void create(struct node *n, struct topic_ref *t, bool stream)
     request_submit(n, r);
 }
 
-static void put_off_all(struct node *n, struct topic_ref *t)
-{
-    while (!list_empty(&t->put_off)) {
-        struct deferred_call *k = CONTAINER_OF(t->put_off.next, struct deferred_call, call.link);
-        list_remove(&k->call.link);
-        deferred_call_retry_later(n, k);
-    }
-}
-
-static void name_known(struct node *n, struct request *r, struct reply a)
-{
-    struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
-    struct reader rd = reader_of(a.bytes);
-    reader_u8(&rd);
-    enum named is = a.kind == REPLY_RESULT ? (enum named)reader_u8(&rd) : NAMED_NONE;
-    bool makes = r->arg2 != 0;
-    if (t->state != TOPIC_ASKED) { /* it was learned meanwhile */
-        parked_calls_run(n, &t->put_off);
-    } else if (cluster_uses_engine(n)) { /* The cluster was upgraded meanwhile. */
-        t->state = TOPIC_NOT_ASKED;
-        put_off_all(n, t);
-    } else if (makes && a.kind == REPLY_RESULT && is != NAMED_STRING) {
-        create(n, t, true);
-    } else if (is == NAMED_STREAM) {
-        t->state = TOPIC_NOT_ASKED;
-        put_off_all(n, t);
-    } else {
-        buf_clear(&t->error);
-        t->state = TOPIC_MISSING;
-        if (a.kind != REPLY_RESULT) {
-            buf_append_slice(&t->error, a.bytes);
-        } else if (is == NAMED_STRING) {
-            buf_append_str(&t->error, "-" IS_STRING "\r\n");
-        } else {
-            topic_code_error(&t->error, TOPIC_UNKNOWN, topic_name(t));
-        }
-        parked_calls_run(n, &t->put_off);
-    }
-    topic_release(queue_doors(n), t);
-}
-
 uint32_t queue_group_of(const struct node *n, slice_t name)
 {
     return node_name_group(n, SERVICE_QUEUE, name);
-}
-
-static void ask_for_name(struct node *n, struct topic_ref *t, bool makes)
-{
-    struct request *r = request_new(n, queue_group_of(n, topic_name(t)), REQUEST_READ, false, name_known);
-    topic_hold(t);
-    r->arg = (uintptr_t)t;
-    r->arg2 = makes;
-    buf_put_u8(&r->payload, SERVICE_QUEUE);
-    queue_query_encode(&r->payload, &(struct queue_query){.kind = QQ_KEY, .name = topic_name(t)});
-    request_submit(n, r);
 }
 
 static void done_row(struct node *n, struct request *r, struct reply a)
@@ -320,7 +267,7 @@ static void done_row(struct node *n, struct request *r, struct reply a)
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     bool looked = r->arg2 == 0, unknown = a.kind == REPLY_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_UNKNOWN;
     if (t->state == TOPIC_ASKED && looked && unknown && n->cluster_version >= FEATURE_STREAM_KEYS && !t->no_stream) {
-        ask_for_name(n, t, false);
+        legacy_ask_for_name(n, t, false);
         topic_release(queue_doors(n), t);
         return;
     }
@@ -361,7 +308,7 @@ static void done_stream(struct node *n, struct request *r, struct reply a)
     t->no_stream = true;
     t->is_string = a.bytes.len > 1 && a.bytes.ptr[1] != 0;
     if (want == WANT_OR_CREATE || (want == WANT_OR_CREATE_STREAM && !t->is_string)) {
-        create(n, t, want == WANT_OR_CREATE_STREAM);
+        topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
     } else {
         request_submit(n, row_request(n, t, QQ_TOPIC, done_row));
     }
@@ -446,9 +393,9 @@ static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool 
         return;
     }
     if (want == WANT_OR_CREATE_STREAM && !together && n->cluster_version >= FEATURE_STREAM_KEYS) {
-        ask_for_name(n, t, true);
+        legacy_ask_for_name(n, t, true);
     } else {
-        create(n, t, want == WANT_OR_CREATE_STREAM);
+        topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
     }
 }
 

@@ -362,6 +362,7 @@ void topic_destroy(struct queue_sm *sm, struct topic *t); /* frees it, and repor
 struct partition *topic_part(const struct topic *t, uint32_t number);
 struct partition *topic_add_part(struct queue_sm *sm, struct topic *t, uint32_t number);
 void topic_free(struct queue_sm *sm, struct topic *t);
+void topic_drop_id(struct queue_sm *sm, uint64_t id); /* destroys it, and remembers that for a late OPEN */
 void queue_op_open(struct queue_sm *sm, struct reader *r);
 void queue_op_drop(struct queue_sm *sm, struct reader *r);
 /* Of a decoded operation: NULL after answering NO_TOPIC. The partition may be changed (it is saved first when a snapshot is being taken). */
@@ -473,6 +474,8 @@ static inline uint64_t position_lag(const struct position *pos)      /* messages
 void stream_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version); /* an empty one that belongs to a key */
 void stream_add(struct queue_sm *sm, struct topic *t);         /* any stream, once its configuration is known */
 void stream_remove(struct queue_sm *sm, struct topic *t);      /* before its partition is freed */
+void stream_set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slice_t name, uint64_t version);
+uint64_t stream_counted_bytes(const struct topic *t);          /* against the memory limit */
 bool stream_is_used(const struct topic *t);
 uint64_t stream_cursor(const struct topic *t);
 const struct list *streams_after(const struct queue_sm *sm, uint64_t cursor); /* in sm.streams */
@@ -488,14 +491,6 @@ void small_trim(struct queue_sm *sm, struct partition *p);     /* after the floo
 bool small_load(struct partition *p, slice_t records);         /* false: malformed */
 bool small_is_complete(const struct partition *p);             /* it is not small, or has a record for exactly its messages */
 void small_free_spilled(struct queue_sm *sm);
-
-/* legacy/queue_keys.c */
-void queue_keys_name(struct queue_sm *sm, struct topic *t);    /* it has this name from now on */
-void queue_keys_unname(struct queue_sm *sm, struct topic *t);  /* before it gets another one */
-void queue_keys_notify(struct queue_sm *sm, struct topic *t);    /* the same, at once: who has read that there is no such key hears of it */
-bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t); /* it is no key, and may not become one: a string has its name */
-void queue_keys_count(struct queue_sm *sm, struct topic *t);   /* it may have become a key, or is none any more */
-void queue_keys_check(const struct queue_sm *sm);
 
 /* queue_stream.c */
 uint64_t part_offset_after(const struct partition *p, struct stream_id id); /* the first offset with a greater ID, or p->end */

@@ -1,6 +1,7 @@
 /* Creates, renames, copies and deletes the streams that belong to keys (queue_key_streams.h). */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "nodes/legacy/queue_keys.h"
 #include "nodes/queue_node/machine/topics.h"
 #include "utils/hash.h"
 
@@ -45,7 +46,7 @@ void queue_sm_execute(struct queue_sm *sm, enum queue_op_kind kind, uint64_t wal
 
 /* --- Accounting */
 
-static uint64_t counted_bytes(const struct topic *t)
+uint64_t stream_counted_bytes(const struct topic *t)
 {
     return STREAM_OVERHEAD_BYTES + t->name_len + (t->n_parts > 0 ? t->parts[0]->small.len : 0);
 }
@@ -70,7 +71,7 @@ void stream_add(struct queue_sm *sm, struct topic *t)
 
 void stream_remove(struct queue_sm *sm, struct topic *t)
 {
-    sm->stream_bytes -= topic_is_keyed(t) && !topic_is_flushed(sm, t) ? counted_bytes(t) : 0;
+    sm->stream_bytes -= topic_is_keyed(t) && !topic_is_flushed(sm, t) ? stream_counted_bytes(t) : 0;
     sm->n_streams--;
     sm->n_directory_streams -= !topic_is_keyed(t);
     if (sm->keys_at == t) {
@@ -86,7 +87,7 @@ void queue_key_streams_check(const struct queue_sm *sm)
     uint64_t bytes = 0, all = 0, keyed = 0;
     list_each (it, (struct list *)&sm->streams) {
         const struct topic *t = CONTAINER_OF(it, struct topic, of_streams);
-        bytes += topic_is_keyed(t) && !topic_is_flushed(sm, t) ? counted_bytes(t) : 0;
+        bytes += topic_is_keyed(t) && !topic_is_flushed(sm, t) ? stream_counted_bytes(t) : 0;
         keyed += topic_is_keyed(t);
         all++;
     }
@@ -113,7 +114,7 @@ void stream_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version
     p->start = p->floor = p->end = sm->index >= LATER_TOPICS ? sm->index : 0;
     p->is_small = true;
     stream_add(sm, t);
-    sm->stream_bytes += counted_bytes(t);
+    sm->stream_bytes += stream_counted_bytes(t);
     sm->digest = hash_u64(sm->digest ^ id);
     queue_emit_woken(sm, p); /* A blocking XREAD may be waiting for the name. */
 }
@@ -205,7 +206,7 @@ void queue_sm_copy_stream(struct queue_sm *sm, uint64_t from_id, uint64_t to_id)
 /* --- Changing */
 
 /* Sets the fields by which a stream is found. Its root stays the same. */
-static void set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slice_t name, uint64_t version)
+void stream_set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slice_t name, uint64_t version)
 {
     snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
     queue_names_leave(sm, t);
@@ -224,13 +225,13 @@ void queue_sm_rename_stream(struct queue_sm *sm, uint64_t root, slice_t name)
 {
     struct topic *t = topic_find_root(sm, root);
     if (t != NULL) {
-        set_identity(sm, t, topic_renamed(t->id), name, STREAM_ATTACHED);
+        stream_set_identity(sm, t, topic_renamed(t->id), name, STREAM_ATTACHED);
     }
 }
 
 void queue_sm_attach_stream(struct queue_sm *sm, uint64_t id)
 {
-    set_identity(sm, topic_find(sm, id), id, SLICE_NONE, STREAM_ATTACHED);
+    stream_set_identity(sm, topic_find(sm, id), id, SLICE_NONE, STREAM_ATTACHED);
 }
 
 void queue_sm_drop_stream(struct queue_sm *sm, uint64_t root)
@@ -345,42 +346,4 @@ uint64_t queue_sm_list_streams(struct queue_sm *sm, uint64_t cursor, uint32_t co
         }
     }
     return it == &sm->streams ? 0 : cursor;
-}
-
-/* --- Adoption */
-
-uint64_t queue_sm_directory_streams(const struct queue_sm *sm)
-{
-    return sm->n_directory_streams;
-}
-
-void queue_sm_put_directory_streams(const struct queue_sm *sm, uint32_t count, struct buf *out)
-{
-    uint64_t left = count < sm->n_directory_streams ? count : sm->n_directory_streams;
-    for (const struct list *it = sm->streams.next; left > 0; it = it->next) {
-        const struct topic *t = CONTAINER_OF(it, struct topic, of_streams);
-        if (!topic_is_keyed(t)) {
-            buf_put_u64(out, t->id);
-            left--;
-        }
-    }
-}
-
-bool queue_sm_adopt_stream(struct queue_sm *sm, uint64_t id, uint64_t new_id, slice_t name)
-{
-    struct topic *t = topic_find_root(sm, id);
-    if (t == NULL || !t->config.stream || topic_is_keyed(t)) {
-        return false;
-    }
-    if (topic_root(new_id) != topic_root(id) || t->n_parts == 0 || topic_is_flushed(sm, t)) {
-        topic_destroy(sm, t);
-        return true;
-    }
-    queue_keys_unname(sm, t);
-    sm->n_directory_streams--;
-    sm->stream_bytes += counted_bytes(t);
-    set_identity(sm, t, new_id, name, STREAM_UNATTACHED);
-    queue_snap_touch(sm, t->parts[0]);
-    part_dirty(sm, t->parts[0]);
-    return true;
 }

@@ -76,15 +76,4 @@ bool queue_sm_small_message(const struct queue_sm *sm, uint64_t id, uint64_t off
 uint64_t queue_sm_list_streams(struct queue_sm *sm, uint64_t cursor, uint32_t count, void (*fn)(void *arg, uint64_t id),
                                void *arg);
 
-/* --- Streams that the topic directory still owns (legacy/stream_adoption.c) */
-
-uint64_t queue_sm_directory_streams(const struct queue_sm *sm);
-
-/* Appends the IDs of up to `count` of them, as u64. */
-void queue_sm_put_directory_streams(const struct queue_sm *sm, uint32_t count, struct buf *out);
-
-/* Turns one of them into an unattached stream, with the ID and name of its row, or drops it if `new_id` is 0. Returns
- * false if the directory owns no stream with the ID `id`. */
-bool queue_sm_adopt_stream(struct queue_sm *sm, uint64_t id, uint64_t new_id, slice_t name);
-
 #endif

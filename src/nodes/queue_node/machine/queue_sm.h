@@ -28,6 +28,18 @@ struct topic_config {
 
 struct stream_id { uint64_t ms, seq; };
 
+static inline void stream_id_write(struct buf *out, struct stream_id id)
+{
+    buf_put_u64(out, id.ms);
+    buf_put_u64(out, id.seq);
+}
+
+static inline struct stream_id stream_id_read(struct reader *r)
+{
+    uint64_t ms = reader_u64(r);
+    return (struct stream_id){ms, reader_u64(r)};
+}
+
 /* A topic's id is good as long as it has its name. RENAME counts in the upper bits, so that nobody who knows it by its former name finds it; what is below them is its
  * root, under which its messages are stored. */
 enum { TOPIC_ROOT_BITS = 48 };
@@ -368,14 +380,6 @@ struct queue_sm_stats {
     uint64_t key_streams; /* those of `topics` that the directory does not know */
 };
 void queue_sm_stats(struct queue_sm *sm, struct queue_sm_stats *out); /* O(partitions that have changed since it was last asked) */
-
-/* Streams as keys. One is a key once it has had an entry, an id or a consumer group. */
-struct stream_key { uint64_t id, bytes; slice_t name; };
-bool queue_sm_key(const struct queue_sm *sm, slice_t name, struct stream_key *out); /* false: none; *out is set nevertheless if there is such a stream */
-/* Calls fn for up to count of a database (DATABASES: of all) behind the cursor, 0 at first; the next cursor, 0: that was all. One that is there from the first call
- * to the last comes at least once. empty: also those that are no keys. */
-uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uint32_t database, bool empty, void (*fn)(void *arg, const struct stream_key *k), void *arg);
-uint64_t queue_sm_key_count(struct queue_sm *sm, uint32_t database); /* O(partitions that have changed since it was last asked) */
 
 void queue_sm_measure(struct queue_sm *sm);               /* the same, for what follows */
 /* The largest topics, by messages that are there, then by what is in flight or dead. published: what queue_sm_count_published said is ours. */

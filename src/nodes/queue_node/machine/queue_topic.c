@@ -4,6 +4,7 @@
  * Not responsible for names or placement: topics.h. `ordered` and `stream` of a topic never change: messages were kept for them. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "nodes/legacy/queue_keys.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -191,7 +192,7 @@ void topic_destroy(struct queue_sm *sm, struct topic *t)
     topic_free(sm, t);
 }
 
-static void drop(struct queue_sm *sm, uint64_t id)
+void topic_drop_id(struct queue_sm *sm, uint64_t id)
 {
     struct topic *t = topic_find_root(sm, id);
     if (t != NULL && t->id > id) {
@@ -204,28 +205,6 @@ static void drop(struct queue_sm *sm, uint64_t id)
     if (t != NULL) {
         topic_destroy(sm, t);
     }
-}
-
-/* Who waits there asks for its former name again. A stream that has the new name still was ended for this one. */
-static void topic_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o)
-{
-    snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
-    for (uint32_t i = 0; i < t->n_parts; i++) {
-        queue_emit_woken(sm, t->parts[i]);
-    }
-    struct stream_key other = {0};
-    queue_sm_key(sm, o->name, &other);
-    if (other.id != 0 && other.id != t->id) {
-        drop(sm, other.id);
-    }
-    queue_fences_drop(sm, t->id);
-    queue_keys_unname(sm, t);
-    queue_names_leave(sm, t);
-    t->id = o->topic;
-    t->version = o->version;
-    topic_set_own_name(t, o->name);
-    queue_keys_name(sm, t);
-    queue_names_add(sm, t);
 }
 
 void queue_op_open(struct queue_sm *sm, struct reader *r)
@@ -248,7 +227,7 @@ void queue_op_open(struct queue_sm *sm, struct reader *r)
         topic_configure(sm, topic_new(sm, o.topic, o.name, o.version), &o, true);
     } else if (t != NULL && o.version > t->version) {
         if (t->id != o.topic) {
-            topic_rename(sm, t, &o);
+            queue_keys_rename(sm, t, &o);
         }
         topic_configure(sm, t, &o, false);
     }
@@ -263,7 +242,7 @@ void queue_op_drop(struct queue_sm *sm, struct reader *r)
         return;
     }
     while (reader_left(r) > 0) {
-        drop(sm, reader_u64(r));
+        topic_drop_id(sm, reader_u64(r));
     }
     queue_reply(sm, QUEUE_DONE);
 }

@@ -31,10 +31,6 @@ struct topic_confirm { uint64_t topic, version; uint32_t group; };
 struct topic_join { uint64_t topic; slice_t group, consumer; uint64_t ttl_ms; uint64_t node; /* node_id_t of the door it came in by */ };
 struct topic_member { uint64_t topic; slice_t group, consumer; };
 
-/* EXPIRE and its relatives, with Redis' conditions on the time that the stream has already. */
-enum { EXPIRE_NX = 1, EXPIRE_XX = 2, EXPIRE_GT = 4, EXPIRE_LT = 8, EXPIRE_NEVER = 16 /* PERSIST */ };
-struct topic_expire { uint64_t topic; uint8_t flags; uint64_t left_ms /* 0: it goes at once */, unix_ms /* the same time, as it is told */; };
-
 void topic_put_head(struct buf *out, const struct topic_head *h);
 bool topic_get_head(struct reader *r, struct topic_head *h);
 void topic_put_config(struct buf *out, const struct topic_config *c);
@@ -47,11 +43,6 @@ void topic_put_join_item(struct buf *out, const struct topic_join *j);
 bool topic_get_join(struct reader *r, struct topic_join *j);
 void topic_put_member(struct buf *out, const struct topic_member *m);  /* LEAVE, FORGET */
 
-void topic_put_end(struct buf *out, const uint64_t *topics, uint32_t n);
-void topic_put_expire(struct buf *out, const struct topic_expire *e);
-/* only_new: not where a stream has that name already, unless it is `instead`. */
-void topic_put_rename(struct buf *out, uint64_t topic, slice_t name, bool only_new, uint64_t instead);
-
 /* Replies, binary: u8 topic_code, then
  *   CREATE, ALTER      a topic row as topic_put_row writes it, u8 1 when it was made or changed by this operation
  *   DELETE, CONFIRM    nothing
@@ -59,10 +50,7 @@ void topic_put_rename(struct buf *out, uint64_t topic, slice_t name, bool only_n
  *                      One generation for all that joined; malformed: LIMIT alone, and nobody has joined
  *   LEAVE              as one member of JOIN: what it had
  *   FORGET             nothing
- *   END                u32 n, then the ids of those that went. Another that was asked for has ended before, or has been renamed
- *   EXPIRE             u8 enum expired
- *   RENAME             u64 the stream that went for it, 0: none; then a topic row */
-enum expired { EXPIRE_REFUSED = 0, EXPIRE_SET, EXPIRE_GONE, EXPIRE_NONE /* there is no stream of that id */ };
+ *   END, EXPIRE, RENAME  see legacy/topics_keys.h */
 enum topic_code { TOPIC_DONE = 0, TOPIC_UNKNOWN, TOPIC_EXISTS /* with another config */, TOPIC_BAD_CHANGE /* of what may not change */,
                   TOPIC_LIMIT, TOPIC_NO_GROUP, TOPIC_HAS_MEMBERS, TOPIC_NO_MEMBER };
 
@@ -114,14 +102,6 @@ struct topics *topics_new(const struct topics_options *o);
 void topics_free(struct topics *t);
 /* From now on operations are applied by these rules (nodes/base_node/membership/cluster_version.h); a new table has CLUSTER_VERSION_FIRST. */
 void topics_set_version(struct topics *t, uint32_t cluster_version);
-/* Freezes the rows of streams, which belong to keys from now on: they no longer end, expire or get renamed here. */
-void topics_freeze_streams(struct topics *t, bool frozen);
-bool topics_streams_are_frozen(const struct topics *t);
-bool topics_has_streams(const struct topics *t);
-/* Returns false if no stream has a row. Otherwise *group is the group of the oldest one. */
-bool topics_first_stream(const struct topics *t, uint32_t *group);
-/* Between entries: removes up to `max` rows of streams that `group` has adopted, without telling that group. */
-void topics_forget_streams(struct topics *t, uint32_t group, uint32_t max);
 void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct topics_out *out);
 uint64_t topics_next_due_ms(const struct topics *t);
 /* As topics_next_due_ms, for the members of consumer groups alone. */
@@ -132,8 +112,6 @@ void topics_set_downtime(struct topics *t, uint64_t downtime_ms);
 /* Look-ups; rows and slices are borrowed until the next apply. */
 bool topics_find(const struct topics *t, slice_t name, struct topic_row *out);
 bool topics_find_id(const struct topics *t, uint64_t id, struct topic_row *out); /* not those being deleted */
-/* How long a topic has left by log time, and its end in Unix time as EXPIRE named it. False: it has no end, or is not there. */
-bool topics_expiry(const struct topics *t, uint64_t topic, uint64_t now_ms, uint64_t *left_ms, uint64_t *unix_ms);
 /* In the order of creation, those with an id > after; fn returns false to stop. */
 void topics_list(const struct topics *t, uint64_t after, bool (*fn)(void *arg, const struct topic_row *row), void *arg);
 struct topic_group_info { slice_t name; uint64_t generation; uint32_t members; uint64_t rebalances; };

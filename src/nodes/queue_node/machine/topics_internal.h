@@ -105,12 +105,6 @@ void topic_notify_groups(struct topics *t, struct topic *x);    /* its groups ar
 void topic_refuse(struct buf *reply, size_t at, enum topic_code code); /* at: where the code of the reply stands */
 void topic_end(struct topics *t, struct topic *x);            /* the same, and its groups are to hear of it */
 void topic_drop(struct topics *t, struct topic *x);           /* nothing remembers it any more */
-/* legacy/topics_keys.c: streams as keys */
-void topic_op_end(struct topics *t, struct reader *r, struct buf *reply);
-void topic_op_expire(struct topics *t, struct reader *r, struct buf *reply);
-void topic_op_rename(struct topics *t, struct reader *r, struct buf *reply, size_t at);
-void streams_expire(struct topics *t, uint32_t max);          /* the first max of those whose time is over */
-void stream_ends_at(struct topics *t, struct topic *x, uint64_t end_ms, uint64_t unix_ms); /* 0: never */
 /* topics_members.c */
 struct consumer_group *consumer_group_find(const struct topics *t, const struct topic *x, slice_t name);
 struct consumer_group *consumer_group_new(struct topics *t, struct topic *x, slice_t name);
