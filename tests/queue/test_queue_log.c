@@ -20,13 +20,6 @@ static void test_young(void **state)
     assert_int_equal(get(1, 5), QUEUE_LOG_OK);
     assert_int_equal(get(2, 5), QUEUE_LOG_GONE);
     assert_int_equal(queue_log_young_bytes(disk.q), 2 * HEAD + 6 * RECORD);
-    struct queue_message m;
-    assert_int_equal(queue_log_next(disk.q, TOPIC, 0, 0, 100, &m), QUEUE_LOG_OK);
-    assert_message(&m, 0, 5);
-    assert_int_equal(queue_log_next(disk.q, TOPIC, 0, 13, 31, &m), QUEUE_LOG_OK);
-    assert_message(&m, 0, 30);
-    assert_int_equal(queue_log_next(disk.q, TOPIC, 0, 13, 30, &m), QUEUE_LOG_GONE);
-    assert_int_equal(queue_log_next(disk.q, TOPIC, 0, 31, 100, &m), QUEUE_LOG_GONE);
     assert_int_equal(disk.all_writes + disk.all_reads, 0);
 }
 
@@ -273,9 +266,7 @@ static void test_read_failure(void **state)
     fake_read(&disk, false, false);
     assert_int_equal(get(0, 3), QUEUE_LOG_DAMAGED);
     assert_int_equal(disk.n_reads, 0);
-    struct queue_message m;
-    assert_int_equal(queue_log_next(disk.q, TOPIC, 0, 3, 30, &m), QUEUE_LOG_DAMAGED);
-    assert_int_equal(m.offset, 9);
+    assert_int_equal(get(0, 9), QUEUE_LOG_DAMAGED);
     assert_readable(0, 10, 30);
     queue_log_tidy(disk.q);
     assert_readable(0, 0, 10);
@@ -358,30 +349,6 @@ static void test_wrong_chunks(void **state)
     assert_readable(0, 0, 5);
 }
 
-static void test_seek(void **state)
-{
-    (void)state;
-    uint64_t offset;
-    assert_int_equal(queue_log_seek(disk.q, TOPIC, 0, (struct stream_id){0, 0}, 0, &offset), QUEUE_LOG_OK);
-    assert_int_equal(offset, 0);
-    write_backlog(0, 0, 40);
-    append_range(0, 40, 45);
-    for (uint64_t o = 0; o < 45; o++) {
-        struct stream_id id = {1000 + o / 4, o % 4};
-        if (queue_log_seek(disk.q, TOPIC, 0, id, 45, &offset) == QUEUE_LOG_LOADING) {
-            fake_read_all(&disk);
-            assert_int_equal(queue_log_seek(disk.q, TOPIC, 0, id, 45, &offset), QUEUE_LOG_OK);
-        }
-        assert_int_equal(offset, o);
-    }
-    assert_int_equal(queue_log_seek(disk.q, TOPIC, 0, (struct stream_id){1000, 9}, 45, &offset), QUEUE_LOG_OK);
-    assert_int_equal(offset, 4);
-    assert_int_equal(queue_log_seek(disk.q, TOPIC, 0, (struct stream_id){2000, 0}, 45, &offset), QUEUE_LOG_OK);
-    assert_int_equal(offset, 45);
-    assert_int_equal(queue_log_seek(disk.q, TOPIC, 0, (struct stream_id){1010, 3}, 43, &offset), QUEUE_LOG_OK);
-    assert_int_equal(offset, 43);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -402,7 +369,6 @@ int main(void)
         TEST(test_flipped_bits),
         TEST(test_forged_chunks),
         TEST(test_wrong_chunks),
-        TEST(test_seek),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -150,45 +150,6 @@ static void step_get(uint32_t partition)
     }
 }
 
-static void step_next(uint32_t partition)
-{
-    struct model_part *p = &M->parts[partition];
-    uint64_t offset = prng_below(&M->g, p->end + 1), end = offset + prng_below(&M->g, 200);
-    end = end < p->end ? end : p->end;
-    struct queue_message m;
-    enum queue_log_got got = queue_log_next(M->disk.q, TOPIC, partition, offset, end, &m);
-    for (int tries = 0; !answer(got); tries++) {
-        syn_assert(tries < 1000);
-        got = queue_log_next(M->disk.q, TOPIC, partition, offset, end, &m);
-    }
-    uint64_t upto = got == QUEUE_LOG_OK ? m.offset : end;
-    for (uint64_t o = offset; o < upto; o++) {
-        assert_false(p->m[o].needed);
-    }
-    if (got == QUEUE_LOG_OK) {
-        assert_true(m.offset >= offset && m.offset < end);
-        assert_is(partition, &m);
-    }
-}
-
-static void step_seek(uint32_t partition)
-{
-    struct model_part *p = &M->parts[partition];
-    struct stream_id id = {10 + prng_below(&M->g, p->end / 3 + 2), prng_below(&M->g, 4)};
-    uint64_t found;
-    enum queue_log_got got = queue_log_seek(M->disk.q, TOPIC, partition, id, p->end, &found);
-    for (int tries = 0; !answer(got); tries++) {
-        syn_assert(tries < 1000);
-        got = queue_log_seek(M->disk.q, TOPIC, partition, id, p->end, &found);
-    }
-    assert_int_equal(got, QUEUE_LOG_OK);
-    for (uint64_t o = 0; o < p->end; o++) {
-        bool below = p->m[o].id.ms < id.ms || (p->m[o].id.ms == id.ms && p->m[o].id.seq < id.seq);
-        assert_true(!p->m[o].needed || o >= found || below);
-        assert_true(o != found || (p->m[o].there && !below));
-    }
-}
-
 /* The disk removes what nobody names any more. */
 static void step_collect(void)
 {
@@ -283,12 +244,8 @@ static void step(void)
         step_append(partition);
     } else if (what < 450) {
         step_consume(partition);
-    } else if (what < 650) {
-        step_get(partition);
-    } else if (what < 700) {
-        step_next(partition);
     } else if (what < 740) {
-        step_seek(partition);
+        step_get(partition);
     } else if (what < 900) {
         step_disk();
     } else if (what < 960) {

@@ -257,7 +257,9 @@ static void a_newer_generation_takes_over_and_claims_of_the_older_are_refused(vo
     assert_int_equal(world_ack(&w, "g", new.receipt), SETTLE_OK);
     world_claim(&w, "g", "a", 0, 5, 1);
     assert_int_equal(w.code, QUEUE_OLD_GENERATION); /* Q5 */
-    assert_int_equal(queue_sm_generation(w.sm, WORLD_TOPIC, 0, SLICE_LIT("g")), 5);
+    struct group_info group;
+    assert_true(queue_sm_group(w.sm, WORLD_TOPIC, 0, SLICE_LIT("g"), &group));
+    assert_int_equal(group.generation, 5);
     world_tick(&w, 40000);
     world_tick(&w, 1000);
     assert_int_equal(claim1("b", 5).deliveries, 2);

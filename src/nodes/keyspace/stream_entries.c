@@ -69,8 +69,7 @@ static void put_list_placeholder(struct command_context *c, const struct stream 
     struct buf offsets = {0}, ids = {0};
     for (uint32_t i = 0; i < list->n; i++) {
         buf_put_u64(&offsets, list->items[i].offset);
-        buf_put_u64(&ids, list->items[i].id.ms);
-        buf_put_u64(&ids, list->items[i].id.seq);
+        stream_id_write(&ids, list->items[i].id);
     }
     struct queue_query q = {
         .kind = QQ_FETCH, .topic = s->topic, .count = list->n, .ids = buf_slice(&offsets), .name = buf_slice(&ids)};

@@ -79,9 +79,7 @@ static void take_listed(struct stream_fetch *f, struct reader *page, uint32_t ro
     struct reader ids = reader_of(q->name), offsets = reader_of(q->ids);
     for (uint32_t i = 0; q->count > 0 && (rows == 0 || (i < rows && page->p - begin < FILL_BYTES_MAX)); i++) {
         struct queue_message m;
-        struct stream_id id;
-        id.ms = reader_u64(&ids);
-        id.seq = reader_u64(&ids);
+        struct stream_id id = stream_id_read(&ids);
         reader_u64(&offsets);
         if (rows > 0 && reply_get_message(page, &m) && m.flags != MESSAGE_GONE) {
             put_stream_entry(&f->out, &m);
@@ -101,8 +99,7 @@ static void take_pending(struct stream_fetch *f, struct reader *page, uint32_t r
     for (uint32_t i = 0; i < rows && q->count > 0; i++) {
         struct pending_info p = {.consumer = reader_bytes(page)};
         p.offset = reader_u64(page);
-        p.id.ms = reader_u64(page);
-        p.id.seq = reader_u64(page);
+        p.id = stream_id_read(page);
         p.idle_ms = reader_u64(page);
         p.deliveries = (uint32_t)reader_u64(page);
         reader_take(page, 2 * sizeof(uint64_t)); /* The row ends with a receipt. */

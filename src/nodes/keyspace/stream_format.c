@@ -1,6 +1,7 @@
 /* Parses the arguments of stream commands by the same rules as Redis, and writes the common parts of their replies. */
 #include "nodes/keyspace/stream_format.h"
 
+#include "nodes/doors/door.h"
 #include "nodes/keyspace/engine.h"
 #include "utils/number.h"
 
@@ -11,19 +12,11 @@ enum { DEFAULT_READ_COUNT = 1000 };
 
 bool stream_number(slice_t s, uint64_t *out)
 {
-    uint64_t v = 0;
-    if (s.len == 0 || s.len > 20) {
-        return false;
+    size_t zeros = 0;
+    while (zeros + 1 < s.len && s.ptr[zeros] == '0') {
+        zeros++;
     }
-    for (size_t i = 0; i < s.len; i++) {
-        uint64_t d = (uint64_t)s.ptr[i] - '0';
-        if (s.ptr[i] < '0' || s.ptr[i] > '9' || v > (UINT64_MAX - d) / 10) {
-            return false;
-        }
-        v = v * 10 + d;
-    }
-    *out = v;
-    return true;
+    return s.len > 0 && s.len <= 20 && digits_u64(slice_of(s.ptr + zeros, s.len - zeros), out);
 }
 
 bool get_stream_id(slice_t s, uint64_t no_seq, struct stream_id *id)

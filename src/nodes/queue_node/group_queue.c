@@ -92,14 +92,8 @@ static void apply_topics(struct node *n, struct node_group *g, const struct appl
     }
 }
 
-/* What a group must hear of a topic: OPEN with its partitions there, or DROP. */
-void queue_put_carried(struct buf *out, const struct queue_head *h, const struct topic_row *row, uint32_t group)
+void queue_put_row_open(struct buf *out, const struct topic_row *row, uint32_t group)
 {
-    queue_put_head(out, h);
-    if (h->kind == QUEUE_OP_DROP) {
-        queue_put_drop(out, row->id);
-        return;
-    }
     struct buf parts = {0};
     struct queue_open o = {.topic = row->id, .version = row->version, .name = row->name, .config = row->config};
     for (uint32_t p = 0; p < row->config.partitions; p++) {
@@ -111,6 +105,17 @@ void queue_put_carried(struct buf *out, const struct queue_head *h, const struct
     o.parts = buf_slice(&parts);
     queue_put_open(out, &o);
     buf_fini(&parts);
+}
+
+/* What a group must hear of a topic: OPEN with its partitions there, or DROP. */
+void queue_put_carried(struct buf *out, const struct queue_head *h, const struct topic_row *row, uint32_t group)
+{
+    queue_put_head(out, h);
+    if (h->kind == QUEUE_OP_DROP) {
+        queue_put_drop(out, row->id);
+        return;
+    }
+    queue_put_row_open(out, row, group);
 }
 
 /* Where replicas may lie there is one group: its partitions come and go with the entry that changes the topic, and nobody carries word of it. */

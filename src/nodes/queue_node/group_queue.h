@@ -112,6 +112,7 @@ void queue_count(struct node *n, struct node_group *g, bool ours); /* service.co
 extern const struct machine_ops QUEUE_MACHINE;
 
 /* group_queue.c: what a replica applies and answers */
+void queue_put_row_open(struct buf *out, const struct topic_row *row, uint32_t group); /* the body of an OPEN with the partitions of that group */
 void queue_carry_duty(struct node *n, struct node_group *g);
 void queue_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers); /* a transaction's */

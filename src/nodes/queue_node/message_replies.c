@@ -46,8 +46,7 @@ struct message_reply {
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
 {
     buf_put_u64(out, offset);
-    buf_put_u64(out, m->id.ms);
-    buf_put_u64(out, m->id.seq);
+    stream_id_write(out, m->id);
     buf_put_u8(out, m->flags);
     buf_put_bytes(out, m->body);
 }
@@ -55,8 +54,7 @@ void reply_put_message(struct buf *out, uint64_t offset, const struct queue_mess
 bool reply_get_message(struct reader *r, struct queue_message *m)
 {
     m->offset = reader_u64(r);
-    m->id.ms = reader_u64(r);
-    m->id.seq = reader_u64(r);
+    m->id = stream_id_read(r);
     m->flags = reader_u8(r);
     m->body = reader_bytes(r);
     return r->ok;

@@ -26,10 +26,8 @@ void queue_query_encode(struct buf *out, const struct queue_query *q)
     buf_put_u64(out, q->topic);
     buf_put_u32(out, q->partition);
     buf_put_u8(out, (uint8_t)(q->by_id | q->reverse << 1));
-    const uint64_t ids[] = {q->first.ms, q->first.seq, q->last.ms, q->last.seq};
-    for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
-        buf_put_u64(out, ids[i]);
-    }
+    stream_id_write(out, q->first);
+    stream_id_write(out, q->last);
     buf_put_u32(out, q->count);
     buf_put_u32(out, q->wait_ms);
     buf_put_bytes(out, q->ids);
@@ -45,10 +43,8 @@ bool queue_query_decode(slice_t bytes, struct queue_query *q)
     uint8_t flags = reader_u8(&r);
     q->by_id = flags & 1;
     q->reverse = flags >> 1 & 1;
-    q->first.ms = reader_u64(&r);
-    q->first.seq = reader_u64(&r);
-    q->last.ms = reader_u64(&r);
-    q->last.seq = reader_u64(&r);
+    q->first = stream_id_read(&r);
+    q->last = stream_id_read(&r);
     q->count = reader_u32(&r);
     q->wait_ms = reader_u32(&r);
     q->ids = reader_bytes(&r);

@@ -3,13 +3,6 @@
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/legacy/snapshots/v1.h"
 
-static struct stream_id get_id(struct reader *r)
-{
-    struct stream_id id = {reader_u64(r), 0};
-    id.seq = reader_u64(r);
-    return id;
-}
-
 static bool ids_whole(const struct id_index *ix, uint64_t floor, uint64_t end)
 {
     uint64_t first = 0;
@@ -94,8 +87,8 @@ static bool load_partition(struct queue_sm *sm, struct reader *r)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         *fields[i] = reader_u64(r);
     }
-    p->last_id = get_id(r);
-    p->max_deleted_id = get_id(r);
+    p->last_id = stream_id_read(r);
+    p->max_deleted_id = stream_id_read(r);
     uint64_t age_at = reader_u64(r);
     bool ok = r->ok && p->start <= p->floor && p->floor <= p->end && load_marks(p, r) && load_keys(p, r) &&
               load_erased(p, r) && load_delayed(sm, p, r) && load_ids(&p->ids, p->floor, p->end, r);
@@ -115,7 +108,7 @@ static bool load_pend(struct queue_sm *sm, struct position *pos, struct consumer
 {
     uint8_t state = reader_u8(in);
     uint64_t offset = reader_u64(in);
-    struct stream_id id = get_id(in);
+    struct stream_id id = stream_id_read(in);
     bool right = c != NULL ? state == PEND_IN_FLIGHT : state > PEND_IN_FLIGHT && state <= PEND_DEAD;
     if (!in->ok || !right || offset >= pos->part->end || pend_find(pos, offset) != NULL) {
         return false;
@@ -197,7 +190,7 @@ static bool load_position(struct queue_sm *sm, struct reader *r)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         *fields[i] = reader_u64(r);
     }
-    pos->last_id = get_id(r);
+    pos->last_id = stream_id_read(r);
     uint32_t consumers = reader_u32(r);
     if (!r->ok || pos->next < re->part->floor || pos->next > re->part->end) {
         return false;

@@ -6,12 +6,6 @@
 
 enum { PARTITIONS_PER_STEP = 4096 };
 
-static void put_id(struct buf *out, struct stream_id id)
-{
-    buf_put_u64(out, id.ms);
-    buf_put_u64(out, id.seq);
-}
-
 static void ids_save(const struct id_index *ix, struct buf *out)
 {
     buf_put_u32(out, (uint32_t)ix->blocks.len);
@@ -77,8 +71,8 @@ static void save_partition_head(const struct partition *p, struct buf *out)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         buf_put_u64(out, fields[i]);
     }
-    put_id(out, p->last_id);
-    put_id(out, p->max_deleted_id);
+    stream_id_write(out, p->last_id);
+    stream_id_write(out, p->max_deleted_id);
     buf_put_u64(out, timer_armed(&p->age.timer) ? p->age.timer.at_ms : UINT64_MAX);
     save_marks(p, out);
     save_offsets(p, out);
@@ -91,7 +85,7 @@ static void save_pend(const struct pend *r, struct buf *out)
 {
     buf_put_u8(out, r->state);
     buf_put_u64(out, r->offset);
-    put_id(out, r->id);
+    stream_id_write(out, r->id);
     buf_put_u32(out, r->deliveries);
     buf_put_u32(out, r->key);
     buf_put_u64(out, r->delivery);
@@ -116,7 +110,7 @@ static void save_position(const struct position *pos, struct buf *out)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         buf_put_u64(out, fields[i]);
     }
-    put_id(out, pos->last_id);
+    stream_id_write(out, pos->last_id);
     buf_put_u32(out, pos->n_consumers);
     list_each (it, (struct list *)&pos->consumers) {
         const struct consumer *c = CONTAINER_OF(it, struct consumer, all);

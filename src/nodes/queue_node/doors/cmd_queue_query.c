@@ -129,11 +129,8 @@ static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
     struct queue_query q = {.kind = QQ_INFO, .topic = t->id, .name = group};
     m->missing_ok = true;
     for (uint32_t g = 0; g < m->n->opt.groups; g++) {
-        for (uint32_t p = 0; p < t->config.partitions; p++) {
-            if (t->groups[p] == g) {
-                request_submit(m->n, multi_query(m, g, g, &q));
-                break;
-            }
+        if (topic_has_group(t, g)) {
+            request_submit(m->n, multi_query(m, g, g, &q));
         }
     }
 }
@@ -212,7 +209,19 @@ static void handle_queue_info(struct call *c)
 }
 
 /* GROUPS: members and generation from group 0, sums over partitions from the others. */
-struct lag_sum { uint64_t lag, in_flight, available, waiting, dead, acked, oldest_ms; };
+static void add_lag_row(struct multi *m, uint32_t partition, const struct group_row *g)
+{
+    m->args[0] += g->lag;
+    multi_row_begin(m, partition);
+    resp_map(&m->out, 5);
+    put_field(&m->out, "partition", partition);
+    put_field(&m->out, "lag", g->lag);
+    put_field(&m->out, "in_flight", g->pending);
+    put_field(&m->out, "oldest_ms", g->oldest_ms);
+    resp_bulk_str(&m->out, "consumer");
+    resp_bulk(&m->out, g->owner);
+    multi_row_end(m);
+}
 
 static void take_lag(struct multi *m, uint32_t part, slice_t reply)
 {
@@ -227,33 +236,14 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
         for (uint32_t k = 0; k < p.groups && get_group_row(&r, &g); k++) {
             found = true;
             m->args[6]++;
-            m->args[0] += g.lag;
             m->args[1] += g.pending;
             m->args[2] += g.available + g.waiting;
             m->args[3] += g.dead;
             m->sum = g.oldest_ms > m->sum ? g.oldest_ms : m->sum;
-            multi_row_begin(m, p.number);
-            resp_map(&m->out, 5);
-            put_field(&m->out, "partition", p.number);
-            put_field(&m->out, "lag", g.lag);
-            put_field(&m->out, "in_flight", g.pending);
-            put_field(&m->out, "oldest_ms", g.oldest_ms);
-            resp_bulk_str(&m->out, "consumer");
-            resp_bulk(&m->out, g.owner);
-            multi_row_end(m);
+            add_lag_row(m, p.number, &g);
         }
         if (!found) { /* nobody has consumed there yet: all of it is to come */
-            uint64_t lag = p.end - p.start - p.deleted;
-            m->args[0] += lag;
-            multi_row_begin(m, p.number);
-            resp_map(&m->out, 5);
-            put_field(&m->out, "partition", p.number);
-            put_field(&m->out, "lag", lag);
-            put_field(&m->out, "in_flight", 0);
-            put_field(&m->out, "oldest_ms", 0);
-            resp_bulk_str(&m->out, "consumer");
-            resp_bulk_str(&m->out, "");
-            multi_row_end(m);
+            add_lag_row(m, p.number, &(struct group_row){.lag = p.end - p.start - p.deleted, .owner = SLICE_LIT("")});
         }
     }
 }

@@ -272,7 +272,6 @@ struct multi {
     uint32_t n_order, cap_order;
     uint64_t args[8];
     uint64_t parts_asked[LIMIT_PARTITIONS / 64];
-    enum publish_view view;
 };
 /* What is appended to `out` from begin to end is one row; answers come in any order, rows are put in the order of keys. */
 void multi_hold(struct multi *m, struct topic_ref *t); /* a topic beside the one it began with */

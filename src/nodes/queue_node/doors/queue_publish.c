@@ -211,11 +211,9 @@ static void put_id(struct buf *b, const struct publish_target *t, uint64_t offse
 {
     if (t->view == VIEW_MESSAGE_ID) {
         put_message_id(b, topic_name(t->topic), t->partition, offset);
-        return;
+    } else {
+        put_stream_id(b, id);
     }
-    char text[48];
-    int len = snprintf(text, sizeof text, "%llu-%llu", (unsigned long long)id.ms, (unsigned long long)id.seq);
-    resp_bulk(b, slice_of(text, (size_t)len));
 }
 
 /* newest: of a fencing token that was refused; items: at this message, when it was. */
@@ -312,8 +310,7 @@ static void batch_answers(struct node *n, struct publish_batch *b, struct reader
         const struct publish_target *t = &b->targets[i];
         enum publish_status st = (enum publish_status)reader_u8(&r);
         uint64_t offset = reader_u64(&r);
-        struct stream_id id = {.ms = reader_u64(&r)};
-        id.seq = reader_u64(&r);
+        struct stream_id id = stream_id_read(&r);
         if (st == PUBLISH_NO_TOPIC && try_again(n, t, &items)) {
             continue;
         }

@@ -169,17 +169,8 @@ bool groups_need_notify(const struct node *n)
 
 void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group)
 {
-    struct buf parts = {0};
-    struct queue_open o = {.topic = t->id, .version = t->version, .name = topic_name(t), .config = t->config};
-    for (uint32_t p = 0; p < t->config.partitions; p++) {
-        if (t->groups[p] == group) {
-            buf_put_u32(&parts, p);
-            o.n_parts++;
-        }
-    }
-    o.parts = buf_slice(&parts);
-    queue_put_open(out, &o);
-    buf_fini(&parts);
+    struct topic_row row = {.id = t->id, .version = t->version, .name = topic_name(t), .config = t->config, .groups = t->groups};
+    queue_put_row_open(out, &row, group);
 }
 
 struct opening {

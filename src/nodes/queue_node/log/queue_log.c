@@ -78,11 +78,6 @@ void queue_log_free(struct queue_log *q)
     free(q);
 }
 
-void queue_log_set_owner(struct queue_log *q, void *arg)
-{
-    q->o.arg = arg;
-}
-
 uint64_t queue_log_young_bytes(const struct queue_log *q)
 {
     return q->young_bytes;

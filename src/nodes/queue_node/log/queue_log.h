@@ -28,7 +28,6 @@ struct queue_log_options {
 struct queue_log;
 struct queue_log *queue_log_new(const struct queue_log_options *o);
 void queue_log_free(struct queue_log *q);
-void queue_log_set_owner(struct queue_log *q, void *arg); /* what the callbacks get from now on */
 
 /* Offsets of a partition rise; gaps are fine (a trimmed or restored start). A restored table that claims to have the offset already loses
  * what it has from there on. */
@@ -45,10 +44,6 @@ enum queue_log_got { QUEUE_LOG_OK, QUEUE_LOG_GONE /* trimmed, or was never here 
                      QUEUE_LOG_DAMAGED /* its chunk cannot be read or its checksum is wrong */ };
 struct queue_message { uint64_t offset; struct stream_id id; uint8_t flags; slice_t body; }; /* body: borrowed until the next call */
 enum queue_log_got queue_log_get(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *out);
-/* The first message at or after offset (below `end`): skips gaps; GONE: there is none. DAMAGED: out->offset is the last one that cannot be read. */
-enum queue_log_got queue_log_next(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset, uint64_t end, struct queue_message *out);
-/* The first offset whose id is >= id; `end` when there is none. LOADING as above; DAMAGED: it is within the chunk that begins at *offset. */
-enum queue_log_got queue_log_seek(struct queue_log *q, uint64_t topic, uint32_t partition, struct stream_id id, uint64_t end, uint64_t *offset);
 
 /* Answers to write and read; one that nothing waits for is ignored. Not ok: kept in memory, written again later (elsewhere); not readable until
  * tidy has come by, then tried again. */

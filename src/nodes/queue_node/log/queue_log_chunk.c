@@ -140,8 +140,7 @@ bool chunk_describe(slice_t bytes, uint64_t *topic, uint32_t *partition, struct 
     c->bytes = (uint32_t)bytes.len & 0x3ffffff;
     for (uint32_t i = 0; i < c->count && r.ok; i++) {
         c->span = reader_u32(&r);
-        c->last_id.ms = reader_u64(&r);
-        c->last_id.seq = reader_u64(&r);
+        c->last_id = stream_id_read(&r);
         c->first_id = i == 0 ? c->last_id : c->first_id;
         reader_u8(&r);
         reader_bytes(&r);
@@ -167,20 +166,6 @@ uint32_t chunk_data_find(const struct chunk_data *d, uint32_t delta)
     while (lo < hi) {
         uint32_t mid = lo + (hi - lo) / 2;
         if (record_delta(d, mid) < delta) {
-            lo = mid + 1;
-        } else {
-            hi = mid;
-        }
-    }
-    return lo;
-}
-
-uint32_t chunk_data_find_id(const struct chunk_data *d, struct stream_id id)
-{
-    uint32_t lo = 0, hi = d->n;
-    while (lo < hi) {
-        uint32_t mid = lo + (hi - lo) / 2;
-        if (id_less(record_id(d, mid), id)) {
             lo = mid + 1;
         } else {
             hi = mid;

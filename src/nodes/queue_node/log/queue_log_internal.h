@@ -152,7 +152,6 @@ struct queue_log {
 static inline struct chunk *part_chunk(const struct part *p, uint32_t i) { return &p->chunks[p->head + i]; }
 static inline uint8_t *part_digest(const struct part *p, const struct chunk *c) { return p->digests[c - p->chunks]; }
 static inline uint64_t chunk_last(const struct chunk *c) { return c->base + c->span; }
-static inline bool id_less(struct stream_id a, struct stream_id b) { return a.ms != b.ms ? a.ms < b.ms : a.seq < b.seq; }
 static inline bool id_equal(struct stream_id a, struct stream_id b) { return a.ms == b.ms && a.seq == b.seq; }
 
 /* queue_log_chunk.c: one chunk's bytes. */
@@ -169,7 +168,6 @@ bool chunk_data_load(struct chunk_data *d, slice_t bytes, uint64_t topic, uint32
 bool chunk_describe(slice_t bytes, uint64_t *topic, uint32_t *partition, struct chunk *c);
 struct queue_message chunk_data_message(const struct chunk_data *d, uint64_t base, uint32_t i);
 uint32_t chunk_data_find(const struct chunk_data *d, uint32_t delta);           /* the first record at or behind it; n: none */
-uint32_t chunk_data_find_id(const struct chunk_data *d, struct stream_id id);   /* the first with an id >= id; n: none */
 static inline uint64_t chunk_data_memory(const struct chunk_data *d) { return d->bytes.len + (uint64_t)d->n * sizeof *d->at; }
 
 /* queue_log_part.c: partitions and their chunks. */
@@ -179,7 +177,6 @@ void part_free(struct queue_log *q, struct part *p); /* its chunks too */
 struct chunk *part_push(struct part *p);
 struct chunk *part_insert(struct part *p, uint32_t i);
 uint32_t part_search(const struct part *p, uint64_t offset);            /* the first chunk that ends at or behind offset; n: none */
-uint32_t part_search_id(const struct part *p, struct stream_id id);     /* the first whose last id is >= id; n: none */
 struct chunk *part_at(const struct part *p, uint64_t base);             /* the one with that base, or NULL */
 bool chunk_needed(const struct queue_log *q, const struct part *p, const struct chunk *c);
 /* Frees what a chunk holds and counts it off everywhere; part_compact takes released ones of [from, to) out. */

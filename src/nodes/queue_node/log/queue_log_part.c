@@ -110,20 +110,6 @@ uint32_t part_search(const struct part *p, uint64_t offset)
     return lo;
 }
 
-uint32_t part_search_id(const struct part *p, struct stream_id id)
-{
-    uint32_t lo = 0, hi = p->n;
-    while (lo < hi) {
-        uint32_t mid = lo + (hi - lo) / 2;
-        if (id_less(part_chunk(p, mid)->last_id, id)) {
-            lo = mid + 1;
-        } else {
-            hi = mid;
-        }
-    }
-    return lo;
-}
-
 struct chunk *part_at(const struct part *p, uint64_t base)
 {
     uint32_t i = part_search(p, base);

@@ -29,8 +29,7 @@ static void write_all(struct queue_log *q)
 
 void put_id(struct buf *out, struct stream_id id)
 {
-    buf_put_u64(out, id.ms);
-    buf_put_u64(out, id.seq);
+    stream_id_write(out, id);
 }
 
 struct log_file *chunk_location(const struct chunk *c, uint32_t *at)

@@ -117,8 +117,7 @@ void queue_put_item(struct buf *out, const struct publish_item *it)
         buf_put_u32(out, it->key_hash);
     }
     if (m & I_ID) {
-        buf_put_u64(out, it->id.ms);
-        buf_put_u64(out, it->id.seq);
+        stream_id_write(out, it->id);
     }
     if (m & I_DEDUP) {
         put_short(out, it->dedup);
@@ -146,8 +145,7 @@ bool queue_get_item(struct reader *r, struct publish_item *it)
     it->key_hash = m & I_KEY ? reader_u32(r) : 0;
     it->id = (struct stream_id){0, 0};
     if (m & I_ID) {
-        it->id.ms = reader_u64(r);
-        it->id.seq = reader_u64(r);
+        it->id = stream_id_read(r);
     }
     it->dedup = m & I_DEDUP ? get_short(r, 1, LIMIT_IDEM_BYTES) : SLICE_NONE;
     it->trim_maxlen = m & I_MAXLEN ? reader_u64(r) : UINT64_MAX;
@@ -210,8 +208,7 @@ void queue_put_settle_item(struct buf *out, const struct settle_item *it)
                               (it->reason.len ? S_REASON : 0)));
     buf_put_u32(out, it->receipt.partition);
     if (it->by_id) {
-        buf_put_u64(out, it->id.ms);
-        buf_put_u64(out, it->id.seq);
+        stream_id_write(out, it->id);
     } else {
         buf_put_u64(out, it->receipt.generation);
         buf_put_u64(out, it->receipt.offset);
@@ -233,8 +230,7 @@ bool queue_get_settle_item(struct reader *r, struct settle_item *it)
     it->mode = (enum nack_mode)(m >> S_MODE_SHIFT & 3);
     it->receipt.partition = reader_u32(r);
     if (it->by_id) {
-        it->id.ms = reader_u64(r);
-        it->id.seq = reader_u64(r);
+        it->id = stream_id_read(r);
     } else {
         it->receipt.generation = reader_u64(r);
         it->receipt.offset = reader_u64(r);
@@ -294,8 +290,7 @@ void queue_put_seek(struct buf *out, const struct queue_seek *o)
     buf_put_u8(out, (uint8_t)o->to);
     buf_put_u64(out, o->offset);
     if (o->to == SEEK_ID) {
-        buf_put_u64(out, o->id.ms);
-        buf_put_u64(out, o->id.seq);
+        stream_id_write(out, o->id);
     }
 }
 
@@ -363,12 +358,10 @@ void queue_put_set_id(struct buf *out, const struct queue_set_id *o)
 {
     buf_put_u64(out, o->topic);
     buf_put_u32(out, o->partition);
-    buf_put_u64(out, o->id.ms);
-    buf_put_u64(out, o->id.seq);
+    stream_id_write(out, o->id);
     buf_put_u64(out, o->added);
     if (o->may_lower) {
-        buf_put_u64(out, o->max_deleted.ms);
-        buf_put_u64(out, o->max_deleted.seq);
+        stream_id_write(out, o->max_deleted);
     }
 }
 
@@ -376,8 +369,7 @@ bool queue_get_set_id(struct reader *r, struct queue_set_id *o)
 {
     o->topic = reader_u64(r);
     o->partition = reader_u32(r);
-    o->id.ms = reader_u64(r);
-    o->id.seq = reader_u64(r);
+    o->id = stream_id_read(r);
     o->added = reader_u64(r);
     o->may_lower = reader_left(r) > 0;
     o->max_deleted.ms = o->may_lower ? reader_u64(r) : 0;
@@ -476,7 +468,6 @@ bool queue_get_delivery(struct reader *r, struct delivery *d)
     d->receipt.offset = reader_u64(r);
     d->receipt.delivery = reader_u64(r);
     d->deliveries = reader_u32(r);
-    d->id.ms = reader_u64(r);
-    d->id.seq = reader_u64(r);
+    d->id = stream_id_read(r);
     return r->ok;
 }

@@ -253,11 +253,9 @@ bool ids_load_block(struct id_index *ix, struct reader *r)
 {
     const struct id_block *before = ix->blocks.len > 0 ? block_at(ix, ix->blocks.len - 1) : NULL;
     uint64_t first = reader_u64(r);
-    struct stream_id base = {reader_u64(r), 0};
-    base.seq = reader_u64(r);
+    struct stream_id base = stream_id_read(r);
     struct id_block *b = block_new(ix, first, base);
-    b->run.ms = reader_u64(r);
-    b->run.seq = reader_u64(r);
+    b->run = stream_id_read(r);
     b->run_first = reader_u64(r);
     b->run_n = reader_u32(r);
     slice_t bytes = reader_bytes(r);

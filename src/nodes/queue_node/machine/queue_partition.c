@@ -500,7 +500,6 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
         taken += s == PUBLISH_OK;
         buf_put_u8(out, (uint8_t)s);
         buf_put_u64(out, offset);
-        buf_put_u64(out, id.ms);
-        buf_put_u64(out, id.seq);
+        stream_id_write(out, id);
     }
 }

@@ -14,12 +14,6 @@ static const struct position *pos_find(const struct queue_sm *sm, uint64_t topic
     return p != NULL ? position_find(sm, p, group) : NULL;
 }
 
-uint64_t queue_sm_generation(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group)
-{
-    const struct position *pos = pos_find(sm, topic, partition, group);
-    return pos != NULL ? pos->generation : 0;
-}
-
 uint64_t queue_sm_topic_now(const struct queue_sm *sm, uint64_t topic)
 {
     const struct topic *t = topic_find_root(sm, topic);

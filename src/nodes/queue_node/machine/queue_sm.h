@@ -319,8 +319,6 @@ uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t pa
 /* For a claim that is not available, names the limit that keeps existing messages from its consumer group until a
  * client acts. Returns NULL if no limit is reached, so that the claim may wait. */
 const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim *c);
-/* The largest generation seen at a partition for a consumer group; 0: none. */
-uint64_t queue_sm_generation(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
 
 /* Look-ins for queries; the leader after a confirmed read, drivers and checkers at any time. */
 struct partition_info {

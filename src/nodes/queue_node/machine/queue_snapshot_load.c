@@ -5,13 +5,6 @@
 
 #include <stdlib.h>
 
-static struct stream_id get_id(struct reader *r)
-{
-    struct stream_id id = {reader_u64(r), 0};
-    id.seq = reader_u64(r);
-    return id;
-}
-
 static bool by_delivery(const struct list *a, const struct list *b)
 {
     return CONTAINER_OF(a, struct pend, in_consumer)->delivery < CONTAINER_OF(b, struct pend, in_consumer)->delivery;
@@ -75,8 +68,8 @@ static bool load_part(struct queue_sm *sm, struct reader *r)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         *fields[i] = reader_u64(r);
     }
-    p->last_id = get_id(r);
-    p->max_deleted_id = get_id(r);
+    p->last_id = stream_id_read(r);
+    p->max_deleted_id = stream_id_read(r);
     uint64_t age_at = reader_u64(r);
     if (age_at != UINT64_MAX) {
         wheel_set(&sm->wheel, &p->age.timer, age_at);
@@ -170,7 +163,7 @@ static bool load_group(struct queue_sm *sm, struct reader *r)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         *fields[i] = reader_u64(r);
     }
-    pos->last_id = get_id(r);
+    pos->last_id = stream_id_read(r);
     buf_clear(&re->owner);
     buf_append_slice(&re->owner, reader_bytes(r));
     re->pos = pos;
@@ -209,7 +202,7 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     struct position *pos = sm->restore->pos;
     uint8_t state = reader_u8(in);
     uint64_t offset = reader_u64(in);
-    struct stream_id id = get_id(in);
+    struct stream_id id = stream_id_read(in);
     if (!in->ok || pos == NULL || state < PEND_IN_FLIGHT || state > PEND_DEAD || !pend_fits(pos, offset, id)) {
         return false;
     }

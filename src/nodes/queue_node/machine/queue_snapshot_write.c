@@ -56,12 +56,6 @@ static struct snap_position sort_key(const struct partition *p, uint64_t positio
     return (struct snap_position){{(uint64_t)QAT_PARTS << 56 | p->serial, position, what}};
 }
 
-static void put_id(struct buf *out, struct stream_id id)
-{
-    buf_put_u64(out, id.ms);
-    buf_put_u64(out, id.seq);
-}
-
 static void put_small(const struct partition *p, struct buf *out)
 {
     if (p->is_small) {
@@ -81,8 +75,8 @@ static void put_part(const struct partition *p, struct buf *out)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         buf_put_u64(out, fields[i]);
     }
-    put_id(out, p->last_id);
-    put_id(out, p->max_deleted_id);
+    stream_id_write(out, p->last_id);
+    stream_id_write(out, p->max_deleted_id);
     buf_put_u64(out, timer_armed(&p->age.timer) ? p->age.timer.at_ms : UINT64_MAX);
     record_end(out, at);
 }
@@ -96,7 +90,7 @@ static void put_position(const struct position *pos, struct buf *out)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         buf_put_u64(out, fields[i]);
     }
-    put_id(out, pos->last_id);
+    stream_id_write(out, pos->last_id);
     buf_put_bytes(out, pos->owner != NULL ? consumer_name(pos->owner) : SLICE_NONE);
     record_end(out, at);
 }
@@ -115,7 +109,7 @@ static void put_pend(const struct pend *r, struct buf *out)
     size_t at = record_begin(out, QREC_PEND);
     buf_put_u8(out, r->state);
     buf_put_u64(out, r->offset);
-    put_id(out, r->id);
+    stream_id_write(out, r->id);
     buf_put_u32(out, r->deliveries);
     buf_put_u32(out, r->key);
     const uint64_t fields[] = {r->delivery, r->generation, r->delivered_ms, r->visibility_ms, r->not_before_ms};
