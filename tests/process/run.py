@@ -75,7 +75,7 @@ def select(chosen):
         sys.exit(f'tests/process/suites.py lists tests that do not exist: {" ".join(unknown)}')
     default_tier = chosen.tier == 'default'
     for applies, entries in ((chosen.consensus, suites.ON_PBFT), (chosen.store, suites.IN_REDIS), (chosen.tls, suites.BY_TLS),
-                             (chosen.consensus and default_tier, suites.PBFT_SAMPLE)):
+                             (chosen.consensus and default_tier, suites.PBFT_SAMPLE), (chosen.beside and default_tier, suites.BESIDE_SAMPLE)):
         names = [name for name in names if not applies or listed(name, entries)]
     names = [name for name in names if re.search(chosen.filter, name) and not (default_tier and listed(name, suites.FULL_ONLY))]
     return sorted(names, key=lambda name: not listed(name, suites.START_FIRST))

@@ -3,7 +3,7 @@ import json
 import re
 import socket
 
-from harness import SLOW, Cluster, acquire, retry, wait_for, wait_raised
+from harness import SLOW, Cluster, acquire, needs_one_program, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
 
 LONG_MS = 600000
@@ -25,6 +25,7 @@ def lock(client, name):
 
 
 def test_commands_see_the_earlier_ones_of_their_pipeline():
+    needs_one_program('its commands overtake each other')
     with Cluster(3, env={'REQUEST_TIMEOUT': '20000'}) as cluster:
         wait_raised(cluster)
         for turn, node in enumerate(cluster.nodes * 2):

@@ -3,7 +3,7 @@ import random
 import threading
 import time
 
-from harness import SLOW, Cluster, blocked, expect_error, needs_raft, retry, wait_for, wait_raised
+from harness import SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client, RespError, encode
 from streams_compare import Redis, Replies
 
@@ -385,6 +385,7 @@ def test_topics_are_no_keys_and_flushall_leaves_them():
 
 
 def test_set_replaces_a_stream():
+    needs_one_program('it keeps both')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]
@@ -396,6 +397,7 @@ def test_set_replaces_a_stream():
 
 
 def test_transactions_and_scripts_run_key_commands_on_streams():
+    needs_one_program('it refuses them')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]

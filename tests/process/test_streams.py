@@ -3,7 +3,7 @@ import json
 import os
 import re
 
-from harness import PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, retry, wait_for, wait_raised
+from harness import PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies, documented, steps_of
 from streams_script import SCENARIOS
@@ -93,6 +93,7 @@ def run_scenario(name, script, redis, synaxis):
 
 
 def compare(proto):
+    needs_one_program('test_old_version.py pins its replies')
     wrong, steps = [], 0
     with Redis() as redis, Cluster(1) as cluster:
         wait_raised(cluster)
@@ -131,6 +132,7 @@ def answer(client, *words):
 
 def test_streams_nothing_is_nil():
     """RESP2 has one null for a missing array and another for a missing string."""
+    needs_one_program('test_old_version.py pins its replies')
     def script(client):
         client.cmd('XADD', 's', '1-1', 'f', 'v')
         client.cmd('XGROUP', 'CREATE', 's', 'g', '0')

@@ -99,6 +99,7 @@ def test_a_stream_deleted_by_another_client_is_recreated():
 
 
 def test_a_stream_that_was_only_waited_for_does_not_exist():
+    needs_one_program('its transactions do not see a stream that they create')
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()

@@ -80,6 +80,7 @@ FULL: list[Step] = [
     *simulator('full'),
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
+    Processes('process-beside', '--tier default --beside a027c02'),
     Script('containers', ('tools/testing/engine.sh', 'tests/containers/e2e.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
     Script('packages', ('tests/packages/e2e.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
 ]
