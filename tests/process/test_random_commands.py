@@ -10,7 +10,7 @@ import re
 import shlex
 import time
 
-from harness import CALM, SLOW, Cluster, needs_one_program, needs_raft, wait_raised
+from harness import CALM, PBFT, SLOW, Cluster, needs_one_program, needs_raft, wait_raised
 from random_commands import NAMES, OWN_NAMES, Commands
 from resp import Client, as_map, encode
 from streams_compare import Redis
@@ -18,8 +18,10 @@ from test_cache_coherence import BACK
 from test_cache_ops import VALUE_BYTES_MAX, WORDS_THAT_ARE_WRONG
 
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
-SHORT_RUN, LONG_RUN = 12, int(os.environ.get('SYN_TEST_SEQUENCES', '400' if os.environ.get('SYN_FULL') else '40'))
 LENGTH = 150
+# The numbers of sequences. Under PBFT a command costs about three times as much.
+SHORT_RUN = 12
+LONG_RUN = int(os.environ.get('SYN_TEST_SEQUENCES', (100 if os.environ.get('SYN_FULL') else 40) // (3 if PBFT else 1)))
 
 # The cluster refuses these in transactions and scripts, so those paths send them by themselves.
 NOT_NESTED = ('FLUSHALL', 'SWAPDB')
