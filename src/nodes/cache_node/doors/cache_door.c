@@ -455,7 +455,7 @@ static void join_take(struct node *n, struct gather *g, uint32_t part, slice_t r
     } else if (j->kind == JOIN_SUM) {
         struct reader r = reader_of(reply);
         struct resp_value v;
-        j->sum += !resp_next(&r, &v) ? 0 : v.type == RT_INT ? v.num : v.type == RT_SIMPLE; /* OK counts one */
+        j->sum += !resp_next(&r, &v) ? 0 : v.type == RT_INT ? (uint32_t)v.num : v.type == RT_SIMPLE; /* OK counts one */
     }
 }
 
