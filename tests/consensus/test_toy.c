@@ -13,7 +13,8 @@
 #define BIT(fault) ((uint64_t)1 << FAULT_##fault)
 
 /* Nodes shut down cleanly and restart, but never crash, because entries that only a group's first member has would be
- * lost. With two nodes, the simulator leaves no node down in its final phase. */
+ * lost. With two nodes, the simulator leaves no node down in its final phase. The layout is fixed, because a node
+ * that loses a frame of its negotiation may have to join as a new member, which the toy protocol cannot do. */
 static const uint64_t FAULTS = BIT(NET_LOSS) | BIT(NET_DUP) | BIT(NET_REORDER) | BIT(NET_TAIL) | BIT(DISK_SLOW) |
                                BIT(SHUTDOWN) | BIT(CLOCK_WALL) | BIT(CLIENT_RETRY) | BIT(CLIENT_PAUSE) |
                                BIT(CLIENT_SPLIT);
@@ -28,6 +29,7 @@ static struct sim_result run(const struct protocol *p, enum sim_work work)
                                 .nodes = 2,
                                 .seconds = 10,
                                 .work = work,
+                                .keyspace = SIM_KEYSPACE_SHARDED,
                                 .faults_off = ~FAULTS,
                                 .acts_given = true};
         struct sim_result r;
