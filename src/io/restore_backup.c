@@ -4,7 +4,7 @@
 #include "io/restore_backup.h"
 
 #include "communication/backup_codec.h"
-#include "communication/resp.h"
+#include "communication/resp_fields.h"
 #include "io/reseed_common.h"
 #include "io/staged_store.h"
 #include "io/server.h"
@@ -237,12 +237,12 @@ int inspect_backup(const char *file, struct buf *reply, struct buf *error)
     if (code == 0) {
         format_time(s.wall_ms, made);
         resp_map(reply, 6);
-        inspection_text(reply, "backup_of", buf_slice(&s.members));
-        inspection_text(reply, "made", slice_str(made));
-        inspection_number(reply, "cluster_version", s.cluster_version);
-        inspection_number(reply, "groups_of_cluster", s.groups);
-        inspection_number(reply, "bytes", s.at);
-        inspection_number(reply, "damaged", 0);
+        resp_field_bulk(reply, "backup_of", buf_slice(&s.members));
+        resp_field_bulk(reply, "made", slice_str(made));
+        resp_field_u64(reply, "cluster_version", s.cluster_version);
+        resp_field_u64(reply, "groups_of_cluster", s.groups);
+        resp_field_u64(reply, "bytes", s.at);
+        resp_field_u64(reply, "damaged", 0);
     }
     restore_state_fini(&s);
     return code;

@@ -1,7 +1,7 @@
 /* Reports the number and size of the keys in each of the node's replicas, for `synaxis inspect`. */
 #include "nodes/base_node/observability/inspection.h"
 
-#include "communication/resp.h"
+#include "communication/resp_fields.h"
 #include "nodes/cache_node/group_cache.h"
 
 void cache_inspect(const struct node *n, struct inspection *out)
@@ -15,9 +15,9 @@ void cache_inspect(const struct node *n, struct inspection *out)
         cache_sm_stats(cache_machine(g), &s);
         struct buf *row = inspection_row(out, "keys");
         resp_map(row, 4);
-        inspection_number(row, "group", i);
-        inspection_number(row, "keys", s.keys);
-        inspection_number(row, "bytes", s.bytes);
-        inspection_number(row, "with_expiry", s.with_expiry);
+        resp_field_u64(row, "group", i);
+        resp_field_u64(row, "keys", s.keys);
+        resp_field_u64(row, "bytes", s.bytes);
+        resp_field_u64(row, "with_expiry", s.with_expiry);
     }
 }

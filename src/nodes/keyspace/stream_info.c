@@ -1,5 +1,6 @@
 /* XINFO, which describes a stream, its consumer groups and their consumers with the fields that Redis has. */
 #include "nodes/keyspace/stream_state.h"
+#include "communication/resp_fields.h"
 
 enum { XINFO_STREAM, XINFO_GROUPS, XINFO_CONSUMERS, XINFO_HELP };
 static const struct subcommand_spec XINFO_SUBCOMMANDS[] = {
@@ -24,8 +25,7 @@ static void put_id(struct buf *reply, const char *field, struct stream_id id)
 static void put_named_map(struct buf *reply, uint32_t fields, slice_t name)
 {
     resp_map(reply, fields);
-    resp_bulk_str(reply, "name");
-    resp_bulk(reply, name);
+    resp_field_bulk(reply, "name", name);
 }
 
 static void put_group_progress(struct buf *reply, const struct position *group)

@@ -1,7 +1,7 @@
 /* Lists locks and sessions for `synaxis inspect`. */
 #include "nodes/base_node/observability/inspection.h"
 
-#include "communication/resp.h"
+#include "communication/resp_fields.h"
 #include "nodes/lock_manager/group_locks.h"
 
 struct rows {
@@ -14,13 +14,13 @@ static void put_lock(void *arg, const struct lock_held *h)
     const struct rows *r = arg;
     struct buf *row = inspection_row(r->out, "locks");
     resp_map(row, 7);
-    inspection_text(row, "resource", h->resource);
-    inspection_text(row, "owner", h->owner);
-    inspection_text(row, "mode", h->mode == LOCK_SHARED ? SLICE_LIT("SHARED") : SLICE_LIT("EXCLUSIVE"));
-    inspection_number(row, "token", h->token);
-    inspection_number(row, "session", h->session);
-    inspection_number(row, "waiters", h->waiters);
-    inspection_number(row, "group", r->group);
+    resp_field_bulk(row, "resource", h->resource);
+    resp_field_bulk(row, "owner", h->owner);
+    resp_field_bulk(row, "mode", h->mode == LOCK_SHARED ? SLICE_LIT("SHARED") : SLICE_LIT("EXCLUSIVE"));
+    resp_field_u64(row, "token", h->token);
+    resp_field_u64(row, "session", h->session);
+    resp_field_u64(row, "waiters", h->waiters);
+    resp_field_u64(row, "group", r->group);
 }
 
 static void put_session(void *arg, const struct lock_session *s)
@@ -28,10 +28,10 @@ static void put_session(void *arg, const struct lock_session *s)
     const struct rows *r = arg;
     struct buf *row = inspection_row(r->out, "sessions");
     resp_map(row, 4);
-    inspection_number(row, "session", s->id);
-    inspection_text(row, "name", s->name);
-    inspection_number(row, "ttl_ms", s->ttl_ms);
-    inspection_number(row, "locks", s->locks);
+    resp_field_u64(row, "session", s->id);
+    resp_field_bulk(row, "name", s->name);
+    resp_field_u64(row, "ttl_ms", s->ttl_ms);
+    resp_field_u64(row, "locks", s->locks);
 }
 
 void locks_inspect(const struct node *n, struct inspection *out)

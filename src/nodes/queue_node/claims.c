@@ -74,11 +74,6 @@ static bool req_eq(const struct map_node *m, const void *key)
     return a->origin == b->origin && a->seq == b->seq;
 }
 
-static uint64_t req_hash(struct request_id r)
-{
-    return hash_u64(r.origin ^ hash_u64(r.seq));
-}
-
 static bool requester_eq(const struct map_node *m, const void *key)
 {
     const struct parked *p = CONTAINER_OF(m, struct parked, by_requester);
@@ -113,7 +108,7 @@ static struct parked_at *at_get(struct group_queue *q, uint64_t topic, uint32_t 
 
 static struct parked *parked_find(struct group_queue *q, struct request_id req)
 {
-    struct map_node *m = map_find(&q->parked_by_req, req_hash(req), &req, req_eq);
+    struct map_node *m = map_find(&q->parked_by_req, request_id_hash(req), &req, req_eq);
     return m != NULL ? CONTAINER_OF(m, struct parked, by_req) : NULL;
 }
 
@@ -234,7 +229,7 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
         list_push_back(&l->queue->waiting, &l->in_queue);
     }
     list_push_back(&q->parked, &p->all);
-    map_insert(&q->parked_by_req, &p->by_req, req_hash(p->req));
+    map_insert(&q->parked_by_req, &p->by_req, request_id_hash(p->req));
     map_insert(&q->parked_by_requester, &p->by_requester, requester_hash(from, seq));
     q->n_parked++;
     return p;

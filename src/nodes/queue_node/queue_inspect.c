@@ -2,7 +2,7 @@
  * node. */
 #include "nodes/base_node/observability/inspection.h"
 
-#include "communication/resp.h"
+#include "communication/resp_fields.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 
@@ -57,13 +57,13 @@ static void put_topic(void *arg, uint64_t topic, slice_t name, const struct topi
     }
     struct buf *row = inspection_row(s.out, "topics");
     resp_map(row, 7);
-    inspection_text(row, "topic", name);
-    inspection_number(row, "messages", s.messages);
-    inspection_number(row, "bytes", s.bytes);
-    inspection_number(row, "in_flight", s.pending);
-    inspection_number(row, "dead", s.dead);
-    inspection_number(row, "partitions", config->partitions);
-    inspection_number(row, "partitions_here", s.partitions);
+    resp_field_bulk(row, "topic", name);
+    resp_field_u64(row, "messages", s.messages);
+    resp_field_u64(row, "bytes", s.bytes);
+    resp_field_u64(row, "in_flight", s.pending);
+    resp_field_u64(row, "dead", s.dead);
+    resp_field_u64(row, "partitions", config->partitions);
+    resp_field_u64(row, "partitions_here", s.partitions);
 }
 
 void queue_inspect(const struct node *n, struct inspection *out)

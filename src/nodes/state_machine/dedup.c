@@ -32,11 +32,6 @@ static struct idem_key key_of_idem(const struct map_node *n)
     return (struct idem_key){idem_name(x), x->scope};
 }
 
-static uint64_t request_hash(struct request_id req)
-{
-    return hash_u64(req.origin ^ hash_u64(req.seq));
-}
-
 void dedup_init(struct dedup *d, uint64_t hash_key, uint64_t window_ms, uint32_t window_count)
 {
     *d = (struct dedup){.hash_key = hash_key, .window_ms = window_ms, .window_count = window_count};
@@ -176,7 +171,7 @@ void dedup_advance(struct dedup *d, struct request_id req, uint64_t low, uint64_
 
 struct record *dedup_find(struct dedup *d, struct request_id req)
 {
-    struct map_node *n = map_find(&d->records, request_hash(req), &req, record_eq);
+    struct map_node *n = map_find(&d->records, request_id_hash(req), &req, record_eq);
     return n != NULL ? CONTAINER_OF(n, struct record, by_request) : NULL;
 }
 
@@ -200,7 +195,7 @@ void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t 
     if (reply.len > 0) {
         memcpy(r->reply, reply.ptr, reply.len);
     }
-    map_insert(&d->records, &r->by_request, request_hash(req));
+    map_insert(&d->records, &r->by_request, request_id_hash(req));
     list_push_back(&dedup_origin(d, req.origin, now_ms)->records, &r->in_origin);
     snap_add(d->snap_writer, &d->records_all, &r->in_age);
     d->n_records++;

@@ -11,6 +11,7 @@
 #include "nodes/state_machine/idem.h"
 #include "utils/bounds.h"
 #include "utils/buf.h"
+#include "utils/hash.h"
 #include "utils/list.h"
 #include "utils/map.h"
 
@@ -20,6 +21,11 @@ struct request_id {
     uint64_t origin;
     uint64_t seq;
 };
+
+static inline uint64_t request_id_hash(struct request_id req)
+{
+    return hash_u64(req.origin ^ hash_u64(req.seq));
+}
 
 struct origin {
     struct map_node by_id;

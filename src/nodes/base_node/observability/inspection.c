@@ -2,7 +2,7 @@
  * io/inspect_directory.c. */
 #include "nodes/base_node/observability/inspection.h"
 
-#include "communication/resp.h"
+#include "communication/resp_fields.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 #include "storage/store.h"
@@ -20,18 +20,6 @@ struct buf *inspection_row(struct inspection *in, const char *list)
     in->lists[i].name = list;
     in->lists[i].n++;
     return &in->lists[i].rows;
-}
-
-void inspection_number(struct buf *row, const char *name, uint64_t value)
-{
-    resp_bulk_str(row, name);
-    resp_u64(row, value);
-}
-
-void inspection_text(struct buf *row, const char *name, slice_t value)
-{
-    resp_bulk_str(row, name);
-    resp_bulk(row, value);
 }
 
 static void put_members(const struct node *n, const struct consensus_config *c, struct buf *out)
@@ -57,14 +45,14 @@ static void put_group(const struct node *n, const struct node_group *g, const st
         put_members(n, &g->recover.config, &members);
     }
     resp_map(row, 7);
-    inspection_number(row, "group", g->id);
-    inspection_number(row, "term", sg->term);
-    inspection_number(row, "snapshot_index", sg->snapshot_index);
+    resp_field_u64(row, "group", g->id);
+    resp_field_u64(row, "term", sg->term);
+    resp_field_u64(row, "snapshot_index", sg->snapshot_index);
     /* This is the commit index as far as this disk knows it. The cluster may have committed more. */
-    inspection_number(row, "committed_index", committed < g->applied ? committed : g->applied);
-    inspection_number(row, "last_index", g->applied);
-    inspection_number(row, "log_time_ms", g->applied_time);
-    inspection_text(row, "members", buf_slice(&members));
+    resp_field_u64(row, "committed_index", committed < g->applied ? committed : g->applied);
+    resp_field_u64(row, "last_index", g->applied);
+    resp_field_u64(row, "log_time_ms", g->applied_time);
+    resp_field_bulk(row, "members", buf_slice(&members));
     buf_fini(&members);
 }
 
@@ -76,7 +64,7 @@ static void put_damage(slice_t lines, struct inspection *in)
         if (len > 0) {
             struct buf *row = inspection_row(in, "damage");
             resp_map(row, 1);
-            inspection_text(row, "problem", slice_of(lines.ptr, len));
+            resp_field_bulk(row, "problem", slice_of(lines.ptr, len));
         }
         lines = slice_of(lines.ptr + len + (end != NULL), lines.len - len - (end != NULL));
     }
@@ -102,12 +90,12 @@ void node_inspect(struct node *n, const struct store_recovery *r, struct buf *ou
                    n->opt.members[i].peer_port);
     }
     resp_map(out, 6 + in.n);
-    inspection_text(out, "node", slice_str(n->name));
-    inspection_text(out, "cluster_nodes", buf_slice(&members));
-    inspection_number(out, "cluster_version", n->cluster_version);
-    inspection_number(out, "groups_of_cluster", n->opt.groups);
-    inspection_number(out, "starts", r->incarnation);
-    inspection_number(out, "damaged", r->damage.len > 0);
+    resp_field_bulk(out, "node", slice_str(n->name));
+    resp_field_bulk(out, "cluster_nodes", buf_slice(&members));
+    resp_field_u64(out, "cluster_version", n->cluster_version);
+    resp_field_u64(out, "groups_of_cluster", n->opt.groups);
+    resp_field_u64(out, "starts", r->incarnation);
+    resp_field_u64(out, "damaged", r->damage.len > 0);
     for (uint32_t i = 0; i < in.n; i++) {
         resp_bulk_str(out, in.lists[i].name);
         resp_array(out, in.lists[i].n);

@@ -24,10 +24,6 @@ struct inspection {
  * exactly one RESP map. The name is not copied. */
 struct buf *inspection_row(struct inspection *in, const char *list);
 
-/* These two functions append one field, its name and its value, to a row's map. */
-void inspection_number(struct buf *row, const char *name, uint64_t value);
-void inspection_text(struct buf *row, const char *name, slice_t value);
-
 /* Appends one RESP map that describes the node's data directory, including any damage. Call it after node_restore and
  * before the node's first event. */
 void node_inspect(struct node *n, const struct store_recovery *r, struct buf *out);

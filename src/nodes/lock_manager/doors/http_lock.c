@@ -2,6 +2,7 @@
  *
  * A lock_id here is "id@resource", so that release, renew and convert need nothing else. Ids and tokens are strings. */
 #include "nodes/doors/http_door.h"
+#include "communication/resp_fields.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"
@@ -49,12 +50,6 @@ static void arg_number(struct args *a, const char *name, uint64_t v)
 
 static const char *const ID_KEYS[] = {"token", "lock_id", "session", "id", NULL};
 
-static slice_t map_text(slice_t reply, const char *key)
-{
-    struct resp_value v;
-    return resp_map_get(reply, key, &v) && (v.type == RT_BULK || v.type == RT_SIMPLE) ? v.str : SLICE_NONE;
-}
-
 static uint64_t map_number(slice_t reply, const char *key)
 {
     struct resp_value v;
@@ -93,7 +88,7 @@ static const char *mode_in_json(slice_t mode)
 static void view_grant(struct http_answer *a, slice_t reply)
 {
     struct buf *b = &a->body;
-    slice_t resource = map_text(reply, "resource"), id = map_text(reply, "lock_id");
+    slice_t resource = resp_field_text(reply, "resource"), id = resp_field_text(reply, "lock_id");
     uint64_t ttl_ms = map_number(reply, "ttl_ms");
     struct buf name = {0};
     buf_append_slice(&name, id);
@@ -103,8 +98,8 @@ static void view_grant(struct http_answer *a, slice_t reply)
     put_field(b, "lock_id", buf_slice(&name));
     put_token(b, reply, "fencing_token", "token");
     put_field(b, "resource_id", resource);
-    put_field(b, "lock_type", slice_str(mode_in_json(map_text(reply, "mode"))));
-    put_field(b, "client_id", map_text(reply, "owner"));
+    put_field(b, "lock_type", slice_str(mode_in_json(resp_field_text(reply, "mode"))));
+    put_field(b, "client_id", resp_field_text(reply, "owner"));
     put_count(b, "ttl_ms", ttl_ms);
     put_count(b, "waited_ms", map_number(reply, "waited_ms"));
     json_key(b, "expires_at");
@@ -309,7 +304,7 @@ static void put_owners(struct buf *b, slice_t holders)
         if (!first) {
             buf_put_u8(b, ',');
         }
-        json_put_string(b, map_text(slice_of(at, (size_t)(r.p - at)), "owner"));
+        json_put_string(b, resp_field_text(slice_of(at, (size_t)(r.p - at)), "owner"));
         first = false;
     }
 }
@@ -317,11 +312,11 @@ static void put_owners(struct buf *b, slice_t holders)
 static void view_info(struct http_answer *a, slice_t reply)
 {
     struct buf *b = &a->body;
-    slice_t state = map_text(reply, "state"), holders = SLICE_LIT("*0\r\n"), waiters = SLICE_LIT("*0\r\n");
+    slice_t state = resp_field_text(reply, "state"), holders = SLICE_LIT("*0\r\n"), waiters = SLICE_LIT("*0\r\n");
     resp_map_value(reply, "holders", &holders);
     resp_map_value(reply, "waiters", &waiters);
     buf_put_u8(b, '{');
-    put_field(b, "resource_id", map_text(reply, "resource"));
+    put_field(b, "resource_id", resp_field_text(reply, "resource"));
     put_field(b, "state", state);
     json_key(b, "exclusive_owner");
     size_t at = b->len;

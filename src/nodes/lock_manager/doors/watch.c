@@ -3,6 +3,7 @@
  * A push is ["lock", resource, event, token, owner]; events are granted, released, expired, forced, contended, converted. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
+#include "communication/resp_fields.h"
 #include "nodes/doors/access_check.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -116,8 +117,7 @@ static void put_push(struct buf *push, slice_t name, const char *event, uint64_t
 {
     buf_clear(push);
     resp_push(push, 5);
-    resp_bulk_str(push, "lock");
-    resp_bulk(push, name);
+    resp_field_bulk(push, "lock", name);
     resp_bulk_str(push, event);
     resp_u64(push, token);
     resp_bulk(push, owner);

@@ -1,7 +1,7 @@
 /* Replies and queries of the lock service, as RESP3. Queries change nothing and are answered by the leader after a read round. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
-#include "communication/resp.h"
+#include "communication/resp_fields.h"
 #include "nodes/lock_manager/machine/deadlock_query.h"
 #include "utils/glob.h"
 
@@ -13,18 +13,13 @@ static void put_grant(struct buf *b, const struct holder *h, uint64_t waited_ms)
     resp_map(b, 7);
     resp_bulk_str(b, "lock_id");
     resp_bulk_u64(b, h->lock_id);
-    resp_bulk_str(b, "resource");
-    resp_bulk(b, resource_name(h->resource));
+    resp_field_bulk(b, "resource", resource_name(h->resource));
     resp_bulk_str(b, "mode");
     resp_bulk_str(b, mode_name(h->mode));
-    resp_bulk_str(b, "owner");
-    resp_bulk(b, owner_name(h->owner));
-    resp_bulk_str(b, "token");
-    resp_u64(b, h->token);
-    resp_bulk_str(b, "ttl_ms");
-    resp_u64(b, h->ttl_ms ? h->ttl_ms : h->session ? h->session->ttl_ms : 0);
-    resp_bulk_str(b, "waited_ms");
-    resp_u64(b, waited_ms);
+    resp_field_bulk(b, "owner", owner_name(h->owner));
+    resp_field_u64(b, "token", h->token);
+    resp_field_u64(b, "ttl_ms", h->ttl_ms ? h->ttl_ms : h->session ? h->session->ttl_ms : 0);
+    resp_field_u64(b, "waited_ms", waited_ms);
 }
 
 void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms)
@@ -52,37 +47,29 @@ uint64_t holder_ttl_left(const struct holder *h, uint64_t now)
 static void put_holder(struct buf *b, const struct holder *h, uint64_t now)
 {
     resp_map(b, 9);
-    resp_bulk_str(b, "owner");
-    resp_bulk(b, owner_name(h->owner));
+    resp_field_bulk(b, "owner", owner_name(h->owner));
     resp_bulk_str(b, "lock_id");
     resp_bulk_u64(b, h->lock_id);
-    resp_bulk_str(b, "token");
-    resp_u64(b, h->token);
+    resp_field_u64(b, "token", h->token);
     resp_bulk_str(b, "mode");
     resp_bulk_str(b, mode_name(h->mode));
-    resp_bulk_str(b, "count");
-    resp_u64(b, h->count);
+    resp_field_u64(b, "count", h->count);
     resp_bulk_str(b, "session");
     resp_bulk_u64(b, h->session ? h->session->id : 0);
-    resp_bulk_str(b, "held_ms");
-    resp_u64(b, now > h->granted_ms ? now - h->granted_ms : 0);
-    resp_bulk_str(b, "ttl_ms");
-    resp_u64(b, holder_ttl_left(h, now));
-    resp_bulk_str(b, "meta");
-    resp_bulk(b, h->meta ? slice_of(h->meta->bytes, h->meta->len) : SLICE_LIT(""));
+    resp_field_u64(b, "held_ms", now > h->granted_ms ? now - h->granted_ms : 0);
+    resp_field_u64(b, "ttl_ms", holder_ttl_left(h, now));
+    resp_field_bulk(b, "meta", h->meta ? slice_of(h->meta->bytes, h->meta->len) : SLICE_LIT(""));
 }
 
 static void put_waiter(struct buf *b, const struct waiter *w, uint64_t now)
 {
     resp_map(b, 5);
-    resp_bulk_str(b, "owner");
-    resp_bulk(b, owner_name(w->owner));
+    resp_field_bulk(b, "owner", owner_name(w->owner));
     resp_bulk_str(b, "mode");
     resp_bulk_str(b, mode_name(w->mode));
     resp_bulk_str(b, "converts");
     resp_bool(b, w->converts != NULL);
-    resp_bulk_str(b, "waited_ms");
-    resp_u64(b, now > w->began_ms ? now - w->began_ms : 0);
+    resp_field_u64(b, "waited_ms", now > w->began_ms ? now - w->began_ms : 0);
     resp_bulk_str(b, "wait_left_ms");
     resp_int(b, w->until_ms == UINT64_MAX ? -1 : w->until_ms > now ? (int64_t)(w->until_ms - now) : 0);
 }
@@ -93,14 +80,11 @@ static void query_info(const struct lock_sm *sm, uint64_t now, slice_t name, str
     const struct resource *r = resource_peek_by_name(sm, name, &v);
     const char *state = r == NULL || r->n_holders == 0 ? "FREE" : mode_name(r->mode);
     resp_map(b, 6);
-    resp_bulk_str(b, "resource");
-    resp_bulk(b, name);
+    resp_field_bulk(b, "resource", name);
     resp_bulk_str(b, "state");
     resp_bulk_str(b, state);
-    resp_bulk_str(b, "token");
-    resp_u64(b, r ? r->token : 0);
-    resp_bulk_str(b, "queue_length");
-    resp_u64(b, r ? r->n_places : 0);
+    resp_field_u64(b, "token", r ? r->token : 0);
+    resp_field_u64(b, "queue_length", r ? r->n_places : 0);
     resp_bulk_str(b, "holders");
     resp_array(b, r ? r->n_holders : 0);
     if (r != NULL) {
@@ -177,18 +161,13 @@ static void put_lock_row(struct buf *b, const struct resource *r)
 {
     const struct holder *h = list_empty(&r->holders) ? NULL : CONTAINER_OF(r->holders.next, struct holder, in_resource);
     resp_map(b, 6);
-    resp_bulk_str(b, "resource");
-    resp_bulk(b, resource_name(r));
+    resp_field_bulk(b, "resource", resource_name(r));
     resp_bulk_str(b, "state");
     resp_bulk_str(b, h ? mode_name(r->mode) : "FREE");
-    resp_bulk_str(b, "holders");
-    resp_u64(b, r->n_holders);
-    resp_bulk_str(b, "waiters");
-    resp_u64(b, r->n_places);
-    resp_bulk_str(b, "token");
-    resp_u64(b, r->token);
-    resp_bulk_str(b, "owner");
-    resp_bulk(b, h ? owner_name(h->owner) : SLICE_LIT(""));
+    resp_field_u64(b, "holders", r->n_holders);
+    resp_field_u64(b, "waiters", r->n_places);
+    resp_field_u64(b, "token", r->token);
+    resp_field_bulk(b, "owner", h ? owner_name(h->owner) : SLICE_LIT(""));
 }
 
 /* By serial: the list is in the order of creation, the cursor is the last serial looked at. Few rows match a narrow pattern: the
@@ -249,16 +228,12 @@ static void put_edge(struct buf *b, bool dot, const struct waiter *w, const stru
         return;
     }
     resp_map(b, 5);
-    resp_bulk_str(b, "waiter");
-    resp_bulk(b, owner_name(w->owner));
-    resp_bulk_str(b, "resource");
-    resp_bulk(b, resource_name(r));
-    resp_bulk_str(b, "holder");
-    resp_bulk(b, owner_name(to));
+    resp_field_bulk(b, "waiter", owner_name(w->owner));
+    resp_field_bulk(b, "resource", resource_name(r));
+    resp_field_bulk(b, "holder", owner_name(to));
     resp_bulk_str(b, "mode");
     resp_bulk_str(b, mode_name(w->mode));
-    resp_bulk_str(b, "waited_ms");
-    resp_u64(b, now > w->began_ms ? now - w->began_ms : 0);
+    resp_field_u64(b, "waited_ms", now > w->began_ms ? now - w->began_ms : 0);
 }
 
 static uint32_t put_edges(const struct resource *r, uint64_t now, bool dot, uint32_t max, struct buf *b)
@@ -321,16 +296,11 @@ static void query_sessions(const struct lock_sm *sm, uint64_t now, const struct 
         resp_map(&rows, 6);
         resp_bulk_str(&rows, "session");
         resp_bulk_u64(&rows, s->id);
-        resp_bulk_str(&rows, "name");
-        resp_bulk(&rows, slice_of(s->name, s->name_len));
-        resp_bulk_str(&rows, "ttl_ms");
-        resp_u64(&rows, s->ttl_ms);
-        resp_bulk_str(&rows, "ttl_left_ms");
-        resp_u64(&rows, ttl_left(&s->due, now));
-        resp_bulk_str(&rows, "locks");
-        resp_u64(&rows, s->n_holders);
-        resp_bulk_str(&rows, "groups");
-        resp_u64(&rows, s->n_groups);
+        resp_field_bulk(&rows, "name", slice_of(s->name, s->name_len));
+        resp_field_u64(&rows, "ttl_ms", s->ttl_ms);
+        resp_field_u64(&rows, "ttl_left_ms", ttl_left(&s->due, now));
+        resp_field_u64(&rows, "locks", s->n_holders);
+        resp_field_u64(&rows, "groups", s->n_groups);
     }
     resp_array(b, n);
     buf_append_slice(b, buf_slice(&rows));

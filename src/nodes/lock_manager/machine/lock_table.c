@@ -5,7 +5,7 @@
  * re-entrance and for upgrades, which go first. K9 release, renew and convert act on the named lock_id or answer -STALE. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
-#include "communication/resp.h"
+#include "communication/resp_fields.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -570,9 +570,7 @@ void lock_op_force(struct lock_sm *sm, const struct lock_op *op)
     }
     struct buf *b = reply_begin(sm);
     resp_map(b, 2);
-    resp_bulk_str(b, "freed");
-    resp_u64(b, freed);
-    resp_bulk_str(b, "token");
-    resp_u64(b, r ? r->token : 0);
+    resp_field_u64(b, "freed", freed);
+    resp_field_u64(b, "token", r ? r->token : 0);
     reply_end(sm, op->req, op_idem(op), LOCK_DONE);
 }

@@ -15,20 +15,15 @@ static bool waiter_eq(const struct map_node *n, const void *key)
     return a->origin == b->origin && a->seq == b->seq;
 }
 
-static uint64_t request_hash(struct request_id req)
-{
-    return hash_u64(req.origin ^ hash_u64(req.seq));
-}
-
 struct waiter *waiter_find(struct lock_sm *sm, struct request_id req)
 {
-    struct map_node *n = map_find(&sm->waiters, request_hash(req), &req, waiter_eq);
+    struct map_node *n = map_find(&sm->waiters, request_id_hash(req), &req, waiter_eq);
     return n != NULL ? CONTAINER_OF(n, struct waiter, by_request) : NULL;
 }
 
 void waiter_list(struct lock_sm *sm, struct waiter *w)
 {
-    map_insert(&sm->waiters, &w->by_request, request_hash(w->req));
+    map_insert(&sm->waiters, &w->by_request, request_id_hash(w->req));
     if (w->idem != NULL) {
         map_insert(&sm->waiting_idems, &w->by_idem, hash_bytes(sm->opt.hash_key, waiter_idem(w).id));
     }

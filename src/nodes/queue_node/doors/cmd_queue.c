@@ -118,10 +118,7 @@ static bool refused_by_group_0(struct multi *m, slice_t reply)
     if (reply.ptr[0] == TOPIC_DONE) {
         return false;
     }
-    struct buf b = {0};
-    topic_code_error(&b, reply.ptr[0], buf_slice(&m->name));
-    multi_fail(m, buf_slice(&b));
-    buf_fini(&b);
+    multi_fail_code(m, reply.ptr[0], buf_slice(&m->name));
     return true;
 }
 
@@ -556,10 +553,7 @@ static void joined(struct multi *m, uint32_t part, slice_t reply)
         return;
     }
     if (code != TOPIC_DONE && code != TOPIC_NO_MEMBER) {
-        struct buf b = {0};
-        topic_code_error(&b, code, topic_name(m->topic));
-        multi_fail(m, buf_slice(&b));
-        buf_fini(&b);
+        multi_fail_code(m, code, topic_name(m->topic));
         return;
     }
     m->sum = code == TOPIC_DONE ? reader_u64(&r) : 0;
@@ -615,18 +609,10 @@ static void left(struct multi *m, uint32_t part, slice_t reply)
 {
     (void)part;
     if (reply.ptr[0] != TOPIC_DONE && reply.ptr[0] != TOPIC_NO_MEMBER) {
-        struct buf b = {0};
-        topic_code_error(&b, reply.ptr[0], topic_name(m->topic));
-        multi_fail(m, buf_slice(&b));
-        buf_fini(&b);
+        multi_fail_code(m, reply.ptr[0], topic_name(m->topic));
         return;
     }
     m->sum = reply.ptr[0] == TOPIC_DONE;
-}
-
-static void end_sum(struct multi *m, struct buf *reply)
-{
-    resp_int(reply, (int64_t)m->sum);
 }
 
 static void handle_queue_leave(struct call *c)
@@ -641,7 +627,7 @@ static void handle_queue_leave(struct call *c)
     if (member != NULL) {
         local_member_left(n, member);
     }
-    struct multi *m = multi_new(c, t, left, end_sum);
+    struct multi *m = multi_new(c, t, left, multi_reply_sum);
     if (topic_is_key(n, t)) {
         m->sum = member != NULL;
     } else {

@@ -27,16 +27,6 @@ static void reply_and_audit(struct multi *m, struct buf *reply)
     audit_write(m->n, buf_slice(reply), buf_slice(&m->name), buf_slice(&m->side));
 }
 
-static bool has_partition_in(const struct topic_ref *t, uint32_t group)
-{
-    for (uint32_t p = 0; p < t->config.partitions; p++) {
-        if (t->groups[p] == group) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void handle_queue_resetfence(struct call *c)
 {
     struct queue_reset_fence op = {.resource = c->argv[2]};
@@ -57,7 +47,7 @@ static void handle_queue_resetfence(struct call *c)
     audit_what(&m->side, c);
     op.topic = t->id;
     for (uint32_t group = 0; group < c->n->opt.groups; group++) {
-        if (has_partition_in(t, group)) {
+        if (topic_has_group(t, group)) {
             struct request *r = multi_op(m, group, QUEUE_OP_RESET_FENCE, group);
             queue_put_reset_fence(&r->payload, &op);
             request_submit(c->n, r);

@@ -1,25 +1,20 @@
 /* QUEUE.* commands that look: topics, partitions, consumer groups, messages, the dead. Binary answers of groups (queue_node/group_queue.h) to RESP. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "communication/resp_fields.h"
 #include "nodes/legacy/legacy.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 
-static void put_field(struct buf *b, const char *name, uint64_t v)
-{
-    resp_bulk_str(b, name);
-    resp_u64(b, v);
-}
-
 static void put_config(struct buf *b, const struct topic_config *c)
 {
-    put_field(b, "partitions", c->partitions);
-    put_field(b, "max_deliver", c->max_deliver);
-    put_field(b, "visibility_ms", c->visibility_ms);
-    put_field(b, "retention_bytes", c->retention_bytes);
-    put_field(b, "max_age_ms", c->max_age_ms);
-    put_field(b, "backoff_ms", c->backoff_ms);
-    put_field(b, "backoff_max_ms", c->backoff_ms_max);
+    resp_field_u64(b, "partitions", c->partitions);
+    resp_field_u64(b, "max_deliver", c->max_deliver);
+    resp_field_u64(b, "visibility_ms", c->visibility_ms);
+    resp_field_u64(b, "retention_bytes", c->retention_bytes);
+    resp_field_u64(b, "max_age_ms", c->max_age_ms);
+    resp_field_u64(b, "backoff_ms", c->backoff_ms);
+    resp_field_u64(b, "backoff_max_ms", c->backoff_ms_max);
     resp_bulk_str(b, "ordered");
     resp_bulk_str(b, c->ordered ? "key" : "none");
     resp_bulk_str(b, "kind");
@@ -53,8 +48,7 @@ static void take_list(struct multi *m, uint32_t part, slice_t reply)
         }
         multi_row_begin(m, topic_root(row.id));
         resp_map(&m->out, 1 + CONFIG_FIELDS);
-        resp_bulk_str(&m->out, "topic");
-        resp_bulk(&m->out, row.name);
+        resp_field_bulk(&m->out, "topic", row.name);
         put_config(&m->out, &row.config);
         multi_row_end(m);
     }
@@ -138,22 +132,20 @@ static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
 static void put_group_in_info(struct buf *b, const struct group_row *g)
 {
     resp_map(b, 14);
-    resp_bulk_str(b, "group");
-    resp_bulk(b, g->name);
-    resp_bulk_str(b, "consumer");
-    resp_bulk(b, g->owner);
-    put_field(b, "generation", g->generation);
-    put_field(b, "next", g->next);
-    put_field(b, "lag", g->lag);
-    put_field(b, "in_flight", g->pending);
-    put_field(b, "available", g->available);
-    put_field(b, "waiting", g->waiting);
-    put_field(b, "dead", g->dead);
-    put_field(b, "delivered", g->delivered);
-    put_field(b, "redelivered", g->redelivered);
-    put_field(b, "acked", g->acked);
-    put_field(b, "dead_lettered", g->dead_lettered);
-    put_field(b, "redriven", g->redriven);
+    resp_field_bulk(b, "group", g->name);
+    resp_field_bulk(b, "consumer", g->owner);
+    resp_field_u64(b, "generation", g->generation);
+    resp_field_u64(b, "next", g->next);
+    resp_field_u64(b, "lag", g->lag);
+    resp_field_u64(b, "in_flight", g->pending);
+    resp_field_u64(b, "available", g->available);
+    resp_field_u64(b, "waiting", g->waiting);
+    resp_field_u64(b, "dead", g->dead);
+    resp_field_u64(b, "delivered", g->delivered);
+    resp_field_u64(b, "redelivered", g->redelivered);
+    resp_field_u64(b, "acked", g->acked);
+    resp_field_u64(b, "dead_lettered", g->dead_lettered);
+    resp_field_u64(b, "redriven", g->redriven);
 }
 
 static void take_info(struct multi *m, uint32_t part, slice_t reply)
@@ -165,15 +157,15 @@ static void take_info(struct multi *m, uint32_t part, slice_t reply)
     for (uint32_t i = 0; i < n && get_part_row(&r, &p); i++) {
         multi_row_begin(m, p.number);
         resp_map(&m->out, 10);
-        put_field(&m->out, "partition", p.number);
-        put_field(&m->out, "group", part);
-        put_field(&m->out, "start", p.start);
-        put_field(&m->out, "end", p.end);
-        put_field(&m->out, "messages", p.end - p.start - p.deleted);
-        put_field(&m->out, "bytes", p.bytes);
-        put_field(&m->out, "delayed", p.delayed);
-        put_field(&m->out, "published", p.published);
-        put_field(&m->out, "expired", p.expired);
+        resp_field_u64(&m->out, "partition", p.number);
+        resp_field_u64(&m->out, "group", part);
+        resp_field_u64(&m->out, "start", p.start);
+        resp_field_u64(&m->out, "end", p.end);
+        resp_field_u64(&m->out, "messages", p.end - p.start - p.deleted);
+        resp_field_u64(&m->out, "bytes", p.bytes);
+        resp_field_u64(&m->out, "delayed", p.delayed);
+        resp_field_u64(&m->out, "published", p.published);
+        resp_field_u64(&m->out, "expired", p.expired);
         resp_bulk_str(&m->out, "groups");
         resp_array(&m->out, p.groups);
         m->sum += p.end - p.start - p.deleted;
@@ -189,11 +181,10 @@ static void take_info(struct multi *m, uint32_t part, slice_t reply)
 static void end_info(struct multi *m, struct buf *b)
 {
     resp_map(b, 1 + CONFIG_FIELDS + 3);
-    resp_bulk_str(b, "topic");
-    resp_bulk(b, topic_name(m->topic));
+    resp_field_bulk(b, "topic", topic_name(m->topic));
     put_config(b, &m->topic->config);
-    put_field(b, "messages", m->sum);
-    put_field(b, "bytes", m->stale);
+    resp_field_u64(b, "messages", m->sum);
+    resp_field_u64(b, "bytes", m->stale);
     resp_bulk_str(b, "partition_list");
     multi_put_rows(m, b);
 }
@@ -214,12 +205,11 @@ static void add_lag_row(struct multi *m, uint32_t partition, const struct group_
     m->args[0] += g->lag;
     multi_row_begin(m, partition);
     resp_map(&m->out, 5);
-    put_field(&m->out, "partition", partition);
-    put_field(&m->out, "lag", g->lag);
-    put_field(&m->out, "in_flight", g->pending);
-    put_field(&m->out, "oldest_ms", g->oldest_ms);
-    resp_bulk_str(&m->out, "consumer");
-    resp_bulk(&m->out, g->owner);
+    resp_field_u64(&m->out, "partition", partition);
+    resp_field_u64(&m->out, "lag", g->lag);
+    resp_field_u64(&m->out, "in_flight", g->pending);
+    resp_field_u64(&m->out, "oldest_ms", g->oldest_ms);
+    resp_field_bulk(&m->out, "consumer", g->owner);
     multi_row_end(m);
 }
 
@@ -251,11 +241,11 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
 static void end_lag(struct multi *m, struct buf *b)
 {
     resp_map(b, 6);
-    put_field(b, "lag", m->args[0]);
-    put_field(b, "in_flight", m->args[1]);
-    put_field(b, "waiting", m->args[2]);
-    put_field(b, "dead", m->args[3]);
-    put_field(b, "oldest_ms", m->sum);
+    resp_field_u64(b, "lag", m->args[0]);
+    resp_field_u64(b, "in_flight", m->args[1]);
+    resp_field_u64(b, "waiting", m->args[2]);
+    resp_field_u64(b, "dead", m->args[3]);
+    resp_field_u64(b, "oldest_ms", m->sum);
     resp_bulk_str(b, "partitions");
     multi_put_rows(m, b);
 }
@@ -275,11 +265,8 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
 {
     (void)part;
     struct reader r = reader_of(reply);
-    struct buf b = {0};
     if (reader_u8(&r) != TOPIC_DONE) {
-        topic_code_error(&b, TOPIC_UNKNOWN, topic_name(m->topic));
-        multi_fail(m, buf_slice(&b));
-        buf_fini(&b);
+        multi_fail_code(m, TOPIC_UNKNOWN, topic_name(m->topic));
         return;
     }
     uint32_t n = reader_u32(&r);
@@ -289,11 +276,10 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
         uint32_t members = reader_u32(&r);
         uint64_t rebalances = reader_u64(&r);
         resp_map(&m->out, 4);
-        resp_bulk_str(&m->out, "group");
-        resp_bulk(&m->out, name);
-        put_field(&m->out, "generation", generation);
-        put_field(&m->out, "members", members);
-        put_field(&m->out, "rebalances", rebalances);
+        resp_field_bulk(&m->out, "group", name);
+        resp_field_u64(&m->out, "generation", generation);
+        resp_field_u64(&m->out, "members", members);
+        resp_field_u64(&m->out, "rebalances", rebalances);
         m->rows++;
     }
 }
@@ -310,12 +296,11 @@ static void put_members(struct multi *m, struct buf *b, slice_t reply)
         uint64_t node = reader_u64(&r), ttl = reader_u64(&r), heard = reader_u64(&r);
         uint32_t parts = reader_u32(&r);
         resp_map(b, 5);
-        resp_bulk_str(b, "consumer");
-        resp_bulk(b, name);
+        resp_field_bulk(b, "consumer", name);
         resp_bulk_str(b, "node");
         resp_bulk_str(b, node == m->n->opt.self ? node_name_of(m->n, m->n->opt.self) : node_name_of(m->n, (node_id_t)node));
-        put_field(b, "ttl_ms", ttl);
-        put_field(b, "heard_ms", heard);
+        resp_field_u64(b, "ttl_ms", ttl);
+        resp_field_u64(b, "heard_ms", heard);
         resp_bulk_str(b, "partitions");
         resp_array(b, parts);
         for (uint32_t k = 0; k < parts; k++) {
@@ -386,17 +371,15 @@ static void end_group(struct multi *m, struct buf *b)
         return;
     }
     resp_map(b, 11);
-    resp_bulk_str(b, "group");
-    resp_bulk(b, buf_slice(&m->name));
-    resp_bulk_str(b, "topic");
-    resp_bulk(b, topic_name(m->topic));
-    put_field(b, "generation", m->args[4]);
-    put_field(b, "rebalances", m->args[5]);
-    put_field(b, "lag", m->args[0]);
-    put_field(b, "in_flight", m->args[1]);
-    put_field(b, "waiting", m->args[2]);
-    put_field(b, "dead", m->args[3]);
-    put_field(b, "oldest_ms", m->sum);
+    resp_field_bulk(b, "group", buf_slice(&m->name));
+    resp_field_bulk(b, "topic", topic_name(m->topic));
+    resp_field_u64(b, "generation", m->args[4]);
+    resp_field_u64(b, "rebalances", m->args[5]);
+    resp_field_u64(b, "lag", m->args[0]);
+    resp_field_u64(b, "in_flight", m->args[1]);
+    resp_field_u64(b, "waiting", m->args[2]);
+    resp_field_u64(b, "dead", m->args[3]);
+    resp_field_u64(b, "oldest_ms", m->sum);
     resp_bulk_str(b, "members");
     resp_array(b, m->rows);
     buf_append_slice(b, buf_slice(&m->side));
@@ -481,13 +464,11 @@ static void put_dead(struct buf *b, const struct topic_ref *t, uint32_t partitio
     } else {
         resp_null(b);
     }
-    resp_bulk_str(b, "payload");
-    resp_bulk(b, msg.payload);
-    resp_bulk_str(b, "reason");
-    resp_bulk(b, reason);
-    put_field(b, "deliveries", deliveries);
-    put_field(b, "timestamp", msg.wall_ms);
-    put_field(b, "died", died_ms);
+    resp_field_bulk(b, "payload", msg.payload);
+    resp_field_bulk(b, "reason", reason);
+    resp_field_u64(b, "deliveries", deliveries);
+    resp_field_u64(b, "timestamp", msg.wall_ms);
+    resp_field_u64(b, "died", died_ms);
 }
 
 /* Partition after partition: the oldest dead of each, until there are enough. */

@@ -166,11 +166,6 @@ static void add_sum(struct multi *m, uint32_t part, slice_t reply)
     }
 }
 
-static void end_redriven(struct multi *m, struct buf *reply)
-{
-    resp_int(reply, (int64_t)m->sum);
-}
-
 static void handle_queue_redrive(struct call *c)
 {
     slice_t group, v;
@@ -190,14 +185,10 @@ static void handle_queue_redrive(struct call *c)
     if (t == NULL) {
         return;
     }
-    struct multi *m = multi_new(c, t, add_sum, end_redriven);
+    struct multi *m = multi_new(c, t, add_sum, multi_reply_sum);
     m->missing_ok = true;
     for (uint32_t g = 0; g < c->n->opt.groups; g++) {
-        bool has = false;
-        for (uint32_t p = 0; p < t->config.partitions; p++) {
-            has |= t->groups[p] == g;
-        }
-        if (has) {
+        if (topic_has_group(t, g)) {
             struct request *r = multi_op(m, g, QUEUE_OP_REDRIVE, 0);
             queue_put_redrive(&r->payload, &(struct queue_redrive){.topic = t->id, .group = group, .count = (uint32_t)count});
             request_submit(c->n, r);
@@ -317,10 +308,7 @@ static void forgotten(struct multi *m, uint32_t part, slice_t reply)
         return;
     }
     if (reply.ptr[0] != TOPIC_DONE && reply.ptr[0] != TOPIC_NO_GROUP) {
-        struct buf b = {0};
-        topic_code_error(&b, reply.ptr[0], topic_name(m->topic));
-        multi_fail(m, buf_slice(&b));
-        buf_fini(&b);
+        multi_fail_code(m, reply.ptr[0], topic_name(m->topic));
         return;
     }
     m->missing_ok = true;

@@ -3,6 +3,7 @@
 #include "nodes/queue_node/doors/http_queue_view.h"
 
 #include "communication/http_path.h"
+#include "communication/resp_fields.h"
 
 #include <stdio.h>
 
@@ -44,12 +45,6 @@ static slice_t text_of(slice_t reply)
     struct resp_value v = {0};
     resp_next(&r, &v);
     return v.str;
-}
-
-static slice_t map_text(slice_t reply, const char *key)
-{
-    struct resp_value v = {0};
-    return resp_map_get(reply, key, &v) && (v.type == RT_BULK || v.type == RT_SIMPLE) ? v.str : SLICE_NONE;
 }
 
 /* The two last numbers of topic:partition:offset or of partition-generation-offset-delivery. */
@@ -157,7 +152,7 @@ static void put_rest(struct buf *b, slice_t message, const char *name)
 
 static void put_message_head(struct buf *b, slice_t message)
 {
-    slice_t id = map_text(message, "id");
+    slice_t id = resp_field_text(message, "id");
     buf_put_u8(b, '{');
     json_key(b, "message_id");
     json_put_string(b, id);

@@ -279,6 +279,8 @@ void multi_row_begin(struct multi *m, uint64_t key);
 void multi_row_end(struct multi *m);
 void multi_put_rows(struct multi *m, struct buf *reply);     /* an array of them */
 void multi_fail(struct multi *m, slice_t error); /* the first error is the reply */
+void multi_fail_code(struct multi *m, uint8_t code, slice_t topic); /* with the error of topic_code_error */
+void multi_reply_sum(struct multi *m, struct buf *reply);
 void multi_no_topic(struct multi *m, bool harmless); /* an answer says so in its own way */
 struct multi *multi_new(struct call *c, struct topic_ref *t, multi_part_fn part, multi_end_fn end);
 /* One more request of it, with its head: the caller appends the operation or query and submits it. */

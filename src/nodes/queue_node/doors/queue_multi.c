@@ -109,6 +109,19 @@ void multi_fail(struct multi *m, slice_t error)
     gather_fail(&m->g, error);
 }
 
+void multi_fail_code(struct multi *m, uint8_t code, slice_t topic)
+{
+    struct buf b = {0};
+    topic_code_error(&b, code, topic);
+    multi_fail(m, buf_slice(&b));
+    buf_fini(&b);
+}
+
+void multi_reply_sum(struct multi *m, struct buf *reply)
+{
+    resp_int(reply, (int64_t)m->sum);
+}
+
 _Static_assert((int)QUEUE_NO_TOPIC == (int)TOPIC_UNKNOWN, "group 0 and the others say it in one way");
 
 static void multi_refused(struct node *n, struct gather *g, uint32_t part, slice_t error)

@@ -2,6 +2,7 @@
  *
  * Not here: what HTTP answers (http_queue_view.c), and who is given what (queue_consume.c). */
 #include "nodes/queue_node/doors/queue_door.h"
+#include "communication/resp_fields.h"
 
 void put_receipt(struct buf *b, const struct receipt *r)
 {
@@ -67,11 +68,9 @@ static void put_native_fields(struct buf *b, slice_t body)
     slice_t name, value;
     message_get(body, &msg);
     resp_array(b, 2 + 2 * msg.has_key + 2 * msg.n_headers);
-    resp_bulk_str(b, "payload");
-    resp_bulk(b, msg.payload);
+    resp_field_bulk(b, "payload", msg.payload);
     if (msg.has_key) {
-        resp_bulk_str(b, "key");
-        resp_bulk(b, msg.key);
+        resp_field_bulk(b, "key", msg.key);
     }
     struct reader r = reader_of(msg.headers);
     for (uint32_t i = 0; i < msg.n_headers && message_next_header(&r, &name, &value); i++) {

@@ -124,8 +124,8 @@ static void put_row(const struct part *p, const struct chunk *c, struct buf *tab
     buf_put_u32(table, c->span);
     buf_put_u32(table, c->count);
     buf_put_u32(table, c->bytes);
-    put_id(table, c->first_id);
-    put_id(table, c->last_id);
+    stream_id_write(table, c->first_id);
+    stream_id_write(table, c->last_id);
     buf_append(table, part_digest(p, c), QUEUE_DIGEST_BYTES);
 }
 
@@ -178,8 +178,8 @@ static bool get_rows(struct reader *r, struct row *row, uint32_t n, row_fn fn, v
         row->c.span = reader_u32(r);
         row->c.count = reader_u32(r);
         row->bytes = reader_u32(r);
-        row->c.first_id = get_id(r);
-        row->c.last_id = get_id(r);
+        row->c.first_id = stream_id_read(r);
+        row->c.last_id = stream_id_read(r);
         row->digest = reader_take(r, QUEUE_DIGEST_BYTES).ptr;
         if (!r->ok || !fn(arg, row)) {
             return false;

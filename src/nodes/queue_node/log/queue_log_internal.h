@@ -215,8 +215,6 @@ void bft_close_chunks(struct queue_log *q);                                     
 void bft_trim_chunks(struct queue_log *q, struct part *p, uint64_t start);        /* the open one, if it ends below start */
 
 /* queue_log_save.c */
-void put_id(struct buf *out, struct stream_id id);
-struct stream_id get_id(struct reader *r);
 void log_files_begin(struct queue_log *q);     /* a table is about to be made: chunk_location for each of its rows, then log_files_end */
 struct log_file *chunk_location(const struct chunk *c, uint32_t *at);
 void log_files_end(struct queue_log *q, struct buf *files);

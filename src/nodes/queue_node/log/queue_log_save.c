@@ -27,11 +27,6 @@ static void write_all(struct queue_log *q)
     }
 }
 
-void put_id(struct buf *out, struct stream_id id)
-{
-    stream_id_write(out, id);
-}
-
 struct log_file *chunk_location(const struct chunk *c, uint32_t *at)
 {
     struct log_file *f = c->state == CHUNK_STORED ? c->file : c->young->file;
@@ -51,8 +46,8 @@ static void put_chunk(struct buf *out, const struct chunk *c)
     buf_put_u64(out, c->base);
     buf_put_u32(out, c->span);
     buf_put_u32(out, c->count);
-    put_id(out, c->first_id);
-    put_id(out, c->last_id);
+    stream_id_write(out, c->first_id);
+    stream_id_write(out, c->last_id);
 }
 
 static void put_table(struct queue_log *q, struct buf *out)
@@ -149,12 +144,6 @@ void queue_log_files(struct queue_log *q, struct buf *out)
     free(all);
 }
 
-struct stream_id get_id(struct reader *r)
-{
-    uint64_t ms = reader_u64(r);
-    return (struct stream_id){ms, reader_u64(r)};
-}
-
 bool chunk_restore(struct queue_log *q, struct part *p, struct chunk c, uint64_t number, uint32_t bytes)
 {
     if (bytes > CHUNK_BYTES_MAX || c.at > FILE_BYTES_MAX || c.count == 0 || c.span < c.count - 1 || c.base >= UINT64_MAX - c.span ||
@@ -180,8 +169,8 @@ static bool get_chunk(struct queue_log *q, struct reader *r, struct part *p)
     struct chunk c = {.at = at, .base = reader_u64(r)};
     c.span = reader_u32(r);
     c.count = reader_u32(r);
-    c.first_id = get_id(r);
-    c.last_id = get_id(r);
+    c.first_id = stream_id_read(r);
+    c.last_id = stream_id_read(r);
     return r->ok && chunk_restore(q, p, c, number, bytes);
 }
 

@@ -7,7 +7,7 @@
  * Deadlines that pass in one entry are done in the order of (time, topic, partition, kind, position, offset), whatever order they were set in:
  * a restored replica does the same. */
 #include "nodes/queue_node/machine/queue_internal.h"
-#include "utils/alloc.h"
+#include "utils/array.h"
 
 static uint64_t backoff_ms(const struct pend *r)
 {
@@ -279,15 +279,6 @@ static void due_one(struct queue_sm *sm, struct queue_due *d)
     }
 }
 
-static void due_add(struct queue_sm *sm, uint32_t n, struct timer *t)
-{
-    if (n == sm->cap_due) {
-        sm->cap_due = sm->cap_due ? sm->cap_due * 2 : 64;
-        sm->due = xreallocarray(sm->due, sm->cap_due, sizeof(struct queue_due *));
-    }
-    sm->due[n] = CONTAINER_OF(t, struct queue_due, timer);
-}
-
 /* At least the first max of what is due, and all of the last instant, taken out of the wheel. */
 static uint32_t due_gather(struct queue_sm *sm, uint32_t max)
 {
@@ -304,7 +295,7 @@ static uint32_t due_gather(struct queue_sm *sm, uint32_t max)
                 queue_snap_pend(sm, CONTAINER_OF(d, struct pend, due));
             }
             list_remove(&t->link);
-            due_add(sm, n++, t);
+            *array_push(sm->due, n, sm->cap_due) = CONTAINER_OF(t, struct queue_due, timer);
         }
     }
     wheel_pass(&sm->wheel, sm->time_ms);
