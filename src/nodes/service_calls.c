@@ -6,38 +6,16 @@
 #include "nodes/cache_node/cache_service.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
-#include "nodes/cache_node/script_budget.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/lock_service.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/legacy/transactions.h"
+#include "nodes/legacy/legacy.h"
 
 static bool belongs_to(slice_t payload, uint8_t service_id)
 {
     return payload.len > 0 && payload.ptr[0] == service_id;
-}
-
-/* Finds the cache's operation in a write, which is either the whole write or one part of a transaction. Returns false
- * if there is none. */
-static bool find_cache_op(slice_t payload, slice_t *op)
-{
-    if (belongs_to(payload, SERVICE_CACHE)) {
-        *op = slice_of(payload.ptr + 1, payload.len - 1);
-        return true;
-    }
-    struct transaction_entry txn;
-    if (!belongs_to(payload, SERVICE_TRANSACTIONS) ||
-        !transaction_decode(slice_of(payload.ptr + 1, payload.len - 1), &txn)) {
-        return false;
-    }
-    for (uint32_t i = 0; i < txn.n; i++) {
-        if (belongs_to(txn.parts[i].payload, SERVICE_CACHE)) {
-            *op = transaction_part_op(&txn.parts[i]);
-            return true;
-        }
-    }
-    return false;
 }
 
 /* --- The event loop */
@@ -137,11 +115,10 @@ void services_view_changed(struct node_group *g)
 
 bool services_entry_is_costly(const struct node_group *g, slice_t payload)
 {
-    slice_t op;
     if (belongs_to(payload, SERVICE_ENGINE)) {
         return engine_batch_is_costly(g, slice_of(payload.ptr + 1, payload.len - 1));
     }
-    return find_cache_op(payload, &op) && script_budget_is_costly(g, op);
+    return legacy_entry_is_costly(g, payload);
 }
 
 uint64_t services_settled_index(const struct node_group *g)
@@ -184,11 +161,11 @@ uint64_t services_query_reveals(const struct node_group *g, slice_t query)
 
 bool services_write_is_retryable(slice_t payload)
 {
-    slice_t op;
     if (belongs_to(payload, SERVICE_ENGINE)) {
         return engine_batch_is_retryable(slice_of(payload.ptr + 1, payload.len - 1));
     }
-    return find_cache_op(payload, &op) && cache_write_is_retryable(op);
+    return belongs_to(payload, SERVICE_CACHE) ? cache_write_is_retryable(slice_of(payload.ptr + 1, payload.len - 1))
+                                              : legacy_transaction_is_retryable(payload);
 }
 
 bool services_register_session(struct node *n, struct request *r)

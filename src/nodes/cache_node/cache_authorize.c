@@ -40,18 +40,10 @@ enum cache_authorization cache_authorization_of(uint32_t kind)
     return kind < CACHE_ENTRY_MAX ? (enum cache_authorization)KINDS[kind] : CACHE_ALLOW_UNSET;
 }
 
-/* Returns true if `op` is the cache's part of a transaction. Such a part is valid only inside a transaction entry
- * (nodes/transactions/), never as an entry of its own. */
-static bool is_transaction(slice_t op)
-{
-    enum { MULTI_AT = 1 + 3 * 8 };
-    return op.len > MULTI_AT && op.ptr[0] == CACHE_ENTRY_ATOMIC && op.ptr[MULTI_AT] == CACHE_MULTI_TXN;
-}
-
 bool cache_authorize(slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
     enum cache_authorization rule = cache_authorization_of(reader_u8(&r));
-    return !is_transaction(op) &&
+    return !cache_op_is_transaction(op) &&
            (rule == CACHE_ALLOW_ANY_NODE || (rule == CACHE_ALLOW_CLIENT && origin_is(reader_u64(&r), origin) && r.ok));
 }

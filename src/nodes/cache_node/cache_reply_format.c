@@ -3,7 +3,7 @@
 #include "nodes/cache_node/cache_reply_format.h"
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/cache_writes.h"
 
 enum { HEAD_BYTES = 1 + 3 * 8 };
 
@@ -29,22 +29,15 @@ static struct reply_format query_format(slice_t request)
 
 struct reply_format cache_reply_format(bool query, slice_t request)
 {
-    static const char write_format[] = "q[=rqqbbq]";
     if (query) {
         return query_format(request);
     }
     switch (request.len > HEAD_BYTES ? request.ptr[0] : 0) {
-    case CACHE_ENTRY_BATCH:
-        return (struct reply_format){write_format,
-                                     request.len >= HEAD_BYTES + 12 ? le32_get(request.ptr + HEAD_BYTES + 8) : 0};
-    /* The reply to a batch of scripts is not a single RESP value (doors/script_pipeline.c). */
-    case CACHE_ENTRY_ATOMIC:
-        return (struct reply_format){request.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" : write_format, 1};
     case CACHE_ENTRY_LEASE:
         return (struct reply_format){"[=sqqb]", 1};
     case CACHE_ENTRY_PART:
         return (struct reply_format){"[=rqqb]", 1};
     default:
-        return (struct reply_format){.text = "q[rqqbbq]"};
+        return legacy_reply_format(request);
     }
 }

@@ -18,7 +18,7 @@
 
 #include <stdlib.h>
 
-enum { PROPOSED_BYTES = 12, DIRECTORY_BYTES_MIN = 256 * 1024 /* of a group, however small CACHE_MEMORY is */ };
+enum { PROPOSED_BYTES = 12 };
 void cache_held_free(struct cache_held *h)
 {
     list_remove(&h->link);
@@ -120,14 +120,15 @@ static void right_applied(struct node *n, struct group_cache *q, slice_t op)
     }
 }
 
-static void propose_number(struct group_cache *q, struct leader_entry *o, enum cache_entry_kind kind, uint64_t v)
+bool cache_propose_number(struct group_cache *q, struct leader_entry *o, enum cache_entry_kind kind, uint64_t v)
 {
     struct buf e = {0};
     buf_put_u8(&e, SERVICE_CACHE);
-    cache_put_head(&e, kind, (struct request_id){0}, 0);
+    cache_put_head(&e, kind, (struct request_id){.origin = q->n->origin}, 0);
     buf_put_u64(&e, v);
-    leader_entry_propose(q->n, cache_group_of(q), o, buf_slice(&e));
+    bool proposed = leader_entry_propose(q->n, cache_group_of(q), o, buf_slice(&e));
     buf_fini(&e);
+    return proposed;
 }
 
 /* The order of keys, which SCAN shows and all replicas share, is made from the settings at first. A client that guesses them can choose keys that all collide: before
@@ -136,7 +137,7 @@ void cache_propose_scan_order(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
     if (leader_entry_can_propose(n, g, &q->order) && cluster_version_of(n, g) > CLUSTER_VERSION_FIRST && cache_sm_wants_order(cache_machine(g))) {
-        propose_number(q, &q->order, CACHE_ENTRY_ORDER, hash_u64(hash_u64(n->hash_key ^ g->id) ^ hash_u64(n->hash_key + g->term)));
+        cache_propose_number(q, &q->order, CACHE_ENTRY_ORDER, hash_u64(hash_u64(n->hash_key ^ g->id) ^ hash_u64(n->hash_key + g->term)));
     }
 }
 
@@ -382,12 +383,7 @@ void cache_propose_due(struct node *n, struct node_group *g)
     if (!leader_entry_can_propose(n, g, &q->due) || cache_sm_next_due_ms(cache_machine(g)) > now || !leader_entry_has_room(n, &q->due)) {
         return;
     }
-    struct buf e = {0};
-    buf_put_u8(&e, SERVICE_CACHE);
-    cache_put_head(&e, CACHE_ENTRY_DUE, (struct request_id){0}, 0);
-    buf_put_u64(&e, now);
-    leader_entry_propose(n, g, &q->due, buf_slice(&e));
-    buf_fini(&e);
+    cache_propose_number(q, &q->due, CACHE_ENTRY_DUE, now);
 }
 
 void cache_home_timers(struct node *n, struct node_group *g)

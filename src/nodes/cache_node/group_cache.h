@@ -8,7 +8,6 @@
 #include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/cache_node/memory_sharing.h"
 #include "nodes/base_node/replica/leader_entry.h"
-#include "nodes/base_node/routing/write_pacer.h"
 #include "nodes/node_state.h"
 #include "utils/list.h"
 
@@ -26,8 +25,6 @@ struct cache_held {
     struct buf keys;            /* the declared keys (command_writes.h); if legacy: u32 n, then the keys */
     struct buf reply;           /* empty if there is none, as for an expiry */
 };
-
-struct cache_batch;
 
 struct group_cache {
     struct node *n;             /* for the callbacks of home */
@@ -60,16 +57,12 @@ struct node_cache {
     uint64_t reads, writes;     /* that did */
     bool memory_reported;       /* A report has arrived that memory_sharing.c has not acted on yet. */
     struct scripts *scripts;    /* NULL: nobody has asked for it (cache_scripts) */
-    struct buf reply;
     struct cache_sm_stats counted; /* by the groups' machines while this node led */
     struct cache_counts past;   /* of those that are no more: what a node counts never falls */
     struct cache_out out;
-    struct list batches;        /* all that are under way */
-    struct list filling;        /* ... and not sent yet */
-    struct write_pacer pace;           /* when those leave */
     struct buf self[2];         /* messages of this node to itself */
     struct buf to[NODE_PEERS_MAX]; /* this turn's messages, by number of peer */
-    struct cache_change change;
+    struct legacy_writes *legacy;
 };
 
 struct scripts *cache_scripts(struct node *n); /* shared by the doors and the machines of all groups, which are there before the service is opened, or not at all */
@@ -94,6 +87,7 @@ void cache_leader_changed(struct node *n, struct node_group *g);
 enum forward_status cache_take(struct node *n, struct node_group *g, slice_t payload); /* before it is proposed */
 void cache_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t payload);
 void cache_unfill(struct node_group *g, slice_t key); /* at its home: whoever has the right to fill the key comes too late */
+bool cache_propose_number(struct group_cache *q, struct leader_entry *o, enum cache_entry_kind kind, uint64_t v); /* an entry whose body is v; false: not now */
 void cache_propose_due(struct node *n, struct node_group *g);
 uint64_t cache_next_due_ms(const struct node_group *g);     /* log time */
 uint64_t cache_wake_ms(const struct node *n, const struct node_group *g);
@@ -135,7 +129,7 @@ enum cache_query_kind {
     CACHE_QUERY_SCAN,           /* u64 cursor, u32 count, then perhaps u8 database, and u8 types as in struct store_scan */
     CACHE_QUERY_STATE,          /* key: u8 1, u64 epoch, u64 version, u8 exists, u8 home_state, u32 owner, u32 n, u32 sharers */
     CACHE_QUERY_COUNT,          /* u64 keys, u64 bytes */
-    CACHE_QUERY_RANDOM,         /* u64 any: u8 found, key */
+    CACHE_QUERY_RANDOM,         /* reserved: it is refused as unknown */
     CACHE_QUERY_EXPIRETIME,           /* key: u8 1, u8 exists, u64 Unix time when it goes, 0: never. Not known to who speaks CLUSTER_VERSION_FIRST */
     CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists. Not before FEATURE_TRANSACTIONS */
     CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory. Not before FEATURE_LARGE_VALUES */

@@ -93,17 +93,21 @@ static bool home_flush(void *arg, node_id_t from, const struct cache_msg *m)
     return ok;
 }
 
-static bool home_fence(void *arg, slice_t key)
+static bool propose_key(struct group_cache *q, enum cache_entry_kind kind, slice_t key)
 {
-    struct group_cache *q = arg;
     struct buf e = {0};
     uint64_t index;
     buf_put_u8(&e, SERVICE_CACHE);
-    cache_put_head(&e, CACHE_ENTRY_FENCE, (struct request_id){0}, 0);
+    cache_put_head(&e, kind, (struct request_id){0}, 0);
     buf_put_bytes(&e, key);
     bool ok = cache_propose(q, &e, &index);
     buf_fini(&e);
     return ok;
+}
+
+static bool home_fence(void *arg, slice_t key)
+{
+    return propose_key(arg, CACHE_ENTRY_FENCE, key);
 }
 
 /* Of keys with one hash both are. */
@@ -120,14 +124,7 @@ static bool home_filling(void *arg, slice_t key)
 
 static void home_unfill(void *arg, slice_t key)
 {
-    struct group_cache *q = arg;
-    struct buf e = {0};
-    uint64_t index;
-    buf_put_u8(&e, SERVICE_CACHE);
-    cache_put_head(&e, CACHE_ENTRY_UNFILL, (struct request_id){0}, 0);
-    buf_put_bytes(&e, key);
-    cache_propose(q, &e, &index);
-    buf_fini(&e);
+    propose_key(arg, CACHE_ENTRY_UNFILL, key);
 }
 
 void cache_unfill(struct node_group *g, slice_t key)

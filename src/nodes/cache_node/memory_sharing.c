@@ -139,17 +139,6 @@ static uint64_t next_bound(struct node *n, const struct node_group *g, struct me
     return has_old_version || memory_bound_is_outdated(&view, current, ignored) ? wanted : 0;
 }
 
-static void propose_bound(struct node *n, struct node_group *g, uint64_t bound)
-{
-    struct buf entry = {0};
-    buf_put_u8(&entry, SERVICE_CACHE);
-    cache_put_head(&entry, cache_here(n)->is_bft ? CACHE_ENTRY_VOTE : CACHE_ENTRY_BOUND,
-                   (struct request_id){.origin = n->origin}, 0);
-    buf_put_u64(&entry, bound);
-    leader_entry_propose(n, g, &group_cache(g)->bound, buf_slice(&entry));
-    buf_fini(&entry);
-}
-
 /* Proposes the bounds that are wrong by more than `ignored` bytes, and sends the reports that are due. */
 static void update_bounds(struct node *n, uint64_t ignored)
 {
@@ -174,7 +163,7 @@ static void update_bounds(struct node *n, uint64_t ignored)
         bool may_propose = view.limit != 0 && leader_entry_can_propose(n, g, &q->bound);
         uint64_t bound = may_propose ? next_bound(n, g, view, ignored) : 0;
         if (bound != 0) {
-            propose_bound(n, g, bound);
+            cache_propose_number(q, &q->bound, cache_here(n)->is_bft ? CACHE_ENTRY_VOTE : CACHE_ENTRY_BOUND, bound);
         }
     }
 }

@@ -1,5 +1,5 @@
 cache_files = files('machine/cache_sm.c', 'machine/cache_sm_store.c', 'machine/cache_sm_scan.c', '../legacy/cache_sm_batch.c', '../legacy/cache_sm_txn.c', 'machine/cache_sm_apply.c', 'machine/cache_sm_cell.c', 'machine/cache_sm_watch.c', 'machine/cache_sm_codec.c', 'machine/cache_sm_due.c',
-        'machine/cache_sm_fill.c', 'machine/cache_sm_large.c', 'machine/cache_sm_graves.c', '../legacy/cache_sm_multi.c', '../legacy/cache_sm_script.c', '../legacy/cache_sm_script_batch.c', 'machine/cache_sm_script_account.c', 'machine/cache_sm_snapshot.c',
+        'machine/cache_sm_fill.c', 'machine/cache_sm_large.c', 'machine/cache_sm_graves.c', '../legacy/cache_sm_multi.c', '../legacy/cache_sm_script.c', '../legacy/cache_sm_script_batch.c', 'machine/cache_sm_script_account.c', 'machine/cache_sm_snapshot.c', '../legacy/snapshots/cache_v1.c',
         'machine/cache_sm_table.c', 'machine/cache_sm_memory_limit.c', 'machine/cache_sm_guards.c', 'coherence/cache_msg.c', 'coherence/cacher.c', 'coherence/cacher_lease.c', 'coherence/cacher_lines.c',
         'coherence/cacher_listen.c', 'coherence/cacher_on.c', 'coherence/cacher_trace.c', 'coherence/home.c', 'coherence/home_lease.c', 'coherence/home_lifecycle.c', 'coherence/home_reserve.c', 'coherence/home_tickets.c',
         'coherence/lines.c', 'coherence/lines_policy.c', 'coherence/mesi_table.c', 'cache_authorize.c')
@@ -18,5 +18,5 @@ service_files += files('cache_reply_format.c', 'command_writes.c', 'cache_servic
         'memory_sharing.c', '../legacy/write_batches.c',
         'doors/back_pressure.c', 'doors/cache_api.c', 'doors/cache_defer.c', 'doors/cache_door.c', 'doors/cache_metrics.c', 'doors/cache_console.c', 'doors/fill_right.c', 'doors/large_upload.c', 'doors/large_download.c',
         'doors/fill_right_reply.c', 'doors/cache_many.c', 'doors/cache_poll.c', 'doors/cmd_cache.c', '../legacy/cmd_cache_flushdb.c', '../legacy/cmd_cache_fence.c', 'doors/cmd_cache_flush.c',
-        '../legacy/cmd_cache_keys.c', 'doors/cmd_cache_lease.c', '../legacy/cmd_cache_look.c', 'doors/cmd_cache_watch.c', '../legacy/cmd_cache_expiretime.c', '../legacy/cmd_script.c', 'doors/known_scripts.c', '../legacy/script_pipeline.c', 'doors/script_cache.c', '../legacy/other_keys.c',
+        '../legacy/cmd_cache_keys.c', 'doors/cmd_cache_lease.c', '../legacy/cmd_cache_look.c', 'doors/cmd_cache_watch.c', '../legacy/cmd_cache_expiretime.c', '../legacy/cmd_script.c', 'doors/known_scripts.c', '../legacy/script_pipeline.c', '../legacy/other_keys.c',
         'doors/cmd_tracking.c', 'doors/http_cache.c', 'doors/track.c', 'doors/track_bcast.c', 'doors/track_txn.c')

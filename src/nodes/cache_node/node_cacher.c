@@ -1,7 +1,7 @@
 /* This node's lines (cacher.h), and how they talk with the homes of their keys.
  *
  * Responsible for: carrying messages, many in one; clocks and timers of the cacher. Not for: what a message means (cacher.h, home.h), writes through
- * (cache_node/write_batches.c), nor for the groups' memories (cache_node/group_cache.c).
+ * (keyspace/line_command.c), nor for the groups' memories (cache_node/group_cache.c).
  *
  * Invariant: C1 a message to this node itself is handled in the turn in which it was made. */
 #include "nodes/base_node/links.h"
@@ -187,31 +187,13 @@ enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t
     return MESI_I;
 }
 
-/* True: some did. */
-static bool batches_leave(struct node *n)
-{
-    struct node_cache *c = cache_here(n);
-    if (list_empty(&c->filling) || !pacer_try_flush(&c->pace, n->opt.bounds, n->now_ms)) {
-        return false;
-    }
-    struct list wave; /* a refusal comes at once, and may bring a write of the next one */
-    list_replace(&c->filling, &wave);
-    list_each(it, &wave) {
-        group_cache(&n->groups[CONTAINER_OF(it, struct cache_batch, link)->group])->batch = NULL;
-    }
-    while (!list_empty(&wave)) {
-        cache_batch_submit(n, CONTAINER_OF(wave.next, struct cache_batch, link));
-    }
-    return true;
-}
-
 /* C1. What is answered here may make further messages and writes: until there are none. */
 void cache_turn(struct node *n)
 {
     struct node_cache *c = cache_here(n);
     uint32_t rounds = 0;
     memory_sharing_turn(n);
-    while (batches_leave(n) || c->self[0].len > 0) {
+    while (legacy_writes_flush(n) || c->self[0].len > 0) {
         syn_assert(++rounds < SELF_ROUNDS_MAX);
         buf_swap(&c->self[0], &c->self[1]);
         cache_on_peer(n, n->opt.self, buf_slice(&c->self[1]));
@@ -232,7 +214,7 @@ void cache_timers(struct node *n)
 
 uint64_t cache_deadline(const struct node *n)
 {
-    uint64_t at = cacher_deadline(cache_here(n)->cacher), wave = pacer_deadline_ms(&cache_here(n)->pace);
+    uint64_t at = cacher_deadline(cache_here(n)->cacher), wave = legacy_writes_deadline(n);
     at = wave < at ? wave : at;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct home *h = group_cache(&n->groups[i])->home;
@@ -250,8 +232,7 @@ void cacher_open(struct node *n)
                                 .short_lease_ms = o->cache_short_lease_ms,
                                 .flush_ms = o->cache_flush_ms, .large_bytes = bound_of(o->bounds, BOUND_LARGE_BYTES), .first_txn = o->incarnation << TXN_SHIFT};
     struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run};
-    list_init(&cache_here(n)->batches);
-    list_init(&cache_here(n)->filling);
+    legacy_writes_open(n);
     cache_out_init(&cache_here(n)->out);
     cache_here(n)->is_bft = consensus_is_bft(o->protocol);
     cache_here(n)->cacher = cacher_new(&co, &io);
@@ -263,15 +244,9 @@ void cacher_close(struct node *n)
     cacher_free(cache_here(n)->cacher);
     scripts_free(cache_here(n)->scripts);
     cache_out_fini(&cache_here(n)->out);
-    buf_fini(&cache_here(n)->reply);
-    buf_fini(&cache_here(n)->change.value);
-    struct list *lists[] = {&cache_here(n)->batches, &cache_here(n)->filling};
-    for (int i = 0; i < 2; i++) {
-        list_each_safe(it, lists[i]) {
-            cache_batch_free(n, CONTAINER_OF(it, struct cache_batch, link));
-        }
-        buf_fini(&cache_here(n)->self[i]);
-    }
+    legacy_writes_close(n);
+    buf_fini(&cache_here(n)->self[0]);
+    buf_fini(&cache_here(n)->self[1]);
     for (uint32_t i = 0; i < NODE_PEERS_MAX; i++) {
         buf_fini(&cache_here(n)->to[i]);
     }

@@ -3,6 +3,7 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/legacy/cache_writes.h"
 
 #include "communication/resp.h"
 #include "utils/database.h"
@@ -60,16 +61,6 @@ static void answer_state(struct node_group *g, uint64_t now, struct reader *r, s
     }
 }
 
-static void answer_when(struct node *n, struct node_group *g, uint64_t now, struct reader *r, struct buf *reply)
-{
-    struct cache_item item;
-    uint64_t version;
-    cache_sm_get(cache_machine(g), reader_bytes(r), now, &item, &version);
-    uint64_t at_ms = item.exists && item.expire_ms != 0 ? item.expire_ms - now + n->wall_ms : 0;
-    buf_put_u8(reply, item.exists);
-    buf_put_u64(reply, at_ms < INT64_MAX ? at_ms : INT64_MAX); /* clocks may have gone on by a millisecond since it was set */
-}
-
 static void answer_watch(struct node_group *g, uint64_t now, struct reader *r, struct buf *reply)
 {
     struct cache_item item;
@@ -101,7 +92,7 @@ bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, st
     case CACHE_QUERY_VOUCH: cache_vouched(n, g, query); return false;
     case CACHE_QUERY_SCAN: answer_scan(g, now, &r, reply); return true;
     case CACHE_QUERY_STATE: answer_state(g, now, &r, reply); return true;
-    case CACHE_QUERY_EXPIRETIME: answer_when(n, g, now, &r, reply); return true;
+    case CACHE_QUERY_EXPIRETIME: legacy_answer_expiretime(n, g, now, &r, reply); return true;
     case CACHE_QUERY_WATCH: answer_watch(g, now, &r, reply); return true;
     case CACHE_QUERY_PART: answer_part(n, g, &r, reply); return true;
     case CACHE_QUERY_COUNT: answer_count(g, &r, reply); return true;

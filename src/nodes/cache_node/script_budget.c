@@ -24,12 +24,7 @@ void script_budget_refill(struct node *n, struct node_group *g)
     if (!leader_entry_can_propose(n, g, &q->refill) || (n->now_ms < q->refill_by_ms && costly_has_backlog(n))) {
         return;
     }
-    struct buf e = {0};
-    buf_put_u8(&e, SERVICE_CACHE);
-    cache_put_head(&e, CACHE_ENTRY_REFILL, (struct request_id){0}, 0);
-    buf_put_u64(&e, account.refills);
-    if (leader_entry_propose(n, g, &q->refill, buf_slice(&e))) {
+    if (cache_propose_number(q, &q->refill, CACHE_ENTRY_REFILL, account.refills)) {
         q->refill_by_ms = 0;
     }
-    buf_fini(&e);
 }

@@ -64,11 +64,6 @@ bool access_is_unrestricted(const struct conn *c)
     return c->authenticated && c->account->rights.all;
 }
 
-bool access_depends_on_names(const struct conn *c)
-{
-    return c->authenticated && c->account->rights.n > 1;
-}
-
 bool access_reads_all(const struct conn *c)
 {
     return c->authenticated && access_rights_read_all(&c->account->rights);

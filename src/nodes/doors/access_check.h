@@ -36,10 +36,6 @@ bool access_may_push(struct node *n, struct conn *c, const char *command, const 
 /* Returns true if the connection's user may read every key, topic and resource. */
 bool access_reads_all(const struct conn *c);
 
-/* Returns true if the connection's user has more than one selector (set of permissions), so that the commands it may
- * run depend on the key, topic or resource. */
-bool access_depends_on_names(const struct conn *c);
-
 /* Returns true if the connection's user may run every command on every name. */
 bool access_is_unrestricted(const struct conn *c);
 

@@ -164,27 +164,6 @@ bool conn_writes_after(struct conn *c, uint64_t slot, uint32_t hash)
     return written;
 }
 
-void conn_reads(struct conn *c, uint64_t slot, uint32_t hash)
-{
-    if (slot >= c->first_slot && slot < c->next_slot) {
-        struct door_slot *s = conn_slot(c, slot);
-        s->reads_many |= s->reads && s->name_hash != hash;
-        s->reads = true;
-        s->name_hash = hash;
-    }
-}
-
-bool conn_is_busy(struct conn *c, uint64_t slot, uint32_t hash, bool reads)
-{
-    bool busy = false;
-    for (uint64_t i = c->first_slot; i < slot && !busy; i++) {
-        const struct door_slot *s = conn_slot(c, i);
-        busy = !s->done && ((s->writes && (s->writes_many || s->name_hash == hash)) ||
-                            (reads && s->reads && (s->reads_many || s->name_hash == hash)));
-    }
-    return busy;
-}
-
 uint32_t name_hash(const struct node *n, slice_t name)
 {
     return (uint32_t)hash_bytes(n->hash_key, name);

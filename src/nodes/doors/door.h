@@ -100,9 +100,6 @@ void conn_holds_long(struct node *n, struct conn *c, int64_t more);   /* changes
 void conn_note_ready(struct node *n, struct conn *c);                 /* if its oldest answer is a deferred read, and there is room now */
 void conn_writes(struct conn *c, uint64_t slot, uint32_t hash);         /* that command, the name with this hash */
 bool conn_writes_after(struct conn *c, uint64_t slot, uint32_t hash); /* a later one of the same client does, perhaps */
-void conn_reads(struct conn *c, uint64_t slot, uint32_t hash);
-/* An earlier one that is not answered yet writes it, or (reads) looks at it. */
-bool conn_is_busy(struct conn *c, uint64_t slot, uint32_t hash, bool reads);
 /* Names that commands of several services may mean. A service may have another hash for commands that only its own ones wait for. */
 uint32_t name_hash(const struct node *n, slice_t name);
 bool conn_has_big_reply_room(const struct node *n, const struct conn *c);  /* the same if that may be large */

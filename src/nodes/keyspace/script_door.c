@@ -70,11 +70,29 @@ static bool may_omit_text(struct call *c, uint32_t group, slice_t sha)
     return known && !(t != NULL && t->script_info.len > 0 && t->script_info.ptr[0] & SCRIPT_INFO_FLUSHES);
 }
 
+const struct stored_script *local_script_find(struct node *n, slice_t sha)
+{
+    struct stored_script *s = script_table_find(&cache_doors(n)->scripts, sha);
+    if (s != NULL) {
+        script_table_use(&cache_doors(n)->scripts, s, SCRIPTS_LOADED);
+    }
+    return s;
+}
+
+const struct stored_script *local_script_add(struct node *n, slice_t text)
+{
+    struct script_table *table = &cache_doors(n)->scripts;
+    struct stored_script *s = script_table_add(table, text);
+    script_table_use(table, s, SCRIPTS_LOADED);
+    script_table_trim(table);
+    return s;
+}
+
 void scripts_forget(struct node *n)
 {
     engine_node(n)->sent_scripts = (struct sent_scripts){0};
     if (n->doors != NULL) {
-        script_cache_clear(&cache_doors(n)->scripts);
+        script_table_clear(&cache_doors(n)->scripts);
     }
 }
 
@@ -131,7 +149,7 @@ static bool run_natively(struct call *c, const struct script_args *w, slice_t sh
         return false;
     }
     if (text != NULL) {
-        script_cache_add(&cache_doors(c->n)->scripts, *text);
+        local_script_add(c->n, *text);
     }
     return !engine_may_split(c) || known_script_run(c, k, w);
 }
@@ -149,11 +167,11 @@ static void handle_eval(struct call *c)
     if (!script_args_parse(c, &w) || scripts_is_too_long(text, c->reply)) {
         return;
     }
-    const struct cached_script *cached = has_text ? NULL : script_cache_find(&cache_doors(c->n)->scripts, c->argv[1]);
+    const struct stored_script *cached = has_text ? NULL : local_script_find(c->n, c->argv[1]);
     if (has_text) {
         script_sha(text, sha);
     } else if (cached != NULL) {
-        text = slice_of(cached->text, cached->len);
+        text = cached->text;
     }
     const slice_t *known_text = has_text || cached != NULL ? &text : NULL;
     if (!run_natively(c, &w, slice_str(sha), known_text)) {
@@ -315,7 +333,7 @@ static void submit_subcommand(struct call *c, bool writes, uint8_t info_flags)
         put_caller(&(struct call){.n = c->n, .conn = c->conn}, &s->info);
     }
     for (uint32_t i = 2; i < c->argc && !writes; i++) {
-        bool here = script_cache_find(&cache_doors(c->n)->scripts, c->argv[i]) || known_script_by_sha(c->argv[i]);
+        bool here = local_script_find(c->n, c->argv[i]) || known_script_by_sha(c->argv[i]);
         buf_put_u8(&s->found, here);
         s->missing += !here;
     }
@@ -357,7 +375,7 @@ static void handle_script(struct call *c)
     bool mode = c->argc == 3 && (slice_ieq(c->argv[2], "ASYNC") || slice_ieq(c->argv[2], "SYNC"));
     if (slice_ieq(sub, "LOAD") && c->argc == 3) {
         if (known_script_of(c->argv[2]) != NULL) {
-            script_cache_add(&cache_doors(c->n)->scripts, c->argv[2]);
+            local_script_add(c->n, c->argv[2]);
         }
         submit_subcommand(c, true, 0);
     } else if (slice_ieq(sub, "EXISTS") && c->argc > 2) {

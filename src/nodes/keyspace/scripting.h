@@ -40,6 +40,12 @@ void script_command(struct command_context *c);
  */
 void scripts_search(struct node *n, uint32_t group, slice_t shas, struct client_queue *q);
 
+/* A node keeps a table of script texts of its own, for EVALSHA. From cluster version 8 on it gains only well-known
+ * scripts (known_scripts.h), and keeps those from before the upgrade. Both functions mark the script as recently used.
+ * The result, which is NULL for an unknown SHA, is valid until the table is next added to or cleared. */
+const struct stored_script *local_script_find(struct node *n, slice_t sha);
+const struct stored_script *local_script_add(struct node *n, slice_t text);
+
 /* Clears what this node itself remembers about scripts. */
 void scripts_forget(struct node *n);
 

@@ -63,7 +63,7 @@ bool cache_only_reads(slice_t op)
 
 static void read_from_replica(struct node *n, struct node_group *g, uint64_t cookie, slice_t key, slice_t op)
 {
-    struct node_cache *c = cache_here(n);
+    struct legacy_writes *c = cache_here(n)->legacy;
     struct cache_item item;
     uint64_t version;
     cache_sm_get(cache_machine(g), key, g->applied_time, &item, &version);

@@ -58,4 +58,11 @@ struct cache_script {
 void cache_put_script(struct buf *out, const struct cache_script *s);
 const char *cache_script_command(uint32_t i); /* that a script may call, in upper case; NULL: there are not so many */
 
+/* Returns true if `op` is the cache's part of a transaction. Such a part is valid only inside a transaction entry
+ * (transactions.h), never as an entry of its own. */
+bool cache_op_is_transaction(slice_t op);
+
+/* Returns true if the key is a string that has not expired. */
+bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms);
+
 #endif

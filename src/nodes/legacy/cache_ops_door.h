@@ -5,6 +5,18 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/cache_writes.h"
 
+/* What a node keeps for these commands. */
+struct legacy_doors {
+    struct list key_asks;    /* other_keys.c */
+    struct list script_runs; /* script_pipeline.c */
+    const slice_t *argv;     /* of a command for keys of any type that is being executed, ... */
+    uint32_t argc;
+    uint64_t cookie; /* ... and its number */
+    struct buf op;
+};
+void legacy_doors_open(struct cache_doors *d);
+void legacy_doors_free(struct cache_doors *d);
+
 extern const struct command_table legacy_set_rows, legacy_keys_rows;
 extern const struct command_table cmd_cache_expiretime_rows, cmd_cache_look_rows, cmd_cache_keys_rows,
     cmd_cache_fence_rows, cmd_cache_flushdb_rows, cmd_script_rows;
@@ -20,19 +32,15 @@ const struct service *
 keys_beside_strings(const struct node *n,
                     uint32_t i); /* a service that has such keys in this cluster; NULL: there are not so many */
 struct key_args *key_args_new(const slice_t *argv, uint32_t argc); /* a copy; the caller's, free */
-bool key_is_absent(slice_t reply);                                 /* the reply may mean that no string has it */
-void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_args *take_words,
-                   slice_t absent); /* answers a, with `absent` if nobody has the key */
+/* Returns true if the reply to `a` is not for its client yet, because another service may have the key. */
+bool legacy_takes_reply(struct node *n, const struct cache_ask *a, uint64_t cookie, slice_t resp);
 void key_asks_turn(struct node *n);
 /* RENAME, RENAMENX, MOVE and COPY of strings, which go by one entry: its answer is looked at first. */
 void key_ask_after(struct call *c, struct request *r, slice_t to);
-void key_string_gone(struct node *n, struct key_ask *k, slice_t reply);
 bool key_asks_wait(const struct node *n); /* one could go on in the next turn */
 void key_asks_free(struct cache_doors *d);
-/* cmd_cache_expiretime.c. The line has answered: if there is an expiry the home is asked when it is, as one part more.
- */
-void cache_expiretime_query(struct node *n, struct cache_join *j);
-void cache_expiretime_on_reply(struct cache_join *j, slice_t result);
+/* cmd_cache_expiretime.c: if `j` belongs to EXPIRETIME, its answer is final and the leader is not asked. */
+void cache_expiretime_is_known(struct cache_join *j);
 
 /* cmd_cache_look.c: answers <name> HELP: these lines and those about HELP. */
 void cache_help(struct call *c, const char *name, const char *const *lines, uint32_t n);

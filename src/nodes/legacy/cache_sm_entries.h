@@ -10,6 +10,11 @@ bool sm_entry_has_version(const struct cache_sm *m, enum cache_entry_kind kind, 
 bool sm_batch_valid(struct reader r);
 void sm_batch_run(struct cache_sm *m, struct reader r);
 void sm_atomic_run(struct cache_sm *m, struct reader r);
+void sm_clear_run(struct cache_sm *m, struct reader r);
+/* Returns the memory that a leader's directory needs for this many keys, whose names have key_bytes together.
+ * Every replica counts it, because each may become the leader, and because all must refuse the same writes.
+ * From FEATURE_ENGINE on, the directories are deducted before a group's bound is set (memory_sharing.c). */
+uint64_t legacy_directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t key_bytes);
 struct batch_op {
     slice_t key, op;
 };
@@ -44,5 +49,9 @@ bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, stru
 /* cache_sm_script_batch.c */
 bool scripts_op_valid(const struct cache_sm *m, slice_t op);
 bool scripts_run_batch(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
+
+/* snapshots/cache_v1.c */
+void legacy_write_whole_tables(struct cache_sm *m);
+bool sm_fills_restore(struct cache_sm *m, struct reader *r);
 
 #endif

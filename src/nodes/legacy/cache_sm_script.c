@@ -7,7 +7,7 @@
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/cache_sm_entries.h"
-#include "nodes/scripts/script_host_call.h"
+#include "nodes/legacy/script_host_call.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/alloc.h"
 #include "utils/database.h"

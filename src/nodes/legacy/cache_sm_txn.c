@@ -252,3 +252,9 @@ bool txn_run(struct cache_sm *m, struct reader r, const struct multi *x, struct 
     m->has_room = m->combined_reply = false;
     return changed;
 }
+
+bool cache_op_is_transaction(slice_t op)
+{
+    enum { MULTI_AT = 1 + 3 * 8 };
+    return op.len > MULTI_AT && op.ptr[0] == CACHE_ENTRY_ATOMIC && op.ptr[MULTI_AT] == CACHE_MULTI_TXN;
+}

@@ -12,6 +12,7 @@
 
 #include "communication/resp.h"
 #include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/cache_writes.h"
 
 /* An ATOMIC entry begins with a u8 kind and three u64 fields that identify the request (cache_put_head), which make up
  * HEAD_BYTES. Then come a u8 enum cache_multi, the u64 wall time and, at COUNT_AT, the u32 number of operations. */

@@ -4,16 +4,25 @@
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/cache_entries.h"
+#include "nodes/base_node/routing/write_pacer.h"
 
 /* Writes of this node for one group that leave together. */
 struct cache_batch {
-    struct list link; /* node_cache.batches */
+    struct list link; /* legacy_writes.batches */
     uint32_t group, n;
-    uint64_t wave;        /* of node_cache.pace */
+    uint64_t wave;        /* of legacy_writes.pace */
     struct buf ops;       /* (key, op) each */
     struct buf cookies;   /* u64 each */
     struct buf reads;     /* without lines (cache_bft.c): (u64 cookie, key, op) each, done when the writes are, ... */
     uint64_t readers[16]; /* ... and a bit for each client and key that is read */
+};
+
+struct legacy_writes {
+    struct list batches;     /* all that are under way */
+    struct list filling;     /* those that have not been sent yet */
+    struct write_pacer pace; /* when those leave */
+    struct buf reply;        /* scratch space for reads under PBFT, like `change` */
+    struct cache_change change;
 };
 
 /* entry_keys.c */
@@ -34,6 +43,11 @@ void legacy_bft_applied(struct node *n, struct node_group *g, slice_t op, const 
 struct cache_batch *cache_batch_of(struct node *n, uint32_t group); /* the one that leaves next */
 void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op,
                  uint64_t cookie); /* with the others of its wave */
+void legacy_writes_open(struct node *n);
+void legacy_writes_close(struct node *n);
+bool legacy_writes_flush(
+    struct node *n); /* Sends the batches whose time has come, and returns true if there were any. */
+uint64_t legacy_writes_deadline(const struct node *n);
 void cache_batch_submit(struct node *n, struct cache_batch *b);
 void cache_batch_free(struct node *n, struct cache_batch *b);
 
@@ -43,7 +57,19 @@ void legacy_write_proposed(struct group_cache *q, node_id_t from, slice_t op);
 void legacy_write_applied(struct node *n, struct group_cache *q, uint64_t index, slice_t op,
                           const struct cache_result *res);
 void legacy_write_dropped(struct group_cache *q, slice_t op);
+struct reply_format legacy_reply_format(slice_t request);
 void legacy_held_send(struct group_cache *q, struct cache_held *take_h);
 void legacy_held_written(struct group_cache *q, const struct cache_held *h, struct home_written *w);
+
+/* cmd_cache_expiretime.c: appends the result of CACHE_QUERY_EXPIRETIME. */
+void legacy_answer_expiretime(struct node *n, struct node_group *g, uint64_t now, struct reader *r, struct buf *reply);
+
+/* script_entries.c. An `op` is a cache entry without its leading service ID. */
+
+/* Returns true if op has a script, and the group's budget is spent. Depends only on the replicated state. */
+bool script_budget_defers(const struct node_group *g, slice_t op);
+
+/* Applies a cache entry (service.apply). An entry with a script is skipped while the budget is spent. */
+void script_budget_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 
 #endif

@@ -7,11 +7,20 @@
 #include "nodes/doors/access_check.h"
 #include "nodes/legacy/cache_ops_door.h"
 #include "nodes/scripts/scripts.h"
+#include "nodes/keyspace/scripting.h"
+#include "nodes/access/accounts.h"
 #include "utils/database.h"
 
 #include <stdlib.h>
 
 enum { SHORT_TEXT_BYTES = 4096 };
+
+/* Returns true if the connection's user has more than one selector (set of permissions), so that the commands it may
+ * run depend on the key, topic or resource. */
+static bool access_depends_on_names(const struct conn *c)
+{
+    return c->authenticated && c->account->rights.n > 1;
+}
 
 static bool may_with_all(const struct call *c, const char *command, const struct script_args *w)
 {
@@ -125,17 +134,17 @@ static bool waits_for_turn(struct call *c)
 }
 
 /* NULL: the text cannot be run, and takes no other's place. */
-static const struct cached_script *learn(struct call *c, slice_t text)
+static const struct stored_script *learn(struct call *c, slice_t text)
 {
     char sha[SCRIPT_SHA_BYTES + 1];
     struct buf error = {0};
     script_sha(text, sha);
-    const struct cached_script *s = script_cache_find(&cache_doors(c->n)->scripts, slice_str(sha));
+    const struct stored_script *s = local_script_find(c->n, slice_str(sha));
     /* A transaction cannot wait for its turn. A long text then goes unchecked, and fails when it runs if it is wrong. */
     const struct doors *d = c->n->doors;
     bool unchecked = c->transaction != NULL && text.len > SHORT_TEXT_BYTES && text.len <= SCRIPT_TEXT_BYTES && d->turn_bytes >= d->turn_max;
     if (s == NULL && !waits_for_turn(c) && (unchecked || compile_here(c, text, &error))) {
-        s = script_cache_add(&cache_doors(c->n)->scripts, text);
+        s = local_script_add(c->n, text);
     }
     buf_fini(&error);
     return s;
@@ -143,20 +152,20 @@ static const struct cached_script *learn(struct call *c, slice_t text)
 
 static void eval_text(struct call *c, bool reads_only)
 {
-    const struct cached_script *s = learn(c, c->argv[1]);
+    const struct stored_script *s = learn(c, c->argv[1]);
     if (!c->again) {
-        eval(c, s != NULL ? s->known : NULL, c->argv[1], reads_only);
+        eval(c, s != NULL ? known_script_of(s->text) : NULL, c->argv[1], reads_only);
     }
 }
 
 static void eval_sha(struct call *c, bool reads_only)
 {
-    const struct cached_script *s = script_cache_find(&cache_doors(c->n)->scripts, c->argv[1]);
-    const struct known_script *known = s != NULL ? s->known : known_script_by_sha(c->argv[1]);
+    const struct stored_script *s = local_script_find(c->n, c->argv[1]);
+    const struct known_script *known = s != NULL ? known_script_of(s->text) : known_script_by_sha(c->argv[1]);
     if (s == NULL && known == NULL) {
         call_error(c, "NOSCRIPT", "No matching script. Please use EVAL.");
     } else {
-        eval(c, known, s != NULL ? slice_of(s->text, s->len) : SLICE_NONE, reads_only);
+        eval(c, known, s != NULL ? s->text : SLICE_NONE, reads_only);
     }
 }
 
@@ -169,14 +178,14 @@ static void script_exists(struct call *c)
 {
     resp_array(c->reply, c->argc - 2);
     for (uint32_t i = 2; i < c->argc; i++) {
-        resp_int(c->reply, script_cache_find(&cache_doors(c->n)->scripts, c->argv[i]) != NULL || known_script_by_sha(c->argv[i]) != NULL);
+        resp_int(c->reply, local_script_find(c->n, c->argv[i]) != NULL || known_script_by_sha(c->argv[i]) != NULL);
     }
 }
 
 static void script_load(struct call *c)
 {
     if (!waits_for_turn(c) && compile_here(c, c->argv[2], c->reply)) {
-        resp_bulk_str(c->reply, script_cache_add(&cache_doors(c->n)->scripts, c->argv[2])->sha);
+        resp_bulk_str(c->reply, local_script_add(c->n, c->argv[2])->sha);
     }
 }
 
@@ -206,7 +215,7 @@ static void handle_script(struct call *c)
     } else if (slice_ieq(sub, "EXISTS") && c->argc > 2) {
         script_exists(c);
     } else if (slice_ieq(sub, "FLUSH") && (c->argc == 2 || mode)) {
-        script_cache_clear(&cache_doors(c->n)->scripts);
+        script_table_clear(&cache_doors(c->n)->scripts);
         resp_simple(c->reply, "OK");
     } else if (slice_ieq(sub, "FLUSH") && c->argc == 3) {
         call_error(c, "ERR", "SCRIPT FLUSH only support SYNC|ASYNC option");

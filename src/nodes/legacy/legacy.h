@@ -35,6 +35,10 @@ bool legacy_transaction_intercept(struct node *n, struct node_group *g, const st
                                   enum forward_status *st);
 void legacy_transaction_proposed(struct node *n, struct node_group *g, const struct leader_request *a);
 
+/* These answer services_entry_is_costly() and services_write_is_retryable() for payloads in the old formats. */
+bool legacy_entry_is_costly(const struct node_group *g, slice_t payload);
+bool legacy_transaction_is_retryable(slice_t payload);
+
 /* Runs a command on one key as an operation (ops/), for a client as cache_submit() does, or for the node itself. */
 void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cache_join *join, uint32_t part);
 void legacy_run_inside(struct node *n, const char *command, slice_t key, uint64_t cookie);

@@ -26,7 +26,7 @@ struct key_args {
 
 struct key_ask {
     struct key_call call;
-    struct list link;            /* cache_doors.key_asks, ... */
+    struct list link;            /* legacy_doors.key_asks, ... */
     bool waits;                  /* ... for its turn; else it is asked */
     uint64_t looked_at;          /* conn.first_slot when its turn had not come */
     uint64_t again_ms, until_ms; /* key_call.again: not before, and not after */
@@ -73,7 +73,7 @@ const struct service *keys_beside_strings(const struct node *n, uint32_t i)
     return NULL;
 }
 
-bool key_is_absent(slice_t reply)
+static bool key_is_absent(slice_t reply)
 {
     static const char *const all[] = {":0\r\n", ":-2\r\n", "+none\r\n", "_\r\n"};
     bool is = false;
@@ -98,15 +98,15 @@ static void ask_free(struct key_ask *k)
 
 void key_asks_free(struct cache_doors *d)
 {
-    while (!list_empty(&d->key_asks)) {
-        ask_free(CONTAINER_OF(d->key_asks.next, struct key_ask, link));
+    while (!list_empty(&d->legacy->key_asks)) {
+        ask_free(CONTAINER_OF(d->legacy->key_asks.next, struct key_ask, link));
     }
 }
 
 static void answer(struct node *n, struct key_ask *take_k, slice_t reply)
 {
     if (take_k->join != NULL) {
-        take_k->join->home_replied = true; /* EXPIRETIME: no string's home need say it */
+        cache_expiretime_is_known(take_k->join); /* EXPIRETIME: no string's home need say it */
         gather_answer(n, &take_k->join->g, take_k->part, reply);
     } else {
         cache_reply_to(n, take_k->conn, take_k->slot, reply);
@@ -147,7 +147,7 @@ static void pass_to_engine(struct node *n, struct key_ask *take_k)
     uint64_t cookie =
         cache_ask_new(n, take_k->conn, take_k->slot, e.cmd->flags & CMD_WRITE, take_k->join, take_k->part);
     if (take_k->join != NULL) {
-        take_k->join->home_replied = true;
+        cache_expiretime_is_known(take_k->join);
     }
     step_put_command(&step, e.db, 0, e.argv, e.argc);
     engine_enqueue(n, &e, buf_slice(&step), cookie, 0);
@@ -170,7 +170,7 @@ static void ask_next(struct node *n, struct key_ask *k)
     }
 }
 
-void key_string_gone(struct node *n, struct key_ask *k, slice_t reply)
+static void key_string_gone(struct node *n, struct key_ask *k, slice_t reply)
 {
     answer(n, k,
            reply.len > 0 && reply.ptr[0] == '-'
@@ -195,6 +195,13 @@ static void look_again(struct node *n, struct key_call *call)
     doors_wake(n, k->again_ms);
 }
 
+static void delete_string(struct node *n, slice_t key, struct key_ask *k)
+{
+    uint64_t cookie = cache_ask_new(n, 0, 0, false, NULL, 0);
+    cache_ask_find(cache_doors(n), cookie)->renamed = k;
+    legacy_run_inside(n, "DEL", key, cookie);
+}
+
 static void answered(struct node *n, struct key_call *call, slice_t reply)
 {
     struct key_ask *k = CONTAINER_OF(call, struct key_ask, call);
@@ -202,7 +209,7 @@ static void answered(struct node *n, struct key_call *call, slice_t reply)
         k->asked++;
         ask_next(n, k);
     } else if (is(k, "RENAME") && reply.ptr[0] != '-') { /* a string of the new name would hide it */
-        cache_delete(n, k->call.argv[2], k);
+        delete_string(n, k->call.argv[2], k);
     } else {
         answer(n, k, reply);
     }
@@ -248,6 +255,18 @@ static bool changes(const struct node *n, const struct key_ask *k)
     return c != NULL && c->writes;
 }
 
+/* Returns true if an earlier command that is not answered yet writes the name, or (`reads`) looks at it. */
+static bool conn_is_busy(struct conn *c, uint64_t slot, uint32_t hash, bool reads)
+{
+    bool busy = false;
+    for (uint64_t i = c->first_slot; i < slot && !busy; i++) {
+        const struct door_slot *s = conn_slot(c, i);
+        busy = !s->done && ((s->writes && (s->writes_many || s->name_hash == hash)) ||
+                            (reads && s->reads && (s->reads_many || s->name_hash == hash)));
+    }
+    return busy;
+}
+
 static bool has_turn(const struct node *n, struct key_ask *k)
 {
     struct conn *c = conn_find(n, k->conn);
@@ -290,17 +309,39 @@ static struct key_ask *ask_new(struct node *n, struct key_args *take_words, conn
         .args = take_words,
         .call = {.argv = take_words->argv, .argc = take_words->argc, .done = answered, .retry = look_again}};
     k->call.key = take_words->argv[cache_op_is_object(take_words->argv[0]) ? 2 : 1];
-    list_push_back(&cache_doors(n)->key_asks, &k->link);
+    list_push_back(&cache_doors(n)->legacy->key_asks, &k->link);
     return k;
 }
 
-void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_args *take_words, slice_t absent)
+static void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_args *take_words, slice_t absent)
 {
     struct key_ask *k = ask_new(n, take_words, a->conn, a->slot);
     k->join = a->join;
     k->part = a->part;
     buf_append_slice(&k->absent, absent);
     look(n, k);
+}
+
+/* True: another service may have the key, and answers. */
+static bool asks_others(struct node *n, const struct cache_ask *a, uint64_t cookie, slice_t resp)
+{
+    const struct legacy_doors *d = cache_doors(n)->legacy;
+    bool now = d->argv != NULL && d->cookie == cookie, asks = (now || a->args != NULL) && key_is_absent(resp);
+    if (asks) {
+        key_ask_begin(n, a, now ? key_args_new(d->argv, d->argc) : a->args, resp);
+    } else {
+        free(a->args);
+    }
+    return asks;
+}
+
+bool legacy_takes_reply(struct node *n, const struct cache_ask *a, uint64_t cookie, slice_t resp)
+{
+    if (a->renamed != NULL) {
+        key_string_gone(n, a->renamed, resp);
+        return true;
+    }
+    return asks_others(n, a, cookie, resp);
 }
 
 static void strings_answered(struct node *n, struct request *r, struct reply a)
@@ -334,7 +375,7 @@ void key_ask_after(struct call *c, struct request *r, slice_t to)
 
 bool key_asks_wait(const struct node *n)
 {
-    list_each (it, &cache_doors(n)->key_asks) {
+    list_each (it, &cache_doors(n)->legacy->key_asks) {
         const struct key_ask *k = CONTAINER_OF(it, struct key_ask, link);
         const struct conn *c = k->waits ? conn_find(n, k->conn) : NULL;
         if (k->waits && n->now_ms >= k->again_ms && (c == NULL || k->looked_at != c->first_slot + 1)) {
@@ -346,7 +387,7 @@ bool key_asks_wait(const struct node *n)
 
 void key_asks_turn(struct node *n)
 {
-    list_each_safe (it, &cache_doors(n)->key_asks) {
+    list_each_safe (it, &cache_doors(n)->legacy->key_asks) {
         struct key_ask *k = CONTAINER_OF(it, struct key_ask, link);
         if (k->waits) {
             look(n, k);

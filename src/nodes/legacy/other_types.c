@@ -2,6 +2,7 @@
 #include "nodes/legacy/other_types.h"
 
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/legacy/cache_entries.h"
 
 const char *cache_other_type(const struct node_group *g, slice_t key, bool named)
 {

@@ -6,7 +6,7 @@
 
 #include "communication/resp.h"
 #include "nodes/legacy/script_commands.h"
-#include "nodes/scripts/script_host_call.h"
+#include "nodes/legacy/script_host_call.h"
 
 static const struct script_command *const TABLES[] = {lock_callables, queue_callables};
 

@@ -1,9 +1,12 @@
 /* Defers cache entries with scripts while their group's work budget is spent (cache_node/script_budget.h). */
-#include "nodes/cache_node/script_budget.h"
+#include "nodes/legacy/legacy.h"
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/cache_entries.h"
 #include "nodes/legacy/old_peers.h"
+#include "nodes/legacy/cache_writes.h"
+#include "nodes/legacy/transactions.h"
+#include "nodes/cache_node/cache_service.h"
 
 static bool has_script(slice_t op)
 {
@@ -29,11 +32,6 @@ bool script_budget_defers(const struct node_group *g, slice_t op)
     return has_script(op) && cache_sm_scripts_must_wait(cache_machine(g));
 }
 
-bool script_budget_is_costly(const struct node_group *g, slice_t op)
-{
-    return has_script(op) && !cache_sm_scripts_must_wait(cache_machine(g));
-}
-
 void script_budget_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     if (!script_budget_defers(g, e->op)) {
@@ -50,4 +48,43 @@ void script_budget_apply(struct node *n, struct node_group *g, const struct appl
     }
     cache_dropped(n, g, e->index, e->op);
     group_send_deferred(n, g, e, req);
+}
+
+static bool belongs_to(slice_t payload, uint8_t service_id)
+{
+    return payload.len > 0 && payload.ptr[0] == service_id;
+}
+
+/* Finds the cache's operation in a write, which is either the whole write or one part of a transaction. Returns false
+ * if there is none. */
+static bool find_cache_op(slice_t payload, slice_t *op)
+{
+    if (belongs_to(payload, SERVICE_CACHE)) {
+        *op = slice_of(payload.ptr + 1, payload.len - 1);
+        return true;
+    }
+    struct transaction_entry txn;
+    if (!belongs_to(payload, SERVICE_TRANSACTIONS) ||
+        !transaction_decode(slice_of(payload.ptr + 1, payload.len - 1), &txn)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < txn.n; i++) {
+        if (belongs_to(txn.parts[i].payload, SERVICE_CACHE)) {
+            *op = transaction_part_op(&txn.parts[i]);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool legacy_entry_is_costly(const struct node_group *g, slice_t payload)
+{
+    slice_t op;
+    return find_cache_op(payload, &op) && has_script(op) && !cache_sm_scripts_must_wait(cache_machine(g));
+}
+
+bool legacy_transaction_is_retryable(slice_t payload)
+{
+    slice_t op;
+    return find_cache_op(payload, &op) && cache_write_is_retryable(op);
 }

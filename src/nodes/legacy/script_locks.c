@@ -7,7 +7,7 @@
 #include "nodes/lock_manager/group_locks.h"
 
 #include "nodes/legacy/script_commands.h"
-#include "nodes/scripts/script_host_call.h"
+#include "nodes/legacy/script_host_call.h"
 #include "utils/limits.h"
 
 #include <stdio.h>

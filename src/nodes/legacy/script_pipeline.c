@@ -2,7 +2,7 @@
  * log entry, and run in order (cache_sm_script_batch.c). Scripts that arrive meanwhile form the next batch.
  *
  * A script may touch the same data as any other command of its client, so no other command is in flight with a batch:
- * it waits for the scripts' replies (conn.joining). */
+ * it waits for the scripts' replies (conn.batching). */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/legacy/cache_txn_ops.h"
@@ -19,7 +19,7 @@ enum {
 };
 
 struct script_run {
-    struct list link; /* cache_doors.script_runs, until it leaves */
+    struct list link; /* legacy_doors.script_runs, until it leaves */
     conn_id_t conn;
     uint64_t slot; /* of the first; the others follow */
     uint32_t group, n, flags;
@@ -38,8 +38,8 @@ static void run_free(struct script_run *s)
 
 void script_runs_free(struct cache_doors *d)
 {
-    while (!list_empty(&d->script_runs)) {
-        run_free(CONTAINER_OF(d->script_runs.next, struct script_run, link));
+    while (!list_empty(&d->legacy->script_runs)) {
+        run_free(CONTAINER_OF(d->legacy->script_runs.next, struct script_run, link));
     }
 }
 
@@ -60,7 +60,7 @@ static struct script_run *run_begin(struct call *c, uint32_t group)
     struct script_run *s = xcalloc(1, sizeof *s);
     *s = (struct script_run){
         .conn = c->conn->id, .slot = c->slot, .group = group, .flags = c->cmd->flags, .tracks = track_wants(c->conn)};
-    list_push_back(&cache_doors(c->n)->script_runs, &s->link);
+    list_push_back(&cache_doors(c->n)->legacy->script_runs, &s->link);
     cache_conn(c->conn)->scripts = s;
     return s;
 }
@@ -231,7 +231,7 @@ static void submit_run(struct node *n, struct script_run *s)
 
 void script_runs_turn(struct node *n)
 {
-    struct list *runs = &cache_doors(n)->script_runs;
+    struct list *runs = &cache_doors(n)->legacy->script_runs;
     while (!list_empty(runs)) {
         submit_run(n, CONTAINER_OF(runs->next, struct script_run, link));
     }

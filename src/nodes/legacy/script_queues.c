@@ -7,7 +7,7 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/legacy/script_commands.h"
-#include "nodes/scripts/script_host_call.h"
+#include "nodes/legacy/script_host_call.h"
 #include "utils/hash.h"
 
 #include <stdio.h>

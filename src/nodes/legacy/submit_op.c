@@ -7,6 +7,24 @@
 #include "nodes/doors/multi.h"
 #include "nodes/legacy/cache_ops_door.h"
 #include "nodes/legacy/cache_txn_ops.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+void legacy_doors_open(struct cache_doors *d)
+{
+    d->legacy = xcalloc(1, sizeof *d->legacy);
+    list_init(&d->legacy->key_asks);
+    list_init(&d->legacy->script_runs);
+}
+
+void legacy_doors_free(struct cache_doors *d)
+{
+    key_asks_free(d);
+    script_runs_free(d);
+    buf_fini(&d->legacy->op);
+    free(d->legacy);
+}
 
 /* A value in parts is never dirty in a line: with CACHE_WRITE_POLICY=back, too, its command is done in memory. */
 static void done_one(struct node *n, struct request *r, struct reply a)
@@ -38,7 +56,7 @@ static void submit_one(struct call *c, slice_t key, slice_t op)
 static void join_transaction(struct call *c, slice_t key, struct cache_join *join, uint32_t part)
 {
     struct buf op = {0};
-    cache_put_one(&op, key, buf_slice(&cache_doors(c->n)->op));
+    cache_put_one(&op, key, buf_slice(&cache_doors(c->n)->legacy->op));
     cache_conn(c->conn)->tracks_txn = track_wants(c->conn);
     c->later = true;
     transaction_join(c->transaction, &(struct transaction_step){.service = SERVICE_CACHE,
@@ -50,19 +68,29 @@ static void join_transaction(struct call *c, slice_t key, struct cache_join *joi
     buf_fini(&op);
 }
 
+static void conn_reads(struct conn *c, uint64_t slot, uint32_t hash)
+{
+    if (slot >= c->first_slot && slot < c->next_slot) {
+        struct door_slot *s = conn_slot(c, slot);
+        s->reads_many |= s->reads && s->name_hash != hash;
+        s->reads = true;
+        s->name_hash = hash;
+    }
+}
+
 void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cache_join *join, uint32_t part)
 {
     struct cache_doors *d = cache_doors(c->n);
     enum cache_access access;
-    buf_clear(&d->op);
+    buf_clear(&d->legacy->op);
     buf_clear(c->reply);
-    bool ok = cache_op_encode(argv, argc, &d->op, &access, c->reply);
+    bool ok = cache_op_encode(argv, argc, &d->legacy->op, &access, c->reply);
     if (ok && access == CACHE_WRITES && c->n->stopping && c->n->opt.cache_back && c->transaction == NULL) {
         resp_error(c->reply, "LOADING", "this node is shutting down: nothing was done, ask another node");
         ok = false;
     }
     if (ok && c->long_at > 0) {
-        ok = cache_op_make_large(&d->op);
+        ok = cache_op_make_large(&d->legacy->op);
         syn_assert(ok); /* large_upload.c takes values of SET and its like alone */
     }
     if (!ok) {
@@ -83,8 +111,8 @@ void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct ca
     }
     /* A line does not know the floors of folded guards, so only memory can judge a write with FENCE. */
     if (c->n->opt.cache_back && (c->long_at > 0 || (c->n->cluster_version >= FEATURE_ENGINE &&
-                                                    cache_op_fence_resource(buf_slice(&d->op)).len > 0))) {
-        submit_one(c, key, buf_slice(&d->op));
+                                                    cache_op_fence_resource(buf_slice(&d->legacy->op)).len > 0))) {
+        submit_one(c, key, buf_slice(&d->legacy->op));
         return;
     }
     struct cache_place at = argv == c->argv && !is_object ? call_place(c) : cache_place(c->n, key);
@@ -98,7 +126,7 @@ void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct ca
     }
     if (access == CACHE_WRITES) {
         conn_writes(c->conn, c->slot, at.hash);
-        cache_ask_set_work(c->n, &d->asks[(uint32_t)cookie], 1 + (uint32_t)(d->op.len / WORK_UNIT_BYTES));
+        cache_ask_set_work(c->n, &d->asks[(uint32_t)cookie], 1 + (uint32_t)(d->legacy->op.len / WORK_UNIT_BYTES));
     } else {
         d->asks[(uint32_t)cookie].large = c->cmd->flags & (CMD_BIG_REPLY | CMD_DEFERS_REPLY);
     }
@@ -107,14 +135,14 @@ void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct ca
         if (access == CACHE_READS) {
             conn_reads(c->conn, c->slot, at.hash);
         }
-        d->argv = argv;
-        d->argc = argc;
-        d->cookie = cookie;
+        d->legacy->argv = argv;
+        d->legacy->argc = argc;
+        d->legacy->cookie = cookie;
     }
     d->writer = c->conn->id;
-    cache_run(c->n, at, key, buf_slice(&d->op), access, cookie, c->conn->id);
+    cache_run(c->n, at, key, buf_slice(&d->legacy->op), access, cookie, c->conn->id);
     d->writer = 0;
-    d->argv = NULL;
+    d->legacy->argv = NULL;
     struct cache_ask *waits = any_key ? cache_ask_find(d, cookie) : NULL;
     if (waits != NULL) {
         waits->args = key_args_new(argv, argc);

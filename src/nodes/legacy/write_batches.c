@@ -93,7 +93,7 @@ static void batch_done(struct node *n, struct request *r, struct reply a)
     struct cache_batch *b = (struct cache_batch *)(uintptr_t)r->arg;
     struct reader in = reader_of(a.bytes), ops = reader_of(buf_slice(&b->ops));
     uint64_t epoch = 0;
-    pacer_on_done(&cache_here(n)->pace, b->wave, b->n);
+    pacer_on_done(&cache_here(n)->legacy->pace, b->wave, b->n);
     if (a.kind == REPLY_RESULT) {
         epoch = reader_u64(&in);
         reader_u32(&in); /* the count, which equals b->n */
@@ -132,7 +132,7 @@ void cache_batch_submit(struct node *n, struct cache_batch *b)
 {
     struct request *r = request_new(n, b->group, REQUEST_WRITE, false, batch_done);
     list_remove(&b->link);
-    list_push_back(&cache_here(n)->batches, &b->link);
+    list_push_back(&cache_here(n)->legacy->batches, &b->link);
     r->arg = (uint64_t)(uintptr_t)b;
     r->metric = METRIC_REQUEST_WRITE;
     buf_put_u8(&r->payload, SERVICE_CACHE);
@@ -152,7 +152,7 @@ struct cache_batch *cache_batch_of(struct node *n, uint32_t group)
     if (q->batch == NULL) {
         q->batch = xcalloc(1, sizeof *q->batch);
         q->batch->group = group;
-        list_push_back(&cache_here(n)->filling, &q->batch->link);
+        list_push_back(&cache_here(n)->legacy->filling, &q->batch->link);
     }
     return q->batch;
 }
@@ -163,10 +163,54 @@ void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64
     cache_put_op(&b->ops, key, op);
     buf_put_u64(&b->cookies, cookie);
     b->n++;
-    b->wave =
-        cache_here(n)->is_bft ? 0 : pacer_add(&cache_here(n)->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
+    b->wave = cache_here(n)->is_bft
+                  ? 0
+                  : pacer_add(&cache_here(n)->legacy->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
     if (b->ops.len > BATCH_BYTES_MAX) {
         /* The next write starts a new batch. Both batches are submitted together. */
         group_cache(&n->groups[group])->batch = NULL;
     }
+}
+
+bool legacy_writes_flush(struct node *n)
+{
+    struct legacy_writes *c = cache_here(n)->legacy;
+    if (list_empty(&c->filling) || !pacer_try_flush(&c->pace, n->opt.bounds, n->now_ms)) {
+        return false;
+    }
+    struct list wave; /* a refusal comes at once, and may bring a write of the next one */
+    list_replace(&c->filling, &wave);
+    list_each (it, &wave) {
+        group_cache(&n->groups[CONTAINER_OF(it, struct cache_batch, link)->group])->batch = NULL;
+    }
+    while (!list_empty(&wave)) {
+        cache_batch_submit(n, CONTAINER_OF(wave.next, struct cache_batch, link));
+    }
+    return true;
+}
+
+uint64_t legacy_writes_deadline(const struct node *n)
+{
+    return pacer_deadline_ms(&cache_here(n)->legacy->pace);
+}
+
+void legacy_writes_open(struct node *n)
+{
+    struct legacy_writes *c = cache_here(n)->legacy = xcalloc(1, sizeof *c);
+    list_init(&c->batches);
+    list_init(&c->filling);
+}
+
+void legacy_writes_close(struct node *n)
+{
+    struct legacy_writes *c = cache_here(n)->legacy;
+    struct list *lists[] = {&c->batches, &c->filling};
+    for (int i = 0; i < 2; i++) {
+        list_each_safe (it, lists[i]) {
+            cache_batch_free(n, CONTAINER_OF(it, struct cache_batch, link));
+        }
+    }
+    buf_fini(&c->reply);
+    buf_fini(&c->change.value);
+    free(c);
 }

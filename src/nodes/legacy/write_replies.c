@@ -201,3 +201,19 @@ void legacy_write_dropped(struct group_cache *q, slice_t op)
     }
     buf_fini(&keys);
 }
+
+struct reply_format legacy_reply_format(slice_t request)
+{
+    enum { HEAD_BYTES = 1 + 3 * 8 };
+    static const char write_format[] = "q[=rqqbbq]";
+    switch (request.len > HEAD_BYTES ? request.ptr[0] : 0) {
+    case CACHE_ENTRY_BATCH:
+        return (struct reply_format){write_format,
+                                     request.len >= HEAD_BYTES + 12 ? le32_get(request.ptr + HEAD_BYTES + 8) : 0};
+    /* The reply to a batch of scripts is not a single RESP value (script_pipeline.c). */
+    case CACHE_ENTRY_ATOMIC:
+        return (struct reply_format){request.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" : write_format, 1};
+    default:
+        return (struct reply_format){.text = "q[rqqbbq]"};
+    }
+}

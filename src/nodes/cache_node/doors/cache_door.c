@@ -6,8 +6,8 @@
 #include "nodes/keyspace/engine_door.h"
 #include "nodes/keyspace/execution.h"
 #include "nodes/keyspace/line_command.h"
-#include "nodes/legacy/cache_ops_door.h"
 #include "nodes/legacy/legacy.h"
+#include "nodes/legacy/cache_ops_door.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -18,12 +18,13 @@ void cache_doors_open(struct node *n)
 {
     struct cache_doors *d = cache_doors(n);
     d->free_ask = NO_ASK;
-    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->no_room, &d->bcast, &d->bcast_waits, &d->key_asks, &d->script_runs, &d->uploads, &d->downloads};
+    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->no_room, &d->bcast, &d->bcast_waits, &d->uploads, &d->downloads};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
     map_init(&d->tracked);
-    script_cache_init(&d->scripts);
+    script_table_init(&d->scripts, &d->no_snapshots, 0);
+    legacy_doors_open(d);
     right_init(d);
 }
 
@@ -32,16 +33,14 @@ void cache_doors_free(struct cache_doors *d)
     parked_calls_free(&d->flushes);
     parked_calls_free(&d->manys);
     parked_calls_free(&d->bcast_waits);
-    key_asks_free(d);
-    script_runs_free(d);
+    legacy_doors_free(d);
     for (uint32_t i = 0; i < d->cap_asks; i++) {
         free(d->asks[i].used ? d->asks[i].key : NULL);
         free(d->asks[i].used ? d->asks[i].args : NULL);
     }
     map_fini(&d->tracked);
-    script_cache_fini(&d->scripts);
+    script_table_fini(&d->scripts);
     right_fini(d);
-    buf_fini(&d->op);
     free(d->asks);
 }
 
@@ -205,19 +204,6 @@ void cache_ask_forget(struct node *n, uint64_t cookie)
     ask_free(n, (uint32_t)cookie);
 }
 
-/* True: another service may have the key, and answers. */
-static bool asks_others(struct node *n, const struct cache_ask *a, uint64_t cookie, slice_t resp)
-{
-    const struct cache_doors *d = cache_doors(n);
-    bool now = d->argv != NULL && d->cookie == cookie, asks = (now || a->args != NULL) && key_is_absent(resp);
-    if (asks) {
-        key_ask_begin(n, a, now ? key_args_new(d->argv, d->argc) : a->args, resp);
-    } else {
-        free(a->args);
-    }
-    return asks;
-}
-
 void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
 {
     struct cache_doors *d = cache_doors(n);
@@ -243,9 +229,7 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
     }
     if (a.right != NULL) {
         right_read(n, a.right, whole_answer(resp, &error));
-    } else if (a.renamed != NULL) {
-        key_string_gone(n, a.renamed, resp);
-    } else if (asks_others(n, &a, cookie, resp)) {
+    } else if (legacy_takes_reply(n, &a, cookie, resp)) {
         ; /* what is tracked is that there is no string */
     } else if (a.join != NULL) {
         gather_answer(n, &a.join->g, a.part, takes_parts(n, a.join) ? resp : whole_answer(resp, &error));
@@ -289,22 +273,16 @@ static void run_inside(struct node *n, const char *command, slice_t key, const s
     struct cache_doors *d = cache_doors(n);
     uint64_t cookie = cache_ask_new(n, who->conn, 0, false, NULL, 0);
     d->asks[(uint32_t)cookie].right = who->right;
-    d->asks[(uint32_t)cookie].renamed = who->renamed;
     d->asks[(uint32_t)cookie].since = who->since;
     if (who->since != 0) {
         cache_ask_keep_key(&d->asks[(uint32_t)cookie], key);
     }
-    (n->doors->use_engine && who->renamed == NULL ? engine_read : legacy_run_inside)(n, command, key, cookie);
+    (n->doors->use_engine ? engine_read : legacy_run_inside)(n, command, key, cookie);
 }
 
 void cache_read(struct node *n, slice_t key, struct right_wait *w)
 {
     run_inside(n, "GET", key, &(struct cache_ask){.right = w});
-}
-
-void cache_delete(struct node *n, slice_t key, struct key_ask *k)
-{
-    run_inside(n, "DEL", key, &(struct cache_ask){.renamed = k});
 }
 
 void cache_read_tracked(struct node *n, struct conn *c, slice_t key, uint64_t index)
@@ -414,9 +392,6 @@ static void join_end(struct node *n, struct gather *g, struct buf *out)
         resp_simple(out, "OK");
     } else if (j->kind == JOIN_ENTRY) {
         put_entry(n, j, out);
-    } else if (j->kind == JOIN_EXPIRETIME) {
-        buf_append_slice(out, buf_slice(&j->replies[0]));
-        cache_expiretime_query(n, j);
     } else if (j->kind == JOIN_LCS) {
         lcs_reply(value_of(&j->replies[0]), value_of(&j->replies[1]), &j->lcs, out);
     } else if (j->large) {
@@ -436,9 +411,7 @@ static void join_take(struct node *n, struct gather *g, uint32_t part, slice_t r
     if (j->failed) {
         return;
     }
-    if (part == j->n) {
-        cache_expiretime_on_reply(j, reply);
-    } else if (reply.len > 0 && reply.ptr[0] == '-') {
+    if (reply.len > 0 && reply.ptr[0] == '-') {
         join_fail(n, j, j->kind == JOIN_LCS && reply_refuses_other(reply) ? SLICE_LIT("-ERR The specified keys must contain string values\r\n") : reply);
     } else if (j->replies != NULL) {
         struct cache_large_range x;

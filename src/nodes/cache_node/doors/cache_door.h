@@ -5,18 +5,17 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/ops/cache_lcs.h"
 #include "nodes/cache_node/ops/cache_ops.h"
-#include "nodes/cache_node/doors/scripts_door.h"
+#include "nodes/cache_node/doors/known_scripts.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
+#include "nodes/keyspace/script_table.h"
 #include "utils/hash_ring.h"
 
 /* One command's answers, from several keys, groups or nodes. */
-enum cache_join_kind { JOIN_SUM, JOIN_ARRAY, JOIN_OK, JOIN_ENTRY /* one value, with what this node knows of it */, JOIN_LCS, JOIN_EXPIRETIME };
+enum cache_join_kind { JOIN_SUM, JOIN_ARRAY, JOIN_OK, JOIN_ENTRY /* one value, with what this node knows of it */, JOIN_LCS };
 
 struct right_wait;
-struct key_args;
-struct key_ask;
 
 struct cache_join {
     struct gather g;
@@ -25,8 +24,7 @@ struct cache_join {
     uint32_t n;
     int64_t sum;
     bool failed;
-    struct buf key;             /* ENTRY, WHEN */
-    bool seconds, home_replied;         /* WHEN: what is asked for; the home has answered */
+    struct buf key;             /* ENTRY */
     struct lcs_options lcs;
     struct cache_many *many;    /* whose portion it is; NULL: a command by itself */
     struct buf *replies;        /* of each part, but for SUM and OK */
@@ -48,9 +46,9 @@ struct cache_ask {
     struct audit *audit;        /* of a CMD_AUDITED command, else NULL */
     struct cache_join *join;
     struct right_wait *right;   /* who is told instead (fill_right.c); NULL: nobody */
-    struct key_ask *renamed;    /* the same (other_keys.c) */
+    struct key_ask *renamed;    /* the same (legacy/other_keys.c) */
     uint32_t part;
-    struct key_args *args;    /* of a command for keys of any type (other_keys.c), else NULL; owned */
+    struct key_args *args;    /* of a command for keys of any type (legacy/other_keys.c), else NULL; owned */
     uint64_t since;             /* it has no reply place: its key was read before, when the group had applied this entry (track_txn.c); 0: it has */
     uint8_t *key;               /* of a read that is tracked, else NULL; owned */
     uint32_t key_len;
@@ -102,14 +100,10 @@ struct cache_doors {
     struct list rights;         /* ... and all of them */
     uint64_t right_next_ms;     /* when one of them has something to do */
     conn_id_t writer;           /* whose command is being executed */
-    struct list key_asks;       /* other_keys.c */
-    const slice_t *argv;        /* of a command for keys of any type that is being executed, ... */
-    uint32_t argc;
-    uint64_t cookie;            /* ... and its number */
     bool told;                  /* this turn has pushes for clients that keep copies */
-    struct script_cache scripts;
-    struct list script_runs;    /* script_pipeline.c */
-    struct buf op;
+    struct script_table scripts; /* this node's own (local_script_add) */
+    struct snap_writer no_snapshots;
+    struct legacy_doors *legacy;
     uint64_t next_txn;
 };
 static inline struct cache_doors *cache_doors(const struct node *n) { return n->doors->priv[SERVICE_CACHE]; }
@@ -134,7 +128,7 @@ struct cache_conn {
     struct buf prefixes;        /* n_prefixes, buf_put_bytes each */
     uint32_t n_prefixes;
     struct list of_bcast;       /* cache_doors.bcast */
-    struct script_run *scripts; /* that leave at the end of this turn, while conn.joining is set */
+    struct script_run *scripts; /* that leave at the end of this turn, while conn.batching is set */
 };
 static inline struct cache_conn *cache_conn(const struct conn *c) { return c->priv[SERVICE_CACHE]; }
 
@@ -156,7 +150,6 @@ struct cache_join *cache_join_new(struct call *c, enum cache_join_kind kind, uin
 /* The same with GET, for those who wait for a right to fill: right_read hears of the value. */
 void cache_read(struct node *n, slice_t key, struct right_wait *w);
 void cache_fetch(struct node *n, const char *command, slice_t key); /* runs a read on the key's line, so that it is cached, and drops the reply */
-void cache_delete(struct node *n, slice_t key, struct key_ask *k); /* with DEL: key_string_gone hears of it */
 conn_id_t cache_asker(struct cache_doors *d, uint64_t cookie); /* whose command it is; 0: nobody's any more */
 struct cache_ask *cache_ask_find(struct cache_doors *d, uint64_t cookie); /* NULL: it is answered */
 void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op); /* a deferred read */

@@ -2,7 +2,6 @@
  *
  * A script is known by what it says: comments and white space do not count, nor which quotes it has. */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/cache_node/doors/scripts_door.h"
 
 enum script_kind { SCRIPT_RELEASE, SCRIPT_EXTEND, SCRIPT_REACQUIRE, SCRIPT_LOCK_ALL, SCRIPT_EXTEND_ALL, SCRIPT_RELEASE_ALL };
 enum { SCRIPT_BYTES_MAX = 4096 };

@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/directory_cost.h"
+#include "nodes/legacy/cache_sm_entries.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -258,20 +259,6 @@ void sm_set_bound(struct cache_sm *m, uint64_t bytes)
     }
 }
 
-/* Returns the memory that a leader's directory needs for this many keys, whose names have key_bytes together.
- * Every replica counts it, because each may become the leader, and because all must refuse the same writes.
- * From FEATURE_ENGINE on, the directories are deducted before a group's bound is set (memory_sharing.c). */
-static uint64_t directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t key_bytes)
-{
-    if (m->cluster_version < FEATURE_DIRECTORY_COST || m->cluster_version >= FEATURE_ENGINE || keys == 0) {
-        return 0;
-    }
-    uint64_t entries = m->opt.directory_keys;
-    uint64_t cost = keys <= entries ? keys * DIRECTORY_ENTRY_BYTES + key_bytes
-                                    : entries * (DIRECTORY_ENTRY_BYTES + key_bytes / keys);
-    return m->bound == 0 || cost < m->bound / DIRECTORY_SHARE ? cost : m->bound / DIRECTORY_SHARE;
-}
-
 /* Returns the bytes of the objects, such as streams, to which keys hold handles. */
 static uint64_t external_bytes(const struct cache_sm *m)
 {
@@ -295,7 +282,7 @@ bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
     }
     uint64_t need = m->stats.bytes + external_bytes(m) - old_cost + new_cost, most = m->bound + m->beyond;
     bool adds_key = old_cost == 0;
-    need += directory_cost(m, m->stats.keys + adds_key, m->key_bytes + (adds_key ? LIMIT_KEY_BYTES : 0));
+    need += legacy_directory_cost(m, m->stats.keys + adds_key, m->key_bytes + (adds_key ? LIMIT_KEY_BYTES : 0));
     while (need + m->fills.bytes + m->stales.bytes + m->larges.bytes > most && (sm_stale_give_way(m) || sm_large_evict_oldest(m))) {
     }
     return need + m->fills.bytes + m->stales.bytes + m->larges.bytes <= most;
@@ -409,12 +396,6 @@ void cache_sm_set_downtime(struct cache_sm *m, uint64_t downtime_ms)
     m->downtime_ms = downtime_ms;
 }
 
-bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms)
-{
-    const struct cell *c = sm_cell(m, key);
-    return c != NULL && c->type == 0 && cell_lives(c, now_ms + m->downtime_ms);
-}
-
 const char *sm_other_type(const struct cache_sm *m, slice_t key)
 {
     return m->opt.other_type != NULL ? m->opt.other_type(m->opt.other_arg, key) : NULL;
@@ -422,18 +403,10 @@ const char *sm_other_type(const struct cache_sm *m, slice_t key)
 
 void cache_sm_get(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item, uint64_t *version)
 {
-    const struct cell *c = sm_cell(m, key);
-    *version = sm_version(m, key, c);
-    *item = c != NULL ? cell_item(c) : (struct cache_item){0};
-    bool lives = c != NULL && cell_lives(c, now_ms + m->downtime_ms);
-    if (!lives || c->type != 0) {
-        item->exists = false;
-        item->type = 0;
-        item->value = SLICE_NONE;
-        item->expire_ms = 0;
-        item->other = lives || sm_other_type(m, key) != NULL;
-    } else if (item->expire_ms != 0) {
-        item->expire_ms -= m->downtime_ms;
+    struct store_position position;
+    *version = cache_sm_read(m, key, now_ms, item, &position);
+    if (!item->exists || item->type != 0) {
+        *item = (struct cache_item){.other = item->exists || sm_other_type(m, key) != NULL, .guard = item->guard, .token = item->token};
     }
 }
 
@@ -447,7 +420,7 @@ uint64_t cache_sm_next_due_ms(const struct cache_sm *m)
 void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s)
 {
     *s = m->stats;
-    s->bytes += m->larges.bytes + directory_cost(m, m->stats.keys, m->key_bytes);
+    s->bytes += m->larges.bytes + legacy_directory_cost(m, m->stats.keys, m->key_bytes);
     s->bound = m->bound;
     s->with_expiry = m->due.n;
     s->fills = m->fills.n;

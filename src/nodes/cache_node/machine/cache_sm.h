@@ -82,7 +82,6 @@ bool cache_sm_knows(struct cache_sm *m, struct request_id req);    /* it was ans
 /* Looking. The item is borrowed until the next apply; one that has expired at now_ms does not exist. version: of the value, or when it is absent, the greatest
  * that any value of the key may have had: of the newest deletions that is known key by key, for older ones it is the group's floor. */
 void cache_sm_get(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item, uint64_t *version);
-bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms);
 /* Returns the lowest token of `resource` with which `key` may be written if it has no guard of its own (cache_sm_guards.c). */
 uint64_t cache_sm_fence_floor(const struct cache_sm *m, slice_t key, slice_t resource);
 bool cache_sm_filling(const struct cache_sm *m, slice_t key);      /* somebody was given the right to fill it, and it did not end */

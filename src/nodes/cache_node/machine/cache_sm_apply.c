@@ -234,15 +234,7 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
         answer(m, "+OK\r\n", 0, 0, false);
         break;
     case CACHE_ENTRY_DUE: due_run(m, reader_u64(&r) + m->downtime_ms); break;
-    case CACHE_ENTRY_CLEAR:
-        if (reader_left(&r) > 0 && (cache_sm_database(m, 0).keys < m->stats.keys ||
-                                    (m->opt.has_unlisted != NULL && m->opt.has_unlisted(m->opt.other_arg)))) {
-            answer(m, ":0\r\n", 0, m->index, false);
-            break;
-        }
-        sm_clear(m);
-        answer(m, "+OK\r\n", 0, m->index, false);
-        break;
+    case CACHE_ENTRY_CLEAR: sm_clear_run(m, r); break;
     case CACHE_ENTRY_LEASE: lease_run(m, r); break;
     case CACHE_ENTRY_UNFILL:
         if (get_fence(r, &key)) {

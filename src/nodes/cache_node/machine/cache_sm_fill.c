@@ -341,19 +341,6 @@ void sm_fills_fini(struct cache_sm *m)
     map_fini(&m->stales.by_key);
 }
 
-/* In the order of their lists, which decides what goes first. */
-void sm_fills_save(const struct cache_sm *m, struct buf *out)
-{
-    buf_put_u32(out, m->fills.n);
-    list_each(it, (struct list *)&m->fills.all) {
-        save_fill(CONTAINER_OF(it, struct snap_item, link), out);
-    }
-    buf_put_u32(out, m->stales.n);
-    list_each(it, (struct list *)&m->stales.all) {
-        save_stale(CONTAINER_OF(it, struct snap_item, link), out);
-    }
-}
-
 bool sm_fill_restore(struct cache_sm *m, struct reader *r)
 {
     uint64_t token = reader_u64(r), until_ms = reader_u64(r);
@@ -374,20 +361,6 @@ bool sm_stale_restore(struct cache_sm *m, struct reader *r)
     }
     stale_add(m, key, value, version, gone_ms);
     return true;
-}
-
-bool sm_fills_restore(struct cache_sm *m, struct reader *r)
-{
-    bool ok = m->fills.n == 0 && m->stales.n == 0;
-    uint32_t n = reader_u32(r);
-    for (uint32_t i = 0; ok && r->ok && i < n; i++) {
-        ok = sm_fill_restore(m, r);
-    }
-    n = reader_u32(r);
-    for (uint32_t i = 0; ok && r->ok && i < n; i++) {
-        ok = sm_stale_restore(m, r);
-    }
-    return ok && reader_done(r);
 }
 
 void sm_fills_check(const struct cache_sm *m)

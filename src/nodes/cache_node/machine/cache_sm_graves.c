@@ -111,18 +111,6 @@ uint64_t graves_version(struct cache_graves *g, uint64_t hash)
     return x != NULL ? x->version : g->forgotten;
 }
 
-void graves_save(const struct cache_graves *g, bool all, struct buf *out)
-{
-    buf_put_u64(out, g->forgotten);
-    buf_put_u32(out, all ? g->n : 0);
-    list_each(it, (struct list *)&g->all) {
-        if (!all) {
-            break;
-        }
-        save(CONTAINER_OF(it, struct snap_item, link), out);
-    }
-}
-
 bool graves_restore_one(struct cache_graves *g, struct reader *r, uint64_t index)
 {
     uint64_t hash = reader_u64(r), version = reader_u64(r);

@@ -112,8 +112,6 @@ void graves_fini(struct cache_graves *g);
 void graves_add(struct cache_graves *g, uint64_t hash, uint64_t version);
 void graves_clear(struct cache_graves *g, uint64_t version);        /* every key that is not there had at most this version */
 uint64_t graves_version(struct cache_graves *g, uint64_t hash);
-/* With all of them, or none: they are to follow. */
-void graves_save(const struct cache_graves *g, bool all, struct buf *out);
 bool graves_restore(struct cache_graves *g, struct reader *r, uint64_t index);
 bool graves_restore_one(struct cache_graves *g, struct reader *r, uint64_t index);
 void graves_check(const struct cache_graves *g);
@@ -286,8 +284,6 @@ void sm_stale_fit(struct cache_sm *m);                              /* the bound
 bool sm_stale_give_way(struct cache_sm *m);                         /* the oldest goes; false: there is none */
 void sm_fills_init(struct cache_sm *m);
 void sm_fills_fini(struct cache_sm *m);
-void sm_fills_save(const struct cache_sm *m, struct buf *out);
-bool sm_fills_restore(struct cache_sm *m, struct reader *r);
 bool sm_fill_restore(struct cache_sm *m, struct reader *r);         /* one of them */
 bool sm_stale_restore(struct cache_sm *m, struct reader *r);
 void sm_fills_check(const struct cache_sm *m);

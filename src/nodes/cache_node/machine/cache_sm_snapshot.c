@@ -5,6 +5,7 @@
  * its order, which restoring does not mind: a snapshot of many gigabytes under heavy writes must not hold the half of them twice. Where replicas may lie it must,
  * because they compare the bytes. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
+#include "nodes/legacy/cache_sm_entries.h"
 
 #include "utils/limits.h"
 
@@ -49,14 +50,14 @@ static void write_head(struct cache_sm *m, bool whole)
     scripts_account_save(m);
     sm_changes_save(m);
     sm_floors_save(m);
-    at = record_begin(out, REC_GRAVES);
-    graves_save(&m->graves, whole, out);
-    record_end(out, at);
-    if (whole && (m->fills.n > 0 || m->stales.n > 0)) {
-        at = record_begin(out, REC_FILLS);
-        sm_fills_save(m, out);
-        record_end(out, at);
+    if (whole) {
+        legacy_write_whole_tables(m);
+        return;
     }
+    at = record_begin(out, REC_GRAVES);
+    buf_put_u64(out, m->graves.forgotten);
+    buf_put_u32(out, 0); /* The graves follow as records of their own. */
+    record_end(out, at);
 }
 
 static void save_cell(struct cache_sm *m, struct cell *c, struct buf *out)

@@ -333,3 +333,15 @@ void real_print(struct buf *out, struct real v)
         buf_printf(out, ".%0*llu", digits, (unsigned long long)fraction);
     }
 }
+
+/* "1e4900" has thousands of digits as soon as something is added to it. */
+size_t cache_value_length(slice_t value)
+{
+    const uint8_t *e = value.len <= 32 ? memchr(value.ptr, 'e', value.len) : NULL;
+    e = e == NULL && value.len <= 32 ? memchr(value.ptr, 'E', value.len) : e;
+    size_t digits = 0;
+    for (const uint8_t *p = e; p != NULL && p + 1 < value.ptr + value.len; p++) {
+        digits += p[1] >= '0' && p[1] <= '9';
+    }
+    return digits >= 3 ? CACHE_REAL_BYTES : value.len;
+}

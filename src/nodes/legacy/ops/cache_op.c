@@ -275,18 +275,6 @@ size_t cache_op_shows(slice_t op, size_t value)
     return o.kind == OP_GET || o.kind == OP_GETRANGE || o.kind == OP_GETDEL || o.kind == OP_GETEX || (o.kind == OP_SET && o.flags & OP_OLD) ? value : 0;
 }
 
-/* "1e4900" has thousands of digits as soon as something is added to it. */
-size_t cache_value_length(slice_t value)
-{
-    const uint8_t *e = value.len <= 32 ? memchr(value.ptr, 'e', value.len) : NULL;
-    e = e == NULL && value.len <= 32 ? memchr(value.ptr, 'E', value.len) : e;
-    size_t digits = 0;
-    for (const uint8_t *p = e; p != NULL && p + 1 < value.ptr + value.len; p++) {
-        digits += p[1] >= '0' && p[1] <= '9';
-    }
-    return digits >= 3 ? CACHE_REAL_BYTES : value.len;
-}
-
 static uint64_t real_work(const struct op *o, size_t value)
 {
     enum { ORDINARY = 512, FOR_A_DIGIT = 512 }; /* numbers of thousands of digits are worked out digit by digit */

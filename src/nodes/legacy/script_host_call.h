@@ -1,7 +1,7 @@
 /* Describes a command that a user's Lua script calls on a service other than the cache, such as a lock or queue
  * command. That service runs it while the script's log entry is applied (docs/internals/scripts.md). */
-#ifndef SYN_NODES_SCRIPTS_SCRIPT_HOST_CALL_H
-#define SYN_NODES_SCRIPTS_SCRIPT_HOST_CALL_H
+#ifndef SYN_NODES_LEGACY_SCRIPT_HOST_CALL_H
+#define SYN_NODES_LEGACY_SCRIPT_HOST_CALL_H
 
 #include "utils/buf.h"
 
