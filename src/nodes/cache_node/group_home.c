@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/base_node/links.h"
 
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -55,24 +56,12 @@ bool cache_propose(struct group_cache *q, const struct buf *entry, uint64_t *ind
     return group_propose(q->n, cache_group_of(q), buf_slice(entry), index) == PROPOSE_OK;
 }
 
-static uint64_t origin_of(const struct node *n, node_id_t id)
-{
-    if (id == n->opt.self) {
-        return n->origin;
-    }
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (n->peers[i].member.id == id && id != 0) {
-            return n->peers[i].origin;
-        }
-    }
-    return 0;
-}
-
 static bool home_flush(void *arg, node_id_t from, const struct cache_msg *m)
 {
     struct group_cache *q = arg;
     struct node *n = q->n;
-    uint64_t origin = origin_of(n, from), index;
+    const struct node_peer *p = node_peer_of(n, from);
+    uint64_t origin = from == n->opt.self ? n->origin : p != NULL ? p->origin : 0, index;
     if (origin == 0) {
         return false;
     }

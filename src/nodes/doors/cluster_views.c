@@ -31,15 +31,6 @@ static void put_services(struct node *n, struct buf *b, const struct node_member
     buf_fini(&names);
 }
 
-static uint32_t count_groups_led_by(const struct node *n, node_id_t id)
-{
-    uint32_t led = 0;
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
-        led += group_leader_hint(n, &n->groups[i]) == id;
-    }
-    return led;
-}
-
 static void put_node(struct node *n, struct buf *b, const struct node_member *m)
 {
     bool self = m->id == n->opt.self;
@@ -56,7 +47,7 @@ static void put_node(struct node *n, struct buf *b, const struct node_member *m)
                self        ? n->opt.resp_port
                : p != NULL ? p->resp_port
                            : 0,
-               up ? count_groups_led_by(n, m->id) : 0);
+               up ? groups_led_by(n, m->id) : 0);
     put_services(n, b, m);
     buf_printf(b, ",\"silent_ms\":%llu}", (unsigned long long)(self || up || p == NULL ? 0 : n->now_ms - p->heard_ms));
 }

@@ -1,6 +1,7 @@
 /* Implements the CLIENT command: dispatches its subcommands, including those that services add, and handles the simple
  * ones. Replies and error texts follow Redis. */
 #include "nodes/doors/service_api.h"
+#include "utils/number.h"
 
 #include <stdio.h>
 
@@ -134,22 +135,13 @@ bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
     return false;
 }
 
-bool client_number(slice_t s, int64_t *out)
-{
-    bool negative = s.len > 1 && s.ptr[0] == '-';
-    uint64_t v;
-    bool ok = digits_u64(negative ? slice_of(s.ptr + 1, s.len - 1) : s, &v) && v <= INT64_MAX && !(negative && v == 0);
-    *out = ok && negative ? -(int64_t)v : ok ? (int64_t)v : 0;
-    return ok;
-}
-
 static void client_unblock_id(struct call *c)
 {
     enum unblock how = c->argc == 4 && slice_ieq(c->argv[3], "ERROR") ? UNBLOCK_ERROR : UNBLOCK_TIMEOUT;
     int64_t id;
     if (c->argc == 4 && how == UNBLOCK_TIMEOUT && !slice_ieq(c->argv[3], "TIMEOUT")) {
         call_error(c, "ERR", "CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-    } else if (!client_number(c->argv[2], &id)) {
+    } else if (!number_parse(c->argv[2], &id)) {
         call_error(c, "ERR", "value is not an integer or out of range");
     } else {
         const struct conn *o = id > 0 ? conn_find(c->n, (conn_id_t)id) : NULL;

@@ -4,6 +4,7 @@
 #include "nodes/doors/multi.h"
 
 #include "utils/limits.h"
+#include "utils/number.h"
 
 #include <stdio.h>
 
@@ -104,7 +105,7 @@ static bool list_ids(struct call *c, struct buf *out)
 {
     for (uint32_t i = 3; i < c->argc; i++) {
         int64_t id;
-        if (!client_number(c->argv[i], &id)) {
+        if (!number_parse(c->argv[i], &id)) {
             call_error(c, "ERR", "Invalid client ID");
             return false;
         }
@@ -141,7 +142,7 @@ static bool parse_option(struct call *c, slice_t name, slice_t value, struct fil
 {
     int64_t number;
     if (slice_ieq(name, "ID") || slice_ieq(name, "MAXAGE")) {
-        bool id = slice_ieq(name, "ID"), is_number = client_number(value, &number);
+        bool id = slice_ieq(name, "ID"), is_number = number_parse(value, &number);
         if (!is_number || number <= 0) {
             call_error(c, "ERR",
                        is_number || id ? "%s should be greater than 0" : "%s is not an integer or out of range",

@@ -33,7 +33,7 @@ static void put_types(struct buf *b, const char *name, uint32_t services)
     buf_fini(&names);
 }
 
-static uint32_t groups_led_by(const struct node *n, node_id_t id)
+uint32_t groups_led_by(const struct node *n, node_id_t id)
 {
     uint32_t led = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {

@@ -141,7 +141,6 @@ void events_end(struct conn *c);
 
 /* cmd_client.c */
 bool client_try_set_name(struct call *c, slice_t name);                 /* false: Redis would not, and the error is in the reply */
-bool client_number(slice_t s, int64_t *out);                          /* as Redis prints it and no other way */
 bool client_unblock(struct node *n, const struct conn *o, enum unblock how); /* the oldest command of it that waits; false: none does */
 void client_enable_replies(struct call *c);                                   /* CLIENT REPLY OFF is over, and this command is answered whatever it said */
 
@@ -174,6 +173,7 @@ slice_t database_strip_reply(uint32_t database, const char *reply_names, slice_t
 void monitors_feed(const struct call *c, uint32_t database);
 
 /* cmd_cluster.c: RESP3, for both doors */
+uint32_t groups_led_by(const struct node *n, node_id_t id);
 void cluster_nodes(struct node *n, struct buf *b);
 void cluster_groups(struct node *n, struct buf *b);
 
