@@ -247,7 +247,12 @@ void run_as_query(struct node *n, slice_t batch)
 
 /* --- Replies */
 
-static uint64_t number; /* that of the peer's last message */
+/* Returns the number of the peer's next message, which must rise on a link. */
+static uint64_t next_number(void)
+{
+    static uint64_t last;
+    return ++last;
+}
 
 static const char *const PIPELINES[] = {
     "SET k v\r\nINCR k\r\nGET k\r\n",
@@ -326,7 +331,7 @@ static void forge_reply(struct one_node *o, const struct peer_forward *f, struct
     damage(choices, &out, 0);
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
     m.u.forward_reply = (struct peer_forward_reply){
-        .req = f->req, .status = FORWARD_RESULT, .leader = 2, .payload = buf_slice(&out), .number = ++number};
+        .req = f->req, .status = FORWARD_RESULT, .leader = 2, .payload = buf_slice(&out), .number = next_number()};
     if (rarely(choices)) {
         m.u.forward_reply.status = (uint8_t)choose(choices, FORWARD_REFUSED + 1);
         m.u.forward_reply.payload = choose(choices, 2) == 0 ? SLICE_LIT("-FULL no space\r\n") : SLICE_NONE;
@@ -351,9 +356,9 @@ static void link_leader(struct one_node *o)
     buf_put_u64(&report, 0);
     buf_put_u64(&report, 0);
     one_peer_link(o, 2);
-    one_peer_says(
-        o, &(struct peer_msg){.kind = PEER_FORWARD,
-                              .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&report), .number = ++number}});
+    one_peer_says(o, &(struct peer_msg){
+                         .kind = PEER_FORWARD,
+                         .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&report), .number = next_number()}});
     syn_assert(node_cluster_version(o->node) == CLUSTER_VERSION_NEWEST);
     buf_fini(&report);
 }
