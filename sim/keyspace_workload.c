@@ -127,7 +127,7 @@ static void choose_commands(const struct sim *s, struct sim_client *c, struct ke
     enum { SINGLE_STRING_WRITES = 3, NESTED_READS = 3 };
     uint32_t family = (uint32_t)prng_below(&c->prng, FAMILIES), kind = (uint32_t)prng_below(&c->prng, 100);
     q->form = kind < 65 ? REQUEST_SINGLE : kind < 88 ? REQUEST_TRANSACTION : REQUEST_SCRIPT;
-    if (kind < 8 && !s->cache->back) {
+    if (kind < 8 && !s->cache->back && bound_of(&s->bounds, BOUND_PORTION_KEYS) >= 2) {
         for (q->form = REQUEST_MGET; q->n < 2; q->n++) {
             q->commands[q->n] = random_command(c, family, &(uint8_t){VERB_MGET}, 1);
         }
