@@ -17,6 +17,11 @@ __attribute__((always_inline)) static inline void resp_field_bulk(struct buf *ou
     resp_bulk(out, value);
 }
 
+__attribute__((always_inline)) static inline void resp_field_str(struct buf *out, const char *name, const char *value)
+{
+    resp_field_bulk(out, name, slice_str(value));
+}
+
 /* Returns the value of a field of `map` if it is a bulk or simple string, and otherwise SLICE_NONE. */
 static inline slice_t resp_field_text(slice_t map, const char *name)
 {

@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/admission.h"
 #include "nodes/node_state.h"
+#include "nodes/legacy/old_peers.h"
 
 enum { LEASE_MIN_MS = 5000, LEASE_ELECTIONS = 10, RETRY_MS = 50 };
 
@@ -89,17 +90,6 @@ static bool group_is_reachable(struct node *n)
         return n->groups[0].consensus != NULL && members_linked(n) >= members_quorum(n);
     }
     return group_reachable_leader(n, &n->groups[0]) != 0;
-}
-
-/* Returns true if the leader of group 0 runs a release without users. Such a leader does not know the query, and the
- * cluster cannot have any users while it leads. */
-static bool leader_predates_users(struct node *n)
-{
-    if (n->cluster_version >= FEATURE_ACCESS || consensus_is_bft(n->opt.protocol)) {
-        return false;
-    }
-    const struct node_peer *leader = node_peer_of(n, group_reachable_leader(n, &n->groups[0]));
-    return leader != NULL && leader->version_max < FEATURE_ACCESS;
 }
 
 static void request_confirmation(struct node *n)

@@ -1,5 +1,6 @@
 /* CLUSTER.*: the members and groups as this node sees them, and the administrator's changes to them. */
 #include "nodes/base_node/members.h"
+#include "communication/resp_fields.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
@@ -12,24 +13,11 @@
 
 #include <stdio.h>
 
-static void put_field(struct buf *b, const char *name, const char *value)
-{
-    resp_bulk_str(b, name);
-    resp_bulk_str(b, value);
-}
-
-static void put_number(struct buf *b, const char *name, uint64_t value)
-{
-    resp_bulk_str(b, name);
-    resp_u64(b, value);
-}
-
 static void put_types(struct buf *b, const char *name, uint32_t services)
 {
     struct buf names = {0};
     layout_service_names(services, ',', &names);
-    resp_bulk_str(b, name);
-    resp_bulk(b, buf_slice(&names));
+    resp_field_bulk(b, name, buf_slice(&names));
     buf_fini(&names);
 }
 
@@ -50,16 +38,16 @@ static void put_member(struct node *n, struct buf *b, const struct node_member *
     char address[300];
     snprintf(address, sizeof address, "%s:%u", m->host, m->peer_port);
     resp_map(b, 11);
-    put_field(b, "id", m->name);
-    put_number(b, "number", m->id);
-    put_field(b, "address", address);
-    put_field(b, "client_host", self ? n->opt.client_host : p != NULL ? p->client_host : "");
-    put_number(b, "resp_port", self ? n->opt.resp_port : p != NULL ? p->resp_port : 0);
-    put_number(b, "http_port", self ? n->opt.http_port : p != NULL ? p->http_port : 0);
-    put_field(b, "state", self ? "self" : linked ? "up" : "down");
-    put_number(b, "groups_led", linked ? groups_led_by(n, m->id) : 0); /* what it led when it was heard last is others' by now */
-    put_number(b, "silent_ms", self || p == NULL ? 0 : n->now_ms - p->heard_ms);
-    put_number(b, "newest_version", self ? n->opt.version_max : p != NULL ? p->version_max : 0);
+    resp_field_str(b, "id", m->name);
+    resp_field_u64(b, "number", m->id);
+    resp_field_str(b, "address", address);
+    resp_field_str(b, "client_host", self ? n->opt.client_host : p != NULL ? p->client_host : "");
+    resp_field_u64(b, "resp_port", self ? n->opt.resp_port : p != NULL ? p->resp_port : 0);
+    resp_field_u64(b, "http_port", self ? n->opt.http_port : p != NULL ? p->http_port : 0);
+    resp_field_str(b, "state", self ? "self" : linked ? "up" : "down");
+    resp_field_u64(b, "groups_led", linked ? groups_led_by(n, m->id) : 0); /* what it led when it was heard last is others' by now */
+    resp_field_u64(b, "silent_ms", self || p == NULL ? 0 : n->now_ms - p->heard_ms);
+    resp_field_u64(b, "newest_version", self ? n->opt.version_max : p != NULL ? p->version_max : 0);
     put_types(b, "node_type", node_types_of(n, m));
 }
 
@@ -88,10 +76,10 @@ static void put_replicas(struct node *n, struct buf *b, const struct node_group 
             }
         }
         resp_map(b, 4);
-        put_field(b, "id", node_name_of(n, c->members[i].id));
-        put_field(b, "kind", c->members[i].voter ? "voter" : "learner");
-        put_field(b, "state", state);
-        put_number(b, "match", match);
+        resp_field_str(b, "id", node_name_of(n, c->members[i].id));
+        resp_field_str(b, "kind", c->members[i].voter ? "voter" : "learner");
+        resp_field_str(b, "state", state);
+        resp_field_u64(b, "match", match);
     }
 }
 
@@ -102,21 +90,21 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
         consensus_status(g->consensus, &st);
     }
     resp_map(b, 14);
-    put_number(b, "group", g->id);
-    put_field(b, "role", g->hosted ? st.role_name : "NONE");
-    put_field(b, "leader", st.leader ? node_name_of(n, st.leader) : "");
-    put_number(b, "term", st.term);
-    put_number(b, "commit_index", st.commit);
-    put_number(b, "applied_index", g->applied);
-    put_number(b, "last_index", st.last);
-    put_number(b, "lag", st.commit > g->applied ? st.commit - g->applied : 0);
-    put_number(b, "snapshot_index", g->snapshot_index);
+    resp_field_u64(b, "group", g->id);
+    resp_field_str(b, "role", g->hosted ? st.role_name : "NONE");
+    resp_field_str(b, "leader", st.leader ? node_name_of(n, st.leader) : "");
+    resp_field_u64(b, "term", st.term);
+    resp_field_u64(b, "commit_index", st.commit);
+    resp_field_u64(b, "applied_index", g->applied);
+    resp_field_u64(b, "last_index", st.last);
+    resp_field_u64(b, "lag", st.commit > g->applied ? st.commit - g->applied : 0);
+    resp_field_u64(b, "snapshot_index", g->snapshot_index);
     resp_bulk_str(b, "quiesced");
     resp_bool(b, st.quiesced);
-    put_field(b, "why_no_leader", st.leader == 0 && st.why_no_leader != NULL ? st.why_no_leader : "");
+    resp_field_str(b, "why_no_leader", st.leader == 0 && st.why_no_leader != NULL ? st.why_no_leader : "");
     put_types(b, "serves", layout_group_services(&n->layout, g->id));
     put_replicas(n, b, g);
-    put_field(b, "keyspace", keyspace_layout_name(n));
+    resp_field_str(b, "keyspace", keyspace_layout_name(n));
 }
 
 void cluster_groups(struct node *n, struct buf *b)

@@ -1,6 +1,7 @@
 /* Implements the SENTINEL command, so that client libraries ("drivers") with Redis Sentinel support can find a working
  * node and fail over to another. Every node that is ready names itself as the master. */
 #include "nodes/base_node/members.h"
+#include "communication/resp_fields.h"
 #include "nodes/doors/sentinel.h"
 
 #include <stdio.h>
@@ -12,29 +13,23 @@ struct sentinel_node_info {
     uint16_t port;
 };
 
-static void put_field(struct buf *b, const char *name, const char *value)
-{
-    resp_bulk_str(b, name);
-    resp_bulk_str(b, value);
-}
-
 /* Appends a numeric field as a string, as Redis Sentinel does. */
 static void put_count(struct buf *b, const char *name, uint32_t value)
 {
     char text[16];
     snprintf(text, sizeof text, "%u", value);
-    put_field(b, name, text);
+    resp_field_str(b, name, text);
 }
 
 /* Starts the map that describes a node. The caller appends `more` further fields. */
 static void put_node_info(struct buf *b, const struct sentinel_node_info *f, uint32_t more)
 {
     resp_map(b, 5 + more);
-    put_field(b, "name", f->name);
-    put_field(b, "ip", f->host);
+    resp_field_str(b, "name", f->name);
+    resp_field_str(b, "ip", f->host);
     put_count(b, "port", f->port);
-    put_field(b, "runid", f->node);
-    put_field(b, "flags", f->flags);
+    resp_field_str(b, "runid", f->node);
+    resp_field_str(b, "flags", f->flags);
 }
 
 static uint32_t count_linked_peers(struct node *n)

@@ -2,6 +2,8 @@
 #include "nodes/legacy/old_peers.h"
 
 #include "nodes/base_node/requests.h"
+#include "nodes/base_node/links.h"
+#include "nodes/base_node/membership/cluster_version.h"
 
 struct reply reply_from_old_peer(const struct node *n, const struct request *r, slice_t bytes)
 {
@@ -18,4 +20,13 @@ void group_send_deferred(struct node *n, struct node_group *g, const struct appl
     if (g->may.keeps_proposals || (g->leads && e->term == g->term)) {
         group_send_refusal(n, g, req, FORWARD_NOT_READY);
     }
+}
+
+bool leader_predates_users(struct node *n)
+{
+    if (n->cluster_version >= FEATURE_ACCESS || consensus_is_bft(n->opt.protocol)) {
+        return false;
+    }
+    const struct node_peer *leader = node_peer_of(n, group_reachable_leader(n, &n->groups[0]));
+    return leader != NULL && leader->version_max < FEATURE_ACCESS;
 }

@@ -14,4 +14,8 @@ struct reply reply_from_old_peer(const struct node *n, const struct request *r, 
  * it. This happens when the group has used up its work budget for scripts. */
 void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req);
 
+/* Returns true if the leader of group 0 runs a release without users. Such a leader does not know the query, and the
+ * cluster cannot have any users while it leads. */
+bool leader_predates_users(struct node *n);
+
 #endif

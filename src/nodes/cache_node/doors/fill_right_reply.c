@@ -1,6 +1,7 @@
 /* What the callers of CACHE.LEASE are answered: hit, fill, wait or stale, each a map whose first field is `result`.
  *
  * Not here: when they are (fill_right.c). */
+#include "communication/resp_fields.h"
 #include "nodes/cache_node/doors/fill_right.h"
 
 static void put_result(struct buf *b, const char *result, uint32_t fields)
@@ -10,12 +11,6 @@ static void put_result(struct buf *b, const char *result, uint32_t fields)
     resp_bulk_str(b, result);
 }
 
-static void put_u64(struct buf *b, const char *name, uint64_t v)
-{
-    resp_bulk_str(b, name);
-    resp_u64(b, v);
-}
-
 void right_put_hit(struct node *n, struct buf *b, uint32_t group, slice_t key, slice_t value_resp)
 {
     uint64_t version;
@@ -23,7 +18,7 @@ void right_put_hit(struct node *n, struct buf *b, uint32_t group, slice_t key, s
     put_result(b, "hit", 2);
     resp_bulk_str(b, "value");
     buf_append_slice(b, value_resp);
-    put_u64(b, "version", version);
+    resp_field_u64(b, "version", version);
 }
 
 void right_answer_round(struct node *n, struct right_wait *w, slice_t reply)
@@ -55,7 +50,7 @@ void right_answer_wait(struct node *n, struct right_caller *l, uint64_t left_ms)
 {
     struct buf b = {0};
     put_result(&b, "wait", 1);
-    put_u64(&b, "wait_ms", left_ms);
+    resp_field_u64(&b, "wait_ms", left_ms);
     parked_call_reply(n, &l->call, buf_slice(&b));
     buf_fini(&b);
 }
@@ -64,8 +59,8 @@ void right_answer_fill(struct node *n, struct right_caller *l, uint64_t token, u
 {
     struct buf b = {0};
     put_result(&b, "fill", 2);
-    put_u64(&b, "token", token);
-    put_u64(&b, "fill_ms", fill_ms);
+    resp_field_u64(&b, "token", token);
+    resp_field_u64(&b, "fill_ms", fill_ms);
     parked_call_reply(n, &l->call, buf_slice(&b));
     buf_fini(&b);
 }
@@ -76,8 +71,8 @@ void right_answer_stale(struct node *n, struct right_caller *l, const struct rig
     put_result(&b, "stale", 3);
     resp_bulk_str(&b, "value");
     resp_bulk(&b, h->value);
-    put_u64(&b, "version", h->version);
-    put_u64(&b, "age_ms", h->age_ms);
+    resp_field_u64(&b, "version", h->version);
+    resp_field_u64(&b, "age_ms", h->age_ms);
     parked_call_reply(n, &l->call, buf_slice(&b));
     buf_fini(&b);
 }
