@@ -90,6 +90,22 @@ def test_nine_nodes_serve_their_type_and_forward_the_rest():
             check(node_of(cluster, name), token)
 
 
+def test_separate_types_keep_the_older_paths_for_expiry_times_and_scripts():
+    """The cache and the queue have different groups here, so these commands run in src/nodes/legacy/."""
+    with nine() as cluster, node_of(cluster, 'cache7').client() as client:
+        retry(client.cmd, 'SET', 'kept', 'v')
+        retry(client.cmd, 'SET', 'expiring', 'v', 'EXAT', 4000000000)
+        assert [retry(client.cmd, 'EXPIRETIME', key) for key in ('kept', 'absent')] == [-1, -2]
+        assert abs(client.cmd('EXPIRETIME', 'expiring') - 4000000000) < 60
+        assert abs(client.cmd('PEXPIRETIME', 'expiring') - 4000000000000) < 60000
+        retry(client.cmd, 'XADD', 'stream', '1-1', 'f', 'v')
+        assert client.cmd('EXPIRETIME', 'stream') == -1
+        sha = client.cmd('SCRIPT', 'LOAD', "return redis.call('EXISTS', KEYS[1])")
+        assert client.cmd('EVALSHA', sha, 1, 'kept') == 1
+        client.cmd('SCRIPT', 'FLUSH')
+        expect_error('NOSCRIPT', client.cmd, 'EVALSHA', sha, 1, 'kept')
+
+
 def test_status_shows_who_serves_what():
     with nine() as cluster:
         text = synaxis(cluster, 'status').stdout
