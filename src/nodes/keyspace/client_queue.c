@@ -184,7 +184,8 @@ static void stall_if_full(struct client_queue *q)
         return;
     }
     uint64_t slot = ask != NULL ? ask->slot : route->transaction->slot;
-    if (!conn_can_reply_now(q->n, c, slot, false, q->n->doors->large_min)) {
+    /* Reads that their cached copies redirect arrive in any order, so an earlier one may be queued after this one. */
+    if (slot >= cache_conn(c)->lines_end && !conn_can_reply_now(q->n, c, slot, false, q->n->doors->large_min)) {
         set_stalled(q, true);
         q->resume = (struct deferred_reply){.make = resume_queue, .discard = resume_queue};
         conn_defer(q->n, c, slot, false, &q->resume);
