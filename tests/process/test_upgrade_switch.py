@@ -70,7 +70,11 @@ def streams_as_keys(name, n, sha):
             (('PERSIST', other), 1), (('EXISTS', name), 0), (('DEL', other), 1)]
 
 
-PIPELINES = (strings, scripts, transactions, appends, consumer_groups, new_streams, streams_as_keys)
+def stream_expiries(name, n, sha):
+    return [(('XADD', name, '1-1', 'f', n), '1-1')][n - 1:] + [(('EXPIRE', name, 1000, 'NX'), 1), (('PERSIST', name), 1)]
+
+
+PIPELINES = (strings, scripts, transactions, appends, consumer_groups, new_streams, streams_as_keys, stream_expiries)
 
 
 class Pipeline(threading.Thread):

@@ -230,8 +230,9 @@ static void string_known(struct node *n, struct request *r, struct reply a)
     bool there = reader_u8(&in) != 0;
     if (a.kind != REPLY_RESULT) {
         answer(n, k, a.bytes);
-    } else if (there && !only_new(k)) {
-        answer_absent(n, k); /* it was refused: no other key is meant */
+    } else if (there && !only_new(k) && !cluster_uses_engine(n)) {
+        /* A string refused the command. After an upgrade the key could be a stream instead, so the engine decides. */
+        answer_absent(n, k);
     } else {
         k->call.new_is_string = there;
         ask_next(n, k);
