@@ -74,7 +74,12 @@ def stream_expiries(name, n, sha):
     return [(('XADD', name, '1-1', 'f', n), '1-1')][n - 1:] + [(('EXPIRE', name, 1000, 'NX'), 1), (('PERSIST', name), 1)]
 
 
-PIPELINES = (strings, scripts, transactions, appends, consumer_groups, new_streams, streams_as_keys, stream_expiries)
+def stream_renames(name, n, sha):
+    other = f'{{{name}}}renamed'
+    return [(('XADD', name, '1-1', 'f', n), '1-1')][n - 1:] + [(('RENAME', name, other), 'OK'), (('RENAMENX', other, name), 1)]
+
+
+PIPELINES = (strings, scripts, transactions, appends, consumer_groups, new_streams, streams_as_keys, stream_expiries, stream_renames)
 
 
 class Pipeline(threading.Thread):

@@ -119,7 +119,7 @@ bool sm_refuses_typed(const struct cache_sm *m, const struct cell *c, struct buf
 {
     bool typed = c != NULL && c->type != 0 && cell_lives(c, m->now_ms);
     if (typed) {
-        resp_error(out, "BUSY", "the cluster was upgraded while the command was under way: nothing was done, retry");
+        buf_append_str(out, TYPED_KEY_REPLY);
     }
     return typed;
 }

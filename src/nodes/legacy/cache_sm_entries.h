@@ -25,6 +25,7 @@ bool next_op(struct reader *r, struct batch_op *o); /* of a batch or an atomic e
 void sm_guard_from_floor(const struct cache_sm *m, slice_t key, slice_t op, struct cache_item *item);
 /* Returns true, with an error in `out`, if an operation from before FEATURE_ENGINE meets a key that is not a string. */
 bool sm_refuses_typed(const struct cache_sm *m, const struct cell *c, struct buf *out);
+#define TYPED_KEY_REPLY "-BUSY the cluster was upgraded while the command was under way: nothing was done, retry\r\n"
 /* Runs one op on one key, its reply goes to out. True: the key has changed. */
 bool sm_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms, struct buf *out);
 /* cache_sm_multi.c: what follows the head of an atomic entry; true: something has changed. */

@@ -8,6 +8,7 @@
 #include "utils/database.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/cache_sm_entries.h"
 #include "nodes/legacy/other_types.h"
 
 #include "utils/alloc.h"
@@ -81,6 +82,12 @@ static bool key_is_absent(slice_t reply)
         is = slice_eq(reply, slice_str(all[i]));
     }
     return is;
+}
+
+/* Returns true if a command in the older format found no string, but a stream that has become a key. */
+static bool found_typed_key(slice_t reply)
+{
+    return slice_eq(reply, SLICE_LIT(TYPED_KEY_REPLY));
 }
 
 static bool is(const struct key_ask *k, const char *name)
@@ -173,7 +180,7 @@ static void ask_next(struct node *n, struct key_ask *k)
 static void key_string_gone(struct node *n, struct key_ask *k, slice_t reply)
 {
     answer(n, k,
-           reply.len > 0 && reply.ptr[0] == '-'
+           reply.len > 0 && reply.ptr[0] == '-' && !found_typed_key(reply)
                ? SLICE_LIT("-UNCERTAIN the key was renamed, but a string of the same name may remain and hide it: DEL "
                            "deletes the string first\r\n")
                : SLICE_LIT("+OK\r\n"));
@@ -327,7 +334,8 @@ static void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_
 static bool asks_others(struct node *n, const struct cache_ask *a, uint64_t cookie, slice_t resp)
 {
     const struct legacy_doors *d = cache_doors(n)->legacy;
-    bool now = d->argv != NULL && d->cookie == cookie, asks = (now || a->args != NULL) && key_is_absent(resp);
+    bool now = d->argv != NULL && d->cookie == cookie;
+    bool asks = (now || a->args != NULL) && (key_is_absent(resp) || found_typed_key(resp));
     if (asks) {
         key_ask_begin(n, a, now ? key_args_new(d->argv, d->argc) : a->args, resp);
     } else {
@@ -354,13 +362,14 @@ static void strings_answered(struct node *n, struct request *r, struct reply a)
     slice_t reply = a.kind == REPLY_RESULT ? reader_bytes(&in) : SLICE_NONE;
     bool absent = is(k, "COPY") ? slice_eq(reply, SLICE_LIT(":0\r\n"))
                                 : reply.len >= sizeof no_key - 1 && memcmp(reply.ptr, no_key, sizeof no_key - 1) == 0;
-    if (!absent) {
+    bool typed = !is(k, "COPY") && found_typed_key(reply);
+    if (!absent && !typed) {
         request_done_fn done = k->strings;
         ask_free(k);
         done(n, r, a);
         return;
     }
-    buf_append_slice(&k->absent, is(k, "MOVE") ? SLICE_LIT(":0\r\n") : reply);
+    buf_append_slice(&k->absent, is(k, "MOVE") && !typed ? SLICE_LIT(":0\r\n") : reply);
     look(n, k);
 }
 
