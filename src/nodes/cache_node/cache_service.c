@@ -235,6 +235,13 @@ static enum space_need space_needed(slice_t payload)
     return cache_only_reads(op) ? SPACE_NONE : cache_shrinks(op) ? SPACE_FREES : SPACE_CONSUMES;
 }
 
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    if (!legacy_skip_script(n, g, e)) {
+        cache_apply(n, g, e);
+    }
+}
+
 /* Runs on the leader before a write is proposed. Returns true, with the status in *st, if the write must not be
  * proposed now. Under Raft the write may have to wait until another node gives up its cached copy of a key. Under PBFT
  * there are no such copies. */
@@ -339,7 +346,7 @@ const struct service CACHE_SERVICE = {
     .leader_ready = cache_lead,
     .cron = housekeeping,
     .authorize = authorize,
-    .apply = script_budget_apply,
+    .apply = apply,
     .propose_due = propose_due,
     .next_due_ms = cache_next_due_ms,
     .leader_wake_ms = cache_wake_ms,

@@ -69,7 +69,7 @@ void legacy_answer_expiretime(struct node *n, struct node_group *g, uint64_t now
 /* Returns true if op has a script, and the group's budget is spent. Depends only on the replicated state. */
 bool script_budget_defers(const struct node_group *g, slice_t op);
 
-/* Applies a cache entry (service.apply). An entry with a script is skipped while the budget is spent. */
-void script_budget_apply(struct node *n, struct node_group *g, const struct applied_op *e);
+/* Skips an entry with a script while the budget is spent. Returns false if the caller must apply the entry. */
+bool legacy_skip_script(struct node *n, struct node_group *g, const struct applied_op *e);
 
 #endif

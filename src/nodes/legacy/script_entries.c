@@ -32,22 +32,21 @@ bool script_budget_defers(const struct node_group *g, slice_t op)
     return has_script(op) && cache_sm_scripts_must_wait(cache_machine(g));
 }
 
-void script_budget_apply(struct node *n, struct node_group *g, const struct applied_op *e)
+bool legacy_skip_script(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     if (!script_budget_defers(g, e->op)) {
-        cache_apply(n, g, e);
-        return;
+        return false;
     }
     struct reader r = reader_of(e->op);
     reader_u8(&r);
     struct request_id req = {.origin = reader_u64(&r)};
     req.seq = reader_u64(&r);
     if (cache_sm_knows(cache_machine(g), req)) {
-        cache_apply(n, g, e); /* a duplicate: the script does not run, its reply is resent */
-        return;
+        return false; /* Applying a duplicate only resends its reply. */
     }
     cache_dropped(n, g, e->index, e->op);
     group_send_deferred(n, g, e, req);
+    return true;
 }
 
 static bool belongs_to(slice_t payload, uint8_t service_id)
