@@ -9,6 +9,7 @@ foreach t : [
   'databases',
   'doors',
   'effects',
+  'engine',
   'events',
   'failure_detector',
   'forward_replies',

@@ -140,7 +140,7 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
     cache_commands_end(x->n, x->g);
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
     costly_add_work(x->n, work);
-    if (x->changed_cached_state && x->changed_services) {
+    if (x->uses_cached_state && x->changed_services) {
         settled_raise_barrier(x->g, e->index);
     }
     if (executed && x->n->observer.on_output != NULL) {

@@ -209,6 +209,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         const struct command *cmd = s.kind == STEP_COMMAND ? step_command(x, &s) : NULL;
         commands += s.kind != STEP_WATCH;
         if (s.kind == STEP_WATCH) {
+            x->current.reads_cached_state = true;
             changed = changed ||
                       (cache_sm_changed_since(store, s.bytes, x->now_ms, s.index, s.was) && !MUTANT("ENGINE_WATCH"));
         } else if (cmd != NULL) {
@@ -298,6 +299,8 @@ static enum unit_status run_single(struct execution *x, struct buf *out)
 
 static void finish_services(struct execution *x)
 {
+    /* The unit may have copied into a message what it read from an entry that is not settled. */
+    x->uses_cached_state |= x->current.services != 0 && x->current.reads_cached_state;
     for (uint32_t left = x->current.services; left != 0; left &= left - 1) {
         const struct txn_ops *ops = service_by_id((uint8_t)__builtin_ctz(left))->txn_ops;
         if (ops->finish != NULL) {

@@ -29,13 +29,14 @@ struct unit_state {
     bool changed; /* the unit has had an effect */
     /* True while the undo log can take back all of the unit's effects, which then are changes to small strings. */
     bool reversible;
-    bool overwrites;    /* see key_overwritten() */
-    bool needs_store;   /* the command used something that a cached copy does not have */
-    bool needs_entries; /* see UNIT_NEEDS_ENTRIES */
-    bool large_stored;  /* the command's large argument became the value of a key */
-    uint64_t version;   /* the version that the last opened key had */
-    uint32_t services;  /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
-    uint32_t calls;     /* the number of commands that the unit's scripts have called */
+    bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */
+    bool overwrites;         /* see key_overwritten() */
+    bool needs_store;        /* the command used something that a cached copy does not have */
+    bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
+    bool large_stored;       /* the command's large argument became the value of a key */
+    uint64_t version;        /* the version that the last opened key had */
+    uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
+    uint32_t calls;    /* the number of commands that the unit's scripts have called */
     struct script_caller caller;
 };
 
@@ -69,7 +70,7 @@ struct execution {
     struct buf line_writes, other_writes;
     bool cleared; /* all keys of the group were deleted, which those lists do not show */
     /* If both are set, a lock grant or a message could reveal the batch while old values are still cached. */
-    bool changed_cached_state, changed_services;
+    bool uses_cached_state, changed_services;
 };
 
 /* Returns the row of a command that has an `exec` function, or NULL. The result is the same on every replica. */

@@ -51,6 +51,7 @@ bool key_may_cross_databases(struct command_context *c, slice_t name)
 bool command_has_database(struct command_context *c, uint32_t database)
 {
     struct group_span groups = database_groups(c->run->n, SERVICE_CACHE, database);
+    c->run->current.reads_cached_state = true;
     return (groups.count == 1 && groups.first == c->run->g->id) ||
            command_error(c, "ERR", SPREAD_DATABASE_TEXT, c->cmd->name);
 }
@@ -75,7 +76,7 @@ void command_clear_group(struct command_context *c)
     struct execution *x = c->run;
     cache_sm_clear(cache_machine(x->g));
     x->current.reversible = false;
-    x->current.changed = x->cleared = x->changed_cached_state = x->changed_services = true;
+    x->current.changed = x->cleared = x->uses_cached_state = x->changed_services = true;
 }
 
 /* --- Opening */
@@ -113,6 +114,7 @@ static bool open_key(struct command_context *c, slice_t name, enum key_type expe
     if (!read_item(c, key, &item)) {
         return false;
     }
+    c->run->current.reads_cached_state |= expected != KEY_STREAM || item.type == 0;
     key->guard = item.guard;
     key->token = item.token;
     if (item.exists) {
@@ -316,7 +318,7 @@ static bool modify_store(struct command_context *c, struct key *key)
     u->reversible = reversible;
     u->large_stored |= item.large;
     /* A cached copy of another type records only that the key exists. */
-    x->changed_cached_state |= key->type <= KEY_STRING || result == STORE_CREATED;
+    x->uses_cached_state |= key->type <= KEY_STRING || result == STORE_CREATED;
     note_write(x, key->name);
     return true;
 }

@@ -1,6 +1,7 @@
 /* Connects keys of type stream with the queue machine of their group (stream_key.h). */
 #include "nodes/keyspace/stream_key.h"
 
+#include "nodes/base_node/replica/settled_index.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/keyspace/execution.h"
 #include "nodes/queue_node/group_queue.h"
@@ -164,6 +165,7 @@ bool stream_message_at(struct command_context *c, const struct stream *s, uint64
 static void release(struct node_group *g, slice_t handle)
 {
     const struct group_cache *q = group_cache(g);
+    settled_raise_barrier(g, q->applying->index); /* The stream's readers notice that it is gone. */
     queue_sm_drop_stream(queue_direct_begin(q->n, g, q->applying, false), root_of(handle));
     queue_direct_end(q->n, g, q->applying);
 }

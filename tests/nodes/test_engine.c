@@ -1,0 +1,66 @@
+/* Tests the command engine on one node: which entries hold back the output of locks and queues, and what happens to
+ * commands that share a batch with one that the leader refuses. */
+#include "one_node.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <cmocka.h>
+
+static int begin(void **state)
+{
+    static struct one_node node;
+    one_start(&node, 1);
+    one_set_version(&node, CLUSTER_VERSION_NEWEST);
+    one_open(&node, 1, DOOR_RESP);
+    *state = &node;
+    return 0;
+}
+
+static int end(void **state)
+{
+    one_stop(*state);
+    return 0;
+}
+
+static uint64_t sum_of_barriers(const struct node *n)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        sum += n->groups[i].settled.barrier;
+    }
+    return sum;
+}
+
+static bool raises_barrier(struct one_node *o, const char *commands)
+{
+    uint64_t before = sum_of_barriers(o->node);
+    const char *reply = one_ask(o, 1, commands);
+    assert_true(reply[0] != '\0' && reply[0] != '-' && strstr(reply, "\n-") == NULL);
+    return sum_of_barriers(o->node) > before;
+}
+
+/* A message may carry what its transaction has read, so its delivery must wait until no older copy of that is cached.
+ */
+static void test_barrier(void **state)
+{
+    struct one_node *o = *state;
+    assert_true(raises_barrier(o, "XADD {a}s 1 f v"));
+    assert_false(raises_barrier(o, "XADD {a}s 2 f v"));
+    assert_false(raises_barrier(o, "SET {a}k v"));
+    assert_false(raises_barrier(o, "MULTI\r\nXLEN {a}s\r\nXADD {a}s 3 f v\r\nEXEC"));
+    assert_true(
+        raises_barrier(o, "EVAL \"return redis.call('XADD',KEYS[1],4,'f',redis.call('GET',KEYS[2]))\" 2 {a}s {a}k"));
+    assert_true(raises_barrier(o, "WATCH {a}k\r\nMULTI\r\nXADD {a}s 5 f v\r\nEXEC"));
+    assert_true(raises_barrier(o, "DEL {a}s"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_barrier, begin, end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
