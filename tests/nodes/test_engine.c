@@ -57,10 +57,21 @@ static void test_barrier(void **state)
     assert_true(raises_barrier(o, "DEL {a}s"));
 }
 
+static void test_full_disk_accepts_deletions_beside_writes(void **state)
+{
+    struct one_node *o = *state;
+    one_ask(o, 1, "SET {a}k v\r\nXADD {a}s 1 f v");
+    one_disk_says(o, 1);
+    const char *replies = one_ask(o, 1, "SET {a}new v\r\nGET {a}k\r\nDEL {a}k\r\nXTRIM {a}s MAXLEN 0\r\nGET {a}k");
+    assert_memory_equal(replies, "-FULL ", strlen("-FULL "));
+    assert_string_equal(strchr(replies, '\n') + 1, "$1\r\nv\r\n:1\r\n:1\r\n$-1\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_barrier, begin, end),
+        cmocka_unit_test_setup_teardown(test_full_disk_accepts_deletions_beside_writes, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

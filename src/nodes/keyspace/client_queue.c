@@ -32,7 +32,7 @@ struct client_queue {
     uint64_t progress_ms; /* when the queue was last empty or had a unit answered */
     uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
     bool awaits_budget;   /* the first unit is a script that the group has turned away */
-    bool reads_first;     /* the leading reads are sent without the writes after them, which the leader refuses */
+    bool refused;         /* the leading units that need no space are sent without the others, which were refused */
     bool stalled;         /* nothing is sent until the client has read its replies */
     struct deferred_reply resume;
     struct node *n;
@@ -243,15 +243,31 @@ static struct unit unit_of(const struct pending_unit *u)
     return unit;
 }
 
-/* Handles a unit whose request has failed. A read that only shared its fate with a refused write is sent again. */
-static void fail_unit(struct node *n, const struct open_batch *b, struct pending_unit *u, struct reply error)
+static bool needs_space(const struct unit_route *route)
+{
+    return !route->reads_only && !route->frees;
+}
+
+/* Returns true if the batch may have been refused only because other units in it need space on disk or in memory. */
+static bool refused_for_others(const struct open_batch *b, const struct pending_unit *u, struct reply error)
 {
     enum error_word word;
+    bool others = u->route.reads_only ? b->class != CLASS_READS : u->route.frees && !(b->flags & BATCH_FREES);
+    return others && error.kind == REPLY_REFUSED && error_find(error.bytes, &word) &&
+           (word == ERROR_FULL || word == ERROR_BUSY);
+}
+
+/* Handles a unit whose request has failed. */
+static void fail_unit(struct node *n, const struct open_batch *b, struct pending_unit *u, struct reply error)
+{
     struct buf no_leader = {0};
     struct unit unit = unit_of(u);
     bool uncertain = error.kind == REPLY_UNCERTAIN;
-    if (u->route.reads_only && b->class != CLASS_READS && error_find(error.bytes, &word) && word == ERROR_FULL) {
-        u->queue->reads_first = true;
+    if (refused_for_others(b, u, error)) {
+        if (unit.flags & UNIT_LINE) {
+            line_write_failed(n, b->group, &unit, false);
+        }
+        u->queue->refused = true;
         return_unit(u);
         return;
     }
@@ -489,19 +505,21 @@ static uint32_t sendable_units(struct client_queue *q, enum batch_class *class)
 {
     const struct unit_route *first = &first_unit(&q->waiting)->route;
     bool one_group = true, one_kind = first->order != ORDER_STRICT, writes = false;
+    bool apart = q->refused && !needs_space(first);
     uint32_t count = 0;
     list_each (it, &q->waiting) {
         const struct unit_route *route = &CONTAINER_OF(it, struct pending_unit, link)->route;
         one_group = one_group && route->group == first->group;
         one_kind = one_kind && route->order == first->order;
-        if (count > 0 && ((!one_group && !one_kind) || first->service_ops || (q->reads_first && !route->reads_only))) {
+        bool differs = apart && (needs_space(route) || route->reads_only != first->reads_only);
+        if (count > 0 && ((!one_group && !one_kind) || first->service_ops || differs)) {
             break;
         }
         writes |= !route->reads_only;
         count++;
     }
-    *class = q->awaits_budget ? CLASS_AWAITS_BUDGET : writes ? CLASS_WRITES : CLASS_READS;
-    q->awaits_budget = q->reads_first = false;
+    *class = q->awaits_budget ? CLASS_AWAITS_BUDGET : !writes ? CLASS_READS : apart ? CLASS_FREES : CLASS_WRITES;
+    q->awaits_budget = q->refused = false;
     return count;
 }
 

@@ -15,8 +15,9 @@ struct open_batch;
 struct pending_unit;
 struct transaction;
 
-/* The reads of a batch need no log entry. Scripts that wait for their group's budget must not delay other clients. */
-enum batch_class { CLASS_READS, CLASS_WRITES, CLASS_AWAITS_BUDGET, BATCH_CLASSES };
+/* The reads of a batch need no log entry. Scripts that wait for their group's budget must not delay other clients.
+ * CLASS_FREES is for the units that free space, after the leader has refused them together with other writes. */
+enum batch_class { CLASS_READS, CLASS_WRITES, CLASS_FREES, CLASS_AWAITS_BUDGET, BATCH_CLASSES };
 
 /* The engine's private memory for each group: the batches that engine_flush() is filling. */
 struct engine_group {
