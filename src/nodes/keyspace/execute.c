@@ -393,7 +393,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         if (status == UNIT_UNREGISTERED) {
             return false;
         }
-        if (x->entry == NULL && at > start && results->len - start > UNIT_REPLY_BYTES && status == UNIT_DONE) {
+        if (x->entry == NULL && at > start && results->len - start > UNIT_REPLY_BYTES && status < UNIT_DEFERRED) {
             results->len = at;
             status = run_unit(x, b, UNIT_DEFERRED, results);
             batch_full = true;
