@@ -1,6 +1,7 @@
 """The commands of one connection take effect in order, and independent ones are still in flight together."""
 import json
 import re
+import signal
 import socket
 
 from harness import SLOW, Cluster, acquire, needs_one_program, retry, wait_for, wait_raised
@@ -138,3 +139,21 @@ def test_pipelined_http_requests_see_the_earlier_ones():
                 responses = sock.makefile('rb').read().decode()
             assert re.findall(r'HTTP/1.1 (\d+)', responses) == ['200', '200'], responses
             assert '"state":"EXCLUSIVE"' in responses, responses
+
+
+def test_a_client_that_fills_every_batch_does_not_starve_the_others():
+    """Each script's reply uses up a batch. The node is paused so that it receives both pipelines in the same turn."""
+    needs_one_program('it has no batches')
+    with Cluster(1, env={'REQUEST_TIMEOUT': '20000'}) as cluster:
+        wait_raised(cluster)
+        node = cluster.nodes[0]
+        greedy, modest = node.client(), node.client()
+        script = ('EVAL', "redis.call('INCR', 'n') return redis.call('GET', 'large')", 0)
+        modest.cmd('PING')
+        pipeline(greedy, ('SET', 'large', 'x' * 300000), script, ('DEL', 'n'))
+        node.signal(signal.SIGSTOP)
+        send(greedy, *[script] * 20)
+        send(modest, ('INCR', 'n'))
+        node.signal(signal.SIGCONT)
+        position = modest.read(20 * SLOW)
+        assert position <= 3, position

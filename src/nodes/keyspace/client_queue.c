@@ -33,6 +33,7 @@ struct client_queue {
     uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
     bool awaits_budget;   /* the first unit is a script that the group has turned away */
     bool refused;         /* the leading units that need no space are sent without the others, which were refused */
+    bool passed_over;     /* none of the units that were sent last has been answered */
     bool stalled;         /* nothing is sent until the client has read its replies */
     struct deferred_reply resume;
     struct node *n;
@@ -223,6 +224,7 @@ static void return_unit(struct pending_unit *u)
 static void finish_unit(struct pending_unit *u)
 {
     struct client_queue *q = u->queue;
+    q->passed_over = false;
     free(u);
     land(q);
 }
@@ -527,6 +529,9 @@ static void take_units(struct client_queue *q, struct list *all)
 {
     enum batch_class class;
     struct open_batch *b;
+    list_remove(&q->ready);
+    list_init(&q->ready);
+    q->passed_over = true;
     for (uint32_t left = sendable_units(q, &class); left > 0; left--) {
         struct pending_unit *u = first_unit(&q->waiting);
         if ((b = batch_for(q->n, u, class, all)) == NULL) {
@@ -574,11 +579,15 @@ bool engine_flush(struct node *n)
         return false;
     }
     list_init(&all);
+    /* One client can use up a batch's budget. Those that were behind it go first, or they would be deferred again. */
+    list_each_safe (it, &e->ready) {
+        struct client_queue *q = CONTAINER_OF(it, struct client_queue, ready);
+        if (q->passed_over) {
+            take_units(q, &all);
+        }
+    }
     while (!list_empty(&e->ready)) {
-        struct client_queue *q = CONTAINER_OF(e->ready.next, struct client_queue, ready);
-        list_remove(&q->ready);
-        list_init(&q->ready);
-        take_units(q, &all);
+        take_units(CONTAINER_OF(e->ready.next, struct client_queue, ready), &all);
     }
     /* A request may fail at once and make queues ready again, so all batches are closed before the first is sent. */
     list_each (it, &all) {
