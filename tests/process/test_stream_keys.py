@@ -252,6 +252,19 @@ def test_creating_a_stream_invalidates_cached_misses_on_every_node():
             assert outcome(one, 'XADD', key, '1-1', 'n', 1) == 'WRONGTYPE' and other.cmd('DEL', key) == 1
 
 
+def test_publishing_to_a_stream_invalidates_tracked_reads():
+    needs_raft('CLIENT TRACKING is refused')
+    needs_one_program('it does not track streams')
+    with Cluster(1) as cluster:
+        wait_raised(cluster)
+        writer, reader = cluster.nodes[0].client(), cluster.nodes[0].client(proto=3)
+        writer.cmd('XADD', 's', '1-1', 'n', 1)
+        reader.cmd('CLIENT', 'TRACKING', 'ON')
+        assert reader.cmd('XLEN', 's') == 1 and reader.cmd('EXISTS', 's') == 1 and not reader.pushes
+        writer.cmd('QUEUE.PUBLISH', 's', 'payload')
+        assert reader.read_push(10 * SLOW) == ['invalidate', ['s']]
+
+
 def test_nodes_agree_whatever_a_name_becomes():
     """Three clients create and delete strings and streams under the same few names.
 

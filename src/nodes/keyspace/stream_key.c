@@ -284,8 +284,6 @@ void stream_key_update(struct node *n, struct node_group *g, const struct applie
             cache_commands_end(n, g);
         }
     }
-    /* A cached copy of a stream's key records only that the key exists. */
-    if (root == 0 || attaches || !item.exists) {
-        cache_key_changed(n, g, name, e->index);
-    }
+    /* A cached copy records only that the key exists, but CLIENT TRACKING relies on its invalidation. */
+    cache_key_changed(n, g, name, e->index);
 }
