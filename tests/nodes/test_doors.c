@@ -2,6 +2,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/doors/doors.h"
 #include "one_node.h"
 
 #include <setjmp.h>
@@ -337,6 +338,7 @@ static void test_what_an_older_cluster_does_not_have(void **state)
     struct one_node *o = *state;
     uint32_t rules = o->node->cluster_version;
     o->node->cluster_version = FEATURE_SCRIPTS - 1;
+    doors_version_changed(o->node);
     assert_has(one_ask(o, 1, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k"), "-LOADING scripts need version 6 of the cluster, which has 5");
     assert_string_equal(one_ask(o, 1, "SELECT 1"), "");
     one_run(o, 2 * o->options.request_timeout_ms);
@@ -347,6 +349,7 @@ static void test_what_an_older_cluster_does_not_have(void **state)
     one_run(o, 10);
     assert_has(one_take(o, 5), "HTTP/1.1 413 ");
     o->node->cluster_version = rules;
+    doors_version_changed(o->node);
     assert_string_equal(one_ask(o, 1, "EXISTS k"), ":0\r\n");
 }
 
