@@ -209,7 +209,15 @@ void cache_check_applied(void *arg, uint32_t group, uint64_t index, slice_t op, 
             s->cache->keys[k].late_until_us = op.ptr[0] == CACHE_ENTRY_FENCE ? 0 : s->cache->keys[k].late_until_us;
         }
     }
-    for (uint32_t k = 0; k < CSIM_KEYS && op.ptr[0] == CACHE_ENTRY_CLEAR && !s->failed; k++) {
+    if (op.ptr[0] == CACHE_ENTRY_CLEAR) {
+        cache_check_cleared(n, group);
+    }
+}
+
+void cache_check_cleared(struct sim_node *n, uint32_t group)
+{
+    struct sim *s = n->sim;
+    for (uint32_t k = 0; k < CSIM_KEYS && s->cache->on && !s->failed; k++) {
         if (node_cache_group(n->node, slice_str(s->cache->keys[k].name)) == group) {
             memory_became(s, k);
         }

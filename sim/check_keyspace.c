@@ -159,6 +159,9 @@ void engine_check_applied(struct sim_node *n, uint32_t group, const struct appli
     }
     cache_check_written(s, out->line_writes);
     cache_check_written(s, out->other_writes);
+    if (out->cleared) {
+        cache_check_cleared(n, group);
+    }
     struct reader units = reader_of(out->units), results = reader_of(out->results);
     struct unit_result result;
     for (struct unit u; batch_next_unit(&units, &u) && unit_result_next(&results, u.flags, &result);) {

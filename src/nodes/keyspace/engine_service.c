@@ -145,7 +145,7 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
     }
     if (executed && x->n->observer.on_output != NULL) {
         struct engine_output out = {b->units, slice_of(reply->ptr + start, reply->len - start),
-                                    buf_slice(&x->line_writes), buf_slice(&x->other_writes)};
+                                    buf_slice(&x->line_writes), buf_slice(&x->other_writes), x->cleared};
         x->n->observer.on_output(x->n->observer.arg, x->g->id, e, &out, 0);
     }
     return executed;

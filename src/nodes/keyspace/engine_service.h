@@ -16,6 +16,7 @@ enum { SERVICE_TRANSACTIONS = 11 };
 struct engine_output {
     slice_t units, results;
     slice_t line_writes, other_writes; /* the changed keys, each with a length prefix */
+    bool cleared;                      /* any other key of the group may have been deleted, too */
 };
 
 /* Returns true if a batch, given without its first byte, must be scheduled like a script (replica/costly_entries.h). */
