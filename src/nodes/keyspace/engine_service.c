@@ -163,7 +163,8 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
         metrics_refused(&n->metrics, REFUSED_ENTRY);
         return;
     }
-    struct execution x = {.n = n, .g = g, .entry = e, .now_ms = e->time_ms, .wall_ms = b.wall_ms};
+    uint64_t wall_ms = e->wall_ms != 0 ? e->wall_ms : b.wall_ms;
+    struct execution x = {.n = n, .g = g, .entry = e, .now_ms = e->time_ms, .wall_ms = wall_ms};
     struct buf reply = {0}, declared = {0};
     const struct record *remembered = NULL;
     m->now_ms = e->time_ms;
@@ -216,8 +217,11 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }
-    uint64_t now_ms = consensus_is_bft(n->opt.protocol) ? g->applied_time : group_log_now(n, g);
-    struct execution x = {.n = n, .g = g, .now_ms = now_ms, .wall_ms = n->wall_ms};
+    bool is_bft = consensus_is_bft(n->opt.protocol);
+    struct execution x = {.n = n,
+                          .g = g,
+                          .now_ms = is_bft ? g->applied_time : group_log_now(n, g),
+                          .wall_ms = is_bft && g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms};
     buf_put_u64(reply, g->applied);
     buf_put_u32(reply, 0);
     size_t start = reply->len;

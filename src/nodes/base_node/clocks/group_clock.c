@@ -287,6 +287,11 @@ uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, u
     return g->applied_time + step;
 }
 
+uint64_t group_clock_applied_wall_ms(const struct node_group *g)
+{
+    return (uint64_t)g->clock.origin_ms + g->clock.downtime_ms + g->applied_time;
+}
+
 bool group_clock_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct reader r = reader_of(e->op);

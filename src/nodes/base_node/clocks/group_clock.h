@@ -62,6 +62,9 @@ void group_clock_tick(struct node *n, struct node_group *g);
  * also advances the downtime, and notifies the services of a view change. */
 uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms);
 
+/* Returns the Unix time of the newest applied entry. The clock must be anchored. */
+uint64_t group_clock_applied_wall_ms(const struct node_group *g);
+
 /* Applies an operation of SERVICE_META. Returns false if it is not META_CLOCK. */
 bool group_clock_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 
