@@ -2,6 +2,7 @@
  * run in virtual time, on Raft and on PBFT. */
 #include "four_nodes.h"
 
+#include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -244,6 +245,28 @@ static void one_wrong_clock_changes_no_ttl(void **state)
     }
 }
 
+/* A node that was paused for 3 s receives the replies to the clock requests that it sent before the pause. */
+static void late_clock_replies_keep_the_agreed_time_precise(void **state)
+{
+    struct four *f = *state;
+    four_run(f, 5000);
+    struct node *paused = four_node(f, 0);
+    struct buf op = {0};
+    buf_put_u8(&op, SERVICE_ADMIN);
+    buf_put_u8(&op, ADMIN_CLOCK_REPLY);
+    buf_put_u64(&op, paused->now_ms - 3000);
+    buf_put_u64(&op, paused->wall_ms - 3000);
+    struct peer_msg reply = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op)}};
+    for (int n = 1; n < FOUR; n++) {
+        four_say(f, n, 0, &reply);
+    }
+    buf_fini(&op);
+    for (int step = 0; step < 100; step++) {
+        four_run(f, 10);
+        assert_true(wall_clock_is_precise(paused));
+    }
+}
+
 static void setting_all_clocks_is_not_downtime(void **state)
 {
     struct four *f = *state;
@@ -300,6 +323,7 @@ int main(void)
         ON_BOTH(repeated_downtime_deletes_no_message),
         ON_BOTH(idle_keys_cost_nothing_and_a_lock_one_entry_a_second),
         ON(on_raft, one_wrong_clock_changes_no_ttl),
+        ON(on_raft, late_clock_replies_keep_the_agreed_time_precise),
         ON(on_raft, setting_all_clocks_is_not_downtime),
         ON(on_raft, a_distant_queue_deadline_costs_one_entry_a_minute),
     };

@@ -39,6 +39,20 @@ void wall_clock_poll(struct node *n, struct node_peer *p)
     }
 }
 
+/* Returns true if the reply to a request sent at `requested_ms` should replace the peer's sample. A late reply gives a
+ * wide sample, with which a new leader would count too little downtime. The usual cause is a pause of either process,
+ * so the peer is asked again. If that reply is late too, the link is slow and a wide sample is the best available. */
+static bool accept_reply(struct node *n, struct node_peer *p, uint64_t requested_ms)
+{
+    if (n->now_ms - requested_ms <= PRECISE_MS) {
+        p->wall.late_since_ms = 0;
+    } else if (p->wall.late_since_ms == 0) {
+        p->wall.late_since_ms = n->now_ms;
+        wall_clock_poll(n, p);
+    }
+    return requested_ms >= p->wall.late_since_ms;
+}
+
 bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload)
 {
     struct reader r = reader_of(payload);
@@ -51,7 +65,7 @@ bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload)
         metrics_refused(&n->metrics, REFUSED_PEER);
     } else if (code == ADMIN_CLOCK_REQUEST) {
         send_times(n, p, ADMIN_CLOCK_REPLY, requested_ms);
-    } else {
+    } else if (accept_reply(n, p, requested_ms)) {
         p->wall.offsets = (struct wall_offsets){(int64_t)(wall_ms - n->now_ms), (int64_t)(wall_ms - requested_ms)};
         p->wall.taken_ms = n->now_ms;
     }

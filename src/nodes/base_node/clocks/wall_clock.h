@@ -23,6 +23,8 @@ struct wall_offsets {
 struct wall_sample {
     struct wall_offsets offsets;
     uint64_t taken_ms; /* When the reading arrived; 0 if there is none. */
+    /* When the first of the current series of late replies arrived; 0 if the last reply was prompt. */
+    uint64_t late_since_ms;
 };
 
 /* The node's estimate of the agreed Unix time. */
