@@ -269,7 +269,9 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         }
     }
     undo_log_end(x, status != UNIT_DONE);
-    if (out->len - start > LIMIT_FRAME_BYTES - 3 * bound_of(&BOUNDS_DEFAULT, BOUND_BATCH_REPLY_BYTES) / 2) {
+    /* The frame also holds the results of earlier units, and the keys that a tracked unit has read. */
+    uint64_t reserved = 3 * bound_of(&BOUNDS_DEFAULT, BOUND_BATCH_REPLY_BYTES) / 2 + KEYS_READ_BYTES;
+    if (out->len - start > LIMIT_FRAME_BYTES - reserved) {
         out->len = start;
         return refuse(out, "LIMIT",
                       "all of the transaction was done, but its replies are too large: read less at a time");
