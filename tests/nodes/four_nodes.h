@@ -34,7 +34,7 @@ void four_stop(struct four *f);
 /* Starts the nodes like four_start_raft, after `configure` has adjusted the options of each node n. */
 struct four *four_start_raft_with(void (*configure)(int n, struct node_options *options));
 
-/* The same on PBFT. */
+/* Starts the nodes like four_start_raft_with, but under PBFT. */
 struct four *four_start_with(void (*configure)(int n, struct node_options *options));
 
 /* Calls `observer` for each effect of each node n, just before the effect is carried out. NULL stops the calls. */

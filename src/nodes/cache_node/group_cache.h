@@ -20,8 +20,8 @@ struct cache_held {
     bool repeated;
     bool legacy;                   /* of an entry before FEATURE_ENGINE, which does not use the next three lines */
     bool cleared;                  /* the command engine has deleted all keys */
-    struct buf written;            /* the keys that have changed, buf_put_bytes each, ... */
-    uint32_t n_written, n_others;  /* ... of which the last n_others were not written through a line */
+    struct buf written;            /* The keys that have changed, each with a length prefix. */
+    uint32_t n_written, n_others;  /* Of those n_written keys, the last n_others did not pass through a cached copy. */
     struct buf keys;            /* the declared keys (command_writes.h); if legacy: u32 n, then the keys */
     struct buf reply;           /* empty if there is none, as for an expiry */
 };

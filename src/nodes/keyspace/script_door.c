@@ -190,7 +190,7 @@ struct script_gather {
     struct buf found;      /* a byte for each SHA */
     uint32_t missing;
     bool replies_early;
-    /* Of a search: the queue that waits for it, the group that lacks the scripts, and the last SHA. */
+    /* A search records the queue that waits for it, the group that lacks the scripts, and the last SHA. */
     struct client_queue *queue;
     uint32_t group;
     slice_t sha;

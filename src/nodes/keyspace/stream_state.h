@@ -49,7 +49,7 @@ const struct position *stream_need_group(struct command_context *c, const struct
 bool stream_change(struct command_context *c, const struct stream *s, enum queue_op_kind kind, struct buf *op,
                    struct reader *result);
 
-/* The same for an operation whose result is a number. It frees `op`, and returns the number, or -1 after an error. */
+/* Applies an operation whose result is a number, and frees it. Returns the number, or -1 after an error. */
 int64_t stream_change_count(struct command_context *c, const struct stream *s, enum queue_op_kind kind,
                             struct buf *take_op);
 

@@ -13,8 +13,8 @@ struct cache_batch {
     uint64_t wave;        /* of legacy_writes.pace */
     struct buf ops;       /* (key, op) each */
     struct buf cookies;   /* u64 each */
-    struct buf reads;     /* without lines (cache_bft.c): (u64 cookie, key, op) each, done when the writes are, ... */
-    uint64_t readers[16]; /* ... and a bit for each client and key that is read */
+    struct buf reads;     /* The reads that wait for the writes (cache_bft.c), each as u64 cookie, key and op. */
+    uint64_t readers[16]; /* One bit is set for each pair of client and key in `reads`. */
 };
 
 struct legacy_writes {

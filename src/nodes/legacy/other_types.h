@@ -63,7 +63,7 @@ struct key_type_ops {
  * that is only reserved counts too. */
 const char *cache_other_type(const struct node_group *g, slice_t key, bool named);
 
-/* The same, as the callback cache_sm_options.other_type. `arg` is a struct node_group. */
+/* Wraps cache_other_type as the callback cache_sm_options.other_type. `arg` is a struct node_group. */
 const char *cache_sm_other_type(void *arg, slice_t key);
 
 /* Returns true if a string has this name in the replicated state of `g`. The caller's reply may reveal the last write

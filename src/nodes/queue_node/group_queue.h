@@ -148,7 +148,7 @@ enum { FILL_BYTES_MAX = 2 * 1024 * 1024 }; /* a reply takes no further message b
 enum { MESSAGE_GONE = 255 };                /* the flags of a message that is deleted, and has no body */
 /* As queue_log_get, but it also finds the messages of small streams. */
 enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
-/* The same for a reply that can wait: a damaged chunk counts as loading. */
+/* Works like queue_get_message, for a reply that can wait. A damaged chunk counts as still loading. */
 enum queue_log_got queue_read_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m); /* u64 offset, id, u8 flags, body */
 bool reply_get_message(struct reader *r, struct queue_message *m);

@@ -65,7 +65,7 @@ struct cache_place { uint32_t group, hash; };
 struct cache_place cacher_place(const struct cacher *c, uint32_t group, slice_t key);
 /* True: the line can be read here and now, *item is borrowed until the next call. */
 bool cacher_hit(struct cacher *c, struct cache_place at, slice_t key, struct cache_item *item);
-/* The same, but it does not count as a use of the line, and is false while this node writes the key. */
+/* Works like cacher_hit, but does not count as a use of the line. Returns false while this node writes the key. */
 bool cacher_peek(const struct cacher *c, struct cache_place at, slice_t key, struct cache_item *item);
 /* Whether ops wait for the key's line, so that a further one would wait too; and whether writes of this node are under way for it. */
 bool cacher_has_waiters(const struct cacher *c, struct cache_place at, slice_t key);

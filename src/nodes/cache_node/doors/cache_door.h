@@ -134,8 +134,8 @@ static inline struct cache_conn *cache_conn(const struct conn *c) { return c->pr
 
 void cache_doors_open(struct node *n);
 uint64_t cache_ask_new(struct node *n, conn_id_t conn, uint64_t slot, bool write, struct cache_join *join, uint32_t part); /* returns its cookie */
-void cache_ask_keep_key(struct cache_ask *a, slice_t key); /* so that it is tracked when the read is answered, ... */
-void cache_ask_drop_key(struct cache_ask *a);              /* ... or after all not */
+void cache_ask_keep_key(struct cache_ask *a, slice_t key); /* Keeps the key, to track it when the read is answered. */
+void cache_ask_drop_key(struct cache_ask *a);              /* Undoes cache_ask_keep_key. */
 bool cache_get_hit(struct call *c);                        /* cmd_cache.c: answers GET from a valid line; false: there is none */
 void cache_each_key(struct call *c, enum cache_join_kind kind, const char *each); /* runs `each` for every key (JOIN_OK: with its value), and joins the replies */
 void cache_join_lcs(struct call *c);                       /* reads the two keys of LCS each by itself */

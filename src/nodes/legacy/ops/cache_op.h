@@ -47,8 +47,8 @@ size_t cache_op_growth(slice_t op);
 /* True: it names a token older than the newest that the key has seen of that lock, and would be refused. */
 slice_t cache_op_fence_resource(slice_t op); /* Returns the resource of SET ... FENCE, or an empty slice. */
 bool cache_op_is_fenced(slice_t op, const struct cache_item *in);
-/* Of a key whose value has at most `value` bytes: how much of it the reply may have; how long it may be afterwards.
- * Numbers count as nothing. */
+/* For a value of at most `value` bytes, cache_op_shows returns how much of it the reply may contain, and
+ * cache_op_leaves returns how long it may be afterwards. Numbers are not counted. */
 size_t cache_op_shows(slice_t op, size_t value);
 size_t cache_op_leaves(slice_t op, size_t value);
 /* How much of it is counted or searched. Copying is that much faster: it counts a part. */
