@@ -146,7 +146,7 @@ def test_a_backup_under_load_restores_to_a_cluster_of_another_size():
         assert [say('GET', f'key{i}') for i in range(200)] == [f'value{i}' for i in range(200)]
 
 
-# The reply fields that a restore may change (docs/operating.md).
+# The reply fields that a restore may change (docs/backup.md).
 CHANGED = ('end', 'next', 'generation', 'rebalances', 'members', 'waiters', 'queue_length')
 
 
