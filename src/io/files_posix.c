@@ -23,6 +23,17 @@ struct files_posix {
     int lock;
 };
 
+/* Gives a file that root has just created to the owner of the directory. Otherwise a restore or a start as root would leave files that the service's own
+ * user cannot open. A failure is ignored, because this process can use the file all the same. */
+static void inherit_owner(int dir, int fd)
+{
+    struct stat parent, file;
+    if (fstat(dir, &parent) == 0 && parent.st_uid != 0 && fstat(fd, &file) == 0 && file.st_uid == 0 && file.st_size == 0 && file.st_nlink == 1) {
+        int ignored = fchown(fd, parent.st_uid, parent.st_gid);
+        (void)ignored;
+    }
+}
+
 static int posix_open(void *ctx, const char *path, bool create)
 {
     const struct files_posix *p = ctx;
@@ -30,6 +41,9 @@ static int posix_open(void *ctx, const char *path, bool create)
     do {
         fd = openat(p->dir, path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | (create ? O_CREAT : 0), 0600);
     } while (fd < 0 && errno == EINTR);
+    if (fd >= 0 && create) {
+        inherit_owner(p->dir, fd);
+    }
     return fd < 0 ? -errno : fd;
 }
 
@@ -227,6 +241,7 @@ enum store_status files_posix_open(const char *dir, struct files *out, struct bu
     if (p->lock < 0) {
         return refuse(p, error, "write in the data directory", dir, errno);
     }
+    inherit_owner(p->dir, p->lock);
     if (flock(p->lock, LOCK_EX | LOCK_NB) < 0) {
         return refuse(p, error, "lock the data directory", dir, errno);
     }

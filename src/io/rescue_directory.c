@@ -5,6 +5,7 @@
  * nodes may have acknowledged them to clients. */
 #include "io/restore_backup.h"
 
+#include "io/data_owner.h"
 #include "io/reseed_common.h"
 #include "io/staged_store.h"
 #include "io/offline_node.h"
@@ -118,6 +119,9 @@ int rescue_directory(const char *old, int n, char *const *settings, bool execute
         buf_append_str(error, "with CONSENSUS_TYPE=pbft the data of a single node cannot be trusted: restore a copy of "
                               "all data directories instead (docs/operating.md, \"Backing up\")");
         code = EXIT_USAGE;
+    }
+    if (code == 0 && execute) {
+        data_owner_assign(&c, old, n, settings);
     }
     code = code == 0 ? rescue(old, &c, execute, report, error) : code;
     if (code == 0 && execute) {

@@ -1,6 +1,7 @@
 /* Chooses the id and first log index of a restored or rescued cluster, and reports the outcome (reseed_common.h). */
 #include "io/reseed_common.h"
 
+#include "io/data_owner.h"
 #include "utils/assert.h"
 #include "utils/config.h"
 
@@ -61,6 +62,7 @@ int reseed_first_index(uint64_t made_ms, uint64_t highest, uint64_t *index, stru
 
 void reseed_print_next_steps(const struct config *c, struct buf *out)
 {
+    data_owner_report(c, out);
     buf_printf(out, "start %s now", config_self(c)->name);
     if (c->n_members > 1) {
         buf_append_str(out, ", and with empty data directories");

@@ -5,6 +5,7 @@
 
 #include "communication/backup_codec.h"
 #include "communication/resp_fields.h"
+#include "io/data_owner.h"
 #include "io/reseed_common.h"
 #include "io/staged_store.h"
 #include "io/server.h"
@@ -265,6 +266,7 @@ int restore_backup(const char *file, int n, char *const *settings, struct buf *r
     if (code == 0) {
         server_node_options(&s.config, &s.options);
         node_reseed_options(&s.options, created);
+        data_owner_assign(&s.config, NULL, n, settings);
         code = build_store(&s);
     }
     if (code == 0) {
