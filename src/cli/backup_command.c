@@ -8,7 +8,7 @@
  *
  * A snapshot can disappear before it is downloaded, because the group's leader changed or took a newer one. The command
  * then requests a new snapshot of that group, and of the groups that come last. */
-#include "cli/backup_file.h"
+#include "cli/backup_target.h"
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
@@ -34,6 +34,7 @@ struct backup {
     struct cli *c;
     struct resp_client client;
     struct backup_file file;
+    struct backup_directory directory;
     struct buf settings, members;
     uint32_t groups, version;
     /* The groups whose snapshots must be newer than all others, such as group 0, in the order in which they are
@@ -112,7 +113,8 @@ static bool read_last(struct backup *b, slice_t reply, int64_t groups)
     return ok;
 }
 
-static int read_settings(struct backup *b)
+/* Reads the cluster's settings, and opens the file, whose name may depend on them. */
+static int begin_backup(struct backup *b)
 {
     struct words w = {0};
     struct resp_value groups, version, settings, members;
@@ -133,7 +135,7 @@ static int read_settings(struct backup *b)
     buf_append_slice(&b->settings, settings.str);
     buf_append_slice(&b->members, members.str);
     b->snapshots = xcalloc(b->groups, sizeof *b->snapshots);
-    return CLI_OK;
+    return backup_target_open(b->c, reply, &b->directory, &b->file);
 }
 
 static bool next_number(struct reader *r, uint64_t *out)
@@ -319,18 +321,17 @@ static int write_all(struct backup *b)
 
 int cmd_backup(struct cli *c)
 {
-    struct backup b = {.c = c, .began_ms = now_ms()};
-    int code = cli_client(c, &b.client);
+    struct backup b = {.c = c, .file.fd = -1, .began_ms = now_ms()};
+    int code = backup_target_check(c);
+    code = code == CLI_OK ? cli_client(c, &b.client) : code;
     if (code != CLI_OK) {
         return code;
     }
-    if (!backup_file_open(&b.file, c->argv[0])) {
-        code = write_failed(&b);
-    }
-    code = code == CLI_OK ? read_settings(&b) : code;
+    code = begin_backup(&b);
     code = code == CLI_OK ? write_all(&b) : code;
     if (code == CLI_OK) {
         show_progress(&b, true);
+        code = backup_target_completed(c, &b.client, &b.directory);
     }
     backup_file_close(&b.file);
     resp_client_fini(&b.client);

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static bool failed(struct backup_file *f, const char *what, const char *path)
@@ -21,6 +23,17 @@ static bool is_stdout(const struct backup_file *f)
     return strcmp(f->name, "-") == 0;
 }
 
+/* Locks the temporary file, so that two backups cannot mix their records in it. Returns false if another process holds
+ * the lock, or renamed the file before it released the lock. A file system without locks is accepted. */
+static bool claim(int fd, const char *path)
+{
+    struct stat opened, named;
+    if (flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
+        return false;
+    }
+    return fstat(fd, &opened) == 0 && lstat(path, &named) == 0 && opened.st_ino == named.st_ino;
+}
+
 bool backup_file_open(struct backup_file *f, const char *name)
 {
     *f = (struct backup_file){.name = name, .fd = -1};
@@ -30,12 +43,21 @@ bool backup_file_open(struct backup_file *f, const char *name)
         errno = EINVAL;
         return isatty(f->fd) == 0 || failed(f, "write a backup to", "a terminal");
     }
-    if ((size_t)snprintf(f->temporary, sizeof f->temporary, "%s.unfinished", name) >= sizeof f->temporary) {
+    if ((size_t)snprintf(f->temporary, sizeof f->temporary, "%s" BACKUP_UNFINISHED, name) >= sizeof f->temporary) {
         errno = ENAMETOOLONG;
         return failed(f, "write", name);
     }
-    f->fd = open(f->temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    return f->fd >= 0 || failed(f, "write", f->temporary);
+    int fd = open(f->temporary, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return failed(f, "write", f->temporary);
+    }
+    if (!claim(fd, f->temporary)) {
+        close(fd);
+        snprintf(f->why, sizeof f->why, "another backup is writing %s: wait for it, or choose another name", name);
+        return false;
+    }
+    f->fd = fd;
+    return ftruncate(fd, 0) == 0 || failed(f, "write", f->temporary);
 }
 
 bool backup_file_put(struct backup_file *f, const struct backup_record *r)
@@ -85,11 +107,11 @@ bool backup_file_finish(struct backup_file *f)
 
 void backup_file_close(struct backup_file *f)
 {
-    if (f->fd >= 0 && !is_stdout(f)) {
-        close(f->fd);
-    }
     if (f->fd >= 0 && f->temporary[0] != '\0') {
         unlink(f->temporary);
+    }
+    if (f->fd >= 0 && !is_stdout(f)) {
+        close(f->fd);
     }
     buf_fini(&f->record);
 }

@@ -7,6 +7,9 @@
 
 #include <stdint.h>
 
+/* This is appended to the name of a file while it is being written. The writer holds an flock() on that file. */
+#define BACKUP_UNFINISHED ".unfinished"
+
 /* A backup that is being written. */
 struct backup_file {
     const char *name; /* borrowed; "-" means standard output */
@@ -20,7 +23,7 @@ struct backup_file {
 };
 
 /* Opens NAME.unfinished, or standard output if `name` is "-" and that is not a terminal. Returns false and sets f->why
- * on failure. The caller must call backup_file_close in either case. */
+ * on failure, also if another backup is writing to that name. The caller must call backup_file_close in either case. */
 bool backup_file_open(struct backup_file *f, const char *name);
 /* Encodes one record and writes it. Returns false and sets f->why on failure. */
 bool backup_file_put(struct backup_file *f, const struct backup_record *r);

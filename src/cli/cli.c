@@ -99,9 +99,9 @@ const struct cli_command CLI_COMMANDS[] = {
      "Copies the keys of a running Redis or Synaxis into the cluster, replacing keys of the same name, and verifies them. It can be repeated.",
      "synaxis import redis://old-redis:6379 --nodes n1:7379,n2:7379,n3:7379\nsynaxis import redis://old-redis/2 --db 0 --match 'bull:*' --delete\n"
      "SYNAXIS_SOURCE_PASSWORD=secret synaxis import rediss://reader:@old-redis:6380 --check"},
-    {"backup", cmd_backup, "FILE|-", 1, 1, false, "quiet",
+    {"backup", cmd_backup, "FILE|-|--dir DIR", 0, 1, false, "dir keep quiet",
      "Writes all that the cluster has into one file, while it runs. The file appears when it is whole; - is standard output.",
-     "synaxis backup /backup/synaxis-$(date +%F)\nsynaxis backup - | ssh archive 'cat >synaxis.backup'"},
+     "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh archive 'cat >synaxis.backup'"},
     {"restore", cmd_restore, "FILE", 1, 1, false, "config data-dir node-id cluster-nodes quiet",
      "Begins a cluster from a backup: makes the data directory of one node. Start it, and the others with empty ones.",
      "synaxis restore synaxis-2026-11-23 --config /etc/synaxis/synaxis.conf"},

@@ -87,6 +87,8 @@ const struct cli_option CLI_OPTIONS[] = {
     {"out", 'o', OPT_TEXT, AT(out), 0, 0, "DIR", "directory of the files (default keys; with --tls tls)"},
     {"rotate", 0, OPT_FLAG, AT(rotate), 0, 0, NULL, "make a new key beside the one that is there, which stays good"},
     {"days", 0, OPT_NUMBER, AT(days), 1, 3650, "N", "the certificates are good for so long (default 825)"},
+    {"dir", 0, OPT_TEXT, AT(dir), 0, 0, "DIR", "write a file with the date in its name into this directory"},
+    {"keep", 0, OPT_NUMBER, AT(keep), 1, 1000000, "N", "after a successful backup, delete all but this cluster's newest N backups in --dir"},
     {"config", 0, OPT_TEXT, AT(config), 0, 0, "FILE", "the node's settings, as for synaxis server"},
     {"data-dir", 0, OPT_TEXT, AT(data_dir), 0, 0, "DIR", "DATA_DIR: where the node will have its data"},
     {"node-id", 0, OPT_TEXT, AT(node_id), 0, 0, "NAME", "NODE_ID: which node it will be"},

@@ -4,7 +4,7 @@
 
 #include "utils/crc32c.h"
 
-static const char MAGIC[] = "synaxis backup\n";
+static const char MAGIC[] = BACKUP_MAGIC;
 
 void backup_digest_begin(struct backup_digest *d)
 {

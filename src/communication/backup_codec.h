@@ -18,6 +18,9 @@ enum {
     BACKUP_TAIL_BYTES = 4
 };
 
+/* The payload of a file's first record starts with this text. */
+#define BACKUP_MAGIC "synaxis backup\n"
+
 /* The record types. */
 enum backup_type {
     /* The file header. It is the first record and appears only once. */

@@ -9,7 +9,7 @@ service_files = []
 subdir('lock_manager')
 subdir('queue_node')
 subdir('cache_node')
-service_files += files('doors/pipeline_order.c')
+service_files += files('doors/pipeline_order.c', 'base_node/recovery/backup_notice.c')
 subdir('keyspace')
 subdir('pubsub')
 subdir('eviction')

@@ -366,6 +366,9 @@ static void render_histogram(const struct metrics *m, enum metric_id id, uint32_
  * sees the first one: successes, errors that are the cluster's and not the client's, bad arguments, and what an operation has by its nature. */
 static bool shown(const struct metrics *m, const struct layout *l, uint32_t label)
 {
+    if (l == &layouts[METRIC_BACKUP_LAST_SUCCESS]) { /* An unknown time must not be shown as the year 1970. */
+        return m->cells[l->at] > 0;
+    }
     if (l->labels != LABELS_REQUEST_STATUS || m->cells[l->at + label] > 0) {
         return true;
     }

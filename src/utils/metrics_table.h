@@ -141,6 +141,8 @@
     X(WAL_SPACE_LOW, GAUGE, "synaxis_wal_space_low", NONE, "1 while writes are refused for want of disk space.")          \
     X(TLS_CERTIFICATE_EXPIRY, GAUGE, "synaxis_tls_certificate_expiry_timestamp_seconds", NONE,                            \
       "When this node's certificate ends, since the Unix epoch; 0: it has none.")                                         \
+    X(BACKUP_LAST_SUCCESS, GAUGE, "synaxis_backup_last_success_timestamp_seconds", NONE,                                  \
+      "Unix time at which the last backup was completed. Absent until one completes after this node's start.")            \
     X(PEER_LINKS, GAUGE, "synaxis_peer_links", NONE, "Peers with a working connection.")                                  \
     X(PEER_ROUND_TRIP_SECONDS, MICROSECONDS, "synaxis_peer_round_trip_seconds", PEER, "Round trip to each peer, as TCP measures it.") \
     X(PEER_FRAMES_IN_TOTAL, COUNTER, "synaxis_peer_frames_in_total", NONE, "Frames received from peers.")                 \

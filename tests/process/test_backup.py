@@ -12,9 +12,9 @@ import test_node_types
 from test_redis_state import nodes_in_redis
 
 
-def tool(*words, code=0, env=None):
+def tool(*words, code=0, env=None, wrapper=()):
     """Runs the CLI and checks its exit code. Returns its stdout followed by its stderr."""
-    done = subprocess.run([BINARY, *words], capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
+    done = subprocess.run([*wrapper, BINARY, *words], capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
     assert done.returncode == code, f'exit code {done.returncode}, expected {code}: {done.stdout[-300:]}{done.stderr[-500:]}'
     return done.stdout + done.stderr
 

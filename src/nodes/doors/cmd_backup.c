@@ -1,4 +1,5 @@
 /* Implements CLUSTER.BACKUP, the command through which `synaxis backup` fetches snapshots. Any node accepts it. */
+#include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/doors/door.h"
 
@@ -21,11 +22,22 @@ static void put_last_groups(const struct service_layout *s, struct buf *out)
     resp_u64(out, 0);
 }
 
+/* Appends the cluster's ID as INFO shows it. It is empty under PBFT, and until the node has learned it. */
+static void put_cluster_id(const struct node *n, struct buf *out)
+{
+    struct buf id = {0};
+    if (n->cluster_id != 0) {
+        buf_printf(&id, "%016llx", (unsigned long long)n->cluster_id);
+    }
+    resp_bulk(out, buf_slice(&id));
+    buf_fini(&id);
+}
+
 static void put_settings(struct call *c)
 {
     struct buf members = {0};
     put_members(c->n, &members);
-    resp_map(c->reply, 5);
+    resp_map(c->reply, 6);
     resp_bulk_str(c->reply, "groups");
     resp_u64(c->reply, c->n->opt.groups);
     resp_bulk_str(c->reply, "last");
@@ -36,6 +48,8 @@ static void put_settings(struct call *c)
     resp_bulk_str(c->reply, c->n->opt.creation_settings);
     resp_bulk_str(c->reply, "members");
     resp_bulk(c->reply, buf_slice(&members));
+    resp_bulk_str(c->reply, "cluster_id");
+    put_cluster_id(c->n, c->reply);
     buf_fini(&members);
 }
 
@@ -82,16 +96,19 @@ static void handle_backup(struct call *c)
         request_snapshot(c);
     } else if (slice_ieq(c->argv[1], "READ") && c->argc == 6) {
         request_read(c);
+    } else if (slice_ieq(c->argv[1], "DONE") && c->argc == 2) {
+        backup_notice_broadcast(c->n);
+        resp_simple(c->reply, "OK");
     } else {
         call_error(c, "ERR",
-                   "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, or READ group origin index offset");
+                   "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, READ group origin index offset, or DONE");
     }
 }
 
 static const struct command ROWS[] = {
     {"CLUSTER.BACKUP", -2, CMD_READ | CMD_ADMIN | CMD_BIG_REPLY, handle_backup, "cluster",
-     "Used by synaxis backup: returns the cluster's settings, takes a snapshot of a group, or reads part of that "
-     "snapshot.",
-     "SETTINGS | CUT group index | READ group origin index offset", "0.4.0", NO_NAMES},
+     "Used by synaxis backup: returns the cluster's settings, takes a snapshot of a group, reads part of that "
+     "snapshot, or reports a complete backup to the nodes' metrics.",
+     "SETTINGS | CUT group index | READ group origin index offset | DONE", "0.4.0", NO_NAMES},
 };
 const struct command_table cmd_backup_rows = COMMAND_TABLE(ROWS);

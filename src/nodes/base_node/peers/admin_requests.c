@@ -2,6 +2,7 @@
 #include "nodes/base_node/peers/admin_requests.h"
 
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
@@ -13,12 +14,13 @@
 
 bool admin_allowed_in_bft(slice_t op)
 {
-    return op.len > 1 && op.ptr[0] == SERVICE_ADMIN && (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP);
+    return op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
+           (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE);
 }
 
 bool admin_for_any_node(slice_t op)
 {
-    if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES)) {
+    if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE)) {
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
@@ -64,6 +66,9 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         resp_simple(reply, "OK");
     } else if (code == ADMIN_PAUSES) {
         costly_on_peer_pause(n);
+        resp_simple(reply, "OK");
+    } else if (code == ADMIN_BACKUP_DONE) {
+        backup_notice_record(n);
         resp_simple(reply, "OK");
     } else if (code == ADMIN_IS_MEMBER) {
         retire_reply_is_member(g, from, reply);

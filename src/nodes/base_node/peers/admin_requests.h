@@ -27,6 +27,7 @@ enum {
     ADMIN_CREATION_SETTINGS = 11
 };
 enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly_entries.h */ };
+enum { ADMIN_BACKUP_DONE = 30 /* backup_notice.h */ };
 
 /* Returns true if any node may execute this request, and false if only the group's leader may. */
 bool admin_for_any_node(slice_t op);

@@ -1,0 +1,14 @@
+/* Records when the last backup was completed, for the metric synaxis_backup_last_success_timestamp_seconds. The time is
+ * neither replicated nor stored: each node that is up when the backup ends notes the time by its own clock. */
+#ifndef SYN_NODES_BASE_NODE_RECOVERY_BACKUP_NOTICE_H
+#define SYN_NODES_BASE_NODE_RECOVERY_BACKUP_NOTICE_H
+
+struct node;
+
+/* Records a backup that a client reported (CLUSTER.BACKUP DONE), and notifies all connected peers. */
+void backup_notice_broadcast(struct node *n);
+
+/* Records a backup on this node only. It handles a peer's ADMIN_BACKUP_DONE. */
+void backup_notice_record(struct node *n);
+
+#endif
