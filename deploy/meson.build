@@ -3,7 +3,9 @@ share = get_option('prefix') / get_option('datadir')
 install_man('../docs/man/synaxis.1', '../docs/man/synaxis-bench.1', '../docs/man/synaxis-cache.1', '../docs/man/synaxis-lock.1', '../docs/man/synaxis-queue.1',
   '../docs/man/synaxis-session.1', '../docs/man/synaxis.conf.5')
 install_data('../LICENSE', install_dir : share / 'doc/synaxis')
-install_data('synaxis.conf', install_dir : share / 'doc/synaxis/examples')
+install_data('synaxis.conf', 'backup.env', install_dir : share / 'doc/synaxis/examples')
+install_data('../docker/monitoring/rules/synaxis.yml', install_dir : share / 'synaxis/prometheus')
+install_subdir('../docker/monitoring/grafana/dashboards', install_dir : share / 'synaxis/grafana')
 
 version = configuration_data({'VERSION' : meson.project_version()})
 configure_file(input : '../share/openapi.json', output : 'openapi.json', configuration : version, install_dir : share / 'synaxis')
@@ -14,5 +16,7 @@ foreach shell, place : {'bash' : ['synaxis', share / 'bash-completion/completion
 endforeach
 
 unit_dir = get_option('systemd_unit_dir') != '' ? get_option('systemd_unit_dir') : get_option('prefix') / 'lib/systemd/system'
-configure_file(input : 'systemd/synaxis.service', output : 'synaxis.service', capture : true, install_dir : unit_dir,
-  command : ['sed', 's|/usr/bin/synaxis|' + get_option('prefix') / get_option('bindir') / 'synaxis|', '@INPUT@'])
+foreach unit : ['synaxis.service', 'synaxis-backup.service', 'synaxis-backup.timer']
+  configure_file(input : 'systemd' / unit, output : unit, capture : true, install_dir : unit_dir,
+    command : ['sed', 's|/usr/bin/synaxis|' + get_option('prefix') / get_option('bindir') / 'synaxis|', '@INPUT@'])
+endforeach

@@ -52,12 +52,16 @@ def installed_from_a_clone(folder):
 
 def check_files(prefix):
     for name in ('share/man/man1/synaxis.1', 'share/man/man1/synaxis-lock.1', 'share/man/man5/synaxis.conf.5', 'share/doc/synaxis/LICENSE',
-                 'share/doc/synaxis/examples/synaxis.conf',
+                 'share/doc/synaxis/examples/synaxis.conf', 'share/doc/synaxis/examples/backup.env',
+                 'share/synaxis/prometheus/synaxis.yml', 'share/synaxis/grafana/dashboards/overview.json',
                  'share/bash-completion/completions/synaxis', 'share/zsh/site-functions/_synaxis', 'share/fish/vendor_completions.d/synaxis.fish'):
         assert os.path.getsize(f'{prefix}/{name}') > 500, name
     with open(f'{prefix}/lib/systemd/system/synaxis.service', encoding='utf-8') as unit:
         started = re.findall('^ExecStart=(.*)', unit.read(), re.M)
     assert len(started) == 1 and started[0].startswith(f'{prefix}/bin/synaxis server'), started
+    with open(f'{prefix}/lib/systemd/system/synaxis-backup.service', encoding='utf-8') as unit:
+        assert f'ExecStart={prefix}/bin/synaxis backup' in unit.read()
+    assert os.path.isfile(f'{prefix}/lib/systemd/system/synaxis-backup.timer')
     typed = 'COMP_WORDS=(synaxis lock run --t); COMP_CWORD=3; _synaxis; echo "${COMPREPLY[@]}"'
     completed = run('bash', '-c', f'source {prefix}/share/bash-completion/completions/synaxis; {typed}')
     assert completed.split() == ['--timeout', '--ttl', '--tls'], completed

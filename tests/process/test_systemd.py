@@ -114,14 +114,15 @@ def test_a_node_drops_unneeded_privileges():
             acquire(client, 'a', 'OWNER', 'me')
 
 
-def test_the_unit_has_a_low_exposure_score():
+def test_the_units_have_low_exposure_scores():
     if not shutil.which('systemd-analyze'):
         raise Skip('there is no systemd-analyze here')
-    done = subprocess.run(['systemd-analyze', 'security', '--offline=true', '--no-pager', UNIT], capture_output=True, text=True, check=False)
-    if 'offline' in done.stderr:
-        raise Skip('systemd-analyze is too old for files')
-    score = re.search(r'Overall exposure level for synaxis\.service: ([\d.]+)', done.stdout)
-    assert score and float(score[1]) <= 2.0, done.stdout[-300:] + done.stderr
+    for unit in (UNIT, UNIT.replace('synaxis.service', 'synaxis-backup.service')):
+        done = subprocess.run(['systemd-analyze', 'security', '--offline=true', '--no-pager', unit], capture_output=True, text=True, check=False)
+        if 'offline' in done.stderr:
+            raise Skip('systemd-analyze is too old for files')
+        score = re.search(rf'Overall exposure level for {re.escape(os.path.basename(unit))}: ([\d.]+)', done.stdout)
+        assert score and float(score[1]) <= 2.0, done.stdout[-300:] + done.stderr
 
 
 def test_the_unit_uses_notify_the_watchdog_and_the_installed_paths():
