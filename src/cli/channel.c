@@ -82,6 +82,21 @@ ssize_t channel_recv(struct channel *c, struct buf *in)
     return n;
 }
 
+const char *channel_failure(struct channel *c, const char *fallback)
+{
+    static _Thread_local char text[TLS_WHY_BYTES + 8];
+    if (c->tls == NULL) {
+        return fallback;
+    }
+    /* In TLS 1.3 a server refuses a client's certificate after the client's handshake is complete. A send can then fail
+     * while the alert with the reason is still unread. */
+    struct buf unread = {0};
+    recv_tls(c, &unread);
+    buf_fini(&unread);
+    snprintf(text, sizeof text, "TLS: %s", tls_why(c->tls));
+    return tls_state(c->tls) == TLS_FAILED ? text : fallback;
+}
+
 /* Runs the TLS handshake to its end. Returns NULL on success, and otherwise the reason for the failure. */
 static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
 {
@@ -94,11 +109,11 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
         struct pollfd p = {.fd = c->fd, .events = POLLIN};
         flush(c);
         if (now >= deadline_ms || (poll(&p, 1, (int)(deadline_ms - now)) == 0)) {
-            return "the TLS handshake timed out";
+            return "the TLS handshake timed out: the server is not responding, or does not use TLS";
         }
         ssize_t n = recv(c->fd, input, sizeof input, 0);
         if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-            return "the server closed the connection during the TLS handshake";
+            return "the server closed the connection during the TLS handshake; its log may say why";
         }
         /* A TLS server begins with a handshake record (0x16) or an alert (0x15). */
         if (n > 0 && !received && input[0] != 0x16 && input[0] != 0x15) {

@@ -40,5 +40,8 @@ static inline bool channel_has_unsent(const struct channel *c)
 /* Works like recv(), but appends to `in`. Returns the number of bytes appended, 0 at the end of the stream, or -1 with
  * errno set (EAGAIN if no data is available yet). */
 ssize_t channel_recv(struct channel *c, struct buf *in);
+/* Returns why the connection failed, after channel_send or channel_recv has: the cause that TLS knows, or else
+ * `fallback`. The result is valid until the next call on this thread. */
+const char *channel_failure(struct channel *c, const char *fallback);
 
 #endif

@@ -174,6 +174,10 @@ int cli_no_answer(struct cli *c, const struct resp_client *client, enum call_sta
     }
     fprintf(c->err, "synaxis: %s: no node could be reached (%u tried; the last: %s)\n", c->command->path, client->n_endpoints,
             client->why);
+    if (strstr(client->why, ": TLS: ") != NULL) {
+        fprintf(c->err, "  Check --tls, --cacert (the server's authority), and --cert with --cert-key (a client certificate).\n");
+        return CLI_NO_QUORUM;
+    }
     fprintf(c->err, "  Start a cluster (./run, or synaxis server), or name its addresses with --nodes or SYNAXIS_NODES.\n");
     return CLI_NO_QUORUM;
 }

@@ -40,12 +40,15 @@ static int ask_readyz(struct cli *c, const struct endpoint *e)
     if (channel_send(&wire, slice_of(request, sizeof request - 1)) == (ssize_t)sizeof request - 1) {
         read_all(&wire, deadline, &b);
     }
+    const char *refusal = channel_failure(&wire, NULL);
     channel_close(&wire);
     bool ready = b.len > 12 && memcmp(b.ptr, "HTTP/1.", 7) == 0 && memcmp(b.ptr + 8, " 200", 4) == 0;
     const uint8_t *body = b.len > 0 ? memmem(b.ptr, b.len, "\r\n\r\n", 4) : NULL;
     if (body != NULL) {
         output_lines(ready ? c->out : c->err, slice_of(body + 4, (size_t)(b.ptr + b.len - body - 4)));
         fputc('\n', ready ? c->out : c->err);
+    } else if (refusal != NULL) {
+        fprintf(c->err, "synaxis: healthcheck: %s:%u: %s\n", e->host, e->port, refusal);
     } else {
         fprintf(c->err, "synaxis: healthcheck: %s:%u did not answer within %llu ms\n", e->host, e->port,
                 (unsigned long long)c->opt.timeout_ms);
@@ -60,12 +63,17 @@ int cmd_healthcheck(struct cli *c)
     if (c->opt.http == NULL) {
         cli_config_read();
     }
-    const char *port = cli_server_setting("NODE_PORT");
+    const char *probes = cli_server_setting("PROBE_PORT");
+    long probe_port = probes != NULL ? strtol(probes, NULL, 10) : 0;
+    const char *port = probe_port != 0 ? probes : cli_server_setting("NODE_PORT");
     char own[300], why[300];
     cli_own_address(port != NULL ? port : "8000", own, sizeof own);
     if (endpoints_parse(c->opt.http != NULL ? c->opt.http : own, e, why, sizeof why) != 1) {
         fprintf(c->err, "synaxis: healthcheck: --http takes one host:port\n");
         return CLI_USAGE;
+    }
+    if (e[0].port == probe_port) {
+        return ask_readyz(c, &e[0]); /* That port never uses TLS, so the caller need not be able to read the node's key. */
     }
     int code = cli_tls(c, "", true); /* it tells nothing, and the node's certificate may name its host alone */
     return code == CLI_OK ? ask_readyz(c, &e[0]) : code;

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { CA_DAYS = 3650, NODES_MAX = 64, NAMES_BYTES = 1024, FILE_BYTES_MAX = 64 * 1024 };
+enum { CA_DAYS = 3650, NODES_MAX = 64, NAMES_BYTES = 8192, FILE_BYTES_MAX = 64 * 1024 };
 
 #define CLIENT "client"
 /* Every node certificate includes these names, for clients on the node's own machine. */

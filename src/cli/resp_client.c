@@ -246,7 +246,7 @@ static enum call_status read_more(struct resp_client *c, uint64_t deadline_ms)
     }
     ssize_t n = channel_recv(&c->wire, &c->in);
     if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-        fail(c, n == 0 ? "the connection was closed" : strerror(errno));
+        fail(c, channel_failure(&c->wire, n == 0 ? "the connection was closed" : strerror(errno)));
         return CALL_UNREACHABLE;
     }
     return CALL_OK;
@@ -281,7 +281,7 @@ static enum call_status exchange(struct resp_client *c, uint64_t deadline_ms, co
     buf_consume(&c->in, c->reply_len);
     c->reply_len = 0;
     if (!send_command(c, deadline_ms, argv, argc)) {
-        fail(c, "the connection was closed");
+        fail(c, channel_failure(&c->wire, "the connection was closed"));
         return CALL_UNREACHABLE;
     }
     return read_reply(c, deadline_ms, reply);

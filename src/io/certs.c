@@ -13,10 +13,17 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 enum { POLL_MS = 1000, DAY_S = 24 * 60 * 60, WARN_S = 30 * DAY_S, RETRY_S = 60 };
 
 static const enum setting FILES[] = {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA};
+
+/* The result of reading the files. The contexts are NULL if the files were refused. */
+struct loaded {
+    struct tls_context *clients, *peers;
+    int64_t valid_from_s; /* If the files were refused for not being valid yet, when they become valid; otherwise 0. */
+};
 
 /* One poll of the files, which runs on a worker thread. */
 struct cert_poll {
@@ -29,8 +36,7 @@ struct cert_poll {
     /* `stamp` and `seen` are copies of loaded_stamp and polled_stamp in struct certs. The worker sets `seen` to the
      * files' current stamp_of(). */
     uint64_t stamp, seen;
-    struct tls_context *clients, *peers;
-    struct tls_cert_info own;
+    struct loaded loaded;
     struct buf error;
 };
 
@@ -54,55 +60,159 @@ static uint64_t stamp_of(const struct config *c)
 /* Checks that the other nodes will accept this node's certificate: it must be trusted, and must contain this node's
  * name or host. The host counts only if no other member has the same one. Failing here gives a clearer error than a
  * refused connection would. */
-static bool check_valid_for_peers(const struct config *c, const struct tls_context *peers,
-                                  const struct tls_cert_info *own, struct buf *error)
+static bool check_valid_for_peers(const struct config *c, const struct tls_context *peers, struct buf *error)
 {
     const struct config_member *self = config_self(c);
-    struct buf why = {0};
+    struct buf why = {0}, names = {0};
     bool shared = false;
     for (uint32_t i = 0; i < c->n_members; i++) {
         shared = shared || (i != c->self && strcmp(c->members[i].host, self->host) == 0);
     }
+    tls_context_own_names(peers, &names);
     bool trusted = tls_context_verify_own_cert(peers, &why),
-         named = cert_names_match_node(slice_str(own->names), slice_str(self->name),
+         named = cert_names_match_node(buf_slice(&names), slice_str(self->name),
                                        shared ? SLICE_NONE : slice_str(self->host));
     if (!trusted) {
-        buf_printf(
-            error,
-            "TLS_CERT=%s would not be trusted by the other nodes: %.*s; set TLS_CA to the authority that signed it",
-            config_text(c, SETTING_TLS_CERT), (int)why.len, (const char *)why.ptr);
-    } else if (!named) {
         buf_printf(error,
-                   "TLS_CERT=%s names %s and not this node, so the other nodes would refuse it. Generate a certificate "
+                   "TLS_CERT=%s would not be trusted by the other nodes: %.*s; TLS_CA must hold a valid certificate of "
+                   "the authority that signed it, and TLS_CERT any intermediates",
+                   config_text(c, SETTING_TLS_CERT), (int)why.len, (const char *)why.ptr);
+    } else if (!named) {
+        buf_printf(error, "TLS_CERT=%s names ", config_text(c, SETTING_TLS_CERT));
+        tls_put_names(error, buf_slice(&names));
+        buf_printf(error,
+                   " and not this node, so the other nodes would refuse it. Generate a certificate "
                    "for %s%s%s (synaxis keygen --tls)",
-                   config_text(c, SETTING_TLS_CERT), own->names[0] != '\0' ? own->names : "nobody", self->name,
-                   shared ? "" : " or ", shared ? "" : self->host);
+                   self->name, shared ? "" : " or ", shared ? "" : self->host);
     }
     buf_fini(&why);
+    buf_fini(&names);
     return trusted && named;
 }
 
-static bool read_files(const struct config *c, struct tls_context **clients, struct tls_context **peers,
-                       struct tls_cert_info *own, struct buf *error)
+static bool is_trusted(const struct tls_context *x)
+{
+    struct buf why = {0};
+    bool trusted = tls_context_verify_own_cert(x, &why);
+    buf_fini(&why);
+    return trusted;
+}
+
+/* Checks that the certificate and its intermediates are valid now, because clients would refuse them otherwise. An
+ * expired intermediate passes if TLS_CA makes it unnecessary; the log then reports it. */
+static bool check_dates(const char *path, struct loaded *l, struct buf *error)
+{
+    const struct tls_chain *chain = tls_context_chain(l->clients);
+    const struct tls_validity *leaf = &chain->parts[TLS_PART_LEAF], *middle = &chain->parts[TLS_PART_INTERMEDIATE];
+    int64_t now = (int64_t)time(NULL);
+    if (leaf->not_after_s < now) {
+        buf_printf(error, "TLS_CERT=%s has expired: it was valid until ", path);
+        tls_put_time(error, leaf->not_after_s);
+    } else if (middle->present && middle->not_after_s < now && !is_trusted(l->peers)) {
+        buf_printf(error,
+                   "TLS_CERT=%s depends on the intermediate certificate %s, which has expired: it was valid until ",
+                   path, middle->subject);
+        tls_put_time(error, middle->not_after_s);
+    } else if (chain->valid_from_s > now) {
+        l->valid_from_s = chain->valid_from_s;
+        buf_printf(error, "TLS_CERT=%s is not yet valid: its chain is valid from ", path);
+        tls_put_time(error, chain->valid_from_s);
+        buf_append_str(error, ", and this machine's clock shows ");
+        tls_put_time(error, now);
+    } else {
+        return true;
+    }
+    return false;
+}
+
+static bool check_handshake(const char *path, struct tls_context *clients, struct buf *error)
+{
+    struct buf why = {0};
+    bool ok = tls_context_try_handshake(clients, &why);
+    if (!ok) {
+        buf_printf(error, "TLS_CERT=%s fails in a handshake: %.*s", path, (int)why.len, (const char *)why.ptr);
+    }
+    buf_fini(&why);
+    return ok;
+}
+
+static bool read_files(const struct config *c, struct loaded *l, struct buf *error)
 {
     struct tls_files f = {.cert = config_text(c, SETTING_TLS_CERT),
                           .key = config_text(c, SETTING_TLS_KEY),
                           .ca = config_text(c, SETTING_TLS_CA),
                           .client_auth = (enum tls_client_auth)config_number(c, SETTING_TLS_AUTH_CLIENTS)};
-    *clients = tls_context_new(TLS_ROLE_CLIENTS, &f, error);
-    *peers = *clients != NULL ? tls_context_new(TLS_ROLE_PEERS, &f, error) : NULL;
-    bool ok = *peers != NULL && tls_context_cert_info(*clients, own);
-    if (ok && own->not_after_s < (int64_t)time(NULL)) {
-        buf_printf(error, "TLS_CERT=%s has expired", f.cert);
-        ok = false;
-    }
-    ok = ok && (c->n_members == 1 || check_valid_for_peers(c, *peers, own, error));
+    *l = (struct loaded){.clients = tls_context_new(TLS_ROLE_CLIENTS, &f, error)};
+    l->peers = l->clients != NULL ? tls_context_new(TLS_ROLE_PEERS, &f, error) : NULL;
+    bool ok = l->peers != NULL && check_dates(f.cert, l, error) && check_handshake(f.cert, l->clients, error) &&
+              (c->n_members == 1 || check_valid_for_peers(c, l->peers, error));
     if (!ok) {
-        tls_context_release(*clients);
-        tls_context_release(*peers);
-        *clients = *peers = NULL;
+        tls_context_release(l->clients);
+        tls_context_release(l->peers);
+        l->clients = l->peers = NULL;
     }
     return ok;
+}
+
+/* Returns true if the files were refused only until a moment that is less than RETRY_S away. A new certificate is
+ * briefly not yet valid if the issuer's clock is ahead of this node's. */
+static bool becomes_valid_soon(const struct loaded *l)
+{
+    return l->valid_from_s != 0 && l->valid_from_s < (int64_t)time(NULL) + RETRY_S;
+}
+
+/* Reads the files at start-up, and waits for a certificate that is about to become valid. Exiting instead would leave
+ * the node down, because supervisors do not restart a node whose settings were refused. */
+static bool read_files_at_start(const struct config *c, struct loaded *l, struct buf *error)
+{
+    struct buf why = {0};
+    bool ok = read_files(c, l, &why);
+    if (!ok && becomes_valid_soon(l)) {
+        fprintf(stderr, "synaxis: %.*s; waiting for it\n", (int)why.len, (const char *)why.ptr);
+        for (int waited_s = 0; waited_s < RETRY_S && (int64_t)time(NULL) < l->valid_from_s; waited_s++) {
+            sleep(1);
+        }
+        buf_clear(&why);
+        ok = read_files(c, l, &why);
+    }
+    buf_append_slice(error, buf_slice(&why));
+    buf_fini(&why);
+    return ok;
+}
+
+const struct tls_validity *certs_first_to_expire(const struct certs *c, enum tls_part part)
+{
+    const struct tls_validity *clients = &tls_context_chain(c->clients)->parts[part],
+                              *peers = &tls_context_chain(c->peers)->parts[part];
+    return peers->present && (!clients->present || peers->not_after_s < clients->not_after_s) ? peers : clients;
+}
+
+/* Returns true if a certificate has less than 30 days and less than a quarter of its lifetime left. Without the second
+ * condition a short-lived certificate would always cause warnings; those are usually renewed when a third of their
+ * lifetime is left. */
+static bool expires_soon(const struct tls_validity *v, int64_t now)
+{
+    int64_t left = v->not_after_s - now;
+    return v->present && left <= WARN_S && left <= (v->not_after_s - v->not_before_s) / 4;
+}
+
+static void put_expiry_warning(struct buf *out, enum tls_part part, const struct tls_validity *v, int64_t now)
+{
+    if (part == TLS_PART_LEAF) {
+        buf_append_str(out, "TLS: the certificate of this node");
+    } else {
+        buf_printf(out, "TLS: the %s certificate %s", part == TLS_PART_CA ? "CA" : "intermediate", v->subject);
+    }
+    bool expired = v->not_after_s <= now;
+    buf_append_str(out, expired ? " expired on " : " expires on ");
+    tls_put_time(out, v->not_after_s);
+    if (part == TLS_PART_LEAF) {
+        buf_append_str(out, expired ? ": clients and peers refuse this node until it is renewed"
+                                    : ": renew it, or clients and peers will refuse this node");
+    } else {
+        buf_printf(out, ": the certificates that it signed %s; renew it, or replace them",
+                   expired ? "are refused" : "will be refused");
+    }
 }
 
 bool certs_load(struct config *c, struct certs *out, struct buf *error)
@@ -125,39 +235,46 @@ bool certs_load(struct config *c, struct certs *out, struct buf *error)
             &c->warnings,
             "TLS_PLAIN allows other nodes to connect without TLS: remove it once all of them have certificates\n");
     }
-    return read_files(c, &out->clients, &out->peers, &out->own, error);
+    struct loaded l;
+    if (!read_files_at_start(c, &l, error)) {
+        return false;
+    }
+    out->clients = l.clients;
+    out->peers = l.peers;
+    /* A running node logs these warnings from its timer. */
+    for (enum tls_part part = 0; part < TLS_PARTS && c->action == CONFIG_CHECK; part++) {
+        if (expires_soon(certs_first_to_expire(out, part), (int64_t)time(NULL))) {
+            put_expiry_warning(&c->warnings, part, certs_first_to_expire(out, part), (int64_t)time(NULL));
+            buf_put_u8(&c->warnings, '\n');
+        }
+    }
+    return true;
 }
 
 /* --- Reloading while the node runs */
 
-static void log_with_expiry(const struct certs *c, enum log_level level, const char *before, const char *after)
+/* Logs `text` and frees it. */
+static void log_text(const struct certs *c, enum log_level level, struct buf *text)
 {
-    char text[1024], until[32];
-    time_t t = (time_t)c->own.not_after_s;
-    struct tm tm;
-    gmtime_r(&t, &tm);
-    strftime(until, sizeof until, "%Y-%m-%d %H:%M UTC", &tm);
-    snprintf(text, sizeof text, "TLS: %s%s%s", before, until, after);
-    shell_log(c->shell, level, ABOUT(SETTINGS), text);
+    buf_put_u8(text, 0);
+    shell_log(c->shell, level, ABOUT(SETTINGS), (const char *)text->ptr);
+    buf_fini(text);
 }
 
-/* Logs a warning once a day when the certificate has less than 30 days and less than a quarter of its lifetime left.
- * Without the second condition a short-lived certificate would always cause warnings; those are usually renewed when a
- * third of their lifetime is left. */
+/* Logs each part of the chain that expires soon: once a day, and at the moment when it expires. */
 static void warn_if_expiring(struct certs *c)
 {
-    int64_t now = (int64_t)time(NULL), left = c->own.not_after_s - now,
-            lifetime_s = c->own.not_after_s - c->own.not_before_s;
-    if (left > WARN_S || left > lifetime_s / 4 || now - c->warned_s < DAY_S) {
-        return;
-    }
-    c->warned_s = now;
-    if (left > 0) {
-        log_with_expiry(c, LOG_WARN, "the certificate of this node expires on ",
-                        ": renew it, or clients and peers will refuse this node");
-    } else {
-        log_with_expiry(c, LOG_ERROR, "the certificate of this node expired on ",
-                        ": clients and peers refuse this node until it is renewed");
+    int64_t now = (int64_t)time(NULL);
+    for (enum tls_part part = 0; part < TLS_PARTS; part++) {
+        const struct tls_validity *v = certs_first_to_expire(c, part);
+        bool expired = v->not_after_s <= now;
+        if (expires_soon(v, now) && (now - c->warned[part].at_s >= DAY_S || expired != c->warned[part].expired)) {
+            struct buf text = {0};
+            c->warned[part].at_s = now;
+            c->warned[part].expired = expired;
+            put_expiry_warning(&text, part, v, now);
+            log_text(c, expired ? LOG_ERROR : LOG_WARN, &text);
+        }
     }
 }
 
@@ -169,28 +286,33 @@ static void poll_files(uv_work_t *w)
     r->tried = r->requested || ((stamp != r->stamp || retry) && stamp == r->seen);
     r->seen = stamp;
     if (r->tried) {
-        read_files(r->certs->config, &r->clients, &r->peers, &r->own, &r->error);
+        read_files(r->certs->config, &r->loaded, &r->error);
     }
 }
 
-static void install_contexts(struct certs *c, struct cert_poll *r)
+/* Installs the contexts that a poll has loaded, or schedules another attempt, and logs the outcome. Unchanged files are
+ * tried again because they may become valid or readable. */
+static void finish_reload(struct certs *c, const struct cert_poll *r)
 {
-    tls_context_release(c->clients);
-    tls_context_release(c->peers);
-    c->clients = r->clients;
-    c->peers = r->peers;
-    c->own = r->own;
-    c->warned_s = 0;
-    log_with_expiry(c, LOG_INFO, "certificates were reloaded; this node's certificate is valid until ", "");
-}
-
-/* Returns the Unix time at which to try again to load rejected files: in RETRY_S, or sooner if the certificate becomes
- * valid sooner. Unchanged files are retried because a new certificate, or its CA's, is briefly not yet valid if the
- * issuer's clock is ahead of this node's. */
-static int64_t retry_at(const struct cert_poll *r)
-{
-    int64_t now = (int64_t)time(NULL), later = now + RETRY_S;
-    return r->own.not_before_s + 1 >= now && r->own.not_before_s < later ? r->own.not_before_s + 1 : later;
+    struct buf text = {0};
+    const struct loaded *l = &r->loaded;
+    enum log_level level = LOG_INFO;
+    if (l->clients != NULL) {
+        certs_free(c);
+        c->clients = l->clients;
+        c->peers = l->peers;
+        c->retry_s = 0;
+        memset(c->warned, 0, sizeof c->warned);
+        c->shell->measured_ms = 0; /* The expiry metrics are sampled again at once. */
+        buf_append_str(&text, "TLS: certificates were reloaded; this node's certificate is valid until ");
+    } else {
+        c->retry_s = becomes_valid_soon(l) ? l->valid_from_s : (int64_t)time(NULL) + RETRY_S;
+        level = becomes_valid_soon(l) ? LOG_WARN : LOG_ERROR;
+        buf_printf(&text, "TLS: %.*s. The earlier certificate stays in use; it is valid until ", (int)r->error.len,
+                   (const char *)r->error.ptr);
+    }
+    tls_put_time(&text, certs_first_to_expire(c, TLS_PART_LEAF)->not_after_s);
+    log_text(c, level, &text);
 }
 
 static void on_poll_done(uv_work_t *w, int status)
@@ -201,13 +323,7 @@ static void on_poll_done(uv_work_t *w, int status)
     c->polled_stamp = r->seen;
     if (status == 0 && r->tried) {
         c->loaded_stamp = r->seen;
-        c->retry_s = r->clients != NULL ? 0 : retry_at(r);
-        if (r->clients != NULL) {
-            install_contexts(c, r);
-        } else {
-            buf_printf(&r->error, ". The earlier certificate stays in use; it is valid until %c", 0);
-            log_with_expiry(c, LOG_ERROR, (const char *)r->error.ptr, "");
-        }
+        finish_reload(c, r);
     }
     buf_fini(&r->error);
     free(r);

@@ -62,7 +62,12 @@ static void on_measured(uv_work_t *w, int status)
 {
     struct metrics_sample *m = w->data;
     if (status == 0) {
-        m->process.certificate_until_s = m->shell->certs != NULL ? (uint64_t)m->shell->certs->own.not_after_s : 0;
+        const struct certs *c = m->shell->certs;
+        if (c != NULL) {
+            m->process.certificate_until_s = (uint64_t)certs_first_to_expire(c, TLS_PART_LEAF)->not_after_s;
+            m->process.intermediate_until_s = (uint64_t)certs_first_to_expire(c, TLS_PART_INTERMEDIATE)->not_after_s;
+            m->process.ca_until_s = (uint64_t)certs_first_to_expire(c, TLS_PART_CA)->not_after_s;
+        }
         node_measured(m->shell->node, &m->process);
     }
     free(m);

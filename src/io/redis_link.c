@@ -22,6 +22,7 @@ struct lane {
     struct tls *tls;   /* NULL without TLS */
     redisReply *reply; /* reply to the last call */
     struct buf lines;  /* elements of an array reply, one per line */
+    bool has_replied;  /* true once any reply has arrived without TLS */
     /* The time from which the retry limit is measured, or 0 if the last call succeeded. */
     uint64_t failing_since_ms;
     /* The pause before the next retry. */
@@ -97,9 +98,11 @@ static redisReply *send_command(struct lane *l, int n, const char **args, const 
     }
     redisReply *r = redisCommandArgv(l->c, n, args, lens);
     if (r == NULL) {
-        snprintf(l->why, sizeof l->why, "%.250s",
-                 l->c->err == REDIS_ERR_IO && errno == EAGAIN ? "no reply within 5 s" : l->c->errstr);
+        bool timed_out = l->c->err == REDIS_ERR_IO && errno == EAGAIN;
+        snprintf(l->why, sizeof l->why, "%.150s%s", timed_out ? "no reply within 5 s" : l->c->errstr,
+                 timed_out || l->has_replied ? "" : "; if the server uses TLS, write rediss:// in REDIS_URL");
     }
+    l->has_replied = l->has_replied || r != NULL;
     return r;
 }
 
@@ -251,6 +254,20 @@ static const char *why(void *ctx, unsigned lane)
     return ((struct redis_link_hiredis *)ctx)->lanes[lane].why;
 }
 
+static struct tls_context *tls_context_of(const struct redis_url *url, struct buf *error)
+{
+    struct tls_files f = {.ca = url->ca, .cert = url->cert, .key = url->key[0] != '\0' ? url->key : url->cert};
+    return tls_context_new(TLS_ROLE_DIAL, &f, error);
+}
+
+bool redis_link_check_tls_files(const struct redis_url *url, struct buf *error)
+{
+    struct tls_context *x = url->tls ? tls_context_of(url, error) : NULL;
+    bool usable = !url->tls || x != NULL;
+    tls_context_release(x);
+    return usable;
+}
+
 void redis_link_open(const struct redis_url *url, const char *node_name, struct redis_link *out)
 {
     struct redis_link_hiredis *k = xcalloc(1, sizeof *k);
@@ -258,8 +275,7 @@ void redis_link_open(const struct redis_url *url, const char *node_name, struct 
     pthread_mutex_init(&k->mutex, NULL);
     if (url->tls) {
         struct buf error = {0};
-        struct tls_files f = {.ca = url->ca, .cert = url->cert, .key = url->key[0] != '\0' ? url->key : url->cert};
-        k->tls = tls_context_new(TLS_ROLE_DIAL, &f, &error);
+        k->tls = tls_context_of(url, &error);
         snprintf(k->why, sizeof k->why, "%.*s", (int)error.len, error.len > 0 ? (const char *)error.ptr : "");
         buf_fini(&error);
     }

@@ -22,6 +22,8 @@ enum redis_retry_policy {
 /* Creates a link without connecting yet. `url` is copied. The connections appear in CLIENT LIST as "synaxis-" followed
  * by node_name. */
 void redis_link_open(const struct redis_url *url, const char *node_name, struct redis_link *out);
+/* Returns false and appends the reason to `error` if a rediss:// URL names TLS files that cannot be used. */
+bool redis_link_check_tls_files(const struct redis_url *url, struct buf *error);
 /* Closes the connections, wipes the password and frees the link. */
 void redis_link_close(struct redis_link *l);
 /* Changes the retry policy, also for calls in progress. Any thread may call this. */

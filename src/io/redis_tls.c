@@ -45,7 +45,9 @@ static bool receive(int fd, struct tls *t, struct buf *plain, struct buf *out, c
                                                              : NULL;
     }
     if (failure != NULL) {
-        snprintf(why, why_size, "TLS: %s", failure);
+        bool silent = n <= 0 && tls_state(t) == TLS_HANDSHAKING;
+        snprintf(why, why_size, "TLS: %s%s", failure,
+                 silent ? " during the handshake; if the server does not use TLS, write redis:// in REDIS_URL" : "");
     }
     return failure == NULL;
 }
@@ -85,7 +87,12 @@ redisReply *redis_tls_command(redisContext *c, struct tls *t, int n, const char 
         ok = send_all(c->fd, &out);
     }
     if (!ok) {
+        bool closed = errno == EPIPE || errno == ECONNRESET;
         snprintf(why, why_size, "TLS: %s", socket_error());
+        if (closed) { /* A server that refused the client's certificate has sent an alert with the reason. */
+            buf_clear(&out);
+            receive(c->fd, t, &plain, &out, why, why_size);
+        }
     }
     while (ok && reply == NULL) {
         ok = receive(c->fd, t, &plain, &out, why, why_size);

@@ -232,6 +232,10 @@ static int server_listen(struct server *sv)
     if (rc == 0 && metrics != 0 && metrics != sv->options.http_port) {
         rc = listen_one(sv, metrics, DOOR_HTTP, "METRICS_PORT");
     }
+    uint16_t probes = (uint16_t)config_number(&sv->config, SETTING_PROBE_PORT);
+    if (rc == 0 && probes != 0) {
+        rc = listen_one(sv, probes, LISTEN_PROBES, "PROBE_PORT");
+    }
     return rc;
 }
 

@@ -337,6 +337,7 @@ void shell_init(struct shell *s, struct logger *logger)
     map_init(&s->links);
     list_init(&s->teardowns);
     list_init(&s->dials);
+    list_init(&s->probes);
     list_init(&s->handshakes);
     list_init(&s->handshakes_ready);
     int rc = uv_loop_init(&s->loop);
@@ -376,6 +377,7 @@ void shell_fini(struct shell *s)
 {
     clients_close_all(s);
     peers_close_all(s);
+    probes_close_all(s);
     uv_walk(&s->loop, close_handle, NULL);
     uv_run(&s->loop, UV_RUN_DEFAULT);
     uv_loop_close(&s->loop);

@@ -18,6 +18,7 @@
 #include <uv.h>
 
 enum { READ_BYTES = 64 * 1024, RECENT = 256 };
+enum { LISTEN_PROBES = -1 }; /* listener.what of PROBE_PORT */
 
 struct shell;
 struct notify;
@@ -71,7 +72,7 @@ struct listener {
     uv_timer_t backoff;           /* while nothing can be accepted */
     struct shell *shell;
     int fd;
-    int what;                  /* DOOR_RESP, DOOR_HTTP, or 0 for peers */
+    int what;                  /* DOOR_RESP, DOOR_HTTP, LISTEN_PROBES, or 0 for peers */
     uint16_t port;
     uint64_t next_warning_ms;           /* from when on it says again that it rests */
 };
@@ -82,7 +83,7 @@ struct shell {
     uv_check_t check;
     uv_timer_t timer, notify_timer;
     uv_signal_t sigterm, sigint, sighup;
-    struct listener listeners[4];
+    struct listener listeners[5];
     uint32_t n_listeners;
     uint64_t timer_at_ms;      /* what the timer is armed for; UINT64_MAX: not */
     uint64_t clock_base_ns;
@@ -105,6 +106,8 @@ struct shell {
     struct map clients, links; /* links: those that are up */
     struct client *recent[RECENT]; /* clients that were looked for, by their numbers; NULL: none */
     struct list dials;         /* struct dial.link */
+    struct list probes;        /* connections to PROBE_PORT */
+    uint32_t n_probes;
     uint64_t n_clients, max_clients;
     uint64_t client_memory;    /* CLIENT_MEMORY in bytes */
     struct list teardowns;       /* clients with postponed steps, the oldest first */
@@ -145,10 +148,14 @@ void shell_log(const struct shell *s, enum log_level level, struct log_about abo
 void shell_refused(struct shell *s, enum refused_reason count, const uv_tcp_t *tcp, bool peer, const char *why);
 
 /* shell_listen.c */
-/* Binds and listens. what: DOOR_RESP, DOOR_HTTP or 0 for peers. 0 or a negative libuv error. */
+/* Binds and listens. what: DOOR_RESP, DOOR_HTTP, LISTEN_PROBES or 0 for peers. 0 or a negative libuv error. */
 int shell_listen(struct shell *s, const char *host, uint16_t port, int what);
 void listeners_close(struct shell *s); /* after their handles were closed */
 void shell_tune(int fd);
+
+/* probe_port.c */
+void probes_accept(struct shell *s, int take_fd);
+void probes_close_all(struct shell *s);
 
 /* shell_keepalive.c: clients that vanish */
 void clients_set_keepalive(const struct shell *s, int listener);

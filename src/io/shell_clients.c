@@ -204,6 +204,7 @@ static void client_unseal(struct client *c, slice_t sealed)
     if (st == TLS_PEER_CLOSED) {
         client_ended(c);
     } else {
+        shell_refused(s, REFUSED_TLS, &c->tcp, false, tls_why(c->transport.tls));
         client_drop_soon(c);
     }
 }
@@ -328,9 +329,12 @@ static void client_refuse(struct client *c)
     static char full_http[] = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
     char *text = c->door == DOOR_RESP ? full_resp : full_http;
     uv_buf_t b = uv_buf_init(text, (unsigned)strlen(text));
-    if (c->shell->certs == NULL) {
-        uv_try_write((uv_stream_t *)&c->tcp, &b, 1);
+    if (c->shell->certs != NULL) {
+        shell_refused(c->shell, REFUSED_CONNECTIONS, &c->tcp, false, "max number of clients reached");
+        uv_close((uv_handle_t *)&c->tcp, on_refused);
+        return;
     }
+    uv_try_write((uv_stream_t *)&c->tcp, &b, 1);
     uv_close((uv_handle_t *)&c->tcp, on_refused);
     struct event ev = {.type = EV_CONN_REFUSED, .value = REFUSED_CONNECTIONS};
     shell_event(c->shell, &ev);

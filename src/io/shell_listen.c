@@ -60,6 +60,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             err = errno == ECONNABORTED || errno == EINTR ? 0 : uv_translate_sys_error(errno);
         } else if (l->what == 0) {
             peers_accept(l->shell, fd);
+        } else if (l->what == LISTEN_PROBES) {
+            probes_accept(l->shell, fd);
         } else {
             clients_accept(l->shell, (enum door_kind)l->what, fd);
         }

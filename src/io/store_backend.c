@@ -26,8 +26,12 @@ void store_backend_check(const struct config *c, struct buf *error)
     struct redis_url url;
     struct buf why = {0};
     const char *text = config_text(c, SETTING_REDIS_URL);
-    if (!store_backend_is_directory(c) && text[0] != '\0' && !redis_url_parse(text, &url, &why)) {
+    bool used = !store_backend_is_directory(c) && text[0] != '\0';
+    if (used && !redis_url_parse(text, &url, &why)) {
         buf_printf(error, "%s%.*s", error->len > 0 ? "\n" : "", (int)why.len, (const char *)why.ptr);
+    } else if (used && c->action == CONFIG_CHECK && !redis_link_check_tls_files(&url, &why)) {
+        /* A start reports this when it opens the store. */
+        buf_printf(error, "%sREDIS_URL: %.*s", error->len > 0 ? "\n" : "", (int)why.len, (const char *)why.ptr);
     }
     explicit_bzero(&url, sizeof url);
     buf_fini(&why);

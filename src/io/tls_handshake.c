@@ -70,7 +70,7 @@ static void handshake_finish(struct handshake *h, enum handshake_outcome outcome
     struct transport *w = h->transport;
     void *owner = h->owner;
     handshake_done_fn fn = h->fn;
-    char why_copy[200];
+    char why_copy[TLS_WHY_BYTES];
     if (why != NULL) { /* The text may belong to h->tls, which is freed below. */
         snprintf(why_copy, sizeof why_copy, "%s", why);
         result.why = why_copy;
@@ -136,6 +136,11 @@ static bool handshake_step(struct handshake *h)
      * in between. */
     if (h->tls == NULL) {
         h->tls = tls_accept(h->peer ? h->shell->certs->peers : h->shell->certs->clients);
+        /* The command line on this machine, and with it a container's health check, presents the node's certificate,
+         * which need not be valid for clients. */
+        if (!h->peer && transport_is_local(h->tcp)) {
+            tls_admit_own_certificate(h->tls);
+        }
     }
     return advance_tls(h);
 }

@@ -103,3 +103,12 @@ void transport_local_address(const uv_tcp_t *tcp, char *text, size_t size)
     int len = sizeof a;
     put_address(uv_tcp_getsockname(tcp, (struct sockaddr *)&a, &len) == 0 ? &a : NULL, text, size);
 }
+
+bool transport_is_local(const uv_tcp_t *tcp)
+{
+    char remote[64], local[64];
+    transport_remote_address(tcp, remote, sizeof remote);
+    transport_local_address(tcp, local, sizeof local);
+    *strrchr(remote, ':') = *strrchr(local, ':') = '\0';
+    return strncmp(remote, "127.", 4) == 0 || (remote[0] != '?' && strcmp(remote, local) == 0);
+}

@@ -75,5 +75,7 @@ void transport_fini(struct transport *w);
 void transport_remote_address(const uv_tcp_t *tcp, char *text, size_t size);
 /* Writes the address of this end to `text`, in the form 10.0.0.1:5000, or "?:0" if it is unknown. */
 void transport_local_address(const uv_tcp_t *tcp, char *text, size_t size);
+/* Returns true if the other end is on this machine: it has a loopback address, or the same address as this end. */
+bool transport_is_local(const uv_tcp_t *tcp);
 
 #endif

@@ -483,6 +483,14 @@ void node_measured(struct node *n, const struct metrics_process *p)
     n->metrics.process = *p;
     n->metrics.process.started_wall_ms = n->started_wall_ms;
     metrics_set(&n->metrics, METRIC_TLS_CERTIFICATE_EXPIRY, p->certificate_until_s);
+    const struct { const char *name; uint64_t until_s; } parts[] = {
+        {"leaf", p->certificate_until_s}, {"intermediate", p->intermediate_until_s}, {"ca", p->ca_until_s}};
+    metrics_forget_named(&n->metrics, METRIC_TLS_CHAIN_EXPIRY);
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        if (parts[i].until_s != 0) {
+            metrics_set_named(&n->metrics, METRIC_TLS_CHAIN_EXPIRY, slice_str(parts[i].name), SLICE_NONE, parts[i].until_s);
+        }
+    }
 }
 
 void node_link_measured(struct node *n, link_id_t link, uint64_t round_trip_us)

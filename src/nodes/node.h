@@ -269,6 +269,8 @@ struct metrics_process;
 void node_measured(struct node *n, const struct metrics_process *p);
 void node_link_measured(struct node *n, link_id_t link, uint64_t round_trip_us);
 
+/* Returns true if /readyz answers 200. */
+bool node_is_ready(struct node *n);
 /* How the cluster is, as this node sees it. */
 void node_status_line(struct node *n, char *out, size_t size);
 

@@ -22,7 +22,8 @@ struct tls {
     slice_t in;
     struct buf *out;
     enum tls_state state;
-    char why[160];
+    bool admits_own_certificate;
+    char why[TLS_WHY_BYTES];
 };
 
 /* --- The BIO that connects OpenSSL to the caller's buffers */
@@ -87,6 +88,7 @@ static struct tls *tls_new(struct tls_context *x)
     syn_assert(b != NULL);
     t->ssl = SSL_new(x->ctx);
     syn_assert(t->ssl != NULL);
+    SSL_set_app_data(t->ssl, t);
     t->x = x;
     x->refs++;
     BIO_set_data(b, t);
@@ -100,6 +102,11 @@ struct tls *tls_accept(struct tls_context *x)
     struct tls *t = tls_new(x);
     SSL_set_accept_state(t->ssl);
     return t;
+}
+
+void tls_admit_own_certificate(struct tls *t)
+{
+    t->admits_own_certificate = true;
 }
 
 struct tls *tls_dial(struct tls_context *x, const char *host)
@@ -130,23 +137,34 @@ void tls_free(struct tls *t)
     }
 }
 
-const char *tls_library_reason(void)
+int tls_verify_peer(X509_STORE_CTX *check, void *unused)
 {
-    unsigned long e = ERR_peek_last_error();
-    const char *text = e != 0 ? ERR_reason_error_string(e) : NULL;
-    ERR_clear_error();
-    return text != NULL ? text : "OpenSSL reported no reason";
+    (void)unused;
+    SSL *ssl = X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx());
+    struct tls *t = SSL_get_app_data(ssl);
+    if (t->admits_own_certificate &&
+        X509_cmp(X509_STORE_CTX_get0_cert(check), SSL_CTX_get0_certificate(t->x->ctx)) == 0) {
+        return 1;
+    }
+    bool valid = X509_verify_cert(check) == 1;
+    if (valid && t->x->authorities != NULL) {
+        STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(check);
+        tls_chain_note_authority(t->x, sk_X509_value(chain, sk_X509_num(chain) - 1));
+    } else if (!valid && SSL_get_verify_mode(ssl) != SSL_VERIFY_NONE) {
+        struct buf why = {0};
+        tls_explain_verification(check, &why);
+        snprintf(t->why, sizeof t->why, "its certificate is not trusted: %.*s", (int)why.len, (const char *)why.ptr);
+        buf_fini(&why);
+    }
+    return valid;
 }
 
 static void fail(struct tls *t)
 {
-    long verified = SSL_get_verify_result(t->ssl);
-    const char *reason = tls_library_reason();
-    if (verified != X509_V_OK && SSL_get_verify_mode(t->ssl) != SSL_VERIFY_NONE) {
-        snprintf(t->why, sizeof t->why, "its certificate is not trusted: %s", X509_verify_cert_error_string(verified));
-    } else {
-        snprintf(t->why, sizeof t->why, "%s", reason);
+    if (t->why[0] == '\0') { /* Otherwise tls_verify_peer has recorded the cause. */
+        tls_explain_failure(t->why);
     }
+    ERR_clear_error();
     t->state = TLS_FAILED;
 }
 

@@ -11,6 +11,9 @@ struct tls;
  * reference to the context with which it was created. */
 struct tls_context;
 
+/* The size of a buffer that holds any result of tls_why. */
+enum { TLS_WHY_BYTES = 320 };
+
 /* The state of a connection. */
 enum tls_state {
     TLS_HANDSHAKING, /* The handshake is in progress. */
@@ -26,6 +29,9 @@ enum tls_detection tls_detect(slice_t in);
 
 /* Creates the server side of a connection. The caller frees it with tls_free. */
 struct tls *tls_accept(struct tls_context *x);
+/* Lets the client of an accepted connection authenticate with the context's own certificate, whatever its issuer and
+ * key usage. The client must still prove that it has the private key. Call this before the handshake. */
+void tls_admit_own_certificate(struct tls *t);
 /* Creates the client side of a connection, which the caller frees with tls_free. The server's certificate must name
  * `host`, a host name or an address, unless that is NULL. With TLS_ROLE_PEERS the name is not checked here, and `host`
  * is only sent as SNI: the node later compares the certificate with the identity that the peer states in its first

@@ -9,10 +9,11 @@
 
 #include <errno.h>
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { CHAIN_BYTES_MAX = 32 * 1024 /* limit on an unauthenticated peer's certificate chain */ };
@@ -24,11 +25,14 @@ static const char CIPHERS_1_2[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
  * unauthenticated client could choose it. */
 static const char *const GROUPS[] = {"?X25519MLKEM768:?X25519:P-256:P-384", "X25519:P-256:P-384", "P-256:P-384"};
 
-/* A password callback that refuses encrypted keys. OpenSSL's default callback would prompt on the terminal. */
+/* A password callback that refuses encrypted keys. OpenSSL's default callback would prompt on the terminal. It sets
+ * the bool at `arg`, unless that is NULL. */
 static int no_password(char *out, int size, int writing, void *arg)
 {
     (void)writing;
-    (void)arg;
+    if (arg != NULL) {
+        *(bool *)arg = true;
+    }
     memset(out, 0, (size_t)size);
     return -1;
 }
@@ -46,8 +50,15 @@ static const char *const FILE_NAMES[2][3] = {{"TLS_CERT=", "TLS_KEY=", "TLS_CA="
 
 static bool readable(enum tls_role role, enum file file, const char *path, struct buf *error)
 {
-    if (access(path, R_OK) != 0) {
-        buf_printf(error, "%s%s cannot be read: %s", FILE_NAMES[role == TLS_ROLE_DIAL][file], path, strerror(errno));
+    struct stat st;
+    const char *name = FILE_NAMES[role == TLS_ROLE_DIAL][file];
+    if (access(path, R_OK) != 0 || stat(path, &st) != 0) {
+        buf_printf(error, "%s%s cannot be read: %s", name, path, strerror(errno));
+        return false;
+    }
+    bool empty = S_ISREG(st.st_mode) && st.st_size == 0;
+    if (empty || S_ISDIR(st.st_mode)) {
+        buf_printf(error, "%s%s is %s, but must be a PEM file", name, path, empty ? "empty" : "a directory");
         return false;
     }
     return true;
@@ -57,6 +68,42 @@ static bool report_bad_file(struct buf *error, enum tls_role role, enum file fil
 {
     buf_printf(error, "%s%s %s (%s)", FILE_NAMES[role == TLS_ROLE_DIAL][file], path, what, tls_library_reason());
     return false;
+}
+
+static const char *key_type(const EVP_PKEY *key)
+{
+    const char *name = key != NULL ? EVP_PKEY_get0_type_name(key) : NULL;
+    return name != NULL ? name : "unknown";
+}
+
+/* Loads the key of the certificate that is already loaded. OpenSSL keeps one certificate and key for each type of key,
+ * so it would accept a key of another type without comparing it with the certificate. */
+static bool load_key(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
+{
+    const char *name = FILE_NAMES[role == TLS_ROLE_DIAL][FILE_KEY];
+    const X509 *cert = SSL_CTX_get0_certificate(ctx);
+    bool encrypted = false, ok = false;
+    BIO *file = BIO_new_file(f->key, "r");
+    EVP_PKEY *key = file != NULL ? PEM_read_bio_PrivateKey(file, NULL, no_password, &encrypted) : NULL;
+    BIO_free(file);
+    if (key == NULL) {
+        buf_printf(error, "%s%s is not an unencrypted PEM private key: %s", name, f->key,
+                   encrypted ? "it is protected by a password, which `openssl pkey` can remove"
+                             : "it has no intact BEGIN PRIVATE KEY block");
+    } else if (X509_check_private_key(cert, key) != 1) {
+        const char *has = key_type(key), *needs = key_type(X509_get0_pubkey(cert));
+        buf_printf(error, "%s%s does not match the certificate %s: ", name, f->key, f->cert);
+        if (strcmp(has, needs) != 0) {
+            buf_printf(error, "it is an %s key, and the certificate is for an %s key", has, needs);
+        } else {
+            buf_append_str(error, "the first certificate in that file is for another key");
+        }
+    } else {
+        ok = SSL_CTX_use_PrivateKey(ctx, key) == 1 || report_bad_file(error, role, FILE_KEY, f->key, "cannot be used");
+    }
+    EVP_PKEY_free(key);
+    ERR_clear_error();
+    return ok;
 }
 
 static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
@@ -70,26 +117,26 @@ static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f
     if (SSL_CTX_use_certificate_chain_file(ctx, f->cert) != 1) {
         return report_bad_file(error, role, FILE_CERT, f->cert, "is not a usable PEM certificate");
     }
-    /* This call also fails if the key does not match the certificate. */
-    if (SSL_CTX_use_PrivateKey_file(ctx, f->key, SSL_FILETYPE_PEM) != 1) {
-        bool mismatch = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH ||
-                        ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH;
-        return report_bad_file(error, role, FILE_KEY, f->key,
-                               mismatch ? "does not match the certificate" : "is not an unencrypted PEM private key");
-    }
-    return true;
+    return load_key(ctx, role, f, error);
 }
 
 static bool load_authorities(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
 {
     if (!is_set(f->ca)) {
-        return SSL_CTX_set_default_verify_paths(ctx) == 1;
+        return f->skip_verify || SSL_CTX_set_default_verify_paths(ctx) == 1;
     }
     if (!readable(role, FILE_CA, f->ca, error)) {
         return false;
     }
-    return SSL_CTX_load_verify_file(ctx, f->ca) == 1 ||
-           report_bad_file(error, role, FILE_CA, f->ca, "contains no PEM certificates");
+    /* Every certificate in the file is a trust anchor, so an intermediate works without its root. The root is then not
+     * trusted, and neither is anything else that the root has signed. */
+    X509_STORE_set_flags(SSL_CTX_get_cert_store(ctx), X509_V_FLAG_PARTIAL_CHAIN);
+    if (SSL_CTX_load_verify_file(ctx, f->ca) == 1) {
+        return true;
+    }
+    bool none = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_NO_CERTIFICATE_OR_CRL_FOUND;
+    return report_bad_file(error, role, FILE_CA, f->ca,
+                           none ? "contains no PEM certificates" : "contains a damaged PEM certificate");
 }
 
 static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f)
@@ -101,6 +148,7 @@ static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files 
                            ? SSL_VERIFY_PEER | (requires_cert ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0)
                            : SSL_VERIFY_NONE,
                        NULL);
+    SSL_CTX_set_cert_verify_callback(ctx, tls_verify_peer, NULL);
     /* OpenSSL normally requires the connecting side's certificate to be valid for client use. Between nodes, both
      * sides' must be valid for server use instead. One certificate then works in both directions, and a client's
      * certificate cannot pass as a node's. */
@@ -148,6 +196,9 @@ struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *
         tls_context_release(x);
         return NULL;
     }
+    if (role != TLS_ROLE_DIAL) {
+        tls_chain_inspect(x, is_set(f->ca));
+    }
     return x;
 }
 
@@ -155,30 +206,40 @@ void tls_context_release(struct tls_context *x)
 {
     if (x != NULL && --x->refs == 0) {
         SSL_CTX_free(x->ctx);
+        sk_X509_pop_free(x->authorities, X509_free);
         BIO_meth_free(x->memory);
         free(x);
     }
 }
 
-static int64_t unix_time(const ASN1_TIME *t)
+void tls_context_own_names(const struct tls_context *x, struct buf *out)
 {
-    struct tm tm;
-    return ASN1_TIME_to_tm(t, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
+    tls_cert_names(SSL_CTX_get0_certificate(x->ctx), out);
 }
 
-bool tls_context_cert_info(const struct tls_context *x, struct tls_cert_info *out)
+bool tls_context_try_handshake(struct tls_context *x, struct buf *why)
 {
-    const X509 *own = SSL_CTX_get0_certificate(x->ctx);
-    struct buf names = {0};
-    if (own == NULL) {
-        return false;
+    struct tls_context *dialler = tls_context_new(TLS_ROLE_DIAL, &(struct tls_files){.skip_verify = true}, why);
+    syn_assert(dialler != NULL);
+    struct tls *client = tls_dial(dialler, NULL), *server = tls_accept(x);
+    struct buf hello = {0}, reply = {0}, unused = {0};
+    /* In TLS 1.3 the client's handshake is complete after one round trip. */
+    tls_decrypt(client, SLICE_NONE, &unused, &hello);
+    bool served = tls_decrypt(server, buf_slice(&hello), &unused, &reply) != TLS_FAILED;
+    bool accepted = served && tls_decrypt(client, buf_slice(&reply), &unused, &hello) != TLS_FAILED;
+    if (!served) {
+        buf_printf(why, "TLS 1.3 cannot sign with this %s key; use RSA, ECDSA with P-256 or P-384, or Ed25519",
+                   key_type(SSL_CTX_get0_privatekey(x->ctx)));
+    } else if (!accepted) {
+        buf_append_str(why, tls_why(client));
     }
-    *out = (struct tls_cert_info){.not_before_s = unix_time(X509_get0_notBefore(own)),
-                                  .not_after_s = unix_time(X509_get0_notAfter(own))};
-    tls_cert_names(own, &names);
-    snprintf(out->names, sizeof out->names, "%.*s", (int)names.len, names.len > 0 ? (const char *)names.ptr : "");
-    buf_fini(&names);
-    return true;
+    tls_free(client);
+    tls_free(server);
+    tls_context_release(dialler);
+    buf_fini(&hello);
+    buf_fini(&reply);
+    buf_fini(&unused);
+    return accepted;
 }
 
 bool tls_context_verify_own_cert(const struct tls_context *x, struct buf *why)
@@ -191,7 +252,7 @@ bool tls_context_verify_own_cert(const struct tls_context *x, struct buf *why)
     X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER);
     bool valid = X509_verify_cert(check) == 1;
     if (!valid) {
-        buf_append_str(why, X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
+        tls_explain_verification(check, why);
     }
     X509_STORE_CTX_free(check);
     ERR_clear_error();

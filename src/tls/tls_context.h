@@ -25,10 +25,23 @@ struct tls_files {
     bool skip_verify; /* for TLS_ROLE_DIAL: accept any server certificate */
 };
 
-/* The validity period and the names of a certificate. */
-struct tls_cert_info {
-    int64_t not_before_s, not_after_s; /* Unix time */
-    char names[512];                   /* separated by spaces, as from tls_peer_names */
+/* The kinds of certificate that a server depends on. */
+enum tls_part { TLS_PART_LEAF, TLS_PART_INTERMEDIATE, TLS_PART_CA, TLS_PARTS };
+enum { TLS_SUBJECT_BYTES = 80 };
+
+/* The validity period of one certificate, in Unix time. */
+struct tls_validity {
+    bool present;
+    int64_t not_before_s, not_after_s;
+    char subject[TLS_SUBJECT_BYTES]; /* printable, and possibly truncated */
+};
+
+/* The certificates that a server's context depends on. */
+struct tls_chain {
+    /* For each kind, the certificate that expires first. An authority in the CA file counts if it signed the context's
+     * own chain, or that of a client or peer that has connected. An unused one, left over from a rotation, does not. */
+    struct tls_validity parts[TLS_PARTS];
+    int64_t valid_from_s; /* when the leaf and the intermediates that are sent with it are all valid */
 };
 
 /* Creates a context with one reference. Returns NULL and appends a message that names the bad file to `error` on
@@ -36,10 +49,21 @@ struct tls_cert_info {
 struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *f, struct buf *error);
 /* Drops one reference, and frees the context with the last one. `x` may be NULL. */
 void tls_context_release(struct tls_context *x);
-/* Describes the context's own certificate in `out`. Returns false if it has none. */
-bool tls_context_cert_info(const struct tls_context *x, struct tls_cert_info *out);
+/* Returns the certificates that the context depends on; the result belongs to `x`. Handshakes update it, so only the
+ * thread that runs them may read it. With TLS_ROLE_DIAL no part is present. */
+const struct tls_chain *tls_context_chain(const struct tls_context *x);
+/* Appends the names in the context's own certificate to `out`, as tls_peer_names does. It must have a certificate. */
+void tls_context_own_names(const struct tls_context *x, struct buf *out);
 /* Returns true if a peer with the same CAs would accept the context's own certificate. Otherwise it appends the reason
  * to `why`. */
 bool tls_context_verify_own_cert(const struct tls_context *x, struct buf *why);
+/* Runs a handshake with the context in memory, to find certificates that load but that no client could use. Returns
+ * false and appends the reason to `why` if it fails. */
+bool tls_context_try_handshake(struct tls_context *x, struct buf *why);
+
+/* Appends a Unix time to a message, in the form 2030-01-31 12:00:00 UTC. */
+void tls_put_time(struct buf *out, int64_t unix_s);
+/* Appends a certificate's list of names to a message, shortened if it is long. */
+void tls_put_names(struct buf *out, slice_t names);
 
 #endif

@@ -69,7 +69,7 @@ static bool check_size(struct config *c, struct buf *error)
     return true;
 }
 
-static const enum setting PORTS[] = {SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT};
+static const enum setting PORTS[] = {SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, SETTING_PROBE_PORT};
 enum { N_PORTS = sizeof PORTS / sizeof *PORTS };
 
 static size_t place_of(const uint64_t ports[N_PORTS], size_t from, uint64_t port)
@@ -89,7 +89,7 @@ static bool check_ports(struct config *c, struct buf *error)
     }
     for (size_t i = 1; i < N_PORTS; i++) {
         size_t other = place_of(ports, 0, ports[i]);
-        if (other < i) {
+        if (other < i && ports[i] != 0) {
             buf_printf(error, "%s%s and %s are both %llu; they must differ", error->len > before ? "\n" : "", setting_table[PORTS[other]].name, setting_table[PORTS[i]].name,
                        (unsigned long long)ports[i]);
             while (place_of(ports, 0, ports[i]) < i || place_of(ports, i + 1, ports[i]) < N_PORTS) {
@@ -220,7 +220,7 @@ static const struct check {
     {check_heartbeats, {SETTING_ELECTION_TIMEOUT_MIN, SETTING_HEARTBEAT_INTERVAL, -1}},
     {check_size, {SETTING_CLUSTER_NODES, SETTING_CONSENSUS_TYPE, SETTING_REPLICATION_FACTOR, SETTING_MIN_QUORUM, SETTING_GROUPS, SETTING_CACHE_WRITE_POLICY,
                   SETTING_PEER_KEYS, -1}},
-    {check_ports, {SETTING_CLUSTER_NODES, SETTING_NODE_ID, SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, -1}},
+    {check_ports, {SETTING_CLUSTER_NODES, SETTING_NODE_ID, SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, SETTING_PROBE_PORT, -1}},
     {check_exposure, {SETTING_NODE_HOST, SETTING_REQUIREPASS, SETTING_PEER_SECRET, SETTING_PEER_KEYS, SETTING_ACL_FILE, SETTING_TLS_AUTH_CLIENTS, SETTING_TLS_PLAIN, -1}},
     {check_tls, {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA, SETTING_TLS_AUTH_CLIENTS, SETTING_TLS_PLAIN, -1}},
     {check_old_secrets, {SETTING_REQUIREPASS, SETTING_REQUIREPASS_OLD, SETTING_PEER_SECRET, SETTING_PEER_SECRET_OLD, -1}},

@@ -27,6 +27,8 @@
     X(RESP_PORT, PORT, "7379", 1, 65535, "", "Redis protocol, for clients.")                                              \
     X(PEER_PORT, PORT, "7380", 1, 65535, "", "For the other nodes. Not set: the port of this node in CLUSTER_NODES.")     \
     X(METRICS_PORT, PORT, "0", 0, 65535, "", "A second port for /metrics; 0: on NODE_PORT only.")                         \
+    X(PROBE_PORT, PORT, "0", 0, 65535, "",                                                                                \
+      "A port that answers only /livez and /readyz, in plain HTTP and without a password or certificate; 0: none.")       \
     X(DATA_DIR, PATH, "data", 0, 1023, "", "Directory of the log and snapshots; one node's own.")                         \
     X(STATE_STORE, CHOICE, "embedded", 0, 0, "embedded|redis",                                                            \
       "Where the log, snapshots and messages of this node live: in files in DATA_DIR, or in the Redis server of REDIS_URL, for nodes without a disk.") \

@@ -10,7 +10,7 @@
 
 enum metric_type { TYPE_COUNTER, TYPE_GAUGE, TYPE_SECONDS, TYPE_AMOUNT, TYPE_MICROSECONDS };
 enum metric_labels { LABELS_NONE, LABELS_REQUEST, LABELS_REQUEST_STATUS, LABELS_OPERATION, LABELS_LOCK_TYPE, LABELS_DOOR, LABELS_TRANSACTION, LABELS_REFUSAL, LABELS_STATE, LABELS_REASON,
-                     LABELS_TOPIC_REST, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_PEER };
+                     LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_PEER };
 
 static const char *const type_names[] = {"counter", "gauge", "histogram", "histogram", "gauge"};
 
@@ -41,6 +41,7 @@ static const struct layout {
 #define LABEL_NAMES_STATE "state"
 #define LABEL_NAMES_REASON "reason"
 #define LABEL_NAMES_TOPIC_REST "topic"
+#define LABEL_NAMES_PART "part"
 #define LABEL_NAMES_TOPIC "topic"
 #define LABEL_NAMES_CONSUMER_GROUP "topic, consumer_group"
 #define LABEL_NAMES_PEER "peer"
@@ -271,7 +272,7 @@ void metrics_set_named(struct metrics *m, enum metric_id id, slice_t first, slic
 {
     struct buf *b = &m->named[id];
     syn_assert(layouts[id].labels >= LABELS_TOPIC_REST && (second.ptr != NULL) == (layouts[id].labels == LABELS_CONSUMER_GROUP));
-    buf_append_str(b, layouts[id].labels == LABELS_PEER ? ",peer=\"" : ",topic=\"");
+    buf_append_str(b, layouts[id].labels == LABELS_PEER ? ",peer=\"" : layouts[id].labels == LABELS_PART ? ",part=\"" : ",topic=\"");
     put_name(b, first);
     if (second.ptr != NULL) {
         buf_append_str(b, "\",consumer_group=\"");
@@ -304,6 +305,7 @@ static void put_labels(struct buf *out, const char *node, enum metric_labels lab
     switch (labels) {
     case LABELS_NONE:
     case LABELS_TOPIC_REST:
+    case LABELS_PART:
     case LABELS_TOPIC:
     case LABELS_CONSUMER_GROUP:
     case LABELS_PEER: break;

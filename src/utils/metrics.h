@@ -92,6 +92,7 @@ enum {
     METRIC_LABEL_CELLS_STATE = METRIC_STATE_COUNT,
     METRIC_LABEL_CELLS_REASON = REFUSED_COUNT,
     METRIC_LABEL_CELLS_TOPIC_REST = 1,          /* beside the named ones: all others, without that label */
+    METRIC_LABEL_CELLS_PART = 0,
     METRIC_LABEL_CELLS_TOPIC = 0,
     METRIC_LABEL_CELLS_CONSUMER_GROUP = 0,
     METRIC_LABEL_CELLS_PEER = 0,
@@ -118,7 +119,7 @@ struct metrics_process {
     uint64_t resident_bytes, virtual_bytes;
     uint64_t open_fds, max_fds;
     uint64_t started_wall_ms;
-    uint64_t certificate_until_s; /* 0: there is none */
+    uint64_t certificate_until_s, intermediate_until_s, ca_until_s; /* 0: there is none */
 };
 
 struct metrics_group {

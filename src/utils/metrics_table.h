@@ -143,6 +143,8 @@
       "When this node's certificate ends, since the Unix epoch; 0: it has none.")                                         \
     X(BACKUP_LAST_SUCCESS, GAUGE, "synaxis_backup_last_success_timestamp_seconds", NONE,                                  \
       "Unix time at which the last backup was completed. Absent until one completes after this node's start.")            \
+    X(TLS_CHAIN_EXPIRY, GAUGE, "synaxis_tls_chain_expiry_timestamp_seconds", PART,                                        \
+      "When the leaf, the first intermediate and the first ca in use expire, since the Unix epoch. Absent without TLS.")  \
     X(PEER_LINKS, GAUGE, "synaxis_peer_links", NONE, "Peers with a working connection.")                                  \
     X(PEER_ROUND_TRIP_SECONDS, MICROSECONDS, "synaxis_peer_round_trip_seconds", PEER, "Round trip to each peer, as TCP measures it.") \
     X(PEER_FRAMES_IN_TOTAL, COUNTER, "synaxis_peer_frames_in_total", NONE, "Frames received from peers.")                 \

@@ -60,6 +60,8 @@ FULL_ONLY = [
     'test_cache_drivers.test_cache_by_redis_benchmark_back',
     'test_sentinel.test_drivers_leave_a_frozen_node',
     'test_sentinel.test_drivers_leave_a_node_that_is_cut_off',
+    # These make many certificates, or wait for a timeout.
+    'test_tls_chains',
     # These use large sizes or long random runs.
     'test_backup.test_what_an_earlier_release_stored_goes_through_a_backup',
     'test_bad_resp.test_a_slow_reader_of_pushes_is_cut_off_not_buffered',

@@ -149,7 +149,8 @@ static bool authenticate(struct channel *wire, const struct resp_login *login)
 {
     char command[600];
     if (login->password == NULL) {
-        return true;
+        /* In TLS 1.3 a client learns that its certificate was refused only when it reads. */
+        return wire->tls == NULL || is_done(wire, "PING\r\n") || channel_failure(wire, NULL) == NULL;
     }
     const char *user = login->user != NULL ? login->user : "default";
     int n = snprintf(command, sizeof command, "*3\r\n$4\r\nAUTH\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n", strlen(user), user, strlen(login->password), login->password);
@@ -170,7 +171,7 @@ static bool conn_up(struct bench_net *n, struct bench_conn *c, char *why, size_t
     }
     bool known = authenticate(&c->wire, &n->login);
     if (!known || !select_database(&c->wire, login_database(&n->login, &n->endpoints[c->endpoint]))) {
-        snprintf(why, why_size, known ? "the database was refused" : "the password was refused");
+        snprintf(why, why_size, "%s", channel_failure(&c->wire, known ? "the database was refused" : "the password was refused"));
         channel_close(&c->wire);
         return false;
     }

@@ -63,7 +63,6 @@ void http_write(struct node *n, const struct door_slot *s, const struct http_ans
 /* {"error":..,"code":..,"detail":..  without the closing brace. */
 void http_write_error(struct buf *body, const char *code, slice_t text);
 
-bool node_is_ready(struct node *n); /* http_status.c: what /readyz says */
 void metrics_text(struct node *n, struct buf *out); /* http_metrics.c: what /metrics says */
 
 /* http_routes.c */
