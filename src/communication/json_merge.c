@@ -240,6 +240,33 @@ uint64_t json_merge_max(const struct json_merge *j, const char *name)
     return max_member(j->root, name);
 }
 
+static bool has_null(json_t *in, const char *name)
+{
+    bool found = json_is_null(json_object_get(in, name));
+    const char *key;
+    json_t *value;
+    size_t i;
+    json_object_foreach(in, key, value)
+    {
+        found = found || has_null(value, name);
+    }
+    json_array_foreach(in, i, value)
+    {
+        found = found || has_null(value, name);
+    }
+    return found;
+}
+
+bool json_merge_has_null(const struct json_merge *j, const char *name)
+{
+    return has_null(j->root, name);
+}
+
+void json_merge_remove(struct json_merge *j, const char *name)
+{
+    json_object_del(j->root, name);
+}
+
 void json_merge_set_string(struct json_merge *j, const char *name, const char *value)
 {
     j->root = j->root != NULL ? j->root : json_object();

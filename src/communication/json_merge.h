@@ -35,6 +35,10 @@ void json_merge_sort(struct json_merge *j, const char *list, size_t max);
 bool json_merge_has(const struct json_merge *j, const char *list, const char *name, uint64_t number);
 /* Returns the largest integer member called `name` at any depth, or 0 if there is none. */
 uint64_t json_merge_max(const struct json_merge *j, const char *name);
+/* Returns true if a member called `name` is null at any depth. */
+bool json_merge_has_null(const struct json_merge *j, const char *name);
+/* Removes a top-level member, if it exists. */
+void json_merge_remove(struct json_merge *j, const char *name);
 /* Set a top-level member, replacing any previous value. */
 void json_merge_set_string(struct json_merge *j, const char *name, const char *value);
 void json_merge_set_bool(struct json_merge *j, const char *name, bool value);

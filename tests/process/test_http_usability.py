@@ -188,7 +188,8 @@ def test_the_consoles_files():
             headers = head_of(node, path)
             assert headers['Content-Type'] == (kinds[path.rsplit('.')[-1]] if path != '/' else 'text/html; charset=utf-8'), path
             policy = dict(rule.strip().split(' ', 1) for rule in headers['Content-Security-Policy'].split(';'))
-            assert policy['default-src'] == "'none'" and policy['script-src'] == policy['style-src'] == policy['connect-src'] == "'self'", policy
+            assert policy['default-src'] == "'none'" and policy['script-src'] == policy['style-src'] == "'self'", policy
+            assert policy['connect-src'] == "'self' http: https:", policy
             assert headers['Cache-Control'] == 'no-store', path
         assert door.request('GET', '/console/..%2Fhttp.md', template='/console/{file}')[0] == 404
 

@@ -3,6 +3,7 @@
 
 #include "communication/json_merge.h"
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/http_door.h"
@@ -56,8 +57,9 @@ static void put_local_view(struct node *n, struct buf *b)
 {
     buf_append_str(b, "{\"self\":");
     json_put_str(b, node_name_of(n, n->opt.self));
-    buf_printf(b, ",\"version\":\"%s\",\"consensus\":\"%s\",\"nodes\":[", SYNAXIS_VERSION,
-               consensus_name(n->opt.protocol));
+    bool quorum = node_is_member(n, n->opt.self) && members_linked(n) >= members_quorum(n);
+    buf_printf(b, ",\"version\":\"%s\",\"consensus\":\"%s\",\"quorum\":%s,\"nodes\":[", SYNAXIS_VERSION,
+               consensus_name(n->opt.protocol), quorum ? "true" : "false");
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         buf_append_str(b, i > 0 ? "," : "");
         put_node(n, b, &n->opt.members[i]);
@@ -72,9 +74,10 @@ static void put_lag(struct node *n, struct buf *b, const struct node_group *g, n
 {
     struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
     uint32_t count = g->hosted && group_is_primary(g) ? consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX) : 0;
-    uint64_t last_index = id == n->opt.self ? g->applied : UINT64_MAX;
-    for (uint32_t i = 0; i < count; i++) {
-        last_index = ps[i].id == id && id != n->opt.self ? ps[i].match : last_index;
+    uint64_t last_index = id == n->opt.self && views_reports_group(n, g) ? g->applied : UINT64_MAX;
+    const struct node_peer *p = node_peer_of(n, id);
+    for (uint32_t i = 0; i < count && p != NULL && peer_linked(p); i++) {
+        last_index = ps[i].id == id ? ps[i].match : last_index;
     }
     if (last_index == UINT64_MAX) {
         buf_append_str(b, ",\"lag\":null}");
@@ -92,7 +95,9 @@ static const char *role_of(const struct node *n, const struct node_group *g, con
     return m->id == st->leader ? "leader" : m->voter ? "follower" : g->hosted ? "learner" : "unknown";
 }
 
-static void put_group(struct node *n, struct buf *b, const struct node_group *g)
+/* Appends a group as this node sees it. `reported` is false if this node stands in for a leader that sent no report, so
+ * that the leader, term and commit index may be out of date. */
+static void put_group(struct node *n, struct buf *b, const struct node_group *g, bool reported)
 {
     struct consensus_status st = {.leader = group_reachable_leader(n, g), .term = g->term};
     if (g->hosted) {
@@ -105,6 +110,7 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
     } else {
         buf_append_str(b, "null");
     }
+    buf_printf(b, ",\"reported\":%s", reported ? "true" : "false");
     buf_printf(b, ",\"term\":%llu,\"commit\":%llu,\"replicas\":[", (unsigned long long)st.term,
                (unsigned long long)st.commit);
     for (uint32_t i = 0; i < c->count; i++) {
@@ -123,10 +129,26 @@ static void put_led_groups(struct node *n, struct buf *b)
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (views_reports_group(n, &n->groups[i])) {
             buf_append_str(b, count++ > 0 ? "," : "");
-            put_group(n, b, &n->groups[i]);
+            put_group(n, b, &n->groups[i], true);
         }
     }
     buf_append_str(b, "]}");
+}
+
+/* Returns true if every member reports that it is ready and reaches all others. Programs that are too old to report are
+ * judged by their link to this node alone. */
+static bool members_are_healthy(struct node *n)
+{
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        node_id_t id = n->opt.members[i].id;
+        const struct node_peer *p = node_peer_of(n, id);
+        slice_t report = views_part_of(n, &NODES_VIEW, id);
+        bool too_old = p != NULL && peer_linked(p) && p->version_max < FEATURE_ENGINE;
+        if (!too_old && (report.len == 0 || json_number_of(report, "problems") > 0)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Completes the view after the nodes' reports have been merged. Groups that no leader reported are added as this node
@@ -140,7 +162,7 @@ static void finish_cluster_view(struct node *n, struct json_merge *all)
         led += group_reachable_leader(n, &n->groups[i]) != 0;
         if (!json_merge_has(all, "groups", "group", i)) {
             buf_append_str(&more, missing++ > 0 ? "," : "");
-            put_group(n, &more, &n->groups[i]);
+            put_group(n, &more, &n->groups[i], false);
         }
     }
     buf_append_str(&more, "]}");
@@ -148,11 +170,14 @@ static void finish_cluster_view(struct node *n, struct json_merge *all)
     buf_fini(&more);
     json_merge_sort(all, "groups", NODE_GROUPS_MAX);
     uint64_t lag = json_merge_max(all, "lag");
-    char sentence[128];
-    snprintf(sentence, sizeof sentence, "%u of %u nodes up, %u of %u groups have a leader, largest lag %llu",
-             members_linked(n), n->opt.n_members, led, n->opt.groups, (unsigned long long)lag);
+    char sentence[128], largest[24] = "unknown";
+    if (!json_merge_has_null(all, "lag")) {
+        snprintf(largest, sizeof largest, "%llu", (unsigned long long)lag);
+    }
+    snprintf(sentence, sizeof sentence, "%u of %u nodes up, %u of %u groups have a leader, largest lag %s",
+             members_linked(n), n->opt.n_members, led, n->opt.groups, largest);
     json_merge_set_string(all, "sentence", sentence);
-    json_merge_set_bool(all, "ok", members_linked(n) == n->opt.n_members && led == n->opt.groups && lag < LAG_OK);
+    json_merge_set_bool(all, "ok", members_are_healthy(n) && led == n->opt.groups && lag < LAG_OK);
 }
 
 static const struct view CLUSTER = {.name = "cluster",
@@ -160,6 +185,7 @@ static const struct view CLUSTER = {.name = "cluster",
                                     .kind = VIEW_JOINED,
                                     .put = put_led_groups,
                                     .put_local = put_local_view,
+                                    .needs = &NODES_VIEW,
                                     .after_join = finish_cluster_view};
 
 /* --- The "metrics" view */
@@ -225,4 +251,4 @@ static void put_metrics(struct node *n, struct buf *b)
 
 static const struct view METRICS = {.name = "metrics", .command = "INFO", .kind = VIEW_EACH, .put = put_metrics};
 
-const struct view *const CLUSTER_VIEWS[] = {&CLUSTER, &METRICS, NULL};
+const struct view *const CLUSTER_VIEWS[] = {&NODES_VIEW, &CLUSTER, &METRICS, NULL};

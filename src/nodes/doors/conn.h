@@ -70,6 +70,7 @@ struct door_slot {
     bool big_reply;  /* the reply may be large, and counts in conn.n_big_replies */
     bool http_close; /* HTTP: the response says "Connection: close" */
     bool http_head;  /* HTTP: the method was HEAD, so the body is not sent */
+    bool http_cors;  /* HTTP: the request came from another member's console, which may read the response */
 };
 
 /* The commands of a connection that have begun and are not all answered yet (pipeline_order.c). */

@@ -9,6 +9,7 @@
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/service_api.h"
+#include "nodes/doors/http_cors.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/overload.h"
 
@@ -68,7 +69,13 @@ void http_write(struct node *n, const struct door_slot *s, const struct http_ans
 {
     slice_t body = buf_slice(&a->body);
     const char *extra = a->extra != NULL ? a->extra : extra_headers(a->status);
+    struct buf headers = {0};
+    if (s->http_cors) {
+        buf_printf(&headers, HTTP_CORS_HEADER "%s%c", extra != NULL ? extra : "", '\0');
+        extra = (const char *)headers.ptr;
+    }
     http_response(out, a->status, a->type, body, !s->http_close, extra, n->wall_ms);
+    buf_fini(&headers);
     if (s->http_head) {
         out->len -= body.len;
     }
@@ -229,13 +236,14 @@ static bool authorized(struct http_call *h, enum login l)
 static bool from_another_site(struct http_call *h)
 {
     const struct http_request *r = h->req;
-    if (r->method == METHOD_GET || r->method == METHOD_HEAD || !http_is_cross_site(r->host, r->origin, r->fetch_site)) {
+    if (r->method == METHOD_GET || r->method == METHOD_HEAD || conn_slot(h->conn, h->slot)->http_cors ||
+        !http_is_cross_site(r->host, r->origin, r->fetch_site)) {
         return false;
     }
     slice_t origin = r->origin.len > 0 ? r->origin : SLICE_LIT("unknown");
     int shown = (int)(origin.len < LIMIT_ERROR_ECHO_BYTES ? origin.len : LIMIT_ERROR_ECHO_BYTES);
     metrics_refused(&h->n->metrics, REFUSED_CROSS_SITE);
-    http_refuse(h, 403, "NOPERM", NULL, "a browser sent this for a page of another site (Origin %.*s): only pages of this host may change anything here",
+    http_refuse(h, 403, "NOPERM", NULL, "a browser sent this for a page of another site (Origin %.*s): only pages of this cluster's nodes may change anything here",
                 shown, (const char *)origin.ptr);
     return true;
 }
@@ -260,11 +268,12 @@ static void serve(struct node *n, struct conn *c, const struct http_request *req
     struct door_slot *s = conn_slot(c, h.slot);
     s->http_close = !req->keep_alive || n->stopping || req->long_bytes > 0;
     s->http_head = req->method == METHOD_HEAD;
+    s->http_cors = http_cors_allows(n, req);
     c->commands++;
     if (s->http_close && req->long_bytes == 0) {
         conn_close(n, c);
     }
-    if (!from_another_site(&h) && authorized(&h, l) && in_its_database(&h, sound, there)) {
+    if (!http_cors_answer_preflight(&h) && !from_another_site(&h) && authorized(&h, l) && in_its_database(&h, sound, there)) {
         http_route(&h);
     }
     if (req->long_bytes > 0 && c->resp.long_at == 0) { /* nobody takes it */

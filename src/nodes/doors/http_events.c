@@ -13,6 +13,7 @@
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/http_cors.h"
 #include "nodes/doors/http_door.h"
 
 #include "utils/alloc.h"
@@ -95,9 +96,10 @@ static void put_events(const struct node *n, struct watcher *w, struct buf *b)
     buf_printf(b, "],\"lost\":%llu}\n\n", (unsigned long long)lost);
 }
 
-static void put_head(struct node *n, struct buf *b)
+static void put_head(struct node *n, const struct door_slot *s, struct buf *b)
 {
     http_response_begin(b, 200, "text/event-stream", n->wall_ms);
+    buf_append_str(b, s->http_cors ? HTTP_CORS_HEADER : "");
     buf_append_str(b, "Cache-Control: no-store\r\nConnection: close\r\n\r\n");
 }
 
@@ -111,7 +113,7 @@ static void watcher_send(struct node *n, struct watcher *w)
     struct buf b = {0};
     if (!w->begun) {
         w->begun = true;
-        put_head(n, &b);
+        put_head(n, conn_slot(c, w->slot), &b);
         buf_append_str(&b, "retry: 2000\n\n");
     }
     put_views(n, w, &b);
@@ -246,7 +248,7 @@ static void http_events(struct http_call *h)
     }
     if (h->req->method == METHOD_HEAD) {
         struct buf head = {0};
-        put_head(n, &head);
+        put_head(n, conn_slot(h->conn, h->slot), &head);
         conn_close(n, h->conn);
         conn_answer(n, h->conn, h->slot, buf_slice(&head));
         buf_fini(&head);

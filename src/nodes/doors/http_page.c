@@ -11,10 +11,12 @@
 #include "nodes/node_state.h"
 
 #define HTTP_HTML "text/html; charset=utf-8"
-/* The pages show node names and user data. This policy keeps the browser from running any script that they contain. */
+/* The pages show node names and user data. This policy keeps the browser from running any script that they contain.
+ * The console also connects to other members. The policy cannot list them: the page is served without a password,
+ * members change while it is open, and a policy cannot name an IPv6 address. */
 #define HTML_POLICY                                                                                                    \
-    "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src "   \
-    "'self' data:; frame-ancestors 'none'; "                                                                           \
+    "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; "                               \
+    "connect-src 'self' http: https:; img-src 'self' data:; frame-ancestors 'none'; "                                  \
     "base-uri 'none'; form-action 'none'\r\n"
 /* The marker in index.html at which the plain HTML overview is inserted. */
 #define PLAIN_MARK "<!-- plain page -->"
@@ -67,7 +69,11 @@ static void put_member(struct node *n, struct buf *b, const struct node_member *
     buf_append_str(b, "<tr>");
     put_cell(b, m->name);
     put_cell(b, self ? "up (this node)" : linked ? "up" : "down");
-    buf_printf(b, "<td>%u</td>", led);
+    if (linked) {
+        buf_printf(b, "<td>%u</td>", led);
+    } else {
+        put_cell(b, "unknown");
+    }
     if (http != 0) {
         bool v6 = strchr(host, ':') != NULL;
         buf_append_str(b, v6 ? "<td><a href=\"http://[" : "<td><a href=\"http://");
@@ -85,7 +91,7 @@ static void put_cluster(struct node *n, struct buf *b)
 {
     uint32_t led = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        led += group_leader_hint(n, &n->groups[i]) != 0;
+        led += group_reachable_leader(n, &n->groups[i]) != 0;
     }
     buf_printf(b, "<p>%u of %u nodes up, %u of %u groups have a leader. This node: ", members_linked(n),
                n->opt.n_members, led, n->opt.groups);

@@ -8,6 +8,7 @@
 
 #include "communication/json_merge.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 #include "utils/alloc.h"
 
@@ -38,7 +39,10 @@ uint32_t views_rows(const struct node *n)
 
 bool views_reports_group(const struct node *n, const struct node_group *g)
 {
-    return consensus_is_bft(n->opt.protocol) ? g->hosted : group_is_primary(g) && g->ready;
+    if (consensus_is_bft(n->opt.protocol)) {
+        return g->hosted && members_linked(n) >= members_quorum(n);
+    }
+    return group_is_primary(g) && g->ready;
 }
 
 static bool supports_views(const struct node_peer *p)
@@ -46,21 +50,56 @@ static bool supports_views(const struct node_peer *p)
     return p->member.id != 0 && peer_linked(p) && p->version_max >= FEATURE_VIEWS;
 }
 
-static bool is_reported(struct node *n, const struct node_group *g)
+/* Returns the number of a view in view_at. */
+static uint32_t index_of(const struct view *v)
+{
+    uint32_t i = 0;
+    while (view_at(i) != v) {
+        i++;
+    }
+    return i;
+}
+
+slice_t views_part_of(struct node *n, const struct view *v, node_id_t member)
+{
+    const struct node_peer *p = member == n->opt.self ? NULL : node_peer_of(n, member);
+    if (member != n->opt.self && (p == NULL || !peer_linked(p))) {
+        return SLICE_NONE;
+    }
+    uint32_t i = index_of(v);
+    const struct view_part *part = p == NULL ? &n->views.own[i] : &n->views.parts[(p - n->peers) * VIEWS_MAX + i];
+    return part->at_ms != 0 && n->now_ms - part->at_ms <= WATCH_MS ? buf_slice(&part->text) : SLICE_NONE;
+}
+
+void views_put_reported(struct node *n, struct buf *b)
+{
+    uint32_t count = 0;
+    buf_append_str(b, "\"reported\":[");
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        if (views_reports_group(n, &n->groups[i])) {
+            buf_printf(b, "%s{\"group\":%u}", count++ > 0 ? "," : "", i);
+        }
+    }
+    buf_append_str(b, "],");
+}
+
+/* Returns true if the group's leader has sent a part, but runs a program too old to list the groups that it covers. */
+static bool is_reported_by_older_program(struct node *n, const struct view *v, const struct node_group *g)
 {
     node_id_t leader = group_reachable_leader(n, g);
     const struct node_peer *p = leader != 0 && leader != n->opt.self ? node_peer_of(n, leader) : NULL;
-    return views_reports_group(n, g) || (!consensus_is_bft(n->opt.protocol) && p != NULL && supports_views(p));
+    return p != NULL && p->version_max < FEATURE_ENGINE && views_part_of(n, v, leader).len > 0;
 }
 
-void views_put_unreported(struct node *n, struct json_merge *all, uint8_t service)
+void views_put_unreported(struct node *n, const struct view *v, struct json_merge *all, uint8_t service)
 {
     struct group_span span = node_groups_of(n, service);
     struct buf b = {0};
     uint32_t unseen = 0;
-    for (uint32_t i = 0; i < span.count; i++) {
-        unseen += !is_reported(n, &n->groups[span.first + i]);
+    for (uint32_t i = span.first; i < span.first + span.count; i++) {
+        unseen += !json_merge_has(all, "reported", "group", i) && !is_reported_by_older_program(n, v, &n->groups[i]);
     }
+    json_merge_remove(all, "reported");
     buf_printf(&b, "{\"unseen\":%u}", unseen);
     json_merge_add(all, buf_slice(&b));
     buf_fini(&b);
@@ -101,15 +140,12 @@ static void join(struct node *n, uint32_t i)
     }
     for (uint32_t at = 0; at < n->opt.n_members; at++) { /* Member order keeps the rows stable between updates. */
         const struct node_member *m = &n->opt.members[at];
-        const struct node_peer *p = m->id == n->opt.self ? NULL : node_peer_of(n, m->id);
-        const struct view_part *part = m->id == n->opt.self          ? &w->own[i]
-                                       : p != NULL && peer_linked(p) ? &w->parts[(p - n->peers) * VIEWS_MAX + i]
-                                                                     : NULL;
-        if (part == NULL || part->at_ms == 0 || n->now_ms - part->at_ms > WATCH_MS) {
+        slice_t part = views_part_of(n, v, m->id);
+        if (part.len == 0) {
             continue;
         }
-        bool merged = v->kind == VIEW_EACH ? json_merge_add_item(&j, "nodes", "node", m->name, buf_slice(&part->text))
-                                           : json_merge_add(&j, buf_slice(&part->text));
+        bool merged =
+            v->kind == VIEW_EACH ? json_merge_add_item(&j, "nodes", "node", m->name, part) : json_merge_add(&j, part);
         if (!merged) {
             metrics_refused(&n->metrics, REFUSED_PEER);
         }
@@ -131,7 +167,8 @@ static void join_complete(struct node *n)
 {
     struct views *w = &n->views;
     for (uint32_t i = 0; view_at(i) != NULL; i++) {
-        bool complete = (w->pending & 1u << i) != 0;
+        const struct view *needs = view_at(i)->needs;
+        bool complete = (w->pending & 1u << i) != 0 && (needs == NULL || (w->pending & 1u << index_of(needs)) == 0);
         for (uint32_t at = 0; complete && at < n->n_peers; at++) {
             bool expected = supports_views(&n->peers[at]) && (views_from_peers(n, w->pending) & 1u << i) != 0;
             complete = !expected || w->parts[at * VIEWS_MAX + i].at_ms >= w->requested_ms ||
@@ -209,6 +246,10 @@ static void update_watchers(struct node *n)
 void views_watch(struct node *n, uint32_t views)
 {
     struct views *w = &n->views;
+    const struct view *v;
+    for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
+        views |= (views & 1u << i) != 0 && v->needs != NULL ? 1u << index_of(v->needs) : 0;
+    }
     uint32_t more = views & ~w->watched;
     w->watched = views;
     update_watchers(n);

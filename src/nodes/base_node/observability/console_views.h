@@ -32,6 +32,9 @@ struct view {
     /* Appends a JSON object that is merged in only on the node to which the watching client is connected. May be
      * NULL. */
     void (*put_local)(struct node *n, struct buf *json);
+    /* A view whose parts `after_join` reads with views_part_of. It is requested along with this one, and must precede
+     * it in view_at. May be NULL. */
+    const struct view *needs;
     /* Makes final changes to the merged view. May be NULL. */
     void (*after_join)(struct node *n, struct json_merge *all);
 };
@@ -67,6 +70,9 @@ struct views {
 /* The views that belong to no service, terminated by NULL (doors/cluster_views.c). */
 extern const struct view *const CLUSTER_VIEWS[];
 
+/* Each node's report on itself (doors/node_view.c). */
+extern const struct view NODES_VIEW;
+
 /* Returns view number `i`, or NULL after the last one. The services' views come first, then CLUSTER_VIEWS. */
 const struct view *view_at(uint32_t i);
 
@@ -99,11 +105,17 @@ bool views_next_name(slice_t *names, slice_t *name);
 uint32_t views_rows(const struct node *n);
 
 /* Returns true if this node includes group `g` in its part of a view: under Raft if it leads the group and is serving,
- * and under PBFT if it has a replica. */
+ * and under PBFT if it has a replica and reaches a quorum. */
 bool views_reports_group(const struct node *n, const struct node_group *g);
 
-/* Adds the field "unseen" to a merged view. It counts the service's groups that no node reported on, because they have
- * no leader or their leader cannot be queried. */
-void views_put_unreported(struct node *n, struct json_merge *all, uint8_t service);
+/* Returns a member's part of a watched view, or an empty slice if the member has not sent one recently. */
+slice_t views_part_of(struct node *n, const struct view *v, node_id_t member);
+
+/* Appends the JSON member "reported", which lists the groups that this node's part covers, followed by a comma. */
+void views_put_reported(struct node *n, struct buf *b);
+
+/* Adds the field "unseen" to the merged view `v`. It counts the service's groups that no part covers, because they have
+ * no leader or their leader did not answer. Each part must call views_put_reported. */
+void views_put_unreported(struct node *n, const struct view *v, struct json_merge *all, uint8_t service);
 
 #endif

@@ -150,11 +150,12 @@ static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
     if (s->n_rows > 0) {
         qsort(s->rows, s->n_rows, sizeof *s->rows, by_group);
     }
-    for (uint32_t i = 0; i < s->n_rows && b->len < VIEW_BYTES;) {
-        buf_append_str(b, i > 0 ? "," : "");
-        i += put_group(s, s->rows + i, s->n_rows - i);
+    uint32_t written = 0;
+    while (written < s->n_rows && b->len < VIEW_BYTES) {
+        buf_append_str(b, written > 0 ? "," : "");
+        written += put_group(s, s->rows + written, s->n_rows - written);
     }
-    buf_append_str(b, "]}");
+    buf_append_str(b, in_budget && written == s->n_rows ? "]}" : "],\"truncated\":true}");
     free(s->rows);
     s->rows = NULL;
 }
@@ -166,7 +167,9 @@ static void put_queues(struct node *n, struct buf *b)
     struct topics_writer s = {.n = n, .b = b, .scan_budget = SCAN_MAX};
     const struct node_group *directory = &n->groups[topics_group(n)];
     uint32_t count = queue_largest_topics(n, topics), shown = 0, rows = views_rows(n);
-    buf_append_str(b, "{\"topics\":[");
+    buf_put_u8(b, '{');
+    views_put_reported(n, b);
+    buf_append_str(b, "\"topics\":[");
     for (; shown < count && shown < rows && b->len < VIEW_BYTES; shown++) {
         buf_append_str(b, shown > 0 ? "," : "");
         put_topic(&s, &topics[shown]);
@@ -185,7 +188,7 @@ static void put_queues(struct node *n, struct buf *b)
 static void after_join(struct node *n, struct json_merge *all)
 {
     json_merge_sort(all, "topics", VIEW_ROWS);
-    views_put_unreported(n, all, SERVICE_QUEUE);
+    views_put_unreported(n, &QUEUE_VIEW, all, SERVICE_QUEUE);
 }
 
 const struct view QUEUE_VIEW = {
