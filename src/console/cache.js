@@ -1,7 +1,8 @@
 /** The Cache tab: each node's hit ratio, and the MESI states of its cached copies. */
 import { chartsOf } from './charts.js';
 import { h, s } from './dom.js';
-import { bytes, count, figure, percent } from './format.js';
+import { bytes, count, figure, partialCount, percent, unknown } from './format.js';
+import { views } from './event_stream.js';
 import { absent, empty } from './empty_states.js';
 
 /** @typedef {import('./types').CacheNode} CacheNode */
@@ -48,6 +49,22 @@ const row = (node, most) =>
   );
 
 /**
+ * Returns the names of the members that did not report their cache.
+ * @param {import('./types').CacheView} view
+ */
+const missingFrom = ({ nodes }) => (views.cluster?.nodes ?? []).map(({ name }) => name).filter((name) => !nodes.some(({ node }) => node === name));
+
+/**
+ * Formats the hit ratio of the whole cluster. Returns undefined if a node did not report.
+ * @param {import('./types').CacheView} view
+ */
+export function hitRatioOf(view) {
+  const hits = view.nodes.reduce((all, node) => all + node.hits, 0);
+  const reads = view.nodes.reduce((all, node) => all + node.misses, hits);
+  return missingFrom(view).length ? undefined : reads ? percent(hits / reads) : '-';
+}
+
+/**
  * Renders the Cache tab.
  * @param {import('./types').Views} now
  */
@@ -57,11 +74,14 @@ export function cache({ cache: view }) {
   }
   /** @param {(node: CacheNode) => number} of */
   const sum = (of) => view.nodes.reduce((all, node) => all + of(node), 0);
-  const [hits, reads, copies] = [sum(({ hits: all }) => all), sum(({ hits: all, misses }) => all + misses), sum(({ lines: has }) => has.M + has.E + has.S)];
+  const missing = missingFrom(view);
+  /** @param {number} value */
+  const total = (value) => partialCount(value, !missing.length);
+  const [reads, copies] = [sum(({ hits: all, misses }) => all + misses), sum(({ lines: has }) => has.M + has.E + has.S)];
   const most = Math.max(...view.nodes.map(({ lines: has }) => has.M + has.E + has.S));
   return [
-    ...(reads + copies
-      ? [h('dl', { class: 'figures' }, figure('reads answered from copies', reads ? percent(hits / reads) : '-'), figure('copies', copies), figure('invalidations', sum(({ invalidations: all }) => all)), figure('flushes', sum(({ flushes: all }) => all)))]
+    ...(reads + copies || missing.length
+      ? [h('dl', { class: 'figures' }, figure('reads answered from copies', hitRatioOf(view)), figure('copies', total(copies)), figure('invalidations', total(sum(({ invalidations: all }) => all))), figure('flushes', total(sum(({ flushes: all }) => all))))]
       : [
           empty('No node has a copy of a key', 'Write a key on one node and read it on another: the reader keeps a copy, until somebody writes.', ['SET price 10', 'GET price'], [
             ['Set a key here', 'recipe', 'set'],
@@ -76,7 +96,7 @@ export function cache({ cache: view }) {
         'table',
         null,
         h('thead', null, h('tr', null, h('th', null, 'Node'), ['Hit ratio', 'Hits', 'Misses'].map((title) => h('th', { class: 'n' }, title)), h('th', null, 'Copies by state'), Object.keys(STATES).map((state) => h('th', { class: 'n' }, h('abbr', { class: `state ${state}`, title: STATES[/** @type {'M'} */ (state)] }, state))), ['Invalidated', 'Flushed', 'Memory'].map((title) => h('th', { class: 'n' }, title)))),
-        h('tbody', null, view.nodes.map((node) => row(node, most))),
+        h('tbody', null, view.nodes.map((node) => row(node, most)), missing.map((name) => h('tr', { 'data-key': name }, h('td', null, name), h('td', { colspan: 10 }, unknown())))),
       ),
     ),
     h('ul', { class: 'key' }, Object.entries(STATES).map(([state, text]) => h('li', null, h('i', { class: `state ${state}` }, state), ` ${text}`))),

@@ -1,5 +1,6 @@
 /** Evaluates every dashboard query as metrics arrive, and keeps the last ten minutes of results for the charts. */
 import { boards } from './dashboards.js';
+import { isLive, metricsAreComplete } from './health.js';
 import { evaluate } from './promql_evaluate.js';
 import { parse } from './promql_parse.js';
 import { recordSamples } from './metric_samples.js';
@@ -9,7 +10,7 @@ const EACH_MS = 1900; // metrics arrive every second, so every second update is 
 
 /**
  * One line of a chart. Each point is [time in ms, value].
- * @typedef {{name: string, points: [number, number][]}} Line
+ * @typedef {{name: string, points: [number, number][], ofOneNode?: boolean}} Line
  */
 
 /**
@@ -28,6 +29,7 @@ let lastAt = 0;
 
 /**
  * Records a metrics update. If an evaluation is due, appends a point to each query's results and drops old points.
+ * While metrics are missing, only results that describe a single node are kept, because totals would be too low.
  * @param {import('./types').MetricsView} view
  */
 export function remember(view) {
@@ -37,8 +39,9 @@ export function remember(view) {
     return;
   }
   lastAt = now;
+  const complete = metricsAreComplete();
   for (const { expression, labelled } of results.values()) {
-    for (const { labels, value } of evaluate(expression)) {
+    for (const { labels, value } of evaluate(expression).filter((result) => complete || 'instance' in result.labels)) {
       const key = JSON.stringify(labels);
       const line = labelled.get(key) ?? { labels, points: [] };
       labelled.set(key, line);
@@ -65,15 +68,19 @@ export function linesOf(panel) {
     [...(results.get(query)?.labelled.values() ?? [])].map(({ labels, points }) => ({
       name: legend.replace(/{{(\w+)}}/g, (_, label) => labels[label] ?? '') || panel.title,
       points,
+      ofOneNode: 'instance' in labels,
     })),
   );
 }
 
 /**
- * Returns the line's value in the most recent evaluation, or undefined if that produced none.
+ * Returns the line's value in the most recent evaluation, or undefined if that produced none or is out of date.
  * @param {Line} line
  */
-export const latest = ({ points }) => (points[points.length - 1][0] === lastAt ? points[points.length - 1][1] : undefined);
+export function latest({ points, ofOneNode }) {
+  const [at, value] = points[points.length - 1];
+  return at === lastAt && (ofOneNode ? isLive() : metricsAreComplete()) ? value : undefined;
+}
 
 /** Returns the start and the end of the retained history, in milliseconds. */
 export const spanOf = () => /** @type {[number, number]} */ ([lastAt - KEPT_MS, lastAt]);

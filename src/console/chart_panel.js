@@ -1,6 +1,7 @@
 /** Renders one dashboard panel: a time-series chart with a legend, a single number, or a state timeline per node. */
 import { h, s } from './dom.js';
-import { clock, inUnit } from './format.js';
+import { clock, inUnit, unknown } from './format.js';
+import { isHealthy, metricsAreComplete } from './health.js';
 import { latest, linesOf, spanOf } from './chart_history.js';
 
 /** @typedef {import('./types').Panel} Panel */
@@ -74,6 +75,16 @@ function curve({ points }, x, y) {
 }
 
 /**
+ * Formats a line's current value. A line without one has ended if all nodes report, and is unknown otherwise.
+ * @param {Panel} panel
+ * @param {Line} line
+ */
+function currentText(panel, line) {
+  const value = latest(line);
+  return value !== undefined ? inUnit(value, panel.unit) : isHealthy() ? '-' : 'unknown';
+}
+
+/**
  * Draws a time-series chart with its axis labels.
  * @param {Panel} panel
  * @param {Line[]} lines
@@ -85,7 +96,7 @@ function plot(panel, lines) {
   /** @param {number} value */
   const y = (value) => HEIGHT - 1 - (value / top) * (HEIGHT - 4);
   const shapes = drawn.map((line) => curve(line, x, y));
-  const label = lines.map((line) => `${line.name} ${inUnit(latest(line) ?? 0, panel.unit)}`).join(', ');
+  const label = lines.map((line) => `${line.name} ${currentText(panel, line)}`).join(', ');
   return h(
     'div',
     { class: 'plot' },
@@ -111,10 +122,7 @@ const legend = (panel, lines) =>
   h(
     'ul',
     { class: 'legend' },
-    lines.map((line, place) => {
-      const value = latest(line);
-      return h('li', null, h('i', { class: `c${place}` }), h('bdi', null, line.name), ' ', h('b', null, value === undefined ? '-' : inUnit(value, panel.unit)));
-    }),
+    lines.map((line, place) => h('li', null, h('i', { class: `c${place}` }), h('bdi', null, line.name), ' ', h('b', null, currentText(panel, line)))),
   );
 
 /**
@@ -133,14 +141,18 @@ function verdict({ bounds, words }, value) {
 }
 
 /**
- * Renders a panel that shows a single number.
+ * Renders a panel that shows a single number. It is never green unless the status line is, because the page has no alerts
+ * on which a dashboard's verdict could rely.
  * @param {Panel} panel
  * @param {Line[]} lines
  */
 function number(panel, lines) {
   const value = lines.length ? latest(lines[0]) : undefined;
-  const { text, state } = value === undefined ? { text: '-', state: '' } : verdict(panel, value);
-  return h('p', { class: `figure ${state}` }, text || inUnit(value ?? 0, panel.unit));
+  if (value === undefined) {
+    return h('p', { class: 'figure' }, metricsAreComplete() && isHealthy() ? '-' : unknown());
+  }
+  const { text, state } = verdict(panel, value);
+  return state === 'good' && !isHealthy() ? h('p', { class: 'figure bad' }, 'See the status line') : h('p', { class: `figure ${state}` }, text || inUnit(value, panel.unit));
 }
 
 /**
@@ -155,7 +167,7 @@ function bands(panel, lines) {
     { class: 'bands' },
     lines.map((line) => {
       const value = latest(line);
-      const { text, state } = value === undefined ? { text: 'away', state: 'bad' } : verdict(panel, value);
+      const { text, state } = value === undefined ? { text: 'unknown', state: 'unknown' } : verdict(panel, value);
       const parts = line.points.map(([at, was], place) => {
         const before = place && at - line.points[place - 1][0] < GAP_MS ? line.points[place - 1][0] : at - 1000;
         return s('rect', { class: verdict(panel, was).state, x: x(before), y: 0, width: x(at) - x(before) + 0.5, height: 8 });
@@ -192,7 +204,7 @@ export function chart(panel) {
   } else if (panel.kind === 'stat') {
     shown = number(panel, lines);
   } else if (!lines.length) {
-    shown = h('p', { class: 'hint' }, 'nothing so far');
+    shown = h('p', { class: 'hint' }, metricsAreComplete() ? 'nothing so far' : unknown());
   } else {
     shown = panel.kind === 'timeseries' ? [plot(panel, lines), legend(panel, lines)] : bands(panel, lines);
   }

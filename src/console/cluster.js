@@ -1,8 +1,11 @@
 /** The Cluster tab: the ring of nodes with their roles, terms and replication lag, for all groups or for one. */
 import { act, on } from './actions.js';
+import { hitRatioOf } from './cache.js';
 import { chartsOf, valueOf } from './charts.js';
 import { h, s } from './dom.js';
-import { count, duration, figure, inUnit, percent, plural } from './format.js';
+import { count, duration, figure, inUnit, partialCount, plural, unknown } from './format.js';
+import { boxClassOf, brokenLinks, isCurrent, isLive, stateOf, summaryOf } from './health.js';
+import { nodeTable } from './node_table.js';
 import { arrowHead, GAP, layout, nodeBox, arrowBetween, WIDE } from './ring.js';
 import { absent } from './empty_states.js';
 
@@ -33,7 +36,7 @@ on('group', (group) => {
 });
 
 /** @param {number | null} lag */
-const lagOf = (lag) => (lag === null ? '?' : count(lag));
+const lagOf = (lag) => (lag === null ? 'unknown' : count(lag));
 
 /**
  * @param {Group} group
@@ -50,14 +53,18 @@ const replicaOf = (group, node) => group.replicas.find((replica) => replica.node
 function linesOf(view, node, wide) {
   const group = view.groups.find((one) => one.group === chosen);
   const replica = group && replicaOf(group, node.name);
-  if (node.state === 'down') {
-    return ['down', node.silent_ms ? `silent ${duration(node.silent_ms)}` : ''];
+  const state = stateOf(node);
+  if (state !== 'up') {
+    return [state, isLive() && node.silent_ms && node.host ? `silent ${duration(node.silent_ms)}` : ''];
+  }
+  if (group && !isCurrent(group)) {
+    return ['role unknown', ''];
   }
   if (group) {
     return replica ? [replica.role, `term ${group.term}, lag ${lagOf(replica.lag)}`] : ['no replica', ''];
   }
-  const behind = Math.max(0, ...view.groups.map((one) => replicaOf(one, node.name)?.lag ?? 0));
-  return [`lag ${count(behind)}`, rolesOf(view, node.name, wide)];
+  const behind = Math.max(0, ...view.groups.flatMap((one) => replicaOf(one, node.name) ?? []).map(({ lag }) => lag ?? NaN));
+  return [`lag ${lagOf(Number.isNaN(behind) ? null : behind)}`, rolesOf(view, node.name, wide)];
 }
 
 /**
@@ -68,9 +75,9 @@ function linesOf(view, node, wide) {
  * @param {number} wide the width of the node's box, in pixels
  */
 function rolesOf({ groups }, node, wide) {
-  const here = groups.filter((group) => replicaOf(group, node));
+  const here = groups.filter((group) => isCurrent(group) && replicaOf(group, node));
   if (here.length * CHIP > wide - 16) {
-    const led = groups.filter(({ leader }) => leader === node);
+    const led = here.filter(({ leader }) => leader === node);
     return led.length ? `leads ${led.map(({ group }) => group).join(', ')}` : 'follows';
   }
   return s(
@@ -93,7 +100,8 @@ function isBusy({ group, commit }) {
 }
 
 /**
- * Returns one link from each leader to each of its followers, with the largest lag among the displayed groups.
+ * Returns one link from each leader to each of its followers, with the largest lag among the displayed groups. The lag is
+ * NaN if it is unknown for any of them.
  * @param {ClusterView} view
  */
 function links(view) {
@@ -102,10 +110,10 @@ function links(view) {
   for (const one of view.groups) {
     const { group, leader, replicas } = one;
     const busy = isBusy(one);
-    for (const { node, lag } of leader && (chosen === null || chosen === group) ? replicas : []) {
+    for (const { node, lag } of leader && isCurrent(one) && (chosen === null || chosen === group) ? replicas : []) {
       const key = `${leader} > ${node}`;
       if (node !== leader) {
-        found.set(key, { from: leader ?? '', to: node, lag: Math.max(lag ?? 0, found.get(key)?.lag ?? 0), busy: busy || found.get(key)?.busy === true });
+        found.set(key, { from: leader ?? '', to: node, lag: Math.max(lag ?? NaN, found.get(key)?.lag ?? 0), busy: busy || found.get(key)?.busy === true });
       }
     }
   }
@@ -119,7 +127,8 @@ function links(view) {
  */
 function ring(view, width) {
   const { boxes, height } = layout(view.nodes.map(({ name }) => name), width, BOX);
-  const up = new Set(view.nodes.filter(({ state }) => state === 'up').map(({ name }) => name));
+  const down = new Set(view.nodes.filter((node) => stateOf(node) === 'down').map(({ name }) => name));
+  const broken = new Set(brokenLinks(view).flatMap(([a, b]) => [`${a} > ${b}`, `${b} > ${a}`]));
   const arrows = [...links(view)].map(([key, { from, to, lag, busy }]) => {
     const [a, b] = [boxes.get(from), boxes.get(to)];
     const line = a && b && arrowBetween(a, b);
@@ -127,8 +136,8 @@ function ring(view, width) {
       line &&
       s(
         'g',
-        { class: !up.has(to) ? 'link down' : lag > LAG_WARNING ? 'link late' : busy ? 'link busy' : 'link', 'data-key': key },
-        s('title', null, `${from} leads, ${to} follows, ${lag} behind`),
+        { class: down.has(to) || broken.has(key) ? 'link down' : lag > LAG_WARNING ? 'link late' : busy ? 'link busy' : 'link', 'data-key': key },
+        s('title', null, `${from} leads, ${to} follows, lag ${lagOf(Number.isNaN(lag) ? null : lag)}`),
         s('line', { ...line, 'marker-end': 'url(#head)' }),
         lag > 0 && s('text', { x: (line.x1 + line.x2) / 2, y: (line.y1 + line.y2) / 2 + 4 }, count(lag)),
       )
@@ -136,15 +145,33 @@ function ring(view, width) {
   });
   return s(
     'svg',
-    { class: 'ring', width, height, role: 'img', 'aria-label': `${view.sentence}. The table has each group.` },
+    { class: 'ring', width, height, role: 'img', 'aria-label': `${isLive() ? summaryOf(view) : 'The state of the nodes is unknown'}. The table has each group.` },
     s('defs', null, arrowHead()),
     arrows,
     view.nodes.map((node) => {
       const box = boxes.get(node.name);
-      const leads = view.groups.some(({ group, leader }) => leader === node.name && (chosen === null || chosen === group));
-      return box && nodeBox(node.name, box, `${node.state}${leads ? ' leads' : ''}`, linesOf(view, node, box.width));
+      const leads = view.groups.some((one) => isCurrent(one) && one.leader === node.name && (chosen === null || chosen === one.group));
+      return box && nodeBox(node.name, box, `${boxClassOf(stateOf(node))}${leads ? ' leads' : ''}`, linesOf(view, node, box.width));
     }),
   );
+}
+
+/**
+ * Renders a group's leader, term, commit index and followers. A node with a quorum knows that a group has no leader,
+ * but only the leader knows the rest.
+ * @param {ClusterView} view
+ * @param {Group} group
+ */
+function groupCells(view, group) {
+  const current = isCurrent(group);
+  const leaderless = isLive() && view.quorum && !group.leader && !brokenLinks(view).length;
+  const followers = group.replicas.filter(({ node }) => node !== group.leader);
+  return [
+    h('td', null, leaderless ? h('b', { class: 'bad' }, 'none') : (current && group.leader) || unknown()),
+    h('td', { class: 'n' }, current ? count(group.term) : unknown()),
+    h('td', { class: 'n' }, current ? count(group.commit) : unknown()),
+    h('td', null, current ? followers.map(({ node, role, lag }) => h('span', { class: (lag ?? 0) > LAG_WARNING ? 'tag warn' : 'tag' }, `${node} `, role !== 'follower' && `${role} `, lag === null ? unknown() : h('b', null, count(lag)))) : unknown()),
+  ];
 }
 
 /**
@@ -167,10 +194,7 @@ const groupsTable = (view) =>
             'tr',
             { 'data-key': group.group },
             h('td', null, h('button', { type: 'button', class: 'small', 'aria-pressed': String(chosen === group.group), 'aria-label': `Show group ${group.group} alone`, ...act('group', group.group) }, group.group)),
-            h('td', null, group.leader ?? h('b', { class: 'bad' }, 'none')),
-            h('td', { class: 'n' }, count(group.term)),
-            h('td', { class: 'n' }, count(group.commit)),
-            h('td', null, group.replicas.filter(({ node }) => node !== group.leader).map(({ node, role, lag }) => h('span', { class: (lag ?? 0) > LAG_WARNING ? 'tag warn' : 'tag' }, `${node} `, role !== 'follower' && `${role} `, h('b', null, lagOf(lag))))),
+            groupCells(view, group),
           ),
         ),
       ),
@@ -178,46 +202,10 @@ const groupsTable = (view) =>
   );
 
 /**
- * Renders the table of nodes, with the addresses at which clients reach them.
- * @param {ClusterView} view
- */
-const nodesTable = (view) =>
-  h(
-    'div',
-    { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Nodes' },
-    h(
-      'table',
-      { class: 'stack' },
-      h('thead', null, h('tr', null, ['Node', 'State', 'Serves', 'Redis clients', 'HTTP'].map((title) => h('th', null, title)))),
-      h(
-        'tbody',
-        null,
-        view.nodes.map((node) =>
-          h(
-            'tr',
-            { 'data-key': node.name },
-            h('td', { 'data-of': 'Node' }, node.name, node.self && h('span', { class: 'hint' }, ' this page')),
-            h('td', { 'data-of': 'State' }, h('b', { class: node.state === 'up' ? 'good' : 'bad' }, node.state)),
-            h('td', { 'data-of': 'Serves' }, node.serves.length === 3 ? 'locks, queues, cache' : node.serves.join(', ')),
-            h('td', { 'data-of': 'Redis clients' }, node.resp_port ? `${node.host}:${node.resp_port}` : ''),
-            h('td', { 'data-of': 'HTTP' }, node.http_port ? h('a', { href: addressOf(node) }, `${node.host}:${node.http_port}`) : ''),
-          ),
-        ),
-      ),
-    ),
-  );
-
-/**
- * Returns the URL of a node's console. It uses this page's scheme, because either all nodes use TLS or none does.
- * @param {import('./types').Member} node
- */
-export const addressOf = ({ host, http_port: port }) => `${location.protocol}//${host.includes(':') ? `[${host}]` : host}:${port}/`;
-
-/**
- * Formats a metric. The value is undefined before metrics arrive, and for users who may not read them.
+ * Formats a metric, and passes on undefined, which means that it is not known.
  * @param {number | undefined} value
  */
-const numberOf = (value) => (value === undefined ? '-' : inUnit(value, 'short'));
+const numberOf = (value) => (value === undefined ? undefined : inUnit(value, 'short'));
 
 /**
  * Renders the Cluster tab.
@@ -228,16 +216,14 @@ export function cluster({ cluster: view, locks, cache }, width) {
   if (!view) {
     return [absent('cluster', 'the nodes')];
   }
-  const reads = (cache?.nodes ?? []).reduce((all, { hits, misses }) => all + hits + misses, 0);
-  const hits = (cache?.nodes ?? []).reduce((all, { hits: own }) => all + own, 0);
   return [
     h(
       'dl',
       { class: 'figures' },
       figure('requests a second', numberOf(valueOf('overview', 'Answered'))),
-      figure('locks held', locks?.held || (locks?.unseen === 0 ? 0 : '-')),
+      figure('locks held', locks && partialCount(locks.held, locks.unseen === 0)),
       figure('messages waiting', numberOf(valueOf('queues', 'Waiting'))),
-      figure('reads answered from copies', reads ? percent(hits / reads) : '-'),
+      figure('reads answered from copies', cache && hitRatioOf(cache)),
     ),
     h(
       'div',
@@ -252,7 +238,7 @@ export function cluster({ cluster: view, locks, cache }, width) {
     ),
     h('div', { class: 'split' }, ring(view, width < WIDE ? width : (width - GAP) / 2), groupsTable(view)),
     h('h2', null, 'Nodes'),
-    nodesTable(view),
+    nodeTable(view),
     h('h2', null, 'Lately'),
     chartsOf('consensus', ['Entries proposed', 'Disk: time of an fdatasync', 'Round trip between nodes']),
   ];

@@ -10,7 +10,9 @@ import { h, refill } from './dom.js';
 import { remember } from './chart_history.js';
 import { addShortcuts, listenToKeys } from './shortcuts.js';
 import { begin, link, onChange, views } from './event_stream.js';
+import { isHealthy } from './health.js';
 import { locks, noteDeadlock } from './locks.js';
+import { hasPassword } from './request.js';
 import { queues } from './queues.js';
 import { receiveEvents } from './event_player.js';
 import './demos.js';
@@ -58,15 +60,22 @@ function refreshSoon() {
   }, UPDATE_MS);
 }
 
+/** Returns the tabs' badges: the numbers of lock waiters and of dead letters, or '?' where they are not known. */
+function badges() {
+  const dead = views.queues?.topics.flatMap(({ groups }) => groups).reduce((sum, group) => sum + group.dead, 0);
+  const stale = link.now === 'stale';
+  return { locks: stale || views.locks?.unseen ? '?' : views.locks?.waiting, queues: stale || views.queues?.unseen ? '?' : dead };
+}
+
 /** Redraws the status line, the tab bar and the open tab. */
 function draw() {
   const tab = openTab();
   const panel = byId('panel');
   refill(byId('status'), status());
-  refill(byId('tabs'), tabs({ locks: views.locks?.waiting, queues: views.queues?.topics.reduce((all, { groups }) => all + groups.reduce((sum, { dead }) => sum + dead, 0), 0) }));
+  refill(byId('tabs'), tabs(badges()));
   panel.setAttribute('aria-labelledby', `tab-${tab}`);
-  document.body.classList.toggle('stale', link.now === 'stale');
-  document.title = `${views.cluster?.ok === false ? '(!) ' : ''}${TABS[tab]} - Synaxis`;
+  byId('log-out').hidden = !hasPassword();
+  document.title = `${link.now === 'stale' || (views.cluster && !isHealthy()) ? '(!) ' : ''}${TABS[tab]} - Synaxis`;
   if (panel.dataset.tab !== tab) {
     panel.replaceChildren();
     panel.dataset.tab = tab;

@@ -69,12 +69,13 @@ const row = ({ message_id: id, key, payload, reason, deliveries, timestamp }) =>
  * Renders the consumer group's dead letters, or returns false if its list is not open.
  * @param {Name} topic
  * @param {Name} group
+ * @param {boolean} counted whether the number of dead letters is known; redelivery is offered only then
  */
-export const deadLetters = (topic, group) =>
+export const deadLetters = (topic, group, counted) =>
   open?.of === keyOf(topic, group) &&
   h(
     'div',
     { class: 'letters', 'data-key': 'letters' },
-    h('p', { class: 'buttons' }, h('button', { type: 'button', class: 'danger', ...act('redrive', topic, group) }, 'Send them again…'), h('button', { type: 'button', ...act('close-letters') }, 'Close')),
+    h('p', { class: 'buttons' }, counted && h('button', { type: 'button', class: 'danger', ...act('redrive', topic, group) }, 'Send them again…'), h('button', { type: 'button', ...act('close-letters') }, 'Close')),
     h('ul', null, open.letters.map(row)),
   );

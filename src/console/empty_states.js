@@ -6,7 +6,8 @@ import { act, on } from './actions.js';
 import { notify } from './dialogs.js';
 import { h } from './dom.js';
 import { plural } from './format.js';
-import { link, locked, logIn, refusals, views } from './event_stream.js';
+import { link, locked, refusals, views } from './event_stream.js';
+import { loginForm } from './login.js';
 
 /** @param {string} text */
 async function copy(text) {
@@ -23,7 +24,6 @@ async function copy(text) {
   notify('Copied.');
 }
 
-on('log-in', logIn);
 on('copy', (text) => copy(String(text)));
 
 /**
@@ -56,7 +56,8 @@ function nodeAt(place) {
 export const curlCommand = () => `curl -s${location.protocol === 'https:' ? ' --cacert ca.crt' : ''}${locked ? ' -u default' : ''}`;
 
 /**
- * Renders the placeholder for a view that has not arrived: a login button, a permission error or a waiting message.
+ * Renders the placeholder for a view that has not arrived: the login form, a permission error, or a note that the
+ * data is unknown or on its way.
  * @param {keyof typeof refusals} view
  * @param {string} what
  */
@@ -67,17 +68,14 @@ export function absent(view, what) {
       'section',
       { class: 'empty' },
       h('h2', null, 'Your user may not see this cluster'),
-      h('p', null, 'Who administers it can give rights with ACL SETUSER. A browser keeps a name and a password until it is closed: to be somebody else, open a private window.'),
+      h('p', null, 'Who administers it can give rights with ACL SETUSER. Log out to try another user.'),
     );
   }
   if (link.now === 'locked') {
-    return h(
-      'section',
-      { class: 'empty' },
-      h('h2', null, 'Log in to see the cluster'),
-      h('p', null, 'The browser asks for a name and a password. Until the cluster has users of its own, the name is default, and the password that of REQUIREPASS.'),
-      h('p', { class: 'buttons' }, h('button', { type: 'button', class: 'main', ...act('log-in') }, 'Log in')),
-    );
+    return loginForm();
+  }
+  if (link.now === 'stale') {
+    return h('section', { class: 'empty' }, h('h2', null, `The state of ${what} is unknown`), h('p', null, 'The console is not connected to any node. It keeps trying.'));
   }
   return reason
     ? h('section', { class: 'empty' }, h('h2', null, `Your user may not see ${what}`), h('p', null, `The node says: ${reason}. Who administers the cluster can change that with ACL SETUSER.`))
@@ -90,7 +88,7 @@ export function absent(view, what) {
  * @param {string} what
  * @param {number} unseen the number of unreachable groups
  */
-export const unseenAll = (what, unseen) => h('section', { class: 'empty' }, h('h2', null, `${what} cannot be seen now`), unseenGroups(unseen), h('p', null, 'They come back with a majority of the nodes. The tab Cluster shows which are down.'));
+export const unseenAll = (what, unseen) => h('section', { class: 'empty' }, h('h2', null, `${what} cannot be seen now`), unseenGroups(unseen), h('p', null, 'The tab Cluster shows which nodes and links are down.'));
 
 /**
  * Renders the warning above a list that is incomplete because some groups are unreachable.

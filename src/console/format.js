@@ -123,10 +123,20 @@ export const clock = (atMs) => new Date(atMs).toLocaleTimeString('en-GB');
  */
 export const plural = (number, one, many) => `${count(number)} ${number === 1 ? one : (many ?? one + 's')}`;
 
+/** Renders the placeholder for a value that is not known. */
+export const unknown = () => h('span', { class: 'unknown' }, 'unknown');
+
 /**
  * Renders a labelled number as an item of a <dl class="figures">. `state` is a CSS class for the number.
  * @param {string} title
- * @param {string | number} value
+ * @param {string | number | Node | undefined} value undefined if it is not known
  * @param {string} [state]
  */
-export const figure = (title, value, state = '') => h('div', null, h('dt', null, title), h('dd', { class: state }, typeof value === 'number' ? count(value) : value));
+export const figure = (title, value, state = '') => h('div', null, h('dt', null, title), h('dd', { class: state }, typeof value === 'number' ? count(value) : (value ?? unknown())));
+
+/**
+ * Formats a count of which a part may be missing. An incomplete count is a lower bound, and says nothing if it is zero.
+ * @param {number} value
+ * @param {boolean} complete
+ */
+export const partialCount = (value, complete) => (complete ? count(value) : value > 0 ? `at least ${count(value)}` : unknown());

@@ -30,13 +30,14 @@ function resourceOf({ resource, state, token, owner, holders, waiters }) {
 }
 
 /**
- * Runs the search, and stores the result unless the search text has changed in the meantime.
+ * Runs the search, and stores the result unless the search text has changed in the meantime. A failed search
+ * discards the previous result, whose holders may have changed.
  * @param {string} text
  */
 async function search(text) {
   const { ok, body } = await send({ method: 'GET', path: `/locks?match=${inPath(patternOf(text))}&count=${MOST}` });
-  if (ok && text === searchText) {
-    found = /** @type {Record<string, unknown>[]} */ (body.locks).map(resourceOf);
+  if (text === searchText) {
+    found = ok ? /** @type {Record<string, unknown>[]} */ (body.locks).map(resourceOf) : [];
   }
 }
 

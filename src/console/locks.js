@@ -3,7 +3,7 @@ import { act, on } from './actions.js';
 import { confirmAction, sendAndNotify } from './dialogs.js';
 import { chartsOf } from './charts.js';
 import { h } from './dom.js';
-import { clock, count, duration, figure, nameOf, plural, textOf } from './format.js';
+import { clock, count, duration, figure, nameOf, partialCount, plural, textOf } from './format.js';
 import { searchLocks } from './lock_search.js';
 import { graph, onCycle, waitsOf } from './wait_graph.js';
 import { views } from './event_stream.js';
@@ -139,7 +139,7 @@ export function locks({ locks: view }, width) {
     ];
   }
   return [
-    h('dl', { class: 'figures' }, figure('held', view.held), figure('waiting', view.waiting)),
+    h('dl', { class: 'figures' }, figure('held', partialCount(view.held, !view.unseen)), figure('waiting', partialCount(view.waiting, !view.unseen))),
     ...unseenGroups(view.unseen),
     ...alarm,
     waits.length > 0 && h('h2', null, stuck.size ? 'Who waits for whom: a deadlock' : 'Who waits for whom'),

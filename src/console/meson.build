@@ -5,6 +5,7 @@ console_files = [console_boards, files('index.html', 'icon.svg', 'console.css', 
   'actions.js', 'cache.js', 'cache_copies.js', 'chart_history.js', 'chart_panel.js', 'charts.js', 'cluster.js',
   'console.js', 'dead_letters.js', 'demos.js', 'dialogs.js', 'dom.js', 'empty_states.js', 'event_descriptions.js',
   'event_explanations.js', 'event_player.js', 'event_stream.js', 'format.js', 'lock_holders.js', 'lock_search.js',
+  'failover.js', 'health.js', 'login.js', 'node_table.js',
   'locks.js', 'metric_samples.js', 'promql_evaluate.js', 'promql_parse.js', 'protocol.js', 'protocol_diagram.js',
   'queues.js', 'request.js', 'ring.js', 'search.js', 'shortcuts.js', 'status.js', 'tabs.js', 'theme.js', 'try_it.js',
   'try_it_recipes.js', 'wait_graph.js')]

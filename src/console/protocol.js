@@ -3,6 +3,7 @@ import { act, changed, on } from './actions.js';
 import { h } from './dom.js';
 import { clock, count } from './format.js';
 import { refusals, views } from './event_stream.js';
+import { isHealthy, isLive } from './health.js';
 import { explanationOf } from './event_explanations.js';
 import { pause, playWith, player, setSpeed, SPEEDS, step, toggle } from './event_player.js';
 import { describeEvent } from './event_descriptions.js';
@@ -102,7 +103,7 @@ export function protocol({ cluster }, width) {
       h('div', null, diagram(cluster, width < WIDE ? width : Math.floor((width - GAP) * DIAGRAM_SHARE)), caption(), player.shown.length > 0 && letters()),
       h('div', null, demoButtons(), player.shown.length
         ? h('ol', { class: 'events', 'data-key': 'events', tabindex: 0, 'aria-label': 'What happened, newest first' }, player.shown.map(line))
-        : h('section', { class: 'empty', 'data-key': 'quiet' }, h('h2', null, 'All is quiet'), h('p', null, 'Each lock, message and key that a client touches is seen here, and so are elections. The buttons above do something that is worth seeing; so does any Redis client:'), commandLine(`${redisCli()} SET price 10`))),
+        : h('section', { class: 'empty', 'data-key': 'quiet' }, h('h2', null, isHealthy() ? 'All is quiet' : isLive() ? 'No events from the nodes that can be reached' : 'Events are unknown while no node answers'), h('p', null, 'Each lock, message and key that a client touches is seen here, and so are elections. The buttons above do something that is worth seeing; so does any Redis client:'), commandLine(`${redisCli()} SET price 10`))),
     ),
   ];
 }

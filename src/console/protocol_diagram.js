@@ -4,6 +4,7 @@
 import { copiesOf, forgetCopies, noteCopy, rowOf, ROWS } from './cache_copies.js';
 import { s } from './dom.js';
 import { shorten, textOf } from './format.js';
+import { boxClassOf, isCurrent, stateOf } from './health.js';
 import { heldAt, noteHolder } from './lock_holders.js';
 import { arrowHead, layout, nodeBox, arrowBetween } from './ring.js';
 import { describeEvent } from './event_descriptions.js';
@@ -80,10 +81,11 @@ export function diagram({ nodes, groups }, width) {
     'svg',
     { class: 'ring stage', width, height: made.height, role: 'img', 'aria-label': 'Messages between the nodes; the list tells the same in words' },
     s('defs', null, arrowHead()),
-    nodes.map(({ name, state }) => {
+    nodes.map((node) => {
+      const [name, state] = [node.name, stateOf(node)];
       const box = boxes.get(name);
-      const led = groups.filter(({ leader }) => leader === name).map(({ group }) => group);
-      return box && nodeBox(name, box, `${state}${led.length ? ' leads' : ''}`, state === 'up' ? [led.length ? `leads ${led.join(', ')}` : 'follows', ...copies(name, box), ...locks(name, box)] : ['down']);
+      const led = groups.filter((group) => isCurrent(group) && group.leader === name).map(({ group }) => group);
+      return box && nodeBox(name, box, `${boxClassOf(state)}${led.length ? ' leads' : ''}`, state === 'up' ? [led.length ? `leads ${led.join(', ')}` : groups.some(isCurrent) ? 'follows' : 'role unknown', ...copies(name, box), ...locks(name, box)] : [state]);
     }),
     s('g', { class: 'air', 'data-keep': true, 'data-key': 'air' }),
   );

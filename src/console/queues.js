@@ -4,7 +4,7 @@ import { confirmAction, sendAndNotify } from './dialogs.js';
 import { chartsOf, valueOf } from './charts.js';
 import { deadLetters, forgetLetters } from './dead_letters.js';
 import { h, s } from './dom.js';
-import { count, figure, nameOf, plural, textOf } from './format.js';
+import { count, figure, nameOf, partialCount, plural, textOf, unknown } from './format.js';
 import { views } from './event_stream.js';
 import { inPath } from './request.js';
 import { isWanted, searchField } from './search.js';
@@ -13,6 +13,12 @@ import { absent, empty, unseenAll, unseenGroups } from './empty_states.js';
 /** @typedef {import('./types').Topic} Topic */
 
 const MAX_EXPANDED_TOPICS = 8; // with more topics than this, partition tables start collapsed
+
+/**
+ * Returns true if the topic's figures are complete. Any group that was not reported may hold some of its partitions.
+ * @param {Topic} topic
+ */
+const isComplete = (topic) => views.queues?.unseen === 0 && !topic.truncated;
 
 on('delete-topic', async (topic) => {
   const name = /** @type {import('./types').Name} */ (topic);
@@ -55,7 +61,7 @@ function partitions({ topic, partitions: parts, groups }) {
           h(
             'tr',
             { 'data-key': partition },
-            h('td', null, partition, h('small', { title: `group ${raft}` }, ` on ${leaders.get(raft) ?? '?'}`)),
+            h('td', null, partition, h('small', { title: `group ${raft}` }, ` on ${leaders.get(raft) ?? 'an unknown node'}`)),
             h('td', { class: 'depth' }, h('b', null, count(depth)), bar(depth, most)),
             groups.map((group) => {
               const at = group.partitions.find((one) => one.partition === partition);
@@ -73,26 +79,38 @@ function partitions({ topic, partitions: parts, groups }) {
  * @param {Topic} topic
  * @param {import('./types').ConsumerGroup} group
  */
-const consumers = ({ topic }, { group, lag, in_flight: flying, dead, members }) =>
-  h(
+function consumers(topic, { group, lag, in_flight: flying, dead, members }) {
+  const complete = isComplete(topic);
+  return h(
     'li',
     { 'data-key': textOf(group) },
-    h('div', { class: 'group' }, h('strong', null, nameOf(group)), h('span', null, 'lag ', h('b', null, count(lag))), h('span', null, 'in flight ', h('b', null, count(flying))), h('span', null, 'dead ', h('b', { class: dead ? 'bad' : '' }, count(dead))),
-      dead > 0 && h('button', { type: 'button', class: 'small', ...act('letters', topic, group) }, 'Read dead letters')),
-    h('p', { class: 'hint' }, members.length ? ['Consumers: ', members.map((member, place) => [place > 0 && ', ', nameOf(member)])] : 'No consumer is there.'),
-    deadLetters(topic, group),
+    h('div', { class: 'group' }, h('strong', null, nameOf(group)), h('span', null, 'lag ', h('b', null, partialCount(lag, complete))), h('span', null, 'in flight ', h('b', null, partialCount(flying, complete))), h('span', null, 'dead ', h('b', { class: dead ? 'bad' : '' }, partialCount(dead, complete))),
+      dead > 0 && h('button', { type: 'button', class: 'small', ...act('letters', topic.topic, group) }, 'Read dead letters')),
+    h('p', { class: 'hint' }, members.length ? ['Consumers: ', members.map((member, place) => [place > 0 && ', ', nameOf(member)])] : complete ? 'No consumer is there.' : ['Consumers: ', unknown()]),
+    deadLetters(topic.topic, group, !views.queues?.unseen),
   );
+}
 
-/** @param {Topic} topic */
-const card = (topic) =>
-  h(
+/**
+ * Renders a topic. It can be deleted only while its number of messages is known.
+ * @param {Topic} topic
+ */
+function card(topic) {
+  const [counted, complete] = [views.queues?.unseen === 0, isComplete(topic)];
+  const messages = counted || topic.messages > 0 ? [h('b', null, partialCount(topic.messages, counted)), topic.messages === 1 ? ' message' : ' messages'] : ['messages: ', unknown()];
+  const noGroups = complete ? 'No consumer group has read from it.' : ['Consumer groups: ', unknown()];
+  const open = topic.partitions.length <= 12 && (views.queues?.topics.length ?? 0) <= MAX_EXPANDED_TOPICS;
+  return h(
     'section',
     { class: 'card topic', 'data-key': textOf(topic.topic) },
-    h('header', null, h('h3', null, nameOf(topic.topic)), h('span', null, h('b', null, count(topic.messages)), topic.messages === 1 ? ' message' : ' messages'),
-      h('button', { type: 'button', class: 'small danger', 'aria-label': `Delete ${textOf(topic.topic)}`, ...act('delete-topic', topic.topic) }, 'Delete…')),
-    topic.groups.length ? h('ul', { class: 'groups' }, topic.groups.map((group) => consumers(topic, group))) : h('p', { class: 'hint' }, 'No consumer group has read from it.'),
-    h('details', { open: topic.partitions.length <= 12 && (views.queues?.topics.length ?? 0) <= MAX_EXPANDED_TOPICS }, h('summary', null, plural(topic.partitions.length, 'partition')), partitions(topic)),
+    h('header', null, h('h3', null, nameOf(topic.topic)), h('span', null, messages),
+      counted && h('button', { type: 'button', class: 'small danger', 'aria-label': `Delete ${textOf(topic.topic)}`, ...act('delete-topic', topic.topic) }, 'Delete…')),
+    topic.groups.length ? h('ul', { class: 'groups' }, topic.groups.map((group) => consumers(topic, group))) : h('p', { class: 'hint' }, noGroups),
+    topic.partitions.length
+      ? h('details', { open }, h('summary', null, plural(topic.partitions.length, 'partition'), !complete && ' reported; there may be more'), partitions(topic))
+      : h('p', { class: 'hint' }, 'Partitions: ', unknown()),
   );
+}
 
 /**
  * Renders the Queues tab.
@@ -111,9 +129,9 @@ export function queues({ queues: view }) {
     ];
   }
   // These totals come from the metrics, so they also cover the topics that are not listed.
-  const [waiting, flying, dead] = ['Waiting', 'In flight', 'Dead letters'].map((title) => valueOf('queues', title) ?? 0);
+  const [waiting, flying, dead] = ['Waiting', 'In flight', 'Dead letters'].map((title) => (view.unseen ? undefined : valueOf('queues', title)));
   return [
-    h('dl', { class: 'figures' }, figure('topics', view.topics.length + view.more), figure('messages waiting', waiting), figure('in flight', flying), figure('dead letters', dead, dead ? 'bad' : '')),
+    h('dl', { class: 'figures' }, figure('topics', partialCount(view.topics.length + view.more, !view.unseen)), figure('messages waiting', waiting), figure('in flight', flying), figure('dead letters', dead, dead ? 'bad' : '')),
     ...unseenGroups(view.unseen),
     ...[searchField('a topic or a consumer group', view.topics.length)].filter((field) => field instanceof Node),
     h('div', { class: 'cards' }, view.topics.filter(({ topic, groups: readers }) => isWanted([topic, ...readers.map(({ group }) => group)].map(textOf))).map(card)),

@@ -1,4 +1,61 @@
-/** Sends HTTP requests to the node that served the page. */
+/**
+ * Sends HTTP requests to the node in use, with the user's password. That node is the one that served the page, until
+ * event_stream.js switches to another. All requests of the page must therefore go through this module.
+ */
+
+const AUTHORIZATION = 'synaxis-authorization'; // sessionStorage key, so that a login survives a reload of this tab
+
+let origin = location.origin;
+/** Aborts the pending requests to the node in use when the page leaves that node. */
+let leaving = new AbortController();
+
+/** Returns the origin of the node in use. */
+export const originInUse = () => origin;
+
+/**
+ * Sends all later requests to another node. Pending requests fail and are not repeated, because they may have taken
+ * effect.
+ * @param {string} next the node's origin
+ */
+export function switchTo(next) {
+  if (next !== origin) {
+    const left = leaving;
+    [origin, leaving] = [next, new AbortController()];
+    left.abort(new DOMException('the console switched to another node, and the request may have taken effect', 'AbortError'));
+  }
+}
+
+/** Returns true if the user has logged in. */
+export const hasPassword = () => sessionStorage.getItem(AUTHORIZATION) !== null;
+
+/** Logs the user out. */
+export const forgetPassword = () => sessionStorage.removeItem(AUTHORIZATION);
+
+/**
+ * Sets the credentials of all later requests.
+ * @param {string} user
+ * @param {string} password
+ */
+export function setPassword(user, password) {
+  const utf8 = new TextEncoder().encode(`${user}:${password}`);
+  sessionStorage.setItem(AUTHORIZATION, `Basic ${btoa(String.fromCharCode(...utf8))}`);
+}
+
+/**
+ * Calls fetch() for a path on the node in use. With a password it omits the browser's own credentials, so that a 401
+ * does not open the browser's login prompt.
+ * @param {string} path
+ * @param {Omit<RequestInit, 'headers'> & {headers?: Record<string, string>}} [options]
+ */
+export function fetchFromNode(path, { headers, signal, ...options } = {}) {
+  const authorization = sessionStorage.getItem(AUTHORIZATION);
+  return fetch(origin + path, {
+    credentials: authorization ? 'omit' : 'same-origin',
+    headers: { ...headers, ...(authorization && { Authorization: authorization }) },
+    signal: signal ? AbortSignal.any([signal, leaving.signal]) : leaving.signal,
+    ...options,
+  });
+}
 
 /**
  * Sends a request and parses its JSON response. It never rejects: a network or parse error gives status 0.
@@ -7,7 +64,7 @@
  */
 export async function send({ method, path, body }) {
   try {
-    const answer = await fetch(path, { method, headers: body && { 'Content-Type': 'application/json' }, body: body && JSON.stringify(body) });
+    const answer = await fetchFromNode(path, { method, headers: method === 'POST' ? { 'Content-Type': 'application/json' } : {}, body: body && JSON.stringify(body) });
     const text = await answer.text();
     return { ok: answer.ok, status: answer.status, body: text ? JSON.parse(text) : {} };
   } catch (error) {

@@ -1,15 +1,26 @@
 /** The status line at the top of the page: the cluster's health, or the state of the connection if it is not live. */
-import { addressOf } from './cluster.js';
 import { h } from './dom.js';
-import { clock } from './format.js';
 import { link, refusals, views } from './event_stream.js';
+import { homeName, otherNodes } from './failover.js';
+import { clock } from './format.js';
+import { problemsOf, summaryOf } from './health.js';
 
-/** Renders links to the other nodes' consoles, for use when this node does not respond. */
-const others = () =>
-  (views.cluster?.nodes ?? [])
-    .filter(({ self, state, http_port: port }) => !self && state === 'up' && port)
-    .map((node) => [' ', h('a', { href: addressOf(node) + location.hash }, node.name)]);
+/** Renders links to the other nodes' consoles, because a browser may reach a node that refuses this page's origin. */
+function otherConsoles() {
+  const links = otherNodes().map(([name, origin]) => [' ', h('a', { href: `${origin}/${location.hash}` }, name)]);
+  return links.length ? [h('p', { class: 'hint' }, 'Consoles of the other nodes:', links)] : [];
+}
 
+/** Renders the status line while no node sends views. */
+function disconnected() {
+  const node = views.cluster?.self ?? 'The node';
+  const what = link.error ? `${node} refuses the console (${link.error})` : `${node} does not answer`;
+  const since = link.heardAt ? ` since ${clock(link.heardAt)}` : '';
+  const retry = otherNodes().length ? 'trying all nodes' : 'trying again';
+  return [h('p', { class: 'sentence bad' }, `${what}; ${retry}. The state of the cluster is unknown${since}.`), ...otherConsoles()];
+}
+
+/** Renders the status line. */
 export function status() {
   const { cluster } = views;
   if (link.now === 'locked') {
@@ -19,14 +30,20 @@ export function status() {
     return [h('p', { class: 'sentence warn' }, 'Your user has no right to look.')];
   }
   if (link.now === 'stale') {
-    const since = link.heardAt ? ` What you see is from ${clock(link.heardAt)}.` : '';
-    return [h('p', { class: 'sentence bad' }, `${cluster?.self ?? 'The node'} does not answer; trying again.${since}`, cluster && [' Other nodes:', others()])];
+    return disconnected();
   }
   if (!cluster && refusals.cluster) {
     return [h('p', { class: 'sentence' }, 'Connected. Your user may not see how the cluster is.')];
   }
-  if (!cluster) {
+  if (!cluster || link.now === 'connecting') {
     return [h('p', { class: 'sentence' }, 'Connecting…')];
   }
-  return [h('p', { class: `sentence ${cluster.ok ? 'good' : 'bad'}` }, cluster.sentence), h('p', { class: 'hint' }, `${cluster.self}, Synaxis ${cluster.version}, ${cluster.consensus === 'pbft' ? 'PBFT' : 'Raft'}`)];
+  const problems = problemsOf(cluster);
+  const switched = homeName() && homeName() !== cluster.self ? ` (switched from ${homeName()})` : '';
+  return [
+    h('p', { class: `sentence ${problems.length ? 'bad' : 'good'}` }, summaryOf(cluster)),
+    h('p', { class: 'hint', id: 'in-use' }, `Using ${cluster.self}${switched}, Synaxis ${cluster.version}, ${cluster.consensus === 'pbft' ? 'PBFT' : 'Raft'}`),
+    ...(cluster.quorum && problems.length ? [h('p', { class: 'problems bad' }, problems.join(' '))] : []),
+    ...(cluster.quorum ? [] : otherConsoles()),
+  ];
 }

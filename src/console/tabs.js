@@ -23,7 +23,7 @@ on('tab', (name) => {
 
 /**
  * Renders the tab buttons.
- * @param {Partial<Record<Tab, number>>} marks counts to show as badges on the tabs
+ * @param {Partial<Record<Tab, number | string>>} marks counts to show as badges on the tabs
  */
 export const tabs = (marks) =>
   names.map((name, place) =>

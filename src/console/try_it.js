@@ -1,10 +1,10 @@
 /** The try-it box: runs an operation on the cluster, and shows the equivalent redis-cli and curl commands. */
 import { act, on } from './actions.js';
-import { addressOf } from './cluster.js';
 import { h, refill } from './dom.js';
 import { views } from './event_stream.js';
+import { originOf } from './failover.js';
 import { curl, quote, recipes } from './try_it_recipes.js';
-import { problemOf, send } from './request.js';
+import { originInUse, problemOf, send } from './request.js';
 import { commandLine, curlCommand, redisCli } from './empty_states.js';
 
 let chosen = 'lock';
@@ -15,7 +15,7 @@ let chosen = 'lock';
 const typed = {};
 /** @type {{good: boolean, text: string} | null} */
 let answer = null;
-/** The name of the selected node, or '' for the node that served the page. */
+/** The name of the selected node, or '' for the node in use. */
 let at = '';
 
 const box = () => /** @type {HTMLElement} */ (document.querySelector('#try'));
@@ -63,7 +63,7 @@ function input([name, label, , choices]) {
   return choices ? choice(name, label, choices.map((one) => [one, one]), value) : field(name, label, h('input', { name, id: `try-${name}`, value, autocomplete: 'off', spellcheck: 'false' }));
 }
 
-/** Renders the node selector. The displayed commands can address any node, but the page sends only to its own. */
+/** Renders the node selector. The displayed commands can address any node, but the page sends only to the one in use. */
 const nodes = () => choice('at', 'On node', (views.cluster?.nodes ?? []).filter(({ state }) => state === 'up').map(({ name }) => [name, name]), nodeOf()?.name);
 
 /** Redraws the try-it box. */
@@ -71,7 +71,7 @@ export function tryIt() {
   const recipe = recipes[chosen];
   const node = nodeOf();
   const here = !node || node.self;
-  const origin = here ? location.origin : addressOf(node).slice(0, -1);
+  const origin = here ? originInUse() : originOf(node);
   refill(box(), [
     h('header', null, h('h2', { id: 'try-title' }, 'Try it'), h('button', { type: 'button', class: 'small', 'aria-label': 'Close the try-it box', ...act('try') }, 'Close')),
     h(
@@ -81,7 +81,7 @@ export function tryIt() {
       recipe.fields.map(input),
       nodes(),
       h('p', { class: 'hint' }, recipe.text),
-      here ? h('button', { class: 'main', 'data-key': 'do' }, recipe.title) : h('a', { class: 'button', href: `${addressOf(node)}#try`, 'data-key': 'go' }, `Open the console of ${node.name}`),
+      here ? h('button', { class: 'main', 'data-key': 'do' }, recipe.title) : h('a', { class: 'button', href: `${origin}/#try`, 'data-key': 'go' }, `Open the console of ${node.name}`),
     ),
     h('div', { 'aria-live': 'polite', class: 'answer' }, answer && h('pre', { class: answer.good ? 'good' : 'bad', tabindex: 0, 'aria-label': 'Answer' }, answer.text)),
     h('h3', null, 'The same with redis-cli'),

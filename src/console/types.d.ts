@@ -28,6 +28,8 @@ export interface Replica {
 export interface Group {
   group: number;
   leader: string | null;
+  /** False if no leader reported the group, so that the other fields may be out of date. */
+  reported: boolean;
   term: number;
   commit: number;
   replicas: Replica[];
@@ -39,8 +41,24 @@ export interface ClusterView {
   self: string;
   version: string;
   consensus: string;
+  /** False if the node that sent the view is not a member, or reaches too few members to serve. */
+  quorum: boolean;
   nodes: Member[];
   groups: Group[];
+}
+
+/** A node's report on itself. A size is null if the node does not know it. */
+export interface NodeReport {
+  node: string;
+  version: string;
+  ready: boolean;
+  status: string;
+  /** The members to which the node has no link. */
+  unreachable: string[];
+  memory_bytes: number | null;
+  log_bytes: number | null;
+  disk_free_bytes: number | null;
+  disk_low: boolean;
 }
 
 export interface Edge {
@@ -83,6 +101,8 @@ export interface Topic {
   messages: number;
   partitions: { partition: number; group: number; depth: number }[];
   groups: ConsumerGroup[];
+  /** True if partitions or consumer groups were left out to bound the view. */
+  truncated?: boolean;
 }
 
 export interface QueuesView {
@@ -142,6 +162,7 @@ export interface ProtocolView {
 }
 
 export interface Views {
+  nodes?: { nodes: NodeReport[] };
   cluster?: ClusterView;
   locks?: LocksView;
   queues?: QueuesView;

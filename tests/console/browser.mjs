@@ -50,7 +50,7 @@ const pending = new Set(); // unanswered requests of all pages, printed when a t
  * Opens a node's console. The returned `errors` collects exceptions, unexpected dialogs, and the browser's warnings and
  * errors, except those about failed requests, which tests cause on purpose.
  */
-export async function open(node, { hash = '', sentence = '.sentence.good, .sentence.bad', ...options } = {}) {
+export async function open(node, { hash = '', site = 'http://127.0.0.1', sentence = '.sentence.good, .sentence.bad', ...options } = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, ...options });
   const page = await context.newPage();
   const errors = [];
@@ -68,9 +68,16 @@ export async function open(node, { hash = '', sentence = '.sentence.good, .sente
     errors.push(`a dialog: ${dialog.message()}`);
     dialog.dismiss();
   });
-  await page.goto(`http://127.0.0.1:${node.http}/${hash}`);
+  await page.goto(`${site}:${node.http}/${hash}`);
   await page.locator(sentence).waitFor();
   return { page, errors, context };
+}
+
+/** Fills in the login form and submits it. */
+export async function logIn(page, user, password) {
+  await page.getByLabel('User', { exact: true }).fill(user);
+  await page.getByLabel('Password').fill(password);
+  await page.getByRole('button', { name: 'Log in' }).click();
 }
 
 /** Runs the test steps, closes the browser, and exits. The exit code is 1 if a step failed. */

@@ -1,6 +1,6 @@
 /* On a cluster with a password, the console asks for it, explains why it shows nothing, and works after login. */
 import assert from 'node:assert/strict';
-import { nodes, open, redis, test } from './browser.mjs';
+import { logIn, nodes, open, redis, test } from './browser.mjs';
 
 const [one, two] = nodes;
 
@@ -9,8 +9,8 @@ async function rights() {
   if ((await redis(one, 'ACL', 'SETUSER', 'bob', 'on', '>his', '~*', '+lock.list', '+cluster.nodes')) !== 'OK') {
     return; // Users need cluster version 5 or later.
   }
-  const { page, errors } = await open(one, { sentence: '.sentence.warn', httpCredentials: { username: 'bob', password: 'his' } });
-  await page.getByRole('button', { name: 'Log in' }).click();
+  const { page, errors } = await open(one, { sentence: '.sentence.warn' });
+  await logIn(page, 'bob', 'his');
   await page.getByText('3 of 3 nodes up').waitFor();
   await page.getByRole('tab', { name: 'Queues' }).click();
   await page.getByRole('heading', { name: 'Your user may not see the queues' }).waitFor();
@@ -23,15 +23,20 @@ async function rights() {
 await test(async () => {
   const stranger = await open(one, { sentence: '.sentence.warn' });
   await stranger.page.getByText('This cluster wants a password.').waitFor();
-  await stranger.page.getByRole('button', { name: 'Log in' }).click(); // No password is entered.
+  await logIn(stranger.page, 'default', 'wrong');
+  await stranger.page.getByText('The login failed: user and password do not match.').waitFor();
   await stranger.page.getByText('This cluster wants a password.').waitFor();
-  const friend = await open(one, { sentence: '.sentence.warn', httpCredentials: { username: 'default', password: 'secret' } });
-  await friend.page.getByRole('button', { name: 'Log in' }).click();
+  const friend = await open(one, { sentence: '.sentence.warn' });
+  await logIn(friend.page, '', 'secret');
+  await friend.page.getByText('3 of 3 nodes up').waitFor();
+  await friend.page.reload(); // The login survives a reload.
   await friend.page.getByText('3 of 3 nodes up').waitFor();
   await friend.page.getByRole('tab', { name: 'Locks' }).click();
   await friend.page.getByText('redis-cli --askpass').first().waitFor();
   await redis(two, 'LOCK.ACQUIRE', 'report', 'EXCLUSIVE', 'OWNER', 'alice', 'TTL', '600000');
   await friend.page.getByRole('button', { name: 'Take away report' }).waitFor();
+  await friend.page.getByRole('button', { name: 'Log out' }).click();
+  await friend.page.getByText('This cluster wants a password.').waitFor();
   assert.deepEqual([stranger.errors, friend.errors], [[], []]);
   await rights();
 });

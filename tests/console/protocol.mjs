@@ -62,8 +62,7 @@ async function nodesEnd() {
   await page.locator('.stage .node.down', { hasText: 'n3' }).waitFor();
   await page.getByText(/2 of 3 nodes up, (\d+) of \1 groups have a leader/).waitFor();
   process.kill(one.pid, 'SIGKILL');
-  await page.getByText('n1 does not answer; trying again.').waitFor();
-  assert.equal(await page.locator('#status a').getAttribute('href'), `http://127.0.0.1:${two.http}/#protocol`);
+  await page.getByText('Using n2 (switched from n1)').waitFor();
   const left = await open(two, { hash: '#locks' });
   // Without a quorum the page must not claim that there are no locks.
   await left.page.getByRole('heading', { name: 'Locks cannot be seen now' }).waitFor();
