@@ -5,7 +5,7 @@
 
 It builds the package and checks it with lintian. On one machine it runs the five-minute tutorial of README.md against
 the installed service, then an upgrade, a removal and a purge. On three machines it follows docs/install.md from the
-package to a secured cluster.
+package to a secured cluster, and then docs/backup.md through the loss of all three machines and of two (disasters.py).
 
 The script prints one line per step, and finally 'packages: all passed' or the failure. If this host cannot boot a
 machine, it runs the steps that need none, prints the reason, and exits with 77.
@@ -24,8 +24,10 @@ import traceback
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 
+import disasters  # noqa: E402
 from machines import Machines, NoMachine, isolated, make_base, run  # noqa: E402
-from manual_examples import Terminal, examples, read, type_example, type_page  # noqa: E402
+from manual import follow, know_each_other, terminal  # noqa: E402
+from manual_examples import examples, read, type_page  # noqa: E402
 
 NEWER = '99.0'
 LISTENS = "ss -Hltn | awk '{ print $4 }'"
@@ -58,12 +60,6 @@ def make_newer(folder):
     shutil.rmtree(tree)
 
 
-def terminal(machine):
-    """Returns a shell on the machine, in which to run the examples of a manual page."""
-    machine.run('mkdir -p /srv/typed')
-    return Terminal(f'/proc/{machine.pid}/root/srv/typed', {}, shell=machine.words('bash', '--noprofile', '--norc'), inside='/srv/typed')
-
-
 def install(machine, folder):
     machine.give(the_package(folder), '/srv')
     machine.run('apt-get install -y ./synaxis_*.deb')
@@ -71,6 +67,7 @@ def install(machine, folder):
     assert machine.run('stat -c "%a %U %G" /etc/synaxis/synaxis.conf') == '640 root synaxis'
     assert not re.search(':(7379|7380|8000)$', machine.run(LISTENS), re.M)
     assert 'synaxis' in machine.run('man -k . 2>/dev/null; ls /usr/share/bash-completion/completions')
+    machine.run('cd /usr/share/synaxis && test -s prometheus/synaxis.yml && test -s grafana/dashboards/overview.json')
 
 
 def start(machine):
@@ -110,9 +107,12 @@ def killed(machine):
 
 
 def restored(machine):
-    """Makes a backup, deletes the data, and restores it as the user who owns the data directory."""
+    """Makes a backup, deletes the data, and restores it as the service's user and then as root."""
     machine.run('synaxis backup /tmp/all && chmod 644 /tmp/all && systemctl stop synaxis && rm -r /var/lib/synaxis/*')
     machine.run('runuser -u synaxis -- synaxis restore /tmp/all --config /etc/synaxis/synaxis.conf && systemctl start synaxis')
+    is_back(machine)
+    machine.run('systemctl stop synaxis && rm -r /var/lib/synaxis/*')
+    machine.run('synaxis restore /tmp/all --config /etc/synaxis/synaxis.conf && systemctl start synaxis')
     is_back(machine)
 
 
@@ -130,39 +130,18 @@ def upgrade(machine, folder):
 
 
 def remove(machine):
-    """Checks that removing the package keeps its configuration and data, and that purging deletes them."""
+    """Checks that removing the package keeps its configuration and data, and that purging deletes them but not the backups."""
     machine.run('apt-get remove -y synaxis')
     assert machine.says('pgrep -x synaxis')[0] != 0 and machine.says('command -v synaxis')[0] != 0
     machine.run('apt-get install -y ./newer.deb')
     machine.run('grep CACHE_SIZE=32mb /etc/synaxis/synaxis.conf && systemctl start synaxis')
     is_back(machine)
-    machine.run('apt-get purge -y synaxis')
+    machine.run('systemctl start synaxis-backup && apt-get purge -y synaxis && ls /var/backups/synaxis/*.backup')
     assert machine.run('ls -d /etc/synaxis /var/lib/synaxis /lib/systemd/system/synaxis.service 2>/dev/null; pgrep -x synaxis; true') == ''
 
 
-def know_each_other(machines):
-    """Gives root on the first machine SSH access to the others, as an operator would have."""
-    first, *others = machines
-    first.run('ssh-keygen -q -t ed25519 -N "" -f ~/.ssh/id_ed25519; '
-              'printf "Host *\\nStrictHostKeyChecking accept-new\\nLogLevel ERROR\\n" >~/.ssh/config')
-    key = first.run('cat ~/.ssh/id_ed25519.pub')
-    for machine in others:
-        machine.run(f'mkdir -p -m 700 ~/.ssh; echo {key!r} >~/.ssh/authorized_keys')
-        first.wait('ssh', f'ssh root@{machine.name} true')
-
-
 def follow_the_page(machines):
-    """Runs each example of docs/install.md on the machines that the page names for it."""
-    shells = {machine.name: terminal(machine) for machine in machines}
-    known, complaints = {}, []
-    try:
-        for example in examples(read('docs/install.md')):
-            for name in example.machines or ['n1']:
-                complaints += type_example(example, shells[name], str, known)
-                assert not complaints, f'docs/install.md on {name}, ' + complaints[0]
-    finally:
-        for shell in shells.values():
-            shell.close()
+    known = follow(machines, 'docs/install.md')
     assert len(known) == 1, known
 
 
@@ -197,17 +176,22 @@ def use_all(lab, folder):
     step('from the package to three secured nodes (docs/install.md)', follow_the_page, three)
     step('they are secured', check_security, three)
     step('a new certificate is in use', check_certificate, three[1])
+    step('backups are turned on (docs/backup.md)', disasters.turn_on_backups, lab)
+    stored = step('the timer makes backups and deletes old ones', disasters.timed_backups, lab)
+    step('a machine without a node makes a backup', disasters.remote_backup, lab, the_package(folder))
+    step('all machines are destroyed, and a backup is restored', disasters.restore, lab, the_package(folder), stored)
+    step('two machines are destroyed, and the third is rescued', disasters.rescue, lab, the_package(folder))
     print('packages: all passed')
 
 
 def on_machines(base, folder):
     """Runs the steps that need machines. This is the child process that runs under isolated()."""
-    with Machines(base, ['n1', 'n2', 'n3', 'alone']) as lab:
+    with Machines(base, ['n1', 'n2', 'n3', 'alone', 'archive']) as lab:
         try:
             use_all(lab, folder)
         except AssertionError:
             for machine in lab.all.values():
-                print(f'== {machine.name}', machine.says('systemctl status --no-pager --full --lines=25 synaxis')[1], sep='\n')
+                print(f'== {machine.name}', machine.says('systemctl status --no-pager --full --lines=25 synaxis synaxis-backup')[1], sep='\n')
             raise
 
 

@@ -78,7 +78,7 @@ class Machines:
     def __init__(self, base, names):
         self.base, self.names = base, names
         self.cgroup = os.path.join(self._folder('cgroup'), os.path.basename(base))
-        self.all = {}
+        self.all, self.boots = {}, 0
 
     def __enter__(self):
         for words in ('link add br0 type bridge', 'link set br0 up', 'link set lo up'):
@@ -102,11 +102,22 @@ class Machines:
             stream.write(name + '\n')
         with open(f'{root}/etc/hosts', 'w', encoding='utf-8') as stream:
             stream.write('127.0.0.1 localhost\n' + ''.join(f'10.0.0.{i + 1} {other}\n' for i, other in enumerate(self.names)))
-        os.mkdir(f'{self.cgroup}/{name}')
-        self.all[name] = machine = Machine(name, root, f'10.0.0.{number}', f'{self.cgroup}/{name}')
+        self.boots += 1
+        cgroup = f'{self.cgroup}/{name}-{self.boots}'
+        os.mkdir(cgroup)
+        self.all[name] = machine = Machine(name, root, f'10.0.0.{number}', cgroup)
         machine.plug_in(number)
         machine.wait_up()
         return machine
+
+    def destroy(self, name):
+        """Cuts a machine's power and takes its disk away. start() can then boot an empty machine under that name."""
+        machine = self.all.pop(name)
+        run('ip', 'link', 'delete', f'port{self.names.index(name) + 1}')
+        machine.kill()
+        run('umount', '--lazy', machine.root)
+        # The dying processes may still write, so the disk moves away at once and is deleted with the base directory.
+        os.rename(self._folder(name), tempfile.mkdtemp(prefix='destroyed.', dir=self.base))
 
     def __exit__(self, *_):
         for machine in self.all.values():
@@ -141,7 +152,8 @@ class Machine:
             raise NoMachine(f'a machine does not start: {log.read()[-400:]}')
 
     def plug_in(self, number):
-        run('ip', 'link', 'add', f'port{number}', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', self.pid)
+        # A replacement gets the same MAC address, so that the other machines' ARP caches stay valid.
+        run('ip', 'link', 'add', f'port{number}', 'type', 'veth', 'peer', 'name', 'eth0', 'address', f'02:00:00:00:00:{number:02x}', 'netns', self.pid)
         run('ip', 'link', 'set', f'port{number}', 'master', 'br0', 'up')
         for words in (f'addr add {self.address}/24 dev eth0', 'link set eth0 up'):
             run('nsenter', '-t', self.pid, '--net', 'ip', *words.split())

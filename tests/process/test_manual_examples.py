@@ -78,7 +78,7 @@ def test_transactions():
 
 def test_every_page_with_examples_is_tested():
     pages = ['README.md', *(os.path.relpath(path, ROOT) for path in glob.glob(f'{ROOT}/docs/*.md'))]
-    assert {page for page in pages if examples(read(page))} == TYPED | {'docs/install.md'}, 'that one is typed on three machines: tests/packages/e2e.py'
+    assert {page for page in pages if examples(read(page))} == TYPED | {'docs/install.md', 'docs/backup.md'}, 'those two are typed on three machines: tests/packages/e2e.py'
 
 
 def test_links_lead_somewhere():
