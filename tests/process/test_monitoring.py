@@ -242,10 +242,10 @@ def test_alert_rules():
     run(promtool, 'check', 'config', os.path.join(MONITORING, 'prometheus.yml'))
     run(promtool, 'test', 'rules', RULES.replace('.yml', '_test.yml'))
     names = re.findall(r'- alert: (\w+)', text_of(RULES))
-    tried, manual = text_of(RULES.replace('.yml', '_test.yml')), text_of(os.path.join(ROOT, 'docs', 'operating.md'))
+    tried, manual = text_of(RULES.replace('.yml', '_test.yml')), text_of(os.path.join(ROOT, 'docs', 'monitoring.md'))
     for name in names:
         assert f'alertname="{name}"' in tried, f'no test in which {name} fires'
-        assert f'`{name}`' in manual, f'docs/operating.md does not say what to do for {name}'
+        assert f'`{name}`' in manual, f'docs/monitoring.md does not say what to do for {name}'
     told = set(re.findall(r'`(Synaxis[A-Z]\w+)`', manual))
     assert told == set(names), f'alerts that there are not: {told - set(names)}'
 

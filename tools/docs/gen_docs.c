@@ -186,7 +186,7 @@ static void print_metrics(struct buf *out)
                    "<!-- Made from src/utils/metrics_table.h by tools/docs/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
                    "`GET /metrics` on `NODE_PORT` (and on `METRICS_PORT` when set), Prometheus text format 0.0.4. Every `synaxis_` "
                    "sample carries\nthe label `node_id`; the table lists the others. Histograms of seconds have buckets from 100 us "
-                   "to 10 s, others powers of two\nup to 32768. What to be woken for, dashboards: [operating.md](operating.md#monitoring).\n\n"
+                   "to 10 s, others powers of two\nup to 32768. What to be woken for, dashboards: [monitoring.md](monitoring.md).\n\n"
                    "What the replicas of a group have alike, as locks and messages, is shown and counted by its leader alone: `sum()` over all nodes has "
                    "each once.\n\n"
                    "Labels take values from fixed sets, but for `topic` and `consumer_group`: these have the names of the hundred largest topics, and of "

@@ -1,4 +1,4 @@
-# What somebody should be woken for (critical) or look at in the morning (warning). docs/operating.md, "Alerts", says what to do for each.
+# What somebody should be woken for (critical) or look at in the morning (warning). docs/monitoring.md, "Alerts", says what to do for each.
 # Groups are numbered in each cluster anew, so everything is summed by cluster; with one cluster alone the label may be missing.
 groups:
   - name: synaxis
@@ -10,7 +10,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} does not answer'
           description: Start it. One more may be one too many.
-          runbook_url: &runbook docs/operating.md#alerts
+          runbook_url: &runbook docs/monitoring.md#alerts
 
       - alert: SynaxisNodeCutOff
         expr: min by (cluster) (synaxis_cluster_nodes_alive) < max by (cluster) (synaxis_cluster_nodes)

@@ -59,7 +59,7 @@ tests:
             exp_annotations:
               summary: n3 does not answer
               description: Start it. One more may be one too many.
-              runbook_url: docs/operating.md#alerts
+              runbook_url: docs/monitoring.md#alerts
 
   - name: replicas differ, and a majority decides later
     interval: 1m
@@ -104,7 +104,7 @@ tests:
             exp_annotations:
               summary: group 4 of cluster a has no leader
               description: What belongs to this group cannot be written. Start the missing nodes; synaxis status names the group.
-              runbook_url: docs/operating.md#alerts
+              runbook_url: docs/monitoring.md#alerts
 
   - name: leaders and links
     interval: 1m
