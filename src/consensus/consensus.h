@@ -131,6 +131,8 @@ struct consensus_status {
     uint64_t refused[CONSENSUS_REFUSALS]; /* likewise */
     const char *why_no_leader; /* one sentence, NULL when there is one */
     bool follows;           /* no leader of its own now, but it applies what the others decide */
+    bool halted;            /* Under PBFT: it has stopped because its history conflicts with that of the others. */
+    uint32_t state_mismatches; /* Under PBFT: how often its state has differed from a stable checkpoint. */
     bool overdue;           /* Under PBFT: it has a primary, but requests have waited for a whole timeout. */
 };
 

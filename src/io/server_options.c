@@ -2,6 +2,7 @@
  * offline. */
 #include "io/server.h"
 
+#include "io/machine_memory.h"
 #include "io/script_memory.h"
 
 #include "nodes/node.h"
@@ -95,6 +96,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->cache_bytes = bytes ? size : 0;
     o->cache_entries = bytes ? 0 : size;
     o->tcp_keepalive_ms = config_number(c, SETTING_TCP_KEEPALIVE);
+    o->memory_limit_bytes = machine_memory_bytes();
     o->client_memory_bytes = config_number(c, SETTING_CLIENT_MEMORY);
     policy_choices_parse(slice_str(config_text(c, SETTING_MAXMEMORY_POLICY)), &o->eviction_policies);
     o->cache_memory_bytes = config_number(c, SETTING_CACHE_MEMORY);

@@ -10,7 +10,7 @@
 
 enum metric_type { TYPE_COUNTER, TYPE_GAUGE, TYPE_SECONDS, TYPE_AMOUNT, TYPE_MICROSECONDS };
 enum metric_labels { LABELS_NONE, LABELS_REQUEST, LABELS_REQUEST_STATUS, LABELS_OPERATION, LABELS_LOCK_TYPE, LABELS_DOOR, LABELS_TRANSACTION, LABELS_REFUSAL, LABELS_STATE, LABELS_REASON,
-                     LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_PEER };
+                     LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_FOLLOWER, LABELS_PEER };
 
 static const char *const type_names[] = {"counter", "gauge", "histogram", "histogram", "gauge"};
 
@@ -44,6 +44,7 @@ static const struct layout {
 #define LABEL_NAMES_PART "part"
 #define LABEL_NAMES_TOPIC "topic"
 #define LABEL_NAMES_CONSUMER_GROUP "topic, consumer_group"
+#define LABEL_NAMES_FOLLOWER "group, follower"
 #define LABEL_NAMES_PEER "peer"
 
 const struct metric_info metrics_info[METRIC_COUNT] = {
@@ -271,11 +272,12 @@ void metrics_forget_named(struct metrics *m, enum metric_id id)
 void metrics_set_named(struct metrics *m, enum metric_id id, slice_t first, slice_t second, uint64_t value)
 {
     struct buf *b = &m->named[id];
-    syn_assert(layouts[id].labels >= LABELS_TOPIC_REST && (second.ptr != NULL) == (layouts[id].labels == LABELS_CONSUMER_GROUP));
-    buf_append_str(b, layouts[id].labels == LABELS_PEER ? ",peer=\"" : layouts[id].labels == LABELS_PART ? ",part=\"" : ",topic=\"");
+    const char *names = metrics_info[id].labels, *comma = strchr(names, ',');
+    syn_assert(layouts[id].labels >= LABELS_TOPIC_REST && (second.ptr != NULL) == (comma != NULL));
+    buf_printf(b, ",%.*s=\"", (int)strcspn(names, ","), names);
     put_name(b, first);
-    if (second.ptr != NULL) {
-        buf_append_str(b, "\",consumer_group=\"");
+    if (comma != NULL) {
+        buf_printf(b, "\",%s=\"", comma + strlen(", "));
         put_name(b, second);
     }
     buf_append_str(b, "\"} ");
@@ -308,6 +310,7 @@ static void put_labels(struct buf *out, const char *node, enum metric_labels lab
     case LABELS_PART:
     case LABELS_TOPIC:
     case LABELS_CONSUMER_GROUP:
+    case LABELS_FOLLOWER:
     case LABELS_PEER: break;
     case LABELS_REQUEST: buf_printf(out, ",request_type=\"%s\"", request_values[label]); break;
     case LABELS_OPERATION: buf_printf(out, ",operation=\"%s\"", operations[label].value); break;

@@ -17,6 +17,7 @@
     X(CONNECTIONS, GAUGE, "synaxis_connections", DOOR, "Open client connections.")                                        \
     X(CLIENT_BYTES, GAUGE, "synaxis_client_bytes", NONE,                                                                  \
       "Bytes of answers that clients have not read, and of their commands that are not complete: CLIENT_MEMORY is the bound.") \
+    X(CLIENT_BOUND_BYTES, GAUGE, "synaxis_client_bound_bytes", NONE, "CLIENT_MEMORY, the limit of synaxis_client_bytes.") \
     X(CONNECTIONS_TOTAL, COUNTER, "synaxis_connections_total", DOOR, "Client connections accepted.")                      \
     X(BYTES_IN_TOTAL, COUNTER, "synaxis_bytes_in_total", NONE, "Bytes received from clients.")                            \
     X(BYTES_OUT_TOTAL, COUNTER, "synaxis_bytes_out_total", NONE, "Bytes sent to clients.")                                \
@@ -117,6 +118,11 @@
     X(CACHE_TRACKING_CLIENTS, GAUGE, "synaxis_cache_tracking_clients", NONE, "Connections with CLIENT TRACKING on.")      \
     X(CACHE_TRACKING_KEYS, GAUGE, "synaxis_cache_tracking_keys", NONE, "Keys whose change will be told to a connection.")  \
     X(CONSENSUS_GROUPS_LED, GAUGE, "synaxis_consensus_groups_led", NONE, "Groups this node leads.")                       \
+    X(CONSENSUS_GROUPS, GAUGE, "synaxis_consensus_groups", NONE, "Groups in the whole cluster.")                          \
+    X(CONSENSUS_GROUPS_WITHOUT_LEADER, GAUGE, "synaxis_consensus_groups_without_leader", NONE,                            \
+      "Groups for which this node cannot reach a leader. Under PBFT, a primary without a quorum does not count.")         \
+    X(CONSENSUS_REPLICA_LAG_ENTRIES, GAUGE, "synaxis_consensus_replica_lag_entries", FOLLOWER,                            \
+      "Committed entries that a follower lacks. Only the leader exports it, once it knows the follower's position.")      \
     X(CONSENSUS_ELECTIONS_TOTAL, COUNTER, "synaxis_consensus_elections_total", NONE, "Elections this node stood in.")     \
     X(CONSENSUS_LEADER_CHANGES_TOTAL, COUNTER, "synaxis_consensus_leader_changes_total", NONE,                            \
       "Changes of a group's leader that this node saw.")                                                                  \
@@ -131,10 +137,14 @@
       "Comparisons in which a majority of a group's replicas had the same state as this node.")                           \
     X(REPLICA_DIVERGED, GAUGE, "synaxis_replica_diverged", NONE,                                                          \
       "1 if this node has stopped serving because its state differs from the majority's, else 0.")                        \
+    X(REPLICA_REPAIRS_TOTAL, COUNTER, "synaxis_replica_repairs_total", NONE,                                              \
+      "PBFT: times that this node's state differed from a stable checkpoint and had to be fetched from the others.")      \
     X(REPLICA_DISPUTED_GROUPS, GAUGE, "synaxis_replica_disputed_groups", NONE,                                            \
       "Groups whose replicas differ while no majority says which is right.")                                              \
     X(SNAPSHOTS_TOTAL, COUNTER, "synaxis_snapshots_total", NONE, "Snapshots written.")                                    \
     X(SNAPSHOT_INSTALLS_TOTAL, COUNTER, "synaxis_snapshot_installs_total", NONE, "Snapshots received and installed.")     \
+    X(MEMORY_LIMIT_BYTES, GAUGE, "synaxis_memory_limit_bytes", NONE,                                                      \
+      "The smallest of physical memory, the cgroup's limit and ulimit when the node started; 0 if unknown.")              \
     X(WAL_FSYNC_SECONDS, SECONDS, "synaxis_wal_fsync_seconds", NONE, "Time to make one batch of the log durable.")        \
     X(WAL_BYTES_TOTAL, COUNTER, "synaxis_wal_bytes_total", NONE, "Bytes written to the log.")                             \
     X(WAL_SIZE_BYTES, GAUGE, "synaxis_wal_size_bytes", NONE, "Size of the log's segments.")                               \
@@ -146,6 +156,7 @@
     X(TLS_CHAIN_EXPIRY, GAUGE, "synaxis_tls_chain_expiry_timestamp_seconds", PART,                                        \
       "When the leaf, the first intermediate and the first ca in use expire, since the Unix epoch. Absent without TLS.")  \
     X(PEER_LINKS, GAUGE, "synaxis_peer_links", NONE, "Peers with a working connection.")                                  \
+    X(PEER_UP, GAUGE, "synaxis_peer_up", PEER, "1 if this node has a working connection to that member, else 0.")         \
     X(PEER_ROUND_TRIP_SECONDS, MICROSECONDS, "synaxis_peer_round_trip_seconds", PEER, "Round trip to each peer, as TCP measures it.") \
     X(PEER_FRAMES_IN_TOTAL, COUNTER, "synaxis_peer_frames_in_total", NONE, "Frames received from peers.")                 \
     X(PEER_FRAMES_OUT_TOTAL, COUNTER, "synaxis_peer_frames_out_total", NONE, "Frames sent to peers.")                     \
@@ -153,6 +164,7 @@
     X(PEER_BYTES_OUT_TOTAL, COUNTER, "synaxis_peer_bytes_out_total", NONE, "Bytes sent to peers.")                        \
     X(READY, GAUGE, "synaxis_ready", NONE, "1 while /readyz answers 200, else 0; /readyz?verbose says why.")               \
     X(CLUSTER_NODES, GAUGE, "synaxis_cluster_nodes", NONE, "Members of the cluster.")                                     \
+    X(CLUSTER_QUORUM, GAUGE, "synaxis_cluster_quorum", NONE, "Members that make a quorum: a majority, or all but f under PBFT.") \
     X(CLUSTER_NODES_ALIVE, GAUGE, "synaxis_cluster_nodes_alive", NONE, "Members this node hears from, itself included.")  \
     X(LOG_LINES_HELD_BACK_TOTAL, COUNTER, "synaxis_log_lines_held_back_total", NONE, "Log lines the rate limit dropped.")
 
@@ -166,7 +178,7 @@
     X(PENDING_ENTRIES, "synaxis_consensus_pending_entries", "Entries of the log that are not known to be committed.")     \
     X(HAS_LEADER, "synaxis_consensus_has_leader", "1 while this node knows who leads the group, else 0.")
 
-/* The bounded label sets. X(ID, value). Only TOPIC and CONSUMER_GROUP have names that clients chose, of the largest hundred (queue_topic_metrics.c); PEER those of nodes. */
+/* The bounded label sets. X(ID, value). Only TOPIC and CONSUMER_GROUP have names that clients chose, of the largest hundred (queue_topic_metrics.c); PEER and FOLLOWER those of nodes. */
 #define METRICS_REQUEST_TYPES(X) X(READ, "read") X(WRITE, "write") X(LOCAL, "local") X(ADMIN, "admin")
 /* X(ID, value, kind, errors): kind is the request_type that most of its requests have, errors are those that it has by its nature. */
 #define METRICS_OPERATIONS(X)                                                                                             \

@@ -320,6 +320,8 @@ struct pbft {
     /* True if the local state is known to be wrong or incomplete. Execution stops until a state transfer replaces
      * it. */
     bool needs_state_transfer;
+    /* How often the local state has differed from a stable checkpoint since the process started. */
+    uint32_t state_mismatches;
     /* True after a restart, until the node has been asked for the digests of its state at h (pbft.md, D5). */
     bool checkpoint_at_start;
     /* The latest stable checkpoint that this replica has not reached. There is none if `signers` is 0. */

@@ -111,6 +111,7 @@ void pbft_checkpoint(struct pbft *r, uint64_t seq, slice_t digests)
     /* After a restart, the recovered state must match the stable checkpoint on disk. */
     if (seq == r->low_watermark) {
         r->needs_state_transfer = !pbft_digest_eq(&m->digest, &r->stable.digest);
+        r->state_mismatches += r->needs_state_transfer;
         r->target = r->needs_state_transfer ? r->stable : r->target;
         return;
     }
@@ -153,7 +154,10 @@ void pbft_on_stable(struct pbft *r, const struct pbft_cert *c)
         r->next_stable.no = pbft_write_all(r, c, &m->exec);
         return;
     }
-    r->needs_state_transfer = r->needs_state_transfer || (m != NULL && m->has_digest);
+    if (!r->needs_state_transfer && m != NULL && m->has_digest) {
+        r->needs_state_transfer = true;
+        r->state_mismatches++;
+    }
     if (r->target.signers == 0 || r->target.seq < c->seq) {
         r->target = *c;
     }

@@ -147,6 +147,8 @@ static void status(const struct replica *r, struct consensus_status *out)
                                      .clock_off_ms = c->clock_off_ms,
                                      .why_no_leader = why_no_primary(r),
                                      .follows = follows(c),
+                                     .halted = c->halted,
+                                     .state_mismatches = c->state_mismatches,
                                      .overdue = pbft_overdue(c)};
     memcpy(out->refused, r->refused, sizeof out->refused);
 }
@@ -321,27 +323,13 @@ static void check(const struct replica *r)
                r->durable < r->unstable);
 }
 
-/* Estimates the last log index of a peer from the batches that it has reported as executed or sent COMMIT for. The
- * estimate is this replica's last index, minus one for each batch by which the peer is behind. */
-static uint64_t match_of(const struct replica *r, uint32_t peer)
-{
-    const struct pbft *c = r->core;
-    uint64_t seq = c->peers[peer].status.executed, last = entry_log_last(&r->log);
-    for (uint64_t i = 0; i < c->window; i++) {
-        const struct pbft_slot *s = &c->slots[i];
-        seq = s->seq > seq && s->commits[peer].present ? s->seq : seq;
-    }
-    uint64_t behind = c->exec.seq > seq ? c->exec.seq - seq : 0;
-    return last > behind ? last - behind : 0;
-}
-
 static uint32_t peers(const struct replica *r, struct consensus_peer_status *out, uint32_t max)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < r->core->o.n && n < max; i++) {
         const struct pbft_status_msg *s = &r->core->peers[i].status;
         if (i != r->core->o.self) {
-            uint64_t match = match_of(r, i);
+            uint64_t match = replica_peer_index(r, i);
             out[n++] = (struct consensus_peer_status){.id = r->ids[i],
                                                       .voter = true,
                                                       .active = s->active,

@@ -15,6 +15,8 @@ enum {
     REPLICA_CHECKPOINTS = 8,          /* Exceeds PBFT_CHECKPOINTS_KEPT. */
     /* The number of latency samples buffered. Older ones are overwritten if the node does not collect them. */
     REPLICA_LATENCIES = 64,
+    /* The number of recent batches whose log positions are remembered. */
+    REPLICA_POSITIONS = 128,
     /* Executed entries are normally written along with the core's next records. Beyond this many bytes they are written
      * without waiting. */
     REPLICA_LAZY_BYTES = 1 << 20
@@ -39,6 +41,11 @@ struct replica_read {
 struct replica_manifest {
     uint64_t seq, index;
     struct buf digests;
+};
+
+/* A position in the log: `index` is the last log index after batch `seq` was executed. */
+struct replica_position {
+    uint64_t seq, index;
 };
 
 /* One group's replica under PBFT. */
@@ -68,6 +75,12 @@ struct replica {
     } checkpoints[REPLICA_CHECKPOINTS];
     uint32_t n_checkpoints; /* The total ever added to the ring. */
     struct buf payload;     /* Scratch space for building an entry. */
+
+    /* A ring of the positions of the latest batches, and the total ever added to it. */
+    struct replica_position positions[REPLICA_POSITIONS];
+    uint64_t n_positions;
+    /* For each peer, the last position that it had reached when that position left the ring. */
+    struct replica_position reached[PBFT_MEMBERS_MAX];
 
     /* The persist_no of the latest write. */
     uint64_t taken_no;
@@ -121,6 +134,9 @@ void replica_reads_done(struct replica *r, uint64_t number, uint64_t index);
 uint64_t replica_find_checkpoint(const struct replica *r, uint64_t seq);
 /* Remembers the log index of the checkpoint at batch `seq`, replacing the oldest one. */
 void replica_add_checkpoint(struct replica *r, uint64_t seq, uint64_t index);
+/* Returns the last log index of a peer, translated from the last batch that the peer is known to have. The result is
+ * interpolated if that batch's position is no longer remembered, as when the peer catches up from far behind. */
+uint64_t replica_peer_index(const struct replica *r, uint32_t peer);
 
 /* pbft_replica_state_parts.c: checkpoints and state transfer. */
 /* Implements consensus_checkpoint_digests. */

@@ -192,6 +192,53 @@ static void execute(struct replica *r, const struct pbft_applied *a)
     }
 }
 
+/* Returns the last batch that a peer has reported as executed or has sent COMMIT for. */
+static uint64_t peer_seq(const struct pbft *c, uint32_t peer)
+{
+    uint64_t seq = c->peers[peer].status.executed;
+    for (uint64_t i = 0; i < c->window; i++) {
+        const struct pbft_slot *s = &c->slots[i];
+        seq = s->seq > seq && s->commits[peer].present ? s->seq : seq;
+    }
+    return seq;
+}
+
+/* Remembers where the log ends before the first entry of batch `seq`. Later calls for the same batch do nothing. */
+static void note_position(struct replica *r, uint64_t seq)
+{
+    if (r->n_positions > 0 && r->positions[(r->n_positions - 1) % REPLICA_POSITIONS].seq == seq - 1) {
+        return;
+    }
+    struct replica_position *oldest = &r->positions[r->n_positions++ % REPLICA_POSITIONS];
+    for (uint32_t i = 0; i < r->core->o.n; i++) {
+        if (i != r->core->o.self && peer_seq(r->core, i) >= oldest->seq) {
+            r->reached[i] = *oldest;
+        }
+    }
+    *oldest = (struct replica_position){.seq = seq - 1, .index = entry_log_last(&r->log)};
+}
+
+uint64_t replica_peer_index(const struct replica *r, uint32_t peer)
+{
+    uint64_t seq = peer_seq(r->core, peer);
+    struct replica_position below = r->reached[peer];
+    struct replica_position above = {.seq = r->core->exec.seq, .index = entry_log_last(&r->log)};
+    if (seq >= above.seq) {
+        return above.index;
+    }
+    if (seq < below.seq) {
+        below = (struct replica_position){0}; /* The peer has gone back, for example because it lost its disk. */
+    }
+    for (uint32_t i = 0; i < REPLICA_POSITIONS; i++) {
+        const struct replica_position *p = &r->positions[i];
+        below = p->seq <= seq && p->seq > below.seq ? *p : below;
+        above = p->seq > seq && p->seq < above.seq ? *p : above;
+    }
+    double share = (double)(seq - below.seq) / (double)(above.seq - below.seq);
+    return above.index > below.index ? below.index + (uint64_t)(share * (double)(above.index - below.index))
+                                     : above.index;
+}
+
 static void note_latency(struct replica *r, uint64_t seq)
 {
     const struct pbft_slot *s = &r->core->slots[seq % r->core->window];
@@ -215,6 +262,7 @@ bool replica_take_committed(struct replica *r, struct entry *out)
          * twice. */
         if (a.kind == PBFT_OPERATION || replica_find_checkpoint(r, a.seq) == 0) {
             note_latency(r, a.seq);
+            note_position(r, a.seq);
             execute(r, &a);
         } else {
             replica_sign_durable_manifests(r);

@@ -1,13 +1,40 @@
 /* /metrics: the gauges are taken from the node when somebody looks; counters that others keep are mirrored. */
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/overload.h"
 
+#include <stdio.h>
+
+/* Exports how far each follower of a group that this node leads is behind `commit`. A new leader does not know a
+ * follower's position until the follower answers, so that follower is left out instead of being shown with an empty log. */
+static void fill_lag(struct node *n, uint32_t group, uint64_t commit)
+{
+    struct consensus_peer_status peers[CONSENSUS_MEMBERS_MAX];
+    uint32_t count = consensus_peers(n->groups[group].consensus, peers, CONSENSUS_MEMBERS_MAX);
+    char number[16];
+    snprintf(number, sizeof number, "%u", group);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct consensus_peer_status *p = &peers[i];
+        bool known = p->match > 0 || p->amnesiac || (p->active && strcmp(p->state, "probe") != 0);
+        if (known && p->id != n->opt.self) {
+            metrics_set_named(&n->metrics, METRIC_CONSENSUS_REPLICA_LAG_ENTRIES, slice_str(number), slice_str(node_name_of(n, p->id)),
+                              commit > p->match ? commit - p->match : 0);
+        }
+    }
+}
+
 static void fill_groups(struct node *n)
 {
-    uint64_t led = 0, elections = 0, views = 0;
+    uint64_t led = 0, elections = 0, views = 0, leaderless = 0, repairs = 0;
+    bool halted = false;
+    /* A Raft leader steps down when it loses its quorum, but a PBFT primary keeps its role. */
+    bool stalled = consensus_is_bft(n->opt.protocol) && members_linked(n) < members_quorum(n);
+    metrics_forget_named(&n->metrics, METRIC_CONSENSUS_REPLICA_LAG_ENTRIES);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct node_group *g = &n->groups[i];
+        leaderless += stalled || group_reachable_leader(n, g) == 0;
         if (!g->hosted) {
             metrics_group_drop(&n->metrics, i);
             continue;
@@ -15,6 +42,11 @@ static void fill_groups(struct node *n)
         struct consensus_status st;
         consensus_status(g->consensus, &st);
         led += group_is_primary(g);
+        if (group_is_primary(g)) {
+            fill_lag(n, i, st.commit);
+        }
+        halted = halted || st.halted;
+        repairs += st.state_mismatches;
         elections += g->may.keeps_proposals ? 0 : st.elections;
         views += g->may.keeps_proposals ? st.elections : 0;
         for (uint32_t k = 0; k < CONSENSUS_REFUSALS; k++) {
@@ -28,7 +60,11 @@ static void fill_groups(struct node *n)
         metrics_group_set(&n->metrics, i, METRIC_GROUP_HAS_LEADER, group_leader_hint(n, g) != 0);
         metrics_group_set(&n->metrics, i, METRIC_GROUP_LOG_ENTRIES, st.last > st.snapshot ? st.last - st.snapshot : 0);
     }
+    metrics_set(&n->metrics, METRIC_CONSENSUS_GROUPS, n->opt.groups);
     metrics_set(&n->metrics, METRIC_CONSENSUS_GROUPS_LED, led);
+    metrics_set(&n->metrics, METRIC_CONSENSUS_GROUPS_WITHOUT_LEADER, leaderless);
+    metrics_set(&n->metrics, METRIC_REPLICA_DIVERGED, n->divergence.found || halted);
+    metrics_set(&n->metrics, METRIC_REPLICA_REPAIRS_TOTAL, repairs);
     metrics_set(&n->metrics, METRIC_CONSENSUS_ELECTIONS_TOTAL, elections);
     metrics_set(&n->metrics, METRIC_CONSENSUS_VIEW_CHANGES_TOTAL, views);
 }
@@ -37,9 +73,13 @@ static void fill_node(struct node *n)
 {
     uint64_t linked = 0, doors[METRIC_DOOR_COUNT] = {0};
     metrics_forget_named(&n->metrics, METRIC_PEER_ROUND_TRIP_SECONDS);
+    metrics_forget_named(&n->metrics, METRIC_PEER_UP);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         linked += peer_linked(p);
+        if (node_is_member(n, p->member.id)) {
+            metrics_set_named(&n->metrics, METRIC_PEER_UP, slice_str(p->member.name), SLICE_NONE, peer_linked(p));
+        }
         if (peer_linked(p) && p->round_trip_us != 0) {
             metrics_set_named(&n->metrics, METRIC_PEER_ROUND_TRIP_SECONDS, slice_str(p->member.name), SLICE_NONE, p->round_trip_us);
         }
@@ -50,13 +90,15 @@ static void fill_node(struct node *n)
     struct metrics *m = &n->metrics;
     metrics_set(m, METRIC_PEER_LINKS, linked);
     metrics_set(m, METRIC_CLUSTER_NODES, n->opt.n_members);
-    metrics_set(m, METRIC_CLUSTER_NODES_ALIVE, linked + 1);
+    metrics_set(m, METRIC_CLUSTER_NODES_ALIVE, members_linked(n));
+    metrics_set(m, METRIC_CLUSTER_QUORUM, members_quorum(n));
     metrics_set_at(m, METRIC_CONNECTIONS, METRIC_DOOR_RESP, doors[METRIC_DOOR_RESP]);
     metrics_set_at(m, METRIC_CONNECTIONS, METRIC_DOOR_HTTP, doors[METRIC_DOOR_HTTP]);
     metrics_set(m, METRIC_CLIENT_BYTES, client_memory_used(n));
+    metrics_set(m, METRIC_CLIENT_BOUND_BYTES, n->opt.client_memory_bytes);
+    metrics_set(m, METRIC_MEMORY_LIMIT_BYTES, n->opt.memory_limit_bytes);
     metrics_set(m, METRIC_REQUESTS_IN_FLIGHT, n->n_requests);
     metrics_set(m, METRIC_REQUESTS_PARKED, n->n_parked);
-    metrics_set(m, METRIC_REPLICA_DIVERGED, n->divergence.found);
     metrics_set(m, METRIC_REPLICA_DISPUTED_GROUPS, n->divergence.disputed);
     metrics_set(m, METRIC_WAL_SPACE_LOW, n->space_low);
     metrics_set(m, METRIC_READY, node_is_ready(n));
