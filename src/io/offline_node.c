@@ -4,6 +4,7 @@
 
 #include "io/files_overlay.h"
 #include "io/server.h"
+#include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/recovery/reseed.h"
 #include "nodes/base_node/recovery/node_restore.h"
@@ -57,6 +58,8 @@ static void load_identity(struct offline_node *o, const struct offline_reseed *r
     if (reseed == NULL) {
         self->id = o->options.self = o->recovered.self;
         snprintf(self->name, sizeof self->name, "%.*s", (int)name.len, (const char *)name.ptr);
+        /* Until the first CLUSTER.ADD or CLUSTER.REMOVE, a node takes its members from its settings. */
+        cluster_meta_members(buf_slice(&o->recovered.cluster_meta), &o->options);
     } else {
         node_reseed_options(&o->options, cluster_meta_creation_settings(buf_slice(&o->recovered.cluster_meta)));
     }

@@ -69,6 +69,16 @@ def test_what_a_stopped_node_has():
         assert retry(node.client().cmd, 'GET', 'last') == 'value'
 
 
+def test_the_members_of_a_cluster_that_never_changed():
+    with Cluster(3) as cluster:
+        node = cluster.nodes[1]
+        retry(node.client().cmd, 'SET', 'key', 'value')
+        node.kill()
+        told = inspect(node.data)
+        assert told['starts'] == 1 and told['cluster_nodes'] == node.env['CLUSTER_NODES'], told
+        assert all(sorted(group['members'].split()) == [n.name for n in cluster.all] for group in told['groups']), told
+
+
 def test_what_earlier_releases_left():
     for path in data_sets('three') + data_sets('one'):
         cluster, _ = open_stored(path)
@@ -76,6 +86,8 @@ def test_what_earlier_releases_left():
             for node in cluster.nodes:
                 told = inspect(node.data)
                 assert told['node'] == node.name and told['damaged'] == 0
+                names = [member.split('@')[0] for member in told['cluster_nodes'].split(',') if member]
+                assert names == [n.name for n in cluster.nodes] or (names == [] and 'KNOWN' not in sums(node.data)), names
                 assert row(told['locks'], resource='early:orders')['owner'] == 'clerk'
                 assert sum(group['keys'] for group in told['keys']) > 0
 

@@ -121,6 +121,29 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     return reader_done(&r);
 }
 
+bool cluster_meta_members(slice_t meta, struct node_options *o)
+{
+    struct reader r = reader_of(meta);
+    uint16_t format = reader_u16(&r);
+    reader_bytes(&r);
+    /* Skip the cluster version, the replication factor and its epoch, the disk, the flags and the initial members. */
+    reader_pass(&r, 4 + 4 + 8 + 8 + 1 + 4);
+    reader_pass(&r, (size_t)reader_u32(&r) * (format == META_FORMAT ? 4 + 8 : 4 + 8 + 4));
+    struct reader list = reader_of(reader_bytes(&r));
+    reader_pass(&list, 8 + 8); /* Skip the cluster's ID and the version of the list. */
+    uint32_t count = reader_u32(&list);
+    struct node_member members[NODE_MEMBERS_MAX];
+    bool ok = r.ok && list.ok && count > 0 && count <= NODE_MEMBERS_MAX;
+    for (uint32_t i = 0; ok && i < count; i++) {
+        ok = member_decode(&list, &members[i]);
+    }
+    if (ok) {
+        memcpy(o->members, members, count * sizeof *members);
+        o->n_members = count;
+    }
+    return ok;
+}
+
 slice_t cluster_meta_creation_settings(slice_t meta)
 {
     struct reader r = reader_of(meta);

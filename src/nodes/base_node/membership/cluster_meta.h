@@ -32,6 +32,10 @@ struct cluster_meta {
  * groups are initialized. Returns false if the bytes are malformed or were written by a newer program. */
 bool cluster_meta_load(struct node *n, slice_t bytes);
 
+/* Copies the member list in the file's contents to `o`, for a node that is opened without its CLUSTER_NODES setting.
+ * Returns false, and leaves `o` unchanged, if the bytes are empty or malformed. */
+bool cluster_meta_members(slice_t meta, struct node_options *o);
+
 /* Schedules the metadata to be written at the end of this turn. Call it after changing anything that the file stores,
  * including the cluster's ID and version. Returns a sequence number for cluster_meta_is_durable. */
 uint64_t cluster_meta_mark_dirty(struct node *n);

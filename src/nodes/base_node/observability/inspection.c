@@ -85,7 +85,10 @@ void node_inspect(struct node *n, const struct store_recovery *r, struct buf *ou
             (*s)->inspect(n, &in);
         }
     }
-    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+    /* Without the file KNOWN, only a snapshot that follows a membership change has the whole list. */
+    bool members_known =
+        r->cluster_meta.len > 0 || (n->members_version > 0 && n->members_version <= r->groups[0].snapshot_index);
+    for (uint32_t i = 0; members_known && i < n->opt.n_members; i++) {
         buf_printf(&members, "%s%s@%s:%u", i > 0 ? "," : "", n->opt.members[i].name, n->opt.members[i].host,
                    n->opt.members[i].peer_port);
     }
@@ -94,7 +97,7 @@ void node_inspect(struct node *n, const struct store_recovery *r, struct buf *ou
     resp_field_bulk(out, "cluster_nodes", buf_slice(&members));
     resp_field_u64(out, "cluster_version", n->cluster_version);
     resp_field_u64(out, "groups_of_cluster", n->opt.groups);
-    resp_field_u64(out, "starts", r->incarnation);
+    resp_field_u64(out, "starts", r->incarnation - 1); /* Opening the directory to inspect it counted as one. */
     resp_field_u64(out, "damaged", r->damage.len > 0);
     for (uint32_t i = 0; i < in.n; i++) {
         resp_bulk_str(out, in.lists[i].name);
