@@ -125,6 +125,10 @@ struct node {
     uint64_t members_version;
     /* The sequence number of the EF_CLUSTER_META write that saves the current member list to disk. */
     uint64_t members_meta_seq;
+    /* A ring with the names of the latest nodes that this process saw leave the member list, and how many it has seen.
+     * They let `synaxis status` tell a removed node from a mistyped name. */
+    char removed_members[16][64];
+    uint32_t n_removed_members;
     struct map links; /* connections to peers, by link ID */
 
     /* The sequence number of this node's next request. */

@@ -104,6 +104,56 @@ static void members_changed(struct node *n)
     n->members_meta_seq = cluster_meta_mark_dirty(n);
 }
 
+enum { REMOVED_MAX = sizeof ((struct node *)NULL)->removed_members / sizeof ((struct node *)NULL)->removed_members[0] };
+
+static void note_removed(struct node *n, const struct node_member *m)
+{
+    memcpy(n->removed_members[n->n_removed_members++ % REMOVED_MAX], m->name, sizeof m->name);
+}
+
+/* Notes the members that `list`, which is about to replace the member list, does not have. */
+static void note_missing(struct node *n, const struct node_member *list, uint32_t count)
+{
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        uint32_t at = 0;
+        while (at < count && list[at].id != n->opt.members[i].id) {
+            at++;
+        }
+        if (at == count) {
+            note_removed(n, &n->opt.members[i]);
+        }
+    }
+}
+
+static bool is_name_in_use(const struct node *n, const char *name)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        found |= strcmp(n->opt.members[i].name, name) == 0;
+    }
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        found |= strcmp(n->peers[i].member.name, name) == 0;
+    }
+    return found;
+}
+
+void members_info_removed(const struct node *n, struct buf *out)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct node_peer *p = &n->peers[i];
+        if (p->member.id != 0 && !node_is_member(n, p->member.id)) {
+            buf_printf(out, "removed_member%u:id=%s,state=%s,client_host=%s,resp_port=%u\r\n", count++, p->member.name,
+                       peer_linked(p) ? "up" : "down", p->client_host, p->resp_port);
+        }
+    }
+    for (uint32_t i = 0; i < n->n_removed_members && i < REMOVED_MAX; i++) {
+        if (!is_name_in_use(n, n->removed_members[i])) {
+            buf_printf(out, "removed_member%u:id=%s,state=down,client_host=,resp_port=0\r\n", count++, n->removed_members[i]);
+        }
+    }
+}
+
 bool members_restore(struct node *n, struct reader *r)
 {
     uint64_t cluster_id = reader_u64(r), version = reader_u64(r);
@@ -126,6 +176,7 @@ bool members_restore(struct node *n, struct reader *r)
     }
     if (ok && version > n->members_version) {
         n->members_version = version;
+        note_missing(n, list, count);
         n->opt.n_members = count;
         memcpy(n->opt.members, list, count * sizeof *list);
         members_changed(n);
@@ -182,6 +233,7 @@ static const char *change_list(struct node *n, uint8_t what, const struct node_m
     if (!node_types_can_change(n, m->id, 0)) {
         return "no other member serves what this one does (CLUSTER.NODES): add one with its NODE_TYPE first";
     }
+    note_removed(n, at);
     *at = n->opt.members[--n->opt.n_members];
     return NULL;
 }

@@ -74,6 +74,9 @@ void members_on_placement(struct node *n, const struct peer_placement *p);
  * group 0. */
 bool members_may_change(const struct node *n);
 
+/* Appends one INFO line for each former member that this node remembers, with its link and its address for clients. */
+void members_info_removed(const struct node *n, struct buf *out);
+
 /* Writes the payload of request `r`, which adds or removes member `m`. `what` is META_MEMBER_ADD or
  * META_MEMBER_REMOVE. */
 void members_payload(struct node *n, struct request *r, uint8_t what, const struct node_member *m);

@@ -1,6 +1,8 @@
 /* Implements the INFO command, which shows this node's state and counters under the field names that Redis tools
  * expect. Each service can add a section of its own. */
+#include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/service_api.h"
@@ -78,9 +80,11 @@ static void info_stats(struct node *n, struct buf *b)
 
 static void info_synaxis(struct node *n, struct buf *b)
 {
-    uint32_t led = 0, leaderless = 0, linked = 0;
+    uint32_t led = 0, leaderless = 0, linked = 0, moving = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        led += n->groups[i].hosted && n->groups[i].is_primary;
+        bool leads = n->groups[i].hosted && n->groups[i].is_primary;
+        led += leads;
+        moving += leads && !consensus_is_bft(n->opt.protocol) && !placement_is_reached(&n->groups[i]);
         leaderless += group_reachable_leader(n, &n->groups[i]) == 0;
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
@@ -92,6 +96,10 @@ static void info_synaxis(struct node *n, struct buf *b)
                "leader:%u\r\nspace_low:%d\r\n",
                n->opt.n_members, linked, n->opt.groups, led, leaderless, n->space_low);
     buf_printf(b, "keyspace_layout:%s\r\n", keyspace_layout_name(n));
+    char status[320];
+    node_status_line(n, status, sizeof status);
+    buf_printf(b, "groups_moving:%u\r\nnode_status:%s\r\n", moving, status);
+    members_info_removed(n, b);
 }
 
 /* Appends a size twice, as Redis does: in bytes, and in a "_human" field such as 1.50M. */

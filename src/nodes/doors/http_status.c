@@ -121,6 +121,7 @@ void node_status_line(struct node *n, char *out, size_t size)
     char why[256];
     const char *reason = outside(n) != NULL ? outside(n) : n->space_low ? "the disk is full: writes are refused" : NULL;
     reason = n->store_reach != REACH_OK ? NO_STORE : reason;
+    reason = n->stopping ? "shutting down" : reason;
     uint32_t led = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (reason == NULL && group_unready(n, &n->groups[i], why, sizeof why)) {

@@ -195,6 +195,11 @@ static void transfer_to_preferred(struct node *n, struct node_group *g)
     }
 }
 
+bool placement_is_reached(const struct node_group *g)
+{
+    return config_matches(consensus_config_applied(g->consensus), &g->placement);
+}
+
 void placement_duty(struct node *n, struct node_group *g)
 {
     if (!config_matches(consensus_config_now(g->consensus), &g->placement)) {

@@ -23,6 +23,9 @@ void placement_rebalance(struct node *n, struct node_group *g);
  * true, which tells admin_execute that the reply is complete. */
 bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, struct buf *reply);
 
+/* Returns true if the hosted group's replicas are on the nodes that the ring chose, and all of them vote. */
+bool placement_is_reached(const struct node_group *g);
+
 /* Stores the leader's view of replica `id` in *out. Returns false if that node has no replica, or if this node is not
  * the leader. */
 bool replica_status(const struct node_group *g, node_id_t id, struct consensus_peer_status *out);
