@@ -4,6 +4,7 @@
 #include "io/offline_node.h"
 #include "io/restore_backup.h"
 #include "io/server.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "sim.h"
 
 #include <string.h>
@@ -16,5 +17,6 @@ int main(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "sim") == 0) {
         return sim_main(argc - 1, argv + 1);
     }
-    return cli_main(argc, argv, &(struct cli_offline){.inspect = inspect_directory, .restore = restore_backup, .rescue = rescue_directory});
+    return cli_main(argc, argv, &(struct cli_offline){.inspect = inspect_directory, .restore = restore_backup, .rescue = rescue_directory,
+                                                      .newest_cluster_version = CLUSTER_VERSION_NEWEST});
 }

@@ -16,8 +16,17 @@ enum { MANY = 1 << 20, KEYS_MAX = 20, NAMES_MAX = 64 };
 #define TOPIC_SETTINGS "replicas max-deliver visibility retention max-age backoff backoff-max"
 
 const struct cli_command CLI_COMMANDS[] = {
-    {"status", cmd_status, "", 0, 0, false, "watch interval can-stop", "Shows who leads each group, how far everybody is, and whether all is well.",
-     "synaxis status\nsynaxis status --watch\nsynaxis status --can-stop n2 && ssh n2 systemctl restart synaxis\nsynaxis status --json | jq .verdict"},
+    {"status", cmd_status, "", 0, 0, false, "watch interval can-stop check", "Shows who leads each group, how far everybody is, and whether all is well.",
+     "synaxis status\nsynaxis status --watch\nsynaxis status --can-stop n2 && ssh n2 systemctl restart synaxis\nsynaxis status --json | jq .verdict\n"
+     "synaxis status --check   # for Nagios: one line; exit code 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN"},
+    {"cluster add", cmd_cluster_add, "ID@HOST:PORT", 1, 1, false, "wait quiet", "Adds a member, by its peer address. It is done when the node is ready and has its replicas.",
+     "synaxis cluster add n4@10.0.0.4:7380\nsynaxis cluster add n4@10.0.0.4:7380 --wait --timeout 30m"},
+    {"cluster remove", cmd_cluster_remove, "ID", 1, 1, false, "wait quiet", "Removes a member. It is done when the node has no replicas, and may be stopped.",
+     "synaxis cluster remove n1 --wait && ssh n1 systemctl disable --now synaxis"},
+    {"cluster transfer", cmd_cluster_transfer, "GROUP ID", 2, 2, false, "wait quiet", "Transfers the leadership of a group to a node.",
+     "synaxis cluster transfer 0 n2 --wait"},
+    {"cluster upgrade", cmd_cluster_upgrade, "", 0, 0, false, "wait quiet",
+     "Raises the cluster version, which cannot be undone, or names the nodes that still run an older program.", "synaxis cluster upgrade --wait"},
     {"lock run", cmd_lock_run, "NAME -- COMMAND [ARG...]", 2, MANY, true, "ttl wait mode owner lock-key once meta verify kill warn grace quiet",
      "Holds a lock while a command runs; renews it, and ends the command when it is lost.",
      "synaxis lock run nightly -- ./backup.sh\nsynaxis lock run nightly --wait 0 -- ./backup.sh   # not if somebody else is at it: exit 4"},
@@ -276,8 +285,9 @@ int cli_dispatch(struct cli *c, int n, char **words)
         bool family = n == 2 && is_help(words[1]);
         return family ? print_help_for(c, words, 1) : unknown_command(c, n, words);
     }
+    bool is_plugin = c->command->run == cmd_status && status_wants_check(n, words); /* For Nagios, exit code 2 means CRITICAL. */
     if (!cli_parse(c, n - used, words + used)) {
-        return CLI_USAGE;
+        return is_plugin ? status_check_failed(c, "invalid arguments; see synaxis status --help") : CLI_USAGE;
     }
     if (c->opt.help) {
         print_command_help(c->out, c->command);

@@ -27,6 +27,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"interval", 0, OPT_DURATION, AT(interval_ms), 50, 3600000, "TIME", "between two prints of --watch (default 1s)"},
     {"ttl", 0, OPT_DURATION, AT(ttl_ms), LIMIT_TTL_MS_MIN, LIMIT_EXPIRY_MS, "TIME", "time to live of the lock, session or key"},
     {"wait", 0, OPT_DURATION, AT(wait_ms), 0, LIMIT_TTL_MS, "TIME", "wait this long for the lock"},
+    {"wait", 0, OPT_FLAG, AT(until_done), 0, 0, NULL, "show progress until the change is done; --timeout then limits the whole wait (default 10m)"},
     {"mode", 0, OPT_TEXT, AT(mode), 0, 0, "MODE", "exclusive (default) or shared"},
     {"owner", 0, OPT_TEXT, AT(owner), 0, 0, "ID", "owner of the lock (default: this process)"},
     {"lock-key", 0, OPT_TEXT, AT(lock_key), 0, 0, "SECRET", "KEY of the lock (better: SYNAXIS_LOCK_KEY, which ps does not show)"},
@@ -96,7 +97,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"yes", 0, OPT_FLAG, AT(yes), 0, 0, NULL, "do not ask"},
     {"consumers", 0, OPT_NUMBER, AT(consumers), 1, 1000, "N", "consumers of one group (default 1)"},
     {"delete", 0, OPT_FLAG, AT(delete_extra), 0, 0, NULL, "delete the keys that exist only in the target; if the source is empty, this needs --yes"},
-    {"check", 0, OPT_FLAG, AT(check), 0, 0, NULL, "only compare the source and the target, and change nothing"},
+    {"check", 0, OPT_FLAG, AT(check), 0, 0, NULL, "status: one line and an exit code for Nagios; import: only compare, and change nothing"},
     {"source-cacert", 0, OPT_TEXT, AT(source_cacert), 0, 0, "FILE", "the CA of a rediss:// source (default: the system's)"},
     {"source-cert", 0, OPT_TEXT, AT(source_cert), 0, 0, "FILE", "client certificate for a rediss:// source"},
     {"source-cert-key", 0, OPT_TEXT, AT(source_cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
@@ -120,6 +121,10 @@ static bool word_in(const char *list, const char *word)
 
 bool cli_takes(const struct cli_command *command, const struct cli_option *option)
 {
+    /* --wait is a flag for the cluster commands, and takes a time for the others. */
+    if (strcmp(option->name, "wait") == 0 && word_in(command->options, "wait")) {
+        return (option->kind == OPT_FLAG) == word_in(command->path, "cluster");
+    }
     return word_in("nodes user password db tls cacert cert cert-key timeout json help", option->name) || word_in(command->options, option->name);
 }
 
@@ -267,6 +272,7 @@ static bool set_option(struct cli *c, const struct cli_option *o, const char *va
     }
     *(uint64_t *)(void *)field = v;
     c->opt.wait_given |= o->offset == AT(wait_ms);
+    c->opt.timeout_given |= o->offset == AT(timeout_ms);
     c->opt.ttl_given |= o->offset == AT(ttl_ms);
     return true;
 }

@@ -32,6 +32,7 @@ struct cli_options {
     uint64_t keep;   /* backup; 0 keeps all files */
     const char *config, *data_dir, *node_id, *cluster_nodes; /* settings of the server */
     const char *can_stop; /* status */
+    bool until_done, timeout_given; /* cluster */
     const char *source_cacert, *source_cert, *source_cert_key; /* import */
     bool delete_extra, check;
     uint64_t keys, reads;

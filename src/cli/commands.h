@@ -5,6 +5,10 @@
 #include "cli/cli_args.h"
 
 int cmd_status(struct cli *c);
+int cmd_cluster_add(struct cli *c);
+int cmd_cluster_remove(struct cli *c);
+int cmd_cluster_transfer(struct cli *c);
+int cmd_cluster_upgrade(struct cli *c);
 int cmd_healthcheck(struct cli *c);
 int cmd_backup(struct cli *c);
 int cmd_import(struct cli *c);
@@ -63,6 +67,13 @@ int cli_dispatch(struct cli *c, int n, char **words);
 
 /* The flags of `synaxis server` that were given, for those who make a data directory; others of its settings stand in its file or the environment. How many words. */
 int server_flags(const struct cli *c, char *words[8]);
+
+/* Runs `synaxis status --check`, and returns the exit code of a Nagios plugin. */
+int status_check(struct cli *c);
+/* Returns true if the arguments of `synaxis status`, which need not be valid, include --check. */
+bool status_wants_check(int n, char *const *words);
+/* Prints the plugin's UNKNOWN line with the reason, and returns its exit code. */
+int status_check_failed(struct cli *c, const char *why);
 
 /* True when --group was given; otherwise says on c->err that it is needed. */
 bool queue_needs_group(struct cli *c);

@@ -5,6 +5,7 @@ cli_files = files('alarm_fd.c', 'bench/bench.c', 'bench/bench_cache.c', 'bench/b
         'queue_tail.c', 'rescue_command.c', 'resp_client.c', 'restore_command.c', 'session_commands.c', 'status.c', 'can_stop.c',
         'import/compare.c', 'import/copy.c', 'import/import_command.c', 'import/key_reader.c', 'import/report.c', 'import/server.c', 'import/setup.c')
 cli_files += files('backup_directory.c', 'backup_target.c')
+cli_files += files('cluster_commands.c', 'cluster_view.c', 'health.c', 'node_report.c', 'status_check.c', 'survey.c')
 cli_lib = static_library('cli',
   cli_files,
   include_directories : src_inc, dependencies : [communication_dep, tls_dep, m_dep, threads_dep])

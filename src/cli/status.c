@@ -1,343 +1,54 @@
-/* synaxis status: which nodes are up, who leads each group, how far everybody is, and one sentence of verdict.
- *
- * Not here: metrics, /health. Members come from the first node that answers; each member that is up is then asked itself, and a
- * group is shown as its own leader sees it, since only a leader knows how far its followers are. Who leads says so itself: what others believe of a leader may be long
- * over, and counts only when that node is up and cannot be asked from here. */
+/* Implements `synaxis status`: the verdict, the tables of nodes and groups, and --can-stop. survey.c collects the state
+ * of the cluster, and status_check.c implements --check. */
 #include "cli/cli.h"
-#include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
-#include "cli/status.h"
+#include "cli/survey.h"
+#include "cli/verdict.h"
 #include "communication/resp.h"
-#include "utils/config.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
-#include <time.h>
 
-enum { GROUPS_SHOWN_MAX = 4096, SURE_MS = 500 };
+enum { SURE_MS = 500, ADDRESS_BYTES = ENDPOINT_HOST_BYTES + 8 };
 
-static void copy_text(slice_t map, const char *key, char *out, size_t size)
+/* Returns the node's address for clients, which is empty if it is not known. */
+static const char *resp_address(const struct member *m, char out[ADDRESS_BYTES])
 {
-    struct resp_value v;
-    out[0] = '\0';
-    if (resp_map_get(map, key, &v)) {
-        snprintf(out, size, "%.*s", (int)(v.str.len < size ? v.str.len : size - 1), (const char *)v.str.ptr);
+    snprintf(out, ADDRESS_BYTES, "%s:%u", m->resp.host, m->resp.port);
+    return m->resp.port != 0 ? out : "";
+}
+
+static const char *state_name(const struct member *m)
+{
+    if (m->state != NODE_UP) {
+        return m->state == NODE_DOWN ? "down" : "cut off";
     }
+    return m->removed ? "leaving" : m->not_ready[0] != '\0' ? "not ready" : "up";
 }
 
-static uint64_t number(slice_t map, const char *key)
+static void number_cell(struct table *t, uint64_t value, const char *unit)
 {
-    struct resp_value v;
-    return resp_map_get(map, key, &v) && v.type == RT_INT && v.num > 0 ? (uint64_t)v.num : 0;
-}
-
-/* The next whole value at r, as bytes. */
-static slice_t take_value(struct reader *r)
-{
-    const uint8_t *start = r->p;
-    return resp_skip(r) ? slice_of(start, (size_t)(r->p - start)) : SLICE_NONE;
-}
-
-static uint32_t open_array(slice_t reply, struct reader *r)
-{
-    struct resp_value v;
-    *r = reader_of(reply);
-    return resp_next(r, &v) && v.type == RT_ARRAY ? v.count : 0;
-}
-
-/* Programs that do not say it serve everything. */
-static bool is_typed(slice_t map, const char *key)
-{
-    struct resp_value v;
-    return resp_map_get(map, key, &v) && !slice_eq(v.str, slice_str(setting_table[SETTING_NODE_TYPE].fallback));
-}
-
-static void read_member(struct view *view, slice_t map)
-{
-    if (view->n_members == ENDPOINTS_MAX) {
-        return;
-    }
-    struct member *m = &view->members[view->n_members++];
-    uint64_t port = number(map, "resp_port");
-    copy_text(map, "id", m->id, sizeof m->id);
-    copy_text(map, "state", m->state, sizeof m->state);
-    copy_text(map, "node_type", m->type, sizeof m->type);
-    view->typed |= is_typed(map, "node_type");
-    copy_text(map, "client_host", m->resp.host, sizeof m->resp.host);
-    m->silent_ms = number(map, "silent_ms");
-    m->has_endpoint = m->resp.host[0] != '\0' && port > 0 && port < 65536;
-    m->resp.port = (uint16_t)port;
-    if (m->has_endpoint) {
-        char host[ENDPOINT_HOST_BYTES];
-        memcpy(host, m->resp.host, sizeof host);
-        snprintf(m->address, sizeof m->address, "%s:%u", host, m->resp.port);
+    if (value == VIEW_UNKNOWN) {
+        table_cell(t, "?");
     } else {
-        copy_text(map, "address", m->address, sizeof m->address);
+        table_cell(t, "%" PRIu64 "%s", value, unit);
     }
 }
 
-/* A node that is stopped takes connections and never answers: then the next one is asked. Each but the last has its share of the time. */
-static int ask_for_members(struct cli *c, struct resp_client *client, slice_t *reply)
+/* "n1 n2:? n3:-12": the replicas, each with how far it is behind unless that is 0. */
+static void replicas_cell(struct table *t, const struct group *g)
 {
-    slice_t command = SLICE_LIT("CLUSTER.NODES");
-    enum call_status status = CALL_TIMEOUT;
-    uint64_t begun_ms = now_ms();
-    for (uint32_t left = client->n_endpoints; left > 0 && status == CALL_TIMEOUT; left--) {
-        uint64_t share_ms = left > 1 ? c->opt.timeout_ms / client->n_endpoints : c->opt.timeout_ms;
-        status = resp_call(client, now_ms() + share_ms, &command, 1, reply);
-    }
-    if (status != CALL_OK) {
-        return cli_no_answer(c, client, status, now_ms() - begun_ms);
-    }
-    return resp_error_word(*reply).len > 0 ? cli_refused(c, *reply) : CLI_OK;
-}
-
-static int read_members(struct cli *c, struct resp_client *client, struct view *view)
-{
-    struct reader r;
-    slice_t reply;
-    int code = ask_for_members(c, client, &reply);
-    uint32_t n = code == CLI_OK ? open_array(reply, &r) : 0;
-    for (uint32_t i = 0; i < n; i++) {
-        read_member(view, take_value(&r));
-    }
-    return code;
-}
-
-static void take_replica(struct replica *r, slice_t row, const char *id, const char *state, uint64_t lag)
-{
-    enum { LAG_MAX = 1000 }; /* as /readyz has it */
-    char kind[16];
-    copy_text(row, "kind", kind, sizeof kind);
-    snprintf(r->id, sizeof r->id, "%.63s", id);
-    r->lag = lag;
-    r->voter = strcmp(kind, "voter") == 0;
-    r->behind = lag > LAG_MAX || strcmp(state, "snapshot") == 0 || strcmp(state, "readback") == 0 || strcmp(state, "LOST") == 0;
-}
-
-/* "n1 n2 n3:-12": the replicas, each with how far it is behind when it is. */
-static void read_replicas(struct group *g, slice_t map)
-{
-    struct resp_value v;
-    struct reader r = reader_of(map);
-    size_t used = 0;
-    g->worst_lag = 0;
-    g->replicas[0] = '\0';
-    if (!resp_next(&r, &v)) {
-        return;
-    }
-    for (uint32_t i = 0; i < v.count; i++) {
-        slice_t key = take_value(&r), value = take_value(&r);
-        struct reader k = reader_of(key), list;
-        struct resp_value name;
-        if (!resp_next(&k, &name) || !slice_eq(name.str, SLICE_LIT("replicas"))) {
-            continue;
-        }
-        for (uint32_t n = open_array(value, &list); n > 0; n--) {
-            slice_t one = take_value(&list);
-            char id[80], state[16];
-            copy_text(one, "id", id, sizeof id);
-            copy_text(one, "state", state, sizeof state);
-            uint64_t match = number(one, "match");
-            uint64_t lag = g->by_leader && strcmp(state, "self") != 0 && strcmp(id, g->leader) != 0 && g->commit > match ? g->commit - match : 0;
-            g->worst_lag = lag > g->worst_lag ? lag : g->worst_lag;
-            if (g->n_all < REPLICAS_MAX) {
-                take_replica(&g->all[g->n_all++], one, id, state, lag);
-            }
-            int len = snprintf(g->replicas + used, sizeof g->replicas - used, lag > 0 ? "%s%s:-%" PRIu64 : "%s%s", used ? " " : "", id, lag);
-            used = used + (size_t)len < sizeof g->replicas ? used + (size_t)len : sizeof g->replicas - 1;
+    struct buf text = {0};
+    for (const struct replica *r = g->replicas; r < g->replicas + g->n_replicas; r++) {
+        buf_printf(&text, "%s%s", text.len > 0 ? " " : "", r->node->id);
+        if (g->by_leader && r->lag == VIEW_UNKNOWN) {
+            buf_append_str(&text, ":?");
+        } else if (g->by_leader && r->lag > 0) {
+            buf_printf(&text, ":-%" PRIu64, r->lag);
         }
     }
-}
-
-static void read_group(struct view *view, struct member *asked, slice_t map)
-{
-    uint64_t id = number(map, "group");
-    char role[16];
-    if (id >= view->n_groups) {
-        return;
-    }
-    struct group *g = &view->groups[id];
-    copy_text(map, "role", role, sizeof role);
-    if (asked != NULL && strcmp(role, "VIEW_CHANGE") == 0) {
-        asked->changing_view = true;
-    }
-    bool by_leader = strcmp(role, "LEADER") == 0 || strcmp(role, "PRIMARY") == 0;
-    uint64_t term = number(map, "term");
-    bool better = by_leader != g->by_leader ? by_leader : term > g->term; /* what a leader says stands, unless one of a later term says otherwise */
-    if (g->known && !better) {
-        return;
-    }
-    *g = (struct group){.id = id, .known = true, .by_leader = by_leader, .term = term};
-    memcpy(g->role, role, sizeof role);
-    copy_text(map, "leader", g->leader, sizeof g->leader);
-    copy_text(map, "why_no_leader", g->why, sizeof g->why);
-    copy_text(map, "serves", g->serves, sizeof g->serves);
-    g->by_replica = by_leader || strcmp(role, "NONE") != 0;
-    g->commit = number(map, "commit_index");
-    g->applied = number(map, "applied_index");
-    g->last = number(map, "last_index");
-    read_replicas(g, map);
-}
-
-static bool grow_groups(struct view *view, uint32_t n)
-{
-    if (n > view->n_groups && n <= GROUPS_SHOWN_MAX) {
-        struct group *grown = realloc(view->groups, n * sizeof *grown);
-        if (grown == NULL) {
-            return false;
-        }
-        memset(grown + view->n_groups, 0, (n - view->n_groups) * sizeof *grown);
-        view->groups = grown;
-        view->n_groups = n;
-    }
-    return true;
-}
-
-static bool read_groups(struct cli *c, struct resp_client *client, struct view *view, struct member *asked)
-{
-    slice_t command = SLICE_LIT("CLUSTER.GROUPS"), reply;
-    struct reader r;
-    if (resp_call(client, now_ms() + c->opt.timeout_ms, &command, 1, &reply) != CALL_OK) {
-        return false;
-    }
-    uint32_t n = open_array(reply, &r);
-    if (n == 0 || !grow_groups(view, n)) {
-        return false;
-    }
-    for (uint32_t i = 0; i < n; i++) {
-        slice_t row = take_value(&r);
-        read_group(view, asked, row);
-        if (view->keyspace[0] == '\0' || strcmp(view->keyspace, "pending") == 0) {
-            copy_text(row, "keyspace", view->keyspace, sizeof view->keyspace);
-        }
-    }
-    return true;
-}
-
-/* Which program a member runs: it alone knows. */
-static void read_version(struct cli *c, struct resp_client *client, struct member *m)
-{
-    static const char field[] = "synaxis_version:";
-    slice_t command[] = {SLICE_LIT("INFO"), SLICE_LIT("server")}, reply;
-    struct resp_value v = {0};
-    if (resp_call(client, now_ms() + c->opt.timeout_ms, command, 2, &reply) != CALL_OK) {
-        return;
-    }
-    struct reader r = reader_of(reply);
-    const uint8_t *at = resp_next(&r, &v) && v.str.len > 0 ? memmem(v.str.ptr, v.str.len, field, sizeof field - 1) : NULL;
-    if (at != NULL) {
-        at += sizeof field - 1;
-        size_t left = (size_t)(v.str.ptr + v.str.len - at), n = 0;
-        while (n < left && n + 1 < sizeof m->version && at[n] > ' ') {
-            m->version[n] = (char)at[n];
-            n++;
-        }
-    }
-}
-
-static void ask_member(struct cli *c, struct view *view, struct member *m, struct resp_login login)
-{
-    struct resp_client one;
-    if (!m->has_endpoint) {
-        return;
-    }
-    resp_client_init(&one, &m->resp, 1, login);
-    m->answered = read_groups(c, &one, view, m);
-    if (m->answered) {
-        read_version(c, &one, m);
-    }
-    resp_client_fini(&one);
-}
-
-struct member *view_member(struct view *view, const char *id)
-{
-    for (uint32_t i = 0; i < view->n_members; i++) {
-        if (strcmp(view->members[i].id, id) == 0) {
-            return &view->members[i];
-        }
-    }
-    return NULL;
-}
-
-/* Takes away a leader that is none, and counts whom each member leads. One that is no member was removed, and leads until its groups have moved. */
-static void settle_leader(struct view *view, struct group *g)
-{
-    struct member *m = view_member(view, g->leader);
-    bool unasked = m == NULL ? g->leader[0] != '\0' : !m->answered && strcmp(m->state, "down") != 0;
-    if (!g->by_leader && !(g->by_replica && unasked)) {
-        if (g->leader[0] != '\0') {
-            snprintf(g->why, sizeof g->why, "%s %s", g->leader, m != NULL && m->answered ? "does not lead it any more" : "is down");
-        }
-        g->leader[0] = '\0';
-    } else if (m != NULL) {
-        m->leads++;
-    }
-}
-
-static void judge(struct view *view)
-{
-    uint32_t leaderless = 0;
-    const char *not_voting = NULL;
-    for (uint32_t i = 0; i < view->n_members; i++) {
-        view->n_up += strcmp(view->members[i].state, "down") != 0;
-        not_voting = view->members[i].changing_view ? view->members[i].id : not_voting;
-    }
-    for (uint32_t i = 0; i < view->n_groups; i++) {
-        struct group *g = &view->groups[i];
-        settle_leader(view, g);
-        view->n_led += g->known && g->leader[0] != '\0';
-        leaderless += !g->known || g->leader[0] == '\0';
-        view->worst_lag = g->worst_lag > view->worst_lag ? g->worst_lag : view->worst_lag;
-    }
-    snprintf(view->verdict, sizeof view->verdict, "%s: %u of %u nodes up, %u of %u groups have a leader, largest lag %" PRIu64 " entries",
-             leaderless > 0 || view->n_groups == 0 ? "NOT SERVING"
-             : view->n_up < view->n_members        ? "DEGRADED"
-             : not_voting != NULL                  ? "DEGRADED"
-                                                   : "OK",
-             view->n_up, view->n_members, view->n_led, view->n_groups, view->worst_lag);
-    if (not_voting != NULL) {
-        size_t used = strlen(view->verdict);
-        snprintf(view->verdict + used, sizeof view->verdict - used, "; %s waits for a view and does not vote",
-                 not_voting);
-    }
-}
-
-static struct member *member_asked_first(struct view *view)
-{
-    for (uint32_t i = 0; i < view->n_members; i++) {
-        if (strcmp(view->members[i].state, "self") == 0) {
-            return &view->members[i];
-        }
-    }
-    return NULL;
-}
-
-static int look(struct cli *c, struct view *view)
-{
-    struct resp_client client;
-    int code = cli_client(c, &client);
-    if (code != CLI_OK) {
-        return code;
-    }
-    code = read_members(c, &client, view);
-    if (code == CLI_OK) {
-        bool answered = read_groups(c, &client, view, member_asked_first(view));
-        for (uint32_t i = 0; i < view->n_members; i++) {
-            struct member *m = &view->members[i];
-            m->answered = answered && strcmp(m->state, "self") == 0;
-            if (m->answered) {
-                read_version(c, &client, m);
-            }
-            if (strcmp(m->state, "up") == 0) {
-                ask_member(c, view, m, client.login);
-            }
-        }
-        judge(view);
-    }
-    resp_client_fini(&client);
-    return code;
+    table_cell_text(t, buf_slice(&text));
+    buf_fini(&text);
 }
 
 static void print_members(const struct cli *c, const struct view *view)
@@ -349,14 +60,18 @@ static void print_members(const struct cli *c, const struct view *view)
     for (uint32_t i = 0; i < columns; i++) {
         table_cell(&t, "%s", titles[i]);
     }
-    for (uint32_t i = 0; i < view->n_members; i++) {
-        const struct member *m = &view->members[i];
+    for (uint32_t i = 0; i < view->n_nodes; i++) {
+        const struct member *m = &view->nodes[i];
+        char address[ADDRESS_BYTES];
+        if (m->removed && m->replicas == 0) {
+            continue;
+        }
         table_cell(&t, "%s", m->id);
-        table_cell(&t, "%s", strcmp(m->state, "self") == 0 ? "up" : m->state);
-        table_cell(&t, "%s", m->address);
-        table_cell(&t, "%" PRIu64, m->leads);
-        table_cell(&t, "%" PRIu64 " ms", m->silent_ms);
-        table_cell(&t, "%s", m->version[0] != '\0' ? m->version : "-");
+        table_cell(&t, "%s", state_name(m));
+        table_cell(&t, "%s", m->resp.port != 0 ? resp_address(m, address) : "?");
+        table_cell(&t, "%u", m->leads);
+        number_cell(&t, m->silent_ms, " ms");
+        table_cell(&t, "%s", m->version[0] != '\0' ? m->version : "?");
         if (view->typed) {
             table_cell(&t, "%s", m->type[0] != '\0' ? m->type : "-");
         }
@@ -377,12 +92,16 @@ static void print_groups(const struct cli *c, const struct view *view)
     for (uint32_t i = 0; i < view->n_groups; i++) {
         const struct group *g = &view->groups[i];
         table_cell(&t, "%u", i);
-        table_cell(&t, "%s%s%s", g->leader[0] ? g->leader : "none", g->leader[0] || !g->why[0] ? "" : ": ", g->leader[0] ? "" : g->why);
-        table_cell(&t, "%" PRIu64, g->term);
-        table_cell(&t, "%" PRIu64, g->commit);
-        table_cell(&t, "%" PRIu64, g->applied);
-        table_cell(&t, "%" PRIu64, g->worst_lag);
-        table_cell(&t, "%s", g->replicas);
+        if (g->leader != NULL || g->unknown) {
+            table_cell(&t, "%s", g->unknown ? "?" : g->leader->id);
+        } else {
+            table_cell(&t, "none%s%s", g->why[0] ? ": " : "", g->why);
+        }
+        number_cell(&t, g->term, "");
+        number_cell(&t, g->commit, "");
+        number_cell(&t, g->applied, "");
+        number_cell(&t, g->worst_lag, "");
+        replicas_cell(&t, g);
         if (view->typed) {
             table_cell(&t, "%s", g->serves);
         }
@@ -400,15 +119,35 @@ static void put_json_text(struct buf *b, const char *key, const char *value)
 static void put_json_number(struct buf *b, const char *key, uint64_t value)
 {
     resp_bulk_str(b, key);
-    resp_u64(b, value);
+    if (value == VIEW_UNKNOWN) {
+        resp_null(b);
+    } else {
+        resp_u64(b, value);
+    }
 }
 
-static void print_json(const struct cli *c, const struct view *view)
+static void put_json_leaving(struct buf *b, const struct view *view)
+{
+    struct buf ids = {0};
+    uint32_t count = 0;
+    for (uint32_t i = view->n_members; i < view->n_nodes; i++) {
+        if (view->nodes[i].replicas > 0) {
+            resp_bulk_str(&ids, view->nodes[i].id);
+            count++;
+        }
+    }
+    resp_bulk_str(b, "leaving");
+    resp_array(b, count);
+    buf_append_slice(b, buf_slice(&ids));
+    buf_fini(&ids);
+}
+
+static void print_json(const struct cli *c, const struct view *view, const char *verdict)
 {
     struct buf b;
     buf_init(&b);
-    resp_map(&b, 7);
-    put_json_text(&b, "verdict", view->verdict);
+    resp_map(&b, 8);
+    put_json_text(&b, "verdict", verdict);
     put_json_number(&b, "nodes_up", view->n_up);
     put_json_number(&b, "groups_led", view->n_led);
     put_json_number(&b, "largest_lag", view->worst_lag);
@@ -416,28 +155,36 @@ static void print_json(const struct cli *c, const struct view *view)
     resp_bulk_str(&b, "nodes");
     resp_array(&b, view->n_members);
     for (uint32_t i = 0; i < view->n_members; i++) {
-        const struct member *m = &view->members[i];
-        resp_map(&b, 7);
+        const struct member *m = &view->nodes[i];
+        char address[ADDRESS_BYTES];
+        struct buf problem = {0};
+        resp_map(&b, 9);
         put_json_text(&b, "id", m->id);
-        put_json_text(&b, "state", strcmp(m->state, "self") == 0 ? "up" : m->state);
-        put_json_text(&b, "resp", m->address);
+        put_json_text(&b, "state", m->state == NODE_UP ? "up" : "down");
+        put_json_text(&b, "resp", resp_address(m, address));
         put_json_number(&b, "groups_led", m->leads);
         put_json_number(&b, "silent_ms", m->silent_ms);
         put_json_text(&b, "version", m->version);
         put_json_text(&b, "node_type", m->type);
+        put_json_text(&b, "peer", m->peer_address);
+        describe_node_problem(m, &problem);
+        resp_bulk_str(&b, "problem");
+        resp_bulk(&b, buf_slice(&problem));
+        buf_fini(&problem);
     }
+    put_json_leaving(&b, view);
     resp_bulk_str(&b, "groups");
     resp_array(&b, view->n_groups);
     for (uint32_t i = 0; i < view->n_groups; i++) {
         const struct group *g = &view->groups[i];
         resp_map(&b, 8);
         put_json_number(&b, "group", i);
-        put_json_text(&b, "leader", g->leader);
+        put_json_text(&b, "leader", g->leader != NULL ? g->leader->id : "");
         put_json_number(&b, "term", g->term);
         put_json_number(&b, "commit_index", g->commit);
         put_json_number(&b, "applied_index", g->applied);
         put_json_number(&b, "lag", g->worst_lag);
-        put_json_text(&b, "why_no_leader", g->why);
+        put_json_text(&b, "why_no_leader", g->unknown ? "unknown: no replica answered" : g->why);
         put_json_text(&b, "serves", g->serves);
     }
     output_json(c->out, buf_slice(&b));
@@ -446,12 +193,17 @@ static void print_json(const struct cli *c, const struct view *view)
 
 static void print_view(const struct cli *c, const struct view *view)
 {
+    static const char *const words[] = {[HEALTH_OK] = "OK", [HEALTH_DEGRADED] = "DEGRADED", [HEALTH_NOT_SERVING] = "NOT SERVING", [HEALTH_UNKNOWN] = "UNKNOWN"};
+    struct buf summary = {0};
+    char verdict[2048];
+    enum health health = view_health(view, &summary);
+    snprintf(verdict, sizeof verdict, "%s: %.*s", words[health], (int)summary.len, (const char *)summary.ptr);
+    buf_fini(&summary);
     if (c->opt.json) {
-        print_json(c, view);
+        print_json(c, view, verdict);
         return;
     }
-    bool good = strncmp(view->verdict, "OK", 2) == 0;
-    fprintf(c->out, "%s%s%s\n\n", c->color ? (good ? "\033[32m" : "\033[31m") : "", view->verdict, c->color ? "\033[0m" : "");
+    fprintf(c->out, "%s%s%s\n\n", c->color ? (health == HEALTH_OK ? "\033[32m" : "\033[31m") : "", verdict, c->color ? "\033[0m" : "");
     print_members(c, view);
     fputc('\n', c->out);
     print_groups(c, view);
@@ -469,75 +221,70 @@ static void print_view(const struct cli *c, const struct view *view)
     }
 }
 
-static int show_once(struct cli *c)
+static int show_once(struct cli *c, struct survey *s)
 {
-    struct view *view = calloc(1, sizeof *view);
-    if (view == NULL) {
-        return CLI_FAILED;
+    bool answered = survey_take_settled(s);
+    if (c->opt.watch && c->color && !c->opt.json) {
+        fputs("\033[H\033[2J", c->out);
+        fflush(c->out);
     }
-    int code = look(c, view);
-    if (code == CLI_OK) {
-        print_view(c, view);
-        code = view->n_groups > 0 && view->n_led == view->n_groups ? CLI_OK : CLI_NO_QUORUM;
+    if (!answered) {
+        return survey_failed(c, s);
     }
-    free(view->groups);
-    free(view);
-    return code;
+    print_view(c, &s->view);
+    return s->view.n_led == s->view.n_groups ? CLI_OK : CLI_NO_QUORUM;
 }
 
-static int look_can_stop(struct cli *c, struct buf *why)
+static int look_can_stop(struct cli *c, struct survey *s, struct buf *why)
 {
-    struct view *view = calloc(1, sizeof *view);
-    if (view == NULL) {
-        return CLI_FAILED;
+    if (!survey_take_settled(s)) {
+        return survey_failed(c, s);
     }
-    int code = look(c, view);
-    const struct member *m = view_member(view, c->opt.can_stop);
-    if (code == CLI_OK && m == NULL && is_leaving(view, c->opt.can_stop, why)) {
-        code = CLI_FAILED;
-    } else if (code == CLI_OK && m == NULL) {
+    const struct member *m = view_node(&s->view, c->opt.can_stop);
+    if (m == NULL) {
         fprintf(c->err, "synaxis: --can-stop %s: no node of the cluster is called so; synaxis status lists them\n", c->opt.can_stop);
-        code = CLI_USAGE;
-    } else if (code == CLI_OK) {
-        code = can_stop(view, m, why) ? CLI_OK : CLI_FAILED;
+        return CLI_USAGE;
     }
-    free(view->groups);
-    free(view);
-    return code;
+    return can_stop(&s->view, m, why) ? CLI_OK : CLI_FAILED;
 }
 
 /* A yes is asked for twice: a node that has started a moment ago may not have told the leaders yet that its disk is empty. */
-static int answer_can_stop(struct cli *c)
+static int answer_can_stop(struct cli *c, struct survey *s)
 {
     struct buf why = {0};
-    int code = look_can_stop(c, &why);
+    int code = look_can_stop(c, s, &why);
     if (code == CLI_OK) {
-        nanosleep(&(struct timespec){.tv_nsec = SURE_MS * 1000000}, NULL);
+        survey_pause(SURE_MS);
         buf_clear(&why);
-        code = look_can_stop(c, &why);
+        code = look_can_stop(c, s, &why);
     }
-    fwrite(why.ptr, 1, why.len, c->out);
+    if (why.len > 0) {
+        fwrite(why.ptr, 1, why.len, c->out);
+    }
     buf_fini(&why);
     return code;
 }
 
-int cmd_status(struct cli *c)
+static int watch(struct cli *c, struct survey *s)
 {
-    if (c->opt.can_stop != NULL) {
-        return answer_can_stop(c);
-    }
-    if (!c->opt.watch) {
-        return show_once(c);
-    }
-    for (;;) {
-        if (c->color && !c->opt.json) {
-            fputs("\033[H\033[2J", c->out);
-        }
-        show_once(c);
+    for (;; survey_pause(c->opt.interval_ms)) {
+        show_once(c, s);
         if (fflush(c->out) != 0) {
             return CLI_FAILED;
         }
-        struct timespec t = {.tv_sec = (time_t)(c->opt.interval_ms / 1000), .tv_nsec = (long)(c->opt.interval_ms % 1000 * 1000000)};
-        nanosleep(&t, NULL);
     }
+}
+
+int cmd_status(struct cli *c)
+{
+    struct survey *s;
+    if (c->opt.check) {
+        return status_check(c);
+    }
+    int code = survey_open(c, c->opt.timeout_ms, &s);
+    if (code == CLI_OK) {
+        code = c->opt.can_stop != NULL ? answer_can_stop(c, s) : c->opt.watch ? watch(c, s) : show_once(c, s);
+        survey_close(s);
+    }
+    return code;
 }

@@ -10,7 +10,7 @@ ON_PBFT = """
     test_locks test_lists_and_sets test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
-    test_stream_keys test_stream_storage test_stream_transactions test_streams
+    test_status test_stream_keys test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
     test_pubsub test_pubsub_faults test_keyspace_events
@@ -31,6 +31,15 @@ BY_TLS = """
 # The default tier leaves these out. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and another test in the
 # default tier covers its feature. run.py prints both times.
 FULL_ONLY = [
+    'test_status.test_nodes_die_one_after_another',
+    'test_status.test_a_node_is_cut_off',
+    'test_status.test_one_link_is_down',
+    'test_status.test_a_frozen_node_is_down',
+    'test_status.test_the_cluster_serves_throughout_an_add_and_a_remove',
+    'test_cluster_commands.test_add_and_remove_wait_through_a_leader_change',
+    'test_cluster_commands.test_upgrade_waits_for_the_nodes_with_an_older_program',
+    'test_cluster_commands.test_under_pbft_only_upgrade_applies',
+    'test_cluster_commands.test_against_an_older_release',
     # These build a clone, or need packages and compilers for secondary drivers.
     'test_install.test_a_clone_is_installed_and_works_without_its_sources',
     'test_run_script.test_a_build_needs_no_libraries_of_the_tests',

@@ -99,7 +99,7 @@ def test_a_removed_node_serves_until_its_groups_have_moved():
             code, line = status(cluster, '--can-stop', first.name)
             shown = status(cluster)[1]
             assert f'{first.name} is down' not in shown, shown
-            if code == 2:
+            if code == 0:
                 break
             assert code == 1 and 'was removed, but' in line, line
             refused += 1
