@@ -1,5 +1,5 @@
-/* The cluster version, which selects the behaviour and the formats with which entries are applied (docs/operating.md,
- * "Upgrading").
+/* The cluster version, which selects the behaviour and the formats with which entries are applied
+ * (docs/upgrading.md).
  *
  * Replicas would diverge if two programs applied the same log differently. Each entry therefore records the cluster
  * version for which it was written. During a rolling upgrade the cluster keeps the version that its oldest program
