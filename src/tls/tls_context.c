@@ -196,7 +196,7 @@ struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *
         tls_context_release(x);
         return NULL;
     }
-    if (role != TLS_ROLE_DIAL) {
+    if (role != TLS_ROLE_DIAL && is_set(f->cert)) {
         tls_chain_inspect(x, is_set(f->ca));
     }
     return x;
