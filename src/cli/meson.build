@@ -8,5 +8,5 @@ cli_files += files('backup_directory.c', 'backup_target.c')
 cli_files += files('cluster_commands.c', 'cluster_view.c', 'health.c', 'node_report.c', 'status_check.c', 'survey.c')
 cli_lib = static_library('cli',
   cli_files,
-  include_directories : src_inc, dependencies : [communication_dep, tls_dep, m_dep, threads_dep])
-cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [communication_dep, tls_dep, m_dep, threads_dep])
+  include_directories : src_inc, dependencies : [communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
+cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [communication_dep, dns_dep, tls_dep, m_dep, threads_dep])

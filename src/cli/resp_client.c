@@ -5,6 +5,7 @@
 #include "cli/resp_client.h"
 
 #include "communication/resp.h"
+#include "dns/name_lookup.h"
 #include "utils/assert.h"
 #include "utils/database.h"
 
@@ -157,19 +158,20 @@ static int connect_address(const struct addrinfo *a, uint64_t deadline_ms, int *
 
 int endpoint_connect(const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
 {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
-    char port[8];
-    snprintf(port, sizeof port, "%u", e->port);
-    int bad = getaddrinfo(e->host, port, &hints, &list);
-    if (bad != 0) {
-        snprintf(why, why_size, "%s:%u: %s", e->host, e->port, gai_strerror(bad));
+    struct name_lookup *lookup = name_lookup_start(e->host, e->port);
+    uint64_t now = now_ms(), left_ms = deadline_ms > now ? deadline_ms - now : 0;
+    bool done = name_lookup_wait(lookup, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX);
+    const struct addrinfo *list = done ? name_lookup_addresses(lookup) : NULL;
+    if (list == NULL) {
+        snprintf(why, why_size, "%s:%u: %s", e->host, e->port, done ? name_lookup_error(lookup) : "the name server does not answer");
+        name_lookup_release(lookup);
         return -1;
     }
     int fd = -1, error = 0;
-    for (struct addrinfo *a = list; a != NULL && fd < 0; a = a->ai_next) {
+    for (const struct addrinfo *a = list; a != NULL && fd < 0; a = a->ai_next) {
         fd = connect_address(a, deadline_ms, &error);
     }
-    freeaddrinfo(list);
+    name_lookup_release(lookup);
     if (fd < 0) {
         snprintf(why, why_size, "%s:%u: %s", e->host, e->port, strerror(error));
     }

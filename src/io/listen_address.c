@@ -9,9 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Tests whether this machine can bind the address. Returns 0 or an errno. The test uses port 0, because a running node
- * may hold the configured ports. */
-static int try_address(const struct addrinfo *a)
+int listen_address_try(const struct addrinfo *a)
 {
     int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     int err = fd < 0 || bind(fd, a->ai_addr, a->ai_addrlen) < 0 ? errno : 0;
@@ -28,7 +26,7 @@ const char *listen_address_resolve(const char *host, char out[static 64])
     for (int family = 0; bad == 0 && family < 2; family++) {
         for (const struct addrinfo *a = list; a != NULL && err != 0; a = a->ai_next) {
             if ((a->ai_family == AF_INET) == (family == 0)) {
-                err = try_address(a);
+                err = listen_address_try(a);
                 bad = err == 0 ? getnameinfo(a->ai_addr, a->ai_addrlen, out, 64, NULL, 0, NI_NUMERICHOST) : 0;
             }
         }

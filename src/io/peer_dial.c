@@ -5,55 +5,40 @@
  * exponential backoff, and after a long outage the peers might reconnect half a minute after the network had recovered.
  *
  * Every dial ends with EV_LINK_UP or EV_DIAL_FAILED, unless the process shuts down first. */
+#include "dns/name_lookup.h"
 #include "io/certs.h"
 #include "io/shell.h"
 
 #include "utils/alloc.h"
 #include "utils/assert.h"
 
-#include <netdb.h>
 #include <stdlib.h>
 
 /* The time limit for connecting to one address. It is longer than any round trip on Earth. */
 enum { ATTEMPT_MS = 1000 };
+/* How often a dial checks whether its lookup is done. */
+enum { LOOKUP_POLL_MS = 5 };
 
 struct dial {
     struct list link; /* in shell.dials */
     struct shell *shell;
     node_id_t peer;
-    uv_getaddrinfo_t lookup;
-    /* True while a lookup runs. A lookup cannot be cancelled, so the dial is not freed before its callback. */
-    bool resolving;
-    bool finished;
+    struct name_lookup *lookup;
     uv_timer_t timer;
-    bool timer_closed;
     struct peer_link *attempt; /* the connection attempt in progress, or NULL */
-    struct addrinfo *found;    /* lookup result; freed with uv_freeaddrinfo */
     /* `next` is the next address to try, and `at` is the one being tried. */
     const struct addrinfo *next, *at;
     /* True to connect to the address `at` again without TLS, because the peer there does not use TLS and TLS_PLAIN
      * allows that. */
     bool plain;
-    struct addrinfo one; /* replaces the lookup result if the host is an IPv4 address */
-    struct sockaddr_storage address;
     char host[256];
 };
-
-static void dial_free(struct dial *d)
-{
-    if (!d->resolving && d->timer_closed) {
-        if (d->found != NULL) {
-            uv_freeaddrinfo(d->found);
-        }
-        free(d);
-    }
-}
 
 static void on_timer_closed(uv_handle_t *h)
 {
     struct dial *d = h->data;
-    d->timer_closed = true;
-    dial_free(d);
+    name_lookup_release(d->lookup);
+    free(d);
 }
 
 static void attempt_end(struct dial *d)
@@ -67,7 +52,6 @@ static void attempt_end(struct dial *d)
 
 static void dial_end(struct dial *d)
 {
-    d->finished = true;
     list_remove(&d->link);
     attempt_end(d);
     uv_close((uv_handle_t *)&d->timer, on_timer_closed);
@@ -156,16 +140,14 @@ static void dial_next(struct dial *d)
     shell_event(s, &ev);
 }
 
-static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *res)
+static void await_lookup(uv_timer_t *t)
 {
-    struct dial *d = CONTAINER_OF(req, struct dial, lookup);
-    d->resolving = false;
-    d->found = res;
-    d->next = status == 0 ? res : NULL;
-    if (d->finished) {
-        dial_free(d);
-    } else {
+    struct dial *d = t->data;
+    if (name_lookup_wait(d->lookup, 0)) {
+        d->next = name_lookup_addresses(d->lookup);
         dial_next(d);
+    } else {
+        uv_timer_start(t, await_lookup, LOOKUP_POLL_MS, 0);
     }
 }
 
@@ -183,17 +165,8 @@ void peers_dial(struct shell *s, node_id_t peer, slice_t address)
     list_push_back(&s->dials, &d->link);
     uv_timer_init(&s->loop, &d->timer);
     d->timer.data = d;
-    if (uv_ip4_addr(d->host, atoi(port), (struct sockaddr_in *)&d->address) == 0) {
-        d->one.ai_addr = (struct sockaddr *)&d->address;
-        d->next = &d->one;
-        dial_next(d);
-        return;
-    }
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    d->resolving = uv_getaddrinfo(&s->loop, &d->lookup, on_resolved, d->host, port, &hints) == 0;
-    if (!d->resolving) {
-        dial_next(d);
-    }
+    d->lookup = name_lookup_start(d->host, (uint16_t)atoi(port));
+    await_lookup(&d->timer);
 }
 
 void dials_cancel_all(struct shell *s)

@@ -1,6 +1,7 @@
 /* Connects to Redis with hiredis, and retries failed calls with exponential backoff (redis_link.h). */
 #include "io/redis_link.h"
 
+#include "dns/name_lookup.h"
 #include "io/redis_tls.h"
 #include "tls/tls_context.h"
 #include "utils/alloc.h"
@@ -16,6 +17,8 @@
 #include <time.h>
 
 enum { CONNECT_MS = 2000, REPLY_TIMEOUT_MS = 5000, PAUSE_MS = 20, PAUSE_MS_MAX = 500, ARGS_MAX = 128 };
+/* A node that is stopping waits for a lookup only until it is LAST_LOOKUP_MS old. */
+enum { LOOKUP_POLL_MS = 50, LAST_LOOKUP_MS = 500 };
 
 struct lane {
     redisContext *c;   /* NULL if not connected */
@@ -23,6 +26,9 @@ struct lane {
     redisReply *reply; /* reply to the last call */
     struct buf lines;  /* elements of an array reply, one per line */
     bool has_replied;  /* true once any reply has arrived without TLS */
+    /* The lookup in progress, or NULL. It outlives an attempt to connect, so that a slow name server still works. */
+    struct name_lookup *lookup;
+    uint64_t lookup_started_ms;
     /* The time from which the retry limit is measured, or 0 if the last call succeeded. */
     uint64_t failing_since_ms;
     /* The pause before the next retry. */
@@ -100,7 +106,9 @@ static redisReply *send_command(struct lane *l, int n, const char **args, const 
     if (r == NULL) {
         bool timed_out = l->c->err == REDIS_ERR_IO && errno == EAGAIN;
         snprintf(l->why, sizeof l->why, "%.150s%s", timed_out ? "no reply within 5 s" : l->c->errstr,
-                 timed_out || l->has_replied ? "" : "; if the server uses TLS, write rediss:// in REDIS_URL");
+                 timed_out || l->has_replied || l->c->connection_type != REDIS_CONN_TCP
+                     ? ""
+                     : "; if the server uses TLS, write rediss:// in REDIS_URL");
     }
     l->has_replied = l->has_replied || r != NULL;
     return r;
@@ -121,6 +129,62 @@ static bool send_setup_command(struct lane *l, int n, const char **args)
     return ok;
 }
 
+/* Waits for the host's addresses for up to CONNECT_MS. Returns true if the lookup is done. */
+static bool await_lookup(struct redis_link_hiredis *k, struct lane *l)
+{
+    uint64_t begun_ms = now_ms();
+    if (l->lookup == NULL) {
+        l->lookup = name_lookup_start(k->url.host, k->url.port);
+        l->lookup_started_ms = begun_ms;
+    }
+    while (!name_lookup_wait(l->lookup, LOOKUP_POLL_MS)) {
+        bool stopping = atomic_load(&k->retry_policy) == REDIS_RETRY_NEVER;
+        if (now_ms() - begun_ms >= CONNECT_MS || (stopping && now_ms() - l->lookup_started_ms >= LAST_LOOKUP_MS)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Takes the result of a hiredis connect call. Returns false and sets l->why if it failed. */
+static bool take_connection(struct lane *l, redisContext *c)
+{
+    l->c = c;
+    if (c != NULL && c->err == 0) {
+        return true;
+    }
+    /* The caller adds the host to this message. */
+    snprintf(l->why, sizeof l->why, "%.250s", c != NULL ? c->errstr : "out of memory");
+    disconnect(l);
+    return false;
+}
+
+/* Connects to the first address that accepts, trying IPv4 first. hiredis is given numeric addresses, because its own
+ * lookup would block without a time limit. */
+static bool connect_tcp(struct redis_link_hiredis *k, struct lane *l)
+{
+    if (!await_lookup(k, l)) {
+        snprintf(l->why, sizeof l->why, "the name server does not answer");
+        return false;
+    }
+    const struct addrinfo *list = name_lookup_addresses(l->lookup);
+    if (list == NULL) {
+        snprintf(l->why, sizeof l->why, "%s", name_lookup_error(l->lookup));
+    }
+    bool connected = false;
+    for (int pass = 0; pass < 2; pass++) {
+        for (const struct addrinfo *a = list; a != NULL && !connected; a = a->ai_next) {
+            char address[64];
+            connected = (a->ai_family == AF_INET) == (pass == 0) &&
+                        getnameinfo(a->ai_addr, a->ai_addrlen, address, sizeof address, NULL, 0, NI_NUMERICHOST) == 0 &&
+                        take_connection(l, redisConnectWithTimeout(address, k->url.port, timeval_of_ms(CONNECT_MS)));
+        }
+    }
+    name_lookup_release(l->lookup);
+    l->lookup = NULL;
+    return connected;
+}
+
 static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
 {
     const struct redis_url *u = &k->url;
@@ -128,11 +192,8 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
         snprintf(l->why, sizeof l->why, "%s", k->why);
         return false;
     }
-    l->c = u->port == 0 ? redisConnectUnixWithTimeout(u->host, timeval_of_ms(CONNECT_MS))
-                        : redisConnectWithTimeout(u->host, u->port, timeval_of_ms(CONNECT_MS));
-    if (l->c == NULL || l->c->err != 0) {
-        /* The caller adds the host to this message. */
-        snprintf(l->why, sizeof l->why, "%.250s", l->c != NULL ? l->c->errstr : "out of memory");
+    if (u->port == 0 ? !take_connection(l, redisConnectUnixWithTimeout(u->host, timeval_of_ms(CONNECT_MS)))
+                     : !connect_tcp(k, l)) {
         return false;
     }
     redisSetTimeout(l->c, timeval_of_ms(REPLY_TIMEOUT_MS));
@@ -304,6 +365,7 @@ void redis_link_close(struct redis_link *l)
     struct redis_link_hiredis *k = l->ctx;
     for (unsigned i = 0; i < REDIS_LANES; i++) {
         disconnect(&k->lanes[i]);
+        name_lookup_release(k->lanes[i].lookup);
         buf_fini(&k->lanes[i].lines);
     }
     tls_context_release(k->tls);

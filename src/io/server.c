@@ -2,6 +2,7 @@
 #include "io/server.h"
 
 #include "io/acl_file.h"
+#include "io/address_check.h"
 #include "io/listen_address.h"
 #include "io/certs.h"
 #include "io/sandbox.h"
@@ -364,6 +365,8 @@ static int server_run(struct server *sv)
     int code = server_restore(sv);
     code = code ? code : check_keyspace(sv);
     code = code ? code : server_open_users(sv);
+    shell_catch_stop_signals(sv->shell);
+    struct address_check *addresses = NULL;
     code = code ? code : server_listen(sv);
     store_backend_set_phase(&sv->at, code == 0 ? BACKEND_RUNNING : BACKEND_STOPPING);
     if (code == 0 && !disk_start(sv->shell, sv->store)) {
@@ -376,6 +379,7 @@ static int server_run(struct server *sv)
         give_up(sv);
         shell_notify_ready(sv->shell);
         redis_stall_monitor_start(&sv->store_watch, sv->shell, &sv->at);
+        addresses = address_check_start(sv->shell, sv->listen_host);
         code = shell_run(sv->shell);
         store_backend_set_phase(&sv->at, code == NODE_EXIT_RESTART ? BACKEND_TOOL : BACKEND_STOPPING);
         log_thread_stop(sv->shell->log, NULL);
@@ -384,13 +388,29 @@ static int server_run(struct server *sv)
     buf_swap(&sv->learned, &sv->shell->learned);
     buf_fini(&sv->shell->learned);
     shell_fini(sv->shell);
+    address_check_free(addresses);
     node_free(sv->shell->node);
     free(sv->shell);
     return code;
 }
 
+static void exit_at_once(int signum)
+{
+    (void)signum;
+    _exit(0);
+}
+
+/* Until the loop runs, the node may be blocked in a name lookup or a call to Redis, and has nothing to hand over. The default action of
+ * these signals is not enough, because process 1 of a container does not have it. */
+static void exit_on_stop_signals(void)
+{
+    signal(SIGTERM, exit_at_once);
+    signal(SIGINT, exit_at_once);
+}
+
 static int server_once(struct server *sv)
 {
+    exit_on_stop_signals(); /* The loop of an earlier start in this process has removed the handlers. */
     server_node_options(&sv->config, &sv->options);
     if (config_text(&sv->config, SETTING_PEER_KEYS)[0] != '\0') {
         sv->options.keys = &sv->keys.peers;
@@ -591,6 +611,9 @@ int server_main(int argc, char **argv)
     int code = 0, sodium = sodium_init(); /* without it the library takes its slowest functions */
     syn_assert(sodium >= 0);
     bool loaded = config_load(&sv->config, &in, &text);
+    if (loaded && sv->config.action == CONFIG_RUN) {
+        exit_on_stop_signals();
+    }
     if (loaded && sv->config.action == CONFIG_HELP) {
         config_help(&text);
         fwrite(text.ptr, 1, text.len, stdout);

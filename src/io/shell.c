@@ -349,9 +349,13 @@ void shell_init(struct shell *s, struct logger *logger)
     uv_idle_init(&s->loop, &s->handshake_round);
     uv_idle_init(&s->loop, &s->at_once);
     s->prepare.data = s->check.data = s->timer.data = s->handshake_timer.data = s->handshake_round.data = s;
+    signal_start(s, &s->sighup, SIGHUP);
+}
+
+void shell_catch_stop_signals(struct shell *s)
+{
     signal_start(s, &s->sigterm, SIGTERM);
     signal_start(s, &s->sigint, SIGINT);
-    signal_start(s, &s->sighup, SIGHUP);
 }
 
 int shell_run(struct shell *s)

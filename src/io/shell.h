@@ -136,6 +136,8 @@ struct shell {
 
 /* Opens nothing; the node is set by the caller before the first event. */
 void shell_init(struct shell *s, struct logger *logger);
+/* From here on SIGTERM and SIGINT stop the node in order, once the loop runs. Call it when nothing blocks any more. */
+void shell_catch_stop_signals(struct shell *s);
 void shell_fini(struct shell *s);
 /* Runs until the node asks to stop; returns the exit code. */
 int shell_run(struct shell *s);

@@ -79,7 +79,12 @@ static void put_address(const struct sockaddr_storage *a, char *text, size_t siz
     if (a != NULL) {
         if (a->ss_family == AF_INET6) {
             const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)a;
-            uv_ip6_name(v6, ip, sizeof ip);
+            /* With NODE_HOST=:: an IPv4 connection has mapped addresses, which IPv4-only clients could not use. */
+            if (IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr)) {
+                uv_inet_ntop(AF_INET, &v6->sin6_addr.s6_addr[12], ip, sizeof ip);
+            } else {
+                uv_ip6_name(v6, ip, sizeof ip);
+            }
             port = ntohs(v6->sin6_port);
         } else {
             const struct sockaddr_in *v4 = (const struct sockaddr_in *)a;

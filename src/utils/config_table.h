@@ -17,7 +17,8 @@
     X(NODE_ID, NAME, "", 0, 63, "",                                                                                       \
       "This node's name, one of those in CLUSTER_NODES, or its host there. Not set: the member on this machine, by its host name; n1 when there is one member only.")                               \
     X(NODE_HOST, HOST, "127.0.0.1", 0, 255, "",                                                                           \
-      "Address to listen on. Beyond loopback only with a password for clients and a secret for peers.")                   \
+      "Address to listen on. 0.0.0.0 is every IPv4 address, and :: every IPv4 and IPv6 address. "                         \
+      "Beyond loopback only with a password for clients and a secret for peers.")                                         \
     X(NODE_PORT, PORT, "8000", 1, 65535, "", "HTTP: API, health, metrics.")                                      \
     X(NODE_TYPE, ROLES, "lock_manager,queue_node,cache_node", 0, 0, "lock_manager|queue_node|cache_node",                 \
       "Which services this node serves. It takes commands for all of them and forwards what it does not serve.")                                                                                \
@@ -89,9 +90,9 @@
       "on: before its first client comes a node gives up new privileges and the system calls that it never needs, where the system offers that.") \
     X(CORE_DUMPS, CHOICE, "off", 0, 0, "off|on",                                                                          \
       "off: a crash leaves no copy of the memory, which has passwords and what clients store; on: as the system is set.")  \
-    X(TLS_CERT, PATH, "", 0, 1023, "", "This node's certificate and those between it and its authority, in PEM. With it all ports speak TLS.")             \
+    X(TLS_CERT, PATH, "", 0, 1023, "", "This node's certificate and those between it and its authority, in PEM. With it all ports but PROBE_PORT use TLS.")             \
     X(TLS_KEY, PATH, "", 0, 1023, "", "The private key of TLS_CERT, in PEM and without a password.")                       \
-    X(TLS_CA, PATH, "", 0, 1023, "", "The authorities that sign the certificates of nodes and clients, in PEM. Not set: those of the system, for nodes alone.") \
+    X(TLS_CA, PATH, "", 0, 1023, "", "The authorities that sign the certificates of nodes and clients, in PEM: roots or intermediates. Not set: those of the system, for nodes alone.") \
     X(TLS_AUTH_CLIENTS, CHOICE, "no", 0, 0, "no|optional|yes",                                                            \
       "Whether clients have to show a certificate that TLS_CA signed; optional: a client that shows one must show a good one.") \
     X(TLS_PLAIN, CHOICE, "none", 0, 0, "none|clients|peers|all",                                                          \

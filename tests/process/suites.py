@@ -70,6 +70,7 @@ FULL_ONLY = [
     'test_sentinel.test_drivers_leave_a_frozen_node',
     'test_sentinel.test_drivers_leave_a_node_that_is_cut_off',
     # These make many certificates, or wait for a timeout.
+    'test_host_names',
     'test_tls_chains',
     # These use large sizes or long random runs.
     'test_backup.test_what_an_earlier_release_stored_goes_through_a_backup',

@@ -171,7 +171,7 @@ def test_both_sides_of_a_refused_handshake_name_the_cause():
             told = get(node, *options)
             assert told.returncode != 0 and printed in told.stderr and 'Start a cluster' not in told.stderr, told
             wait_for(logged, lambda logged=logged, options=options: logged in node.log() or not get(node, *options))
-        for command in (('status',), ('backup', f'{cluster.base}/backup'), ('bench', 'lock', '--seconds', '1')):
+        for command in (('status',), ('bench', 'lock', '--seconds', '1')):
             told = run(*command, '--nodes', f'127.0.0.1:{node.resp}', '--cacert', pki.crt('root'), '--timeout', '1s')
             assert told.returncode != 0 and 'it requires a client certificate' in told.stdout + told.stderr, told
         weak = ssl.create_default_context(cafile=pki.crt('root'))

@@ -35,10 +35,11 @@ ARROWS = {
     'consensus': {'consensus', 'communication', 'utils'},
     'storage': {'storage', 'communication', 'utils'},
     'nodes': {'nodes', 'consensus', 'storage', 'communication', 'utils'},
+    'dns': {'dns', 'utils'},
     'tls': {'tls', 'utils'},
-    'io': {'io', 'tls', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
+    'io': {'io', 'dns', 'tls', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
     'client': {'client', 'communication', 'utils'},
-    'cli': {'cli', 'client', 'tls', 'communication', 'utils'},
+    'cli': {'cli', 'client', 'dns', 'tls', 'communication', 'utils'},
     'main': {'main', 'cli', 'tls', 'sim', 'client', 'io', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
     'sim': {'sim', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
 }
