@@ -241,6 +241,7 @@ static const char *const COMMANDS[] = {
     "QUEUE.SEEK t GROUP g TIME 5",
     "QUEUE.SEEK t GROUP g BEGIN",
     "QUEUE.REDRIVE t GROUP g",
+    "QUEUE.PURGE t",
     "QUEUE.CREATE t PARTITIONS 3",
     "QUEUE.ALTER t MAXDELIVER 4",
     "QUEUE.DELETE t",

@@ -99,6 +99,7 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
         queue_put_redrive(b, &(struct queue_redrive){.topic = topic, .group = name, .count = 1});
         break;
     case QUEUE_OP_TRIM:
+    case QUEUE_OP_PURGE:
         queue_put_trim(b, &(struct queue_trim){.topic = topic});
         break;
     case QUEUE_OP_ERASE:
@@ -148,7 +149,7 @@ static void authorization_of_every_kind(void **state)
         [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,          [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
         [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,        [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
         [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
-        [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_PURGE] = QUEUE_ALLOW_CLIENT,
     };
     (void)state;
     /* This fails when a kind of operation is added. Decide whether a Byzantine node may propose it, and list it
@@ -324,6 +325,8 @@ static void what_the_cluster_version_lacks_is_refused(void **state)
     queue_sm_set_version(w.sm, FEATURE_SCOPED_IDS - 1);
     assert_false(body_is_authorized(&publish, QUEUE_OP_PUBLISH));
     assert_false(is_authorized(QUEUE_OP_RESET_FENCE, liar(), ONE));
+    queue_sm_set_version(w.sm, FEATURE_ENGINE - 1);
+    assert_false(is_authorized(QUEUE_OP_PURGE, liar(), ONE));
     buf_fini(&publish);
 }
 

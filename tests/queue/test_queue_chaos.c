@@ -166,6 +166,7 @@ static void put_rare(struct buf *b, enum queue_op_kind kind)
     case QUEUE_OP_REDRIVE: queue_put_redrive(b, &(struct queue_redrive){topic, name(), (uint32_t)below(5)}); break;
     case QUEUE_OP_RESET_FENCE: queue_put_reset_fence(b, &(struct queue_reset_fence){topic, name(), below(5)}); break;
     case QUEUE_OP_TRIM: queue_put_trim(b, &(struct queue_trim){topic, part, below(3) == 0 ? some_offset() : 0}); break;
+    case QUEUE_OP_PURGE: queue_put_trim(b, &(struct queue_trim){below(4) == 0 ? topic : 77, part, 0}); break;
     case QUEUE_OP_ERASE: put_erase(b); break;
     default: queue_put_set_id(b, &(struct queue_set_id){topic, part, {1700000000000 + below(100000), 0}, .added = some_offset()}); break;
     }

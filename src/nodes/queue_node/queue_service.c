@@ -245,7 +245,8 @@ static enum space_need space_needed(slice_t payload)
      * change that it carries. Without it, a renamed stream would be unreachable. */
     case SERVICE_QUEUE:
         frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
-                kind == QUEUE_OP_ERASE || kind == QUEUE_OP_MANAGE_STREAM || kind == QUEUE_OP_OPEN;
+                kind == QUEUE_OP_ERASE || kind == QUEUE_OP_MANAGE_STREAM || kind == QUEUE_OP_OPEN ||
+                kind == QUEUE_OP_PURGE;
         break;
     case SERVICE_TOPICS:
         frees = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_DELETE ||

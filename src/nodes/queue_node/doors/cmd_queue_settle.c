@@ -1,6 +1,7 @@
-/* QUEUE.* commands on deliveries and positions: ACK, NACK, EXTEND, REDRIVE, SEEK. Each asks every group that it concerns, and sums up. */
+/* QUEUE.* commands on deliveries and positions: ACK, NACK, EXTEND, REDRIVE, SEEK, PURGE. Each asks every group that it concerns, and sums up. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/execution.h"
 #include "utils/alloc.h"
 
@@ -197,6 +198,26 @@ static void handle_queue_redrive(struct call *c)
     multi_begin(m);
 }
 
+static void handle_queue_purge(struct call *c)
+{
+    struct topic_ref *t = arg_needs_version(c, "QUEUE.PURGE", FEATURE_ENGINE) ? call_topic(c, c->argv[1], WANT_FRESH) : NULL;
+    if (t == NULL) {
+        return;
+    }
+    if (t->config.stream) {
+        call_error(c, "WRONGTYPE", "this is a stream: XTRIM key MAXLEN 0 deletes its entries");
+        return;
+    }
+    struct multi *m = multi_new(c, t, add_sum, multi_reply_sum);
+    m->missing_ok = true;
+    for (uint32_t p = 0; p < t->config.partitions; p++) {
+        struct request *r = multi_op(m, t->groups[p], QUEUE_OP_PURGE, p);
+        queue_put_trim(&r->payload, &(struct queue_trim){.topic = t->id, .partition = p});
+        request_submit(c->n, r);
+    }
+    multi_begin(m);
+}
+
 static void end_seek(struct multi *m, struct buf *reply)
 {
     if (m->stale > 0 && m->sum == 0 && m->stale >= m->topic->config.partitions) {
@@ -355,5 +376,9 @@ static const struct command ROWS[] = {
      "Forgets a consumer group without members: its position, and what was kept for it only.", "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue", "Makes dead letters available again, oldest first.",
      "topic GROUP group [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.PURGE", 2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_purge, "queue",
+     "Deletes all messages of a topic, including delayed ones, those in flight and dead letters, and returns how many. The topic, its options and its consumer groups remain. "
+     "Each partition is purged separately, so a message that is published meanwhile may remain.",
+     "topic", "0.6.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_queue_settle_rows = COMMAND_TABLE(ROWS);

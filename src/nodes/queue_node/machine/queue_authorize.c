@@ -22,7 +22,7 @@ static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {
     [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,          [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
     [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,        [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
     [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
-    [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_PURGE] = QUEUE_ALLOW_CLIENT,
 };
 
 static const uint8_t TOPIC_KINDS[TOPIC_OP_MAX] = {
@@ -102,6 +102,7 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
     struct reader r = reader_of(op);
     struct queue_head h;
     if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->cluster_version < FEATURE_RESET_FENCE) ||
+        (h.kind == QUEUE_OP_PURGE && sm->cluster_version < FEATURE_ENGINE) ||
         (h.kind == QUEUE_OP_MANAGE_STREAM && !sm->key_streams)) {
         return false;
     }

@@ -498,6 +498,7 @@ struct stream_id part_lowest_last_id(const struct partition *p);            /* t
 void queue_op_group(struct queue_sm *sm, struct reader *r);
 void queue_op_seek(struct queue_sm *sm, struct reader *r);
 void queue_op_trim(struct queue_sm *sm, struct reader *r);
+void queue_op_purge(struct queue_sm *sm, struct reader *r);
 void queue_op_erase(struct queue_sm *sm, struct reader *r);
 void queue_op_set_id(struct queue_sm *sm, struct reader *r);
 

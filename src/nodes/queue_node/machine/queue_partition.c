@@ -1,6 +1,6 @@
 /* Partitions: offsets, what is kept about messages beside their bodies, and which of them go.
  *
- * Invariants: Q3 offsets are dense and ids ascend; Q12 the floor of a queue topic without retention never passes a position's next, that of a
+ * Invariants: Q3 offsets are dense and ids ascend; Q12 except by PURGE, the floor of a queue topic without retention never passes a position's next, that of a
  * log rises by RETENTION and MAXAGE only (what is lost to somebody is counted as expired), that of a stream by TRIM, MAXLEN and ERASE;
  * whatever the floor, `start` of a queue topic stays at or below every pend. Floor and start are looked at once per apply (part_dirty).
  *

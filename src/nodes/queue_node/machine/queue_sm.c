@@ -214,6 +214,7 @@ void queue_dispatch(struct queue_sm *sm, struct reader *r)
         [QUEUE_OP_AGAIN] = queue_op_again,
         [QUEUE_OP_RESET_FENCE] = queue_op_reset_fence,
         [QUEUE_OP_MANAGE_STREAM] = queue_op_manage_stream,
+        [QUEUE_OP_PURGE] = queue_op_purge,
     };
     uint32_t results = sm->out->n_results;
     ops[sm->head.kind](sm, r);
@@ -274,6 +275,7 @@ void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t
     struct queue_head h = {0};
     bool ok = queue_get_head(&r, &h) && (h.kind != QUEUE_OP_AGAIN || sm->cluster_version >= FEATURE_REDELIVERY) &&
               (h.kind != QUEUE_OP_RESET_FENCE || sm->cluster_version >= FEATURE_RESET_FENCE) &&
+              (h.kind != QUEUE_OP_PURGE || sm->cluster_version >= FEATURE_ENGINE) &&
               (h.kind != QUEUE_OP_MANAGE_STREAM || sm->key_streams);
     queue_head_apply(sm, &h);
     queue_apply_begin(sm, index, term, time_ms, ok ? sm->head.wall_ms : 0, op, out);

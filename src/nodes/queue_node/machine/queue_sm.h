@@ -64,6 +64,7 @@ enum queue_op_kind {
     QUEUE_OP_AGAIN,       /* a consumer of a stream has read again what it has pending: one more delivery, now. From FEATURE_REDELIVERY on */
     QUEUE_OP_RESET_FENCE, /* lowers the fencing token that a topic remembers. From FEATURE_RESET_FENCE on */
     QUEUE_OP_MANAGE_STREAM, /* topic id and config: QUEUE.ALTER of a stream; the id alone: QUEUE.DELETE. From FEATURE_ENGINE on */
+    QUEUE_OP_PURGE,       /* deletes all messages of one partition of a queue topic; laid out like TRIM. From FEATURE_ENGINE on */
     QUEUE_OP_MAX
 };
 
@@ -197,6 +198,7 @@ bool queue_get_reset_fence(struct reader *r, struct queue_reset_fence *o);
  *   SETTLE                         u32 n, then u8 settle_status each
  *   GROUP                          u64: pending messages that went with it, or 1 when it was made
  *   SEEK, TRIM, ERASE, REDRIVE     u64: how many messages (ERASE, TRIM: deleted; REDRIVE: available again; SEEK: the new position)
+ *   PURGE                          u64: how many messages were deleted
  *   RESET_FENCE                    u64: 1 if the token was lowered, else 0
  *   TAKE                           u64 next offset (UINT64_MAX: the end), u32 n deliveries, u32 n_gone and u64 offsets that were deleted */
 enum queue_code {

@@ -195,6 +195,52 @@ void queue_op_trim(struct queue_sm *sm, struct reader *r)
     }
 }
 
+/* Counts the messages below the floor that this consumer group still holds, and no later one of the partition does. */
+static uint64_t count_last_held(const struct partition *p, const struct position *pos)
+{
+    uint64_t n = 0;
+    list_each(it, (struct list *)&pos->pends) {
+        uint64_t offset = CONTAINER_OF(it, struct pend, all)->offset;
+        if (offset >= p->floor) {
+            break;
+        }
+        const struct list *later = pos->all.next;
+        while (later != &p->positions_all && pend_find(CONTAINER_OF(later, struct position, all), offset) == NULL) {
+            later = later->next;
+        }
+        n += later == &p->positions_all;
+    }
+    return n;
+}
+
+void queue_op_purge(struct queue_sm *sm, struct reader *r)
+{
+    struct queue_trim o;
+    if (!queue_get_trim(r, &o)) {
+        sm->stats.refused_malformed++;
+        return;
+    }
+    struct partition *p = part_or_refuse(sm, o.topic, o.partition);
+    if (p == NULL) {
+        return;
+    }
+    if (p->topic->config.stream) { /* A stream is a key, whose changes go through the command engine. */
+        queue_reply_u64(sm, QUEUE_DONE, 0);
+        return;
+    }
+    uint64_t deleted = 0, expired = p->expired;
+    list_each(it, &p->positions_all) {
+        struct position *pos = CONTAINER_OF(it, struct position, all);
+        deleted += count_last_held(p, pos);
+        forget_pends(sm, pos, p->end, 0);
+    }
+    deleted += part_raise(sm, p, p->end);
+    sm->stats.expired -= p->expired - expired; /* Only messages that are lost to retention count as expired. */
+    p->expired = expired;
+    part_dirty(sm, p);
+    queue_reply_u64(sm, QUEUE_DONE, deleted);
+}
+
 /* In a queue topic it goes from every position that does not have it in flight. True: it was somewhere. */
 static bool erase_pends(struct queue_sm *sm, struct partition *p, uint64_t offset)
 {
