@@ -5,6 +5,7 @@
 #include "nodes/access/password.h"
 #include "nodes/access/rights.h"
 #include "utils/limits.h"
+#include "utils/text.h"
 
 #include <sodium.h>
 #include <stdlib.h>
@@ -30,6 +31,19 @@ static slice_t find_password(const struct buf *list, slice_t password)
     return w;
 }
 
+/* Applies >password or <password for a dry run. It uses a fast hash, which is enough to find a removal of an unknown
+ * password, or too many passwords. */
+static const char *check_password(struct access_user *u, slice_t token)
+{
+    uint8_t digest[crypto_hash_sha256_BYTES];
+    char rule[2 * sizeof digest + 2] = {token.ptr[0] == '>' ? '#' : '!'};
+    crypto_hash_sha256(digest, token.ptr + 1, token.len - 1);
+    sodium_bin2hex(rule + 1, sizeof rule - 1, digest, sizeof digest);
+    const char *why = access_user_apply(u, slice_str(rule), NULL);
+    bool has_slow_hash = u->passwords.len > 0 && memchr(u->passwords.ptr, '$', u->passwords.len) != NULL;
+    return has_slow_hash ? NULL : why;
+}
+
 /* Applies the rule >password, which adds a password, or <password, which removes one, by turning it into the equivalent
  * rule #hash or !hash. Returns NULL, or the reason for a refusal. A password that the user already has, or had in
  * `before` when a file is reloaded, keeps its hash. Hashing it again would use a new salt and look like a change. */
@@ -37,8 +51,7 @@ static const char *apply_password(struct access_change *x, struct access_user *u
                                   slice_t token, const struct access_name_checker *checker)
 {
     if (x->dry_run) {
-        u->nopass = u->nopass && token.ptr[0] != '>';
-        return NULL;
+        return check_password(u, token);
     }
     slice_t password = slice_of(token.ptr + 1, token.len - 1), existing = find_password(&u->passwords, password);
     existing = existing.len == 0 && token.ptr[0] == '>' ? find_password(before, password) : existing;
@@ -193,20 +206,68 @@ static void delete_users(struct access_change *x)
 
 /* --- ACL files */
 
+static void put_place(struct access_change *x, uint32_t number)
+{
+    buf_printf(&x->error, "%.*s:%u", (int)x->file.len, (const char *)x->file.ptr, number);
+}
+
+/* Appends a word of the file, shortened, and with every byte that is not printable ASCII as \xNN. */
+static void put_word(struct buf *out, slice_t word)
+{
+    for (size_t i = 0; i < word.len && i < LIMIT_ERROR_ECHO_BYTES; i++) {
+        uint8_t ch = word.ptr[i];
+        ch >= ' ' && ch <= '~' ? buf_put_u8(out, ch) : buf_printf(out, "\\x%02x", ch);
+    }
+}
+
+/* Returns advice, which begins with a space, for a rule that was refused. The advice may be empty. */
+static const char *advice_for(slice_t rule, const char *why)
+{
+    if (why == access_bad_hash) {
+        return " (a comment after rules begins with '# ')";
+    }
+    if (why != access_syntax_error || rule.ptr[0] == '%') {
+        return "";
+    }
+    if (rule.ptr[0] == '(') {
+        return " (a selector ends with ')' on the same line, and holds only rules for names, channels and commands)";
+    }
+    if (rule.ptr[0] == '"' || rule.ptr[0] == '\'') {
+        return " (rules are written without quotes)";
+    }
+    return rule.ptr[0] >= 0x80 ? " (it begins with a character that is not ASCII)"
+                               : " (a rule is a keyword such as 'on', or begins with one of > # ~ % & + - (; a "
+                                 "password cannot contain spaces here)";
+}
+
+/* Reports a refused rule, which is word `position` of its line. The error reaches the log, so a word that may be a
+ * password, or part of one, is named only by its position. */
+static void refuse_file_rule(struct access_change *x, uint32_t number, uint32_t position, slice_t rule, const char *why)
+{
+    put_place(x, number);
+    if (memchr("+-~%&", rule.ptr[0], 5) != NULL) {
+        buf_append_str(&x->error, ": Error in applying operation '");
+        put_word(&x->error, rule);
+        buf_printf(&x->error, "': %s. ", why);
+    } else {
+        buf_printf(&x->error, ": %s, in word %u%s. ", why, position, advice_for(rule, why));
+    }
+}
+
+/* Applies the rules of one line. A # that stands alone begins a comment; followed by text, it is a password hash. */
 static void apply_line(struct access_change *x, uint32_t number, slice_t name, slice_t rest)
 {
     struct access_user u, before;
     bool refused = false;
+    uint32_t position = 2;
     access_user_init(&u);
     load_current_user(&before, &x->table, name);
-    for (slice_t w; (w = access_next_token(&rest)).len > 0;) {
+    for (slice_t w; (w = access_next_token(&rest)).len > 0 && !slice_eq(w, SLICE_LIT("#"));) {
         const char *why = apply(x, &u, &before.passwords, w);
-        if (why == access_unknown_command) {
-            buf_printf(&x->error, "%.*s:%u: Error in applying operation '%.*s': %s. ", (int)x->file.len,
-                       (const char *)x->file.ptr, number, (int)w.len, (const char *)w.ptr, why);
-        } else if (why != NULL && !refused) {
-            buf_printf(&x->error, "%.*s:%u: %s. ", (int)x->file.len, (const char *)x->file.ptr, number, why);
-            refused = true;
+        position++;
+        if (why == access_unknown_command || (why != NULL && !refused)) {
+            refuse_file_rule(x, number, position, w, why);
+            refused = refused || why != access_unknown_command;
         }
     }
     put_user(x, name, &u);
@@ -214,37 +275,68 @@ static void apply_line(struct access_change *x, uint32_t number, slice_t name, s
     access_user_fini(&u);
 }
 
+/* Appends the file as UTF-8 without a byte-order mark, and with spaces instead of tabs. */
+static void decode_file(slice_t file, struct buf *out)
+{
+    struct text_input input = {0};
+    text_read(&input, file, true, out);
+    for (size_t i = 0; i < out->len; i++) {
+        out->ptr[i] = out->ptr[i] == '\t' ? ' ' : out->ptr[i];
+    }
+}
+
+/* Removes the next line from `text`, and returns it. A line ends with LF, CRLF or CR. */
 static slice_t next_line(slice_t *text)
 {
-    const uint8_t *end = text->len > 0 ? memchr(text->ptr, '\n', text->len) : NULL;
-    size_t n = end != NULL ? (size_t)(end - text->ptr) : text->len;
-    slice_t line = slice_of(text->ptr, n);
-    *text = slice_of(text->ptr + n + (end != NULL), text->len - n - (end != NULL));
-    while (line.len > 0 &&
-           (line.ptr[line.len - 1] == '\r' || line.ptr[line.len - 1] == ' ' || line.ptr[line.len - 1] == '\t')) {
-        line.len--;
+    size_t n = 0;
+    while (n < text->len && text->ptr[n] != '\n' && text->ptr[n] != '\r') {
+        n++;
     }
-    return line;
+    slice_t line = slice_of(text->ptr, n);
+    n += n + 1 < text->len && text->ptr[n] == '\r' && text->ptr[n + 1] == '\n';
+    n += n < text->len;
+    *text = slice_of(text->ptr + n, text->len - n);
+    /* Files that were concatenated have a byte-order mark in the middle. */
+    bool has_mark = line.len >= 3 && memcmp(line.ptr, "\xef\xbb\xbf", 3) == 0;
+    return has_mark ? slice_of(line.ptr + 3, line.len - 3) : line;
+}
+
+/* Returns why a line that begins with these two words does not define a user, or NULL if it does. */
+static const char *line_error(slice_t keyword, slice_t name)
+{
+    if (memchr(keyword.ptr, 0, keyword.len) != NULL) {
+        return "it contains NUL bytes; save the file as UTF-8";
+    }
+    if (!slice_ieq(keyword, "user")) {
+        return "all rules of a user belong on one line, and a comment begins with #";
+    }
+    if (name.len == 0) {
+        return "the username is missing";
+    }
+    return name_is_valid(name) ? NULL : "a username has at most 128 bytes, and no white space or NUL bytes";
 }
 
 /* Computes the change that replaces all users by those of the file. Collects the errors of all lines. */
 static void parse_file(struct access_change *x)
 {
     struct reader r = reader_of(buf_slice(&x->args));
-    slice_t text = reader_bytes(&r);
+    struct buf decoded = {0};
     struct access_table seen = {0};
     if (x->initial && x->table.version != 0) {
         return;
     }
+    decode_file(reader_bytes(&r), &decoded);
+    slice_t text = buf_slice(&decoded);
     for (uint32_t number = 1; text.len > 0; number++) {
         slice_t rest = next_line(&text);
-        if (rest.len == 0) {
+        slice_t keyword = access_next_token(&rest), name = access_next_token(&rest);
+        if (keyword.len == 0 || keyword.ptr[0] == '#') {
             continue;
         }
-        slice_t token = access_next_token(&rest), name = access_next_token(&rest);
-        if (!slice_eq(token, SLICE_LIT("user")) || !name_is_valid(name)) {
-            buf_printf(&x->error, "%.*s:%u should start with user keyword followed by the username. ", (int)x->file.len,
-                       (const char *)x->file.ptr, number);
+        const char *why = line_error(keyword, name);
+        if (why != NULL) {
+            put_place(x, number);
+            buf_printf(&x->error, " should start with user keyword followed by the username: %s. ", why);
         } else if (access_table_find(&seen, name) != NULL) {
             buf_printf(&x->error, "WARNING: Duplicate user '%.*s' found on line %u. ", (int)name.len,
                        (const char *)name.ptr, number);
@@ -263,6 +355,10 @@ static void parse_file(struct access_change *x)
         access_table_put(&x->puts, SLICE_LIT("default"), slice_str(access_default_line));
     }
     access_table_fini(&seen);
+    if (decoded.len > 0) {
+        sodium_memzero(decoded.ptr, decoded.len);
+    }
+    buf_fini(&decoded);
     if (x->error.len > 0) {
         buf_append_str(&x->error,
                        "WARNING: ACL errors detected, no change to the previously active ACL rules was performed");
