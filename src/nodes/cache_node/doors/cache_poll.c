@@ -74,7 +74,7 @@ static void put_state(struct node *n, const struct cache_poll *p, struct buf *ou
         resp_bulk_str(out, "state");
         resp_bulk_str(out, answer == POLL_SEEN ? MESI_STATE_NAMES[p->nodes[i].state] : answer == POLL_WAITS ? "unknown" : "unreachable");
         resp_bulk_str(out, "version");
-        resp_u64(out, p->nodes[i].version);
+        answer == POLL_SEEN ? resp_u64(out, p->nodes[i].version) : resp_null(out);
     }
 }
 
@@ -82,10 +82,15 @@ static void poll_end(struct node *n, struct gather *g, struct buf *out)
 {
     const struct cache_poll *p = (struct cache_poll *)g;
     int64_t had = 0;
+    uint32_t missing = 0;
     for (uint32_t i = 0; i < p->n_nodes; i++) {
         had += p->nodes[i].answer == POLL_SEEN && p->nodes[i].state != MESI_I;
+        /* While the group has a leader, a node that is linked but has not answered yet is only slow. */
+        missing += p->nodes[i].answer == POLL_UNREACHABLE || (p->nodes[i].answer == POLL_WAITS && n->groups[p->group].leader == 0);
     }
-    if (p->drop) {
+    if (p->drop && 2 * missing >= p->n_nodes) {
+        resp_error(out, "UNCERTAIN", "%u of %u nodes did not answer, so their copies may remain: retry when a majority is reachable", missing, p->n_nodes);
+    } else if (p->drop) {
         resp_int(out, had);
     } else {
         put_state(n, p, out);
