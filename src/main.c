@@ -11,6 +11,7 @@
 
 int main(int argc, char **argv)
 {
+    cli_reorder(argc, argv);
     if (argc > 1 && strcmp(argv[1], "server") == 0) {
         return server_main(argc - 2, argv + 2);
     }

@@ -7,7 +7,7 @@
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/quorum.h"
-#include "communication/resp.h"
+#include "communication/resp_fields.h"
 #include "utils/limits.h"
 
 #include <unistd.h>
@@ -245,7 +245,23 @@ int cmd_cache_del(struct cli *c)
 
 int cmd_cache_state(struct cli *c)
 {
-    return of_keys(c, "CACHE.STATE");
+    struct words w;
+    struct resp_client client;
+    slice_t reply;
+    int code = cli_client(c, &client);
+    if (code != CLI_OK) {
+        return code;
+    }
+    two_words(&w, "CACHE.STATE", c->argv[0]);
+    code = cli_ask(c, &client, &w, 0, &reply);
+    if (code == CLI_OK) {
+        cli_show(c, reply);
+    }
+    if (code == CLI_OK && slice_eq(resp_field_text(reply, "directory"), SLICE_LIT("unknown"))) {
+        fputs("synaxis: cache state: the key's home did not answer, so its existence, version, owner and sharers are unknown\n", c->err);
+    }
+    resp_client_fini(&client);
+    return code;
 }
 
 int cmd_cache_invalidate(struct cli *c)

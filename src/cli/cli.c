@@ -39,6 +39,9 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis lock check orders $SYNAXIS_TOKEN"},
     {"lock info", cmd_lock_info, "NAME", 1, 1, false, "", "Shows holders, waiters and the newest token of a lock.", "synaxis lock info orders"},
     {"lock list", cmd_lock_list, "", 0, 0, false, "match", "Lists locks that are held or waited for.", "synaxis lock list --match 'orders*'"},
+    {"lock watch", cmd_lock_watch, "NAME", 1, 1, false, "count interval",
+     "Prints a lock's state, then each grant, release and expiry until interrupted. It says when events may be missing.",
+     "synaxis lock watch orders\nsynaxis lock watch orders --count 1 --json   # the state and the next event"},
     {"lock graph", cmd_lock_graph, "", 0, 0, false, "dot", "Shows who waits for whom.", "synaxis lock graph --dot | dot -Tsvg >waits.svg"},
     {"lock force", cmd_lock_force, "NAME", 1, 1, false, "reason", "Takes a lock away from its holders; the reason is logged.",
      "synaxis lock force orders --reason 'holder is gone, ticket 12'"},
@@ -51,7 +54,10 @@ const struct cli_command CLI_COMMANDS[] = {
     {"queue alter", cmd_queue_alter, "TOPIC", 1, 1, false, TOPIC_SETTINGS, "Changes the settings that are given, and no others.",
      "synaxis queue alter orders --visibility 1m"},
     {"queue delete", cmd_queue_delete, "TOPIC", 1, 1, false, "", "Deletes a topic and all its messages.", "synaxis queue delete orders"},
-    {"queue list", cmd_queue_list, "", 0, 0, false, "", "Lists the topics.", "synaxis queue list"},
+    {"queue purge", cmd_queue_purge, "TOPIC", 1, 1, false, "yes",
+     "Deletes all messages of a topic, after asking, and prints how many. Its settings and consumer groups remain.",
+     "synaxis queue purge orders\nsynaxis queue purge orders --yes   # in a script"},
+    {"queue list", cmd_queue_list, "", 0, 0, false, "", "Lists the topics, with their depth and the lag of their slowest consumer group.", "synaxis queue list"},
     {"queue publish", cmd_queue_publish, "TOPIC [PAYLOAD|-]", 1, 2, false, "key key-sep id id-prefix delay header file quiet",
      "Publishes one message, or each line of standard input (-) or a file. A lost answer is asked for again under the message's id: nothing is published twice.",
      "synaxis queue publish orders 'one message' --key alice\nsynaxis queue publish orders --key-sep , <orders.csv\n"
@@ -81,12 +87,23 @@ const struct cli_command CLI_COMMANDS[] = {
     {"cache set", cmd_cache_set, "KEY VALUE|-", 2, 2, false, "ttl nx xx", "Sets a key to a value, or to all of standard input (-).",
      "synaxis cache set price:7 12.50 --ttl 10m\nsynaxis cache set logo - <logo.png\nsynaxis cache set leader $HOSTNAME --nx --ttl 30s"},
     {"cache del", cmd_cache_del, "KEY...", 1, KEYS_MAX, false, "", "Deletes keys; prints how many there were.", "synaxis cache del price:7 price:8"},
+    {"cache keys", cmd_cache_keys, "[PATTERN]", 0, 1, false, "match type count", "Lists keys, one per line, without blocking the cluster.",
+     "synaxis cache keys 'price:*'\nsynaxis cache keys --type hash --count 20 --db 2"},
     {"cache state", cmd_cache_state, "KEY", 1, 1, false, "", "Shows a key's home and epoch, and the state and version of its line on every node.",
      "synaxis cache state price:7"},
     {"cache stats", cmd_cache_stats, "", 0, 0, false, "", "Shows what one node's lines, homes and memory have counted.",
      "synaxis cache stats --nodes 127.0.0.1:7379\nsynaxis cache stats --json | jq '.hits / (.hits + .misses)'"},
     {"cache invalidate", cmd_cache_invalidate, "KEY", 1, 1, false, "",
      "Drops the copies of a key on all nodes; prints how many there were. The value stays in memory.", "synaxis cache invalidate price:7"},
+    {"user add", cmd_user_add, "USER [PATTERN...]", 1, NAMES_MAX, false, "role rules new-password-file replace",
+     "Creates a user with a role, for the keys, topics, locks and channels that match a pattern (default: all).",
+     "synaxis user add root --role admin   # prompts for the password\nsynaxis user add shop 'shop:*' --role app --new-password-file shop.secret\n"
+     "synaxis user add mailer mail --role consumer <mailer.secret"},
+    {"user list", cmd_user_list, "", 0, 0, false, "", "Lists the users and their rules, without password hashes.", "synaxis user list"},
+    {"user password", cmd_user_password, "USER", 1, 1, false, "new-password-file keep-old", "Changes a user's password. Open connections stay logged in.",
+     "synaxis user password shop\nsynaxis user password shop --keep-old --new-password-file next.secret"},
+    {"user remove", cmd_user_remove, "USER", 1, 1, false, "yes", "Deletes a user and closes its connections. It asks before you delete yourself.",
+     "synaxis user remove shop"},
     {"bench lock", cmd_bench_lock, "", 0, 0, false,
      "target connections seconds warmup resources pipeline rate server-pids gaps kill-from-stdin hold ttl quiet",
      "Measures acquire and release pairs, as fast as they go or at a given rate.",
@@ -146,7 +163,8 @@ static void print_overview(FILE *f)
         fprintf(f, "  %-18s %s\n", CLI_COMMANDS[i].path, CLI_COMMANDS[i].summary);
     }
     fprintf(f, "  %-18s %s\n", "sim", "Runs the simulator: one seed, one history (sim --help).");
-    fputs("\nEvery command has --help. Nodes: --nodes, SYNAXIS_NODES, RESP_PORT, else 127.0.0.1:7379,7389,7399.\n"
+    fputs("\nEvery command has --help. Options may come before or after the command.\n"
+          "Nodes: --nodes, SYNAXIS_NODES, RESP_PORT, else 127.0.0.1:7379,7389,7399.\n"
           "Exit codes: 0 done, 1 not done, 2 usage, 3 no quorum, 4 lock not acquired, 5 lock lost, 6 no such key,\n"
           "124 no answer in time.\n",
           f);
@@ -226,11 +244,82 @@ static const struct cli_command *find_command(int n, char **words, int *used)
     return NULL;
 }
 
+static bool is_option(const char *word)
+{
+    return word[0] == '-' && word[1] != '\0';
+}
+
+/* Returns the index of the first word from `at` on that is neither an option, as `command` reads it, nor an option's value. It stops at an
+ * unknown option, and returns n if there is no such word. */
+static int skip_options(const struct cli_command *command, int n, char **words, int at)
+{
+    for (int step; at < n && is_option(words[at]) && (step = cli_option_words(command, words + at)) > 0;) {
+        at += step;
+    }
+    return at < n ? at : n;
+}
+
+/* Moves words[from] to the earlier place `to`, and keeps the order of the others. */
+static void move_word(char **words, int from, int to)
+{
+    char *word = words[from];
+    memmove(words + to + 1, words + to, (size_t)(from - to) * sizeof *words);
+    words[to] = word;
+}
+
+/* Moves the words that name a command in front of the options that precede them. Returns false if no command is named. Each command is tried
+ * in turn, because an option can have a value for one command and none for another. */
+static bool move_command_to_front(int n, char **words)
+{
+    for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
+        const struct cli_command *command = &CLI_COMMANDS[i];
+        int used = 0, first = skip_options(command, n, words, 0), second = skip_options(command, n, words, first + 1);
+        char *named[] = {first < n ? words[first] : NULL, second < n ? words[second] : NULL};
+        if (first < n && find_command(second < n ? 2 : 1, named, &used) == command) {
+            move_word(words, first, 0);
+            if (used == 2) {
+                move_word(words, second, 1);
+            }
+            return true;
+        }
+    }
+    return false;
+}
+
+void cli_reorder(int argc, char **argv)
+{
+    if (argc < 3 || !is_option(argv[1]) || move_command_to_front(argc - 1, argv + 1)) {
+        return;
+    }
+    /* The options of `server` and `sim` are not in the table. If the name occurs several times, those that follow an option are its values. */
+    int found = 0;
+    for (int i = 2; i < argc; i++) {
+        bool may_be_value = is_option(argv[i - 1]) && strchr(argv[i - 1], '=') == NULL;
+        if ((strcmp(argv[i], "server") == 0 || strcmp(argv[i], "sim") == 0) && (found == 0 || !may_be_value)) {
+            found = i;
+        }
+    }
+    if (found > 0) {
+        move_word(argv, found, 1);
+    }
+}
+
+static int unknown_option(struct cli *c, const char *word)
+{
+    const char *near = NULL;
+    for (uint32_t i = 0; i < CLI_OPTION_COUNT && word[1] == '-'; i++) {
+        const char *pair[] = {CLI_OPTIONS[i].name, near};
+        near = cli_nearest(word + 2, pair, near != NULL ? 2 : 1);
+    }
+    fprintf(c->err, "synaxis: no option '%.*s'%s%s%s; synaxis help lists the commands, and synaxis server --help a node's settings\n",
+            (int)strcspn(word, "="), word, near ? " (did you mean --" : "", near ? near : "", near ? "?)" : "");
+    return CLI_USAGE;
+}
+
 static int unknown_command(struct cli *c, int n, char **words)
 {
-    const char *paths[64], *near;
+    const char *paths[sizeof CLI_COMMANDS / sizeof CLI_COMMANDS[0]], *near;
     char typed[64];
-    syn_assert(CLI_COMMAND_COUNT <= 64);
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         paths[i] = CLI_COMMANDS[i].path;
     }
@@ -267,24 +356,43 @@ static bool is_help(const char *word)
     return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
 
+static bool is_version(const char *word)
+{
+    return strcmp(word, "--version") == 0 || strcmp(word, "-V") == 0;
+}
+
+/* Prints help or the version if `words`, which name no command, ask for it, and otherwise what is wrong with them. */
+static int without_command(struct cli *c, int n, char **words)
+{
+    int first = skip_options(NULL, n, words, 0), second = skip_options(NULL, n, words, first + 1);
+    bool help = false;
+    for (int i = 0; i < second; i++) {
+        help = help || is_help(words[i]);
+        c->opt.json = c->opt.json || (i < first && strcmp(words[i], "--json") == 0);
+    }
+    if (first == n || is_help(words[0])) {
+        print_overview(help ? c->out : c->err);
+        return help ? CLI_OK : CLI_USAGE;
+    }
+    if (is_option(words[first])) {
+        return is_version(words[first]) ? cmd_version(c) : unknown_option(c, words[first]);
+    }
+    if (second == n && help) {
+        return print_help_for(c, words + first, 1);
+    }
+    if (second == n && half_command(c, words[first])) {
+        return CLI_USAGE;
+    }
+    return unknown_command(c, second < n ? 2 : 1, (char *[]){words[first], second < n ? words[second] : NULL});
+}
+
 int cli_dispatch(struct cli *c, int n, char **words)
 {
     int used = 0;
-    if (n == 0 || is_help(words[0])) {
-        print_overview(n == 0 ? c->err : c->out);
-        return n == 0 ? CLI_USAGE : CLI_OK;
-    }
-    if (strcmp(words[0], "--version") == 0 || strcmp(words[0], "-V") == 0) {
-        return cmd_version(c);
+    if (!move_command_to_front(n, words)) {
+        return without_command(c, n, words);
     }
     c->command = find_command(n, words, &used);
-    if (c->command == NULL && n == 1 && half_command(c, words[0])) {
-        return CLI_USAGE;
-    }
-    if (c->command == NULL) {
-        bool family = n == 2 && is_help(words[1]);
-        return family ? print_help_for(c, words, 1) : unknown_command(c, n, words);
-    }
     bool is_plugin = c->command->run == cmd_status && status_wants_check(n, words); /* For Nagios, exit code 2 means CRITICAL. */
     if (!cli_parse(c, n - used, words + used)) {
         return is_plugin ? status_check_failed(c, "invalid arguments; see synaxis status --help") : CLI_USAGE;

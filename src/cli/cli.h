@@ -19,6 +19,9 @@ enum cli_exit {
     CLI_NOT_FOUND = 127,
 };
 
+/* If options precede the command in argv, moves the command to argv[1], also when it is `server` or `sim`. */
+void cli_reorder(int argc, char **argv);
+
 /* Runs one command; argv[0] is the program's name. Returns its exit code; writes to stdout and stderr. */
 struct cli_offline;
 int cli_main(int argc, char **argv, const struct cli_offline *offline);

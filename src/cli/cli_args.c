@@ -24,7 +24,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"help", 'h', OPT_FLAG, AT(help), 0, 0, NULL, "print this help"},
     {"watch", 'w', OPT_FLAG, AT(watch), 0, 0, NULL, "print again and again until interrupted"},
     {"can-stop", 0, OPT_TEXT, AT(can_stop), 0, 0, "NODE", "only say whether that node may be stopped now: exit code 0 for yes, 1 for no, with the reason"},
-    {"interval", 0, OPT_DURATION, AT(interval_ms), 50, 3600000, "TIME", "between two prints of --watch (default 1s)"},
+    {"interval", 0, OPT_DURATION, AT(interval_ms), 50, 3600000, "TIME", "between two prints of --watch, or two checks (default 1s)"},
     {"ttl", 0, OPT_DURATION, AT(ttl_ms), LIMIT_TTL_MS_MIN, LIMIT_EXPIRY_MS, "TIME", "time to live of the lock, session or key"},
     {"wait", 0, OPT_DURATION, AT(wait_ms), 0, LIMIT_TTL_MS, "TIME", "wait this long for the lock"},
     {"wait", 0, OPT_FLAG, AT(until_done), 0, 0, NULL, "show progress until the change is done; --timeout then limits the whole wait (default 10m)"},
@@ -65,7 +65,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"ordered", 0, OPT_TEXT, AT(ordered), 0, 0, "key|none", "key: a message waits for earlier ones of its key to be acknowledged"},
     {"group", 'g', OPT_TEXT, AT(group), 0, 0, "NAME", "consumer group"},
     {"consumer", 0, OPT_TEXT, AT(consumer), 0, 0, "NAME", "name of this consumer in its group (default: this process)"},
-    {"count", 0, OPT_NUMBER, AT(count), 1, UINT32_MAX, "N", "at most this many messages"},
+    {"count", 0, OPT_NUMBER, AT(count), 1, UINT32_MAX, "N", "at most this many messages, keys or events"},
     {"block", 0, OPT_DURATION, AT(block_ms), 0, 86400000, "TIME", "end when nothing came for this long (default: go on until interrupted)"},
     {"no-ack", 0, OPT_FLAG, AT(no_ack), 0, 0, NULL, "do not acknowledge: the messages are delivered again"},
     {"key", 'k', OPT_TEXT, AT(key), 0, 0, "KEY", "key of every message; messages of one key go to one partition"},
@@ -101,6 +101,12 @@ const struct cli_option CLI_OPTIONS[] = {
     {"source-cacert", 0, OPT_TEXT, AT(source_cacert), 0, 0, "FILE", "the CA of a rediss:// source (default: the system's)"},
     {"source-cert", 0, OPT_TEXT, AT(source_cert), 0, 0, "FILE", "client certificate for a rediss:// source"},
     {"source-cert-key", 0, OPT_TEXT, AT(source_cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
+    {"type", 0, OPT_TEXT, AT(type), 0, 0, "TYPE", "only keys of this type: string, list, set, zset, hash or stream"},
+    {"role", 0, OPT_TEXT, AT(role), 0, 0, "ROLE", "what the user may do: app, readonly, locks, producer, consumer or admin"},
+    {"rules", 0, OPT_TEXT, AT(rules), 0, 0, "RULES", "ACL rules that follow those of the role, as in '-lock.list &news'"},
+    {"new-password-file", 0, OPT_TEXT, AT(new_password_file), 0, 0, "FILE", "read the user's password from FILE (default: a prompt, or standard input)"},
+    {"replace", 0, OPT_FLAG, AT(replace), 0, 0, NULL, "if the user exists, replace its rights and passwords"},
+    {"keep-old", 0, OPT_FLAG, AT(keep_old), 0, 0, NULL, "the user's other passwords stay valid, so that clients can change over"},
     {"tls", 0, OPT_FLAG, AT(tls), 0, 0, NULL, "the nodes speak TLS; keygen: make certificates, and an authority that signs them when there is none yet"},
     {"cacert", 0, OPT_TEXT, AT(cacert), 0, 0, "FILE", "the authority of the nodes' certificates (SYNAXIS_TLS_CA; default: the system's)"},
     {"cert", 0, OPT_TEXT, AT(cert), 0, 0, "FILE", "certificate to show to the nodes, where TLS_AUTH_CLIENTS asks for one"},
@@ -210,11 +216,21 @@ static const struct cli_option *find_option(const struct cli_command *command, c
     for (uint32_t i = 0; i < CLI_OPTION_COUNT; i++) {
         const struct cli_option *o = &CLI_OPTIONS[i];
         bool same = name != NULL ? strlen(o->name) == len && memcmp(o->name, name, len) == 0 : o->letter == letter && letter != 0;
-        if (same && cli_takes(command, o)) {
+        if (same && (command == NULL || cli_takes(command, o))) {
             return o;
         }
     }
     return NULL;
+}
+
+int cli_option_words(const struct cli_command *command, char *const *words)
+{
+    const char *word = words[0], *name = word[1] == '-' ? word + 2 : NULL;
+    size_t len = name != NULL ? strcspn(name, "=") : 0;
+    const struct cli_option *o = find_option(command, name, len, word[1]);
+    o = o != NULL ? o : find_option(NULL, name, len, word[1]);
+    bool has_value = (name != NULL ? name[len] : word[2]) != '\0';
+    return o == NULL ? 0 : o->kind == OPT_FLAG || has_value ? 1 : 2;
 }
 
 static void say_unknown(struct cli *c, const char *word)

@@ -36,6 +36,9 @@ struct cli_options {
     const char *source_cacert, *source_cert, *source_cert_key; /* import */
     bool delete_extra, check;
     uint64_t keys, reads;
+    const char *type; /* cache keys */
+    const char *role, *rules, *new_password_file; /* user */
+    bool replace, keep_old;
     bool json, help, version, watch, dot, kill, warn, quiet, once, wait_given, ttl_given, kill_from_stdin, no_ack, follow, nx, xx, preload, rotate, yes, tls, verify;
 };
 
@@ -84,6 +87,10 @@ void cli_options_init(struct cli_options *o);
 /* Reads options and operands of c->command from words (reordered in place: operands end up in front). False: a line about it
  * was written to c->err. */
 bool cli_parse(struct cli *c, int n, char **words);
+
+/* Returns how many words the option at the front of `words` occupies: 2 if its value is the next word, else 1. Returns 0 if no command has
+ * such an option. Where commands differ, the meaning for `command` counts. */
+int cli_option_words(const struct cli_command *command, char *const *words);
 
 /* Of count words, the one nearest to `word` by edit distance when it is near enough to be meant, else NULL. */
 const char *cli_nearest(const char *word, const char *const *words, uint32_t count);

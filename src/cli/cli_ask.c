@@ -222,6 +222,11 @@ int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, u
     }
 }
 
+void cli_show(struct cli *c, slice_t reply)
+{
+    c->opt.json ? output_json(c->out, reply) : output_reply(c, reply);
+}
+
 int cli_ask_and_show(struct cli *c, const struct words *w, uint64_t extra_ms)
 {
     struct resp_client client;
@@ -231,10 +236,8 @@ int cli_ask_and_show(struct cli *c, const struct words *w, uint64_t extra_ms)
         return code;
     }
     code = cli_ask(c, &client, w, extra_ms, &reply);
-    if (code == CLI_OK && c->opt.json) {
-        output_json(c->out, reply);
-    } else if (code == CLI_OK) {
-        output_reply(c, reply);
+    if (code == CLI_OK) {
+        cli_show(c, reply);
     }
     resp_client_fini(&client);
     return code;

@@ -55,6 +55,9 @@ int cli_ask(struct cli *c, struct resp_client *client, const struct words *w, ui
 enum { CLI_STOPPED = -1 };
 int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, uint32_t argc, uint64_t extra_ms, uint64_t until_ms, slice_t *reply);
 
+/* Shows a reply, as --json or as people read it. */
+void cli_show(struct cli *c, slice_t reply);
+
 /* Asks once and shows the answer, as --json or as people read it. */
 int cli_ask_and_show(struct cli *c, const struct words *w, uint64_t extra_ms);
 

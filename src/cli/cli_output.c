@@ -1,7 +1,7 @@
 /* Tables and listings from replies, without knowing the command: keys become titles.
  *
- * Not here: what to ask. Inner values that are neither scalars nor arrays of maps are shown as JSON. No recursion: a listing is one
- * level deep, the rest is resp_to_json's. */
+ * Not here: what to ask. Rows inside a table's cells become a table of their own below it; other inner values are shown as lists such as
+ * "a, b" and "name=value". Recursion is bounded by the depth that resp_reply_size accepts. */
 #include "cli/cli_output.h"
 
 #include "communication/resp.h"
@@ -161,12 +161,31 @@ static void title(struct table *t, slice_t key)
     table_cell_text(t, slice_of(text, n));
 }
 
-/* Moves r over one value and appends it as text for a cell: scalars as they are, the rest as JSON, "-" for nothing. */
+static void value_text(struct reader *r, struct buf *out);
+
+/* Appends the elements of the array or map `v`, which begin at r. An inner array or map is put in parentheses. */
+static void elements_text(struct reader r, const struct resp_value *v, struct buf *out)
+{
+    for (uint32_t i = 0; i < v->count && reader_left(&r) > 0; i++) {
+        buf_append_str(out, i > 0 ? ", " : "");
+        if (v->type == RT_MAP) {
+            value_text(&r, out);
+            buf_put_u8(out, '=');
+        }
+        struct reader peek = r;
+        struct resp_value inner;
+        bool nested = resp_next(&peek, &inner) && (inner.type == RT_ARRAY || inner.type == RT_MAP || inner.type == RT_SET);
+        buf_append_str(out, nested ? "(" : "");
+        value_text(&r, out);
+        buf_append_str(out, nested ? ")" : "");
+    }
+}
+
+/* Moves r over one value and appends it as text for a cell: scalars as they are, the rest as a list, "-" for nothing. */
 static void value_text(struct reader *r, struct buf *out)
 {
     struct reader head = *r;
     struct resp_value v;
-    const uint8_t *start = r->p;
     if (!resp_next(&head, &v) || !resp_skip(r)) {
         return;
     }
@@ -195,9 +214,18 @@ static void value_text(struct reader *r, struct buf *out)
             buf_append_str(out, "-");
             break;
         }
-        resp_to_json(out, slice_of(start, (size_t)(r->p - start)), OUTPUT_ID_KEYS);
+        elements_text(head, &v, out);
         break;
     }
+}
+
+void output_inline(FILE *f, slice_t value)
+{
+    struct reader r = reader_of(value);
+    struct buf text = {0};
+    value_text(&r, &text);
+    write_text(f, buf_slice(&text), IN_A_CELL);
+    buf_fini(&text);
 }
 
 /* True when the value at r is an array of maps, at least one. */
@@ -205,19 +233,26 @@ static bool is_rows(struct reader r)
 {
     struct resp_value v;
     return resp_next(&r, &v) && v.type == RT_ARRAY && v.count > 0 && resp_next(&r, &v) && v.type == RT_MAP && v.count > 0 &&
-           v.count <= TABLE_COLUMNS_MAX;
+           v.count < TABLE_COLUMNS_MAX;
 }
 
-static void add_row(struct table *t, struct reader *r, bool titles)
+/* Fills the rest of a row, from column `first` on, with the map at r. A cell that holds rows shows how many. */
+static void add_row(struct table *t, uint32_t first, struct reader *r, bool titles)
 {
     struct buf text;
     struct resp_value map, key;
     buf_init(&text);
     bool ok = resp_next(r, &map) && map.type == RT_MAP;
-    for (uint32_t i = 0; i < t->columns; i++) {
+    for (uint32_t i = 0; i < t->columns - first; i++) {
         buf_clear(&text);
         if (ok && i < map.count && resp_next(r, &key)) {
-            value_text(r, &text);
+            struct reader peek = *r;
+            struct resp_value rows;
+            if (is_rows(peek) && resp_next(&peek, &rows) && resp_skip(r)) {
+                buf_printf(&text, "%u", rows.count);
+            } else {
+                value_text(r, &text);
+            }
         }
         if (titles) {
             title(t, ok && i < map.count ? key.str : SLICE_NONE);
@@ -225,11 +260,49 @@ static void add_row(struct table *t, struct reader *r, bool titles)
             table_cell_text(t, buf_slice(&text));
         }
     }
-    for (uint32_t i = t->columns; ok && i < map.count; i++) {
+    for (uint32_t i = t->columns - first; ok && i < map.count; i++) {
         resp_skip(r);
         resp_skip(r);
     }
     buf_fini(&text);
+}
+
+/* Prints, as one table, the rows that the `rows` maps at r hold in their field number `column`, if there are any. Each line begins with the
+ * first field of its outer row. */
+static void print_inner_rows(const struct cli *c, struct reader r, uint32_t rows, uint32_t column)
+{
+    struct table t = {.columns = 0};
+    for (uint32_t i = 0; i < rows; i++) {
+        struct reader field = r;
+        struct resp_value map, first_key, key, inner;
+        if (!resp_skip(&r) || !resp_next(&field, &map) || map.type != RT_MAP || map.count <= column || !resp_next(&field, &first_key)) {
+            continue;
+        }
+        struct buf label = {0};
+        value_text(&field, &label);
+        for (uint32_t k = 2; k < 2 * column; k++) {
+            resp_skip(&field);
+        }
+        bool found = resp_next(&field, &key) && is_rows(field) && resp_next(&field, &inner);
+        if (found && t.columns == 0) {
+            struct reader titles = field, peek = field;
+            resp_next(&peek, &map);
+            output_text(c->out, key.str);
+            fputs(":\n", c->out);
+            table_init(&t, map.count + 1);
+            title(&t, first_key.str);
+            add_row(&t, 1, &titles, true);
+        }
+        for (uint32_t k = 0; found && k < inner.count; k++) {
+            table_cell_text(&t, buf_slice(&label));
+            add_row(&t, 1, &field, false);
+        }
+        buf_fini(&label);
+    }
+    if (t.columns > 0) {
+        table_print(c, &t);
+        table_fini(&t);
+    }
 }
 
 /* Moves r over an array of maps and prints it; the first map's keys are the titles. */
@@ -239,15 +312,18 @@ static void print_rows(const struct cli *c, struct reader *r)
     struct resp_value v;
     resp_next(r, &v);
     uint32_t rows = v.count;
-    struct reader first = *r, peek = *r;
+    struct reader first = *r, peek = *r, all = *r;
     resp_next(&peek, &v);
     table_init(&t, v.count);
-    add_row(&t, &first, true);
+    add_row(&t, 0, &first, true);
     for (uint32_t i = 0; i < rows; i++) {
-        add_row(&t, r, false);
+        add_row(&t, 0, r, false);
     }
     table_print(c, &t);
     table_fini(&t);
+    for (uint32_t column = 1; column < v.count; column++) {
+        print_inner_rows(c, all, rows, column);
+    }
 }
 
 static void print_line(const struct cli *c, slice_t key, struct reader *r)

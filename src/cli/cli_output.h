@@ -26,6 +26,9 @@ void output_lines(FILE *f, slice_t text);
 /* How many columns of a terminal UTF-8 text takes: two for a wide character, none for an accent that joins the one before. */
 uint32_t output_width(slice_t text);
 
+/* Writes a RESP value without a line end, as a table's cell shows it: "a, b" for an array, and "name=value, ..." for a map. */
+void output_inline(FILE *f, slice_t value);
+
 /* The reply as one line of JSON; lock ids, tokens and sessions are strings, as over HTTP. */
 void output_json(FILE *f, slice_t reply);
 extern const char *const OUTPUT_ID_KEYS[];

@@ -23,6 +23,7 @@ int cmd_lock_force(struct cli *c);
 int cmd_lock_check(struct cli *c);
 int cmd_lock_info(struct cli *c);
 int cmd_lock_list(struct cli *c);
+int cmd_lock_watch(struct cli *c);
 int cmd_lock_graph(struct cli *c);
 int cmd_lock_run(struct cli *c);
 int cmd_session_create(struct cli *c);
@@ -32,6 +33,7 @@ int cmd_session_list(struct cli *c);
 int cmd_queue_create(struct cli *c);
 int cmd_queue_alter(struct cli *c);
 int cmd_queue_delete(struct cli *c);
+int cmd_queue_purge(struct cli *c);
 int cmd_queue_list(struct cli *c);
 int cmd_queue_publish(struct cli *c);
 int cmd_queue_consume(struct cli *c);
@@ -47,9 +49,14 @@ int cmd_queue_forget(struct cli *c);
 int cmd_cache_get(struct cli *c);
 int cmd_cache_set(struct cli *c);
 int cmd_cache_del(struct cli *c);
+int cmd_cache_keys(struct cli *c);
 int cmd_cache_state(struct cli *c);
 int cmd_cache_stats(struct cli *c);
 int cmd_cache_invalidate(struct cli *c);
+int cmd_user_add(struct cli *c);
+int cmd_user_list(struct cli *c);
+int cmd_user_password(struct cli *c);
+int cmd_user_remove(struct cli *c);
 int cmd_bench_lock(struct cli *c);
 int cmd_bench_queue(struct cli *c);
 int cmd_bench_cache(struct cli *c);
@@ -61,7 +68,7 @@ int cmd_help(struct cli *c);
 extern const struct cli_command CLI_COMMANDS[];
 extern const uint32_t CLI_COMMAND_COUNT;
 
-/* Finds the command that words (behind the program's name, reordered in place) begin with, reads its options and runs it. c->out,
+/* Finds the command that words (behind the program's name, reordered in place) name, reads its options and runs it. c->out,
  * c->err, c->color and default options are set by the caller. Returns an exit code. */
 int cli_dispatch(struct cli *c, int n, char **words);
 
@@ -77,6 +84,11 @@ int status_check_failed(struct cli *c, const char *why);
 
 /* True when --group was given; otherwise says on c->err that it is needed. */
 bool queue_needs_group(struct cli *c);
+
+/* Warns on c->err if the topic, which the command is about to create by using it, does not exist, or if --group looks like a misspelling of
+ * an existing group. It says nothing with --quiet, or if the cluster does not tell. Returns an exit code, which is CLI_OK unless the login failed. */
+struct resp_client;
+int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *topic);
 
 /* --mode as the word of the protocol; NULL with a line on c->err when it is neither. */
 const char *lock_mode_word(struct cli *c);

@@ -81,18 +81,39 @@ static void put_server_flag(FILE *f, const struct setting_info *s)
     buf_fini(&flag);
 }
 
+/* Prints the words with which a command can begin. Each script skips what precedes the first of them, because options
+ * may come before the command. */
+static void put_first_words(FILE *f, const char *separator)
+{
+    fprintf(f, "server%ssim", separator);
+    for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
+        if (is_first_of_family(i)) {
+            fprintf(f, "%s%.*s", separator, (int)first_word(CLI_COMMANDS[i].path), CLI_COMMANDS[i].path);
+        }
+    }
+}
+
+static void put_bash_options(FILE *f, const struct cli_command *command)
+{
+    for (uint32_t k = 0; k < CLI_OPTION_COUNT; k++) {
+        if (cli_takes(command, &CLI_OPTIONS[k])) {
+            fprintf(f, "--%s ", CLI_OPTIONS[k].name);
+        }
+    }
+}
+
 static void print_bash(FILE *f)
 {
     fputs("# bash completion for synaxis; printed by: synaxis completion bash\n_synaxis() {\n"
-          "    local word=${COMP_WORDS[COMP_CWORD]} command=\"${COMP_WORDS[1]} ${COMP_WORDS[2]}\" list=\n"
-          "    if [ \"$COMP_CWORD\" = 1 ]; then\n        list=\"server sim ",
+          "    local word=${COMP_WORDS[COMP_CWORD]} at=1 list=\"",
           f);
-    for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
-        if (is_first_of_family(i)) {
-            fprintf(f, "%.*s ", (int)first_word(CLI_COMMANDS[i].path), CLI_COMMANDS[i].path);
-        }
-    }
-    fputs("\"\n    else\n        case \"$command\" in\n        \"server \"*) list=\"", f);
+    put_first_words(f, " ");
+    fputs("\"\n    while [ $at -lt \"$COMP_CWORD\" ] && [[ \" $list \" != *\" ${COMP_WORDS[at]} \"* ]]; do\n"
+          "        at=$((at + 1))\n    done\n    local command=\"${COMP_WORDS[at]} ${COMP_WORDS[at + 1]}\"\n"
+          "    if [ \"$COMP_CWORD\" = $at ]; then\n        [[ $word != -* ]] || list=\"",
+          f);
+    put_bash_options(f, &(struct cli_command){.options = ""});
+    fputs("\"\n    else\n        list=\n        case \"$command\" in\n        \"server \"*) list=\"", f);
     for (uint32_t i = 0; i < ACTION_COUNT; i++) {
         fprintf(f, "%s ", ACTIONS[i].name);
     }
@@ -103,11 +124,7 @@ static void print_bash(FILE *f)
     fputs("\" ;;\n", f);
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         fprintf(f, "        \"%s\"%s) list=\"", CLI_COMMANDS[i].path, is_family(i) ? "" : "*");
-        for (uint32_t k = 0; k < CLI_OPTION_COUNT; k++) {
-            if (cli_takes(&CLI_COMMANDS[i], &CLI_OPTIONS[k])) {
-                fprintf(f, "--%s ", CLI_OPTIONS[k].name);
-            }
-        }
+        put_bash_options(f, &CLI_COMMANDS[i]);
         fputs("\" ;;\n", f);
     }
     for (uint32_t first = 0; first < CLI_COMMAND_COUNT; first++) {
@@ -183,7 +200,10 @@ static void print_zsh_words(FILE *f, const char *family)
 static void print_zsh(FILE *f)
 {
     fputs("#compdef synaxis\n# zsh completion for synaxis; printed by: synaxis completion zsh\n_synaxis() {\n    local "
-          "-a list\n"
+          "-a list\n    while (( CURRENT > 2 )) && [[ \"$words[2]\" != (",
+          f);
+    put_first_words(f, "|");
+    fputs(") ]]; do\n        words[2]=()\n        (( CURRENT-- ))\n    done\n"
           "    if (( CURRENT == 2 )); then\n        list=(\n",
           f);
     for (uint32_t i = 0; i < OTHER_COUNT; i++) {
@@ -258,12 +278,16 @@ static void print_fish_option(FILE *f, const struct cli_option *o)
 
 static void print_fish(FILE *f)
 {
-    fputs(
-        "# fish completion for synaxis; printed by: synaxis completion fish\n"
-        "function __synaxis_begins\n    set -l words (commandline -opc)\n    test \"$words[2..-1]\" = \"$argv\"\nend\n"
-        "function __synaxis_is\n    set -l words (commandline -opc)\n    contains -- \"$words[2]\" $argv; or contains "
-        "-- \"$words[2] $words[3]\" $argv\nend\n",
-        f);
+    fputs("# fish completion for synaxis; printed by: synaxis completion fish\n"
+          "function __synaxis_words\n    set -l words (commandline -opc)\n"
+          "    while set -q words[2]; and not contains -- $words[2] ",
+          f);
+    put_first_words(f, " ");
+    fputs("\n        set -e words[2]\n    end\n    printf '%s\\n' $words\nend\n"
+          "function __synaxis_begins\n    set -l words (__synaxis_words)\n    test \"$words[2..-1]\" = \"$argv\"\nend\n"
+          "function __synaxis_is\n    set -l words (__synaxis_words)\n    contains -- \"$words[2]\" $argv; or contains "
+          "-- \"$words[2] $words[3]\" $argv\nend\n",
+          f);
     print_fish_words(f);
     for (uint32_t i = 0; i < ACTION_COUNT; i++) {
         fprintf(f, "complete -c synaxis -n '__synaxis_is server' -l %s -d '%s'\n", ACTIONS[i].name + 2,

@@ -1,10 +1,12 @@
-/* synaxis queue create, alter, delete, list, groups, lag, info, peek, seek, dlq, redrive, forget: one question each.
+/* synaxis queue create, alter, delete, purge, groups, lag, info, peek, seek, dlq, redrive, forget: one question each.
  *
- * Not here: publish (queue_publish.c), consume (queue_consume.c), tail (queue_tail.c). Each of these may be asked again without harm, so
+ * Not here: list (queue_list.c), publish (queue_publish.c), consume (queue_consume.c), tail (queue_tail.c). Each of these may be asked again without harm, so
  * none carries an id of its own: a topic made twice with the same settings is one topic, a position is set, not moved. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
+#include "cli/prompt.h"
+#include "communication/resp_fields.h"
 
 #include <strings.h>
 
@@ -69,10 +71,38 @@ int cmd_queue_delete(struct cli *c)
     return one_word(c, "QUEUE.DELETE");
 }
 
-int cmd_queue_list(struct cli *c)
+int cmd_queue_purge(struct cli *c)
 {
     struct words w = {.n = 0};
-    words_add(&w, "QUEUE.LIST");
+    struct resp_client client;
+    struct resp_value messages = {0};
+    slice_t info;
+    char question[400];
+    int code = cli_client(c, &client);
+    if (code != CLI_OK) {
+        return code;
+    }
+    words_add(&w, "QUEUE.INFO");
+    words_add(&w, c->argv[0]);
+    code = cli_ask(c, &client, &w, 0, &info);
+    if (code == CLI_OK && !resp_map_get(info, "messages", &messages)) {
+        code = cli_refused(c, info);
+    }
+    bool stream = code == CLI_OK && slice_eq(resp_field_text(info, "kind"), SLICE_LIT("stream"));
+    resp_client_fini(&client);
+    if (code != CLI_OK) {
+        return code;
+    }
+    snprintf(question, sizeof question, "Delete all %lld messages of '%.200s'%s?", (long long)messages.num, c->argv[0],
+             stream ? "" : ", including those in flight and dead letters");
+    if (!prompt_confirm(c, question)) {
+        return CLI_USAGE;
+    }
+    w.v[0] = slice_str(stream ? "XTRIM" : "QUEUE.PURGE");
+    if (stream) {
+        words_add(&w, "MAXLEN");
+        words_add(&w, "0");
+    }
     return cli_ask_and_show(c, &w, 0);
 }
 

@@ -198,8 +198,11 @@ int cmd_queue_consume(struct cli *c)
     buf_init(&k.receipts);
     queue_catch_signals(&before);
     k.client.stop = &queue_stop;
-    code = consume(&k);
-    leave(&k);
+    code = queue_warn_if_new(c, &k.client, c->argv[0]);
+    if (code == CLI_OK) {
+        code = consume(&k);
+        leave(&k);
+    }
     queue_restore_signals(&before);
     if (c->err == stderr && isatty(STDERR_FILENO) && !c->opt.quiet) {
         fprintf(c->err, "%" PRIu64 " messages, %" PRIu64 " acknowledged\n", k.received, k.acked);

@@ -171,9 +171,13 @@ static uint32_t send_rest(struct publisher *p, uint64_t deadline_ms, enum call_s
 static void publish_batch(struct publisher *p)
 {
     enum call_status status = CALL_OK;
-    uint64_t wait_ms = p->c->opt.timeout_ms, deadline = now_ms() + wait_ms, unreachable = 0;
+    uint64_t wait_ms = p->c->opt.timeout_ms, deadline, unreachable = 0;
     uint32_t left = p->n, before;
     bool nobody = false; /* has ever answered */
+    if (p->lines[0].number == 1 && (p->code = queue_warn_if_new(p->c, &p->client, p->c->argv[0])) != CLI_OK) {
+        return;
+    }
+    deadline = now_ms() + wait_ms;
     buf_clear(&p->error);
     do {
         before = left;

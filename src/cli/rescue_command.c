@@ -5,25 +5,10 @@
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/cli_offline.h"
+#include "cli/prompt.h"
 
-#include <string.h>
-#include <unistd.h>
-
-static bool is_confirmed(const struct cli *c)
-{
-    char line[16] = "";
-    if (!isatty(STDIN_FILENO)) {
-        fprintf(c->err, "synaxis: rescue: nothing was done: standard input is not a terminal; use --yes to proceed "
-                        "without confirmation\n");
-        return false;
-    }
-    fprintf(c->err, "Are the other nodes' disks permanently lost? Their old data cannot join the new cluster later. "
-                    "Type yes to continue: ");
-    fflush(c->err);
-    bool yes = fgets(line, sizeof line, stdin) != NULL && strcmp(line, "yes\n") == 0;
-    fputs(yes ? "" : "nothing was done\n", c->err);
-    return yes;
-}
+static const char QUESTION[] =
+    "Are the other nodes' disks permanently lost? Their old data cannot join the new cluster later.";
 
 int cmd_rescue(struct cli *c)
 {
@@ -32,7 +17,7 @@ int cmd_rescue(struct cli *c)
     int n = server_flags(c, argv), code = c->offline->rescue(c->argv[0], n, argv, false, &report, &error);
     output_lines(c->out, buf_slice(&report));
     fflush(c->out);
-    if (code == CLI_OK && !c->opt.yes && !is_confirmed(c)) {
+    if (code == CLI_OK && !prompt_confirm(c, QUESTION)) {
         buf_fini(&report);
         return CLI_USAGE;
     }

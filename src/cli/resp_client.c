@@ -254,7 +254,38 @@ static enum call_status read_more(struct resp_client *c, uint64_t deadline_ms)
     return CALL_OK;
 }
 
-/* Reads until a whole reply is at the front of in; pushes on the way are dropped. */
+static void take_push(struct resp_client *c, size_t len)
+{
+    if (c->on_push != NULL) {
+        c->on_push(c->push_arg, slice_of(c->in.ptr, len));
+    }
+    buf_consume(&c->in, len);
+}
+
+bool resp_await_push(struct resp_client *c, uint64_t deadline_ms)
+{
+    buf_consume(&c->in, c->reply_len);
+    c->reply_len = 0;
+    for (;;) {
+        size_t n = c->in.len > 0 ? resp_reply_size(buf_slice(&c->in)) : 0;
+        if (n > 0 && n != SIZE_MAX && c->in.ptr[0] == '>') {
+            take_push(c, n);
+            return true;
+        }
+        if (n == 0 && !wait_socket(c->wire.fd, POLLIN, deadline_ms, c->stop)) {
+            return true;
+        }
+        if (n > 0) {
+            fail(c, "the node sent a reply that was not asked for");
+        }
+        if (n > 0 || read_more(c, UINT64_MAX) != CALL_OK) {
+            c->at = (c->at + 1) % c->n_endpoints;
+            return false;
+        }
+    }
+}
+
+/* Reads until a whole reply is at the front of in; pushes on the way go to on_push. */
 static enum call_status read_reply(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
 {
     for (;;) {
@@ -264,7 +295,7 @@ static enum call_status read_reply(struct resp_client *c, uint64_t deadline_ms, 
             return CALL_UNREACHABLE;
         }
         if (n > 0 && c->in.ptr[0] == '>') {
-            buf_consume(&c->in, n);
+            take_push(c, n);
         } else if (n > 0) {
             c->reply_len = n;
             *reply = slice_of(c->in.ptr, n);

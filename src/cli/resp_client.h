@@ -52,6 +52,8 @@ struct resp_client {
     char why[512];    /* of the last failure, naming the address */
     struct buf refusal; /* the last error for which the last call tried again; empty: there was none */
     bool was_asked;   /* the last try got as far as the command */
+    void (*on_push)(void *arg, slice_t push); /* receives each RESP3 push; if NULL, pushes are dropped */
+    void *push_arg;
     const volatile sig_atomic_t *stop; /* borrowed, may be NULL: when it is not 0 every wait ends as if its deadline had passed */
 };
 
@@ -72,6 +74,10 @@ enum call_status resp_call_waiting(struct resp_client *c, uint64_t each_ms, cons
  * nothing is tried again, but the next call goes to the next address. */
 enum call_status resp_pipeline(struct resp_client *c, uint64_t deadline_ms, slice_t commands, uint32_t n,
                                void (*fn)(void *arg, uint32_t i, slice_t reply), void *arg, slice_t *refusal);
+
+/* Passes pushes to c->on_push until one has arrived or the deadline passes. Returns false if the connection was lost; the next call then goes
+ * to the next address. */
+bool resp_await_push(struct resp_client *c, uint64_t deadline_ms);
 
 /* Appends a command of argc words. */
 void resp_command(struct buf *out, const slice_t *argv, uint32_t argc);

@@ -183,6 +183,8 @@ static enum fake_verdict broker_answer(void *arg, uint32_t argc, const slice_t *
         on_ack(b, argc, argv, out);
     } else if (slice_ieq(argv[0], "QUEUE.INFO")) {
         on_info(b, out);
+    } else if (slice_ieq(argv[0], "QUEUE.LIST")) {
+        resp_array(out, 0);
     } else if (slice_ieq(argv[0], "QUEUE.PEEK")) {
         on_peek(b, argc, argv, out);
     } else {
@@ -504,6 +506,7 @@ static void questions_are_sent_as_they_are_meant(void **state)
         {"queue alter t --max-deliver 0", "QUEUE.ALTER t MAXDELIVER 0"},
         {"queue delete t", "QUEUE.DELETE t"},
         {"queue list", "QUEUE.LIST"},
+        {"-g g --timeout 2s queue --count=5 dlq t", "QUEUE.DLQ t GROUP g COUNT 5"},
         {"queue groups t", "QUEUE.GROUPS t"},
         {"queue lag t --group g", "QUEUE.LAG t GROUP g"},
         {"queue seek t BEGIN -g g", "QUEUE.SEEK t GROUP g BEGIN"},

@@ -14,6 +14,7 @@ ON_PBFT = """
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
     test_pubsub test_pubsub_faults test_keyspace_events
+    test_cli_data.test_queues_are_listed_and_purged
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
 """.split()
 
@@ -46,6 +47,9 @@ FULL_ONLY = [
     'test_monitoring.test_dashboards_have_grafanas_types',
     'test_monitoring.test_every_query_of_every_dashboard_has_data_from_a_real_prometheus',
     'test_absent_commands.test_an_older_node_follows_rules_that_name_absent_commands',
+    'test_user_commands.test_the_manuals_users_work_with_drivers',
+    'test_user_commands.test_the_manuals_user_runs_bullmq',
+    'test_user_commands.test_the_manuals_user_runs_celery',
     'test_job_queues.test_bee_queue',
     'test_job_queues.test_bull',
     'test_job_queues.test_laravel',
@@ -106,6 +110,9 @@ FULL_ONLY = [
     'test_pubsub_faults.test_a_replica_that_installs_a_snapshot_leaves_no_gap',
     'test_pubsub_faults.test_a_node_that_falls_behind_the_backlog_closes_its_subscribers',
     # These are variants of a test that stays in the default tier.
+    'test_cli_data.test_an_older_cluster_refuses_a_purge',
+    'test_user_commands.test_the_manuals_users_can_import',
+    'test_user_commands.test_a_typed_password_is_not_shown',
     'test_eviction.test_eviction_under_write_back',
     'test_eviction.test_lfu_keeps_keys_that_are_read_elsewhere',
     'test_eviction.test_nodes_that_host_different_groups',
@@ -144,6 +151,7 @@ FULL_ONLY = [
     'test_upgrade_replicas.test_upgrade_and_back_with_every_record',
     'test_upgrade_switch.test_clients_do_not_notice_the_switch_with_write_back',
     # These wait for long timeouts.
+    'test_cli_data.test_a_watch_follows_failures_and_nothing_is_zero_without_a_majority',
     'test_job_queues.test_bullmq_when_nodes_die',
     'test_job_queues.test_celery_when_nodes_die',
     'test_job_queues.test_rq_when_nodes_die',

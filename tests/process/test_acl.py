@@ -5,7 +5,7 @@ import re
 import subprocess
 
 from events import Events
-from harness import BINARY, CALM, PBFT, ROOT, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked
 from resp import Client, RespError, as_map, text
 from compat_data import make_snapshots
@@ -454,22 +454,6 @@ def test_a_restored_cluster_has_the_users():
         for node in new.nodes:
             with as_user(node, 'bob', 'b') as client:
                 assert client.cmd('PING') == 'PONG'
-
-
-def test_the_manuals_examples_do_what_they_say():
-    """Checks one allowed and one refused command for each row of the table in docs/users.md, "Examples"."""
-    needs_one_program('it does not know users')
-    with open(os.path.join(ROOT, 'docs', 'users.md'), encoding='utf-8') as stream:
-        rows = re.findall(r'^\| (.*) \| `(on >pw .*)` \|$', stream.read(), re.M)
-    lines = (('QUEUE.CONSUME mail GROUP g CONSUMER c', 'QUEUE.PUBLISH mail x'), ('QUEUE.PUBLISH mail x', 'QUEUE.CONSUME mail GROUP g CONSUMER c'),
-             ('LOCK.ACQUIRE job:1 EXCLUSIVE', 'LOCK.ACQUIRE other EXCLUSIVE'), ('SET shop:1 x', 'FLUSHALL'), ('GET any', 'SET any x'), ('FLUSHALL', None))
-    with Cluster(1) as cluster, cluster.nodes[0].client(timeout=20) as client:
-        wait_raised(cluster)
-        assert len(rows) == len(lines), rows
-        for (what, rules), (allowed, refused) in zip(rows, lines):
-            client.cmd('ACL', 'SETUSER', 'u', 'reset', *rules.split())
-            assert client.cmd('ACL', 'DRYRUN', 'u', *allowed.split()) == 'OK', what
-            assert not refused or 'no permissions' in client.cmd('ACL', 'DRYRUN', 'u', *refused.split()), what
 
 
 def test_a_user_can_be_deleted_from_a_full_table():

@@ -66,10 +66,10 @@ def server_port():
         yield next(node.resp for node in cluster.nodes if node is not leader)
 
 
-def check_program(command, parts, worker=None, seconds=45):
-    """Checks that the program succeeds and prints these lines, in any order."""
-    with server_port() as port, contextlib.ExitStack() as stack:
-        env = dict.fromkeys(('REDIS_URL', 'RQ_REDIS_URL'), f'redis://127.0.0.1:{port}')
+def check_program(command, parts, worker=None, seconds=45, url=None):
+    """Checks that the program succeeds and prints these lines, in any order. Without `url` it starts a cluster."""
+    with contextlib.ExitStack() as stack:
+        env = dict.fromkeys(('REDIS_URL', 'RQ_REDIS_URL'), url or f'redis://127.0.0.1:{stack.enter_context(server_port())}')
         running = [stack.enter_context(Process(each, env)) for each in (command, worker) if each]
         wait_for('the program to end', lambda: any(each.child.poll() is not None for each in running), seconds)
         assert running[0].child.poll() == 0, 'the program failed, or its worker ended'

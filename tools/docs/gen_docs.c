@@ -470,6 +470,7 @@ static const struct page {
     void (*print)(struct buf *out);
 } pages[] = {{"settings.md", print_settings}, {"metrics.md", print_metrics}, {"errors.md", print_errors}, {"commands.md", print_commands}, {"log.md", print_log},
            {"internals/cache-states.md", print_cache_states}, {"man/synaxis.conf.5", man_settings}, {"man/synaxis-lock.1", man_lock},
+           {"man/synaxis-user.1", man_user},
            {"man/synaxis-session.1", man_session}, {"man/synaxis-queue.1", man_queue}, {"man/synaxis-cache.1", man_cache}, {"man/synaxis-bench.1", man_bench}};
 
 enum { PAGES = sizeof pages / sizeof *pages };

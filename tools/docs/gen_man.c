@@ -140,6 +140,11 @@ void man_cache(struct buf *out)
     print_family(out, "cache", "read, write and look at the cache of a Synaxis cluster");
 }
 
+void man_user(struct buf *out)
+{
+    print_family(out, "user", "create, list and delete the users of a Synaxis cluster");
+}
+
 void man_bench(struct buf *out)
 {
     print_family(out, "bench", "measure locks, queues and the cache of a Synaxis cluster");

@@ -14,6 +14,7 @@ void man_lock(struct buf *out);
 void man_session(struct buf *out);
 void man_queue(struct buf *out);
 void man_cache(struct buf *out);
+void man_user(struct buf *out);
 void man_bench(struct buf *out);
 
 #endif

@@ -74,6 +74,17 @@ static int ask_topic(struct cli *c, const char *command, const char *topic)
     return code;
 }
 
+static int warn_if_new(struct cli *c, const char *topic)
+{
+    struct resp_client client;
+    int code = cli_client(c, &client);
+    if (code == CLI_OK) {
+        code = queue_warn_if_new(c, &client, topic);
+        resp_client_fini(&client);
+    }
+    return code;
+}
+
 static bool nothing_done(const struct queue_plan *p, const struct queue_result *r)
 {
     return p->mode == QUEUE_CONSUME ? r->acked == 0 : r->published == 0;
@@ -112,7 +123,7 @@ int cmd_bench_queue(struct cli *c)
     bool own = c->opt.name == NULL;
     if (code == CLI_OK) {
         p->topic = own ? topic : c->opt.name;
-        code = own ? ask_topic(c, "QUEUE.CREATE", p->topic) : CLI_OK;
+        code = own ? ask_topic(c, "QUEUE.CREATE", p->topic) : warn_if_new(c, p->topic);
     }
     if (code == CLI_OK) {
         code = run_plan(c, p);

@@ -5,6 +5,7 @@ import Redis from 'ioredis';
 import { address as connection, fail, range, until } from './common.mjs';
 
 const redis = new Redis(connection);
+const keys = async (match) => (await redis.scanStream({ match, count: 1000 }).toArray()).flat();
 
 /** Calls use(queue, events, startWorker) with a new queue, and then checks that obliterate leaves no key of it. */
 async function withQueue(use) {
@@ -15,9 +16,9 @@ async function withQueue(use) {
     workers.push(new Worker(use.name, processor, { connection, ...options }).on('error', fail));
   });
   await Promise.all([events, ...workers].map((each) => each.close()));
-  assert.notDeepEqual(await redis.keys(`bull:${use.name}:*`), []);
+  assert.notDeepEqual(await keys(`bull:${use.name}:*`), []);
   await queue.obliterate();
-  assert.deepEqual(await redis.keys(`bull:${use.name}:*`), []);
+  assert.deepEqual(await keys(`bull:${use.name}:*`), []);
   await queue.close();
   console.log(use.name);
 }

@@ -1,0 +1,72 @@
+/* Warns before a command creates a topic or a consumer group by using it, because the name may be misspelled. The
+ * checks are advice only: if the cluster refuses them or is slow, the command proceeds without a warning. */
+#include "cli/cli.h"
+#include "cli/cli_ask.h"
+#include "cli/cli_output.h"
+#include "cli/commands.h"
+#include "cli/queue_output.h"
+#include "communication/resp_fields.h"
+
+enum { NAME_BYTES = 32 }; /* cli_nearest ignores longer names. */
+
+/* Looks for `name` in the field `key` of an array of maps. Returns true if it is there. Otherwise `similar` receives
+ * the name that was probably meant, or an empty string. */
+static bool find_name(slice_t rows, const char *key, const char *name, char similar[NAME_BYTES])
+{
+    struct reader r = reader_of(rows);
+    struct resp_value array;
+    similar[0] = '\0';
+    uint32_t count = resp_next(&r, &array) && array.type == RT_ARRAY ? array.count : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        slice_t other = resp_field_text(queue_next_message(&r), key);
+        if (slice_eq(other, slice_str(name))) {
+            return true;
+        }
+        if (other.len > 0 && other.len < NAME_BYTES) {
+            char text[NAME_BYTES] = "";
+            memcpy(text, other.ptr, other.len);
+            const char *pair[] = {text, similar};
+            if (cli_nearest(name, pair, similar[0] != '\0' ? 2 : 1) == text) {
+                memcpy(similar, text, NAME_BYTES);
+            }
+        }
+    }
+    return false;
+}
+
+static void warn(struct cli *c, const char *what, const char *name, const char *similar)
+{
+    fprintf(c->err, "synaxis: %s: creating %s '%s', which does not exist yet", c->command->path, what, name);
+    if (similar[0] != '\0') {
+        fputs(" (did you mean '", c->err);
+        output_text(c->err, slice_str(similar));
+        fputs("'?)", c->err);
+    }
+    fputc('\n', c->err);
+    fflush(c->err);
+}
+
+int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *topic)
+{
+    const slice_t groups[] = {SLICE_LIT("QUEUE.GROUPS"), slice_str(topic)};
+    const slice_t list[] = {SLICE_LIT("QUEUE.LIST"), SLICE_LIT("NOSTREAMS")};
+    uint64_t deadline_ms = now_ms() + c->opt.timeout_ms / 2;
+    char similar[NAME_BYTES] = "";
+    slice_t reply;
+    if (c->opt.quiet || resp_call(client, deadline_ms, groups, 2, &reply) != CALL_OK) {
+        return CLI_OK;
+    }
+    if (!client->was_asked && !resp_worth_retrying(reply)) {
+        return cli_refused(c, reply); /* A second failed login would only be delayed and logged. */
+    }
+    if (slice_eq(resp_error_word(reply), SLICE_LIT("NOTOPIC"))) {
+        bool appeared =
+            resp_call(client, deadline_ms, list, 2, &reply) == CALL_OK && find_name(reply, "topic", topic, similar);
+        if (!appeared) {
+            warn(c, "topic", topic, similar);
+        }
+    } else if (c->opt.group != NULL && !find_name(reply, "group", c->opt.group, similar) && similar[0] != '\0') {
+        warn(c, "consumer group", c->opt.group, similar);
+    }
+    return CLI_OK;
+}
