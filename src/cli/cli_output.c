@@ -174,7 +174,7 @@ static void elements_text(struct reader r, const struct resp_value *v, struct bu
         }
         struct reader peek = r;
         struct resp_value inner;
-        bool nested = resp_next(&peek, &inner) && (inner.type == RT_ARRAY || inner.type == RT_MAP || inner.type == RT_SET);
+        bool nested = resp_next(&peek, &inner) && (inner.type == RT_ARRAY || inner.type == RT_MAP || inner.type == RT_SET) && inner.count > 0;
         buf_append_str(out, nested ? "(" : "");
         value_text(&r, out);
         buf_append_str(out, nested ? ")" : "");

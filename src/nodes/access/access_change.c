@@ -304,8 +304,13 @@ static slice_t next_line(slice_t *text)
 /* Returns why a line that begins with these two words does not define a user, or NULL if it does. */
 static const char *line_error(slice_t keyword, slice_t name)
 {
-    if (memchr(keyword.ptr, 0, keyword.len) != NULL) {
-        return "it contains NUL bytes; save the file as UTF-8";
+    for (size_t i = 0; i < keyword.len; i++) {
+        if (keyword.ptr[i] == 0) {
+            return "it contains NUL bytes; save the file as UTF-8";
+        }
+        if (keyword.ptr[i] < ' ' || keyword.ptr[i] > '~') {
+            return "its first word contains a control or non-ASCII character, such as a no-break space";
+        }
     }
     if (!slice_ieq(keyword, "user")) {
         return "all rules of a user belong on one line, and a comment begins with #";
