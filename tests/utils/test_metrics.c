@@ -34,7 +34,7 @@ static void fill(void)
     metrics_set_at(&m, METRIC_QUEUE_SIZE, 0, 6);
     metrics_set_named(&m, METRIC_QUEUE_SIZE, SLICE_LIT("mail"), SLICE_NONE, 5);
     metrics_set_named(&m, METRIC_QUEUE_GROUP_LAG, SLICE_LIT("a\"b\\c\nd\xff\xc3\xa9"), SLICE_LIT(""), 4);
-    m.process = (struct metrics_process){1500000, 1 << 20, 1 << 30, 12, 1024, 1700000000000, 0};
+    m.process = (struct metrics_process){1500000, 1 << 20, 1 << 30, 12, 1024, 1700000000000, 0, 0, 0};
 }
 
 static void counts_are_shown_under_their_labels(void **state)
