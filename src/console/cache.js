@@ -61,7 +61,7 @@ const missingFrom = ({ nodes }) => (views.cluster?.nodes ?? []).map(({ name }) =
 export function hitRatioOf(view) {
   const hits = view.nodes.reduce((all, node) => all + node.hits, 0);
   const reads = view.nodes.reduce((all, node) => all + node.misses, hits);
-  return missingFrom(view).length ? undefined : reads ? percent(hits / reads) : '-';
+  return view.unseen ? undefined : reads ? percent(hits / reads) : '-';
 }
 
 /**
@@ -74,13 +74,12 @@ export function cache({ cache: view }) {
   }
   /** @param {(node: CacheNode) => number} of */
   const sum = (of) => view.nodes.reduce((all, node) => all + of(node), 0);
-  const missing = missingFrom(view);
   /** @param {number} value */
-  const total = (value) => partialCount(value, !missing.length);
+  const total = (value) => partialCount(value, !view.unseen);
   const [reads, copies] = [sum(({ hits: all, misses }) => all + misses), sum(({ lines: has }) => has.M + has.E + has.S)];
   const most = Math.max(...view.nodes.map(({ lines: has }) => has.M + has.E + has.S));
   return [
-    ...(reads + copies || missing.length
+    ...(reads + copies || view.unseen
       ? [h('dl', { class: 'figures' }, figure('reads answered from copies', hitRatioOf(view)), figure('copies', total(copies)), figure('invalidations', total(sum(({ invalidations: all }) => all))), figure('flushes', total(sum(({ flushes: all }) => all))))]
       : [
           empty('No node has a copy of a key', 'Write a key on one node and read it on another: the reader keeps a copy, until somebody writes.', ['SET price 10', 'GET price'], [
@@ -96,7 +95,7 @@ export function cache({ cache: view }) {
         'table',
         null,
         h('thead', null, h('tr', null, h('th', null, 'Node'), ['Hit ratio', 'Hits', 'Misses'].map((title) => h('th', { class: 'n' }, title)), h('th', null, 'Copies by state'), Object.keys(STATES).map((state) => h('th', { class: 'n' }, h('abbr', { class: `state ${state}`, title: STATES[/** @type {'M'} */ (state)] }, state))), ['Invalidated', 'Flushed', 'Memory'].map((title) => h('th', { class: 'n' }, title)))),
-        h('tbody', null, view.nodes.map((node) => row(node, most)), missing.map((name) => h('tr', { 'data-key': name }, h('td', null, name), h('td', { colspan: 10 }, unknown())))),
+        h('tbody', null, view.nodes.map((node) => row(node, most)), missingFrom(view).map((name) => h('tr', { 'data-key': name }, h('td', null, name), h('td', { colspan: 10 }, unknown())))),
       ),
     ),
     h('ul', { class: 'key' }, Object.entries(STATES).map(([state, text]) => h('li', null, h('i', { class: `state ${state}` }, state), ` ${text}`))),

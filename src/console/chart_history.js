@@ -1,6 +1,7 @@
 /** Evaluates every dashboard query as metrics arrive, and keeps the last ten minutes of results for the charts. */
 import { boards } from './dashboards.js';
-import { isLive, metricsAreComplete } from './health.js';
+import { views } from './event_stream.js';
+import { isLive, metricsAreComplete, stateOf } from './health.js';
 import { evaluate } from './promql_evaluate.js';
 import { parse } from './promql_parse.js';
 import { recordSamples } from './metric_samples.js';
@@ -34,7 +35,8 @@ let lastAt = 0;
  */
 export function remember(view) {
   const now = Date.now();
-  recordSamples(view, now);
+  recordSamples(view, now, (views.cluster?.nodes ?? []).filter((node) => stateOf(node) === 'down').map(({ name }) => name));
+  lastAt ||= now - EACH_MS + 1; // The first update is not evaluated, because a rate needs two samples.
   if (now - lastAt < EACH_MS) {
     return;
   }

@@ -65,11 +65,11 @@ export function brokenLinks({ nodes }) {
 
 /**
  * Returns true if sums over the nodes' metrics describe the whole cluster: every group's leader and every running node
- * has sent its metrics.
+ * has sent all its metrics.
  */
 export function metricsAreComplete() {
   const { cluster, metrics } = views;
-  if (!isLive() || !metrics) {
+  if (!isLive() || !metrics || metrics.nodes.some(({ more }) => more > 0)) {
     return false;
   }
   if (!cluster) {
@@ -102,7 +102,8 @@ export const isHealthy = () => isLive() && views.cluster !== undefined && proble
  * Returns the summary of the status line. It mentions the largest lag only if every replica's lag is known.
  * @param {ClusterView} cluster
  */
-export function summaryOf({ self, quorum, nodes, groups }) {
+export function summaryOf(cluster) {
+  const { self, quorum, nodes, groups } = cluster;
   if (!quorum) {
     const reached = nodes.filter(({ state }) => state === 'up').length;
     const others = `${self} reaches ${reached} of ${nodes.length} nodes, which is no quorum. The state of the cluster is unknown.`;
@@ -112,5 +113,6 @@ export function summaryOf({ self, quorum, nodes, groups }) {
   const led = groups.filter(({ reported, leader }) => reported && leader).length;
   const lags = groups.flatMap(({ replicas }) => replicas.map(({ lag }) => lag ?? NaN));
   const largest = Math.max(...lags);
-  return `${up} of ${nodes.length} nodes up, ${led} of ${groups.length} groups have a leader${Number.isFinite(largest) ? `, largest lag ${count(largest)}` : ''}`;
+  const atLeast = led < groups.length && brokenLinks(cluster).length ? 'at least ' : '';
+  return `${up} of ${nodes.length} nodes up, ${atLeast}${led} of ${groups.length} groups have a leader${Number.isFinite(largest) ? `, largest lag ${count(largest)}` : ''}`;
 }

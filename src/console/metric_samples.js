@@ -15,10 +15,10 @@ const KEPT = 10;
  */
 const metrics = new Map();
 /**
- * The nodes that have reported metrics before.
+ * The nodes that were part of the previous update. The counters of a node that returns did not start at 0.
  * @type {Set<string>}
  */
-const known = new Set();
+let known = new Set();
 
 /**
  * Parses the labels of a series, and adds the `job` and `instance` labels that Prometheus would add.
@@ -78,16 +78,23 @@ function forget(atMs) {
 }
 
 /**
- * Records one metrics update.
+ * Records one metrics update, with the series `up` that Prometheus would add.
  * @param {import('./types').MetricsView} view
  * @param {number} atMs the arrival time by the browser's clock, because the nodes' clocks may differ
+ * @param {string[]} down the members that are known to be down, which count as not ready
  */
-export function recordSamples(view, atMs) {
-  for (const { node, values } of view.nodes) {
+export function recordSamples(view, atMs, down) {
+  for (const { node, values, zeros = [] } of view.nodes) {
     for (const [text, value] of Object.entries(values)) {
       put(text, node, value, atMs);
     }
-    known.add(node);
+    zeros.forEach((text) => put(text, node, 0, atMs));
+    put('up', node, 1, atMs);
+  }
+  known = new Set(view.nodes.map(({ node }) => node));
+  for (const node of down.filter((one) => !known.has(one))) {
+    put('up', node, 0, atMs);
+    put('synaxis_ready', node, 0, atMs);
   }
   forget(atMs);
 }

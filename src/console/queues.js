@@ -15,10 +15,17 @@ import { absent, empty, unseenAll, unseenGroups } from './empty_states.js';
 const MAX_EXPANDED_TOPICS = 8; // with more topics than this, partition tables start collapsed
 
 /**
- * Returns true if the topic's figures are complete. Any group that was not reported may hold some of its partitions.
+ * Returns true if all messages of the topic were counted. Any group that was not reported may hold some of them, and
+ * so may a node that left the topic out of its report.
  * @param {Topic} topic
  */
-const isComplete = (topic) => views.queues?.unseen === 0 && !topic.truncated;
+const isCounted = ({ reports }) => views.queues?.unseen === 0 && (!views.queues.truncated_reports || reports === views.queues.reports);
+
+/**
+ * Returns true if the topic's partitions and consumer groups are complete as well.
+ * @param {Topic} topic
+ */
+const isComplete = (topic) => isCounted(topic) && !topic.truncated;
 
 on('delete-topic', async (topic) => {
   const name = /** @type {import('./types').Name} */ (topic);
@@ -87,7 +94,7 @@ function consumers(topic, { group, lag, in_flight: flying, dead, members }) {
     h('div', { class: 'group' }, h('strong', null, nameOf(group)), h('span', null, 'lag ', h('b', null, partialCount(lag, complete))), h('span', null, 'in flight ', h('b', null, partialCount(flying, complete))), h('span', null, 'dead ', h('b', { class: dead ? 'bad' : '' }, partialCount(dead, complete))),
       dead > 0 && h('button', { type: 'button', class: 'small', ...act('letters', topic.topic, group) }, 'Read dead letters')),
     h('p', { class: 'hint' }, members.length ? ['Consumers: ', members.map((member, place) => [place > 0 && ', ', nameOf(member)])] : complete ? 'No consumer is there.' : ['Consumers: ', unknown()]),
-    deadLetters(topic.topic, group, !views.queues?.unseen),
+    deadLetters(topic.topic, group, complete),
   );
 }
 
@@ -96,7 +103,7 @@ function consumers(topic, { group, lag, in_flight: flying, dead, members }) {
  * @param {Topic} topic
  */
 function card(topic) {
-  const [counted, complete] = [views.queues?.unseen === 0, isComplete(topic)];
+  const [counted, complete] = [isCounted(topic), isComplete(topic)];
   const messages = counted || topic.messages > 0 ? [h('b', null, partialCount(topic.messages, counted)), topic.messages === 1 ? ' message' : ' messages'] : ['messages: ', unknown()];
   const noGroups = complete ? 'No consumer group has read from it.' : ['Consumer groups: ', unknown()];
   const open = topic.partitions.length <= 12 && (views.queues?.topics.length ?? 0) <= MAX_EXPANDED_TOPICS;

@@ -103,10 +103,15 @@ export interface Topic {
   groups: ConsumerGroup[];
   /** True if partitions or consumer groups were left out to bound the view. */
   truncated?: boolean;
+  /** The number of nodes whose reports list the topic. */
+  reports?: number;
 }
 
 export interface QueuesView {
   topics: Topic[];
+  /** The number of nodes that reported, and the number of them that omitted topics. */
+  reports: number;
+  truncated_reports: number;
   more: number;
   unseen: number;
 }
@@ -126,10 +131,13 @@ export interface CacheNode {
 
 export interface CacheView {
   nodes: CacheNode[];
+  /** The number of members that did not report. */
+  unseen: number;
 }
 
 export interface MetricsView {
-  nodes: { node: string; at_ms: number; values: Record<string, number> }[];
+  /** `zeros` names the gauges that are 0, and `more` counts the samples that were left out. */
+  nodes: { node: string; at_ms: number; values: Record<string, number>; zeros?: string[]; more: number }[];
 }
 
 export interface ProtocolEvent {

@@ -190,9 +190,20 @@ static const struct view CLUSTER = {.name = "cluster",
 
 /* --- The "metrics" view */
 
-/* Appends one line of Prometheus text as a JSON member, without its node_id label. Comments and samples of value 0 are
- * skipped. Once the view exceeds VIEW_BYTES, samples are only counted in *left_out. */
-static void put_sample(struct buf *b, slice_t line, uint32_t *count, uint32_t *left_out)
+/* The byte budget for the names of gauges that are 0. It is separate, so that they cannot displace other samples. */
+enum { ZEROS_BYTES = 16 * 1024 };
+
+/* The state of converting Prometheus text into a part of the view. */
+struct samples {
+    struct buf *values; /* receives the samples that are not 0, as JSON members */
+    struct buf zeros;   /* receives the names of the gauges that are 0, as JSON strings */
+    uint32_t count, left_out;
+    bool is_gauge; /* the type of the current metric */
+};
+
+/* Converts one line of Prometheus text, without its node_id label. Counters of value 0 are skipped. Once the view
+ * exceeds VIEW_BYTES, samples are only counted. */
+static void put_sample(struct samples *s, slice_t line)
 {
     static const char node_label[] = "{node_id=\"";
     const uint8_t *end = line.ptr + line.len, *value = end;
@@ -203,11 +214,18 @@ static void put_sample(struct buf *b, slice_t line, uint32_t *count, uint32_t *l
     for (const uint8_t *at = value; at < end; at++) {
         zero = zero && (*at == '0' || *at == '.');
     }
-    if (line.len == 0 || line.ptr[0] == '#' || value == line.ptr || zero) {
+    if (line.len == 0 || value == line.ptr) {
         return;
     }
-    if (b->len > VIEW_BYTES) {
-        ++*left_out;
+    if (line.ptr[0] == '#') { /* The TYPE line is the last comment before a metric's samples. */
+        s->is_gauge = slice_eq(slice_of(value, (size_t)(end - value)), SLICE_LIT("gauge"));
+        return;
+    }
+    if (zero && (!s->is_gauge || s->zeros.len > ZEROS_BYTES)) {
+        return;
+    }
+    if (!zero && s->values->len > VIEW_BYTES) {
+        s->left_out++;
         return;
     }
     struct buf name = {0};
@@ -226,26 +244,34 @@ static void put_sample(struct buf *b, slice_t line, uint32_t *count, uint32_t *l
         }
         key = buf_slice(&name);
     }
-    buf_append_str(b, (*count)++ > 0 ? "," : "");
-    json_put_string(b, key);
-    buf_put_u8(b, ':');
-    buf_append(b, value, (size_t)(end - value));
+    if (zero) {
+        buf_append_str(&s->zeros, s->zeros.len > 0 ? "," : "");
+        json_put_string(&s->zeros, key);
+    } else {
+        buf_append_str(s->values, s->count++ > 0 ? "," : "");
+        json_put_string(s->values, key);
+        buf_put_u8(s->values, ':');
+        buf_append(s->values, value, (size_t)(end - value));
+    }
     buf_fini(&name);
 }
 
 static void put_metrics(struct node *n, struct buf *b)
 {
     struct buf text = {0};
-    uint32_t count = 0, left_out = 0;
+    struct samples s = {.values = b};
     metrics_text(n, &text);
     buf_printf(b, "{\"at_ms\":%llu,\"values\":{", (unsigned long long)n->wall_ms);
     for (size_t at = 0; at < text.len;) {
         const uint8_t *newline = memchr(text.ptr + at, '\n', text.len - at);
         size_t end = newline != NULL ? (size_t)(newline - text.ptr) : text.len;
-        put_sample(b, slice_of(text.ptr + at, end - at), &count, &left_out);
+        put_sample(&s, slice_of(text.ptr + at, end - at));
         at = end + 1;
     }
-    buf_printf(b, "},\"more\":%u}", left_out);
+    buf_printf(b, "},\"more\":%u,\"zeros\":[", s.left_out);
+    buf_append_slice(b, buf_slice(&s.zeros));
+    buf_append_str(b, "]}");
+    buf_fini(&s.zeros);
     buf_fini(&text);
 }
 

@@ -91,18 +91,23 @@ static bool is_reported_by_older_program(struct node *n, const struct view *v, c
     return p != NULL && p->version_max < FEATURE_ENGINE && views_part_of(n, v, leader).len > 0;
 }
 
+static void put_unseen(struct json_merge *all, uint32_t unseen)
+{
+    struct buf b = {0};
+    buf_printf(&b, "{\"unseen\":%u}", unseen);
+    json_merge_add(all, buf_slice(&b));
+    buf_fini(&b);
+}
+
 void views_put_unreported(struct node *n, const struct view *v, struct json_merge *all, uint8_t service)
 {
     struct group_span span = node_groups_of(n, service);
-    struct buf b = {0};
     uint32_t unseen = 0;
     for (uint32_t i = span.first; i < span.first + span.count; i++) {
         unseen += !json_merge_has(all, "reported", "group", i) && !is_reported_by_older_program(n, v, &n->groups[i]);
     }
     json_merge_remove(all, "reported");
-    buf_printf(&b, "{\"unseen\":%u}", unseen);
-    json_merge_add(all, buf_slice(&b));
-    buf_fini(&b);
+    put_unseen(all, unseen);
 }
 
 /* Returns the subset of `views` for which peers are queried. Under PBFT a peer's report on replicated state cannot be
@@ -134,6 +139,7 @@ static void join(struct node *n, uint32_t i)
     const struct view *v = view_at(i);
     struct json_merge j = {0};
     struct buf more = {0}, all = {0};
+    uint32_t missing = 0;
     if (v->put_local != NULL) {
         v->put_local(n, &more);
         json_merge_add(&j, buf_slice(&more));
@@ -142,13 +148,18 @@ static void join(struct node *n, uint32_t i)
         const struct node_member *m = &n->opt.members[at];
         slice_t part = views_part_of(n, v, m->id);
         if (part.len == 0) {
+            missing++;
             continue;
         }
         bool merged =
             v->kind == VIEW_EACH ? json_merge_add_item(&j, "nodes", "node", m->name, part) : json_merge_add(&j, part);
         if (!merged) {
+            missing++;
             metrics_refused(&n->metrics, REFUSED_PEER);
         }
+    }
+    if (v->kind == VIEW_EACH) {
+        put_unseen(&j, missing);
     }
     if (v->after_join != NULL) {
         v->after_join(n, &j);

@@ -133,7 +133,7 @@ static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
         }
     }
     put_name(b, "{\"topic\":", t->name);
-    buf_printf(b, ",\"messages\":%llu,\"partitions\":[", (unsigned long long)messages);
+    buf_printf(b, ",\"messages\":%llu,\"reports\":1,\"partitions\":[", (unsigned long long)messages);
     bool in_budget = positions < s->scan_budget;
     s->rows = in_budget ? xcalloc(positions + 1, sizeof *s->rows) : NULL;
     for (uint32_t i = 0; in_budget && i < s->n->opt.groups; i++) {
@@ -181,7 +181,9 @@ static void put_queues(struct node *n, struct buf *b)
         all.topics +=
             views_reports_group(n, &n->groups[i]) ? queue_sm_stream_count(queue_machine(&n->groups[i])->sm) : 0;
     }
-    buf_printf(b, "],\"more\":%llu}", (unsigned long long)(all.topics > shown ? all.topics - shown : 0));
+    /* Nodes that omit topics may omit different ones. The sums of "reports" show which topics all of them listed. */
+    buf_printf(b, "],\"reports\":1,\"truncated_reports\":%d,", shown < count || count == QUEUE_LARGEST_MAX);
+    buf_printf(b, "\"more\":%llu}", (unsigned long long)(all.topics > shown ? all.topics - shown : 0));
 }
 
 /* Finishes the view after the parts from all nodes have been merged. */
