@@ -1,6 +1,7 @@
 /* Helpers for the console tests: a Chromium page that records all errors, and functions that run redis-cli. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import process from 'node:process';
@@ -29,6 +30,12 @@ export async function redisLines(node, lines) {
 
 /** Starts a command that may block, such as a lock request. The promise never rejects, so it need not be awaited. */
 export const later = (node, ...words) => redis(node, ...words).catch((error) => String(error));
+
+/** Asks test_console.py to apply one of its FAULTS to the named nodes, and waits until it has. */
+export async function fault(kind, ...names) {
+  console.log(`FAULT ${kind} ${names.join(' ')}`);
+  await once(process.stdin, 'data');
+}
 
 export async function until(what, condition) {
   const deadline = Date.now() + WAIT_MS;

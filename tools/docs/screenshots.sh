@@ -16,7 +16,7 @@ for port in 28000 28001 28002; do
 done
 nodes=
 for n in 0 1 2; do
-    nodes+="${nodes:+,}{\"name\":\"n$((n + 1))\",\"resp\":$((RESP_PORT + n * 10)),\"http\":$((NODE_PORT + n))}"
+    nodes+="${nodes:+,}{\"name\":\"n$((n + 1))\",\"resp\":$((RESP_PORT + n * 10)),\"http\":$((NODE_PORT + n)),\"pid\":$(cat "$RUN_DIR/n$((n + 1)).pid")}"
 done
 mkdir -p docs/images
 SYNAXIS_NODES="[$nodes]" node tests/console/screenshots.mjs docs/images
