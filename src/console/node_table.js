@@ -62,7 +62,7 @@ export const nodeTable = ({ nodes }) =>
     { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Nodes' },
     h(
       'table',
-      { class: 'stack' },
+      { class: 'stack nodes' },
       h('thead', null, h('tr', null, ['Node', 'State', 'Version', 'Memory', 'Log on disk', 'Disk free', 'Serves', 'Redis clients', 'HTTP'].map((title) => h('th', null, title)))),
       h('tbody', null, nodes.map(row)),
     ),

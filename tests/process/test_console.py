@@ -27,7 +27,8 @@ def run_script(script, cluster, env):
     """Runs a script to its end, and applies the faults that it asks for on its standard output."""
     by_name = {node.name: node for node in cluster.nodes}
     command = ['node', os.path.join(ROOT, 'tests', 'console', script)]
-    with tempfile.TemporaryFile('w+') as errors, subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, text=True) as child:
+    pipes = {'stdin': subprocess.PIPE, 'stdout': subprocess.PIPE, 'text': True}
+    with tempfile.TemporaryFile('w+') as errors, subprocess.Popen(command, env=env, stderr=errors, **pipes) as child:
         deadline = threading.Timer(90 * SLOW, child.kill)
         deadline.start()
         try:

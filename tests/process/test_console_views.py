@@ -1,5 +1,6 @@
 """What the console relies on in the server: views that admit what is unknown, and CORS for members' pages only."""
 import http.client
+import re
 
 from events import Events
 from harness import SLOW, Cluster, acquire, needs_one_program, needs_raft, wait_for
@@ -50,7 +51,7 @@ def test_a_link_between_two_other_nodes_is_not_ok():
         cluster.proxy.set('n2', 'n3', refuse=True)
         cluster.proxy.set('n3', 'n2', refuse=True)
         seen.view('nodes', lambda view: [node['unreachable'] for node in view['nodes']] == [[], ['n3'], ['n2']])
-        seen.view('cluster', lambda view: not view['ok'] and view['sentence'].startswith('3 of 3 nodes up') and view['sentence'].endswith('largest lag unknown'))
+        seen.view('cluster', lambda view: not view['ok'] and re.fullmatch('3 of 3 nodes up.*largest lag unknown', view['sentence']))
         cluster.proxy.heal()
         seen.view('cluster', lambda view: view['ok'])
 
