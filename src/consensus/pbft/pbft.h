@@ -259,6 +259,9 @@ struct pbft_peer {
     /* The peer's latest STATUS, and the time at which this replica last replied to one. */
     struct pbft_status_msg status;
     uint64_t status_replied_ms;
+    /* The last batch that the peer has reported as executed or has since sent COMMIT for. It is only shown to
+     * operators. */
+    uint64_t progress_seq;
     /* The start of the current rate limit period, and the bytes served to the peer in it (see pbft_may_serve). */
     uint64_t served_since_ms, served_bytes;
     /* True if the peer has echoed the nonce that this replica sent after losing its disk. */

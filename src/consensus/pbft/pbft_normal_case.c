@@ -252,6 +252,8 @@ const char *pbft_on_prepare(struct pbft *r, uint32_t from, const struct pbft_vot
 
 const char *pbft_on_commit(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m)
 {
+    struct pbft_peer *p = &r->peers[from];
+    p->progress_seq = m->seq > p->progress_seq ? m->seq : p->progress_seq;
     struct pbft_slot *s = pbft_slot(r, m->seq);
     if (s == NULL) {
         return NULL;

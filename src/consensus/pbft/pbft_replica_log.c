@@ -192,17 +192,6 @@ static void execute(struct replica *r, const struct pbft_applied *a)
     }
 }
 
-/* Returns the last batch that a peer has reported as executed or has sent COMMIT for. */
-static uint64_t peer_seq(const struct pbft *c, uint32_t peer)
-{
-    uint64_t seq = c->peers[peer].status.executed;
-    for (uint64_t i = 0; i < c->window; i++) {
-        const struct pbft_slot *s = &c->slots[i];
-        seq = s->seq > seq && s->commits[peer].present ? s->seq : seq;
-    }
-    return seq;
-}
-
 /* Remembers where the log ends before the first entry of batch `seq`. Later calls for the same batch do nothing. */
 static void note_position(struct replica *r, uint64_t seq)
 {
@@ -211,7 +200,7 @@ static void note_position(struct replica *r, uint64_t seq)
     }
     struct replica_position *oldest = &r->positions[r->n_positions++ % REPLICA_POSITIONS];
     for (uint32_t i = 0; i < r->core->o.n; i++) {
-        if (i != r->core->o.self && peer_seq(r->core, i) >= oldest->seq) {
+        if (r->core->peers[i].progress_seq >= oldest->seq) {
             r->reached[i] = *oldest;
         }
     }
@@ -220,7 +209,7 @@ static void note_position(struct replica *r, uint64_t seq)
 
 uint64_t replica_peer_index(const struct replica *r, uint32_t peer)
 {
-    uint64_t seq = peer_seq(r->core, peer);
+    uint64_t seq = r->core->peers[peer].progress_seq;
     struct replica_position below = r->reached[peer];
     struct replica_position above = {.seq = r->core->exec.seq, .index = entry_log_last(&r->log)};
     if (seq >= above.seq) {

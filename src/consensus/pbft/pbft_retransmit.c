@@ -193,6 +193,7 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
     struct pbft_peer *p = &r->peers[from];
     uint32_t to = 1u << from;
     p->status = *m;
+    p->progress_seq = m->executed;
     pbft_resign_for_stranded(r, p);
     if (r->lost && r->lost_until == 0 && m->echo != 0 && m->echo == r->nonce) {
         p->echoed = true;
