@@ -3,6 +3,7 @@
  * Responsible for: that a count never falls while the node lives. A home ends with its leadership and a memory with its replica; what they counted goes into
  * node_cache.past. Not for: what this node's lines count (cacher.h). */
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/state_machine/counts.h"
 
@@ -52,7 +53,7 @@ void cache_led_counts(struct node *n, struct cache_sm_stats *out)
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
         cache_count(n, g, g->counts_metrics);
-        if (group_is_primary(g)) {
+        if (group_is_acting_leader(n, g)) {
             cache_sm_stats(cache_machine(g), &of);
             of.expired = of.flushes_refused = 0;
             counts_add(out, &of, sizeof of);

@@ -41,8 +41,9 @@ static void fill_groups(struct node *n)
         }
         struct consensus_status st;
         consensus_status(g->consensus, &st);
-        led += group_is_primary(g);
-        if (group_is_primary(g)) {
+        bool leads = group_is_acting_leader(n, g);
+        led += leads;
+        if (leads) {
             fill_lag(n, i, st.commit);
         }
         halted = halted || st.halted;
@@ -53,7 +54,7 @@ static void fill_groups(struct node *n)
             metrics_set_at(&n->metrics, METRIC_CONSENSUS_REFUSED_TOTAL, k, st.refused[k]);
         }
         metrics_group_set(&n->metrics, i, METRIC_GROUP_TERM, st.term);
-        metrics_group_set(&n->metrics, i, METRIC_GROUP_ROLE, st.role);
+        metrics_group_set(&n->metrics, i, METRIC_GROUP_ROLE, stalled ? 0 : st.role);
         metrics_group_set(&n->metrics, i, METRIC_GROUP_COMMIT_INDEX, st.commit);
         metrics_group_set(&n->metrics, i, METRIC_GROUP_APPLIED_INDEX, g->applied);
         metrics_group_set(&n->metrics, i, METRIC_GROUP_PENDING_ENTRIES, st.last > st.commit ? st.last - st.commit : 0);

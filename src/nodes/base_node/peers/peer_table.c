@@ -125,3 +125,8 @@ uint32_t members_quorum(const struct node *n)
     uint32_t all = n->opt.n_members;
     return consensus_is_bft(n->opt.protocol) ? all - (all - 1) / 3 : all / 2 + 1;
 }
+
+bool group_is_acting_leader(const struct node *n, const struct node_group *g)
+{
+    return group_is_primary(g) && (!consensus_is_bft(n->opt.protocol) || members_linked(n) >= members_quorum(n));
+}

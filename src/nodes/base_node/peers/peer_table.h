@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 struct node;
+struct node_group;
 struct node_peer;
 
 /* Returns a free slot in node.peers, evicting an unneeded peer if the table is full. Returns NULL if no slot can be
@@ -22,5 +23,9 @@ uint32_t members_linked(const struct node *n);
 
 /* Returns how many members make a quorum: a majority under Raft, and all but f under PBFT. */
 uint32_t members_quorum(const struct node *n);
+
+/* Returns true if this node is the one that exports the group's shared metrics: its Raft leader, or a PBFT primary that
+ * is linked to a quorum. A primary that is cut off keeps its role, although the others choose a new one. */
+bool group_is_acting_leader(const struct node *n, const struct node_group *g);
 
 #endif

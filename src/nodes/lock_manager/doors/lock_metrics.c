@@ -1,5 +1,6 @@
 /* Reports lock statistics for INFO and /metrics. INFO sums over all groups that have a replica on this node. /metrics
  * sums over the groups that this node leads, so that a sum over all nodes counts each lock once. */
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/state_machine/counts.h"
 
@@ -24,7 +25,7 @@ void lock_metrics(struct node *n, struct buf *out)
         locks_collect_stats(n, g, g->counts_metrics);
         lock_group_stats(n, g, &stats);
         bytes += stats.bytes;
-        if (group_is_primary(g)) {
+        if (group_is_acting_leader(n, g)) {
             counts_add(&sum, &stats, sizeof stats);
         }
     }

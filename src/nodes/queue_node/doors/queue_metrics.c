@@ -1,5 +1,6 @@
 /* Reports queue statistics for INFO and /metrics. INFO sums over all groups that have a replica on this node. /metrics
  * sums over the groups that this node leads, so that a sum over all nodes counts each message once. */
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/state_machine/counts.h"
 
@@ -46,7 +47,7 @@ static void sum_led(struct node *n, struct queue_sm_stats *sum, struct topics_st
         queue_count(n, g, g->counts_metrics);
         queue_counts(n, g, &stats);
         *young += q != NULL ? queue_log_young_bytes(q->log) : 0;
-        if (!group_is_primary(g)) {
+        if (!group_is_acting_leader(n, g)) {
             stats = (struct queue_sm_stats){.memory = stats.memory};
         } else if (q->topics != NULL) {
             topics_stats(q->topics, topics);

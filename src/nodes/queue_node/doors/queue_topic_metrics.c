@@ -3,6 +3,7 @@
  *
  * All replicas rank topics in the same way, so their nodes report the same ones. Each partition is reported by the node
  * that leads it. */
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "utils/alloc.h"
@@ -92,8 +93,8 @@ static uint64_t put_topic(struct node *n, const struct topic_sizes *t)
         struct topic_sizes here;
         if (q != NULL && queue_sm_sizes(q->sm, t->id, &here)) {
             published += here.published;
-            messages += group_is_primary(&n->groups[i]) ? here.messages : 0;
-            led = led || group_is_primary(&n->groups[i]);
+            messages += group_is_acting_leader(n, &n->groups[i]) ? here.messages : 0;
+            led = led || group_is_acting_leader(n, &n->groups[i]);
         }
     }
     if (led) {
@@ -119,12 +120,12 @@ static void collect_lags(const struct node *n, const struct topic_sizes *topics,
     for (r->topic = 0; r->topic < count; r->topic++) {
         uint32_t positions = 0;
         for (uint32_t i = 0; i < n->opt.groups; i++) {
-            positions += group_is_primary(&n->groups[i])
+            positions += group_is_acting_leader(n, &n->groups[i])
                              ? queue_sm_positions(queue_machine(&n->groups[i])->sm, topics[r->topic].id)
                              : 0;
         }
         for (uint32_t i = 0; i < n->opt.groups && positions <= SCAN_MAX - r->n; i++) {
-            if (group_is_primary(&n->groups[i])) {
+            if (group_is_acting_leader(n, &n->groups[i])) {
                 queue_sm_lags(queue_machine(&n->groups[i])->sm, topics[r->topic].id, collect_lag, r);
             }
         }
