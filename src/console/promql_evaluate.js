@@ -16,18 +16,31 @@ const fits = (labels, where) =>
     return same !== sign.startsWith('!');
   });
 
+/** The labels that Prometheus attaches to all series of a node. */
+const TARGET_LABELS = ['cluster', 'namespace', 'job', 'instance'];
+
 /**
  * Evaluates a selector. `read` extracts the value of each matching series, or returns undefined to skip it.
+ *
+ * Nodes omit samples of value 0. If `zeros` is true, a node that reports but has no matching series therefore yields 0.
+ * Times and durations are exempt, because they are missing when they are unknown.
  * @param {Extract<Expression, {op: 'select'}>} wanted
  * @param {(series: import('./metric_samples.js').Series) => number | undefined} read
+ * @param {boolean} zeros
  */
-function select({ name, where }, read) {
+function select({ name, where }, read, zeros) {
+  const matching = [...seriesOf(name)].filter(({ labels }) => fits(labels, where));
   /** @type {Labelled[]} */
-  const found = [];
-  for (const series of seriesOf(name)) {
-    const value = fits(series.labels, where) ? read(series) : undefined;
-    if (value !== undefined) {
-      found.push({ labels: series.labels, value });
+  const found = matching.flatMap((series) => {
+    const value = read(series);
+    return value === undefined ? [] : [{ labels: series.labels, value }];
+  });
+  if (zeros && name.startsWith('synaxis_') && !name.endsWith('_seconds')) {
+    const present = new Set(matching.map(({ labels }) => labels.instance));
+    for (const { labels } of seriesOf('synaxis_build_info')) {
+      if (!present.has(labels.instance)) {
+        found.push({ labels: only(labels, TARGET_LABELS), value: 0 });
+      }
     }
   }
   return found;
@@ -76,10 +89,8 @@ function evaluateAggregation({ name, by, args }) {
       .sort((a, b) => b.value - a.value)
       .slice(0, most.op === 'number' ? most.value : 10);
   }
-  const values = evaluate(args[0]);
-  if (name === 'sum' && !by.length && !values.length) {
-    return [{ labels: {}, value: 0 }]; // nodes omit counters that are still zero
-  }
+  // The labels of an omitted sample are unknown, so it cannot be assigned to a topic or a status, for example.
+  const values = evaluate(args[0], by.every((label) => TARGET_LABELS.includes(label)));
   return grouped(values, by, (labels, group) => ({ labels, value: FOLDS[name](group.map(({ value }) => value)) }));
 }
 
@@ -103,11 +114,17 @@ function quantile(share, buckets) {
 /**
  * Evaluates a function call. increase() ignores its range and returns the increase since the page was opened.
  * @param {Extract<Expression, {op: 'call'}>} call
+ * @param {boolean} zeros
+ * @returns {Labelled[]}
  */
-function evaluateCall({ name, args }) {
+function evaluateCall({ name, args }, zeros) {
   const [first, second] = args;
-  if (name === 'vector') {
-    return [{ labels: {}, value: first.op === 'number' ? first.value : 0 }];
+  if (name === 'time') {
+    return [{ labels: {}, value: Date.now() / 1000 }];
+  }
+  if (name === 'clamp_min') {
+    const [{ value: least }] = evaluate(second);
+    return evaluate(first, zeros).map(({ labels, value }) => ({ labels, value: Math.max(value, least) }));
   }
   if (name === 'histogram_quantile') {
     const buckets = evaluate(second);
@@ -116,57 +133,80 @@ function evaluateCall({ name, args }) {
       /** @returns {made is Labelled} */ (made) => made.value !== undefined,
     );
   }
-  return first.op === 'select' ? select(first, name === 'rate' ? rateOf : (series) => series.risen) : [];
+  return first.op === 'select' ? select(first, name === 'rate' ? rateOf : (series) => series.risen, zeros) : [];
 }
 
 /** @type {Record<string, (a: number, b: number) => number>} */
 const ARITHMETIC = { '+': (a, b) => a + b, '-': (a, b) => a - b, '*': (a, b) => a * b, '/': (a, b) => a / b };
 /** @type {Record<string, (a: number, b: number) => boolean>} */
-const COMPARISONS = { '==': (a, b) => a === b, '!=': (a, b) => a !== b, '<': (a, b) => a < b, '>': (a, b) => a > b };
+const COMPARISONS = {
+  '==': (a, b) => a === b,
+  '!=': (a, b) => a !== b,
+  '<': (a, b) => a < b,
+  '>': (a, b) => a > b,
+  '<=': (a, b) => a <= b,
+  '>=': (a, b) => a >= b,
+};
+
+/**
+ * Returns true if the expression yields a scalar, which a binary operator combines with every series on its other side.
+ * @param {Expression} expression
+ * @returns {boolean}
+ */
+const isScalar = (expression) =>
+  expression.op === 'pair' ? isScalar(expression.left) && isScalar(expression.right) : expression.op === 'number' || (expression.op === 'call' && expression.name === 'time');
 
 /**
  * Evaluates a binary operator. Arithmetic results that are not finite are dropped.
  * @param {Extract<Expression, {op: 'pair'}>} pair
+ * @param {boolean} zeros
+ * @returns {Labelled[]}
  */
-function evaluateBinary({ sign, on, left, right }) {
-  const one = evaluate(left);
-  if (sign === 'or') {
-    return one.length ? one : evaluate(right);
-  }
-  if (sign in COMPARISONS && right.op === 'number') {
-    return one.filter(({ value }) => COMPARISONS[sign](value, right.value));
-  }
+function evaluateBinary({ sign, bool, on, left, right }, zeros) {
+  const [lefts, rights] = [evaluate(left, zeros), evaluate(right, zeros)];
+  const scalar = isScalar(left) || isScalar(right);
   /** @param {Labelled} of */
-  const key = ({ labels }) => JSON.stringify(on ? on.map((name) => labels[name]) : Object.entries(labels).sort());
-  const known = new Map(one.map((value) => [key(value), value.value]));
-  /** @type {Labelled[]} */
-  const made = [];
-  for (const other of evaluate(right)) {
-    const before = known.get(key(other));
-    const value = before === undefined ? NaN : ARITHMETIC[sign](before, other.value);
-    if (Number.isFinite(value)) {
-      made.push({ labels: other.labels, value });
-    }
+  const key = ({ labels }) => (scalar ? '' : JSON.stringify(on ? on.map((name) => labels[name]) : Object.entries(labels).sort()));
+  if (sign === 'or') {
+    const taken = new Set(lefts.map(key));
+    return [...lefts, ...rights.filter((sample) => !taken.has(key(sample)))];
   }
-  return made;
+  const swapped = isScalar(left);
+  const partners = new Map((swapped ? lefts : rights).map((sample) => [key(sample), sample.value]));
+  return (swapped ? rights : lefts).flatMap((sample) => {
+    const partner = partners.get(key(sample));
+    if (partner === undefined) {
+      return [];
+    }
+    if (sign === 'and') {
+      return [sample];
+    }
+    const [a, b] = swapped ? [partner, sample.value] : [sample.value, partner];
+    if (sign in COMPARISONS && !bool) {
+      return COMPARISONS[sign](a, b) ? [sample] : [];
+    }
+    const value = Number((COMPARISONS[sign] ?? ARITHMETIC[sign])(a, b));
+    return Number.isFinite(value) ? [{ labels: sample.labels, value }] : [];
+  });
 }
 
 /**
- * Evaluates an expression at the current time and returns an instant vector.
+ * Evaluates an expression at the current time and returns an instant vector. An empty result means unknown.
  * @param {Expression} expression
+ * @param {boolean} zeros whether selectors supply the samples of value 0 that nodes omit
  * @returns {Labelled[]}
  */
-export function evaluate(expression) {
+export function evaluate(expression, zeros = true) {
   switch (expression.op) {
     case 'number':
       return [{ labels: {}, value: expression.value }];
     case 'select':
-      return select(expression, (series) => series.last);
+      return select(expression, (series) => series.last, zeros);
     case 'fold':
       return evaluateAggregation(expression);
     case 'call':
-      return evaluateCall(expression);
+      return evaluateCall(expression, zeros);
     default:
-      return evaluateBinary(expression);
+      return evaluateBinary(expression, zeros);
   }
 }

@@ -2,11 +2,11 @@
 
 /** @typedef {import('./types').Expression} Expression */
 
-const TOKEN = /\s*(\d+(?:\.\d+)?[smh]?|[A-Za-z_]\w*|"[^"]*"|=~|!~|==|!=|[-+*/(){}[\],=<>])/y;
+const TOKEN = /\s*(\d+(?:\.\d+)?[smh]?|[A-Za-z_][\w:]*|"[^"]*"|=~|!~|[=!<>]=|[-+*/(){}[\],=<>])/y;
 const FOLDS = ['sum', 'max', 'min', 'count', 'topk'];
-const CALLS = ['rate', 'increase', 'histogram_quantile', 'vector'];
+const CALLS = ['rate', 'increase', 'histogram_quantile', 'clamp_min', 'time'];
 /** The binary operators, from the lowest precedence to the highest. */
-const SIGNS = [['or'], ['==', '!=', '<', '>'], ['+', '-'], ['*', '/']];
+const SIGNS = [['or'], ['and'], ['==', '!=', '<', '>', '<=', '>='], ['+', '-'], ['*', '/']];
 
 /** A recursive-descent parser over the tokens of one query. */
 class Reader {
@@ -78,11 +78,9 @@ class Reader {
     let left = this.pair(level + 1);
     while (SIGNS[level].includes(this.peek())) {
       const sign = this.next();
+      const bool = this.has('bool');
       const on = this.has('on') ? this.names() : null;
-      if (this.has('group_right')) {
-        this.names();
-      }
-      left = { op: 'pair', sign, on, left, right: this.pair(level + 1) };
+      left = { op: 'pair', sign, bool, on, left, right: this.pair(level + 1) };
     }
     return left;
   }

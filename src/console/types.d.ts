@@ -227,4 +227,4 @@ export type Expression =
   | { op: 'select'; name: string; where: [string, string, string][] }
   | { op: 'call'; name: string; args: Expression[] }
   | { op: 'fold'; name: string; by: string[]; args: Expression[] }
-  | { op: 'pair'; sign: string; on: string[] | null; left: Expression; right: Expression };
+  | { op: 'pair'; sign: string; bool: boolean; on: string[] | null; left: Expression; right: Expression };

@@ -30,7 +30,8 @@ GRAFANA = os.path.join(os.path.dirname(os.path.abspath(__file__)), 'grafana')
 SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)*)")?\} (\d+)$', re.M)
 # These panels may show only zeros during a short, healthy run.
 QUIET = ('Snapshots', 'Not committed', 'Groups without a leader', 'Nodes that are not ready', 'Failed', 'Disks that are full', 'Writes lost', 'Slow nodes',
-         'PBFT: messages refused')
+         'PBFT: messages refused', 'Diverged replicas', 'Expiring certificates', 'Furthest behind', 'Entries behind', 'Data',
+         'Nodes that do not report', 'Unreachable peers')
 
 
 def tool(name):
@@ -60,26 +61,30 @@ def queries():
     return [(name, panel['title'], target['expr']) for name, board in dashboards().items() for panel in board['panels'] for target in panel.get('targets', ())]
 
 
-def as_grafana(query, cluster='.*'):
-    """Substitutes the dashboard variables as Grafana does when "All" is selected."""
-    for name, value in {'$cluster': cluster, '$instance': '.*', '$__rate_interval': '20s'}.items():
+def as_grafana(query, job='.*'):
+    """Substitutes the dashboard variables as Grafana does when "All" is selected for every variable but `job`."""
+    for name, value in {'$cluster': '.*', '$namespace': '.*', '$job': job, '$instance': '.*', '$__rate_interval': '20s'}.items():
         query = query.replace(name, value)
     assert '$' not in query, query
     return query
 
 
-class Prometheus:
-    """A real Prometheus on loopback. It uses docker/monitoring/prometheus.yml with other targets and a 1 s interval."""
+def shipped_config(clusters):
+    """Returns docker/monitoring/prometheus.yml with other targets and a 1 s interval."""
+    config = text_of(os.path.join(MONITORING, 'prometheus.yml')).replace('rules/synaxis.yml', RULES).replace('_interval: 15s', '_interval: 1s')
+    for name, nodes in clusters.items():
+        targets = ', '.join(f'"127.0.0.1:{node.http}"' for node in nodes)
+        config, found = re.subn(rf'targets: \[.*\]\n( *labels: {{cluster: {name}}})', rf'targets: [{targets}]\n\1', config)
+        assert found == 1, name
+    # Drop DNS discovery, because the test's nodes have no DNS names.
+    return re.sub(r'    dns_sd_configs:.*\n(?:      .*\n)+', '', config)
 
-    def __init__(self, base, clusters):
+
+class Prometheus:
+    """A real Prometheus on loopback."""
+
+    def __init__(self, base, config):
         self.port = free_port()
-        config = text_of(os.path.join(MONITORING, 'prometheus.yml')).replace('rules/synaxis.yml', RULES).replace('_interval: 15s', '_interval: 1s')
-        for name, nodes in clusters.items():
-            targets = ', '.join(f'"127.0.0.1:{node.http}"' for node in nodes)
-            config, found = re.subn(rf'targets: \[.*\]\n( *labels: {{cluster: {name}}})', rf'targets: [{targets}]\n\1', config)
-            assert found == 1, name
-        # Drop DNS discovery, because the test's nodes have no DNS names.
-        config = re.sub(r'    dns_sd_configs:.*\n(?:      .*\n)+', '', config)
         self.path = os.path.join(base, 'prometheus.yml')
         with open(self.path, 'w', encoding='utf-8') as stream:
             stream.write(config)
@@ -205,7 +210,7 @@ def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
     tool('prometheus')
     env = {'CACHE_SIZE': '50', 'CACHE_LEASE': '1000'}
     with Cluster(3, env=env) as raft, Cluster(4, pbft=True) as pbft, \
-            Prometheus(raft.base, {'lock': raft.nodes, 'queue': pbft.all, 'cache': []}) as prometheus:
+            Prometheus(raft.base, shipped_config({'lock': raft.nodes, 'queue': pbft.all, 'cache': []})) as prometheus:
         wait_for('all seven to be scraped', lambda: len(prometheus.now('synaxis_ready == 1')) == 7 or prometheus.proc.poll())
         change_leaders(raft)
         for nodes in (raft.nodes, pbft.all):
@@ -230,7 +235,7 @@ def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
         assert not empty, 'no data:\n' + '\n'.join(empty)
         assert not flat, 'nothing but 0:\n' + '\n'.join(flat)
         rules = [rule for group in prometheus.ask('rules')['groups'] for rule in group['rules']]
-        assert len(rules) == len(re.findall('- alert:', text_of(RULES))) > 10
+        assert len(rules) == len(re.findall('- (?:alert|record):', text_of(RULES))) > 10
         assert not [rule for rule in rules if rule['health'] != 'ok'], rules
         for node in raft.nodes + pbft.all:
             run(tool('promtool'), 'check', 'metrics', input=node.request('GET', '/metrics')[1])
@@ -240,9 +245,10 @@ def test_alert_rules():
     """The rules are valid, each alert fires in a promtool test, and the manual says what to do about each."""
     promtool = tool('promtool')
     run(promtool, 'check', 'config', os.path.join(MONITORING, 'prometheus.yml'))
-    run(promtool, 'test', 'rules', RULES.replace('.yml', '_test.yml'))
+    tests = glob.glob(RULES.replace('.yml', '*_test.yml'))
+    run(promtool, 'test', 'rules', *tests)
     names = re.findall(r'- alert: (\w+)', text_of(RULES))
-    tried, manual = text_of(RULES.replace('.yml', '_test.yml')), text_of(os.path.join(ROOT, 'docs', 'monitoring.md'))
+    tried, manual = ''.join(map(text_of, tests)), text_of(os.path.join(ROOT, 'docs', 'monitoring.md'))
     for name in names:
         assert f'alertname="{name}"' in tried, f'no test in which {name} fires'
         assert f'`{name}`' in manual, f'docs/monitoring.md does not say what to do for {name}'
@@ -265,6 +271,11 @@ def test_dashboards_use_only_existing_metrics():
     for where, text in [(f'{name}, {panel}', query) for name, panel, query in queries()] + [('rules', text_of(RULES))]:
         for metric in re.findall(r'\bsynaxis_\w+', text):
             assert metric in known or re.sub('_(bucket|sum|count)$', '', metric) in known, f'{where}: {metric}'
+
+
+def test_no_query_names_a_job_or_replaces_missing_data_with_zero():
+    for text in [query for _, _, query in queries()] + [text_of(RULES)]:
+        assert not re.search(r'job\s*[=!]~?\s*"(?!\$job")|vector\(', text), text
 
 
 def test_every_container_is_scraped():

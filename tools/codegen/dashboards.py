@@ -17,9 +17,11 @@ from dashboards_panels import DASHBOARDS, Panel, Row
 Json = dict[str, object]
 FOLDER = Path(__file__).resolve().parents[2] / 'docker/monitoring/grafana/dashboards'
 SOURCE: Json = {'type': 'prometheus', 'uid': '$datasource'}
-SELECT = {'{@': '{cluster=~"$cluster",instance=~"$instance"', '{#': '{cluster=~"$cluster"'}
+CLUSTERS = 'cluster=~"$cluster",namespace=~"$namespace",job=~"$job"'
+SELECT = {'{@': '{' + CLUSTERS + ',instance=~"$instance"', '{#': '{' + CLUSTERS}
 COLUMNS = 24
-GREEN, ORANGE, RED = 'green', 'orange', 'red'
+NEUTRAL, GREEN, ORANGE, RED = 'text', 'green', 'orange', 'red'
+UNKNOWN = 'Unknown'
 
 
 @dataclass(frozen=True)
@@ -36,9 +38,10 @@ HIDDEN: Json = {**LEGEND, 'showLegend': False}
 TOOLTIP: Json = {'mode': 'multi', 'sort': 'desc'}
 STYLES = {
     'timeseries': PanelStyle({'legend': LEGEND, 'tooltip': TOOLTIP}, {'fillOpacity': 10, 'lineWidth': 1, 'showPoints': 'never', 'spanNulls': False}),
-    'stat': PanelStyle({'colorMode': 'value', 'graphMode': 'area', 'justifyMode': 'auto', 'orientation': 'auto', 'percentChangeColorMode': 'standard',
-                        'reduceOptions': {'calcs': ['lastNotNull'], 'fields': '', 'values': False}, 'showPercentChange': False, 'textMode': 'auto',
-                        'wideLayout': True}, color='thresholds'),
+    # A range query would keep showing the last value from before an outage, so a single number uses an instant query.
+    'stat': PanelStyle({'colorMode': 'value', 'graphMode': 'none', 'justifyMode': 'auto', 'orientation': 'auto', 'percentChangeColorMode': 'standard',
+                        'reduceOptions': {'calcs': ['last'], 'fields': '', 'values': False}, 'showPercentChange': False, 'textMode': 'auto',
+                        'wideLayout': True}, instant=True, color='thresholds'),
     'state-timeline': PanelStyle({'legend': HIDDEN, 'tooltip': TOOLTIP, 'mergeValues': True, 'rowHeight': 0.8, 'showValue': 'never'},
                                  {'fillOpacity': 80, 'lineWidth': 0}, color='thresholds'),
     'table': PanelStyle({'cellHeight': 'sm', 'frameIndex': 0, 'showHeader': True}, {'align': 'auto', 'cellOptions': {'type': 'auto'}, 'inspect': False},
@@ -61,10 +64,13 @@ def target(ref: int, query: str, legend: str, kind: str) -> Json:
 def thresholds(bounds: tuple[float, ...]) -> Json:
     """Returns the colour steps: green below the first bound, orange below the second, and red from there on.
 
-    With a single bound, the colour goes from green directly to red.
+    With a single bound, the colour goes from green directly to red. Grafana draws missing data in the colour of the
+    first step, so that step is neutral. A panel without bounds makes no judgement and has only that step.
     """
     colors = (ORANGE, RED) if len(bounds) > 1 else (RED,)
-    steps: list[Json] = [{'color': GREEN, 'value': None}]
+    steps: list[Json] = [{'color': NEUTRAL, 'value': None}]
+    if bounds:
+        steps.append({'color': GREEN, 'value': 0})
     return {'mode': 'absolute', 'steps': steps + [{'color': color, 'value': bound} for color, bound in zip(colors, bounds)]}
 
 
@@ -94,6 +100,10 @@ def panel(number: int, made: Panel, at: Json) -> Json:
                       'thresholds': thresholds(made.bounds), 'unit': made.unit}
     if made.kind == 'timeseries':
         defaults['min'] = 0
+    if made.kind == 'stat':
+        unknown = {'color': NEUTRAL, 'index': len(made.words), 'text': UNKNOWN}
+        defaults['mappings'] = [*mappings(made.words), {'type': 'special', 'options': {'match': 'null+nan', 'result': unknown}}]
+        defaults['noValue'] = UNKNOWN
     if made.kind == 'table':
         defaults['noValue'] = made.nothing
     result: Json = {'id': number, 'type': made.kind, 'title': made.title, 'description': made.text, 'datasource': SOURCE, 'gridPos': at,
@@ -114,7 +124,9 @@ VARIABLES: list[Json] = [
     {'name': 'datasource', 'label': 'Prometheus', 'type': 'datasource', 'query': 'prometheus', 'refresh': 1, 'current': {'text': '', 'value': ''},
      'options': []},
     variable('cluster', 'Cluster', 'cluster', 'label_values(synaxis_build_info, cluster)'),
-    variable('instance', 'Node', 'instance', 'label_values(synaxis_build_info{cluster=~"$cluster"}, instance)'),
+    variable('namespace', 'Namespace', 'namespace', 'label_values(synaxis_build_info{cluster=~"$cluster"}, namespace)'),
+    variable('job', 'Job', 'job', 'label_values(synaxis_build_info{cluster=~"$cluster",namespace=~"$namespace"}, job)'),
+    variable('instance', 'Node', 'instance', expression('label_values(synaxis_build_info{#}, instance)')),
 ]
 
 

@@ -1,24 +1,95 @@
-# What somebody should be woken for (critical) or look at in the morning (warning). docs/monitoring.md, "Alerts", says what to do for each.
-# Groups are numbered in each cluster anew, so everything is summed by cluster; with one cluster alone the label may be missing.
+# Alert rules for Synaxis. A critical alert should wake somebody; a warning can wait for working hours.
+# docs/monitoring.md, "Alerts", says what to do for each.
+#
+# A cluster is the set of targets that agree in the labels cluster, namespace and job. Any of them may be missing, and
+# their values do not matter.
 groups:
   - name: synaxis
     rules:
+      # A node that is down exports nothing. These recording rules remember what existed by reading their own previous
+      # results, so that an alert outlasts any range. The range of one day bridges a downtime of Prometheus itself.
+
+      # The targets that have answered as Synaxis nodes, for as long as Prometheus tries to scrape them.
+      - record: synaxis:target:known
+        expr: |
+          group by (cluster, namespace, job, instance) (synaxis_ready)
+            or (last_over_time(synaxis:target:known[1d]) and on (cluster, namespace, job, instance) up)
+
+      # A cluster is forgotten when none of its targets is listed and it has been silent for seven days.
+      - record: synaxis:cluster:last_seen_timestamp_seconds
+        expr: |
+          max by (cluster, namespace, job) (timestamp(synaxis_ready))
+            or (last_over_time(synaxis:cluster:last_seen_timestamp_seconds[1d]) and on (cluster, namespace, job) synaxis:target:known)
+            or last_over_time(synaxis:cluster:last_seen_timestamp_seconds[1d]) > time() - 7 * 86400
+
+      - record: synaxis:cluster:members
+        expr: |
+          max by (cluster, namespace, job) (synaxis_cluster_nodes)
+            or (last_over_time(synaxis:cluster:members[1d]) and synaxis:cluster:last_seen_timestamp_seconds)
+
+      # Nodes forget the last backup when they restart. A time in the future is ignored, because it would silence the alert.
+      - record: synaxis:cluster:last_backup_timestamp_seconds
+        expr: |
+          max by (cluster, namespace, job) (
+            synaxis_backup_last_success_timestamp_seconds < time() + 3600
+              or last_over_time(synaxis:cluster:last_backup_timestamp_seconds[1d])
+          ) and synaxis:cluster:last_seen_timestamp_seconds
+
+      - alert: SynaxisClusterDown
+        expr: time() - synaxis:cluster:last_seen_timestamp_seconds unless on (cluster, namespace, job) synaxis_ready
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: no node of cluster {{ or $labels.cluster $labels.job }} has answered for {{ $value | humanizeDuration }}
+          description: All nodes are down, or Prometheus cannot find or reach them. Run synaxis status, and start the nodes with their data.
+          runbook_url: &runbook docs/monitoring.md#alerts
+
+      - alert: SynaxisNoMetrics
+        expr: absent(synaxis:cluster:last_seen_timestamp_seconds)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus knows no Synaxis node
+          description: No other alert can fire. Check the scrape configuration, and that the nodes are running.
+          runbook_url: *runbook
+
+      # The last line covers a node that has never answered: its cluster has more members than known targets.
       - alert: SynaxisNodeDown
-        expr: up{job=~"synaxis.*"} == 0
+        expr: |
+          (up == 0 and on (cluster, namespace, job, instance) synaxis:target:known)
+            or (up == 0 and on (cluster, namespace, job) count by (cluster, namespace, job) (synaxis:target:known) < synaxis:cluster:members)
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} does not answer'
-          description: Start it. One more may be one too many.
-          runbook_url: &runbook docs/monitoring.md#alerts
+          description: Start the node. Another failure may cost the cluster its majority.
+          runbook_url: *runbook
+
+      - alert: SynaxisNodeNotScraped
+        expr: max by (cluster, namespace, job) (synaxis_cluster_nodes_alive) - count by (cluster, namespace, job) (synaxis_cluster_nodes_alive) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus has no metrics from {{ $value }} running members of cluster {{ or $labels.cluster $labels.job }}
+          description: Their alerts cannot fire. Scrape every node, with the same cluster, namespace and job labels.
+          runbook_url: *runbook
 
       - alert: SynaxisNodeCutOff
-        expr: min by (cluster) (synaxis_cluster_nodes_alive) < max by (cluster) (synaxis_cluster_nodes)
+        expr: min by (cluster, namespace, job) (synaxis_cluster_nodes_alive < synaxis_cluster_nodes)
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} members of cluster {{ $labels.cluster }} hear of one another, not all'
+          summary: a node of cluster {{ or $labels.cluster $labels.job }} reaches only {{ $value }} members, including itself
           description: A member is stopped or cannot be reached by another. synaxis status says which.
+          runbook_url: *runbook
+
+      - alert: SynaxisLinkDown
+        expr: synaxis_peer_up == 0 and on (cluster, namespace, job, peer) label_replace(synaxis_ready, "peer", "$1", "node_id", "(.+)")
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.node_id }} has no connection to {{ $labels.peer }}, although both are running'
+          description: Check the network and the firewall between the two. Their logs say if one refuses the other.
           runbook_url: *runbook
 
       - alert: SynaxisNodeNotReady
@@ -30,31 +101,40 @@ groups:
           description: GET /readyz?verbose on this node says what is missing.
           runbook_url: *runbook
 
+      # Releases before 0.6.0 do not export their quorum, so a majority is assumed for them.
       - alert: SynaxisNoMajority
-        expr: max by (cluster) (synaxis_cluster_nodes_alive) * 2 <= max by (cluster) (synaxis_cluster_nodes)
+        expr: |
+          max by (cluster, namespace, job) (synaxis_cluster_nodes_alive)
+            < max by (cluster, namespace, job) (synaxis_cluster_quorum or floor(synaxis_cluster_nodes / 2) + 1)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: cluster {{ $labels.cluster }} has no majority of its members
+          summary: cluster {{ or $labels.cluster $labels.job }} has no quorum of its members
           description: Nothing can be written, and nothing is lost. Start the missing nodes with their data.
           runbook_url: *runbook
 
+      # The first part names the group, unless its leader is merely not scraped. The second covers groups that have no
+      # running replica, and a PBFT primary without a quorum.
       - alert: SynaxisNoLeader
-        expr: max by (cluster, group) (synaxis_consensus_role) != 3
+        expr: |
+          (
+            max by (cluster, namespace, job, group) (synaxis_consensus_role == bool 3) == 0
+              unless on (cluster, namespace, job) synaxis_consensus_groups_without_leader == 0
+          ) or on (cluster, namespace, job) min by (cluster, namespace, job) (synaxis_consensus_groups_without_leader) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: group {{ $labels.group }} of cluster {{ $labels.cluster }} has no leader
+          summary: '{{ with $labels.group }}group {{ . }}{{ else }}a group{{ end }} of cluster {{ or $labels.cluster $labels.job }} has no leader'
           description: What belongs to this group cannot be written. Start the missing nodes; synaxis status names the group.
           runbook_url: *runbook
 
       - alert: SynaxisTwoLeaders
-        expr: count by (cluster, group) (synaxis_consensus_role == 3) > 1
+        expr: count by (cluster, namespace, job, group) (synaxis_consensus_role == 3) > 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} nodes say that they lead group {{ $labels.group }} of cluster {{ $labels.cluster }}'
-          description: One is cut off and should have noticed within seconds; only the other one can write. Look at the network between them, and at their clocks.
+          summary: '{{ $value }} nodes say that they lead group {{ $labels.group }} of cluster {{ or $labels.cluster $labels.job }}'
+          description: One is cut off and should have noticed within seconds; only the other one can write. Check their network and clocks, and that two clusters do not share the same labels.
           runbook_url: *runbook
 
       - alert: SynaxisReplicaDiverged
@@ -66,19 +146,74 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisReplicasDisagree
-        expr: max by (cluster) (synaxis_replica_disputed_groups) > 0
+        expr: max by (cluster, namespace, job) (synaxis_replica_disputed_groups) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: replicas of {{ $value }} groups of cluster {{ $labels.cluster }} differ, and no majority says which is right
+          summary: replicas of {{ $value }} groups of cluster {{ or $labels.cluster $labels.job }} differ, and no majority says which is right
           description: They still serve. Start the members that are down, so that a majority can decide.
           runbook_url: *runbook
 
-      - alert: SynaxisLeaderChanges
-        expr: max by (cluster) (increase(synaxis_consensus_leader_changes_total[10m])) > 20
+      # increase() would miss a repair that happened before the node's first scrape.
+      - alert: SynaxisReplicaRepaired
+        expr: synaxis_replica_repairs_total > 0 unless synaxis_replica_repairs_total == synaxis_replica_repairs_total offset 1h
         labels: {severity: warning}
         annotations:
-          summary: leaders of cluster {{ $labels.cluster }} change all the time
+          summary: the state of {{ $labels.instance }} differed from the other PBFT replicas' in the last hour
+          description: The node fetches the correct state by itself. Test its memory and disk, and check that it runs the same program as the others.
+          runbook_url: *runbook
+
+      - alert: SynaxisReplicaBehind
+        expr: max by (cluster, namespace, job, follower) (synaxis_consensus_replica_lag_entries) > 10000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.follower }} of cluster {{ or $labels.cluster $labels.job }} is {{ $value | humanize }} entries behind its leader'
+          description: If the node is running, check its disk and its network. Until it catches up, the cluster tolerates one failure fewer.
+          runbook_url: *runbook
+
+      - alert: SynaxisBackupMissing
+        expr: |
+          synaxis:cluster:last_seen_timestamp_seconds
+            unless synaxis:cluster:last_backup_timestamp_seconds > time() - 25 * 3600
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: cluster {{ or $labels.cluster $labels.job }} has no known backup from the last 25 hours
+          description: Run synaxis backup, and check the timer or CronJob that should have run it.
+          runbook_url: *runbook
+
+      # Releases before 0.6.0 export only the expiry of the leaf certificate, which is 0 without TLS.
+      - alert: SynaxisCertificateExpiresSoon
+        expr: |
+          (
+            synaxis_tls_chain_expiry_timestamp_seconds
+              or ignoring (part) synaxis_tls_certificate_expiry_timestamp_seconds > 0
+          ) - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations: &certificate
+          summary: >-
+            the {{ or $labels.part "leaf" }} certificate of {{ $labels.instance }}
+            {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}
+          description: Renew it and replace the file. After it expires, clients and other nodes cannot connect.
+          runbook_url: *runbook
+
+      - alert: SynaxisCertificateExpiresVerySoon
+        expr: |
+          (
+            synaxis_tls_chain_expiry_timestamp_seconds
+              or ignoring (part) synaxis_tls_certificate_expiry_timestamp_seconds > 0
+          ) - time() < 2 * 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations: *certificate
+
+      - alert: SynaxisLeaderChanges
+        expr: max by (cluster, namespace, job) (increase(synaxis_consensus_leader_changes_total[10m])) > 20
+        labels: {severity: warning}
+        annotations:
+          summary: leaders of cluster {{ or $labels.cluster $labels.job }} change all the time
           description: Look for a slow disk, a busy machine or a bad network.
           runbook_url: *runbook
 
@@ -92,7 +227,7 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisDiskSlow
-        expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(synaxis_wal_fsync_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (cluster, namespace, job, instance, le) (rate(synaxis_wal_fsync_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -101,7 +236,7 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisDiskVerySlow
-        expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(synaxis_wal_fsync_seconds_bucket[5m]))) > 1
+        expr: histogram_quantile(0.99, sum by (cluster, namespace, job, instance, le) (rate(synaxis_wal_fsync_seconds_bucket[5m]))) > 1
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -118,25 +253,27 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisRequestsFail
-        expr: sum by (cluster) (rate(synaxis_requests_total{status=~"loading|noquorum|uncertain|busy|full|oom"}[5m])) > 1
+        expr: sum by (cluster, namespace, job) (rate(synaxis_requests_total{status=~"loading|noquorum|uncertain|busy|full|oom"}[5m])) > 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: cluster {{ $labels.cluster }} cannot do {{ $value | humanize }} requests a second
+          summary: cluster {{ or $labels.cluster $labels.job }} cannot do {{ $value | humanize }} requests a second
           description: The other alerts say why. If there is none, the clients ask for more than the cluster can do.
           runbook_url: *runbook
 
       - alert: SynaxisLockWaits
-        expr: histogram_quantile(0.99, sum by (cluster, le) (rate(synaxis_operation_latency_seconds_bucket{operation="lock_acquire"}[5m]))) > 5
+        expr: histogram_quantile(0.99, sum by (cluster, namespace, job, le) (rate(synaxis_operation_latency_seconds_bucket{operation="lock_acquire"}[5m]))) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: callers wait {{ $value | humanizeDuration }} for locks in cluster {{ $labels.cluster }}
+          summary: callers wait {{ $value | humanizeDuration }} for locks in cluster {{ or $labels.cluster $labels.job }}
           description: Somebody holds a lock for long, or many want the same one. LOCK.WAITGRAPH shows who waits for whom.
           runbook_url: *runbook
 
       - alert: SynaxisKeysFillMemory
-        expr: synaxis_cache_memory_bytes > 0.8 * synaxis_cache_memory_bound_bytes unless on (cluster) increase(synaxis_cache_memory_evicted_total[1h]) > 0
+        expr: |
+          synaxis_cache_memory_bytes > 0.8 * synaxis_cache_memory_bound_bytes
+            unless on (cluster, namespace, job) increase(synaxis_cache_memory_evicted_total[1h]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -144,8 +281,17 @@ groups:
           description: Writes will be answered with -OOM. Delete keys, give them times to live, or raise CACHE_MEMORY.
           runbook_url: *runbook
 
+      - alert: SynaxisMemoryNearLimit
+        expr: process_resident_memory_bytes / on (cluster, namespace, job, instance) (synaxis_memory_limit_bytes > 0) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the memory that its machine or container allows'
+          description: The kernel may kill the node. Give it more memory, or lower CACHE_MEMORY, CACHE_SIZE or CLIENT_MEMORY.
+          runbook_url: *runbook
+
       - alert: SynaxisClientsDoNotRead
-        expr: synaxis_client_bytes > 4e8
+        expr: synaxis_client_bytes > 0.75 * (synaxis_client_bound_bytes > 0)
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -153,10 +299,11 @@ groups:
           description: The log names the connection that is closed at CLIENT_MEMORY.
           runbook_url: *runbook
 
+      # A partition's count moves to another node's series when its leader changes, so the trend is taken from the sum.
       - alert: SynaxisConsumersBehind
         expr: |
-          sum by (cluster, topic, consumer_group) (synaxis_queue_group_lag) > 1e5
-            and sum by (cluster, topic, consumer_group) (deriv(synaxis_queue_group_lag[15m])) > 0
+          sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_lag) > 1e5
+            and deriv(sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_lag)[15m:1m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -165,18 +312,20 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisQueueGrows
-        expr: sum by (cluster) (synaxis_queue_size) > 1e6 and sum by (cluster) (deriv(synaxis_queue_size[15m])) > 0
+        expr: |
+          sum by (cluster, namespace, job) (synaxis_queue_size) > 1e6
+            and deriv(sum by (cluster, namespace, job) (synaxis_queue_size)[15m:1m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value | humanize }} messages wait in cluster {{ $labels.cluster }}, and there are more and more'
+          summary: '{{ $value | humanize }} messages wait in cluster {{ or $labels.cluster $labels.job }}, and there are more and more'
           description: Consumers are missing, or too slow. The disk will be full some day.
           runbook_url: *runbook
 
       - alert: SynaxisDeadLetters
-        expr: sum by (cluster) (increase(synaxis_queue_dead_letters_total[10m])) > 0
+        expr: sum by (cluster, namespace, job) (increase(synaxis_queue_dead_letters_total[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: messages die in cluster {{ $labels.cluster }}
+          summary: messages die in cluster {{ or $labels.cluster $labels.job }}
           description: QUEUE.DLQ shows the reasons; when the cause is gone, QUEUE.REDRIVE sends them again.
           runbook_url: *runbook

@@ -5,7 +5,17 @@ tests:
   - name: nothing fires while all is well
     interval: 1m
     input_series:
-      - {series: 'up{job="synaxis",cluster="a",instance="n1"}', values: 1+0x60}
+      - {series: 'up{cluster="a",instance="n1"}', values: 1+0x60}
+      - {series: 'up{job="other",instance="web"}', values: 0+0x60} # not a Synaxis node
+      - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n2"}', values: 3+0x60}
+      - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n3"}', values: 3+0x60}
+      - {series: 'synaxis_backup_last_success_timestamp_seconds{cluster="a",instance="n1"}', values: 1+0x60}
+      - {series: 'synaxis_tls_certificate_expiry_timestamp_seconds{cluster="a",instance="n1"}', values: 0+0x60} # without TLS
+      - {series: 'synaxis_client_bound_bytes{cluster="a",instance="n1"}', values: 8000000000+0x60}
+      - {series: 'synaxis_memory_limit_bytes{cluster="a",instance="n1"}', values: 0+0x60} # unknown
+      - {series: 'process_resident_memory_bytes{cluster="a",instance="n1"}', values: 1000+0x60}
+      - {series: 'synaxis_replica_repairs_total{cluster="a",instance="n1"}', values: 0+0x60}
+      - {series: 'synaxis_consensus_replica_lag_entries{cluster="a",instance="n1",group="0",follower="n2"}', values: 300+0x60}
       - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
       - {series: 'synaxis_cluster_nodes{cluster="a",instance="n1"}', values: 3+0x60}
       - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n1"}', values: 3+0x60}
@@ -27,7 +37,7 @@ tests:
       - {series: 'synaxis_operation_latency_seconds_bucket{cluster="a",instance="n1",operation="consume",le="+Inf"}', values: 0+60x60}
       - {series: 'synaxis_cache_memory_bytes{cluster="a",instance="n1"}', values: 700+0x60}
       - {series: 'synaxis_cache_memory_bound_bytes{cluster="a",instance="n1"}', values: 1000+0x60}
-      - {series: 'synaxis_client_bytes{cluster="a",instance="n1"}', values: 1000+0x60}
+      - {series: 'synaxis_client_bytes{cluster="a",instance="n1"}', values: 500000000+0x60}
       - {series: 'synaxis_queue_size{cluster="a",instance="n1",topic="mail"}', values: 2000000-1000x60} # many, and fewer each minute
       - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="mail",consumer_group="g"}', values: 2000000-1000x60}
       - {series: 'synaxis_queue_dead_letters_total{cluster="a",instance="n1"}', values: 7+0x60}
@@ -38,10 +48,13 @@ tests:
   - name: one node of three is lost
     interval: 1m
     input_series:
-      - {series: 'up{job="synaxis",cluster="a",instance="n3"}', values: 1+0x9 0+0x20}
+      - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
+      - {series: 'up{cluster="a",instance="n3"}', values: 1+0x9 0+0x20}
       - {series: 'synaxis_ready{cluster="a",instance="n3"}', values: 1+0x9 stale}
       - {series: 'synaxis_cluster_nodes{cluster="a",instance="n1"}', values: 3+0x30}
       - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n1"}', values: 3+0x9 2+0x20}
+      - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n2"}', values: 3+0x9 2+0x20}
+      - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n3"}', values: 3+0x9 stale}
       - {series: 'synaxis_consensus_role{cluster="a",instance="n1",group="0"}', values: 0+0x9 3+0x20}
       - {series: 'synaxis_consensus_role{cluster="a",instance="n3",group="0"}', values: 3+0x9 stale}
     promql_expr_test:
@@ -55,15 +68,16 @@ tests:
       - eval_time: 12m
         alertname: SynaxisNodeDown
         exp_alerts:
-          - exp_labels: {severity: warning, job: synaxis, cluster: a, instance: n3}
+          - exp_labels: {severity: warning, cluster: a, instance: n3}
             exp_annotations:
               summary: n3 does not answer
-              description: Start it. One more may be one too many.
+              description: Start the node. Another failure may cost the cluster its majority.
               runbook_url: docs/monitoring.md#alerts
 
   - name: replicas differ, and a majority decides later
     interval: 1m
     input_series:
+      - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
       - {series: 'synaxis_replica_disputed_groups{cluster="a",instance="n1"}', values: 0+0x4 1+0x4 0+0x10}
       - {series: 'synaxis_replica_disputed_groups{cluster="a",instance="n2"}', values: 0+0x4 1+0x4 0+0x10}
       - {series: 'synaxis_replica_diverged{cluster="a",instance="n1"}', values: 0+0x20}
@@ -109,6 +123,7 @@ tests:
   - name: leaders and links
     interval: 1m
     input_series:
+      - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
       - {series: 'synaxis_consensus_role{cluster="a",instance="n1",group="0"}', values: 3+0x30}
       - {series: 'synaxis_consensus_role{cluster="a",instance="n2",group="0"}', values: 3+0x30}
       - {series: 'synaxis_consensus_leader_changes_total{cluster="a",instance="n1"}', values: 0+3x30}
@@ -125,6 +140,7 @@ tests:
   - name: disks
     interval: 1m
     input_series:
+      - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
       - {series: 'synaxis_wal_fsync_seconds_bucket{cluster="a",instance="n1",le="0.1"}', values: 0+0x30}
       - {series: 'synaxis_wal_fsync_seconds_bucket{cluster="a",instance="n1",le="0.25"}', values: 0+60x30}
       - {series: 'synaxis_wal_fsync_seconds_bucket{cluster="a",instance="n1",le="+Inf"}', values: 0+60x30}
@@ -144,12 +160,16 @@ tests:
   - name: clients
     interval: 1m
     input_series:
+      - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
       - {series: 'synaxis_operation_latency_seconds_bucket{cluster="a",instance="n1",operation="lock_acquire",le="5"}', values: 0+0x30}
       - {series: 'synaxis_operation_latency_seconds_bucket{cluster="a",instance="n1",operation="lock_acquire",le="10"}', values: 0+60x30}
       - {series: 'synaxis_operation_latency_seconds_bucket{cluster="a",instance="n1",operation="lock_acquire",le="+Inf"}', values: 0+60x30}
       - {series: 'synaxis_cache_memory_bytes{cluster="a",instance="n1"}', values: 900+0x30}
       - {series: 'synaxis_cache_memory_bound_bytes{cluster="a",instance="n1"}', values: 1000+0x30}
-      - {series: 'synaxis_client_bytes{cluster="a",instance="n1"}', values: 500000000+0x30}
+      - {series: 'synaxis_client_bytes{cluster="a",instance="n1"}', values: 800+0x30}
+      - {series: 'synaxis_client_bound_bytes{cluster="a",instance="n1"}', values: 1000+0x30}
+      - {series: 'process_resident_memory_bytes{cluster="a",instance="n1"}', values: 950+0x30}
+      - {series: 'synaxis_memory_limit_bytes{cluster="a",instance="n1",node_id="n1"}', values: 1000+0x30}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
@@ -157,10 +177,12 @@ tests:
           - {labels: '{alertname="SynaxisClientsDoNotRead"}', value: 1}
           - {labels: '{alertname="SynaxisKeysFillMemory"}', value: 1}
           - {labels: '{alertname="SynaxisLockWaits"}', value: 1}
+          - {labels: '{alertname="SynaxisMemoryNearLimit"}', value: 1}
 
   - name: queues
     interval: 1m
     input_series: # a topic has partitions on both nodes
+      - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x60}
       - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="mail",consumer_group="g"}', values: 60000+100x60}
       - {series: 'synaxis_queue_group_lag{cluster="a",instance="n2",topic="mail",consumer_group="g"}', values: 60000+100x60}
       - {series: 'synaxis_queue_size{cluster="a",instance="n1",topic="mail"}', values: 600000+100x60}
@@ -174,3 +196,183 @@ tests:
           - {labels: '{alertname="SynaxisQueueGrows"}', value: 1}
       - {expr: 'ALERTS{alertname="SynaxisDeadLetters",alertstate="firing"}', eval_time: 46m, exp_samples: [{labels: 'ALERTS{alertname="SynaxisDeadLetters",alertstate="firing",cluster="a",severity="warning"}', value: 1}]}
       - {expr: 'ALERTS{alertname="SynaxisDeadLetters"}', eval_time: 58m, exp_samples: []}
+
+  - name: all nodes of one cluster are down, while a cluster in another job and one in another namespace are healthy
+    interval: 1m
+    input_series:
+      - {series: 'up{job="x",instance="n1"}', values: 1+0x4 0+0x20}
+      - {series: 'synaxis_ready{job="x",instance="n1"}', values: 1+0x4 stale}
+      - {series: 'synaxis_ready{job="y",instance="n1"}', values: 1+0x25}
+      - {series: 'synaxis_ready{job="x",namespace="b",instance="n1"}', values: 1+0x25}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname, job, namespace) (ALERTS{alertstate="firing",job!=""})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="SynaxisClusterDown",job="x"}', value: 1}
+          - {labels: '{alertname="SynaxisNodeDown",job="x"}', value: 1}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: SynaxisClusterDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: x}
+            exp_annotations:
+              summary: no node of cluster x has answered for 8m 0s
+              description: All nodes are down, or Prometheus cannot find or reach them. Run synaxis status, and start the nodes with their data.
+              runbook_url: docs/monitoring.md#alerts
+
+  - name: Prometheus has never seen a node
+    interval: 1m
+    input_series:
+      - {series: 'up{job="x",instance="n1"}', values: 0+0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="SynaxisNoMetrics"}', value: 1}
+
+  - name: a member has never answered
+    interval: 1m
+    input_series:
+      - {series: 'up{cluster="a",instance="n1"}', values: 1+0x10}
+      - {series: 'up{cluster="a",instance="n2"}', values: 0+0x10}
+      - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x10}
+      - {series: 'synaxis_cluster_nodes{cluster="a",instance="n1"}', values: 2+0x10}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing",alertname="SynaxisNodeDown"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{instance="n2"}', value: 1}
+
+  - name: the leader runs, but is not scraped
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_ready{cluster="a",instance="n1"}', values: 1+0x10}
+      - {series: 'synaxis_cluster_nodes{cluster="a",instance="n1"}', values: 3+0x10}
+      - {series: 'synaxis_cluster_nodes_alive{cluster="a",instance="n1"}', values: 3+0x10}
+      - {series: 'synaxis_consensus_role{cluster="a",instance="n1",group="0"}', values: 0+0x10}
+      - {series: 'synaxis_consensus_groups_without_leader{cluster="a",instance="n1"}', values: 0+0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",cluster="a"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="SynaxisNodeNotScraped"}', value: 1}
+
+  - name: four of seven nodes are no quorum under PBFT, and a healthy cluster does not hide that
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_ready{job="x",instance="n1"}', values: 0+0x10}
+      - {series: 'synaxis_cluster_nodes{job="x",instance="n1"}', values: 7+0x10}
+      - {series: 'synaxis_cluster_nodes_alive{job="x",instance="n1"}', values: 4+0x10}
+      - {series: 'synaxis_cluster_quorum{job="x",instance="n1"}', values: 5+0x10}
+      - {series: 'synaxis_consensus_role{job="x",instance="n1",group="0"}', values: 3+0x10}
+      - {series: 'synaxis_consensus_groups_without_leader{job="x",instance="n1"}', values: 1+0x10}
+      - {series: 'synaxis_cluster_nodes_alive{job="y",instance="n1"}', values: 7+0x10}
+      - {series: 'synaxis_consensus_role{job="y",instance="n1",group="0"}', values: 3+0x10}
+      - {series: 'synaxis_consensus_groups_without_leader{job="y",instance="n1"}', values: 0+0x10}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="SynaxisNoLeader",job="x"}', value: 1}
+          - {labels: '{alertname="SynaxisNoMajority",job="x"}', value: 1}
+
+  - name: a link is down between running nodes
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_ready{cluster="a",instance="n1",node_id="n1"}', values: 1+0x10}
+      - {series: 'synaxis_ready{cluster="a",instance="n2",node_id="n2"}', values: 1+0x10}
+      - {series: 'synaxis_ready{cluster="b",instance="n3",node_id="n3"}', values: 1+0x10}
+      - {series: 'synaxis_peer_up{cluster="a",instance="n1",node_id="n1",peer="n2"}', values: 0+0x10}
+      - {series: 'synaxis_peer_up{cluster="a",instance="n1",node_id="n1",peer="n3"}', values: 0+0x10} # n3 of this cluster is stopped
+    promql_expr_test:
+      - expr: count by (node_id, peer) (ALERTS{alertstate="firing",alertname="SynaxisLinkDown"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{node_id="n1",peer="n2"}', value: 1}
+
+  - name: a replica is far behind, and a PBFT replica was repaired before its first scrape
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_consensus_replica_lag_entries{cluster="a",instance="n1",group="0",follower="n2"}', values: 20000+0x15}
+      - {series: 'synaxis_replica_repairs_total{cluster="a",instance="n1"}', values: 1+0x70}
+    promql_expr_test:
+      - expr: count by (follower) (ALERTS{alertstate="firing",alertname="SynaxisReplicaBehind"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{follower="n2"}', value: 1}
+      - expr: count by (instance) (ALERTS{alertstate="firing",alertname="SynaxisReplicaRepaired"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{instance="n1"}', value: 1}
+      - expr: count by (instance) (ALERTS{alertstate="firing",alertname="SynaxisReplicaRepaired"})
+        eval_time: 65m
+        exp_samples: []
+
+  - name: certificates expire
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_tls_certificate_expiry_timestamp_seconds{cluster="a",instance="n1"}', values: 9000000+0x10}
+      - {series: 'synaxis_tls_chain_expiry_timestamp_seconds{cluster="a",instance="n1",part="leaf"}', values: 9000000+0x10}
+      - {series: 'synaxis_tls_chain_expiry_timestamp_seconds{cluster="a",instance="n1",part="intermediate"}', values: 864000+0x10}
+      - {series: 'synaxis_tls_chain_expiry_timestamp_seconds{cluster="a",instance="n1",part="ca"}', values: 87000+0x10}
+      - {series: 'synaxis_tls_certificate_expiry_timestamp_seconds{cluster="a",instance="n2"}', values: 1+0x10} # an older release
+    promql_expr_test:
+      - expr: count by (instance, part) (ALERTS{alertstate="firing",alertname="SynaxisCertificateExpiresSoon"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{instance="n1",part="ca"}', value: 1}
+          - {labels: '{instance="n1",part="intermediate"}', value: 1}
+          - {labels: '{instance="n2"}', value: 1}
+      - expr: count by (instance, part) (ALERTS{alertstate="firing",alertname="SynaxisCertificateExpiresVerySoon"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{instance="n1",part="ca"}', value: 1}
+          - {labels: '{instance="n2"}', value: 1}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: SynaxisCertificateExpiresVerySoon
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: a, instance: n1, part: ca}
+            exp_annotations:
+              summary: the ca certificate of n1 expires in 1d 0h 0m 0s
+              description: &renew Renew it and replace the file. After it expires, clients and other nodes cannot connect.
+              runbook_url: docs/monitoring.md#alerts
+          - exp_labels: {severity: critical, cluster: a, instance: n2}
+            exp_annotations:
+              summary: the leaf certificate of n2 has expired
+              description: *renew
+              runbook_url: docs/monitoring.md#alerts
+
+  - name: full memory is normal for a cluster that evicts keys, and for that cluster only
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_cache_memory_bytes{job="x",instance="n1"}', values: 990+0x80}
+      - {series: 'synaxis_cache_memory_bound_bytes{job="x",instance="n1"}', values: 1000+0x80}
+      - {series: 'synaxis_cache_memory_bytes{job="y",instance="n1"}', values: 990+0x80}
+      - {series: 'synaxis_cache_memory_bound_bytes{job="y",instance="n1"}', values: 1000+0x80}
+      - {series: 'synaxis_cache_memory_evicted_total{job="x",instance="n2"}', values: 0+5x10 50+0x70} # the leader counts evictions
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisKeysFillMemory"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{job="y"}', value: 1}
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisKeysFillMemory"})
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{job="x"}', value: 1}
+          - {labels: '{job="y"}', value: 1}
+
+  - name: a backlog that shrinks while its partitions move to another leader
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_queue_size{cluster="a",instance="n1"}', values: 3000000-1000x19 stale}
+      - {series: 'synaxis_queue_size{cluster="a",instance="n2"}', values: 0+0x19 2980000-1000x20}
+      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="t",consumer_group="g"}', values: 3000000-1000x19 stale}
+      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n2",topic="t",consumer_group="g"}', values: 0+0x19 2980000-1000x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",cluster="a"})
+        eval_time: 30m
+        exp_samples: []

@@ -1,0 +1,48 @@
+# Tests of the rules over many days, with a coarse interval: promtool test rules synaxis_days_test.yml
+rule_files: [synaxis.yml]
+evaluation_interval: 1h
+tests:
+  - name: an outage lasts while its targets are listed, and for seven days after they vanish
+    interval: 1h
+    input_series:
+      - {series: 'up{job="listed",instance="n1"}', values: 1 0+0x240}
+      - {series: 'synaxis_ready{job="listed",instance="n1"}', values: 1 stale}
+      - {series: 'up{job="vanished",instance="n1"}', values: 1 stale}
+      - {series: 'synaxis_ready{job="vanished",instance="n1"}', values: 1 stale}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisClusterDown"})
+        eval_time: 6d
+        exp_samples:
+          - {labels: '{job="listed"}', value: 1}
+          - {labels: '{job="vanished"}', value: 1}
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisClusterDown"})
+        eval_time: 10d
+        exp_samples:
+          - {labels: '{job="listed"}', value: 1}
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisNodeDown"})
+        eval_time: 10d
+        exp_samples:
+          - {labels: '{job="listed"}', value: 1}
+
+  - name: backups are missing
+    interval: 1h
+    input_series:
+      - {series: 'synaxis_ready{job="never",instance="n1"}', values: 1+0x100}
+      - {series: 'synaxis_ready{job="once",instance="n1"}', values: 1+0x100}
+      - {series: 'synaxis_ready{job="hourly",instance="n1"}', values: 1+0x100}
+      - {series: 'synaxis_ready{job="future",instance="n1"}', values: 1+0x100}
+      - {series: 'synaxis_backup_last_success_timestamp_seconds{job="once",instance="n1"}', values: 1 stale} # the node restarts
+      - {series: 'synaxis_backup_last_success_timestamp_seconds{job="hourly",instance="n1"}', values: 1+3600x100}
+      - {series: 'synaxis_backup_last_success_timestamp_seconds{job="future",instance="n1"}', values: 90000000+0x100}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisBackupMissing"})
+        eval_time: 24h
+        exp_samples:
+          - {labels: '{job="future"}', value: 1}
+          - {labels: '{job="never"}', value: 1}
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisBackupMissing"})
+        eval_time: 4d
+        exp_samples:
+          - {labels: '{job="future"}', value: 1}
+          - {labels: '{job="never"}', value: 1}
+          - {labels: '{job="once"}', value: 1}
