@@ -356,6 +356,18 @@ static bool is_help(const char *word)
     return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
 
+/* Returns true if `word` is the first of a command's two words. */
+static bool is_family(const char *word)
+{
+    size_t len = strlen(word);
+    for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
+        if (strncmp(CLI_COMMANDS[i].path, word, len) == 0 && CLI_COMMANDS[i].path[len] == ' ') {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_version(const char *word)
 {
     return strcmp(word, "--version") == 0 || strcmp(word, "-V") == 0;
@@ -376,6 +388,9 @@ static int without_command(struct cli *c, int n, char **words)
     }
     if (is_option(words[first])) {
         return is_version(words[first]) ? cmd_version(c) : unknown_option(c, words[first]);
+    }
+    if (second < n && is_option(words[second]) && is_family(words[first])) {
+        return unknown_option(c, words[second]);
     }
     if (second == n && help) {
         return print_help_for(c, words + first, 1);

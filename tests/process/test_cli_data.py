@@ -34,7 +34,8 @@ def test_options_may_precede_the_command():
             assert [line for line in output(cluster, *words).splitlines() if line.startswith('NODE_ID') and 'server' in line], words
         for words, said in ((['--nodez', 'x', 'status'], 'did you mean --nodes'), (['--dot', 'status'], 'status takes no option --dot'),
                             (['--json', 'lock'], 'which of its commands'), (['--json', 'stauts'], "did you mean 'status'"),
-                            (['--nodes'], 'Commands:')):
+                            (['--nodes'], 'Commands:'), (['lock', '--ownr', 'ann', 'run'], 'did you mean --owner'),
+                            (['--wait', 'cluster', 'add'], 'cluster add: too few'), (['--wait', '1s', 'lock', 'run'], 'lock run: too few')):
             done = synaxis(cluster, *words)
             assert done.returncode == 2 and said in done.stderr, done
         typed = 'COMP_WORDS=(synaxis --nodes a : 1 user p); COMP_CWORD=6; _synaxis; echo "${COMPREPLY[@]}"'
