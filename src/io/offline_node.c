@@ -60,6 +60,9 @@ static void load_identity(struct offline_node *o, const struct offline_reseed *r
         snprintf(self->name, sizeof self->name, "%.*s", (int)name.len, (const char *)name.ptr);
         /* Until the first CLUSTER.ADD or CLUSTER.REMOVE, a node takes its members from its settings. */
         cluster_meta_members(buf_slice(&o->recovered.cluster_meta), &o->options);
+        if (consensus_is_bft(o->options.protocol)) {
+            o->options.replication_factor = o->options.n_members;
+        }
     } else {
         node_reseed_options(&o->options, cluster_meta_creation_settings(buf_slice(&o->recovered.cluster_meta)));
     }

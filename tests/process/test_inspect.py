@@ -71,12 +71,14 @@ def test_what_a_stopped_node_has():
 
 def test_the_members_of_a_cluster_that_never_changed():
     with Cluster(3) as cluster:
-        node = cluster.nodes[1]
-        retry(node.client().cmd, 'SET', 'key', 'value')
-        node.kill()
-        told = inspect(node.data)
-        assert told['starts'] == 1 and told['cluster_nodes'] == node.env['CLUSTER_NODES'], told
-        assert all(sorted(group['members'].split()) == [n.name for n in cluster.all] for group in told['groups']), told
+        retry(cluster.nodes[0].client().cmd, 'SET', 'key', 'value')
+        for node in cluster.all:
+            node.kill()
+        for node in cluster.all:
+            told = inspect(node.data)
+            assert told['starts'] == 1 and told['cluster_nodes'] == node.env['CLUSTER_NODES'], told
+            members = {' '.join(sorted(group['members'].split())) for group in told['groups']}
+            assert members - {''} == {' '.join(n.name for n in cluster.all)}, told  # A group may not have stored them yet.
 
 
 def test_what_earlier_releases_left():
