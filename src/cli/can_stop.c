@@ -27,9 +27,10 @@ static struct buf *next_reason(const struct view *view, struct reasons *reasons,
     return &reasons->text;
 }
 
+/* A node that does not answer may have frozen a moment ago, before its peers have given up their links to it. */
 static bool is_available(const struct member *m)
 {
-    return m->state == NODE_UP && !m->changing_view && (m->removed || m->not_ready[0] == '\0');
+    return m->state == NODE_UP && m->report != NULL && !m->changing_view && (m->removed || m->not_ready[0] == '\0');
 }
 
 static bool counts_in_quorum(const struct replica *r, const struct member *stopping)
@@ -68,7 +69,7 @@ static void add_replica_reasons(const struct view *view, const struct group *g, 
             if (link != LINK_UP && counts_in_quorum(other, stopping) &&
                 (out = next_reason(view, reasons, r->node)) != NULL) {
                 buf_printf(out, "%s and %s %s", r->node->id, other->node->id,
-                           link == LINK_DOWN ? "cannot reach each other" : "do not answer");
+                           link == LINK_DOWN ? "cannot reach each other" : "are not linked yet");
             }
         }
     }

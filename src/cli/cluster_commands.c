@@ -49,11 +49,11 @@ static enum step no_such_member(const struct view *view, const char *id, struct 
     return STEP_FAILED;
 }
 
-/* Appends the first problem of a member, which is the likely reason why replicas do not move. */
-static void append_obstacle(const struct view *view, struct buf *text)
+/* Appends the first problem of a member, which is the likely reason why replicas do not move. `except` may be NULL. */
+static void append_obstacle(const struct view *view, const struct member *except, struct buf *text)
 {
     for (uint32_t i = 0; i < view->n_members; i++) {
-        if (view->nodes[i].state != NODE_UP) {
+        if (view->nodes[i].state != NODE_UP && &view->nodes[i] != except) {
             buf_append_str(text, "; ");
             describe_node_problem(&view->nodes[i], text);
             return;
@@ -65,8 +65,9 @@ static enum step judge_joining(const struct view *view, const struct member *m, 
 {
     uint64_t moving = 0;
     buf_printf(text, "%s is a member", m->id);
-    if (m->state == NODE_DOWN) {
-        buf_append_str(text, ", but is not running: start it with the members and itself in CLUSTER_NODES");
+    if (m->state != NODE_UP) {
+        buf_append_str(text, ", but is not connected (start it with all members in CLUSTER_NODES, or see its log)");
+        append_obstacle(view, m, text);
         return STEP_ACCEPTED;
     }
     for (const struct group *g = view->groups; g < view->groups + view->n_groups; g++) {
@@ -83,7 +84,7 @@ static enum step judge_joining(const struct view *view, const struct member *m, 
     if (moving > 0) {
         buf_printf(text, ", and %" PRIu64 " of %u groups are still moving replicas",
                    moving < view->n_groups ? moving : view->n_groups, view->n_groups);
-        append_obstacle(view, text);
+        append_obstacle(view, NULL, text);
         return STEP_ACCEPTED;
     }
     size_t len = text->len;
@@ -137,7 +138,7 @@ static enum step judge_remove(struct change *change, struct view *view, struct b
         return STEP_SEND;
     }
     if (!has_left(view, m, text)) {
-        append_obstacle(view, text);
+        append_obstacle(view, NULL, text);
         return STEP_ACCEPTED;
     }
     buf_printf(text, "%s was removed and has no replicas: it can be stopped", m->id);
@@ -230,7 +231,7 @@ static enum step next_step(struct change *change, struct survey *s, struct buf *
     const struct group *g = &s->view.groups[needed];
     if (g->leader == NULL && !g->unknown) {
         buf_printf(text, "group %u has no leader", needed);
-        append_obstacle(&s->view, text);
+        append_obstacle(&s->view, NULL, text);
         return STEP_WAIT;
     }
     return change->judge(change, &s->view, text);

@@ -49,7 +49,8 @@ static void add_target(struct survey *s, const struct endpoint *e)
     }
 }
 
-bool survey_take(struct survey *s)
+/* Takes a survey in which the first nodes to be queried have `first_ms` to answer. */
+static bool take(struct survey *s, uint64_t first_ms)
 {
     struct view *view = &s->view;
     drop_reports(s);
@@ -60,7 +61,8 @@ bool survey_take(struct survey *s)
         add_target(s, &s->known[i]);
     }
     for (uint32_t round = 1, fetched = 0; fetched < s->n_reports; round++) {
-        node_reports_fetch(s->reports + fetched, s->n_reports - fetched, s->client.login, s->timeout_ms);
+        node_reports_fetch(s->reports + fetched, s->n_reports - fetched, s->client.login,
+                           round == 1 ? first_ms : s->timeout_ms);
         fetched = s->n_reports;
         if (!view_build(view, s->reports, fetched)) {
             return false;
@@ -78,6 +80,42 @@ bool survey_take(struct survey *s)
         }
     }
     return true;
+}
+
+/* Returns the failed report that explains most: a lasting refusal, a temporary one, a timeout, or else the last. */
+static const struct node_report *best_failure(const struct survey *s)
+{
+    const struct node_report *best = s->reports;
+    int best_rank = 0;
+    for (const struct node_report *r = s->reports; r < s->reports + s->n_reports; r++) {
+        int rank = r->refusal.len > 0 ? 3 - resp_worth_retrying(buf_slice(&r->refusal)) : r->status == CALL_TIMEOUT;
+        if (rank >= best_rank) {
+            best = r;
+            best_rank = rank;
+        }
+    }
+    return best;
+}
+
+bool survey_take(struct survey *s)
+{
+    return take(s, s->timeout_ms);
+}
+
+/* Gives the nodes the whole timeout before concluding that none answers. A node without a majority holds a login for
+ * REQUEST_TIMEOUT, and only then says why it cannot check it. */
+static bool take_patiently(struct survey *s)
+{
+    if (s->client.n_endpoints > 1 || s->n_known > 0) {
+        if (survey_take(s)) {
+            return true;
+        }
+        const struct node_report *r = best_failure(s);
+        if (r->refusal.len > 0 || r->status != CALL_TIMEOUT) {
+            return false;
+        }
+    }
+    return take(s, 2 * s->timeout_ms);
 }
 
 /* Returns true if the group may be changing its leader: it could have one and has none, or a voter that is linked to
@@ -99,7 +137,7 @@ static bool is_in_transition(const struct view *view, const struct group *g)
 
 bool survey_take_settled(struct survey *s)
 {
-    for (uint64_t deadline_ms = now_ms() + s->timeout_ms; survey_take(s); survey_pause(SETTLE_PAUSE_MS)) {
+    for (uint64_t deadline_ms = now_ms() + s->timeout_ms; take_patiently(s); survey_pause(SETTLE_PAUSE_MS)) {
         bool settled = true;
         for (uint32_t i = 0; i < s->view.n_groups; i++) {
             settled &= !is_in_transition(&s->view, &s->view.groups[i]);
@@ -109,21 +147,6 @@ bool survey_take_settled(struct survey *s)
         }
     }
     return false;
-}
-
-/* Returns the failed report that explains most: a lasting refusal, a temporary one, a timeout, or else the last. */
-static const struct node_report *best_failure(const struct survey *s)
-{
-    const struct node_report *best = s->reports;
-    int best_rank = 0;
-    for (const struct node_report *r = s->reports; r < s->reports + s->n_reports; r++) {
-        int rank = r->refusal.len > 0 ? 3 - resp_worth_retrying(buf_slice(&r->refusal)) : r->status == CALL_TIMEOUT;
-        if (rank >= best_rank) {
-            best = r;
-            best_rank = rank;
-        }
-    }
-    return best;
 }
 
 bool survey_was_refused(const struct survey *s)
@@ -137,6 +160,13 @@ int survey_failed(struct cli *c, struct survey *s)
     const struct node_report *r = best_failure(s);
     if (r->refusal.len > 0 || r->answered) {
         return cli_refused(c, buf_slice(&r->refusal));
+    }
+    if (r->status == CALL_TIMEOUT) {
+        fprintf(c->err,
+                "synaxis: %s: %s\n  The node is frozen or overloaded, or has lost the majority that it needs to check "
+                "a login. Its /readyz says which.\n",
+                c->command->path, r->why);
+        return CLI_TIMEOUT;
     }
     memcpy(s->client.why, r->why, sizeof s->client.why);
     return cli_no_answer(c, &s->client, r->status, s->timeout_ms);

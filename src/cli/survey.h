@@ -27,7 +27,8 @@ void survey_close(struct survey *s);
 /* Queries the given addresses, and then the other nodes that these name. Returns false if none answered. */
 bool survey_take(struct survey *s);
 
-/* The same, but repeats the survey for a short while if it has caught a group in the middle of a leader change. */
+/* The same, for a caller that does not poll. It repeats the survey for a short while if it has caught a group in the
+ * middle of a leader change, and waits for the whole timeout before it concludes that no node answers. */
 bool survey_take_settled(struct survey *s);
 
 /* After a failed survey, returns true if a node refused it for a reason that waiting does not cure, such as a wrong

@@ -34,6 +34,7 @@ BY_TLS = """
 FULL_ONLY = [
     'test_status.test_nodes_die_one_after_another',
     'test_status.test_a_node_is_cut_off',
+    'test_status.test_a_user_cannot_log_in_without_a_majority',
     'test_status.test_one_link_is_down',
     'test_status.test_a_frozen_node_is_down',
     'test_status.test_the_cluster_serves_throughout_an_add_and_a_remove',

@@ -2,7 +2,7 @@
 import json
 import subprocess
 
-from harness import CALM, SLOW, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_raised
+from harness import CALM, SLOW, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
 from test_growth import groups_of, newcomers
 from test_status import command, fill, run
 
@@ -49,7 +49,7 @@ def result(nodes, *words):
 
 def replicas_by_leaders(nodes):
     """Returns {name: kind} of each group's replicas, for the groups that these nodes lead."""
-    rows = [group for node in nodes for group in groups_of(node) if group['role'] == 'LEADER']
+    rows = wait_for('leaders', lambda: [group for node in nodes for group in groups_of(node) if group['role'] == 'LEADER'])
     return [{replica[1]: replica[3] for replica in group['replicas']} for group in rows]
 
 
@@ -59,7 +59,8 @@ def test_transfer_and_refusals():
     with Cluster(3, env=CALM) as cluster:
         nodes, target = cluster.all, cluster.followers()[0]
         told = result(nodes, 'transfer', '0', target.name, '--wait')
-        assert told == {'changed': True, 'done': True, 'message': f'{target.name} leads group 0'}, told
+        assert told['done'] and told['message'] == f'{target.name} leads group 0', told
+        assert 'group 0: leading in term' in target.log()
         wait_raised(cluster)
         assert result(nodes, 'upgrade')['changed'] is False
         assert result(nodes, 'add', f'n2@127.0.0.1:{nodes[1].peer}')['changed'] is False
@@ -90,12 +91,12 @@ def test_add_and_remove_wait_through_a_leader_change():
         new, = newcomers(cluster, ['n4'])
         address, leader = f'n4@127.0.0.1:{new.peer}', cluster.leader()
         assert result([leader], 'add', address)['changed'] is True
-        fails([leader], 124, 'n4 is a member, but is not running', 'add', address, '--wait', '--timeout', '1s')
+        fails([leader], 124, 'n4 is a member, but is not connected', 'add', address, '--wait', '--timeout', '1s')
         with Waiting([leader], 'add', address) as adding:
-            adding.reports('is not running')
+            adding.reports('is not connected')
             leader.kill()  # It is the only node that the command was given.
-            new.start()
             adding.reports(f'{leader.name} is down')
+            new.start()
             rest = [node for node in cluster.all if node is not leader]
             with Waiting(rest[:1], 'remove', leader.name) as removing:
                 assert 'it can be stopped' in removing.result()

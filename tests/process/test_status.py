@@ -5,7 +5,7 @@ import signal
 import subprocess
 import threading
 
-from harness import BINARY, CALM, PBFT, SLOW, Cluster, needs_one_program, needs_raft, retry, wait_for
+from harness import BINARY, CALM, PBFT, SLOW, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from test_growth import newcomers
 
@@ -134,6 +134,8 @@ def test_a_frozen_node_is_down():
     with Cluster(NODES, env=CALM) as cluster:
         last = cluster.all[-1]
         last.signal(signal.SIGSTOP)
+        done = run(cluster.all, 'status', '--can-stop', 'n1', '--timeout', '1s')  # Its links are probably still up.
+        assert done.returncode == 1, done
         wait_verdict([last, cluster.all[0]], f'DEGRADED: .*; {last.name} is down')
         state, line = check([last], '--timeout', '200ms')
         assert state == 'CRITICAL' and 'no answer in time' in line, line
@@ -150,6 +152,21 @@ def test_what_cannot_be_asked_is_unknown():
                               (('--watch',), 'cannot be combined'), (('--cacert', cluster.base + '/none'), 'none')):
             state, line = check(first, *words)
             assert state == 'UNKNOWN' and reason in line, line
+
+
+def test_a_user_cannot_log_in_without_a_majority():
+    needs_one_program('it does not know users')
+    with Cluster(NODES) as cluster:
+        wait_raised(cluster)
+        first, *others = cluster.all
+        retry(first.client().cmd, 'ACL', 'SETUSER', 'nagios', 'on', '>secret', '+@cluster', '+info')
+        login = ('--user', 'nagios', '--password', 'secret')
+        wait_for('a good cluster', lambda: check([first], *login)[0] == 'OK')
+        for node in others:
+            node.kill()
+        wait_for('the refusal', lambda: 'NOQUORUM' in run([first], 'status', *login).stderr, 60)
+        assert run(cluster.all, 'status', *login).returncode == 3
+        assert check([first], *login)[0] == 'CRITICAL'
 
 
 class Observer(threading.Thread):
