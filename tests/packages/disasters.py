@@ -115,8 +115,10 @@ def remote_backup(lab, package):
     archive.give(package, '/srv')
     archive.run('apt-get install -y ./synaxis_*.deb && install -d -o synaxis /srv/remote && cd /etc/synaxis && '
                 'scp -q root@n1:/etc/synaxis/backup.env root@n1:/etc/synaxis/tls/ca.crt . && chmod 644 ca.crt && '
-                'printf "SYNAXIS_NODES=n2:7379,n3:7379\\nSYNAXIS_TLS_CA=/etc/synaxis/ca.crt\\nBACKUP_DIR=/srv/remote\\n" >>backup.env')
+                'printf "SYNAXIS_NODES=n2:7379,n3:7379\\nBACKUP_OPTIONS=--timeout 30s --quiet\\n'
+                'SYNAXIS_TLS_CA=/etc/synaxis/ca.crt\\nBACKUP_DIR=/srv/remote\\n" >>backup.env')
     assert 'n1,n2,n3' in archive.run('systemctl start synaxis-backup && synaxis inspect /srv/remote/*.backup')
+    assert 'groups' not in archive.run('journalctl -u synaxis-backup'), '--quiet was not passed on'
 
 
 def replace(lab, names, package):
