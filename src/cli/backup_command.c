@@ -7,7 +7,10 @@
  * group of each set holds such lists too, and comes just before group 0.
  *
  * A snapshot can disappear before it is downloaded, because the group's leader changed or took a newer one. The command
- * then requests a new snapshot of that group, and of the groups that come last. */
+ * then requests a new snapshot of that group, and of the groups that come last.
+ *
+ * A PBFT cluster has only one group, which backup_pbft.c downloads. */
+#include "cli/backup_pbft.h"
 #include "cli/backup_target.h"
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
@@ -33,6 +36,8 @@ struct backup_part {
 struct backup {
     struct cli *c;
     struct resp_client client;
+    struct backup_source source;
+    bool pbft;
     struct backup_file file;
     struct backup_directory directory;
     struct buf settings, members;
@@ -121,7 +126,7 @@ static int begin_backup(struct backup *b)
     slice_t reply;
     words_add(&w, "CLUSTER.BACKUP");
     words_add(&w, "SETTINGS");
-    int code = send_request(b, &w, &reply);
+    int code = backup_source_ask(&b->source, &w, &reply);
     if (code != CLI_OK) {
         return code;
     }
@@ -134,6 +139,15 @@ static int begin_backup(struct backup *b)
     b->version = (uint32_t)version.num;
     buf_append_slice(&b->settings, settings.str);
     buf_append_slice(&b->members, members.str);
+    const char PBFT[] = "CONSENSUS_TYPE=pbft\n";
+    b->pbft = memmem(settings.str.ptr, settings.str.len, PBFT, sizeof PBFT - 1) != NULL;
+    if (b->c->opt.verify && !b->pbft) {
+        fputs("synaxis: backup: --verify needs a PBFT cluster, and this one uses Raft: leave it out\n", b->c->err);
+        return CLI_USAGE;
+    }
+    if (b->pbft && !b->c->opt.verify && !b->c->opt.quiet) {
+        fputs("synaxis: backup: this backup trusts one node; use --verify with all nodes in --nodes\n", b->c->err);
+    }
     b->snapshots = xcalloc(b->groups, sizeof *b->snapshots);
     return backup_target_open(b->c, reply, &b->directory, &b->file);
 }
@@ -306,11 +320,13 @@ static int write_all(struct backup *b)
                                  .wall_ms = wall_ms(),
                                  .fixed_settings = buf_slice(&b->settings),
                                  .cluster = buf_slice(&b->members)};
-    int code = make_all_snapshots(b);
+    int code = b->pbft ? CLI_OK : make_all_snapshots(b);
     if (code == CLI_OK && !backup_file_put(&b->file, &head)) {
         return write_failed(b);
     }
-    code = code == CLI_OK ? read_all(b) : code;
+    if (code == CLI_OK) {
+        code = b->pbft ? backup_pbft_download(&b->source, &b->file) : read_all(b);
+    }
     if (code == CLI_OK &&
         (!backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_END, .wall_ms = wall_ms()}) ||
          !backup_file_finish(&b->file))) {
@@ -327,13 +343,16 @@ int cmd_backup(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    code = begin_backup(&b);
+    b.source = (struct backup_source){.c = c, .client = &b.client};
+    code = c->opt.verify ? quorum_open(c, &b.client, &b.source.quorum) : CLI_OK;
+    code = code == CLI_OK ? begin_backup(&b) : code;
     code = code == CLI_OK ? write_all(&b) : code;
     if (code == CLI_OK) {
         show_progress(&b, true);
         code = backup_target_completed(c, &b.client, &b.directory);
     }
     backup_file_close(&b.file);
+    quorum_close(b.source.quorum);
     resp_client_fini(&b.client);
     buf_fini(&b.settings);
     buf_fini(&b.members);

@@ -90,6 +90,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"days", 0, OPT_NUMBER, AT(days), 1, 3650, "N", "the certificates are good for so long (default 825)"},
     {"dir", 0, OPT_TEXT, AT(dir), 0, 0, "DIR", "write a file with the date in its name into this directory"},
     {"keep", 0, OPT_NUMBER, AT(keep), 1, 1000000, "N", "after a successful backup, delete all but this cluster's newest N backups in --dir"},
+    {"cluster-time", 0, OPT_NUMBER, AT(cluster_time), 1, UINT64_C(99999999999), "SECONDS", "under PBFT: the current Unix time, the same on every node"},
     {"config", 0, OPT_TEXT, AT(config), 0, 0, "FILE", "the node's settings, as for synaxis server"},
     {"data-dir", 0, OPT_TEXT, AT(data_dir), 0, 0, "DIR", "DATA_DIR: where the node will have its data"},
     {"node-id", 0, OPT_TEXT, AT(node_id), 0, 0, "NAME", "NODE_ID: which node it will be"},

@@ -29,6 +29,7 @@ struct cli_options {
     const char *out; /* keygen; NULL: the directory that its kind of keys has */
     uint64_t days;
     const char *dir; /* backup */
+    uint64_t cluster_time; /* restore, under PBFT */
     uint64_t keep;   /* backup; 0 keeps all files */
     const char *config, *data_dir, *node_id, *cluster_nodes; /* settings of the server */
     const char *can_stop; /* status */

@@ -13,8 +13,9 @@ struct cli_offline {
     /* Describes a data directory or a backup file. `reply` receives a RESP map if anything could be read. */
     int (*inspect)(const char *dir, struct buf *reply, struct buf *error);
     /* Creates a data directory from a backup file. `settings` holds n command-line arguments of `synaxis server`.
-     * `report` receives text to show to the user, even on failure. */
-    int (*restore)(const char *file, int n, char *const *settings, struct buf *report, struct buf *error);
+     * `cluster_time` is --cluster-time, or 0. `report` receives text to show to the user, even on failure. */
+    int (*restore)(const char *file, uint64_t cluster_time, int n, char *const *settings, struct buf *report,
+                   struct buf *error);
     /* Creates a data directory from `old`, the directory of a surviving node. If `execute` is false, it only reports
      * what would be recovered. The other parameters are those of `restore`. */
     int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error);

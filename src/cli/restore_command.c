@@ -26,7 +26,8 @@ int cmd_restore(struct cli *c)
 {
     struct buf report = {0}, error = {0};
     char *argv[8];
-    int n = server_flags(c, argv), code = c->offline->restore(c->argv[0], n, argv, &report, &error);
+    int n = server_flags(c, argv),
+        code = c->offline->restore(c->argv[0], c->opt.cluster_time, n, argv, &report, &error);
     if (report.len > 0 && !c->opt.quiet) {
         fwrite(report.ptr, 1, report.len, c->out);
     }

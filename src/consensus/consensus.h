@@ -156,6 +156,7 @@ struct consensus_options {
     /* Where replicas may lie; else unused. */
     const struct pbft_crypto *crypto; /* with this node's key and the others'; outlives the replica */
     uint64_t cluster;             /* signatures are good in this one alone */
+    uint64_t first_index;         /* The index of the state that a restored cluster starts from; otherwise 0. */
     uint64_t wall_ms;             /* now */
     uint32_t slack_ms;            /* how far apart correct clocks may be */
     bool lost;                    /* this node had a say in the group, and its disk does not remember it */

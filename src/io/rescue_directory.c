@@ -22,7 +22,7 @@ enum { EXIT_USAGE = 2 };
 
 static int choose_index(uint64_t highest, uint64_t *index, struct buf *error)
 {
-    return reseed_first_index(0, highest, index, error);
+    return reseed_first_index(reseed_wall_ms(), 0, highest, index, error);
 }
 
 /* Appends a report of the entries that the surviving node has, and of what may be lost. */
@@ -116,8 +116,8 @@ int rescue_directory(const char *old, int n, char *const *settings, bool execute
                    old, old, old);
         code = EXIT_USAGE;
     } else if (code == 0 && strcmp(config_text(&c, SETTING_CONSENSUS_TYPE), "pbft") == 0) {
-        buf_append_str(error, "with CONSENSUS_TYPE=pbft the data of a single node cannot be trusted: restore a copy of "
-                              "all data directories instead (docs/operating.md, \"Backing up\")");
+        buf_append_str(error, "with CONSENSUS_TYPE=pbft the data of a single node cannot be trusted: restore a backup "
+                              "instead (docs/pbft.md)");
         code = EXIT_USAGE;
     }
     if (code == 0 && execute) {

@@ -45,14 +45,13 @@ uint64_t reseed_new_cluster_id(void)
     return v | 1;
 }
 
-int reseed_first_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error)
+int reseed_first_index(uint64_t now_ms, uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error)
 {
-    uint64_t now = reseed_wall_ms();
-    *index = index_at(SHORT_SCALE, now);
+    *index = index_at(SHORT_SCALE, now_ms);
     if (*index <= highest && highest >= SHORT_LIMIT) {
-        *index = index_at(LONG_SCALE, now);
+        *index = index_at(LONG_SCALE, now_ms);
     }
-    if (now < made_ms || *index <= highest) {
+    if (now_ms < made_ms || *index <= highest) {
         buf_append_str(error, "this machine's clock is behind the time at which the data was written: correct it, "
                               "because new fencing tokens and offsets are derived from it");
         return EXIT_USAGE;

@@ -1,16 +1,19 @@
 /* Restores a backup file (restore_backup.h). The file is read twice. The first pass verifies all of it before anything
  * is written. The second writes its snapshots to a new store as if a peer had sent them, and the node then restores
- * itself from that store as it does at any start. */
+ * itself from that store as it does at any start. A PBFT backup holds the parts of a snapshot instead of a snapshot
+ * file, and the second pass loads those into the node directly. */
 #include "io/restore_backup.h"
 
 #include "communication/backup_codec.h"
 #include "communication/resp_fields.h"
 #include "io/data_owner.h"
+#include "io/node_keys.h"
 #include "io/reseed_common.h"
 #include "io/staged_store.h"
 #include "io/server.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/observability/inspection.h"
+#include "nodes/base_node/recovery/backup_parts.h"
 #include "nodes/base_node/recovery/reseed.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/node.h"
@@ -29,7 +32,10 @@ enum {
     EXIT_DATA = 65,
     EXIT_IO = 74,
     SNAPSHOT_TERM_AT = 24 /* docs/internals/disk.md, "Snapshot files" */,
-    SNAPSHOT_HEAD_BYTES = 40
+    SNAPSHOT_HEAD_BYTES = 40,
+    /* How far --cluster-time may be behind and ahead of this machine's clock. */
+    CLUSTER_TIME_BEHIND_S = 3600,
+    CLUSTER_TIME_AHEAD_S = 60,
 };
 
 struct restore_state {
@@ -38,6 +44,8 @@ struct restore_state {
     struct buf *report, *error;
     struct config config;
     struct node_options options;
+    struct node_keys keys; /* PBFT only. It has no keys, and computes digests. */
+    uint64_t cluster_time; /* --cluster-time in Unix seconds, or 0 */
     struct staged_store staged;
     struct backup_digest digest;
     struct buf record;
@@ -176,31 +184,53 @@ static int import(struct restore_state *s)
     return code != 0 ? code : st != STORE_OK ? reseed_exit_code(st) : 0;
 }
 
+static bool is_pbft(const struct restore_state *s)
+{
+    return consensus_is_bft(s->options.protocol);
+}
+
+/* Loads the snapshot of a PBFT backup into the node. */
+static int load_parts(struct restore_state *s, struct node *n)
+{
+    uint32_t record = 0;
+    int code = begin_reading(s);
+    while (code == 0 && s->r.type != BACKUP_END) {
+        uint64_t at = s->at;
+        code = next_record(s);
+        if (code == 0 && s->r.type == BACKUP_DATA && at > s->newest[0]) {
+            code = reseed_exit_code(node_reseed_load_part(n, s->staged.store, record++, s->r.data, s->error));
+        }
+    }
+    return code == 0 && !backup_parts_complete(n) ? damaged(s, "parts of the snapshot are missing") : code;
+}
+
 static int begin_cluster(struct restore_state *s)
 {
-    uint64_t index;
-    int code = reseed_first_index(s->wall_ms, s->highest, &index, s->error);
+    /* --cluster-time is in whole seconds, and stands for the end of that second. */
+    uint64_t index, now_ms = is_pbft(s) ? s->cluster_time * 1000 + 999 : reseed_wall_ms();
+    int code = reseed_first_index(now_ms, s->wall_ms, s->highest, &index, s->error);
     if (code != 0) {
         return code;
     }
     s->options.node_uuid = s->staged.recovered.node_uuid;
     s->options.incarnation = s->staged.recovered.incarnation;
     s->options.log_blocks = s->staged.recovered.blocks;
-    struct node *n = node_new(&s->options, &s->staged.recovered, 1, reseed_wall_ms());
+    struct node *n = node_new(&s->options, &s->staged.recovered, 1, now_ms);
     node_reseed_begin(n, reseed_new_cluster_id(), index);
-    enum store_status st = node_restore(n, s->staged.store, &s->staged.recovered, s->error);
+    code = is_pbft(s) ? load_parts(s, n)
+                      : reseed_exit_code(node_restore(n, s->staged.store, &s->staged.recovered, s->error));
     struct reseed job = {
         .index = index, .backup_time_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->staged.store};
-    st = st == STORE_OK ? node_reseed(n, &job, s->staged.store, s->error) : st;
+    code = code == 0 ? reseed_exit_code(node_reseed(n, &job, s->staged.store, s->error)) : code;
     node_free(n);
-    return st == STORE_OK ? 0 : reseed_exit_code(st);
+    return code;
 }
 
 static int build_store(struct restore_state *s)
 {
     enum store_status st = staged_store_create(&s->staged, &s->config, s->error);
     st = st == STORE_OK ? staged_store_open(&s->staged, &s->config, &s->options, s->error) : st;
-    int code = st == STORE_OK ? import(s) : reseed_exit_code(st);
+    int code = st == STORE_OK && !is_pbft(s) ? import(s) : reseed_exit_code(st);
     if (code == 0) { /* Reopen the store, so that recovery finds the imported snapshots. */
         staged_store_close(&s->staged);
         st = staged_store_open(&s->staged, &s->config, &s->options, s->error);
@@ -249,9 +279,66 @@ int inspect_backup(const char *file, struct buf *reply, struct buf *error)
     return code;
 }
 
-int restore_backup(const char *file, int n, char *const *settings, struct buf *report, struct buf *error)
+/* Checks what all nodes of a PBFT cluster need in order to reach the same state. Returns 0 or an exit code. */
+static int check_pbft(struct restore_state *s)
 {
-    struct restore_state s = {.in = fopen(file, "rbe"), .name = file, .report = report, .error = error};
+    uint64_t now = reseed_wall_ms() / 1000, at = s->cluster_time;
+    struct buf members = {0};
+    reseed_put_members(&s->options, &members);
+    bool same_members = slice_eq(buf_slice(&members), buf_slice(&s->members));
+    buf_fini(&members);
+    if (!same_members) {
+        buf_printf(s->error, "the members of a PBFT cluster are fixed: CLUSTER_NODES must name %.*s, at any addresses",
+                   (int)s->members.len, (const char *)s->members.ptr);
+    } else if (at == 0) {
+        buf_printf(s->error,
+                   "this is the backup of a PBFT cluster, so every node is restored from it, and all must use the same "
+                   "time: add --cluster-time %llu on each",
+                   (unsigned long long)now);
+    } else if (at + CLUSTER_TIME_BEHIND_S < now || at > now + CLUSTER_TIME_AHEAD_S || at < s->wall_ms / 1000) {
+        buf_printf(s->error,
+                   "--cluster-time must be within the last hour and after the backup, because new fencing tokens are "
+                   "derived from it: check this machine's clock, and restore every node with --cluster-time %llu",
+                   (unsigned long long)now);
+    } else {
+        node_keys_init_empty(&s->keys);
+        s->options.crypto = &s->keys.crypto;
+        s->options.seed = at; /* Every node then iterates over its hash tables in the same order. */
+        return 0;
+    }
+    return EXIT_USAGE;
+}
+
+static int prepare_options(struct restore_state *s)
+{
+    server_node_options(&s->config, &s->options);
+    node_reseed_options(&s->options, buf_slice(&s->creation_settings));
+    if (!is_pbft(s) && s->cluster_time != 0) {
+        buf_append_str(s->error, "--cluster-time is only for backups of PBFT clusters: leave it out");
+        return EXIT_USAGE;
+    }
+    return is_pbft(s) ? check_pbft(s) : 0;
+}
+
+static void print_result(const struct restore_state *s)
+{
+    char made[32];
+    format_time(s->wall_ms, made);
+    buf_printf(s->report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&s->config)->name,
+               (int)s->members.len, (const char *)s->members.ptr, made);
+    if (is_pbft(s)) {
+        buf_printf(s->report, "restore the other nodes from the same file with --cluster-time %llu, then start all\n",
+                   (unsigned long long)s->cluster_time);
+    } else {
+        reseed_print_next_steps(&s->config, s->report);
+    }
+}
+
+int restore_backup(const char *file, uint64_t cluster_time, int n, char *const *settings, struct buf *report,
+                   struct buf *error)
+{
+    struct restore_state s = {
+        .in = fopen(file, "rbe"), .name = file, .cluster_time = cluster_time, .report = report, .error = error};
     if (s.in == NULL) {
         buf_printf(error, "cannot read %s: %s", file, strerror(errno));
         return EXIT_IO;
@@ -263,18 +350,13 @@ int restore_backup(const char *file, int n, char *const *settings, struct buf *r
                        config_adopt_fixed(&s.config, keyspace_layout_line(created), error))) {
         code = EXIT_USAGE;
     }
+    code = code == 0 ? prepare_options(&s) : code;
     if (code == 0) {
-        server_node_options(&s.config, &s.options);
-        node_reseed_options(&s.options, created);
         data_owner_assign(&s.config, NULL, n, settings);
         code = build_store(&s);
     }
     if (code == 0) {
-        char made[32];
-        format_time(s.wall_ms, made);
-        buf_printf(report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&s.config)->name,
-                   (int)s.members.len, (const char *)s.members.ptr, made);
-        reseed_print_next_steps(&s.config, report);
+        print_result(&s);
     }
     restore_state_fini(&s);
     config_fini(&s.config);

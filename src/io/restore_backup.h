@@ -10,7 +10,8 @@
 /* Creates a data directory from a backup file, and returns the exit code. `settings` holds n command-line arguments of
  * `synaxis server`; settings in the environment apply as well. `report` receives text for the operator. On failure,
  * `error` receives a one-line message. */
-int restore_backup(const char *file, int n, char *const *settings, struct buf *report, struct buf *error);
+int restore_backup(const char *file, uint64_t cluster_time, int n, char *const *settings, struct buf *report,
+                   struct buf *error);
 
 /* Verifies a whole backup file, and appends a RESP map that describes it to `reply`, or a message to `error`. Returns
  * the exit code. */

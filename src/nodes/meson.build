@@ -44,7 +44,7 @@ node_files = service_files + files('access/access_service.c', 'access/accounts.c
         'doors/command_docs.c', 'doors/command_stats.c', 'doors/commands.c', 'doors/conn.c', 'doors/conn_replies.c', 'doors/conn_clock.c', 'doors/conn_output.c', 'doors/databases.c',
         'doors/door_http.c', 'doors/doors_api.c', 'doors/gather.c', 'doors/http_metrics.c', 'doors/http_routes.c', 'doors/http_status.c', 'doors/http_long_body.c', 'doors/long_args.c',
         'doors/sentinel_failover.c', 'doors/absent_commands.c',
-        'doors/exec.c', 'doors/exec_retry.c', 'doors/parked_call.c', 'doors/http_transaction.c', 'doors/multi.c', 'doors/unauthenticated.c', 'doors/monitor.c', 'doors/find_key_args.c', 'doors/missing_service.c', 'base_node/recovery/reseed.c', 'doors/cmd_backup.c',
+        'doors/exec.c', 'doors/exec_retry.c', 'doors/parked_call.c', 'doors/http_transaction.c', 'doors/multi.c', 'doors/unauthenticated.c', 'doors/monitor.c', 'doors/find_key_args.c', 'doors/missing_service.c', 'base_node/recovery/reseed.c', 'base_node/recovery/backup_parts.c', 'doors/cmd_backup.c',
         'base_node/state_transfer/checkpoint.c', 'base_node/state_transfer/state_transfer_send.c', 'base_node/state_transfer/checkpoint_snapshot.c', 'base_node/state_transfer/state_transfer_recv.c',
         'state_machine/log_history.c')
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,

@@ -87,7 +87,7 @@ def consume_all(say, topic, group):
 
 
 def test_a_backup_under_load_restores_to_a_cluster_of_another_size():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with Cluster(3) as old, Cluster(names=['m1', 'm2', 'm3', 'm4', 'm5'], start=False) as new:
         say = speaker(old.nodes[0])
         ids, done, taken = fill(say)
@@ -166,7 +166,7 @@ def check_restored(path, cluster, stage):
 
 
 def test_what_an_earlier_release_stored_goes_through_a_backup():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     for path in data_sets('three') + data_sets('one') + data_sets('streams'):
         old, stages = open_stored(path)
         with old, Cluster(2, start=False) as new:
@@ -179,7 +179,7 @@ def test_what_an_earlier_release_stored_goes_through_a_backup():
 
 
 def test_a_backup_that_an_earlier_release_wrote():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     paths = [path for path in data_sets('three') + data_sets('streams') if os.path.exists(path + '.backup')]
     assert paths
     for path in paths:
@@ -189,7 +189,7 @@ def test_a_backup_that_an_earlier_release_wrote():
 
 
 def test_a_damaged_file_is_refused_and_changes_nothing():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with Cluster(1) as old, Cluster(1, start=False) as new:
         fill(speaker(old.nodes[0]))
         path = os.path.join(old.base, 'backup')
@@ -211,7 +211,7 @@ def test_a_damaged_file_is_refused_and_changes_nothing():
 
 
 def test_a_full_disk_leaves_no_half_file_and_no_half_directory():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with small_tmpfs('3m') as place, Cluster(1) as old, Cluster(1, start=False) as new:
         client = old.nodes[0].client()
         for i in range(60):
@@ -231,7 +231,7 @@ def test_a_full_disk_leaves_no_half_file_and_no_half_directory():
 
 
 def test_a_backup_goes_to_a_pipe_and_needs_a_cluster():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with Cluster(1) as old, Cluster(1, start=False) as new:
         fill(speaker(old.nodes[0]))
         nodes = f'127.0.0.1:{old.nodes[0].resp}'
@@ -244,7 +244,7 @@ def test_a_backup_goes_to_a_pipe_and_needs_a_cluster():
 
 
 def test_a_backup_survives_the_death_of_a_leader():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with Cluster(3, env={'GROUPS': '2'}, sharded=True) as old, Cluster(1, start=False) as new:
         say = speaker(old.nodes[0])
         values = {f'big{i}': os.urandom(300000).hex() for i in range(60)}
@@ -264,7 +264,7 @@ def test_a_backup_survives_the_death_of_a_leader():
 
 
 def test_nodes_of_the_old_cluster_are_refused():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with Cluster(3) as cluster:
         first, others = cluster.nodes[0], cluster.nodes[1:]
         fill(speaker(first))
@@ -287,13 +287,8 @@ def test_nodes_of_the_old_cluster_are_refused():
         assert speaker(others[1])('GET', 'key0') == 'value0'
 
 
-def test_backup_under_pbft_is_refused_with_advice():
-    with Cluster(1, pbft=True) as cluster:
-        assert 'copy of all data directories' in back_up(cluster, os.path.join(cluster.base, 'backup'), code=1)
-
-
 def test_a_node_without_room_for_a_snapshot_says_so():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with small_tmpfs('90m') as place, Cluster(1, env={'GROUPS': '1'}, start=False) as cluster:
         cluster.nodes[0].env['DATA_DIR'] = cluster.nodes[0].data = os.path.join(place, 'data')
         cluster.start()
@@ -310,7 +305,7 @@ def test_a_node_without_room_for_a_snapshot_says_so():
 
 
 def test_a_cluster_without_disks_begins_from_a_backup():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with Cluster(1) as old:
         fill(speaker(old.nodes[0]))
         path = os.path.join(old.base, 'backup')
@@ -324,7 +319,7 @@ def test_a_cluster_without_disks_begins_from_a_backup():
 
 
 def test_backup_shows_progress_on_a_terminal():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with Cluster(1) as cluster:
         fill(speaker(cluster.nodes[0]))
         ours, theirs = os.openpty()
@@ -338,7 +333,7 @@ def test_backup_shows_progress_on_a_terminal():
 
 def test_groups_that_are_divided_by_node_type():
     types = {'lock1': 'lock_manager', 'queue2': 'queue_node', 'cache3': 'cache_node'}
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with test_node_types.typed(types) as old, test_node_types.typed(types, start=False) as new, Cluster(1, start=False) as single:
         token = test_node_types.fill(old.nodes[0])
         path = os.path.join(old.base, 'backup')
@@ -376,7 +371,7 @@ class Churn(threading.Thread):
 
 
 def test_groups_copied_at_different_times_are_consistent_after_a_restore():
-    needs_raft('it is a copy of all directories')
+    needs_raft('test_backup_pbft covers PBFT')
     with Cluster(3, sharded=True) as old, Cluster(1, start=False) as new:
         churns = [Churn(node, f'c{i}') for i, node in enumerate(old.nodes)]
         for churn in churns:

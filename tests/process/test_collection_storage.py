@@ -70,7 +70,7 @@ def test_collections_survive_snapshots_and_restarts():
 
 
 def test_collections_survive_a_backup():
-    needs_raft('a backup is a copy of all directories')
+    needs_raft('it restores one node only; test_backup_pbft covers PBFT')
     needs_one_program('it has no collections')
     with Cluster(3, env=CALM) as cluster:
         wait_raised(cluster)

@@ -152,7 +152,7 @@ def test_nodes_that_disagree_create_no_cluster():
 
 
 def test_restore_and_rescue_keep_the_layout():
-    needs_raft('a backup is a copy of all directories')
+    needs_raft('it restores one node only; test_backup_pbft covers PBFT')
     for layout, other in LAYOUTS:
         with Cluster(1, env={'KEYSPACE': layout}) as old:
             write(old.nodes[0])
@@ -202,7 +202,7 @@ def test_a_cluster_created_with_an_earlier_release_is_sharded():
 
 
 def test_an_earlier_release_never_serves_in_a_single_cluster():
-    needs_raft('a backup is a copy of all directories')
+    needs_raft('it restores one node only; test_backup_pbft covers PBFT')
     needs_one_program('its clusters are sharded')
     old = released('a027c02')
     with Cluster(3, env={'REQUEST_TIMEOUT': '1000'}) as cluster, Cluster(1, start=False) as new:

@@ -103,7 +103,7 @@ def test_the_log_holds_a_text_once():
 
 
 def test_scripts_survive_a_restart_and_a_backup():
-    needs_raft('a backup is a copy of all directories')
+    needs_raft('it restores one node only; test_backup_pbft covers PBFT')
     with Cluster(3) as old, Cluster(1, start=False) as new:
         wait_raised(old)
         with old.nodes[0].client() as client:

@@ -17,7 +17,9 @@ static void bar_votes_after_restart(struct pbft *r)
 
 static void start_replica(struct pbft *r, bool restarted, bool lost)
 {
-    uint32_t min_epoch = r->o.epoch + (lost ? PBFT_LOST_EPOCHS : 0);
+    /* At its first start, a restored replica knows as little about its earlier epochs as one that lost its disk. */
+    bool restored = !restarted && r->o.first_index != 0;
+    uint32_t min_epoch = r->o.epoch + (lost || restored ? PBFT_LOST_EPOCHS : 0);
     r->epoch = r->epoch >= min_epoch ? r->epoch + 1 : min_epoch;
     r->next_number = ((uint64_t)r->epoch << 32) + 1;
     if (lost && !r->lost) {
@@ -51,6 +53,7 @@ struct pbft *pbft_new(const struct pbft_options *o, slice_t records, bool lost, 
     r->o = *o;
     prng_init(&r->prng, o->seed);
     r->active = true;
+    r->exec.index = o->first_index;
     r->window = 2 * o->interval;
     r->slots = xcalloc(r->window, sizeof *r->slots);
     pbft_clock(r, now_ms, wall_ms);

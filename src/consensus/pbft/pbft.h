@@ -53,6 +53,8 @@ struct pbft_options {
     uint64_t cluster;
     uint32_t group;
     uint64_t seed; /* Seeds the nonces. */
+    /* The count of executed requests starts here. It is 0 unless the cluster was restored from a backup. */
+    uint64_t first_index;
     /* The lowest epoch (the upper half of a request number) that this start may use. Wall time in seconds is suitable,
      * because it keeps growing even if the disk is lost. The epoch is also raised above the one stored on disk. */
     uint32_t epoch;

@@ -36,6 +36,7 @@ static struct pbft_options core_options(const struct replica *r)
                                  .cluster = o->cluster,
                                  .group = o->group,
                                  .seed = o->seed,
+                                 .first_index = o->first_index,
                                  .epoch = (uint32_t)(o->wall_ms / 1000),
                                  .crypto = *o->crypto,
                                  .interval = REPLICA_CHECKPOINT_INTERVAL,

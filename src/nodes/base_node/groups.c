@@ -84,7 +84,9 @@ void group_host(struct node *n, struct node_group *g, const struct consensus_rec
         .uncommitted_bytes_max = 32 * 1024 * 1024,
         .first_term = n->opt.first_term,
         .crypto = n->opt.crypto,
-        .cluster = n->opt.cluster_key,
+        /* Under PBFT only a restored cluster has an ID. It keeps the old cluster's signatures from being replayed. */
+        .cluster = n->opt.cluster_key ^ n->cluster_id,
+        .first_index = n->meta.first_index,
         .wall_ms = n->wall_ms,
         .slack_ms = n->opt.clock_slack_ms,
         .lost = g->disk_lost,

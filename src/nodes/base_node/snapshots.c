@@ -588,6 +588,9 @@ bool snapshot_restore_end(struct node *n, struct node_group *g)
         cluster_version_advance(n, g, g->install.cluster_version, g->install.time_ms);
         space_restored(n, g, g->install.bytes);
     }
+    if (ok && g->checkpoints != NULL) {
+        checkpoint_accept_first_snapshot(n, g);
+    }
     snapshot_install_reset(n, g);
     return ok;
 }

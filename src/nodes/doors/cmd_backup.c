@@ -1,14 +1,9 @@
 /* Implements CLUSTER.BACKUP, the command through which `synaxis backup` fetches snapshots. Any node accepts it. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/backup_source.h"
+#include "nodes/base_node/recovery/reseed.h"
 #include "nodes/doors/door.h"
-
-static void put_members(const struct node *n, struct buf *out)
-{
-    for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        buf_printf(out, "%s%s", i > 0 ? "," : "", n->opt.members[i].name);
-    }
-}
 
 /* Appends the groups that a backup must snapshot after all others, in that order. Services that run on the same nodes
  * form a "class" and share a range of groups. The last groups to snapshot are the first of each range, ending with
@@ -22,7 +17,8 @@ static void put_last_groups(const struct service_layout *s, struct buf *out)
     resp_u64(out, 0);
 }
 
-/* Appends the cluster's ID as INFO shows it. It is empty under PBFT, and until the node has learned it. */
+/* Appends the cluster's ID as INFO shows it. It is empty until the node has learned it, and in a PBFT cluster that was
+ * never restored. */
 static void put_cluster_id(const struct node *n, struct buf *out)
 {
     struct buf id = {0};
@@ -36,7 +32,7 @@ static void put_cluster_id(const struct node *n, struct buf *out)
 static void put_settings(struct call *c)
 {
     struct buf members = {0};
-    put_members(c->n, &members);
+    reseed_put_members(&c->n->opt, &members);
     resp_map(c->reply, 6);
     resp_bulk_str(c->reply, "groups");
     resp_u64(c->reply, c->n->opt.groups);
@@ -84,21 +80,47 @@ static void request_read(struct call *c)
     }
 }
 
+/* Submits BACKUP_MANIFEST, or BACKUP_PART if the command has a part number. */
+static void request_pbft(struct call *c)
+{
+    uint64_t index, number = 0;
+    bool part = c->argc == 4;
+    if (arg_u64(c, c->argv[2], "the index", 0, UINT64_MAX, &index) &&
+        (!part || arg_u64(c, c->argv[3], "the part", 0, UINT32_MAX, &number))) {
+        struct request *r = call_request(c, 0, REQUEST_READ, false);
+        buf_put_u8(&r->payload, SERVICE_ADMIN);
+        buf_put_u8(&r->payload, part ? BACKUP_PART : BACKUP_MANIFEST);
+        buf_put_u64(&r->payload, index);
+        if (part) {
+            buf_put_u32(&r->payload, (uint32_t)number);
+        }
+        call_submit(c, r);
+    }
+}
+
 static void handle_backup(struct call *c)
 {
-    if (consensus_is_bft(c->n->opt.protocol)) {
+    bool bft = consensus_is_bft(c->n->opt.protocol);
+    if (bft && c->n->cluster_version < FEATURE_ENGINE) {
         call_error(c, "ERR",
-                   "with CONSENSUS_TYPE=pbft a backup is a copy of all data directories, made while no node runs: see "
-                   "\"Backing up\" in docs/operating.md");
+                   "under PBFT an online backup needs cluster version 8: upgrade all nodes, or copy all data "
+                   "directories while no node runs (docs/backup.md)");
     } else if (slice_ieq(c->argv[1], "SETTINGS") && c->argc == 2) {
         put_settings(c);
-    } else if (slice_ieq(c->argv[1], "CUT") && c->argc == 4) {
+    } else if (!bft && slice_ieq(c->argv[1], "CUT") && c->argc == 4) {
         request_snapshot(c);
-    } else if (slice_ieq(c->argv[1], "READ") && c->argc == 6) {
+    } else if (!bft && slice_ieq(c->argv[1], "READ") && c->argc == 6) {
         request_read(c);
+    } else if (bft && ((slice_ieq(c->argv[1], "MANIFEST") && c->argc == 3) ||
+                       (slice_ieq(c->argv[1], "PART") && c->argc == 4))) {
+        request_pbft(c);
     } else if (slice_ieq(c->argv[1], "DONE") && c->argc == 2) {
         backup_notice_broadcast(c->n);
         resp_simple(c->reply, "OK");
+    } else if (bft) {
+        call_error(c, "ERR",
+                   "syntax error: under PBFT, CLUSTER.BACKUP takes SETTINGS, MANIFEST index, PART index number, or "
+                   "DONE; synaxis backup sends these from version 0.6.0 on");
     } else {
         call_error(c, "ERR",
                    "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, READ group origin index offset, or DONE");
@@ -109,6 +131,7 @@ static const struct command ROWS[] = {
     {"CLUSTER.BACKUP", -2, CMD_READ | CMD_ADMIN | CMD_BIG_REPLY, handle_backup, "cluster",
      "Used by synaxis backup: returns the cluster's settings, takes a snapshot of a group, reads part of that "
      "snapshot, or reports a complete backup to the nodes' metrics.",
-     "SETTINGS | CUT group index | READ group origin index offset | DONE", "0.4.0", NO_NAMES},
+     "SETTINGS | CUT group index | READ group origin index offset | MANIFEST index | PART index number | DONE", "0.4.0",
+     NO_NAMES},
 };
 const struct command_table cmd_backup_rows = COMMAND_TABLE(ROWS);

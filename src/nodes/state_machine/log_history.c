@@ -77,14 +77,14 @@ static uint32_t max_faulty(const struct history *h)
     return (h->o.members - 1) / 3;
 }
 
-/* Returns true if at least f+1 members have asked for a snapshot. */
+/* Returns true if a backup or at least f+1 members have asked for a snapshot. */
 static bool snapshot_is_requested(const struct history *h)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < h->n_members; i++) {
         n += h->member[i].wants_snapshot;
     }
-    return n > max_faulty(h);
+    return h->backup_requested || n > max_faulty(h);
 }
 
 bool history_mark(struct history *h)
@@ -98,6 +98,7 @@ bool history_mark(struct history *h)
     if (due) {
         h->pending_index = h->last;
         h->logged_bytes = 0;
+        h->backup_requested = false;
         for (uint32_t i = 0; i < h->n_members; i++) {
             h->member[i].wants_snapshot = false;
         }
@@ -127,6 +128,11 @@ void history_request_snapshot(struct history *h, node_id_t by)
     }
 }
 
+void history_request_backup(struct history *h)
+{
+    h->backup_requested = h->pending_index == 0; /* Otherwise the node asks again after the pending snapshot. */
+}
+
 const struct history_member *history_member(const struct history *h, node_id_t node)
 {
     for (uint32_t i = 0; i < h->n_members; i++) {
@@ -154,6 +160,14 @@ static void forget_runs(struct history *h)
     h->from = h->agreed.index + 1;
 }
 
+void history_accept_snapshot(struct history *h, const struct history_snapshot *s)
+{
+    syn_assert(s->index == h->pending_index);
+    h->agreed = *s;
+    h->pending_index = 0;
+    forget_runs(h);
+}
+
 bool history_vote_snapshot(struct history *h, node_id_t by, const struct history_snapshot *s)
 {
     if (h->pending_index == 0 || s->index != h->pending_index) {
@@ -170,9 +184,7 @@ bool history_vote_snapshot(struct history *h, node_id_t by, const struct history
     if (agree < quorum) {
         return false;
     }
-    h->agreed = m->vote;
-    h->pending_index = 0;
-    forget_runs(h);
+    history_accept_snapshot(h, &m->vote);
     return true;
 }
 
@@ -230,12 +242,17 @@ void history_save(const struct history *h, struct buf *out)
     }
 }
 
-bool history_load(struct history *h, uint64_t index, slice_t bytes)
+void history_restart(struct history *h, uint64_t index)
 {
-    struct reader r = reader_of(bytes);
     history_fini(h);
     h->pending_index = h->last = index;
     h->from = index + 1;
+}
+
+bool history_load(struct history *h, uint64_t index, slice_t bytes)
+{
+    struct reader r = reader_of(bytes);
+    history_restart(h, index);
     uint32_t n = reader_u32(&r);
     bool ok = r.ok && n <= h->o.members;
     for (uint32_t i = 0; i < n && ok; i++) {

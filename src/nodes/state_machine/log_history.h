@@ -54,6 +54,7 @@ struct history {
     uint64_t logged_bytes;
     struct history_member member[CONSENSUS_MEMBERS_MAX]; /* the members that have reported, sorted by node ID */
     uint32_t n_members;
+    bool backup_requested;    /* a backup waits for the next snapshot */
     uint64_t last;            /* the index of the last entry that was added */
     uint64_t from;            /* the index of the first entry that `runs` and `open` cover */
     struct history_run *runs; /* the closed runs, oldest first; owned */
@@ -77,6 +78,11 @@ bool history_vote_snapshot(struct history *h, node_id_t by, const struct history
 /* Records that member `by` wants an early snapshot, because it has no disk space for a longer log. Up to f members may
  * be faulty, so the request is trusted once f+1 have made it. A snapshot is then taken at the next checkpoint mark. */
 void history_request_snapshot(struct history *h, node_id_t by);
+/* Records that a backup needs a new snapshot, which is then taken at the next checkpoint mark. One member's request is
+ * enough, because a faulty member can cause only load with it. */
+void history_request_backup(struct history *h);
+/* Makes the pending snapshot, which `s` describes, the agreed one. */
+void history_accept_snapshot(struct history *h, const struct history_snapshot *s);
 /* Records the newest cluster version that member `by` supports. Returns the newest version that all members support, or
  * 0 if some have not reported yet. */
 uint32_t history_report_version(struct history *h, node_id_t by, uint32_t version);
@@ -93,6 +99,8 @@ uint32_t history_run_after(const struct history *h, uint64_t index);
 
 /* Appends the history's part of a snapshot. The pending snapshot must be at the last entry. */
 void history_save(const struct history *h, struct buf *out);
+/* Replaces the history by one that knows no members and has a pending snapshot at `index`. */
+void history_restart(struct history *h, uint64_t index);
 /* Replaces the history by what history_save wrote for the snapshot at `index`, which becomes the pending one. Returns
  * false if the bytes are malformed. */
 bool history_load(struct history *h, uint64_t index, slice_t bytes);

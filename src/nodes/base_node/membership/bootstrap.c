@@ -33,7 +33,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { BOOTSTRAP_PROPOSE = 1, BOOTSTRAP_DONE = 2, SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000 };
+/* A PBFT cluster that was restored from a backup answers with BOOTSTRAP_RESTORED instead of BOOTSTRAP_DONE. That
+ * message has the cluster's ID in place of the key, and its first log index in place of the set's hash. */
+enum { BOOTSTRAP_PROPOSE = 1, BOOTSTRAP_DONE = 2, BOOTSTRAP_RESTORED = 3 };
+enum { SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000 };
 
 static int compare_by_node(const void *a, const void *b)
 {
@@ -99,8 +102,8 @@ static void send_state(struct node *n, struct node_peer *p, uint8_t code)
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, ADMIN_BOOTSTRAP);
     buf_put_u8(&op, code);
-    buf_put_u64(&op, bootstrap_key(n));
-    buf_put_u64(&op, n->bootstrap.set_hash);
+    buf_put_u64(&op, code == BOOTSTRAP_RESTORED ? n->cluster_id : bootstrap_key(n));
+    buf_put_u64(&op, code == BOOTSTRAP_RESTORED ? n->meta.first_index : n->bootstrap.set_hash);
     uint32_t count = code == BOOTSTRAP_DONE ? n->meta.n_initial_members : 0;
     buf_put_u32(&op, code == BOOTSTRAP_DONE ? n->meta.replicas : (uint32_t)keyspace_layout_offer(n));
     buf_put_u32(&op, count);
@@ -265,8 +268,8 @@ void bootstrap_start(struct node *n, bool has_state)
 {
     bool sealed = n->meta.n_initial_members > 0 && !n->meta.bootstrapped;
     bool unanswered = n->meta.n_initial_members == 0 && expects_reply(n);
-    n->bootstrap = (struct bootstrap){.waiting = !has_state && !sealed && (n->cluster_id == 0 || unanswered),
-                                      .warned_ms = n->now_ms};
+    bool needs_reply = n->cluster_id == 0 || unanswered || consensus_is_bft(n->opt.protocol);
+    n->bootstrap = (struct bootstrap){.waiting = !has_state && !sealed && needs_reply, .warned_ms = n->now_ms};
     /* The node stopped after it stored the initial members, but before it created its groups. */
     if (sealed && !has_state) {
         n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
@@ -368,7 +371,7 @@ void bootstrap_duty(struct node *n)
         return;
     }
     /* A cluster already exists. Wait for up to JOIN_MS to learn whether this node is one of its initial members. */
-    if (f->waiting && n->cluster_id != 0 && !expects_reply(n) && !MUTANT("F2")) {
+    if (f->waiting && n->cluster_id != 0 && !expects_reply(n) && !consensus_is_bft(n->opt.protocol) && !MUTANT("F2")) {
         f->join_deadline_ms = f->join_deadline_ms != 0 ? f->join_deadline_ms : n->now_ms + JOIN_MS;
         f->waiting = has_bootstrapping_peer(n) && n->now_ms < f->join_deadline_ms;
     }
@@ -426,6 +429,7 @@ static uint32_t count_matching_reports(const struct node *n, const struct peer_b
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct peer_bootstrap *f = &n->peers[i].bootstrap;
         count += peer_linked(&n->peers[i]) && f->bootstrapped && f->includes_us == with->includes_us &&
+                 f->cluster_id == with->cluster_id && f->first_index == with->first_index &&
                  (!f->includes_us || memcmp(f->members_digest, with->members_digest, sizeof f->members_digest) == 0);
     }
     return count;
@@ -452,6 +456,23 @@ static void on_bft_report(struct node *n, struct node_peer *p, bool includes_us,
     }
 }
 
+/* Handles BOOTSTRAP_RESTORED. The replica must not execute requests on an empty state, even after a restart, so it is
+ * created only once the cluster's first index is durable. Peers repeat their reports until then. */
+static void on_restored_report(struct node *n, struct node_peer *p, uint64_t cluster_id, uint64_t first_index)
+{
+    p->bootstrap = (struct peer_bootstrap){.bootstrapped = true, .cluster_id = cluster_id, .first_index = first_index};
+    if (!n->bootstrap.waiting || count_matching_reports(n, &p->bootstrap) <= (n->opt.n_members - 1) / 3) {
+        return;
+    }
+    if (n->cluster_id != cluster_id || n->meta.first_index != first_index) {
+        n->cluster_id = cluster_id;
+        n->meta.first_index = first_index;
+        n->bootstrap.restored_seq = cluster_meta_mark_dirty(n);
+    } else if (cluster_meta_is_durable(n, n->bootstrap.restored_seq) && layout_is_durable(n)) {
+        create_bft_replica(n, true);
+    }
+}
+
 void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
 {
     uint8_t code = reader_u8(r);
@@ -463,9 +484,10 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
     if (code == BOOTSTRAP_PROPOSE) {
         node_types_decode(p, r);
     }
+    bool restored = code == BOOTSTRAP_RESTORED && consensus_is_bft(n->opt.protocol) && key != 0 && set != 0;
     if (!valid || !reader_done(r) ||
         (count > 0 && (replicas == 0 || replicas > count || !node_types_can_bootstrap(n, initial_members, count))) ||
-        (code != BOOTSTRAP_PROPOSE && code != BOOTSTRAP_DONE)) {
+        (code != BOOTSTRAP_PROPOSE && code != BOOTSTRAP_DONE && !restored)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
@@ -476,15 +498,19 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
                                              .accepts_single = replicas == OFFER_SINGLE || replicas == OFFER_EITHER};
     }
     if (p->keyspace.single != n->keyspace_layout.single) {
-        if (code == BOOTSTRAP_DONE) {
+        if (code != BOOTSTRAP_PROPOSE) {
             links_drop(n, p, "its cluster may have another KEYSPACE, which the next link will show");
         }
         return;
     }
     if (code == BOOTSTRAP_PROPOSE) {
         if (!n->bootstrap.waiting) {
-            send_state(n, p, BOOTSTRAP_DONE);
+            send_state(n, p, n->meta.first_index != 0 ? BOOTSTRAP_RESTORED : BOOTSTRAP_DONE);
         }
+        return;
+    }
+    if (restored) {
+        on_restored_report(n, p, key, set);
         return;
     }
     bool includes_us = false;

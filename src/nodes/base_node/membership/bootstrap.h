@@ -26,6 +26,8 @@ struct bootstrap {
     /* The sequence number of the metadata write that stores the agreed set of initial members. The groups are created
      * once that write is durable. 0 if no such write is pending. */
     uint64_t sealed_seq;
+    /* The sequence number of the metadata write that stores the ID and first index of a restored PBFT cluster. */
+    uint64_t restored_seq;
     uint64_t log_seq; /* The log write that holds the groups' first entries; 0 if none is pending. */
     /* When the proposal is sent again, and when a warning about the wait was last logged. */
     uint64_t retry_ms, warned_ms;
@@ -43,6 +45,8 @@ struct peer_bootstrap {
     /* PBFT only: whether the peer's cluster is already bootstrapped, and whether this node's data directory was among
      * its initial members. */
     bool bootstrapped, includes_us;
+    /* PBFT only: the ID and the first log index that the peer reports for a restored cluster; otherwise 0. */
+    uint64_t cluster_id, first_index;
     uint8_t members_digest[32]; /* PBFT only: the digest of the initial members that the peer reports. */
 };
 

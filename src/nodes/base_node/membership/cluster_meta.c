@@ -17,8 +17,9 @@
 
 /* META_FORMAT_WITH_TYPES adds each initial member's NODE_TYPE, and is used if the groups are divided among services. It
  * is a separate format so that releases that cannot divide groups refuse to start on such a directory.
- * META_FORMAT_SINGLE has the same fields, and likewise keeps out releases that do not know KEYSPACE=single. */
-enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, META_FORMAT_SINGLE = 3 };
+ * META_FORMAT_SINGLE has the same fields, and likewise keeps out releases that do not know KEYSPACE=single.
+ * META_FORMAT_RESTORED adds first_index, and is used by PBFT clusters that were restored from a backup. */
+enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, META_FORMAT_SINGLE = 3, META_FORMAT_RESTORED = 4 };
 enum { RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2, FLAG_DIVERGED = 64 };
 
 static void encode(struct node *n, struct buf *out)
@@ -27,12 +28,16 @@ static void encode(struct node *n, struct buf *out)
     members_snapshot(n, &members);
     uint16_t format = n->layout.n_classes > 0 ? META_FORMAT_WITH_TYPES : META_FORMAT;
     format = n->keyspace_layout.single ? META_FORMAT_SINGLE : format;
+    format = n->meta.first_index != 0 ? META_FORMAT_RESTORED : format;
     buf_put_u16(out, format);
     buf_put_bytes(out, slice_str(n->opt.creation_settings));
     buf_put_u32(out, n->cluster_version);
     buf_put_u32(out, n->replication.current);
     buf_put_u64(out, n->replication.epoch);
     buf_put_u64(out, n->meta.disk);
+    if (format == META_FORMAT_RESTORED) {
+        buf_put_u64(out, n->meta.first_index);
+    }
     buf_put_u8(out, (uint8_t)((n->meta.bootstrapped ? FLAG_BOOTSTRAPPED : 0) |
                               (n->acl_version > 0 ? FLAG_HAS_USERS : 0) | (n->divergence.found ? FLAG_DIVERGED : 0)));
     buf_put_u32(out, n->meta.replicas);
@@ -99,12 +104,13 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     uint16_t version = reader_u16(&r);
     reader_bytes(&r); /* Skip the creation settings, which the driver reads through cluster_meta_creation_settings. */
     uint32_t cluster_version = reader_u32(&r);
-    if (!r.ok || version < META_FORMAT || version > META_FORMAT_SINGLE || cluster_version > n->opt.version_max) {
+    if (!r.ok || version < META_FORMAT || version > META_FORMAT_RESTORED || cluster_version > n->opt.version_max) {
         return false;
     }
     n->cluster_version = cluster_version;
     struct replication_factor factor = {.current = reader_u32(&r), .epoch = reader_u64(&r)};
     n->meta.disk = reader_u64(&r);
+    n->meta.first_index = version == META_FORMAT_RESTORED ? reader_u64(&r) : 0;
     uint8_t flags = reader_u8(&r);
     n->meta.bootstrapped = flags & FLAG_BOOTSTRAPPED;
     n->divergence.found = flags & FLAG_DIVERGED;
@@ -149,7 +155,7 @@ slice_t cluster_meta_creation_settings(slice_t meta)
     struct reader r = reader_of(meta);
     uint16_t version = reader_u16(&r);
     slice_t settings = reader_bytes(&r);
-    return r.ok && version >= META_FORMAT && version <= META_FORMAT_SINGLE ? settings : SLICE_NONE;
+    return r.ok && version >= META_FORMAT && version <= META_FORMAT_RESTORED ? settings : SLICE_NONE;
 }
 
 slice_t cluster_meta_keyspace_setting(slice_t meta)

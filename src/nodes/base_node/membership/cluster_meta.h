@@ -18,6 +18,8 @@ struct cluster_meta {
     struct initial_member initial_members[NODE_MEMBERS_MAX];
     uint32_t replicas; /* The number of replicas per group at bootstrap. */
     bool bootstrapped; /* The first entries of this node's initial groups are durable. */
+    /* If this PBFT cluster was restored from a backup, the log index of the state that it started from; otherwise 0. */
+    uint64_t first_index;
     /* The new ID that the data directory was given when it turned out to be an outdated copy (recovery/old_copy.h); 0
      * if it still uses its original uuid. */
     uint64_t disk;

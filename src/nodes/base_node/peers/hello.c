@@ -112,6 +112,15 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
     frame_end(&f);
 }
 
+/* Returns true if both nodes know which cluster they belong to, and those differ. Under Raft, an ID of 0 means that the
+ * node does not know it yet. Under PBFT it is the ID of every cluster that was not restored from a backup. */
+static bool in_other_cluster(const struct node *n, const struct peer_hello *h)
+{
+    bool bft = consensus_is_bft(n->opt.protocol);
+    return h->cluster_id != n->cluster_id && (h->cluster_id != 0 || (bft && !h->fresh)) &&
+           (n->cluster_id != 0 || (bft && !n->fresh));
+}
+
 const char *hello_invalid(struct node *n, const struct link *l, const struct peer_hello *h)
 {
     struct node_peer *p = node_peer_of(n, h->node);
@@ -131,8 +140,11 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
     if (h->cluster_key != n->opt.cluster_key && !may_adopt) {
         return "its GROUPS, CONSENSUS_TYPE, VIRTUAL_NODES, CACHE_LEASE or CACHE_WRITE_POLICY differ: make them equal";
     }
-    if (h->cluster_id != 0 && n->cluster_id != 0 && h->cluster_id != n->cluster_id) {
-        return "it belongs to another cluster: check the addresses in CLUSTER_NODES";
+    if (in_other_cluster(n, h)) {
+        return consensus_is_bft(n->opt.protocol)
+                   ? "it belongs to another cluster: restore every node from the same backup, with the same program "
+                     "and the same --cluster-time"
+                   : "it belongs to another cluster: check the addresses in CLUSTER_NODES";
     }
     if (h->node == n->opt.self) {
         return "it has this node's own NODE_ID: give each node its own";

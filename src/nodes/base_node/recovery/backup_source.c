@@ -7,6 +7,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/node_state.h"
 
 static void put_snapshot_status(const struct node *n, bool made, uint64_t index, struct buf *reply)
@@ -17,6 +18,15 @@ static void put_snapshot_status(const struct node *n, bool made, uint64_t index,
     resp_u64(reply, n->origin);
 }
 
+static enum query_result refuse_disk_full(const struct node *n, const struct node_group *g, struct buf *reply,
+                                          enum reply_kind *kind)
+{
+    *kind = REPLY_REFUSED;
+    resp_error(reply, "FULL", "the disk of %s has no room for a snapshot of group %u: free some space there and retry",
+               n->name, g->id);
+    return QUERY_DONE;
+}
+
 /* Handles BACKUP_SNAPSHOT. The query is a linearizable read, so the applied state includes everything that was
  * committed when the query was sent. */
 static enum query_result query_snapshot(struct node *n, struct node_group *g, uint64_t index, struct buf *reply,
@@ -25,11 +35,7 @@ static enum query_result query_snapshot(struct node *n, struct node_group *g, ui
     index = index != 0 ? index : g->applied;
     bool made = g->snapshot_index >= index && g->snapshot_index > 0;
     if (!made && !g->snap.making && n->now_ms < g->space.retry_ms) { /* A snapshot attempt has just failed. */
-        *kind = REPLY_REFUSED;
-        resp_error(reply, "FULL",
-                   "the disk of %s has no room for a snapshot of group %u: free some space there and retry", n->name,
-                   g->id);
-        return QUERY_DONE;
+        return refuse_disk_full(n, g, reply, kind);
     }
     if (!made) {
         snapshot_request(n, g);
@@ -63,6 +69,57 @@ static enum query_result read_piece(struct node *n, struct node_group *g, const 
     return QUERY_LATER;
 }
 
+/* Handles BACKUP_MANIFEST. A snapshot starts at a checkpoint, and is stored after a later one. The client's repeated
+ * queries are ordered like any request, so they move an idle group on to those checkpoints. */
+static enum query_result query_manifest(struct node *n, struct node_group *g, uint64_t index, struct buf *reply,
+                                        enum reply_kind *kind)
+{
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, g->snapshot_index);
+    if (index == 0) {
+        resp_u64(reply, g->applied);
+    } else if (s != NULL && s->index >= index) {
+        struct buf manifest = {0};
+        checkpoint_put_manifest(&manifest, s, s->index);
+        resp_bulk(reply, buf_slice(&manifest));
+        buf_fini(&manifest);
+    } else if (g->checkpoints->history.agreed.index < index) {
+        checkpoint_request_backup(n, g);
+        resp_null(reply);
+    } else if (!g->snap.making && g->checkpoints->stream.write_failed) {
+        return refuse_disk_full(n, g, reply, kind);
+    } else {
+        resp_null(reply);
+    }
+    return QUERY_DONE;
+}
+
+static enum query_result query_part(struct node *n, struct node_group *g, const struct pending_read *rd, uint64_t index,
+                                    uint32_t number, struct buf *reply)
+{
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, index);
+    if (s == NULL || index != g->snapshot_index || number >= s->digests.len / CONSENSUS_DIGEST_BYTES) {
+        resp_null(reply);
+        return QUERY_DONE;
+    }
+    if (g->checkpoints->sender.busy) {
+        reads_retry_later(n, rd);
+    } else {
+        state_transfer_serve_backup(n, g, s, number, rd->req);
+    }
+    return QUERY_LATER;
+}
+
+static enum query_result query_pbft(struct node *n, struct node_group *g, const struct pending_read *rd, uint8_t code,
+                                    struct reader *r, struct buf *reply, enum reply_kind *kind)
+{
+    uint64_t index = reader_u64(r);
+    uint32_t number = code == BACKUP_PART ? reader_u32(r) : 0;
+    if (!reader_done(r) || rd->from != 0 || (code != BACKUP_MANIFEST && code != BACKUP_PART)) {
+        return QUERY_UNKNOWN;
+    }
+    return code == BACKUP_PART ? query_part(n, g, rd, index, number, reply) : query_manifest(n, g, index, reply, kind);
+}
+
 enum query_result backup_query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind)
 {
@@ -70,6 +127,9 @@ enum query_result backup_query(struct node *n, struct node_group *g, const struc
     reader_u8(&r);
     uint8_t code = reader_u8(&r);
     *kind = REPLY_RESULT;
+    if (g->checkpoints != NULL) {
+        return query_pbft(n, g, rd, code, &r, reply, kind);
+    }
     if (code == BACKUP_SNAPSHOT) {
         uint64_t index = reader_u64(&r);
         return reader_done(&r) ? query_snapshot(n, g, index, reply, kind) : QUERY_UNKNOWN;

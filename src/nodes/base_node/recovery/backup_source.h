@@ -13,8 +13,17 @@
  *
  * BACKUP_READ takes u64 source, u64 index, u64 offset and u32 bytes, and returns at most BACKUP_READ_MAX bytes. The
  * reply is [bytes, last], where `last` is 1 at the end of the snapshot. It is null if the snapshot was replaced or the
- * leader has changed; the client then starts again with BACKUP_SNAPSHOT. */
-enum { BACKUP_SNAPSHOT = 1, BACKUP_READ = 2, BACKUP_READ_MAX = 1024 * 1024 };
+ * leader has changed; the client then starts again with BACKUP_SNAPSHOT.
+ *
+ * Under PBFT the other two codes are used, whose replies are the same on all correct replicas.
+ *
+ * BACKUP_MANIFEST takes a u64 index. For index 0 the reply is the node's applied index. Otherwise it is the manifest
+ * (state_transfer/checkpoint.h) of the node's snapshot if that is at or after the index, or else null. The node then
+ * asks the group for a snapshot, and the client repeats the query.
+ *
+ * BACKUP_PART takes the u64 index of a snapshot and a u32 number. The reply is the part that has the digest with that
+ * number, counted from 0, or null if the node does not have it. */
+enum { BACKUP_SNAPSHOT = 1, BACKUP_READ = 2, BACKUP_MANIFEST = 3, BACKUP_PART = 4, BACKUP_READ_MAX = 1024 * 1024 };
 
 /* Executes a backup query. Returns QUERY_DONE with the reply in `reply` and *kind, QUERY_LATER if backup_read will
  * reply after a disk read, or QUERY_UNKNOWN if the query is malformed. */

@@ -10,10 +10,13 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/recovery/backup_parts.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/disk_job.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "storage/store_job.h"
+#include "utils/hash.h"
 
 #include <stdio.h>
 
@@ -26,6 +29,21 @@ struct reseeding {
     enum store_status st;
     struct buf *error;
 };
+
+void reseed_put_members(const struct node_options *o, struct buf *out)
+{
+    for (uint32_t rank = 0; rank < o->n_members; rank++) {
+        for (uint32_t i = 0; i < o->n_members; i++) {
+            uint32_t lower = 0;
+            for (uint32_t k = 0; k < o->n_members; k++) {
+                lower += o->members[k].id < o->members[i].id;
+            }
+            if (lower == rank) {
+                buf_printf(out, "%s%s", rank > 0 ? "," : "", o->members[i].name);
+            }
+        }
+    }
+}
 
 void node_reseed_options(struct node_options *o, slice_t settings)
 {
@@ -42,7 +60,11 @@ void node_reseed_options(struct node_options *o, slice_t settings)
 void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index)
 {
     n->cluster_id = cluster_id;
-    n->members_version = index; /* This makes every member list in the restored data outdated. */
+    if (consensus_is_bft(n->opt.protocol)) {
+        n->meta.first_index = index;
+    } else {
+        n->members_version = index; /* This makes every member list in the restored data outdated. */
+    }
 }
 
 bool reseed_group_survived(const struct node_group *g)
@@ -124,6 +146,22 @@ static void run_effects(struct reseeding *r)
     effects_clear(&r->fx);
 }
 
+enum store_status node_reseed_load_part(struct node *n, struct store *s, uint32_t record, slice_t bytes,
+                                        struct buf *error)
+{
+    struct reseeding r = {.n = n, .from = s, .to = s, .error = error};
+    n->fx = &r.fx;
+    bool ok = record == 0 ? backup_parts_begin(n, bytes) : backup_parts_load(n, record - 1, bytes);
+    run_effects(&r);
+    n->fx = NULL;
+    effects_fini(&r.fx);
+    if (!ok && r.st == STORE_OK) {
+        buf_printf(error, "part %u of the snapshot is malformed, or was written by a newer program", record);
+        return STORE_CORRUPT;
+    }
+    return r.st;
+}
+
 /* Creates empty state machines if the source had no replica of the group, and raises the group to the newest cluster
  * version. */
 static void host_empty(struct node *n, struct node_group *g)
@@ -169,12 +207,38 @@ static void reseed_group(struct reseeding *r, struct node_group *g, uint64_t ind
     g->snap.making = false;
 }
 
+/* Writes the snapshot at `index` that a PBFT cluster starts from, and appends the group's hard state to `records`. The
+ * cluster's ID is derived from the snapshot, so nodes that were restored to different states refuse each other. */
+static void reseed_pbft_group(struct reseeding *r, struct node_group *g, uint64_t index, struct buf *records)
+{
+    struct node *n = r->n;
+    g->applied = index;
+    g->applied_term = 1;
+    history_restart(&g->checkpoints->history, index);
+    checkpoint_snapshot_begin(n, g);
+    log_put_hard_state(records, g->id, g->applied_term, 0, index);
+    while (r->st == STORE_OK && !g->snap.all_written) {
+        run_effects(r);
+        n->now_ms = g->snap.next_step_ms;
+        checkpoint_snapshot_step(n, g);
+    }
+    if (r->st == STORE_OK) {
+        checkpoint_accept_first_snapshot(n, g);
+        checkpoint_snapshot_finish(n, g);
+        run_effects(r);
+        g->snap.making = false;
+        n->cluster_id = (le64_get(g->checkpoints->history.agreed.root.b) ^ hash_u64(index)) | 1;
+    }
+}
+
 static void write_cluster_meta(struct reseeding *r)
 {
     struct node *n = r->n;
-    n->meta.n_initial_members = n->meta.replicas = 1;
-    n->meta.initial_members[0] =
-        (struct initial_member){.node = n->opt.self, .disk = n->opt.node_uuid, .services = layout_all_services()};
+    if (!consensus_is_bft(n->opt.protocol)) {
+        n->meta.n_initial_members = n->meta.replicas = 1;
+        n->meta.initial_members[0] =
+            (struct initial_member){.node = n->opt.self, .disk = n->opt.node_uuid, .services = layout_all_services()};
+    }
     n->meta.bootstrapped = true;
     n->replication = (struct replication_factor){n->opt.replication_factor, 1};
     cluster_meta_mark_dirty(n);
@@ -197,7 +261,11 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
         run_effects(&r);
     }
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
-        reseed_group(&r, &n->groups[i], reseed->index, &records);
+        if (consensus_is_bft(n->opt.protocol)) {
+            reseed_pbft_group(&r, &n->groups[i], reseed->index, &records);
+        } else {
+            reseed_group(&r, &n->groups[i], reseed->index, &records);
+        }
     }
     if (r.st == STORE_OK) {
         r.st = store_append(to, buf_slice(&records));

@@ -2,7 +2,8 @@
  * surviving node (`synaxis rescue`).
  *
  * One node starts as the only replica of every group. The others start empty and are added by the leaders
- * (base_node/members.c). */
+ * (base_node/members.c). Under PBFT no node may rely on another, so each is restored from the same backup with the same
+ * index, and all reach the same state. */
 #ifndef SYN_NODES_BASE_NODE_RECOVERY_RESEED_H
 #define SYN_NODES_BASE_NODE_RECOVERY_RESEED_H
 
@@ -22,14 +23,23 @@ struct reseed {
     uint64_t lost_messages;  /* Output: the number of messages that were dropped. */
 };
 
+/* Appends the members' names as a backup records them: separated by commas, in the order of their IDs. */
+void reseed_put_members(const struct node_options *o, struct buf *out);
+
 /* Adjusts the options so that this node alone serves all services, and names stay in the same groups as in the old
  * cluster. `settings` are the settings that the old cluster was created with. Call it before node_new. */
 void node_reseed_options(struct node_options *o, slice_t settings);
 
 /* Sets the new cluster's ID, and makes the node ignore the ID and the member lists in the restored data. Call it
  * between node_new and node_restore. All groups will continue at log index `index`. Fencing tokens, IDs and versions
- * are derived from log indexes, so it must exceed every one that the old cluster may have issued. */
+ * are derived from log indexes, so it must exceed every one that the old cluster may have issued. Under PBFT,
+ * node_reseed replaces the ID with one that is derived from the state. */
 void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index);
+
+/* Loads one record of a PBFT backup, in place of node_restore. Record 0 is the snapshot's manifest, and the others are
+ * its parts in order. Queue messages are written to `s`. On failure, appends the reason to `error`. */
+enum store_status node_reseed_load_part(struct node *n, struct store *s, uint32_t record, slice_t bytes,
+                                        struct buf *error);
 
 /* Makes the restored groups consistent with each other, and writes their snapshots, their terms and the cluster
  * metadata to `to`, on which a node can then start. `to` may be the source store. Call it after node_restore. On

@@ -111,6 +111,17 @@ const struct checkpoint_mark *checkpoint_find_mark(const struct group_checkpoint
     return NULL;
 }
 
+void checkpoint_put_manifest(struct buf *out, const struct checkpoint_snapshot *s, uint64_t upto)
+{
+    if (s == NULL) {
+        checkpoint_manifest_encode(out, &(struct checkpoint_manifest){.upto = upto});
+        return;
+    }
+    uint32_t pieces = (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) - s->chunks;
+    checkpoint_manifest_encode(out, &(struct checkpoint_manifest){s->index, s->term, upto, s->chunks, pieces});
+    buf_append_slice(out, buf_slice(&s->digests));
+}
+
 static void publish_mark(struct node_group *g, struct checkpoint_mark *m)
 {
     const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, m->snapshot);
@@ -118,16 +129,7 @@ static void publish_mark(struct node_group *g, struct checkpoint_mark *m)
         return;
     }
     struct buf manifest = {0};
-    checkpoint_manifest_encode(
-        &manifest, &(struct checkpoint_manifest){
-                       .index = m->snapshot,
-                       .term = s != NULL ? s->term : 0,
-                       .upto = m->index,
-                       .chunks = s != NULL ? s->chunks : 0,
-                       .pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) - s->chunks : 0});
-    if (s != NULL) {
-        buf_append_slice(&manifest, buf_slice(&s->digests));
-    }
+    checkpoint_put_manifest(&manifest, s, m->index);
     for (uint32_t i = 0; i < m->n_runs; i++) {
         buf_append(&manifest, m->runs[i].digest.b, CONSENSUS_DIGEST_BYTES);
     }
@@ -209,6 +211,10 @@ void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct ap
         history_request_snapshot(&g->checkpoints->history, e->requester);
         return;
     }
+    if (code == META_BACKUP_REQUEST && reader_done(&r) && g->cluster_version >= FEATURE_ENGINE) {
+        history_request_backup(&g->checkpoints->history);
+        return;
+    }
     uint32_t version = reader_u32(&r);
     if (code != META_VERSION_MAX || !reader_done(&r) || version == 0) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
@@ -229,12 +235,42 @@ struct history_digest checkpoint_root_digest(const struct node *n, const struct 
     return root;
 }
 
+void checkpoint_accept_first_snapshot(const struct node *n, struct node_group *g)
+{
+    struct history *h = &g->checkpoints->history;
+    if (n->meta.first_index != 0 && h->pending_index == n->meta.first_index) {
+        const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, h->pending_index);
+        history_accept_snapshot(h, &(struct history_snapshot){s->index, s->bytes, checkpoint_root_digest(n, s)});
+    }
+}
+
 static bool propose(struct node *n, struct node_group *g, struct buf *op)
 {
     uint64_t index;
     bool ok = group_propose(n, g, buf_slice(op), &index) == PROPOSE_OK;
     buf_fini(op);
     return ok;
+}
+
+/* Proposes META_SNAPSHOT_REQUEST or META_BACKUP_REQUEST. */
+static void request_snapshot(struct node *n, struct node_group *g, uint8_t code)
+{
+    struct group_checkpoints *p = g->checkpoints;
+    if (p->history.pending_index == 0 && n->now_ms >= p->next_request_ms) {
+        struct buf op = {0};
+        buf_put_u8(&op, SERVICE_META);
+        buf_put_u8(&op, code);
+        propose(n, g, &op);
+        p->next_request_ms = n->now_ms + REQUEST_INTERVAL_MS;
+    }
+}
+
+void checkpoint_request_backup(struct node *n, struct node_group *g)
+{
+    if (g->ready && !g->checkpoints->history.backup_requested) {
+        request_snapshot(n, g, META_BACKUP_REQUEST);
+        group_touch(n, g);
+    }
 }
 
 /* Proposes this node's vote for a snapshot, its request for a new snapshot, and its report of the highest cluster
@@ -257,12 +293,8 @@ static void propose_reports(struct node *n, struct node_group *g)
     }
     /* The request is repeated to keep the log moving: a snapshot starts only at a checkpoint, and an idle group never
      * reaches the next one. */
-    if (p->history.pending_index == 0 && n->now_ms >= p->next_request_ms && space_wants_snapshot(n, g)) {
-        struct buf op = {0};
-        buf_put_u8(&op, SERVICE_META);
-        buf_put_u8(&op, META_SNAPSHOT_REQUEST);
-        propose(n, g, &op);
-        p->next_request_ms = n->now_ms + REQUEST_INTERVAL_MS;
+    if (space_wants_snapshot(n, g)) {
+        request_snapshot(n, g, META_SNAPSHOT_REQUEST);
     }
     /* From FEATURE_CLOCK on, the version is reported after every restart even if it is unchanged. Only entries advance
      * the group's clock, so this one accounts for the downtime before this node serves a read, which could otherwise

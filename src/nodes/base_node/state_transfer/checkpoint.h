@@ -61,9 +61,10 @@ struct checkpoint_stream {
     bool write_failed; /* A disk write failed. The snapshot's digests are still computed. */
 };
 
-/* The part that is being read from disk for another replica. Only one part is served at a time. */
+/* The part that is being read from disk for another replica or for a backup. Only one part is served at a time. */
 struct state_transfer_sender {
     bool busy;
+    uint64_t backup_request; /* The local request that waits for the part, or 0 if replica `to` does. */
     node_id_t to;
     /* The PBFT sequence number of the checkpoint that the part belongs to. */
     uint64_t seq;
@@ -142,8 +143,8 @@ void checkpoint_before_entry(struct node_group *g, const struct entry *e);
  * passes the digests of the state to consensus, if they are known yet (checkpoint_publish). */
 void checkpoint_after_entry(struct node *n, struct node_group *g, const struct entry *e);
 
-/* Applies a member's SERVICE_META operation: a snapshot vote, a snapshot request or a version report. Anything else is
- * counted as a refused entry. */
+/* Applies a member's SERVICE_META operation: a snapshot vote, a request for a snapshot or a backup, or a version
+ * report. Anything else is counted as a refused entry. */
 void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct applied_op *e);
 
 /* Passes to consensus the manifest (the list of digests) of each recent checkpoint that it does not have yet. A
@@ -163,6 +164,17 @@ struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p,
 
 /* Returns the digest over all of a snapshot's chunk and piece digests. Members vote on this value. */
 struct history_digest checkpoint_root_digest(const struct node *n, const struct checkpoint_snapshot *s);
+
+/* Appends the manifest of the state that consists of snapshot `s`, which may be NULL, and the entries up to index
+ * `upto`. The digests of the runs of those entries are left to the caller. */
+void checkpoint_put_manifest(struct buf *out, const struct checkpoint_snapshot *s, uint64_t upto);
+
+/* Asks the group for a snapshot on behalf of a backup, unless one is under way or was asked for a moment ago. */
+void checkpoint_request_backup(struct node *n, struct node_group *g);
+
+/* Makes the pending snapshot the agreed one if it is the state that a restored cluster starts from. That snapshot needs
+ * no votes, because the cluster's ID is derived from its digest. */
+void checkpoint_accept_first_snapshot(const struct node *n, struct node_group *g);
 
 /* Returns the mark with PBFT sequence number `seq`, or NULL if it is not among the recent ones. */
 const struct checkpoint_mark *checkpoint_find_mark(const struct group_checkpoints *p, uint64_t seq);
@@ -212,6 +224,11 @@ void checkpoint_put_trailer(struct node_group *g, struct buf *out);
 
 /* Starts reading the next part that another replica has requested, unless a read is in progress. */
 void state_transfer_serve(struct node *n, struct node_group *g);
+
+/* Starts reading part `number` of the stored snapshot `s`, counting its chunks and then its pieces from 0. The local
+ * request `request` gets the part as a bulk string, or null if it cannot be read. No other read may be in progress. */
+void state_transfer_serve_backup(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s,
+                                 uint32_t number, uint64_t request);
 
 /* Handles EV_SNAP_READ and EV_LOG_READ for the part being served, and sends the part once it is complete. */
 void state_transfer_on_read(struct node *n, struct node_group *g, const struct event *ev);

@@ -95,6 +95,7 @@ static void install(struct node *n, struct node_group *g)
         fail(n, g, "its history is malformed");
         return;
     }
+    checkpoint_accept_first_snapshot(n, g);
     /* cluster_version_advance cannot be used, because it never lowers the version, and the replaced state may have had
      * a higher one. */
     g->cluster_version = g->install.cluster_version;

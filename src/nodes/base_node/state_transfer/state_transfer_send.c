@@ -1,29 +1,43 @@
-/* Serves parts of this node's state to lagging PBFT replicas (checkpoint.h). Parts are read from disk one at a time. A
- * part that is unavailable gets no reply, and the requester then tries another replica. */
+/* Serves parts of this node's state to lagging PBFT replicas and to backups (checkpoint.h). Parts are read from disk
+ * one at a time. A replica gets no reply for a part that is unavailable, and then tries another replica. */
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
+#include "communication/resp.h"
+#include "nodes/base_node/reads.h"
 #include "nodes/node_state.h"
 
-static void send_part(struct node_group *g, slice_t bytes)
+static void answer_backup(struct node *n, uint64_t request, slice_t part)
 {
-    struct state_transfer_sender *sender = &g->checkpoints->sender;
-    consensus_send_part(g->consensus, sender->to, sender->seq, sender->part, bytes);
+    struct buf reply = {0};
+    if (part.len > 0) {
+        resp_bulk(&reply, part);
+    } else {
+        resp_null(&reply);
+    }
+    reads_answer(n, request, 0, (struct reply){REPLY_RESULT, buf_slice(&reply)});
+    buf_fini(&reply);
 }
 
-static void finish_part(struct node *n, struct node_group *g)
+/* Ends the read in progress and sends its result. `part` is empty if the read has failed. */
+static void finish_part(struct node *n, struct node_group *g, slice_t part)
 {
-    g->checkpoints->sender.busy = false;
-    buf_clear(&g->checkpoints->sender.bytes);
+    struct state_transfer_sender *sender = &g->checkpoints->sender;
+    uint64_t request = sender->backup_request;
+    sender->busy = false;
+    sender->backup_request = 0;
+    if (request != 0) {
+        answer_backup(n, request, part);
+    } else if (part.len > 0) {
+        consensus_send_part(g->consensus, sender->to, sender->seq, sender->part, part);
+    }
+    buf_clear(&sender->bytes);
     group_touch(n, g);
 }
 
 static void on_chunk(struct node *n, struct node_group *g, uint64_t request_no, slice_t chunk)
 {
     if (g->checkpoints->sender.busy && g->checkpoints->sender.request_no == request_no) {
-        if (chunk.len > 0) {
-            send_part(g, chunk);
-        }
-        finish_part(n, g);
+        finish_part(n, g, chunk);
     }
 }
 
@@ -53,6 +67,16 @@ static void read_piece(struct node *n, const struct node_group *g, uint32_t numb
     e->seq = g->checkpoints->sender.request_no;
 }
 
+static void read_snapshot_part(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s,
+                               uint32_t number)
+{
+    if (number >= s->chunks) {
+        read_piece(n, g, number - s->chunks);
+    } else {
+        read_chunk(n, g, s, number);
+    }
+}
+
 static void read_entries(struct node *n, const struct node_group *g)
 {
     struct effect *e = effects_add(n->fx, EF_LOG_READ);
@@ -79,10 +103,8 @@ static bool start_part(struct node *n, struct node_group *g)
         sender->last = m->runs[number - pieces].last;
         history_run_begin(&sender->bytes, sender->next);
         read_entries(n, g);
-    } else if (number >= s->chunks) {
-        read_piece(n, g, number - s->chunks);
     } else {
-        read_chunk(n, g, s, number);
+        read_snapshot_part(n, g, s, number);
     }
     return true;
 }
@@ -96,6 +118,17 @@ void state_transfer_serve(struct node *n, struct node_group *g)
     }
 }
 
+void state_transfer_serve_backup(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s,
+                                 uint32_t number, uint64_t request)
+{
+    struct state_transfer_sender *sender = &g->checkpoints->sender;
+    syn_assert(!sender->busy && s->index == g->snapshot_index);
+    sender->request_no++;
+    sender->busy = true;
+    sender->backup_request = request;
+    read_snapshot_part(n, g, s, number);
+}
+
 static void on_entries(struct node *n, struct node_group *g, const struct event *ev)
 {
     struct state_transfer_sender *sender = &g->checkpoints->sender;
@@ -107,21 +140,15 @@ static void on_entries(struct node *n, struct node_group *g, const struct event 
         read_entries(n, g);
         return;
     }
-    if (sender->next > sender->last) {
-        send_part(g, buf_slice(&sender->bytes));
-    }
-    finish_part(n, g);
+    finish_part(n, g, sender->next > sender->last ? buf_slice(&sender->bytes) : SLICE_NONE);
 }
 
 void state_transfer_on_read(struct node *n, struct node_group *g, const struct event *ev)
 {
     struct state_transfer_sender *sender = &g->checkpoints->sender;
-    if (ev->type == EV_LOG_READ && sender->busy && ev->index == sender->next) {
+    if (ev->type == EV_LOG_READ && sender->busy && sender->backup_request == 0 && ev->index == sender->next) {
         on_entries(n, g, ev);
     } else if (ev->type == EV_SNAP_READ && sender->busy && ev->seq == sender->request_no) {
-        if (ev->ok) {
-            send_part(g, ev->data);
-        }
-        finish_part(n, g);
+        finish_part(n, g, ev->ok ? ev->data : SLICE_NONE);
     }
 }
