@@ -3,6 +3,7 @@
  * process. */
 #include "io/files_overlay.h"
 
+#include "io/free_space.h"
 #include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/buf.h"
@@ -15,7 +16,6 @@
 #include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 enum { NAME_BYTES = 256, COPY_BYTES = 1024 * 1024 };
@@ -259,8 +259,7 @@ static int overlay_list(void *ctx, void (*fn)(void *arg, const char *name), void
 static uint64_t overlay_room(void *ctx)
 {
     const struct overlay *o = ctx;
-    struct statvfs v;
-    return o->scratch >= 0 && fstatvfs(o->scratch, &v) == 0 ? (uint64_t)v.f_bavail * v.f_frsize : UINT64_MAX;
+    return o->scratch >= 0 ? free_space_of(o->scratch) : UINT64_MAX;
 }
 
 static void overlay_free(struct overlay *o)

@@ -6,6 +6,7 @@
  * make it write somewhere else. */
 #include "io/files_posix.h"
 
+#include "io/free_space.h"
 #include "utils/assert.h"
 
 #include <dirent.h>
@@ -15,7 +16,6 @@
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 struct files_posix {
@@ -192,8 +192,7 @@ static int posix_list(void *ctx, void (*fn)(void *arg, const char *name), void *
 static uint64_t posix_room(void *ctx)
 {
     const struct files_posix *p = ctx;
-    struct statvfs v;
-    return fstatvfs(p->dir, &v) == 0 ? (uint64_t)v.f_bavail * v.f_frsize : UINT64_MAX;
+    return free_space_of(p->dir);
 }
 
 static enum store_status refuse(struct files_posix *p, struct buf *error, const char *what, const char *dir, int err)
