@@ -10,6 +10,7 @@
 #include "io/node_keys.h"
 #include "io/machine_memory.h"
 #include "io/systemd_notify.h"
+#include "io/start_probe.h"
 #include "io/store_backend.h"
 #include "io/script_memory.h"
 #include "io/shell.h"
@@ -103,7 +104,7 @@ struct server {
     uint64_t clients_max;
     bool confined;
     char listen_host[64]; /* the address that NODE_HOST means */
-    struct buf not_here;  /* lines for --check-config */
+    bool has_users;       /* The data directory says that the cluster has users. */
     struct config config;
     struct node_keys keys;
     struct certs certs;
@@ -144,6 +145,7 @@ static int take_created(struct server *sv)
     struct buf known = {0}, lines = {0}, error = {0};
     uint32_t groups = store_peek(&sv->at.location, &known);
     slice_t created = cluster_meta_creation_settings(buf_slice(&known));
+    sv->has_users = cluster_meta_has_users(buf_slice(&known));
     if (groups > 0 && created.len == 0) { /* a directory of 3d04532 */
         buf_printf(&lines, "GROUPS=%u\n", groups);
         config_typed_lines(&sv->config, &lines);
@@ -195,7 +197,7 @@ static int server_open_users(struct server *sv)
     struct buf error = {0};
     int code = 0;
     if (path[0] != '\0' && !acl_file_open(&sv->acl_file, path, &error)) {
-        code = node_awaits_users(sv->shell->node) ? say(&error, EXIT_USAGE) : 0;
+        code = !sv->has_users && node_awaits_users(sv->shell->node) ? say(&error, EXIT_USAGE) : 0;
         buf_printf(&sv->config.warnings, "%.*s; the cluster's users stay as they are\n", (int)error.len, (const char *)error.ptr);
     }
     sv->acl_file.sole_guard = config_relies_on_users(&sv->config, sv->listen_host);
@@ -500,22 +502,12 @@ static int take_names(struct server *sv)
     return code;
 }
 
-/* What is wrong with this machine and not with the settings: who checks them may do so elsewhere. */
-static int not_here(struct server *sv, const struct buf *why, int code)
-{
-    if (sv->config.action != CONFIG_CHECK) {
-        return say(why, code);
-    }
-    buf_printf(&sv->not_here, "on this machine the start would fail: %.*s\n", (int)why->len, (const char *)why->ptr);
-    return 0;
-}
-
 static int check_host(struct server *sv)
 {
     struct buf error = {0};
     const char *host = config_text(&sv->config, SETTING_NODE_HOST), *why = listen_address_resolve(host, sv->listen_host);
     buf_printf(&error, "cannot listen on %s (NODE_HOST): %s", host, why != NULL ? why : "");
-    int code = why == NULL ? 0 : not_here(sv, &error, EXIT_UNAVAILABLE);
+    int code = why == NULL ? 0 : say(&error, EXIT_UNAVAILABLE);
     buf_clear(&error);
     if (why == NULL && !config_may_listen(&sv->config, sv->listen_host, &error)) { /* a name may mean another address here than it should */
         code = say(&error, EXIT_USAGE);
@@ -553,7 +545,7 @@ static int check_directory(struct server *sv)
     struct buf error = {0};
     const char *dir = config_text(&sv->config, SETTING_DATA_DIR);
     enum store_status st = files_posix_open_readonly(dir, &sv->at.files, &error);
-    int code = st == STORE_OK ? 0 : access(dir, F_OK) == 0 ? say(&error, store_exit(st)) : not_here(sv, &error, store_exit(st));
+    int code = st == STORE_OK ? 0 : say(&error, store_exit(st));
     if (code == 0 && sv->at.files.ctx != NULL) {
         sv->at.location = embedded_location(&sv->at.files);
         code = take_created(sv);
@@ -564,10 +556,10 @@ static int check_directory(struct server *sv)
     return code;
 }
 
-static int check_script_memory(struct server *sv)
+static int check_script_memory(void)
 {
     struct buf error = {0};
-    int code = script_memory_reserve(&error) ? 0 : not_here(sv, &error, EXIT_UNAVAILABLE);
+    int code = script_memory_reserve(&error) ? 0 : say(&error, EXIT_UNAVAILABLE);
     buf_fini(&error);
     return code;
 }
@@ -580,9 +572,14 @@ static int server_check(struct server *sv, bool loaded, struct buf *faults)
     }
     int code = check_host(sv);
     code = code ? code : check_default_user(sv);
-    code = code ? code : check_script_memory(sv);
+    code = code ? code : check_script_memory();
     code = code || !store_backend_is_directory(&sv->config) ? code : check_directory(sv);
-    return code == 0 && (!node_keys_load(&sv->config, &sv->keys, faults) || !certs_load(&sv->config, &sv->certs, faults)) ? say(faults, EXIT_USAGE) : code;
+    code = code == 0 && (!node_keys_load(&sv->config, &sv->keys, faults) || !certs_load(&sv->config, &sv->certs, faults)) ? say(faults, EXIT_USAGE) : code;
+    if (code == 0 && sv->config.action == CONFIG_CHECK) {
+        code = start_probe(&sv->config, sv->listen_host, sv->has_users, faults);
+        say(faults, code);
+    }
+    return code;
 }
 
 /* Where settings come from; machine takes this machine's name, which may name the node. */
@@ -623,15 +620,12 @@ int server_main(int argc, char **argv)
     } else if ((code = server_check(sv, loaded, &text)) == 0 && sv->config.action == CONFIG_CHECK) {
         fwrite(sv->config.warnings.ptr, 1, sv->config.warnings.len, stderr);
         puts("the settings are good");
-        fflush(stdout);
-        fwrite(sv->not_here.ptr, 1, sv->not_here.len, stderr);
     } else if (code == 0) {
         code = server_start(sv);
     }
     config_fini(&sv->config);
     node_keys_wipe(&sv->keys);
     certs_free(&sv->certs);
-    buf_fini(&sv->not_here);
     buf_fini(&text);
     free(sv);
     return code;

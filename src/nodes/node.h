@@ -249,6 +249,8 @@ struct node;
 slice_t cluster_meta_creation_settings(slice_t known);
 /* Like node_keyspace_setting, but from those bytes alone. Also returns nothing for a cluster version before 5. */
 slice_t cluster_meta_keyspace_setting(slice_t known);
+/* Returns true if those bytes say that the cluster has users. */
+bool cluster_meta_has_users(slice_t known);
 
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms, uint64_t wall_ms);
 /* Returns the keyspace layout of the node's cluster as a NAME=value line, or nothing if it belongs to no cluster yet. */

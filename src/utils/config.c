@@ -136,6 +136,9 @@ bool config_set(struct loading *l, enum setting s, slice_t value, enum setting_s
     if (ok && setting_table[s].type == SETTING_TYPE_SECRET) {
         warn_of_unseen(l, s, value, where);
     }
+    if (ok) {
+        config_warn_of_value(l, s, is_path ? buf_slice(&path) : value, where);
+    }
     buf_fini(&path);
     return ok;
 }

@@ -22,6 +22,11 @@ void config_suggest_number(const struct config *c, enum setting s, uint64_t valu
 /* The same with a value that is like the given one, and accepted; for a secret, how to make one. */
 void config_suggest(const struct config *c, enum setting s, slice_t given, struct buf *error);
 
+/* config_warn.c. Returns true if the value contains what a shell, Kubernetes or a template would have replaced. */
+bool config_has_placeholder(slice_t value);
+/* Adds a warning if the accepted `value` probably means something else than intended. It never shows a secret. */
+void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where);
+
 /* config_value.c: parses text into v->number and v->is_bytes. False: it is not a value of that setting. */
 bool setting_parse(const struct setting_info *s, slice_t text, struct setting_value *v);
 slice_t setting_choice(const struct setting_info *s, uint64_t place); /* as the table has it; empty: there are not so many */

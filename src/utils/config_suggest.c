@@ -1,5 +1,6 @@
-/* Suggests a correct value at the end of the error about an invalid setting. A suggestion must itself be valid, and no
- * value is ever suggested for a secret. */
+/* Suggests a correct value at the end of the error about an invalid setting. A suggestion must itself be valid, and
+ * must be another spelling of what was given: a default or a limit could mean the opposite of what the author wanted.
+ * No value is ever suggested for a secret. */
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
@@ -27,41 +28,65 @@ void config_suggest_number(const struct config *c, enum setting s, uint64_t valu
     config_suggest_value(c, s, slice_str(text), error);
 }
 
-/* Returns the choice that is closest to `given` by edit distance, or the default if none is close. */
-static slice_t nearest_choice(const struct setting_info *info, slice_t given)
+/* Returns true if `given` is `choice` with two neighbouring letters exchanged. */
+static bool is_transposed(slice_t given, slice_t choice)
 {
-    uint32_t least = 1 + (uint32_t)(given.len < 64 ? given.len : 64) / 3;
-    slice_t best = slice_str(info->fallback), choice;
-    for (uint64_t i = 0; (choice = setting_choice(info, i)).len > 0; i++) {
+    uint8_t word[64];
+    for (size_t i = 1; given.len == choice.len && given.len <= sizeof word && i < given.len; i++) {
+        memcpy(word, given.ptr, given.len);
+        word[i - 1] = given.ptr[i];
+        word[i] = given.ptr[i - 1];
+        if (strncasecmp((const char *)word, (const char *)choice.ptr, choice.len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the choice that differs from `given` by one typing error. The result is empty unless there is exactly one. */
+static slice_t mistyped_choice(const struct setting_info *info, slice_t given)
+{
+    slice_t found = SLICE_NONE, choice;
+    uint32_t count = 0;
+    for (uint64_t i = 0; given.len >= 3 && given.len < 64 && (choice = setting_choice(info, i)).len > 0; i++) {
         char word[64] = "";
         for (size_t k = 0; k < choice.len && k + 1 < sizeof word; k++) {
             word[k] = (char)(choice.ptr[k] >= 'a' && choice.ptr[k] <= 'z' ? choice.ptr[k] - 32 : choice.ptr[k]);
         }
-        uint32_t d = config_distance(slice_of(given.ptr, given.len < 64 ? given.len : 64), word);
-        if (d <= least) {
-            least = d;
-            best = choice;
+        /* In a choice of two letters, such as "on" or "no", any difference makes another word. */
+        if (choice.len >= 3 && (config_distance(given, word) <= 1 || is_transposed(given, choice))) {
+            found = choice;
+            count++;
         }
     }
-    return best;
+    return count == 1 ? found : SLICE_NONE;
 }
 
-/* Suggests the maximum for a value that is too large, and the default for one that is too small or not a number. */
-static void suggest_number(const struct setting_info *info, slice_t given, struct buf *out)
+/* Suggests `given` with a decimal point in place of a decimal comma. Three digits after a comma could also be
+ * thousands, so those get no suggestion. */
+static void suggest_decimal_point(slice_t given, struct buf *out)
 {
-    uint64_t value;
-    slice_t unit = SLICE_NONE;
-    bool is_number = info->type == SETTING_TYPE_MS      ? units_ms(given, &value)
-                     : info->type == SETTING_TYPE_BYTES ? units_bytes(given, &value)
-                                                        : units_digits(given, &value, &unit) && unit.len == 0;
-    if (is_number && value > info->max && info->type != SETTING_TYPE_PORT) {
-        buf_printf(out, "%llu", (unsigned long long)info->max);
-    } else {
-        buf_append_str(out, info->fallback);
+    uint64_t number;
+    slice_t rest, unit;
+    if (units_digits(given, &number, &rest) && rest.len > 1 && rest.ptr[0] == ',' &&
+        units_digits(slice_of(rest.ptr + 1, rest.len - 1), &number, &unit) && rest.len - 1 - unit.len < 3) {
+        buf_append_slice(out, given);
+        out->ptr[given.len - rest.len] = '.';
     }
 }
 
-/* Suggests `given` without the characters that a node name may not contain, or "n1" if nothing remains. */
+/* Explains a bare number that is too small, because its author probably had a larger unit in mind. */
+static void explain_unit(const struct setting_info *info, slice_t given, struct buf *error)
+{
+    uint64_t number;
+    slice_t unit;
+    if (units_digits(given, &number, &unit) && unit.len == 0 && number > 0 && number < info->min) {
+        buf_printf(error, "; a number without a unit counts %s",
+                   info->type == SETTING_TYPE_MS ? "milliseconds" : "bytes");
+    }
+}
+
+/* Suggests `given` without the characters that a node name may not contain. */
 static void suggest_name(slice_t given, struct buf *out)
 {
     for (size_t i = 0; i < given.len && out->len < 63; i++) {
@@ -70,43 +95,26 @@ static void suggest_name(slice_t given, struct buf *out)
             buf_put_u8(out, b);
         }
     }
-    buf_append_str(out, out->len > 0 ? "" : "n1");
 }
 
 void config_suggest(const struct config *c, enum setting s, slice_t given, struct buf *error)
 {
     const struct setting_info *info = &setting_table[s];
     struct buf value = {0};
-    switch (info->type) {
-    case SETTING_TYPE_CHOICE:
-        buf_append_slice(&value, nearest_choice(info, given));
-        break;
-    case SETTING_TYPE_ROLES:
-    case SETTING_TYPE_POLICIES:
-    case SETTING_TYPE_HOST:
-        buf_append_str(&value, info->fallback);
-        break;
-    case SETTING_TYPE_NUMBER:
-    case SETTING_TYPE_PORT:
-    case SETTING_TYPE_MS:
-    case SETTING_TYPE_BYTES:
-    case SETTING_TYPE_CAPACITY:
-        suggest_number(info, given, &value);
-        break;
-    case SETTING_TYPE_NAME:
+    if (info->type != SETTING_TYPE_SECRET && config_has_placeholder(given)) {
+        buf_append_str(error, "; variables in a value are not expanded");
+    } else if (info->type == SETTING_TYPE_CHOICE) {
+        buf_append_slice(&value, mistyped_choice(info, given));
+    } else if (info->type == SETTING_TYPE_MS || info->type == SETTING_TYPE_BYTES ||
+               info->type == SETTING_TYPE_CAPACITY) {
+        suggest_decimal_point(given, &value);
+        explain_unit(info, given, error);
+    } else if (info->type == SETTING_TYPE_NAME) {
         suggest_name(given, &value);
-        break;
-    case SETTING_TYPE_EVENTS:
-        buf_append_str(&value, "KEA");
-        break;
-    case SETTING_TYPE_SECRET:
+    } else if (info->type == SETTING_TYPE_SECRET && s != SETTING_REDIS_URL) {
         buf_append_str(error, "; openssl rand -hex 32 generates one");
-        break;
-    case SETTING_TYPE_PATH:
-    case SETTING_TYPE_MEMBERS:
-        break;
     }
-    if (value.len > 0) {
+    if (value.len > 0 && setting_parse(info, buf_slice(&value), &(struct setting_value){0})) {
         config_suggest_value(c, s, buf_slice(&value), error);
     }
     buf_fini(&value);

@@ -40,6 +40,9 @@ static const struct alias { const char *written, *choice; } ALIASES[] = {
     {"write_through", "through"}, {"writethrough", "through"}, {"write_back", "back"}, {"writeback", "back"},
     {"lock", "lock_manager"}, {"locks", "lock_manager"}, {"queue", "queue_node"}, {"queues", "queue_node"}, {"cache", "cache_node"},
     {"plain", "text"}, {"s3_fifo", "s3fifo"},
+    {"true", "on"}, {"yes", "on"}, {"1", "on"}, {"enabled", "on"}, {"false", "off"}, {"no", "off"}, {"0", "off"}, {"disabled", "off"},
+    {"true", "yes"}, {"on", "yes"}, {"1", "yes"}, {"enabled", "yes"}, {"false", "no"}, {"off", "no"}, {"0", "no"}, {"disabled", "no"},
+    {"false", "none"}, {"off", "none"}, {"no", "none"}, {"0", "none"}, {"disabled", "none"},
 };
 
 /* In either case, with dashes or blanks for underscores. */
@@ -214,7 +217,7 @@ void setting_accepts(const struct setting_info *s, struct buf *out)
     case SETTING_TYPE_ROLES: append_choices(s->choices, " and ", out); buf_append_str(out, ", comma separated"); break;
     case SETTING_TYPE_EVENTS: buf_append_str(out, "letters from KEAg$lshzxetdn"); break;
     case SETTING_TYPE_POLICIES: buf_append_str(out, "policy or database:policy, comma separated, of " EVICTION_POLICY_NAMES); break;
-    case SETTING_TYPE_BYTES: buf_printf(out, "bytes from %llu to %llu, or a number with b, kb, mb or gb", min, max); break;
+    case SETTING_TYPE_BYTES: buf_printf(out, "bytes from %llu to %llu, or a number with a unit (512mb, 1.5gb, 2Gi)", min, max); break;
     case SETTING_TYPE_CAPACITY: buf_append_str(out, "entries (1000), or bytes with b, kb, mb or gb (64mb)"); break;
     }
 }

@@ -1,4 +1,4 @@
-utils_files = files('alloc.c', 'assert.c', 'bounds.c', 'buf.c', 'config.c', 'config_check.c', 'config_suggest.c', 'config_members.c', 'config_names.c', 'config_self.c', 'config_value.c', 'crc32c.c', 'database.c', 'errors.c', 'glob.c',
+utils_files = files('alloc.c', 'assert.c', 'bounds.c', 'buf.c', 'config.c', 'config_check.c', 'config_suggest.c', 'config_members.c', 'config_names.c', 'config_self.c', 'config_value.c', 'config_warn.c', 'crc32c.c', 'database.c', 'errors.c', 'glob.c',
         'decimal.c', 'decimal_short.c', 'eviction_policy.c',
         'key_event_classes.c',
         'config_env.c', 'config_file.c', 'config_fixed.c', 'config_pbft.c',

@@ -5,11 +5,18 @@ struct unit {
     const char *name;
     uint64_t factor;
 };
-static const struct unit time_units[] = {{"", 1},        {"ms", 1},      {"s", 1000},     {"sec", 1000}, {"m", 60000},
-                                         {"min", 60000}, {"h", 3600000}, {"d", 86400000}, {NULL, 0}};
-static const struct unit byte_units[] = {{"", 1},          {"b", 1},        {"k", 1 << 10},   {"kb", 1 << 10},
-                                         {"kib", 1 << 10}, {"m", 1 << 20},  {"mb", 1 << 20},  {"mib", 1 << 20},
-                                         {"g", 1 << 30},   {"gb", 1 << 30}, {"gib", 1 << 30}, {NULL, 0}};
+static const struct unit time_units[] = {{"", 1},           {"ms", 1},          {"s", 1000},        {"sec", 1000},
+                                         {"secs", 1000},    {"second", 1000},   {"seconds", 1000},  {"m", 60000},
+                                         {"min", 60000},    {"mins", 60000},    {"minute", 60000},  {"minutes", 60000},
+                                         {"h", 3600000},    {"hour", 3600000},  {"hours", 3600000}, {"d", 86400000},
+                                         {"day", 86400000}, {"days", 86400000}, {NULL, 0}};
+#define BYTE_UNITS(letter, shift)                                                                                      \
+    {letter, UINT64_C(1) << (shift)}, {letter "b", UINT64_C(1) << (shift)}, {letter "i", UINT64_C(1) << (shift)},      \
+    {                                                                                                                  \
+        letter "ib", UINT64_C(1) << (shift)                                                                            \
+    }
+static const struct unit byte_units[] = {
+    {"", 1}, {"b", 1}, BYTE_UNITS("k", 10), BYTE_UNITS("m", 20), BYTE_UNITS("g", 30), BYTE_UNITS("t", 40), {NULL, 0}};
 
 bool units_digits(slice_t s, uint64_t *out, slice_t *unit)
 {
@@ -49,40 +56,60 @@ static bool parse(slice_t s, const struct unit *units, uint64_t *out)
     return ok;
 }
 
-/* Parses the digits and the optional unit after a decimal point, and stores the whole duration in milliseconds in
- * *out. */
-static bool parse_fraction(uint64_t whole, slice_t s, uint64_t *out)
+/* A number with a decimal point: whole + part / scale, followed by a unit that may be empty. */
+struct decimal {
+    uint64_t whole, part, scale;
+    slice_t unit;
+};
+
+/* Returns false if `s` does not begin with a number that has a decimal point and up to nine digits after it. */
+static bool parse_decimal(slice_t s, struct decimal *d)
 {
     enum { DIGITS_MAX = 9 };
-    slice_t unit;
-    uint64_t part, ms, scale = 1;
-    if (!units_digits(s, &part, &unit) || s.len - unit.len > DIGITS_MAX) {
+    slice_t rest = s;
+    *d = (struct decimal){.scale = 1};
+    bool digits = units_digits(s, &d->whole, &rest);
+    if (rest.len == 0 || rest.ptr[0] != '.' || (!digits && s.ptr[0] != '.')) {
         return false;
     }
-    for (size_t i = unit.len; i < s.len; i++) {
-        scale *= 10;
-    }
-    uint64_t factor = unit_factor(time_units, unit.len > 0 ? unit : SLICE_LIT("s"));
-    if (factor == 0 || part * factor % scale != 0 || __builtin_mul_overflow(whole, factor, &ms) ||
-        __builtin_add_overflow(ms, part * factor / scale, &ms)) {
+    rest = slice_of(rest.ptr + 1, rest.len - 1);
+    if (!units_digits(rest, &d->part, &d->unit) || rest.len - d->unit.len > DIGITS_MAX) {
         return false;
     }
-    *out = ms;
+    for (size_t i = d->unit.len; i < rest.len; i++) {
+        d->scale *= 10;
+    }
+    return true;
+}
+
+/* Stores the number times `factor` in *out, rounded down. Returns false if that overflows. */
+static bool multiply(const struct decimal *d, uint64_t factor, uint64_t *out)
+{
+    /* The factor is divided first, so that the fraction's product fits into 64 bits. */
+    uint64_t whole, fraction = factor / d->scale * d->part + factor % d->scale * d->part / d->scale;
+    if (__builtin_mul_overflow(d->whole, factor, &whole) || __builtin_add_overflow(whole, fraction, &whole)) {
+        return false;
+    }
+    *out = whole;
     return true;
 }
 
 bool units_ms(slice_t s, uint64_t *ms)
 {
-    slice_t rest = s;
-    uint64_t whole = 0;
-    bool digits = units_digits(s, &whole, &rest);
-    if (rest.len > 0 && rest.ptr[0] == '.' && (digits || rest.len == s.len)) {
-        return parse_fraction(whole, slice_of(rest.ptr + 1, rest.len - 1), ms);
+    struct decimal d;
+    if (!parse_decimal(s, &d)) {
+        return parse(s, time_units, ms);
     }
-    return parse(s, time_units, ms);
+    uint64_t factor = unit_factor(time_units, d.unit.len > 0 ? d.unit : SLICE_LIT("s"));
+    return factor > 0 && d.part * factor % d.scale == 0 && multiply(&d, factor, ms);
 }
 
 bool units_bytes(slice_t s, uint64_t *bytes)
 {
-    return parse(s, byte_units, bytes);
+    struct decimal d;
+    if (!parse_decimal(s, &d)) {
+        return parse(s, byte_units, bytes);
+    }
+    uint64_t factor = unit_factor(byte_units, d.unit);
+    return factor > 1 && multiply(&d, factor, bytes);
 }

@@ -11,8 +11,8 @@ bool units_digits(slice_t s, uint64_t *out, slice_t *unit);
  * milliseconds, and a number with a decimal point (5.0, 0.25) means seconds. Returns false if the text is invalid,
  * overflows, or is not a whole number of milliseconds. */
 bool units_ms(slice_t s, uint64_t *ms);
-/* Parses a size such as 1000, 1000b, 64k, 64mb, 8gb or "8 GiB", ignoring case. All units are powers of 1024. Returns
- * false if the text is invalid or overflows. */
+/* Parses a size such as 1000, 1000b, 64k, 64mb, 1.5gb, 2Gi or "8 GiB", ignoring case. All units are powers of 1024, and
+ * a fraction is rounded down to whole bytes. Returns false if the text is invalid or overflows. */
 bool units_bytes(slice_t s, uint64_t *bytes);
 
 #endif

@@ -3,7 +3,8 @@ import os
 import subprocess
 import tempfile
 
-from harness import BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_program, needs_raft, released, retry, wait_for
+from harness import BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from redis_state import RedisState
 from resp import as_map
 
 GOOD = 'the settings are good'
@@ -29,6 +30,10 @@ def table(base, ports):
     """Returns pairs of (exit code, settings) for both --check-config and a real start. None marks valid settings."""
     file = os.path.join(base, 'a-file')
     open(file, 'w', encoding='ascii').close()
+    invalid_acl = os.path.join(base, 'invalid.acl')
+    with open(invalid_acl, 'w', encoding='ascii') as stream:
+        stream.write('user app on +@nothing\n')
+    secrets = {'REQUIREPASS': 'x', 'PEER_SECRET': 16 * 'x'}
     three = 'CLUSTER_NODES', f'n1@127.0.0.1:{ports["PEER_PORT"]},n2@127.0.0.1:2,n3@127.0.0.1:3'
     made = os.path.join(base, 'made')
     code, text = run_server({**ports, 'DATA_DIR': made, 'GROUPS': '3'})
@@ -42,15 +47,10 @@ def table(base, ports):
         (2, {'CONSENSUS_TYPE': 'pbft'}), (2, {'PEER_KEYS': base}), (2, {'SYNAXIS_CONFIG': '/nowhere'}), (2, {'RESP_PORT': ports['NODE_PORT']}),
         (65, {'DATA_DIR': made, 'GROUPS': '4'}), (65, {'DATA_DIR': made, 'CACHE_LEASE': '3.5'}),
         (65, {'DATA_DIR': made, 'NODE_ID': 'other'}),
-        (74, {'DATA_DIR': file}),
+        (74, {'DATA_DIR': file}), (74, {'DATA_DIR': os.path.join(base, 'no', 'such')}),
+        (69, {'NODE_HOST': 'no-such-host.invalid', **secrets}), (69, {'NODE_HOST': '192.0.2.1', **secrets}),
+        (2, {'ACL_FILE': os.path.join(base, 'missing')}), (2, {'ACL_FILE': invalid_acl}),
     ]
-
-
-def elsewhere(base):
-    """Returns pairs of (exit code, settings) that are valid, but cannot start on this machine."""
-    secrets = {'REQUIREPASS': 'x', 'PEER_SECRET': 16 * 'x'}
-    return [(69, {'NODE_HOST': 'no-such-host.invalid', **secrets}), (69, {'NODE_HOST': '192.0.2.1', **secrets}),
-            (74, {'DATA_DIR': os.path.join(base, 'no', 'such')})]
 
 
 def test_the_check_and_the_start_agree():
@@ -64,12 +64,49 @@ def test_the_check_and_the_start_agree():
             assert started == expected, f'{changed}: exit code {started}: {log}'
             assert checked == (expected or 0), f'{changed}: the check ended with {checked}: {said}'
             assert GOOD in said if expected is None else said == log, f'{changed}: checked: {said}started: {log}'
-        for expected, changed in elsewhere(cluster.base):
-            env = {**ports, 'DATA_DIR': os.path.join(cluster.base, 'fresh'), **changed}
-            checked, said = run_server(env, '--check-config')
-            started, log = run_server(env)
-            assert started == expected and checked == 0 and GOOD in said, (changed, started, checked)
-            assert 'on this machine the start would fail: ' + log.removeprefix('synaxis: ') in said, f'{changed}: checked: {said}started: {log}'
+
+
+def test_the_check_accepts_a_missing_acl_file_only_where_the_start_does():
+    with Cluster(1) as cluster:
+        node = cluster.nodes[0]
+        wait_raised(cluster)
+        retry(node.client().cmd, 'ACL', 'SETUSER', 'app', 'on', '>secret', '+get')
+        env = {**node.env, 'ACL_FILE': os.path.join(cluster.base, 'missing')}
+        wait_for('the users to be recorded', lambda: run_server(env, '--check-config')[0] == 0)
+        node.terminate()
+        assert 'users stay as they are' in run_server(env, '--check-config')[1]
+        assert run_server(env)[0] is None
+
+
+def test_the_check_tries_redis_the_directory_and_the_ports():
+    needs_raft('it checks a single node')
+    needs_namespaces('the directory is mounted read-only')
+    with Cluster(1, start=False, env={'STATE_STORE': 'embedded'}) as cluster, RedisState(cluster.base) as redis:
+        redis.ask('CONFIG', 'SET', 'requirepass', 'right')
+        env = cluster.nodes[0].env
+        for password, expected in (('right', 0), ('wrong', 74)):
+            stored = {**env, 'STATE_STORE': 'redis', 'REDIS_URL': f'redis://:{password}@127.0.0.1:{redis.port}'}
+            code, said = run_server(stored, '--check-config')
+            assert code == expected and run_server(stored)[0] == (expected or None), said
+        code, said = run_server({**env, 'RESP_PORT': str(redis.port)}, '--check-config')
+        assert code == 0 and f'127.0.0.1:{redis.port} (RESP_PORT) is in use' in said, said
+        read_only = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs -o ro none "$DATA_DIR" && exec "$@"', 'sh']
+        os.makedirs(env['DATA_DIR'], exist_ok=True)
+        for flags in (['--check-config'], []):
+            done = subprocess.run([*read_only, BINARY, 'server', *flags], env={**env, 'PATH': os.environ['PATH']},
+                                  capture_output=True, text=True, timeout=60, check=False)
+            assert done.returncode == 74 and 'cannot write in the data directory' in done.stderr, done.stderr
+
+
+def test_a_file_system_that_reports_no_size_is_not_full():
+    needs_namespaces('the node needs a ramfs, which reports a size of 0')
+    ramfs = ['unshare', '--mount', 'sh', '-c', 'mkdir -p "$DATA_DIR" && mount -t ramfs none "$DATA_DIR" && exec "$@"', 'sh']
+    with Cluster(1, wrapper=ramfs) as cluster:
+        node = cluster.nodes[0]
+        client = node.client()
+        for i in range(30):
+            assert retry(client.cmd, 'SET', f'key{i}', 'x' * 100000) == 'OK'
+        assert node.metric('synaxis_snapshots_total') == 0, 'the node took snapshots early, as on a full disk'
 
 
 def test_the_check_runs_beside_the_node():
@@ -89,7 +126,7 @@ def test_every_invalid_setting_is_reported_at_once():
     lines = said.splitlines()
     assert code == 2 and len(lines) == 5 and all(line.startswith('synaxis: ') for line in lines), said
     for line, words in zip(lines, ('write RESP_PORT=7000',
-                                   'nearest is LOG_LEVEL', 'write CONSENSUS_TYPE=raft', 'write LOCK_TTL=30000', 'write --node-port 8000')):
+                                   'nearest is LOG_LEVEL', 'write CONSENSUS_TYPE=raft', 'LOCK_TTL=0 (environment)', 'NODE_PORT=x (flag)')):
         assert words in line, said
 
 

@@ -231,7 +231,7 @@ static void paths_begin_at_home(void **state)
     assert_string_equal(loaded("DATA_DIR=${HOME}", SETTING_DATA_DIR), "/h/eve");
     assert_string_equal(loaded("DATA_DIR=~eve/data", SETTING_DATA_DIR), "~eve/data");
     assert_string_equal(loaded("DATA_DIR=$HOMES/data", SETTING_DATA_DIR), "$HOMES/data");
-    assert_int_equal(c.warnings.len, 0);
+    assert_true(warns("is not expanded"));
     assert_string_equal(loaded("DATA_DIR=~/old", SETTING_DATA_DIR), "~/old");
     assert_true(warns("DATA_DIR=~/old is there under just that name"));
     assert_string_equal(loaded("DATA_DIR=/var/data # 2", SETTING_DATA_DIR), "/var/data");

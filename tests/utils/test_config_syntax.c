@@ -1,5 +1,5 @@
 /* Tests the forms in which people write settings: units, synonyms from other programs, and host names as node IDs. Also
- * tests that every error suggests a correction that works. */
+ * tests that suggested corrections work and keep the intended meaning. */
 #include "config_load.h"
 
 static void decimal_points_mean_seconds(void **state)
@@ -209,21 +209,19 @@ static void all_faults_are_named_with_their_corrections(void **state)
         const char *settings;
         int faults;
     } cases[] = {
-        {"| NODE_PORT=80a", 1},
-        {"| NODE_PORT=80a LOG_LEVEL=wrn CONSENSUS_TYPE=paxos LOCK_TTL=0 GROUPS=2000 CACHE_SIZE=64tb", 6},
-        {"| SYNAXIS_LOG_LEVEL=wrong LOG_LEVEL=info", 1},
-        {"| NODE_TYPE=brain NODE_HOST=a;b NODE_ID=a/b", 3},
+        {"| LOG_LEVEL=wrn CONSENSUS_TYPE=rfat LOCK_TTL=2,5s CACHE_SIZE=1,5gb", 4},
+        {"| SYNAXIS_LOG_LEVEL=inof LOG_LEVEL=info", 1},
+        {"| NODE_ID=a/b", 1},
         {"| HEARTBEAT_INTERVAL=900 ELECTION_TIMEOUT_MIN=600 RESP_PORT=8000 MIN_QUORUM=3", 4},
         {"| ELECTION_TIMEOUT_MIN=400 METRICS_PORT=7379 NODE_PORT=7380", 3},
-        {"| NODE_HOST=0.0.0.0 REQUEST_TIMEOUT=1e3", 2},
-        {"| NODE_ID=n9 CLUSTER_NODES=n1@a:1,n2@b:1,n3@c:1 ACK_TIMEOUT=x", 2},
-        {"| NODE_ID=n1 CLUSTER_NODES=n1@a,n2@b,n3@c RESP_PORT=x", 2},
+        {"| NODE_HOST=0.0.0.0 REQUEST_TIMEOUT=1,5", 2},
+        {"| NODE_ID=n9 CLUSTER_NODES=n1@a:1,n2@b:1,n3@c:1 ACK_TIMEOUT=0,5m", 2},
+        {"| NODE_ID=n1 CLUSTER_NODES=n1@a,n2@b,n3@c SECCOMP=of_f", 2},
         {"| NODE_ID=n1 CLUSTER_NODES=n1@a:1,b:1,n3@c:1,", 1},
         {"| NODE_ID=n1 CLUSTER_NODES=http://a:1,http://b:99999,http://c:1", 1},
         {"| NODE_ID=n1 CONSENSUS_TYPE=pbft PEER_KEYS=k GROUPS=8 CACHE_WRITE_POLICY=back MIN_QUORUM=4 "
          "CLUSTER_NODES=a:1,b:1,c:1,d:1",
          3},
-        {"| CACHE_MEMORY=1kb CLIENT_MEMORY=9999gb TCP_KEEPALIVE=100d VIRTUAL_NODES=0", 4},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char corrected[8192];
@@ -252,8 +250,94 @@ static void all_faults_are_named_with_their_corrections(void **state)
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
         assert_non_null(strstr((char *)error.ptr, all[i]));
     }
-    assert_false(load("--log-level loud", files));
+    assert_false(load("--log-level inof", files));
     assert_non_null(strstr((char *)error.ptr, "write --log-level info"));
+}
+
+/* A default or a limit is not what the author meant, and may be its opposite. */
+static void no_other_meaning_is_suggested(void **state)
+{
+    (void)state;
+    static const char *const cases[] = {
+        "| NODE_PORT=80a",
+        "| CONSENSUS_TYPE=paxos",
+        "| LOCK_TTL=0",
+        "| GROUPS=2000",
+        "| CACHE_SIZE=64tb",
+        "| LOG_LEVEL=loud",
+        "| NODE_TYPE=brain",
+        "| NODE_HOST=a;b",
+        "| REQUEST_TIMEOUT=1e3",
+        "| CACHE_MEMORY=2gigs",
+        "| CACHE_MEMORY=1,500mb",
+        "| CLIENT_MEMORY=9999gb",
+        "| TCP_KEEPALIVE=100d",
+        "| SECCOMP=of",
+        "| SECCOMP=one",
+        "| SECCOMP=none",
+        "| MAXMEMORY_POLICY=allkeys-lur",
+        "| NOTIFY_KEYSPACE_EVENTS=?",
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        refuses(cases[i], "it takes");
+        if (strstr((char *)error.ptr, "; write ") != NULL) {
+            fail_msg("%s", (char *)error.ptr);
+        }
+    }
+    refuses("| CACHE_MEMORY=512", "without a unit counts bytes");
+    refuses("| LOCK_TTL=5", "without a unit counts milliseconds");
+    refuses("| RESP_PORT=${PORT}", "not expanded");
+}
+
+static void sizes_and_switches_are_read_as_people_write_them(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *settings;
+        uint64_t mib;
+    } sizes[] = {{"| CACHE_MEMORY=2Gi", 2048}, {"| CACHE_MEMORY=1.5gb", 1536},   {"| CACHE_MEMORY=512Mi", 512},
+                 {"| CACHE_MEMORY=.25G", 256}, {"| CACHE_MEMORY=0.5Ti", 524288}, {"| CACHE_MEMORY=4096Ki", 4}};
+    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        accepts(sizes[i].settings);
+        assert_int_equal(config_number(&c, SETTING_CACHE_MEMORY), sizes[i].mib << 20);
+    }
+    refuses("| CACHE_MEMORY=2000000.5", "it takes");
+    refuses("| CACHE_MEMORY=18446744073709551615.5tb", "it takes");
+    accepts("| SECCOMP=false CORE_DUMPS=True");
+    assert_string_equal(config_text(&c, SETTING_SECCOMP), "off");
+    assert_string_equal(config_text(&c, SETTING_CORE_DUMPS), "on");
+    accepts("| TLS_CERT=c TLS_KEY=k TLS_CA=a TLS_AUTH_CLIENTS=true TLS_PLAIN=false");
+    assert_string_equal(config_text(&c, SETTING_TLS_AUTH_CLIENTS), "yes");
+    assert_string_equal(config_text(&c, SETTING_TLS_PLAIN), "none");
+    refuses("| TLS_CERT=c TLS_KEY=k TLS_PLAIN=true", "it takes");
+}
+
+static bool has_warning(const char *text)
+{
+    return c.warnings.len > 0 && memmem(c.warnings.ptr, c.warnings.len, text, strlen(text)) != NULL;
+}
+
+static void likely_mistakes_keep_their_meaning_and_get_a_warning(void **state)
+{
+    (void)state;
+    accepts("| LOCK_TTL=30 ACK_TIMEOUT=3600 TCP_KEEPALIVE=300 CACHE_SIZE=67108864");
+    assert_int_equal(config_number(&c, SETTING_LOCK_TTL), 30);
+    assert_true(has_warning("LOCK_TTL=30 (environment) means 30 milliseconds: write 30s"));
+    assert_true(has_warning("3600 milliseconds") && has_warning("300 milliseconds") && has_warning("67108864 entries"));
+    accepts("| LOCK_TTL=30ms ACK_TIMEOUT=5000 TCP_KEEPALIVE=0 HEARTBEAT_INTERVAL=30 REQUIREPASS=pa$$word$X");
+    assert_int_equal(c.warnings.len, 0);
+    static const char *const placeholders[] = {"${HUNTER}", "$HUNTER", "$(HUNTER)", "{{HUNTER}}", "x${HUNTER:-y}"};
+    for (size_t i = 0; i < sizeof placeholders / sizeof *placeholders; i++) {
+        char settings[64];
+        snprintf(settings, sizeof settings, "| REQUIREPASS=%s", placeholders[i]);
+        accepts(settings);
+        assert_string_equal(config_text(&c, SETTING_REQUIREPASS), placeholders[i]);
+        assert_true(has_warning("is not expanded") && !has_warning("HUNTER"));
+    }
+    accepts("| DATA_DIR=$STATE_DIRECTORY/data");
+    assert_true(has_warning("DATA_DIR (environment) looks like a reference"));
+    accepts("| HOME=/root DATA_DIR=$HOME/data");
+    assert_int_equal(c.warnings.len, 0);
 }
 
 static void the_log_has_units(void **state)
@@ -277,6 +361,9 @@ int main(void)
         cmocka_unit_test(list_positions_remain_ids),
         cmocka_unit_test(lists_are_read_in_every_way),
         cmocka_unit_test(all_faults_are_named_with_their_corrections),
+        cmocka_unit_test(no_other_meaning_is_suggested),
+        cmocka_unit_test(sizes_and_switches_are_read_as_people_write_them),
+        cmocka_unit_test(likely_mistakes_keep_their_meaning_and_get_a_warning),
         cmocka_unit_test(the_log_has_units),
     };
     return cmocka_run_group_tests(tests, NULL, finish);

@@ -167,6 +167,16 @@ slice_t cluster_meta_keyspace_setting(slice_t meta)
     return reader_u32(&r) > FEATURE_BFT ? keyspace_layout_line(settings) : SLICE_NONE;
 }
 
+bool cluster_meta_has_users(slice_t meta)
+{
+    struct reader r = reader_of(meta);
+    uint16_t version = reader_u16(&r);
+    reader_bytes(&r);
+    /* Skip the cluster version, the replication factor and its epoch, the directory's ID, and any first index. */
+    reader_take(&r, 4 + 4 + 8 + 8 + (version == META_FORMAT_RESTORED ? 8 : 0));
+    return (reader_u8(&r) & FLAG_HAS_USERS) != 0 && r.ok && version <= META_FORMAT_RESTORED;
+}
+
 uint64_t cluster_meta_mark_dirty(struct node *n)
 {
     return ++n->meta.seq;

@@ -1,0 +1,70 @@
+/* Warns about values that are valid, but probably do not mean what their author intended. The values keep their
+ * meaning, because earlier releases read them the same way. */
+#include "utils/config_internal.h"
+
+#include "utils/units.h"
+
+#include <ctype.h>
+
+/* A cache of more entries than this needs many gigabytes, so such a number is probably a size in bytes. */
+enum { PLAUSIBLE_ENTRIES_MAX = 16 * 1000 * 1000 };
+
+/* Returns true if `open` occurs in `text`, and `close` somewhere after it. */
+static bool has_pair(slice_t text, const char *open, char close)
+{
+    const uint8_t *at = text.len > 0 ? memmem(text.ptr, text.len, open, strlen(open)) : NULL;
+    return at != NULL && memchr(at, close, (size_t)(text.ptr + text.len - at)) != NULL;
+}
+
+/* Returns true if `text` begins with $NAME in capital letters, and ends there or continues as a path. */
+static bool begins_with_variable(slice_t text)
+{
+    size_t end = 1;
+    if (text.len < 3 || text.ptr[0] != '$' || !isupper(text.ptr[1])) {
+        return false;
+    }
+    while (end < text.len && (isupper(text.ptr[end]) || isdigit(text.ptr[end]) || text.ptr[end] == '_')) {
+        end++;
+    }
+    return end == text.len || text.ptr[end] == '/';
+}
+
+bool config_has_placeholder(slice_t value)
+{
+    return has_pair(value, "${", '}') || has_pair(value, "$(", ')') || has_pair(value, "{{", '}') ||
+           begins_with_variable(config_unquoted(value));
+}
+
+/* Returns true if a duration without a unit was probably meant as seconds. That is assumed for settings whose default
+ * is at least a second, if the number is smaller and is no round count of milliseconds, such as 30 or 3600. */
+static bool looks_like_seconds(const struct setting_info *info, uint64_t number)
+{
+    uint64_t usual = 0;
+    return units_ms(slice_str(info->fallback), &usual) && usual >= 1000 && number > 0 && number < usual &&
+           (number < 1000 || number % 500 != 0);
+}
+
+void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where)
+{
+    const struct setting_info *info = &setting_table[s];
+    struct buf *out = &l->c->warnings;
+    uint64_t parsed = 0;
+    slice_t unit;
+    bool bare = units_digits(value, &parsed, &unit) && unit.len == 0;
+    unsigned long long number = parsed;
+    if (info->type == SETTING_TYPE_MS && bare && looks_like_seconds(info, parsed)) {
+        buf_printf(out, "%s=%llu (%s) means %llu milliseconds: write %llus for seconds, or %llums to confirm it\n",
+                   info->name, number, where, number, number, number);
+    } else if (info->type == SETTING_TYPE_CAPACITY && bare && parsed > PLAUSIBLE_ENTRIES_MAX) {
+        buf_printf(out, "%s=%llu (%s) means %llu entries: write %llub for bytes\n", info->name, number, where, number,
+                   number);
+    } else if (info->type == SETTING_TYPE_SECRET && config_has_placeholder(value)) {
+        buf_printf(out,
+                   "%s (%s) looks like a reference to a variable, but is not expanded: the secret is that very text. "
+                   "Write the secret itself, or use %s_FILE\n",
+                   info->name, where, info->name);
+    } else if (config_has_placeholder(value)) {
+        buf_printf(out, "%s (%s) looks like a reference to a variable, but is not expanded: it is used as written\n",
+                   info->name, where);
+    }
+}
