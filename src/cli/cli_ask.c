@@ -99,7 +99,7 @@ static const char *password_of(const struct cli *c)
 {
     const char *given = c->opt.password != NULL ? c->opt.password : variable("SYNAXIS_PASSWORD");
     bool own = c->opt.nodes == NULL && variable("SYNAXIS_NODES") == NULL;
-    return given == NULL && own ? cli_server_setting("REQUIREPASS") : given;
+    return given == NULL && own ? cli_server_password() : given;
 }
 
 struct resp_login cli_login(const struct cli *c)

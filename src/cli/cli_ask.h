@@ -30,6 +30,9 @@ const char *cli_server_setting(const char *name);
 void cli_config_read(void);
 const char *cli_config_setting(const char *name); /* NULL: not read, or not set */
 
+/* Returns the password of that server, from REQUIREPASS or REQUIREPASS_FILE, or NULL if it has none that can be read. */
+const char *cli_server_password(void);
+
 /* host:port of that server, as it is reached from its own machine. */
 void cli_own_address(const char *port, char *out, size_t size);
 

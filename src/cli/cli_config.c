@@ -60,3 +60,23 @@ const char *cli_config_setting(const char *name)
     }
     return NULL;
 }
+
+const char *cli_server_password(void)
+{
+    static struct config from_file;
+    static bool loaded;
+    const char *path = cli_server_setting("REQUIREPASS_FILE");
+    if (path == NULL) {
+        return cli_server_setting("REQUIREPASS");
+    }
+    if (!loaded) {
+        struct buf errors = {0};
+        char *const flags[] = {"--requirepass-file", (char *)path};
+        config_load(&from_file, &(struct config_input){.argc = 2, .argv = flags, .read_file = read_file}, &errors);
+        loaded = true;
+        buf_fini(&errors);
+    }
+    const struct setting_value *v = &from_file.values[SETTING_REQUIREPASS];
+    return !v->bad && v->text.len > 0 ? config_text(&from_file, SETTING_REQUIREPASS)
+                                      : cli_server_setting("REQUIREPASS");
+}

@@ -76,14 +76,18 @@ def test_the_command_line_beside_an_installed_server():
         with open(config, 'w', encoding='utf-8') as stream:
             stream.write(f'NODE_HOST={node.host}\nRESP_PORT={node.resp}\nNODE_PORT={node.http}\nREQUIREPASS_FILE={password}\n')
 
-        def ask(*words):
-            env = {'PATH': os.environ['PATH'], 'SYNAXIS_CONFIG': config}
+        def ask(*words, **variables):
+            env = {'PATH': os.environ['PATH'], **(variables or {'SYNAXIS_CONFIG': config})}
             return subprocess.run([BINARY, *words], capture_output=True, text=True, timeout=30 * SLOW, check=False, env=env)
         node.start()
         wait_for('the health check to be good', lambda: ask('healthcheck').returncode == 0)
         assert ask('status').returncode == 0
         assert 'NOAUTH' in ask('status', '--nodes', f'{node.host}:{node.resp}').stderr
+        container = {'SYNAXIS_NODE_HOST': node.host, 'SYNAXIS_RESP_PORT': str(node.resp), 'SYNAXIS_REQUIREPASS_FILE': password}
+        assert ask('status', **container).returncode == 0
+        assert 'NOAUTH' in ask('status', '--nodes', f'{node.host}:{node.resp}', **container).stderr
         os.remove(password)
+        assert 'NOAUTH' in ask('status', **container).stderr
         assert 'NOAUTH' in ask('status').stderr, 'the rest of the file counts'
 
 
