@@ -13,6 +13,8 @@
 #     prometheus  Prometheus and promtool
 #     browser     Chromium and its driver, for the console
 #     lintian     the checker of Debian packages
+#     helm        Helm, for the chart
+#   kubernetes  what ./test --long kubernetes needs besides Helm: the API server, the controller manager, kubectl and etcd
 #   package     the compiler and libraries, and what tools/package.sh needs
 #   clang       the second compiler
 #   ccache      a compiler cache, which Meson uses for the build folders that it creates from then on
@@ -23,6 +25,7 @@
 # When nothing is missing it is one dpkg query. It needs root or sudo only when something must be installed.
 # Prometheus and Docker's engine are unpacked into .run/tools, because installing Debian's packages would start a daemon. What the console is tested with
 # comes there from npm, and Chromium and libraries written for Redis from Debian; without them the tests that need them are skipped.
+# Helm and Kubernetes come there from conda-forge, if micromamba is installed; otherwise their tests are skipped too.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 
@@ -141,6 +144,29 @@ unpack_engine() {
     rm -rf "$scratch"
 }
 
+# Installs the conda-forge packages $2 into .run/tools/$1.env, and links their programs $3 into .run/tools.
+fetch_from_conda_forge() {
+    absent=
+    for program in $3; do
+        has_tool "$program" || absent="$absent $program"
+    done
+    [ -n "$absent" ] || return 0
+    if ! command -v micromamba >/dev/null 2>&1; then
+        say "tests will be skipped without:$absent. Put these programs on the PATH (conda-forge has them in: $2), or install micromamba"
+        return 0
+    fi
+    say "fetching $2 from conda-forge into .run/tools"
+    mkdir -p "$root/.run/tools"
+    # shellcheck disable=SC2086
+    if ! micromamba create --yes --quiet --prefix "$root/.run/tools/$1.env" --override-channels --channel conda-forge $2 >&2; then
+        say "they cannot be fetched: the tests that need them will be skipped"
+        return 0
+    fi
+    for program in $3; do
+        ln -sf "$1.env/bin/$program" "$root/.run/tools/$program"
+    done
+}
+
 # Debian's redis-tools brings the whole server under another name; the package redis-server would start a daemon.
 link_redis_server() {
     tool="$root/.run/tools/redis-server"
@@ -193,7 +219,8 @@ packages_of() {
     lint) echo "$lint_packages $(node_packages)" ;;
     process) echo "$process_packages" ;;
     drivers) echo "golang-github-gomodule-redigo-dev $(unless_present go golang-go) $(node_packages)" ;;
-    job-queues | prometheus) ;;
+    job-queues | prometheus | helm) ;;
+    kubernetes) echo curl jq openssl ;;
     browser) node_packages ;;
     lintian | clang | ccache) echo "$1" ;;
     package) echo "$run_packages $package_packages" ;;
@@ -214,6 +241,8 @@ finish_step() {
     prometheus) unpack_prometheus ;;
     browser) fetch_console_tools; install_browser ;;
     engine) unpack_engine ;;
+    helm) fetch_from_conda_forge helm "kubernetes-helm>=4" helm ;;
+    kubernetes) fetch_from_conda_forge kubernetes "kubernetes-server kubernetes-client etcd" "kube-apiserver kube-controller-manager kubectl etcd" ;;
     esac
 }
 
@@ -222,7 +251,7 @@ dry=no
 [ $# -gt 0 ] || usage
 steps="" packages=""
 for step in "$@"; do
-    [ "$step" != test ] || step="unit lint process drivers job-queues prometheus browser package lintian ccache"
+    [ "$step" != test ] || step="unit lint process drivers job-queues prometheus browser helm package lintian ccache"
     steps="$steps $step"
 done
 for step in $steps; do

@@ -1,4 +1,5 @@
-# Drained nodes and upgrades of Kubernetes stop one of three at a time: the other two are the majority.
+# Generated from deploy/helm/synaxis by tools/codegen/manifests.py. docs/kubernetes.md explains how to use it.
+# Drains and the upgrade job evict pods, and this budget lets them stop only one at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

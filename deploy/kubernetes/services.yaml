@@ -1,4 +1,5 @@
-# For clients: redis://synaxis:7379 and http://synaxis:8000, any node that is ready.
+# Generated from deploy/helm/synaxis by tools/codegen/manifests.py. docs/kubernetes.md explains how to use it.
+# Clients use this Service, which leads to any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -10,15 +11,16 @@ spec:
     - {name: resp, port: 7379, targetPort: resp}
     - {name: http, port: 8000, targetPort: http}
 ---
-# For the nodes: a name for each, also before it is ready. They become ready only together.
+# This Service gives each pod a DNS name before it is ready, because the nodes need each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: synaxis-nodes
-  labels: {app.kubernetes.io/name: synaxis}
+  labels: {app.kubernetes.io/name: synaxis, app.kubernetes.io/component: nodes}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: synaxis}
   ports:
     - {name: peers, port: 7380, targetPort: peers}
+    - {name: http, port: 8000, targetPort: http}

@@ -1,4 +1,4 @@
-# Three nodes that serve locks, queues and cache. Before the first start: the image, storage, and the secret `synaxis` (docs/containers.md).
+# Generated from deploy/helm/synaxis by tools/codegen/manifests.py. docs/kubernetes.md explains how to use it.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -7,19 +7,24 @@ metadata:
 spec:
   serviceName: synaxis-nodes
   replicas: 3
-  podManagementPolicy: Parallel # a new cluster begins when all nodes are there; updates still go one by one
+  # A new cluster needs all of its nodes before any of them becomes ready.
+  podManagementPolicy: Parallel
+  # A rolling update would delete a healthy pod while another is down, so the job synaxis-upgrade replaces the pods.
+  # The null removes the default that an existing StatefulSet may have.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: synaxis}
   template:
     metadata:
       labels: {app.kubernetes.io/name: synaxis}
       annotations:
-        prometheus.io/scrape: "true"
         prometheus.io/port: "8000"
+        prometheus.io/scrape: "true"
     spec:
       automountServiceAccountToken: false
-      enableServiceLinks: false # SYNAXIS_PORT=tcp://... and the like of the Service `synaxis`
       terminationGracePeriodSeconds: 60
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -30,28 +35,29 @@ spec:
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway # DoNotSchedule where there are three machines
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app.kubernetes.io/name: synaxis}
       containers:
         - name: synaxis
-          image: synaxis:latest
+          image: synaxis:0.6.0
           imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           env:
             - name: SYNAXIS_NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: SYNAXIS_CLUSTER_NODES
               value: synaxis-0.synaxis-nodes:7380,synaxis-1.synaxis-nodes:7380,synaxis-2.synaxis-nodes:7380
-            - name: SYNAXIS_REQUIREPASS
-              valueFrom: {secretKeyRef: {name: synaxis, key: requirepass}}
-            - name: SYNAXIS_PEER_SECRET
-              valueFrom: {secretKeyRef: {name: synaxis, key: peer-secret}}
-            - name: SYNAXIS_DATA_DIR
-              value: /var/lib/synaxis/data # beside the lost+found of a volume
-            # Together they stay below the limit of memory.
-            - {name: SYNAXIS_CACHE_MEMORY, value: 1gb}
-            - {name: SYNAXIS_CACHE_SIZE, value: 64mb}
-            - {name: SYNAXIS_CLIENT_MEMORY, value: 256mb}
+            - {name: SYNAXIS_RESP_PORT, value: "7379"}
+            - {name: SYNAXIS_DATA_DIR, value: /var/lib/synaxis/data}
+            - {name: SYNAXIS_REQUIREPASS_FILE, value: /etc/synaxis/secrets/requirepass}
+            - {name: SYNAXIS_PEER_SECRET_FILE, value: /etc/synaxis/secrets/peer-secret}
+            - {name: SYNAXIS_CACHE_MEMORY, value: "1gb"}
+            - {name: SYNAXIS_CACHE_SIZE, value: "64mb"}
+            - {name: SYNAXIS_CLIENT_MEMORY, value: "256mb"}
           ports:
             - {name: resp, containerPort: 7379}
             - {name: peers, containerPort: 7380}
@@ -61,7 +67,7 @@ spec:
             httpGet: {path: /livez, port: http}
             periodSeconds: 2
             failureThreshold: 300
-          # Never /readyz: it is 503 on healthy nodes during an election, and restarts would make that longer.
+          # Healthy nodes fail /readyz during an election, and restarting them would prolong it.
           livenessProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 10
@@ -71,19 +77,22 @@ spec:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 2
             timeoutSeconds: 2
-          # Clients are sent elsewhere before the node hands its leaderships over, which it does on SIGTERM.
+          # The Service stops sending clients to the pod before SIGTERM makes the node hand over its leaderships.
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
           volumeMounts:
             - {name: data, mountPath: /var/lib/synaxis}
+            - {name: secrets, mountPath: /etc/synaxis/secrets, readOnly: true}
+      volumes:
+        - name: secrets
+          secret: {secretName: "synaxis", defaultMode: 288}
   volumeClaimTemplates:
     - metadata:
         name: data

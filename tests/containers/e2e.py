@@ -26,7 +26,7 @@ sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 
 from harness import Skip, acquire, expect_error, retry, wait_for  # noqa: E402
 from resp import Client, RespError, as_map  # noqa: E402
-from test_manifests import parts, pod_environment  # noqa: E402
+from test_manifests import parts, pod_environment, pod_secrets  # noqa: E402
 
 PBFT = '--pbft' in sys.argv[1:]
 NAME = f'synaxis-proof-{os.getpid()}'
@@ -183,26 +183,31 @@ def is_ready(pod):
 def pods():
     """Starts the pods of deploy/kubernetes as Kubernetes would.
 
-    Each gets the manifest's variables, host name and user, and a new volume that belongs to the pod's group.
+    Each gets the manifest's variables, host name, user and secret files, and a new volume that belongs to the pod's group.
     """
     nodes, made = parts()[0], []
     run('docker', 'network', 'create', NAME)
+    secrets = ['-v', f'{NAME}-secrets:{os.path.dirname(min(pod_secrets()))}']
     try:
+        for path, content in pod_secrets().items():
+            run('docker', 'run', '--rm', '--user', '0:10001', *secrets, '--entrypoint', 'sh', NAME, '-c', f'umask 337; echo {content} >{path}')
         for number in range(nodes['replicas']):
             disk = f'{NAME}-{number}'
             format_disk = 'mkdir /disk/lost+found; chown 0:10001 /disk; chmod 2775 /disk'
             run('docker', 'run', '--rm', '--user', '0', '-v', f'{disk}:/disk', '--entrypoint', 'sh', NAME, '-c', format_disk)
             variables = [word for name, value in pod_environment(number).items() for word in ('-e', f'{name}={value}')]
             made.append(run('docker', 'run', '-d', '--read-only', '--cap-drop', 'ALL', '-v', f'{disk}:/var/lib/synaxis', '--network', NAME,
-                            '--network-alias', f"synaxis-{number}.{nodes['serviceName']}", *variables, NAME))
+                            '--network-alias', f"synaxis-{number}.{nodes['serviceName']}", *secrets, *variables, NAME))
         for pod in made:
             wait_for('the pods to be ready', lambda pod=pod: is_ready(pod), 60)
         assert '3 of 3 nodes up' in run('docker', 'exec', made[0], 'synaxis', 'status')
         run('docker', 'exec', made[0], *parts()[2]['lifecycle']['preStop']['exec']['command'])
+        run('docker', 'exec', made[0], 'sh', '-c', 'curl --version && jq --version')  # The upgrade job needs both.
     finally:
         for number, pod in enumerate(made):
             run('docker', 'rm', '-f', pod)
             run('docker', 'volume', 'rm', f'{NAME}-{number}')
+        run('docker', 'volume', 'rm', '-f', f'{NAME}-secrets')
         run('docker', 'network', 'rm', NAME)
 
 

@@ -4,6 +4,7 @@ import functools
 import glob
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -13,7 +14,8 @@ from harness import BINARY, ROOT, SLOW, Skip
 
 HERE = os.path.join(ROOT, 'tests', 'process', 'manifests')
 COMPOSE = [os.path.join(ROOT, 'docker', name) for name in ('compose.yml', 'compose.pbft.yml', 'compose.secrets.yml')]
-TYPES = {'StatefulSet': 'apps/v1', 'Service': 'core/v1', 'PodDisruptionBudget': 'policy/v1'}
+TYPES = {'StatefulSet': 'apps/v1', 'Service': 'core/v1', 'PodDisruptionBudget': 'policy/v1', 'NetworkPolicy': 'networking/v1',
+         'ServiceAccount': 'core/v1', 'Role': 'rbac/v1', 'RoleBinding': 'rbac/v1'}
 
 
 def node(*words):
@@ -56,9 +58,10 @@ def parts():
 def test_manifests_have_kubernetes_types():
     lines = [f"import type {{ {kind} }} from 'kubernetes-types/{place}';" for kind, place in TYPES.items()]
     for number, document in enumerate(kubernetes().values()):
-        lines.append(f"export const d{number}: {document['kind']} = {json.dumps(document)};")
+        # In a manifest, null removes a field, which TypeScript's types call undefined.
+        lines.append(f"export const d{number}: {document['kind']} = {json.dumps(document).replace(': null', ': undefined')};")
     # Plant a misspelled field that the compiler must reject, to prove that the check works.
-    planted = json.dumps(kubernetes()['StatefulSet', 'synaxis']).replace('"periodSeconds"', '"periodsSeconds"')
+    planted = json.dumps(kubernetes()['StatefulSet', 'synaxis']).replace('"periodSeconds"', '"periodsSeconds"').replace(': null', ': undefined')
     lines += ['// @ts-expect-error', f'export const planted: StatefulSet = {planted};']
     source = os.path.join(HERE, 'node_modules', 'manifests.ts')
     with open(source, 'w', encoding='utf-8') as stream:
@@ -91,7 +94,8 @@ def test_pods_are_what_kubernetes_lets_run():
         user = int(re.search(r'^USER (\d+)', stream.read(), re.M)[1])
     security = pods['spec']['securityContext']
     assert security['runAsNonRoot'] and user == security['runAsUser'] == security['fsGroup'] != 0, 'the volume is for the image\'s user'
-    assert {mount['name'] for mount in container['volumeMounts']} == {claim['metadata']['name'] for claim in nodes['volumeClaimTemplates']}
+    volumes = [*(claim['metadata'] for claim in nodes['volumeClaimTemplates']), *pods['spec']['volumes']]
+    assert {mount['name'] for mount in container['volumeMounts']} == {volume['name'] for volume in volumes}
     written = next(one['value'] for one in container['env'] if one['name'] == 'SYNAXIS_DATA_DIR')
     assert written.startswith(container['volumeMounts'][0]['mountPath'] + '/'), 'all else cannot be written'
     ports = {port['name'] for port in container['ports']}
@@ -100,8 +104,14 @@ def test_pods_are_what_kubernetes_lets_run():
     assert {probe['port'] for probe in probes.values()} <= ports
 
 
+def pod_secrets():
+    """Returns the paths of the files that a pod gets from its Secret, with contents for them."""
+    mount = next(mount['mountPath'] for mount in parts()[2]['volumeMounts'] if mount['name'] == 'secrets')
+    return {f'{mount}/{key}': f'the {key} of a secret' for key in ('requirepass', 'peer-secret')}
+
+
 def pod_environment(number):
-    """Returns the environment of a pod: the variables of the image, the manifest and its secrets.
+    """Returns the environment of a pod: the variables of the image and the manifest.
 
     It includes the variables that Kubernetes would add for each Service if the manifest did not disable them.
     """
@@ -116,10 +126,8 @@ def pod_environment(number):
                 env.update({f"{prefix}_SERVICE_PORT_{port['name'].upper()}": str(port['port']), place: f"tcp://10.96.0.10:{port['port']}",
                             f'{place}_PROTO': 'tcp', f'{place}_PORT': str(port['port']), f'{place}_ADDR': '10.96.0.10'})
     for one in parts()[2]['env']:
-        source = one.get('valueFrom', {})
-        if 'fieldRef' in source:
-            assert source['fieldRef']['fieldPath'] == 'metadata.name'
-        env[one['name']] = one.get('value') or (f'synaxis-{number}' if 'fieldRef' in source else f"the {source['secretKeyRef']['key']} of a secret")
+        assert 'value' in one or one['valueFrom'] == {'fieldRef': {'fieldPath': 'metadata.name'}}
+        env[one['name']] = one.get('value', f'synaxis-{number}')
     return env
 
 
@@ -129,8 +137,11 @@ def test_the_server_accepts_the_environment_of_a_pod():
     peers = next(port['containerPort'] for port in container['ports'] if port['name'] == 'peers')
     assert members == [f"synaxis-{i}.{nodes['serviceName']}:{peers}" for i in range(nodes['replicas'])], 'the names that pods have in DNS'
     with tempfile.TemporaryDirectory() as folder:
+        files = {path: pathlib.Path(folder, os.path.basename(path)) for path in pod_secrets()}
+        for path, content in pod_secrets().items():
+            files[path].write_text(content)
         for number in range(nodes['replicas']):
-            env = {**pod_environment(number), 'SYNAXIS_DATA_DIR': folder}
+            env = {**{name: files.get(value, value) for name, value in pod_environment(number).items()}, 'SYNAXIS_DATA_DIR': f'{folder}/data'}
             done = subprocess.run([BINARY, 'server', '--check-config'], env=env, cwd=folder, capture_output=True, text=True, timeout=30 * SLOW, check=False)
             assert done.returncode == 0, done.stderr
 

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: synaxis
+description: A replicated lock, queue and cache server that speaks the Redis protocol
+type: application
+version: 0.6.0
+appVersion: 0.6.0
+kubeVersion: ">=1.27.0-0"

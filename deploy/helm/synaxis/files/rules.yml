@@ -1,0 +1,1 @@
+../../../../docker/monitoring/rules/synaxis.yml

@@ -1,0 +1,33 @@
+{{- if .Values.networkPolicy.enabled -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "synaxis.name" . }}
+  labels: {{ include "synaxis.labels" . }}
+spec:
+  podSelector:
+    matchLabels: {{ include "synaxis.labels" . }}
+  policyTypes: [Ingress]
+  ingress:
+    # Only nodes reach the peer port. `synaxis status` in a node's pod also connects to the other nodes' RESP ports.
+    - ports: [{port: 7380}, {port: 7379}]
+      from:
+        - podSelector:
+            matchLabels: {{ include "synaxis.labels" . }}
+    - ports: [{port: 7379}]
+      from:
+        - podSelector:
+            matchLabels: {{ include "synaxis.jobLabels" . }}
+    # This rule is for clients. Without a `from` list, it admits everybody.
+    - ports: [{port: 7379}, {port: 8000}]
+      {{- with .Values.networkPolicy.clients }}
+      from: {{ toJson . }}
+      {{- end }}
+    {{- with .Values.networkPolicy.monitoring }}
+    - ports: [{port: 8000}]
+      from: {{ toJson . }}
+    {{- end }}
+    {{- if .Values.tls.secret }}
+    - ports: [{port: 8001}]
+    {{- end }}
+{{- end }}

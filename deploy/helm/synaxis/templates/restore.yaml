@@ -1,0 +1,65 @@
+{{- if .Values.restore.file }}
+{{- $name := include "synaxis.name" . }}
+{{- if .Release.IsUpgrade }}
+{{- fail "restore.file works only with `helm install`. To start the nodes after a restore, add --set restore.file=" }}
+{{- end }}
+{{- /* Nodes that still had their old data would continue the old cluster instead of joining the restored one. */}}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+{{- if regexMatch (printf "^data-%s-[0-9]+$" $name) .metadata.name }}
+{{- fail (printf "a restore needs empty volumes, but the claim %s exists: delete the old cluster's claims, or restore under another release name" .metadata.name) }}
+{{- end }}
+{{- end -}}
+# The StatefulSet adopts this claim for its first pod.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-{{ $name }}-0
+  labels: {{ include "synaxis.labels" . }}
+  annotations: {helm.sh/resource-policy: keep}
+spec:
+  {{- include "synaxis.claim" .Values.storage | nindent 2 }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-restore
+  labels: {{ include "synaxis.jobLabels" . }}
+  annotations:
+    helm.sh/hook: post-install
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels: {{ include "synaxis.jobLabels" . }}
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      {{- include "synaxis.pod" . | nindent 6 }}
+      containers:
+        - name: restore
+          {{- include "synaxis.container" . | nindent 10 }}
+          command:
+            - sh
+            - -ec
+            - |
+              cd /backup
+              ls -l
+              [ "$FILE" != latest ] || FILE=$(printf '%s\n' synaxis-*.backup | tail -n 1)
+              exec synaxis restore "$FILE"
+          env:
+            - {name: FILE, value: {{ .Values.restore.file | quote }}}
+            - {name: SYNAXIS_NODE_ID, value: {{ $name }}-0}
+            {{- include "synaxis.nodeEnv" . | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/synaxis}
+            - {name: backup, mountPath: /backup, readOnly: true}
+            {{- include "synaxis.secretMounts" . | nindent 12 }}
+      volumes:
+        - name: data
+          persistentVolumeClaim: {claimName: data-{{ $name }}-0}
+        - name: backup
+          persistentVolumeClaim: {claimName: {{ include "synaxis.backupClaim" . }}}
+        {{- include "synaxis.secretVolumes" . | nindent 8 }}
+{{- end }}

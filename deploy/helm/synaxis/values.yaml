@@ -1,0 +1,106 @@
+# docs/kubernetes.md explains how to install, upgrade, scale and restore a cluster.
+
+# The name of the StatefulSet and of the clients' Service. The default is the release's name, followed by "-synaxis"
+# unless it contains that word.
+fullnameOverride: ""
+
+# The number of nodes. A change adds or removes members.
+replicas: 3
+
+image:
+  repository: synaxis
+  # The default is the chart's appVersion. "latest" is refused, because a restarted pod could get another version.
+  tag: ""
+  # A digest (sha256:...) takes precedence over the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+  # The names of the Secrets that hold the registry's credentials.
+  pullSecrets: []
+
+# Any of docs/settings.md, without the prefix SYNAXIS_. Keep the sum of these three below the memory limit.
+settings:
+  CACHE_MEMORY: 1gb
+  CACHE_SIZE: 64mb
+  CLIENT_MEMORY: 256mb
+
+auth:
+  # An existing Secret with the keys requirepass and peer-secret. The default is the StatefulSet's name.
+  # All of its keys appear as files in /etc/synaxis/secrets.
+  secret: ""
+  # If true, the nodes also accept the keys requirepass-old and peer-secret-old.
+  acceptOld: false
+  # The user that the upgrade and backup jobs log in as, and the key of its password in the Secret.
+  jobUser: default
+  jobPasswordKey: requirepass
+
+tls:
+  # An existing Secret with the keys tls.crt, tls.key and ca.crt. Setting it turns TLS on.
+  secret: ""
+  # If true, clients need a certificate that ca.crt has signed.
+  authClients: false
+  # If true, clients and peers may still connect without TLS. Use it while a running cluster changes to or from TLS.
+  allowPlain: false
+
+upgrade:
+  # If true, an upgrade ends with CLUSTER.UPGRADE, after which the previous version cannot start any more.
+  finalize: true
+  # A pod must have been ready for this long before the next one is replaced.
+  minReadySeconds: 10
+  # The job fails after this long, and leaves the pods as they are.
+  timeoutSeconds: 1800
+
+# Kubernetes does not allow these two to change after the installation.
+storage:
+  size: 10Gi
+  className: ""
+
+backup:
+  enabled: false
+  schedule: "30 3 * * *"
+  # The number of backups to keep.
+  keep: 7
+  timeoutSeconds: 3600
+  # An existing claim for the backups. Without one, the chart creates NAME-backups, which `helm uninstall` keeps.
+  claim: ""
+  size: 50Gi
+  className: ""
+
+restore:
+  # A file in the backups' claim, or "latest". `helm install` then restores it, and starts no nodes.
+  file: ""
+
+networkPolicy:
+  enabled: true
+  # The NetworkPolicy peers that may reach the RESP and HTTP ports. An empty list admits everybody.
+  clients: []
+  # Further peers that may reach only the HTTP port, which serves /metrics.
+  monitoring: []
+
+monitoring:
+  # These two need the Prometheus operator.
+  serviceMonitor: false
+  rules: false
+  # ConfigMaps with the label that Grafana's dashboard sidecar looks for.
+  dashboards: false
+  interval: 15s
+  # The labels by which your Prometheus selects ServiceMonitors and rules.
+  labels: {}
+
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 2Gi}
+
+# The resources of the upgrade and backup jobs. The restore job gets those of a node.
+jobResources:
+  requests: {cpu: 50m, memory: 64Mi}
+  limits: {memory: 256Mi}
+
+# Use DoNotSchedule if there is a machine or zone for every node.
+spread:
+  topologyKey: kubernetes.io/hostname
+  whenUnsatisfiable: ScheduleAnyway
+
+podAnnotations: {}
+priorityClassName: ""
+nodeSelector: {}
+tolerations: []

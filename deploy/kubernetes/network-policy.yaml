@@ -1,0 +1,22 @@
+# Generated from deploy/helm/synaxis by tools/codegen/manifests.py. docs/kubernetes.md explains how to use it.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: synaxis
+  labels: {app.kubernetes.io/name: synaxis}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: synaxis}
+  policyTypes: [Ingress]
+  ingress:
+    # Only nodes reach the peer port. `synaxis status` in a node's pod also connects to the other nodes' RESP ports.
+    - ports: [{port: 7380}, {port: 7379}]
+      from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: synaxis}
+    - ports: [{port: 7379}]
+      from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: synaxis-job}
+    # This rule is for clients. Without a `from` list, it admits everybody.
+    - ports: [{port: 7379}, {port: 8000}]

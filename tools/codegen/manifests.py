@@ -1,0 +1,48 @@
+#!/usr/bin/env python3
+"""Generates the plain manifests in deploy/kubernetes from the Helm chart.
+
+  tools/codegen/manifests.py [DIRECTORY]
+
+It needs helm, which `tools/setup.sh helm` installs.
+"""
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+HEADER = '# Generated from deploy/helm/synaxis by tools/codegen/manifests.py. docs/kubernetes.md explains how to use it.\n'
+# `kubectl apply -f deploy/kubernetes` does not descend into jobs/, whose files are applied on demand.
+FILES = ('statefulset.yaml', 'services.yaml', 'disruption-budget.yaml', 'network-policy.yaml', 'upgrade-role.yaml', 'jobs/upgrade.yaml',
+         'jobs/backup.yaml')
+
+
+def render(helm: str) -> dict[str, list[str]]:
+    """Returns the chart's YAML documents by the name of their template."""
+    command = [helm, 'template', 'synaxis', str(ROOT / 'deploy/helm/synaxis'), '--set', 'backup.enabled=true']
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode:
+        sys.exit(done.stderr)
+    documents: dict[str, list[str]] = {}
+    parts = re.split(r'^---\n# Source: synaxis/templates/(.*)\n', done.stdout, flags=re.M)
+    for template, text in zip(parts[1::2], parts[2::2]):
+        documents.setdefault(template, []).append(text.strip() + '\n')
+    return documents
+
+
+def main() -> None:
+    helm = shutil.which('helm', path=f"{ROOT}/.run/tools{os.pathsep}{os.environ.get('PATH', '')}")
+    if helm is None:
+        sys.exit('helm is not installed: run tools/setup.sh helm')
+    target = pathlib.Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / 'deploy/kubernetes'
+    documents = render(helm)
+    for name in FILES:
+        path = target / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(HEADER + '---\n'.join(documents[path.name]), encoding='utf-8')
+
+
+if __name__ == '__main__':
+    main()
