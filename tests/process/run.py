@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the real-process tests: every test_* function of every test_*.py here, each in a process group of its own.
 
-  tests/process/run.py [--tier default|full] [--binary PATH] [--jobs N] [--filter TEXT] [--list] [--timeout S] [--slow FACTOR]
+  tests/process/run.py [--tier default|full|long] [--binary PATH] [--jobs N] [--filter TEXT] [--list] [--timeout S] [--slow FACTOR]
                        [--beside COMMIT] [--consensus pbft] [--store redis] [--tls]
 
 Prints one line per test as it ends, then the output of each failed test and, last,
@@ -78,6 +78,7 @@ def select(chosen):
     for applies, entries in ((chosen.consensus, suites.ON_PBFT), (chosen.store, suites.IN_REDIS), (chosen.tls, suites.BY_TLS),
                              (chosen.consensus and default_tier, suites.PBFT_SAMPLE), (chosen.beside and default_tier, suites.BESIDE_SAMPLE)):
         names = [name for name in names if not applies or listed(name, entries)]
+    names = [name for name in names if not chosen.tier or listed(name, suites.LONG_ONLY) == (chosen.tier == 'long')]
     names = [name for name in names if re.search(chosen.filter, name) and not (default_tier and listed(name, suites.FULL_ONLY))]
     return sorted(names, key=lambda name: not listed(name, suites.START_FIRST))
 
@@ -238,7 +239,7 @@ def run_all(names, chosen):
 
 def main():
     options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    options.add_argument('--tier', choices=['default', 'full'], default='full', help='default: what ./test runs; full (if not given): all tests')
+    options.add_argument('--tier', choices=['default', 'full', 'long'], help='default: what ./test runs; long: suites.LONG_ONLY; full: all but those')
     options.add_argument('--binary')
     options.add_argument('--jobs', type=int, default=min(JOBS_PER_CORE * len(os.sched_getaffinity(0)), JOBS_MAX))
     options.add_argument('--filter', default='')

@@ -176,6 +176,9 @@ FULL_ONLY = [
     'test_partition.test_a_long_cut_link_comes_back_with_the_network',
 ]
 
+# Only ./test --long runs these. Each starts a Kubernetes control plane.
+LONG_ONLY = ['test_kubernetes']
+
 # The default tier runs only these under --consensus pbft. test_pbft.py starts PBFT clusters itself, so it is part of the Raft pass.
 PBFT_SAMPLE = [
     'test_blocking_pops.test_waiters_are_served_in_order_across_nodes',
@@ -213,7 +216,7 @@ START_FIRST = [
 ]
 
 # These need more than a minute of CPU time, so they get a longer time limit.
-LONG = ['test_redis_benchmark.test_without_arguments']
+LONG = ['test_kubernetes', 'test_redis_benchmark.test_without_arguments']
 
 # These test the storage layer, so under Raft their data is on the real disk. Other tests keep their data in memory if there is room.
 ON_DISK = """

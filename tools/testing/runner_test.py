@@ -110,11 +110,11 @@ class RerunCommands(unittest.TestCase):
         self.assertEqual(step.only, ('utils/map walk',))
 
     def test_a_process_test_keeps_its_variant(self):
-        output = f'failed: {A_PROCESS_TEST}\n    AssertionError\nprocess tests: 3 passed, 1 failed, 0 skipped\n'
         for step in (step for step in tiers.FULL + tiers.long_steps('all') if isinstance(step, steps.Processes)):
-            failure = self.failure(step, output)
+            test = step.tests()[0] if '--tier long' in step.options else A_PROCESS_TEST
+            failure = self.failure(step, f'failed: {test}\n    AssertionError\nprocess tests: 3 passed, 1 failed, 0 skipped\n')
             [(again, _)] = selected(*shlex.split(failure.rerun)[1:])
-            self.assertEqual((failure.output, again.only), ('AssertionError\n', (A_PROCESS_TEST,)))
+            self.assertEqual((failure.output, again.only), ('AssertionError\n', (test,)))
             self.assertEqual((again.options, again.build, again.env), (step.options, step.build, step.env))
 
     def test_a_seed_keeps_its_options(self):

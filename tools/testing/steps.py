@@ -25,7 +25,8 @@ PROCESS_RUNNER = 'tests/process/run.py'
 # What a process test needs besides synaxis, recognised by a pattern in its source or in a module that it imports.
 PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis-toy': 'synaxis-toy',
                    'tests/cache/ops_tool': 'ops_tool', 'tests/scripts/script_tool': 'script_tool'}
-PROCESS_PACKAGES = {'drivers': r"'go'|'npm'|golang|django|flask|\.m?js\b", 'prometheus': r"promtool|'prometheus'", 'browser': 'chromium'}
+PROCESS_PACKAGES = {'drivers': r"'go'|'npm'|golang|django|flask|\.m?js\b", 'prometheus': r"promtool|'prometheus'", 'browser': 'chromium',
+                    'helm': "'helm'"}
 FULL_TIER_PACKAGES = {'job-queues': r'ruby-sidekiq|php-symfony'}
 
 
@@ -291,6 +292,8 @@ class Processes(Step):
         return [key for key, pattern in patterns.items() if not self.only or re.search(pattern, sources)]
 
     def packages(self) -> list[str]:
+        if '--tier long' in self.options:
+            return ['process', 'helm', 'kubernetes']
         full_tier = self.needed(FULL_TIER_PACKAGES) if '--tier full' in self.options else []
         return ['process', *self.needed(PROCESS_PACKAGES), *full_tier]
 

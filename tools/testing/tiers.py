@@ -113,6 +113,7 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'large-pbft': ('the same under PBFT', [Processes('process-pbft', '--tier full --consensus pbft', env=LARGEST_SIZES)]),
     'redis': ('process tests on nodes that store their state in Redis', [Processes('process-redis', '--tier full --store redis', env=LARGEST_SIZES)]),
     'tls': ('process tests over TLS', [Processes('process-tls', '--tier full --tls')]),
+    'kubernetes': ('the Helm chart against a Kubernetes API server (needs root)', [Processes('process-kubernetes', '--tier long --jobs 2')]),
     'asan-unit': ('unit tests and seeds under AddressSanitizer and UndefinedBehaviorSanitizer', ASAN_IN_PROCESS),
     'asan-process': ('process tests under the same sanitizers', ASAN_PROCESSES),
     'tsan': ('process tests under ThreadSanitizer', TSAN_PROCESSES),

@@ -1,0 +1,82 @@
+"""Checks what the Helm chart renders. test_kubernetes.py runs it."""
+import json
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+from control_plane import tool
+from harness import BINARY, ROOT
+from test_manifests import read
+
+CHART = f'{ROOT}/deploy/helm/synaxis'
+
+
+def helm(*arguments):
+    return subprocess.run([tool('helm', 'helm'), *arguments], capture_output=True, text=True, check=False)
+
+
+def render(*values):
+    """Returns the documents of the release `orders`, keyed by (kind, name)."""
+    done = helm('template', 'orders', CHART, '--namespace', 'shop', '--set', ','.join(values))
+    assert done.returncode == 0, done.stderr
+    with tempfile.NamedTemporaryFile('w') as file:
+        print(done.stdout, file=file, flush=True)
+        return {(document['kind'], document['metadata']['name']): document for document in read(file.name) if document}
+
+
+def files_of(directory):
+    return {str(path.relative_to(directory)): path.read_text() for path in pathlib.Path(directory).rglob('*') if path.is_file()}
+
+
+def test_the_plain_manifests_are_generated_from_the_chart():
+    tool('helm', 'helm')
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run([sys.executable, f'{ROOT}/tools/codegen/manifests.py', directory], check=True)
+        assert files_of(directory) == files_of(f'{ROOT}/deploy/kubernetes'), 'run tools/codegen/manifests.py'
+
+
+def test_the_chart_has_the_version_of_the_program():
+    version = subprocess.run([BINARY, '--version'], capture_output=True, text=True, check=True).stdout.split()[1]
+    assert re.findall(r'^(?:appV|v)ersion: (.*)', pathlib.Path(CHART, 'Chart.yaml').read_text(), re.M) == [version] * 2
+    assert f'image: synaxis:{version}\n' in pathlib.Path(ROOT, 'deploy/kubernetes/statefulset.yaml').read_text()
+
+
+def test_unsafe_and_mistyped_values_are_refused():
+    assert helm('lint', '--strict', CHART).returncode == 0
+    for value, named in {'image.tag=latest': 'tag', 'replicas=2': 'replicas', 'tls.secrets=a': 'secrets', 'tls.authClients=true': 'tls.secret',
+                         'settings.REQUIREPASS=a': 'REQUIREPASS', 'settings.CONSENSUS_TYPE=pbft': 'Raft', 'backup.keep=0': 'keep'}.items():
+        done = helm('template', 'orders', CHART, '--set', value)
+        assert done.returncode != 0 and named in done.stderr, (value, done.stderr)
+
+
+def test_selectors_find_the_nodes_and_not_the_jobs():
+    documents = render('tls.secret=certificate', 'backup.enabled=true', 'monitoring.serviceMonitor=true', 'networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8')
+    nodes = documents['StatefulSet', 'orders-synaxis']['spec']['selector']['matchLabels']
+    backup = documents['CronJob', 'orders-synaxis-backup']['spec']['jobTemplate']['spec']['template']['metadata']['labels']
+    assert backup == documents['Job', 'orders-synaxis-upgrade']['spec']['template']['metadata']['labels']
+    for labels in (backup, documents['PersistentVolumeClaim', 'orders-synaxis-backups']['metadata']['labels']):
+        assert not nodes.items() <= labels.items()
+
+    policy = documents['NetworkPolicy', 'orders-synaxis']['spec']
+
+    def admitted(port):
+        return [peer for rule in policy['ingress'] if {'port': port} in rule['ports'] for peer in rule.get('from', ['everybody'])]
+    node, job, client = {'podSelector': {'matchLabels': nodes}}, {'podSelector': {'matchLabels': backup}}, {'ipBlock': {'cidr': '10.0.0.0/8'}}
+    assert policy['podSelector'] == node['podSelector']
+    assert [admitted(port) for port in (7380, 7379, 8000, 8001)] == [[node], [node, job, client], [client], ['everybody']]
+
+    monitor = documents['ServiceMonitor', 'orders-synaxis']['spec']
+    [service] = [document['spec'] for (kind, _), document in documents.items()
+                 if kind == 'Service' and monitor['selector']['matchLabels'].items() <= document['metadata']['labels'].items()]
+    [endpoint] = monitor['endpoints']
+    assert service['publishNotReadyAddresses'] and endpoint['port'] in [port['name'] for port in service['ports']]
+    assert endpoint['scheme'] == 'https' and endpoint['tlsConfig']['ca'] == {'secret': {'name': 'certificate', 'key': 'ca.crt'}}
+
+
+def test_the_chart_carries_the_alert_rules_and_the_dashboards():
+    documents = render('monitoring.rules=true', 'monitoring.dashboards=true')
+    assert [documents['PrometheusRule', 'orders-synaxis']['spec']] == read(f'{ROOT}/docker/monitoring/rules/synaxis.yml')
+    carried = {name: json.loads(text) for (kind, _), document in documents.items() if kind == 'ConfigMap' for name, text in document['data'].items()}
+    assert carried == {f'synaxis-{name}': json.loads(text) for name, text in files_of(f'{ROOT}/docker/monitoring/grafana/dashboards').items()} != {}
