@@ -22,8 +22,8 @@ const TARGET_LABELS = ['cluster', 'namespace', 'job', 'instance'];
 /**
  * Evaluates a selector. `read` extracts the value of each matching series, or returns undefined to skip it.
  *
- * Nodes omit samples of value 0. If `zeros` is true, a node that reports but has no matching series therefore yields 0.
- * Times and durations are exempt, because they are missing when they are unknown.
+ * Nodes omit counters of value 0. If `zeros` is true, a node that reports but has no matching counter therefore yields
+ * 0. A gauge that is missing is unknown.
  * @param {Extract<Expression, {op: 'select'}>} wanted
  * @param {(series: import('./metric_samples.js').Series) => number | undefined} read
  * @param {boolean} zeros
@@ -35,7 +35,7 @@ function select({ name, where }, read, zeros) {
     const value = read(series);
     return value === undefined ? [] : [{ labels: series.labels, value }];
   });
-  if (zeros && name.startsWith('synaxis_') && !name.endsWith('_seconds')) {
+  if (zeros && name.endsWith('_total')) {
     const present = new Set(matching.map(({ labels }) => labels.instance));
     for (const { labels } of seriesOf('synaxis_build_info')) {
       if (!present.has(labels.instance)) {
@@ -193,7 +193,7 @@ function evaluateBinary({ sign, bool, on, left, right }, zeros) {
 /**
  * Evaluates an expression at the current time and returns an instant vector. An empty result means unknown.
  * @param {Expression} expression
- * @param {boolean} zeros whether selectors supply the samples of value 0 that nodes omit
+ * @param {boolean} zeros whether selectors supply the counters of value 0 that nodes omit
  * @returns {Labelled[]}
  */
 export function evaluate(expression, zeros = true) {
