@@ -50,7 +50,7 @@ export const boxClassOf = (state) => ({ up: 'up', 'not ready': 'impaired', unrea
  * Returns true if the group's leader, term, commit index and lags are current.
  * @param {import('./types').Group} group
  */
-export const isCurrent = (group) => isLive() && group.reported;
+export const isCurrent = (group) => isLive() && group.reported !== false;
 
 /**
  * Returns the pairs of running nodes that have no link to each other.
@@ -76,7 +76,7 @@ export function metricsAreComplete() {
     return metrics.nodes.length > 0 && metrics.nodes.every(({ values }) => values.synaxis_ready && values.synaxis_cluster_nodes === metrics.nodes.length);
   }
   const senders = new Set(metrics.nodes.map(({ node }) => node));
-  return cluster.groups.every(({ reported, leader }) => reported && senders.has(leader ?? '')) && cluster.nodes.every((node) => senders.has(node.name) || stateOf(node) === 'down');
+  return cluster.groups.every((group) => isCurrent(group) && senders.has(group.leader ?? '')) && cluster.nodes.every((node) => senders.has(node.name) || stateOf(node) === 'down');
 }
 
 /**
@@ -84,7 +84,7 @@ export function metricsAreComplete() {
  * @param {ClusterView} cluster
  */
 export function problemsOf(cluster) {
-  const unreported = cluster.groups.filter(({ reported }) => !reported).length;
+  const unreported = cluster.groups.filter((group) => !isCurrent(group)).length;
   const problems = [
     ...cluster.nodes.filter((node) => stateOf(node) === 'down').map(({ name }) => `${name} is down.`),
     ...brokenLinks(cluster).map(([a, b]) => `The link between ${a} and ${b} is down.`),
@@ -110,7 +110,7 @@ export function summaryOf(cluster) {
     return nodes.some((node) => node.self) ? others : `${self} is not a member. The state of the cluster is unknown.`;
   }
   const up = nodes.filter((node) => stateOf(node) !== 'down').length;
-  const led = groups.filter(({ reported, leader }) => reported && leader).length;
+  const led = groups.filter((group) => isCurrent(group) && group.leader).length;
   const lags = groups.flatMap(({ replicas }) => replicas.map(({ lag }) => lag ?? NaN));
   const largest = Math.max(...lags);
   const atLeast = led < groups.length && brokenLinks(cluster).length ? 'at least ' : '';

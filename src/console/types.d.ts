@@ -28,8 +28,8 @@ export interface Replica {
 export interface Group {
   group: number;
   leader: string | null;
-  /** False if no leader reported the group, so that the other fields may be out of date. */
-  reported: boolean;
+  /** False if no leader reported the group, so that the other fields may be out of date. Older leaders omit it. */
+  reported?: boolean;
   term: number;
   commit: number;
   replicas: Replica[];

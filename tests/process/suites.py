@@ -134,6 +134,7 @@ FULL_ONLY = [
     'test_combined.test_all_features_together_across_the_upgrade_with_write_back',
     'test_combined.test_all_features_together_with_write_back',
     'test_console.test_actions_ask_first',
+    'test_console.test_during_an_upgrade',
     'test_console.test_keyboard_alone',
     'test_console.test_tiles_with_dead_nodes',
     'test_console.test_tiles_with_broken_links',

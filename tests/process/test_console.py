@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import threading
 
-from harness import ROOT, SLOW, Cluster, Skip, needs_one_program, network_interfaces
+from harness import ROOT, SLOW, Cluster, Skip, needs_one_program, network_interfaces, released, wait_raised
 from proxy import ProxiedCluster
 
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console', 'node_modules')
@@ -97,6 +97,22 @@ def test_switching_between_hosts():
     hosts = {f'n{number}': f'127.0.0.{number}' for number in (1, 2, 3)}
     browse('failover.mjs', env={'REQUIREPASS': 'secret'}, listed=lambda name, port: f'{name}@{hosts[name]}:{port}',
            per_node={name: {'NODE_HOST': host} for name, host in hosts.items()})
+
+
+class UpgradingCluster(Cluster):
+    """A cluster of the last release whose first node has been upgraded."""
+
+    def start(self):
+        for node in self.all:
+            node.start(released('a027c02'))
+        self.wait_ready()
+        wait_raised(self)
+        self.all[0].terminate()
+        super().start()
+
+
+def test_during_an_upgrade():
+    browse('mixed_versions.mjs', cluster_class=UpgradingCluster)
 
 
 def test_a_password():

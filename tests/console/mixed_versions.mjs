@@ -1,0 +1,17 @@
+/* During an upgrade, the page shows what nodes of the older release lead, and their version. */
+import assert from 'node:assert/strict';
+import { nodes, open, test, until } from './browser.mjs';
+import { fill } from './tiles.mjs';
+
+await test(async () => {
+  await fill();
+  const { page, errors } = await open(nodes[0]);
+  await page.locator('#status', { hasText: /3 of 3 nodes up, (\d+) of \1 groups have a leader.*n2 does not report its state\. n3 does not report its state\.$/ }).waitFor();
+  const versions = () => page.locator('[data-of="Version"]').allInnerTexts();
+  await until('all versions', async () => (await versions()).filter((version) => /^\d+\.\d+\.\d+$/.test(version)).length === nodes.length);
+  const [upgraded, older] = await versions();
+  assert.notEqual(upgraded, older);
+  await page.locator('#tab-queues').click();
+  await page.locator('.topic', { hasText: '60 messages' }).getByRole('button', { name: 'Delete mail' }).waitFor();
+  assert.deepEqual(errors, []);
+});
