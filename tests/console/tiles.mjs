@@ -115,6 +115,27 @@ const NOTHING = {
 const DATA = { complete: COMPLETE, partial: PARTIAL, nothing: NOTHING };
 const BOXES = { up: 'up', 'not ready': 'impaired', unreachable: 'impaired', down: 'down', unknown: 'unknown' };
 
+/** Checks the tiles of the Charts tab's dashboards other than the overview, and returns to the overview. */
+async function expectOtherDashboards(page, situation, healthy, data) {
+  const buttons = await page.getByRole('group', { name: 'Dashboard' }).getByRole('button').all();
+  for (const button of buttons.slice(1)) {
+    await button.click();
+    await until('the dashboard to open', async () => (await button.getAttribute('aria-pressed')) === 'true');
+    const board = await button.innerText();
+    await expectTab(page, `${situation} ${board}`, 'charts', (shown) => {
+      assert(healthy || !shown.green);
+      if (data !== 'complete') {
+        PARTIAL.charts(shown);
+      } else if (board === 'Consensus') {
+        assert.match(shown.stats['Furthest behind'], healthy ? /^\d+$/ : /^unknown$|^[1-9]/);
+      } else if (board === 'Locks') {
+        assert.equal(shown.stats.Held, String(LOCKS));
+      }
+    });
+  }
+  await buttons[0].click();
+}
+
 /**
  * Checks the status line and all tabs. `status` must match the status line, `states` has the expected state of each
  * node, and `data` is 'complete', 'partial' or 'nothing'.
@@ -158,6 +179,7 @@ export async function expectTiles(page, situation, { healthy = false, status, st
       DATA[data][tab]?.(shown);
     });
   }
+  await expectOtherDashboards(page, situation, healthy, data);
 }
 
 /** Checks that every tab shows a healthy cluster with all its data. */

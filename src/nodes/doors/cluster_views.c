@@ -77,7 +77,7 @@ static void put_lag(struct node *n, struct buf *b, const struct node_group *g, n
     uint64_t last_index = id == n->opt.self && views_reports_group(n, g) ? g->applied : UINT64_MAX;
     const struct node_peer *p = node_peer_of(n, id);
     for (uint32_t i = 0; i < count && p != NULL && peer_linked(p); i++) {
-        last_index = ps[i].id == id ? ps[i].match : last_index;
+        last_index = ps[i].id == id && follower_position_is_known(&ps[i]) ? ps[i].match : last_index;
     }
     if (last_index == UINT64_MAX) {
         buf_append_str(b, ",\"lag\":null}");

@@ -64,6 +64,8 @@ void http_write(struct node *n, const struct door_slot *s, const struct http_ans
 void http_write_error(struct buf *body, const char *code, slice_t text);
 
 void metrics_text(struct node *n, struct buf *out); /* http_metrics.c: what /metrics says */
+/* Returns false while a new leader has not learned how much of the log the follower has (http_metrics.c). */
+bool follower_position_is_known(const struct consensus_peer_status *p);
 
 /* http_routes.c */
 void http_route(struct http_call *h);

@@ -7,6 +7,11 @@
 
 #include <stdio.h>
 
+bool follower_position_is_known(const struct consensus_peer_status *p)
+{
+    return p->match > 0 || p->amnesiac || (p->active && strcmp(p->state, "probe") != 0);
+}
+
 /* Exports how far each follower of a group that this node leads is behind `commit`. A new leader does not know a
  * follower's position until the follower answers, so that follower is left out instead of being shown with an empty log. */
 static void fill_lag(struct node *n, uint32_t group, uint64_t commit)
@@ -17,8 +22,7 @@ static void fill_lag(struct node *n, uint32_t group, uint64_t commit)
     snprintf(number, sizeof number, "%u", group);
     for (uint32_t i = 0; i < count; i++) {
         const struct consensus_peer_status *p = &peers[i];
-        bool known = p->match > 0 || p->amnesiac || (p->active && strcmp(p->state, "probe") != 0);
-        if (known && p->id != n->opt.self) {
+        if (follower_position_is_known(p) && p->id != n->opt.self) {
             metrics_set_named(&n->metrics, METRIC_CONSENSUS_REPLICA_LAG_ENTRIES, slice_str(number), slice_str(node_name_of(n, p->id)),
                               commit > p->match ? commit - p->match : 0);
         }
