@@ -253,7 +253,7 @@ static void put_name(struct buf *out, slice_t name)
     uint32_t code;
     for (size_t i = 0, n; i < name.len; i += n) {
         n = utf8_at(name, i, &code);
-        if (n == 0) {
+        if (n == 0 || code == 0) {
             buf_printf(out, "\\\\x%02x", name.ptr[i]);
             n = 1;
         } else if (code == '\n' || code == '"' || code == '\\') {
