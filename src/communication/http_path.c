@@ -63,7 +63,7 @@ static const char *decode_params(slice_t query, struct buf *text, struct http_re
         e[0] = text->len;
         ok = ok && decode(value, true, text);
         e[1] = text->len;
-        if (!ok || !utf8_valid(slice_of(text->ptr + e[-1], e[1] - e[-1]))) {
+        if (!ok || !utf8_valid(slice_of(text->ptr + e[-1], e[0] - e[-1]))) {
             return "the query is not percent-encoded UTF-8";
         }
         r->n_params++;
@@ -71,6 +71,13 @@ static const char *decode_params(slice_t query, struct buf *text, struct http_re
     for (uint32_t i = 0; i < r->n_params; i++) {
         const size_t *e = &ends[i * 2];
         r->params[i] = (struct http_param){slice_of(text->ptr + e[0], e[1] - e[0]), slice_of(text->ptr + e[1], e[2] - e[1])};
+    }
+    slice_t encoding;
+    bool binary = http_query(r, "encoding", &encoding) && slice_eq(encoding, SLICE_LIT("binary"));
+    for (uint32_t i = 0; i < r->n_params && !binary; i++) {
+        if (!utf8_valid(r->params[i].value)) {
+            return "the query is not percent-encoded UTF-8: add encoding=binary to send other bytes";
+        }
     }
     return NULL;
 }

@@ -41,9 +41,10 @@ REDIS_ADMIN_CATEGORIES = {'admin', 'dangerous', 'slow', 'fast', 'connection'}
 
 OPEN_ROUTES = {'/livez', '/readyz', '/metrics', '/health', '/', '/docs/{page}', '/console/{file}'}
 NAMELESS_ROUTES = {'/consensus/state', '/raft/state', '/cluster', '/stats', '/events', '/locks', '/locks/graph',
-                   '/topics', '/session', '/sessions', '/session/{session}'}
+                   '/topics', '/session', '/sessions', '/session/{session}', '/connections'}
 CONSUMER_ROUTES = {'/consume', '/ack', '/nack', '/extend'}
-ADMIN_ROUTES = {'/lock/force'}
+ADMIN_ROUTES = {'/lock/force', '/connections'}
+READING_POSTS = {'/read'}
 
 PASSWORD = '#' + hashlib.sha256(b'pw').hexdigest()  # This hash is quick to check.
 ENV = {**CALM, 'REQUEST_TIMEOUT': '30000'}
@@ -171,7 +172,7 @@ class EachUser:
     def refused(method, route):
         if route in OPEN_ROUTES or route == '/openapi.json':
             return []
-        writes = method != 'GET'
+        writes = method != 'GET' and route not in READING_POSTS
         users = ['no-commands'] + (['only-read'] if writes else [])
         users += ['not-admin', 'ordinary'] if route in ADMIN_ROUTES else []
         if route not in NAMELESS_ROUTES:

@@ -18,6 +18,7 @@ def story(door, other):
         return answer
     for path in ('/', '/livez', '/readyz', '/health', '/metrics', '/openapi.json', '/consensus/state', '/raft/state', '/cluster', '/stats', '/events'):
         ask('GET', path)
+    ask('GET', '/connections')
     ask('GET', '/docs/http.md', template='/docs/{page}')
     ask('GET', '/console/console.css', template='/console/{file}')
     held = ask('POST', '/lock/acquire', {'resource_id': 'r', 'client_id': 'ann', 'ttl': 60, 'meta': 'for a report'})
@@ -44,6 +45,8 @@ def story(door, other):
     ask('PUT', '/value/k?ttl=60', 'bytes', template='/value/{key}')
     ask('PUT', '/value?key=l', 'bytes')
     assert ask('GET', '/value/k', template='/value/{key}') == ask('GET', '/value?key=l') == 'bytes'
+    assert ask('GET', '/value?key=l&start=1&end=2') == 'yt'
+    assert ask('POST', '/read', {'commands': [['GETRANGE', 'l', 0, 1]]}) == {'results': ['by']}
     if not PBFT:
         ask('POST', '/txn', {'commands': [['SET', '{a}k', 'v'], ['GET', '{a}k']]})
 
@@ -56,6 +59,7 @@ def tell_queues(ask):
         return ask('POST', '/consume', {**group, 'consumer_id': 'c', 'timeout': 10, 'max_messages': 1})['messages'][0]
     ask('POST', '/publish', {'topic': 't', 'payload': 'x', 'key': 'k', 'headers': {'a': 'b'}})
     ask('POST', '/publish', {'topic': 't', 'messages': [{'payload': 'y'}, {'payload': {'z': [1, None]}}]})
+    assert any(ask('GET', f'/peek?topic=t&partition={partition}')['messages'] for partition in (0, 1))
     message = take()
     ask('POST', '/extend', {**group, 'receipt': message['receipt'], 'ms': 60000})
     ask('POST', '/nack', {**group, 'receipt': message['receipt'], 'mode': 'fatal', 'reason': 'a test'})

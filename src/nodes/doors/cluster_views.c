@@ -6,6 +6,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/doors/connections_view.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/node_state.h"
 
@@ -277,4 +278,4 @@ static void put_metrics(struct node *n, struct buf *b)
 
 static const struct view METRICS = {.name = "metrics", .command = "INFO", .kind = VIEW_EACH, .put = put_metrics};
 
-const struct view *const CLUSTER_VIEWS[] = {&NODES_VIEW, &CLUSTER, &METRICS, NULL};
+const struct view *const CLUSTER_VIEWS[] = {&NODES_VIEW, &CLUSTER, &METRICS, &CONNECTIONS_VIEW, NULL};

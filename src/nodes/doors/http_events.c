@@ -1,5 +1,5 @@
 /* Implements GET /events, which streams the console's data as server-sent events (HTML standard, section 9.2). A client
- * of this stream is called a watcher.
+ * of this stream is called a watcher. GET /connections is a watcher that is sent a single view as a plain response.
  *
  * The data consists of views, which are JSON documents about the cluster's state, and of traced protocol events. Both
  * are built once for all watchers (console_views.h and protocol_trace.h in base_node/observability). This file sends
@@ -11,6 +11,7 @@
  * The end of the response is marked by closing the connection, which works in both HTTP/1.0 and HTTP/1.1. */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/connections_view.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/http_cors.h"
@@ -19,7 +20,9 @@
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { KEEPALIVE_MS = 10 * 1000, EVENTS_BYTES = 128 * 1024 };
 
@@ -33,6 +36,7 @@ struct watcher {
     uint64_t lost;            /* the value of trace.total_lost at the last report */
     uint64_t wrote_ms;        /* when output was last sent */
     bool begun;               /* the response headers have been sent */
+    bool once;                /* the response is its only view as JSON, instead of a stream */
 };
 
 static void update_watched_views(struct node *n)
@@ -103,11 +107,32 @@ static void put_head(struct node *n, const struct door_slot *s, struct buf *b)
     buf_append_str(b, "Cache-Control: no-store\r\nConnection: close\r\n\r\n");
 }
 
+/* Sends the watcher its view as a whole response and ends it, unless the nodes' parts are still awaited. */
+static void respond_once(struct node *n, struct watcher *w)
+{
+    const struct buf *json = &n->views.shown[__builtin_ctz(w->views)];
+    if ((n->views.pending & w->views) != 0 || json->len == 0) {
+        return;
+    }
+    struct buf b = {0};
+    struct door_slot *slot = conn_slot(w->conn, w->slot);
+    slot->http_close = true;
+    struct http_answer a = {.status = 200, .type = HTTP_JSON, .extra = "Cache-Control: no-store\r\n", .body = *json};
+    http_write(n, slot, &a, &b);
+    conn_bytes(n, w->conn, buf_slice(&b));
+    buf_fini(&b);
+    watcher_end(n, w->conn);
+}
+
 /* Sends a watcher what is new, unless earlier responses or its own previous output are still pending. */
 static void watcher_send(struct node *n, struct watcher *w)
 {
     struct conn *c = w->conn;
     if (w->slot != c->first_slot || c->unsent_bytes + c->out.len > 0) {
+        return;
+    }
+    if (w->once) {
+        respond_once(n, w);
         return;
     }
     struct buf b = {0};
@@ -202,22 +227,33 @@ static uint32_t all_views(void)
     return ((1u << count) - 1) | VIEW_PROTOCOL_BIT;
 }
 
+/* Returns true if the client may run the view's command, which may be followed by a space and a subcommand. */
+static bool may_see(const struct node *n, const struct conn *c, const struct view *v)
+{
+    char name[COMMAND_NAME_MAX + 1];
+    size_t len = strcspn(v->command, " ");
+    snprintf(name, sizeof name, "%.*s", (int)len, v->command);
+    slice_t subcommand = v->command[len] != '\0' ? slice_str(v->command + len + 1) : SLICE_NONE;
+    return access_may(n, c, name, subcommand.len > 0 ? &subcommand : NULL);
+}
+
 /* Returns the subset of `views` that the client may see. Protocol events can mention any key, topic or lock, so they
  * require the right to read all of them. */
 static uint32_t allowed_views(const struct node *n, const struct conn *c, uint32_t views)
 {
     const struct view *v;
     for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
-        views &= access_may(n, c, v->command, NULL) ? UINT32_MAX : ~(1u << i);
+        views &= may_see(n, c, v) ? UINT32_MAX : ~(1u << i);
     }
     return views & (access_may(n, c, "INFO", NULL) && access_reads_all(c) ? UINT32_MAX : ~VIEW_PROTOCOL_BIT);
 }
 
-/* Returns the views to stream. A request without ?views gets all views that its user may see. If none is allowed, or a
- * view that was requested by name is forbidden, refuses the request and returns 0. */
+/* Returns the views to stream. A request without ?views gets all views that its user may see, except the connections.
+ * If none is allowed, or a view that was requested by name is forbidden, refuses the request and returns 0. */
 static uint32_t views_for(struct http_call *h, uint32_t wanted)
 {
-    uint32_t requested = wanted & all_views(), views = allowed_views(h->n, h->conn, requested);
+    uint32_t requested = wanted == UINT32_MAX ? all_views() & ~bit_of(slice_str(CONNECTIONS_VIEW.name)) : wanted;
+    uint32_t views = allowed_views(h->n, h->conn, requested);
     if (views != 0 && (views == requested || wanted == UINT32_MAX)) {
         return views;
     }
@@ -239,14 +275,14 @@ void watcher_users_changed(struct node *n, struct conn *c)
     }
 }
 
-static void http_events(struct http_call *h)
+static void watch(struct http_call *h, uint32_t wanted, bool once)
 {
     struct node *n = h->n;
-    uint32_t wanted = wanted_views(h), views = wanted != 0 ? views_for(h, wanted) : 0;
+    uint32_t views = wanted != 0 ? views_for(h, wanted) : 0;
     if (views == 0) {
         return;
     }
-    if (h->req->method == METHOD_HEAD) {
+    if (h->req->method == METHOD_HEAD && !once) {
         struct buf head = {0};
         put_head(n, conn_slot(h->conn, h->slot), &head);
         conn_close(n, h->conn);
@@ -263,7 +299,7 @@ static void http_events(struct http_call *h)
         return;
     }
     struct watcher *w = xcalloc(1, sizeof *w);
-    *w = (struct watcher){.conn = h->conn, .slot = h->slot, .views = views, .wrote_ms = n->now_ms};
+    *w = (struct watcher){.conn = h->conn, .slot = h->slot, .views = views, .wrote_ms = n->now_ms, .once = once};
     h->conn->watcher = w;
     list_push_back(&n->doors->watchers, &w->link);
     n->doors->n_watchers++;
@@ -274,7 +310,18 @@ static void http_events(struct http_call *h)
     watcher_send(n, w);
 }
 
+static void http_events(struct http_call *h)
+{
+    watch(h, wanted_views(h), false);
+}
+
+static void http_connections(struct http_call *h)
+{
+    watch(h, bit_of(slice_str(CONNECTIONS_VIEW.name)), true);
+}
+
 static const struct route ROUTES[] = {
+    {"/connections", METHOD_GET, http_connections, NULL},
     {"/events", METHOD_GET, http_events, NULL},
 };
 const struct route_table http_events_routes = ROUTE_TABLE(ROUTES);

@@ -19,6 +19,7 @@ service_files += files(
   'handover_table.c',
   'hash_expiry.c',
   'hashes.c',
+  'http_read.c',
   'key_access.c',
   'key_events.c',
   'key_types.c',

@@ -4,13 +4,14 @@
 #include "nodes/keyspace/blocking.h"
 #include "nodes/keyspace/client_queue.h"
 #include "nodes/keyspace/command_tables.h"
+#include "nodes/keyspace/http_read.h"
 #include "nodes/legacy/cache_ops_door.h"
 
 static const struct command_table *const COMMANDS[] = {KEY_COMMAND_TABLES,    &cmd_cache_lease_rows, &cmd_cache_rows,
                                                        &cmd_cache_watch_rows, &cmd_cache_flush_rows, &script_rows,
                                                        &publish_rows,         &blocking_rows,        NULL};
 
-static const struct route_table *const ROUTES[] = {&http_cache_routes, NULL};
+static const struct route_table *const ROUTES[] = {&http_cache_routes, &http_read_routes, NULL};
 
 static void close_doors(struct node *n)
 {

@@ -1,4 +1,5 @@
 /* The cache over HTTP: values as text or base64, with version and the state of this node's line (share/openapi.json). */
+#include "nodes/doors/http_cors.h"
 #include "nodes/doors/http_door.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
@@ -59,14 +60,18 @@ bool http_value_head(const struct node *n, const struct door_slot *s, uint64_t b
         return false;
     }
     http_response_begin(out, 200, BYTES, n->wall_ms);
+    buf_append_str(out, s->http_cors ? HTTP_CORS_HEADER : "");
     buf_printf(out, "Content-Length: %llu\r\nCache-Control: no-store\r\n%s\r\n", (unsigned long long)bytes, s->http_close ? "Connection: close\r\n" : "");
     return true;
 }
 
+/* With ?start or ?end, the response is a part of the value, as GETRANGE returns it. */
 static void http_value_get(struct http_call *h)
 {
-    const slice_t argv[] = {SLICE_LIT("GET"), h->rest};
-    http_command(h, argv, 2, view_bytes);
+    slice_t start = SLICE_LIT("0"), end = SLICE_LIT("-1");
+    bool has_start = http_query(h->req, "start", &start), is_part = http_query(h->req, "end", &end) || has_start;
+    const slice_t argv[] = {slice_str(is_part ? "GETRANGE" : "GET"), h->rest, start, end};
+    http_command(h, argv, is_part ? 4 : 2, view_bytes);
 }
 
 static void http_value_put(struct http_call *h)

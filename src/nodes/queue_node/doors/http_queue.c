@@ -471,6 +471,15 @@ static void http_dlq(struct http_call *h)
     http_command(h, argv, counted ? 6 : 4, view_dead);
 }
 
+static void http_peek(struct http_call *h)
+{
+    slice_t argv[] = {SLICE_LIT("QUEUE.PEEK"), h->rest, SLICE_LIT("0"), SLICE_LIT("0"), SLICE_LIT("COUNT"), SLICE_LIT("1")};
+    http_query(h->req, "partition", &argv[2]);
+    http_query(h->req, "offset", &argv[3]);
+    http_query(h->req, "count", &argv[5]);
+    http_command(h, argv, 6, view_consumed);
+}
+
 /* /topic/{topic}, or /topic/{topic}/dlq?group=g. A topic whose own name ends so is sent as ...%2Fdlq, or named by a parameter. */
 static void http_topic(struct http_call *h)
 {
@@ -513,6 +522,7 @@ static const struct route ROUTES[] = {
     {"/topic/", METHOD_GET, http_topic, NULL},
     {"/topic/", METHOD_DELETE, http_topic_delete, NULL},
     {"/dlq", METHOD_GET, http_dlq, "topic"},
+    {"/peek", METHOD_GET, http_peek, "topic"},
     {"/group", METHOD_GET, http_group, "group"},
     {"/group/", METHOD_GET, http_group, NULL},
 };
