@@ -3,6 +3,9 @@
  * (the JSON documents that the node sends) to DOM elements.
  */
 import { listen } from './actions.js';
+import { browser } from './key_browser.js';
+import { messagePeek } from './message_peek.js';
+import { connections } from './connections.js';
 import { cache } from './cache.js';
 import { charts } from './charts.js';
 import { cluster } from './cluster.js';
@@ -28,7 +31,7 @@ import { listenToTryIt, openTryIt, tryIt } from './try_it.js';
  * The function that renders each tab.
  * @type {Record<import('./tabs.js').Tab, (now: import('./types').Views, width: number) => Node[]>}
  */
-const RENDERERS = { cluster, locks, queues, cache, protocol, charts };
+const RENDERERS = { cluster, locks, queues, cache, protocol, charts, browser, messages: messagePeek, connections };
 
 /** @param {string} id */
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));

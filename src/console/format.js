@@ -79,7 +79,8 @@ export function duration(ms) {
 
 /** @param {number} value */
 export function bytes(value) {
-  const step = Math.min(4, Math.max(0, Math.floor(Math.log2(Math.max(value, 1)) / 10)));
+  // The next unit begins just below 1000, which would be formatted as "1K".
+  const step = Math.min(4, Math.max(0, Math.floor(Math.log2(Math.max(value * 1.025, 1)) / 10)));
   return `${short.format(value / 1024 ** step)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][step]}`;
 }
 

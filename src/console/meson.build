@@ -8,4 +8,6 @@ console_files = [console_boards, files('index.html', 'icon.svg', 'console.css', 
   'failover.js', 'health.js', 'login.js', 'node_table.js',
   'locks.js', 'metric_samples.js', 'promql_evaluate.js', 'promql_parse.js', 'protocol.js', 'protocol_diagram.js',
   'queues.js', 'request.js', 'ring.js', 'search.js', 'shortcuts.js', 'status.js', 'tabs.js', 'theme.js', 'try_it.js',
-  'try_it_recipes.js', 'wait_graph.js')]
+  'try_it_recipes.js', 'wait_graph.js'),
+  files('browse.css', 'connections.js', 'key_browser.js', 'key_pages.js', 'key_reads.js', 'message_peek.js', 'pager.js',
+  'values.js')]

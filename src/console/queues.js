@@ -111,6 +111,7 @@ function card(topic) {
     'section',
     { class: 'card topic', 'data-key': textOf(topic.topic) },
     h('header', null, h('h3', null, nameOf(topic.topic)), h('span', null, messages),
+      h('button', { type: 'button', class: 'small', 'aria-label': `Peek at ${textOf(topic.topic)}`, ...act('peek', topic.topic) }, 'Peek'),
       counted && h('button', { type: 'button', class: 'small danger', 'aria-label': `Delete ${textOf(topic.topic)}`, ...act('delete-topic', topic.topic) }, 'Delete…')),
     topic.groups.length ? h('ul', { class: 'groups' }, topic.groups.map((group) => consumers(topic, group))) : h('p', { class: 'hint' }, noGroups),
     topic.partitions.length

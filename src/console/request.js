@@ -62,9 +62,12 @@ export function fetchFromNode(path, { headers, signal, ...options } = {}) {
  * @param {import('./types').Request} request
  * @returns {Promise<import('./types').Answer>}
  */
-export async function send({ method, path, body }) {
+export async function send({ method, path, body, binary }) {
   try {
     const answer = await fetchFromNode(path, { method, headers: method === 'POST' ? { 'Content-Type': 'application/json' } : {}, body: body && JSON.stringify(body) });
+    if (binary && answer.ok) {
+      return { ok: true, status: answer.status, body: { bytes: new Uint8Array(await answer.arrayBuffer()) } };
+    }
     const text = await answer.text();
     return { ok: answer.ok, status: answer.status, body: text ? JSON.parse(text) : {} };
   } catch (error) {
@@ -79,7 +82,8 @@ export async function send({ method, path, body }) {
 export const problemOf = ({ body }) => [body.code, body.error, body.detail].filter(Boolean).join(' · ');
 
 /**
- * Percent-encodes a name for a URL path or query. A name that is not valid UTF-8 is encoded byte by byte.
+ * Percent-encodes a name as the value of a query parameter. A name that is not valid UTF-8 is encoded byte by byte, and
+ * is followed by the parameter that makes the node accept it.
  * @param {import('./types').Name} name
  */
 export const inPath = (name) => {
@@ -87,5 +91,5 @@ export const inPath = (name) => {
     return encodeURIComponent(name);
   }
   const bytes = atob('base64' in name ? name.base64 : name.data);
-  return [...bytes].map((byte) => '%' + byte.charCodeAt(0).toString(16).padStart(2, '0')).join('');
+  return [...bytes].map((byte) => '%' + byte.charCodeAt(0).toString(16).padStart(2, '0')).join('') + '&encoding=binary';
 };

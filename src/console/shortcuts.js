@@ -43,7 +43,7 @@ on('help', help);
 
 addShortcuts([
   { keys: ['?'], text: 'this list', run: () => run('help') },
-  { keys: ['/'], text: 'Locks, Queues: find a name', run: () => run('search') },
+  { keys: ['/'], text: 'find a name, a key or a connection', run: () => run('search') },
   { keys: ['t'], text: 'open or close the try-it box', run: () => run('try') },
   { keys: ['d'], text: 'light, dark, or as the system has it', run: () => run('theme') },
   { keys: [' '], text: 'Protocol: pause, go on', tab: 'protocol', run: () => run('pause') },

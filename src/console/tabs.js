@@ -2,7 +2,7 @@
 import { act, on } from './actions.js';
 import { h } from './dom.js';
 
-export const TABS = /** @type {const} */ ({ cluster: 'Cluster', locks: 'Locks', queues: 'Queues', cache: 'Cache', protocol: 'Protocol', charts: 'Charts' });
+export const TABS = /** @type {const} */ ({ cluster: 'Cluster', locks: 'Locks', queues: 'Queues', cache: 'Cache', protocol: 'Protocol', charts: 'Charts', browser: 'Browser', messages: 'Messages', connections: 'Connections' });
 
 /** @typedef {keyof typeof TABS} Tab */
 

@@ -187,6 +187,8 @@ export interface Request {
   method: 'GET' | 'POST' | 'DELETE';
   path: string;
   body?: Record<string, unknown>;
+  /** If true, a successful response is not JSON, and is returned as `body.bytes`. */
+  binary?: boolean;
 }
 
 export interface Answer {

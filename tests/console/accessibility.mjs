@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { load, nodes, open, redis, test, until, later } from './browser.mjs';
 
-const TABS = ['cluster', 'locks', 'queues', 'cache', 'protocol', 'charts'];
+const TABS = ['cluster', 'locks', 'queues', 'cache', 'protocol', 'charts', 'browser', 'messages', 'connections'];
 const axe = load.resolve('axe-core/axe.min.js');
 
 const violations = [];

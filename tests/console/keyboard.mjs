@@ -29,7 +29,7 @@ async function tabs() {
   await shown('locks');
   assert.match(await focused(), /^Locks/);
   await press('End');
-  await shown('charts');
+  await shown('connections');
   await press('ArrowRight');
   await shown('cluster');
   await press('5');

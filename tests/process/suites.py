@@ -4,7 +4,7 @@
 ON_PBFT = """
     test_absent_commands test_access_rules test_acl test_bad_http test_bad_resp test_blocking_pops test_cache_lease test_cache_ops
     test_cache_scripts test_can_stop test_client_unblock test_clients test_cluster_lifecycle test_combined
-    test_command_keys test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_engine_services test_eval
+    test_command_keys test_console_browser test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_engine_services test_eval
     test_events test_eviction test_http test_http_usability test_idempotency_ids test_import test_inspect test_keyspace_layout test_large_values
     test_lock_owners
     test_locks test_lists_and_sets test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
@@ -143,6 +143,7 @@ FULL_ONLY = [
     'test_console_views',
     'test_console.test_accessibility_and_phone_layout',
     'test_console.test_the_protocol_step_by_step',
+    'test_console_browser',
     'test_script_table.test_a_script_that_a_node_knew_survives_the_upgrade',
     'test_peer_keys.test_tampered_frames_are_detected_with_a_secret',
     'test_cluster_lifecycle',

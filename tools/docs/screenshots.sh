@@ -20,4 +20,5 @@ for n in 0 1 2; do
 done
 mkdir -p docs/images
 SYNAXIS_NODES="[$nodes]" node tests/console/screenshots.mjs docs/images
+SYNAXIS_NODES="[$nodes]" node tests/console/screenshots_browse.mjs docs/images
 ls -l docs/images

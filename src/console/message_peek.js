@@ -1,0 +1,111 @@
+/** The Messages tab: shows the stored messages of a partition. It only reads, so it consumes and creates nothing. */
+import { on } from './actions.js';
+import { h } from './dom.js';
+import { figure, plural, textOf } from './format.js';
+import { emptyNote, fetchBody, fields, form, isClusterInDoubt, menuField, Pager, table, textField, whileDisconnected } from './pager.js';
+import { inPath } from './request.js';
+import { fieldList, fieldsOf, valueCell, valueOf } from './values.js';
+
+/** @typedef {import('./types').Name} Name */
+/** @typedef {import('./values.js').Stored} Stored */
+/** @typedef {{partition: number, start: string, end: string, messages: number}} Partition */
+/** @typedef {{offset: string, key: Stored | null, payload: string | Stored[], encoding?: 'base64', headers: Record<string, Stored>, timestamp: number}} Message */
+
+/**
+ * Where a page begins. A null partition means the first that has messages, and a negative offset counts from the end.
+ * @typedef {{topic: Name, partition: number | null, offset: string}} Position
+ */
+
+const PAGE_MESSAGES = 20;
+
+/**
+ * The topic that is shown, with its partitions as they were last read. Its name need not be text that can be typed.
+ * @type {{topic: Name, partitions: Partition[]} | null}
+ */
+let shown = null;
+
+/** @param {Message} message */
+const prepare = ({ offset, key, payload, encoding, headers, timestamp }) => ({
+  offset,
+  time: new Date(timestamp).toLocaleString('sv-SE'), // This locale has the ISO order of year, month and day.
+  key: key === null ? null : valueOf(key),
+  headers: fieldsOf(Object.entries(headers).flat()),
+  payload: Array.isArray(payload) ? fieldsOf(payload) : valueOf(encoding ? { encoding, data: payload } : payload),
+});
+
+const pager = new Pager('messages', async (/** @type {Position} */ position, isWanted) => {
+  const topic = inPath(position.topic);
+  const partitions = /** @type {Partition[]} */ ((await fetchBody({ method: 'GET', path: `/topic?topic=${topic}` })).partition_list);
+  const number = position.partition ?? partitions.find(({ messages }) => messages > 0)?.partition ?? 0;
+  const partition = partitions.find((one) => one.partition === number);
+  const end = BigInt(partition?.end ?? 0);
+  const typed = BigInt(position.offset);
+  const offset = typed >= 0 ? typed : end + typed > 0 ? end + typed : 0n;
+  if (isWanted()) {
+    shown = { topic: position.topic, partitions };
+    fields.partition = String(number);
+  }
+  const messages = /** @type {Message[]} */ ((await fetchBody({ method: 'GET', path: `/peek?topic=${topic}&partition=${number}&offset=${offset}&count=${PAGE_MESSAGES}` })).messages);
+  const after = messages.length > 0 ? BigInt(messages[messages.length - 1].offset) + 1n : end;
+  return { content: { partition, messages: messages.map(prepare) }, next: after < end ? { topic: position.topic, partition: number, offset: String(after) } : null };
+});
+
+/**
+ * Shows the oldest messages of a topic.
+ * @param {Name} topic
+ */
+function openTopic(topic) {
+  shown = { topic, partitions: [] };
+  Object.assign(fields, { topic: textOf(topic), offset: '' });
+  return pager.start({ topic, partition: null, offset: '0' });
+}
+
+on('peek', (topic) => {
+  location.hash = 'messages';
+  return openTopic(/** @type {Name} */ (topic));
+});
+
+on('peek-typed', () => {
+  if (shown && fields.topic === textOf(shown.topic)) {
+    return pager.start({ topic: shown.topic, partition: shown.partitions.length > 0 ? Number(fields.partition) : null, offset: fields.offset || '0' });
+  }
+  shown = { topic: fields.topic, partitions: [] };
+  return pager.start({ topic: fields.topic, partition: null, offset: fields.offset || '0' });
+});
+
+/** @param {{partition?: Partition, messages: ReturnType<typeof prepare>[]}} content */
+function messageList({ partition, messages }) {
+  if (!partition || messages.length === 0) {
+    return emptyNote(partition?.messages === 0 ? 'This partition has no messages.' : `There are no messages from this offset on. The next one will have offset ${partition?.end}.`);
+  }
+  const rows = messages.map(({ offset, time, key, headers, payload }) => [offset, time, key && valueCell(key), fieldList(headers), 'pairs' in payload ? fieldList(payload) : valueCell(payload)]);
+  return [
+    h('dl', { class: 'figures' }, figure('stored messages', partition.messages), figure('first offset', partition.start), figure('next offset', partition.end)),
+    table('Messages', ['Offset', 'Published', 'Key', 'Headers', 'Payload'], rows),
+  ];
+}
+
+/**
+ * Renders the Messages tab.
+ * @param {import('./types').Views} now
+ */
+export function messagePeek({ queues }) {
+  const waiting = whileDisconnected('the messages');
+  if (waiting) {
+    return waiting;
+  }
+  pager.keepFresh();
+  const partitions = (shown?.partitions ?? []).map(({ partition, messages: stored }) => /** @type {[string, string]} */ ([String(partition), pager.error || isClusterInDoubt() ? String(partition) : `${partition} (${plural(stored, 'message')})`]));
+  return [
+    form(
+      'peek-typed',
+      'Peek',
+      textField('topic', 'Topic', { id: 'search', list: 'topics', required: true }),
+      h('datalist', { id: 'topics' }, queues?.topics.map(({ topic }) => typeof topic === 'string' && h('option', { value: topic }))),
+      partitions.length > 0 && h('span', { 'data-key': 'partition' }, menuField('partition', 'Partition', partitions)),
+      h('span', { 'data-key': 'offset' }, textField('offset', 'Start at offset', { pattern: '-?[0-9]{1,18}', placeholder: '0, or -20 for the newest', title: 'A whole number' })),
+    ),
+    h('p', { class: 'hint' }, 'Peeking consumes nothing. For a topic of another database, write {db#3}name.'),
+    h('section', { class: 'peek', 'aria-label': 'Peeked messages' }, pager.positions.length > 0 && [pager.buttons('messages'), pager.body('the messages', messageList)]),
+  ];
+}
