@@ -364,7 +364,7 @@ static void i27_targets(void **state)
         {"/a?x=1&y=%26+z&&w", "/a?x=1&y=& z&w="}, {"/?", "/"}, {"/a?b=c=d", "/a?b=c=d"}, {"http://h:1/a", "/a"}, {"HTTP://h?q=/", NULL},
         {"/%00", NULL}, {"/a/../b", "/a/../b"}, {"/..", "/.."}, {"/a/%2e%2e", "/a/.."}, {"/%2e%2e%2fetc", "/../etc"},
         {"/%", NULL}, {"/%4", NULL}, {"/%zz", NULL}, {"/%c0%af", NULL}, {"/%ff", NULL}, {"/%ed%a0%80", NULL}, {"/%f4%90%80%80", NULL},
-        {"/%e2%82", NULL}, {"/a#b", NULL}, {"a", NULL}, {"*", NULL}, {"", NULL}, {"/a?x=%00", NULL}, {"/a?x=%ff", NULL}, {"/a?x=%ff%00&encoding=binary", "/a"}, {"/a?%ff=1&encoding=binary", NULL}, {"/a?%=1", NULL},
+        {"/%e2%82", NULL}, {"/a#b", NULL}, {"a", NULL}, {"*", NULL}, {"", NULL}, {"/a?x=%00", NULL}, {"/a?x=%ff", NULL}, {"/a?x=%ff&encoding=binary", "/a?x=\xff&encoding=binary"}, {"/a?%ff=1&encoding=binary", NULL}, {"/a?%=1", NULL},
         {"/?1&2&3&4&5&6&7&8&9&10&11&12&13&14&15&16&17", NULL},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

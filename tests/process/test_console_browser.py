@@ -1,6 +1,10 @@
 """The console's tabs Browser, Messages and Connections in Chromium, and the HTTP routes that they use."""
 import base64
 import contextlib
+import json
+import signal
+import socket
+import struct
 
 from harness import Cluster, needs_one_program, needs_raft, wait_for, wait_raised
 from openapi import Checked
@@ -79,3 +83,26 @@ def test_connections_beyond_the_limit_are_counted():
         part = wait_for('the blocked client', part_with_blocked_client)
         assert len(part['connections']) == 400 and part['total'] == 400 + part['more'] > 420, part['total']
         assert part['connections'][0]['last_command'] == 'blpop'
+
+
+def test_clients_may_leave_while_their_reads_wait():
+    needs_one_program('it lacks these routes')
+    commands = [['DBSIZE'], ['SCAN', 0], *([name, f'k{number}'] for number in range(40) for name in ('TYPE', 'LLEN'))]
+    body = json.dumps({'commands': commands})
+    request = f'POST /read HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}'.encode()
+    with Cluster(3) as cluster:
+        wait_raised(cluster)
+        node, others = cluster.all[0], cluster.all[1:]
+        for other in others:
+            other.proc.send_signal(signal.SIGSTOP)
+        try:
+            for _ in range(10):
+                with socket.create_connection((node.host, node.http)) as door:
+                    door.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))  # Close with a reset.
+                    door.sendall(request * 2)
+                    node.request('GET', '/livez')  # By now the node has begun the first request.
+        finally:
+            for other in others:
+                other.proc.send_signal(signal.SIGCONT)
+        wait_for('a complete answer',
+                 lambda: node.request('POST', '/read', body)[1].get('results', [])[2:] == ['none', 0] * 40)
