@@ -106,19 +106,9 @@ async function phone() {
   await picture(page, 'phone-try');
 }
 
-/** Kills the node that served the page, so it must come last. */
-async function failure() {
-  const { page } = await open(one, { colorScheme: 'light', viewport: { width: 1180, height: 700 } });
-  process.kill(one.pid, 'SIGKILL');
-  await page.locator('#status', { hasText: /(\d+) of \1 groups have a leader.*switched from/ }).waitFor();
-  await page.waitForTimeout(5000);
-  await picture(page, 'failure-light');
-}
-
 await test(async () => {
   await fill();
   work();
   await Promise.all([wide('light', ['Cluster', 'Queues']), wide('dark', ['Locks', 'Charts', 'Protocol'])]);
   await phone();
-  await failure();
 });

@@ -21,4 +21,5 @@ done
 mkdir -p docs/images
 SYNAXIS_NODES="[$nodes]" node tests/console/screenshots.mjs docs/images
 SYNAXIS_NODES="[$nodes]" node tests/console/screenshots_browse.mjs docs/images
+SYNAXIS_NODES="[$nodes]" node tests/console/screenshots_failure.mjs docs/images
 ls -l docs/images
