@@ -105,7 +105,7 @@ const NOTHING = {
     assert.equal(dangers, 0);
   },
   queues({ figures, text, dangers }) {
-    assert.match(text, /mailmessages: unknownConsumer groups: unknownPartitions: unknown|The state of the queues is unknown/);
+    assert.match(text, /mailmessages: unknownPeekConsumer groups: unknownPartitions: unknown|The state of the queues is unknown/);
     allMatch(Object.values(figures), /^unknown$|^at least 1$/);
     assert.equal(dangers, 0);
   },
