@@ -327,6 +327,7 @@ static void print_result(const struct restore_state *s)
     buf_printf(s->report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&s->config)->name,
                (int)s->members.len, (const char *)s->members.ptr, made);
     if (is_pbft(s)) {
+        data_owner_report(&s->config, s->report);
         buf_printf(s->report, "restore the other nodes from the same file with --cluster-time %llu, then start all\n",
                    (unsigned long long)s->cluster_time);
     } else {

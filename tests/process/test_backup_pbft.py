@@ -13,6 +13,7 @@ from compat_data import speaker
 from harness import Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import encode
 from test_backup import Work, consume_all, fill, tool
+from test_inspect import inspect
 
 
 @contextlib.contextmanager
@@ -78,6 +79,7 @@ def test_a_backup_under_load_is_restored_on_every_node():
         destroy(nodes)
 
         restore(path, nodes)
+        assert inspect(nodes[1].data)['cluster_nodes'] == nodes[1].env['CLUSTER_NODES']
         cluster.start()
         for node in nodes:
             say = speaker(node)

@@ -127,13 +127,24 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     return reader_done(&r);
 }
 
-bool cluster_meta_members(slice_t meta, struct node_options *o)
+/* Returns a reader at the flags of the file's contents, and sets *format. The reader fails if the format is unknown. */
+static struct reader reader_at_flags(slice_t meta, uint16_t *format)
 {
     struct reader r = reader_of(meta);
-    uint16_t format = reader_u16(&r);
+    *format = reader_u16(&r);
+    r.ok = r.ok && *format >= META_FORMAT && *format <= META_FORMAT_RESTORED;
     reader_bytes(&r);
-    /* Skip the cluster version, the replication factor and its epoch, the disk, the flags and the initial members. */
-    reader_pass(&r, 4 + 4 + 8 + 8 + 1 + 4);
+    /* Skip the cluster version, the replication factor and its epoch, the directory's ID, and any first index. */
+    reader_pass(&r, 4 + 4 + 8 + 8 + (*format == META_FORMAT_RESTORED ? 8 : 0));
+    return r;
+}
+
+bool cluster_meta_members(slice_t meta, struct node_options *o)
+{
+    uint16_t format;
+    struct reader r = reader_at_flags(meta, &format);
+    /* Skip the flags, the number of replicas and the initial members. */
+    reader_pass(&r, 1 + 4);
     reader_pass(&r, (size_t)reader_u32(&r) * (format == META_FORMAT ? 4 + 8 : 4 + 8 + 4));
     struct reader list = reader_of(reader_bytes(&r));
     reader_pass(&list, 8 + 8); /* Skip the cluster's ID and the version of the list. */
@@ -169,12 +180,9 @@ slice_t cluster_meta_keyspace_setting(slice_t meta)
 
 bool cluster_meta_has_users(slice_t meta)
 {
-    struct reader r = reader_of(meta);
-    uint16_t version = reader_u16(&r);
-    reader_bytes(&r);
-    /* Skip the cluster version, the replication factor and its epoch, the directory's ID, and any first index. */
-    reader_take(&r, 4 + 4 + 8 + 8 + (version == META_FORMAT_RESTORED ? 8 : 0));
-    return (reader_u8(&r) & FLAG_HAS_USERS) != 0 && r.ok && version <= META_FORMAT_RESTORED;
+    uint16_t format;
+    struct reader r = reader_at_flags(meta, &format);
+    return (reader_u8(&r) & FLAG_HAS_USERS) != 0;
 }
 
 uint64_t cluster_meta_mark_dirty(struct node *n)
