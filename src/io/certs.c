@@ -99,8 +99,9 @@ static bool is_trusted(const struct tls_context *x)
 }
 
 /* Checks that the certificate and its intermediates are valid now, because clients would refuse them otherwise. An
- * expired intermediate passes if TLS_CA makes it unnecessary; the log then reports it. */
-static bool check_dates(const char *path, struct loaded *l, struct buf *error)
+ * expired intermediate passes if TLS_CA makes it unnecessary; the log then reports it. If `warnings` is not NULL, only
+ * an expired leaf is refused, and any other fault is appended there as a line. */
+static bool check_dates(const char *path, struct loaded *l, struct buf *warnings, struct buf *error)
 {
     const struct tls_chain *chain = tls_context_chain(l->clients);
     const struct tls_validity *leaf = &chain->parts[TLS_PART_LEAF], *middle = &chain->parts[TLS_PART_INTERMEDIATE];
@@ -108,21 +109,25 @@ static bool check_dates(const char *path, struct loaded *l, struct buf *error)
     if (leaf->not_after_s < now) {
         buf_printf(error, "TLS_CERT=%s has expired: it was valid until ", path);
         tls_put_time(error, leaf->not_after_s);
-    } else if (middle->present && middle->not_after_s < now && !is_trusted(l->peers)) {
-        buf_printf(error,
+        return false;
+    }
+    struct buf *out = warnings != NULL ? warnings : error;
+    if (middle->present && middle->not_after_s < now && !is_trusted(l->peers)) {
+        buf_printf(out,
                    "TLS_CERT=%s depends on the intermediate certificate %s, which has expired: it was valid until ",
                    path, middle->subject);
-        tls_put_time(error, middle->not_after_s);
+        tls_put_time(out, middle->not_after_s);
     } else if (chain->valid_from_s > now) {
         l->valid_from_s = chain->valid_from_s;
-        buf_printf(error, "TLS_CERT=%s is not yet valid: its chain is valid from ", path);
-        tls_put_time(error, chain->valid_from_s);
-        buf_append_str(error, ", and this machine's clock shows ");
-        tls_put_time(error, now);
+        buf_printf(out, "TLS_CERT=%s is not yet valid: its chain is valid from ", path);
+        tls_put_time(out, chain->valid_from_s);
+        buf_append_str(out, ", and this machine's clock shows ");
+        tls_put_time(out, now);
     } else {
         return true;
     }
-    return false;
+    buf_append_str(out, warnings != NULL ? "; clients may refuse it\n" : "");
+    return warnings != NULL;
 }
 
 static bool check_handshake(const char *path, struct tls_context *clients, struct buf *error)
@@ -136,7 +141,8 @@ static bool check_handshake(const char *path, struct tls_context *clients, struc
     return ok;
 }
 
-static bool read_files(const struct config *c, struct loaded *l, struct buf *error)
+/* Loads and checks the files. `warnings` is passed to check_dates. */
+static bool read_files(const struct config *c, struct loaded *l, struct buf *warnings, struct buf *error)
 {
     struct tls_files f = {.cert = config_text(c, SETTING_TLS_CERT),
                           .key = config_text(c, SETTING_TLS_KEY),
@@ -144,7 +150,8 @@ static bool read_files(const struct config *c, struct loaded *l, struct buf *err
                           .client_auth = (enum tls_client_auth)config_number(c, SETTING_TLS_AUTH_CLIENTS)};
     *l = (struct loaded){.clients = tls_context_new(TLS_ROLE_CLIENTS, &f, error)};
     l->peers = l->clients != NULL ? tls_context_new(TLS_ROLE_PEERS, &f, error) : NULL;
-    bool ok = l->peers != NULL && check_dates(f.cert, l, error) && check_handshake(f.cert, l->clients, error) &&
+    bool ok = l->peers != NULL && check_dates(f.cert, l, warnings, error) &&
+              check_handshake(f.cert, l->clients, error) &&
               (c->n_members == 1 || check_valid_for_peers(c, l->peers, error));
     if (!ok) {
         tls_context_release(l->clients);
@@ -162,22 +169,22 @@ static bool becomes_valid_soon(const struct loaded *l)
 }
 
 /* Reads the files at start-up, and waits for a certificate that is about to become valid. Exiting instead would leave
- * the node down, because supervisors do not restart a node whose settings were refused. */
-static bool read_files_at_start(const struct config *c, struct loaded *l, struct buf *error)
+ * the node down, because supervisors do not restart a node whose settings were refused.
+ *
+ * A node without peers starts even if its chain is not valid by this machine's clock and files. Only its clients verify
+ * the chain, and they may have a correct clock or a renewed intermediate. */
+static bool read_files_at_start(struct config *c, struct loaded *l, struct buf *error)
 {
     struct buf why = {0};
-    bool ok = read_files(c, l, &why);
+    bool ok = read_files(c, l, NULL, &why);
     if (!ok && becomes_valid_soon(l)) {
         fprintf(stderr, "synaxis: %.*s; waiting for it\n", (int)why.len, (const char *)why.ptr);
         for (int waited_s = 0; waited_s < RETRY_S && (int64_t)time(NULL) < l->valid_from_s; waited_s++) {
             sleep(1);
         }
-        buf_clear(&why);
-        ok = read_files(c, l, &why);
     }
-    buf_append_slice(error, buf_slice(&why));
     buf_fini(&why);
-    return ok;
+    return ok || read_files(c, l, c->n_members == 1 ? &c->warnings : NULL, error);
 }
 
 const struct tls_validity *certs_first_to_expire(const struct certs *c, enum tls_part part)
@@ -286,7 +293,7 @@ static void poll_files(uv_work_t *w)
     r->tried = r->requested || ((stamp != r->stamp || retry) && stamp == r->seen);
     r->seen = stamp;
     if (r->tried) {
-        read_files(r->certs->config, &r->loaded, &r->error);
+        read_files(r->certs->config, &r->loaded, NULL, &r->error);
     }
 }
 

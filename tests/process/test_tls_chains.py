@@ -102,9 +102,8 @@ def trusting(path):
 
 def bad_files(pki):
     """Yields settings that a node must refuse, each with the cause that it must name."""
-    pki.authority('stale', 'root', days=(-300, -1))
-    for name, signer, options in (('rsa', 'root', {'key': ('rsa:2048',)}), ('past', 'root', {'days': (-9, -1)}), ('future', 'root', {'days': (1, 9)}),
-                                  ('koblitz', 'root', {'key': ('ec', '-pkeyopt', 'ec_paramgen_curve:secp256k1')}), ('orphan', 'stale', {}),
+    for name, signer, options in (('rsa', 'root', {'key': ('rsa:2048',)}), ('past', 'root', {'days': (-9, -1)}),
+                                  ('koblitz', 'root', {'key': ('ec', '-pkeyopt', 'ec_paramgen_curve:secp256k1')}),
                                   ('tiny', 'root', {'key': ('rsa:512',)}),
                                   ('huge', 'root', {'names': ','.join(f'DNS:{"x" * 50}{i}' for i in range(700))})):
         pki.leaf(name, signer, **options)
@@ -122,8 +121,6 @@ def bad_files(pki):
     yield {'TLS_CA': str(pki.dir)}, 'is a directory'
     yield {'TLS_CA': pki.crt('torn')}, 'contains a damaged PEM certificate'
     yield pki.settings('past', ca='root'), 'has expired: it was valid until 20'
-    yield pki.settings('future', ca='root'), "this machine's clock shows"
-    yield pki.settings('orphan', 'stale', ca='root'), 'intermediate certificate CN=stale, which has expired'
     yield pki.settings('koblitz', ca='root'), 'cannot sign with this EC key'
     yield pki.settings('tiny', ca='root'), 'key too small'
     yield pki.settings('huge', ca='root'), 'too large'
@@ -150,6 +147,29 @@ def test_every_refusal_of_files_names_its_cause():
         for flags in ((), ('--check-config',)):
             told = run('server', *flags, env={'DATA_DIR': f'{cluster.base}/other', 'STATE_STORE': 'redis', 'REDIS_URL': url})
             assert told.returncode != 0 and 'is for an RSA key' in told.stderr, told
+
+
+def test_a_chain_with_wrong_dates_stops_only_a_node_that_has_peers():
+    with Cluster(3, start=False) as cluster, Cluster(1, start=False) as single:
+        pki, node = Pki(cluster.base), single.nodes[0]
+        pki.authority('root')
+        pki.authority('stale', 'root', days=(-300, -1))
+        pki.leaf('future', 'root', days=(1, 9))
+        pki.leaf('orphan', 'stale')
+        for chain, cause in ((('future',), "this machine's clock shows"), (('orphan', 'stale'), 'intermediate certificate CN=stale, which has expired')):
+            settings = pki.settings(*chain, ca='root')
+            for flags in ((), ('--check-config',)):
+                told = run('server', *flags, env={**cluster.nodes[0].env, **settings})
+                assert told.returncode == 2 and cause in told.stderr, (cause, told)
+            node.env.update(settings)
+            told = run('server', '--check-config', env=node.env)
+            assert told.returncode == 0 and cause in told.stderr, (cause, told)
+            node.start()
+            wait_for('the node', lambda: run('healthcheck', env=node.env).returncode == 0)
+            assert re.search(f'{cause}.*clients may refuse it', node.log())
+            node.signal(signal.SIGHUP)
+            wait_for('a refused reload', lambda cause=cause: re.search(f'{cause}.*stays in use', node.log()))
+            assert node.terminate() == 0
 
 
 def test_both_sides_of_a_refused_handshake_name_the_cause():
