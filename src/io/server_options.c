@@ -96,6 +96,9 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->cache_bytes = bytes ? size : 0;
     o->cache_entries = bytes ? 0 : size;
     o->tcp_keepalive_ms = config_number(c, SETTING_TCP_KEEPALIVE);
+    const char *plain = config_text(c, SETTING_TLS_PLAIN);
+    o->clients_need_tls =
+        config_text(c, SETTING_TLS_CERT)[0] != '\0' && strcmp(plain, "clients") != 0 && strcmp(plain, "all") != 0;
     o->memory_limit_bytes = machine_memory_bytes();
     o->client_memory_bytes = config_number(c, SETTING_CLIENT_MEMORY);
     policy_choices_parse(slice_str(config_text(c, SETTING_MAXMEMORY_POLICY)), &o->eviction_policies);

@@ -219,6 +219,7 @@ struct node_options {
     uint32_t queue_chunk_bytes;
     uint32_t key_events;              /* NOTIFY_KEYSPACE_EVENTS (utils/key_event_classes.h) */
     bool cache_back, cache_s3fifo;    /* CACHE_WRITE_POLICY, CACHE_POLICY */
+    bool clients_need_tls;            /* Clients cannot connect without TLS. */
     bool pops_aside;                  /* UNDELIVERED_POPS=aside */
     uint64_t cache_entries, cache_bytes; /* CACHE_SIZE: one of them, the other 0 */
     uint64_t cache_lease_ms, cache_flush_ms;

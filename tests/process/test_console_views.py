@@ -11,7 +11,10 @@ ALLOW_ORIGIN = 'Access-Control-Allow-Origin'
 
 def exchange(node, method, path, headers, body=None):
     """Returns the status and the headers of one response."""
-    door = http.client.HTTPConnection(node.host, node.http, timeout=10 * SLOW)
+    if node.tls():
+        door = http.client.HTTPSConnection(node.host, node.http, timeout=10 * SLOW, context=node.tls())
+    else:
+        door = http.client.HTTPConnection(node.host, node.http, timeout=10 * SLOW)
     try:
         door.request(method, path, body, headers)
         response = door.getresponse()
@@ -24,7 +27,7 @@ def test_only_pages_of_members_get_cors():
     needs_one_program('it has no CORS')
     with Cluster(3, env={'REQUIREPASS': 'secret'}) as cluster:
         node, other = cluster.nodes[:2]
-        member = {'Origin': f'http://127.0.0.1:{other.http}', 'Sec-Fetch-Site': 'same-site'}
+        member = {'Origin': f'{"https" if node.tls() else "http"}://127.0.0.1:{other.http}', 'Sec-Fetch-Site': 'same-site'}
         login = {'Authorization': 'Bearer secret', 'Content-Type': 'application/json'}
         body = '{"topic":"mail","payload":"x"}'
         wait_for('a preflight', lambda: exchange(node, 'OPTIONS', '/publish', member)[0] == 204)
@@ -40,6 +43,16 @@ def test_only_pages_of_members_get_cors():
             for method, path, expected in (('OPTIONS', '/publish', 403), ('POST', '/publish', 403), ('GET', '/cluster', 200), ('GET', '/events', 200)):
                 status, received = exchange(node, method, path, {'Origin': origin, **login}, body if method == 'POST' else None)
                 assert (status, received[ALLOW_ORIGIN]) == (expected, None), (origin, method, path, status)
+
+
+def test_a_node_with_tls_refuses_a_plain_page_of_a_member():
+    needs_one_program('it has no CORS')
+    with Cluster(3, tls=True) as cluster:
+        node, other = cluster.nodes[:2]
+        wait_for('a preflight', lambda: exchange(node, 'OPTIONS', '/publish', {'Origin': f'https://127.0.0.1:{other.http}'})[0] == 204)
+        for method, path, expected in (('OPTIONS', '/publish', 403), ('GET', '/cluster', 200)):
+            status, received = exchange(node, method, path, {'Origin': f'http://127.0.0.1:{other.http}'})
+            assert (status, received[ALLOW_ORIGIN]) == (expected, None), (method, status)
 
 
 def test_a_link_between_two_other_nodes_is_not_ok():

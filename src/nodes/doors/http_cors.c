@@ -23,10 +23,15 @@ static slice_t host_of(slice_t authority)
     return end > start ? slice_of(authority.ptr + start, end - start) : SLICE_LIT("");
 }
 
+static bool is_https(slice_t origin)
+{
+    return origin.len > 4 && origin.ptr[4] == 's';
+}
+
 /* Returns true if `origin` is what a browser sends for a page of this host and port, over HTTP or HTTPS. */
 static bool origin_is(slice_t origin, slice_t host, uint16_t port)
 {
-    bool https = origin.len > 4 && origin.ptr[4] == 's', ipv6 = memchr(host.ptr, ':', host.len) != NULL;
+    bool https = is_https(origin), ipv6 = memchr(host.ptr, ':', host.len) != NULL;
     char expected[ORIGIN_MAX], port_text[8] = "";
     if (port != (https ? HTTPS_DEFAULT_PORT : HTTP_DEFAULT_PORT)) {
         snprintf(port_text, sizeof port_text, ":%u", port);
@@ -38,6 +43,11 @@ static bool origin_is(slice_t origin, slice_t host, uint16_t port)
 
 static bool is_from_member(struct node *n, const struct http_request *req)
 {
+    /* Anybody on the network can forge a plain HTTP page under a member's name. Chromium would send that page's
+     * requests with the user's client certificate, even if they ask for no credentials. */
+    if (n->opt.clients_need_tls && !is_https(req->origin)) {
+        return false;
+    }
     for (uint32_t i = 0; i < n->opt.n_members && req->origin.len > 0; i++) {
         node_id_t id = n->opt.members[i].id;
         const struct node_peer *p = id != n->opt.self ? node_peer_of(n, id) : NULL;

@@ -1,8 +1,8 @@
 /* Lets a console that another member served use this node's HTTP API, so that the page can switch nodes when its own
  * fails. No other origin gets CORS headers (docs/internals/console.md, "Switching nodes").
  *
- * The responses never allow credentials that the browser stores, such as a cached password or a client certificate. A
- * member's page must send the password itself. */
+ * The responses never allow a password or cookies that the browser stores. A member's page must send the password
+ * itself. */
 #ifndef SYN_NODES_DOORS_HTTP_CORS_H
 #define SYN_NODES_DOORS_HTTP_CORS_H
 
