@@ -112,8 +112,8 @@ static void handle_cache_stats(struct call *c)
 static const struct command ROWS[] = {
     {"CACHE.GET", 2, CMD_READ | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CACHE_READ), handle_cache_look, "cache", "Returns a value with its version, and the state of this node's line.", "key",
      "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
-    {"CACHE.STATE", 2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_state, "cache", "Shows memory and directory of a key at its home, and its line on every node.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
-    {"CACHE.INVALIDATE", 2, CMD_WRITE | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_invalidate, "cache", "Drops the copies of a key on all nodes; returns how many there were.", "key",
+    {"CACHE.STATE", 2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_state, "cache", "Shows memory and directory of a key at its home, and its line on every node. A version that is not known is null.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
+    {"CACHE.INVALIDATE", 2, CMD_WRITE | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_invalidate, "cache", "Drops the copies of a key on all nodes; returns how many there were. The error is UNCERTAIN if half of the nodes or more do not answer.", "key",
      "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
     {"CACHE.STATS", 1, CMD_READ, handle_cache_stats, "cache", "Counts lines, hits, misses, bus transactions and leases of this node.", "", "0.3.0", NO_NAMES},
 };
