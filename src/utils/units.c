@@ -10,13 +10,14 @@ static const struct unit time_units[] = {{"", 1},           {"ms", 1},          
                                          {"min", 60000},    {"mins", 60000},    {"minute", 60000},  {"minutes", 60000},
                                          {"h", 3600000},    {"hour", 3600000},  {"hours", 3600000}, {"d", 86400000},
                                          {"day", 86400000}, {"days", 86400000}, {NULL, 0}};
-#define BYTE_UNITS(letter, shift)                                                                                      \
-    {letter, UINT64_C(1) << (shift)}, {letter "b", UINT64_C(1) << (shift)}, {letter "i", UINT64_C(1) << (shift)},      \
-    {                                                                                                                  \
-        letter "ib", UINT64_C(1) << (shift)                                                                            \
-    }
-static const struct unit byte_units[] = {
-    {"", 1}, {"b", 1}, BYTE_UNITS("k", 10), BYTE_UNITS("m", 20), BYTE_UNITS("g", 30), BYTE_UNITS("t", 40), {NULL, 0}};
+#define KIB (UINT64_C(1) << 10)
+#define MIB (UINT64_C(1) << 20)
+#define GIB (UINT64_C(1) << 30)
+#define TIB (UINT64_C(1) << 40)
+static const struct unit byte_units[] = {{"", 1},      {"b", 1},    {"k", KIB},   {"kb", KIB},  {"ki", KIB},
+                                         {"kib", KIB}, {"m", MIB},  {"mb", MIB},  {"mi", MIB},  {"mib", MIB},
+                                         {"g", GIB},   {"gb", GIB}, {"gi", GIB},  {"gib", GIB}, {"t", TIB},
+                                         {"tb", TIB},  {"ti", TIB}, {"tib", TIB}, {NULL, 0}};
 
 bool units_digits(slice_t s, uint64_t *out, slice_t *unit)
 {

@@ -1,5 +1,4 @@
-/* Builds the console's "nodes" view, in which each node reports on itself: version, readiness, links, disk and memory.
- */
+/* Builds the console's "nodes" view: each node's own version, readiness, links, disk and memory. */
 #include "nodes/base_node/observability/console_views.h"
 
 #include "nodes/base_node/members.h"

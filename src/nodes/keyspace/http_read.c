@@ -170,8 +170,7 @@ static bool resolve(struct http_call *h, struct read_command *c, uint32_t *pages
     return accepted;
 }
 
-/* Reads and checks all `n` commands, so that none runs if one is invalid. Returns false if it has refused the request.
- */
+/* Reads and checks all `n` commands, so that none runs if one is invalid. Returns false after a refusal. */
 static bool parse_commands(struct http_call *h, struct json_in *in, struct read_command *commands, size_t n)
 {
     uint32_t pages = 0;
