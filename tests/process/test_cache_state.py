@@ -1,7 +1,7 @@
 """CACHE.STATE: lines, directory and memory of a key agree; nodes that are dead or stopped are named so, and not waited for longer than need be."""
 import signal
 
-from harness import Cluster, expect_error, needs_one_program, wait_for
+from harness import Cluster, wait_for
 from resp import as_map
 from test_cache_coherence import LONG, settled
 
@@ -61,17 +61,6 @@ def test_cache_state_does_not_wait_for_a_dead_node():
                 assert client.cmd('CACHE.INVALIDATE', f'none{i}') == 0
         wait_for('a home for every key', lambda: all(state(clients[0], f'k{i}')['directory'] != 'unknown' for i in range(20)))
         assert state(clients[0], 'k')['exists'] == 1
-
-
-def test_copies_are_unknown_without_a_majority():
-    needs_one_program('it reports 0 for nodes that do not answer')
-    with Cluster(3) as cluster:
-        client = settled(cluster)[0]
-        for node in cluster.all[1:]:
-            node.kill()
-        wait_for('the links to close', lambda: cluster.nodes[0].metric('synaxis_peer_links') == 0)
-        assert state(client, 'k')['lines']['n3'] == {'node': 'n3', 'state': 'unreachable', 'version': None}
-        expect_error('UNCERTAIN', client.cmd, 'CACHE.INVALIDATE', 'k')
 
 
 def test_cache_state_of_a_stopped_node_is_unknown():

@@ -78,7 +78,8 @@ def test_transactions():
 
 def test_every_page_with_examples_is_tested():
     pages = ['README.md', *(os.path.relpath(path, ROOT) for path in glob.glob(f'{ROOT}/docs/*.md'))]
-    assert {page for page in pages if examples(read(page))} == TYPED | {'docs/install.md', 'docs/backup.md'}, 'those two are typed on three machines: tests/packages/e2e.py'
+    on_three_machines = {'docs/install.md', 'docs/backup.md'}  # tests/packages/e2e.py types these.
+    assert {page for page in pages if examples(read(page))} == TYPED | on_three_machines
 
 
 def test_links_lead_somewhere():
