@@ -272,8 +272,10 @@ enum store_status files_posix_open_readonly(const char *dir, struct files *out, 
         *out = files_of(p);
         return STORE_OK;
     }
-    bool missing = errno == ENOENT;
-    int err = missing ? why_not_made(dir) : errno;
+    struct stat link;
+    int open_err = errno;
+    bool missing = open_err == ENOENT && lstat(dir, &link) != 0; /* A dangling symbolic link cannot be created. */
+    int err = missing ? why_not_made(dir) : open_err;
     if (err != 0) {
         return refuse(p, error, missing ? "create the data directory" : "open the data directory", dir, err);
     }

@@ -1,5 +1,6 @@
 """Settings: host names as node names, reporting all errors at once, and --check-config agreeing with a real start."""
 import os
+import shutil
 import subprocess
 import tempfile
 
@@ -38,7 +39,12 @@ def table(base, ports):
     made = os.path.join(base, 'made')
     code, text = run_server({**ports, 'DATA_DIR': made, 'GROUPS': '3'})
     assert code is None, text
+    nameless, unreadable, dangling = (os.path.join(base, name) for name in ('nameless', 'unreadable', 'dangling'))
+    shutil.copytree(made, nameless, ignore=shutil.ignore_patterns('IDENTITY'))
+    os.makedirs(os.path.join(unreadable, 'IDENTITY'))
+    os.symlink(os.path.join(base, 'not-mounted'), dangling)
     return [
+        (65, {'DATA_DIR': nameless}), (74, {'DATA_DIR': unreadable}), (74, {'DATA_DIR': dangling}),
         (None, {}), (None, {'REQUEST_TIMEOUT': '5.0', 'LOG_LEVEL': 'INFO'}),
         (None, {'NODE_HOST': 'localhost', 'CONSENSUS_TYPE': 'RAFT'}),
         (None, {'NODE_ID': 'n1', three[0]: three[1]}), (None, {'DATA_DIR': made}), (None, {'DATA_DIR': made, 'GROUPS': '3'}),

@@ -97,11 +97,20 @@ static bool holds_data(const struct names *l)
     return false;
 }
 
+/* Returns true if a directory with these files and no IDENTITY is new. Otherwise it appends the reason to `error`. */
+static bool may_create_identity(const struct names *names, struct buf *error)
+{
+    bool has_data = holds_data(names);
+    if (has_data) {
+        buf_printf(error, "IDENTITY is missing beside log and snapshot files" ADVICE);
+    }
+    return !has_data;
+}
+
 static enum store_status create_identity(struct opening *o)
 {
     struct identity *id = &o->s->upkeep.identity;
-    if (holds_data(&o->names)) {
-        buf_printf(o->error, "IDENTITY is missing beside log and snapshot files" ADVICE);
+    if (!may_create_identity(&o->names, o->error)) {
         return STORE_CORRUPT;
     }
     id->node_uuid = hash_u64(o->s->upkeep.options.node_uuid_seed);
@@ -147,8 +156,17 @@ enum store_status embedded_check_identity(const struct files *f, const struct st
     struct identity id;
     int err = 0;
     enum identity_result found = identity_read(f, &id, &err);
-    bool settled = found != IDENTITY_NONE && found != IDENTITY_IO; /* store_open makes it, or says what cannot be read */
-    enum store_status st = settled ? judge(found, &id, err, options, error) : STORE_OK;
+    struct names names = {0};
+    enum store_status st;
+    if (found == IDENTITY_IO) {
+        buf_printf(error, "cannot read IDENTITY: %s", files_why(f, err));
+        st = STORE_FAILED;
+    } else if (found == IDENTITY_NONE) {
+        st = f->list(f->ctx, collect, &names) != 0 || may_create_identity(&names, error) ? STORE_OK : STORE_CORRUPT;
+    } else {
+        st = judge(found, &id, err, options, error);
+    }
+    free(names.v);
     identity_fini(&id);
     return st;
 }
