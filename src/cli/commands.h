@@ -77,7 +77,7 @@ int server_flags(const struct cli *c, char *words[8]);
 
 /* Runs `synaxis status --check`, and returns the exit code of a Nagios plugin. */
 int status_check(struct cli *c);
-/* Returns true if the arguments of `synaxis status`, which need not be valid, include --check. */
+/* Returns true if the arguments, which need not be valid, include both `status` and --check. */
 bool status_wants_check(int n, char *const *words);
 /* Prints the plugin's UNKNOWN line with the reason, and returns its exit code. */
 int status_check_failed(struct cli *c, const char *why);
@@ -85,10 +85,14 @@ int status_check_failed(struct cli *c, const char *why);
 /* True when --group was given; otherwise says on c->err that it is needed. */
 bool queue_needs_group(struct cli *c);
 
-/* Warns on c->err if the topic, which the command is about to create by using it, does not exist, or if --group looks like a misspelling of
- * an existing group. It says nothing with --quiet, or if the cluster does not tell. Returns an exit code, which is CLI_OK unless the login failed. */
+/* What a command creates by using it. One that creates its topic creates its consumer group too. */
+enum queue_use { QUEUE_CREATES_NOTHING, QUEUE_CREATES_GROUP, QUEUE_CREATES_TOPIC };
+
+/* Warns on c->err if the command is about to create its topic, or if --group does not exist. A consumer's new group is ordinary, so with
+ * QUEUE_CREATES_TOPIC it is reported only if it looks like a misspelling of an existing one. It says nothing with --quiet, or if the cluster
+ * does not tell. Returns an exit code, which is CLI_OK unless the login failed. */
 struct resp_client;
-int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *topic);
+int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *topic, enum queue_use use);
 
 /* --mode as the word of the protocol; NULL with a line on c->err when it is neither. */
 const char *lock_mode_word(struct cli *c);

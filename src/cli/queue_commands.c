@@ -138,11 +138,14 @@ bool queue_needs_group(struct cli *c)
 }
 
 /* command topic GROUP group, and one word more unless it is NULL */
-static int of_group(struct cli *c, const char *command, const char *more)
+static int of_group(struct cli *c, const char *command, const char *more, enum queue_use use)
 {
     struct words w = {.n = 0};
-    if (!queue_needs_group(c)) {
-        return CLI_USAGE;
+    struct resp_client client;
+    slice_t reply;
+    int code = queue_needs_group(c) ? cli_client(c, &client) : CLI_USAGE;
+    if (code != CLI_OK) {
+        return code;
     }
     words_add(&w, command);
     words_add(&w, c->argv[0]);
@@ -152,30 +155,36 @@ static int of_group(struct cli *c, const char *command, const char *more)
         words_add(&w, more);
     }
     setting(&w, "COUNT", c->opt.count);
-    return cli_ask_and_show(c, &w, 0);
+    code = queue_warn_if_new(c, &client, c->argv[0], use);
+    code = code == CLI_OK ? cli_ask(c, &client, &w, 0, &reply) : code;
+    if (code == CLI_OK) {
+        cli_show(c, reply);
+    }
+    resp_client_fini(&client);
+    return code;
 }
 
 int cmd_queue_lag(struct cli *c)
 {
-    return of_group(c, "QUEUE.LAG", NULL);
+    return of_group(c, "QUEUE.LAG", NULL, QUEUE_CREATES_NOTHING);
 }
 
 int cmd_queue_seek(struct cli *c)
 {
-    return of_group(c, "QUEUE.SEEK", c->argv[1]);
+    return of_group(c, "QUEUE.SEEK", c->argv[1], QUEUE_CREATES_GROUP);
 }
 
 int cmd_queue_dlq(struct cli *c)
 {
-    return of_group(c, "QUEUE.DLQ", NULL);
+    return of_group(c, "QUEUE.DLQ", NULL, QUEUE_CREATES_NOTHING);
 }
 
 int cmd_queue_redrive(struct cli *c)
 {
-    return of_group(c, "QUEUE.REDRIVE", NULL);
+    return of_group(c, "QUEUE.REDRIVE", NULL, QUEUE_CREATES_NOTHING);
 }
 
 int cmd_queue_forget(struct cli *c)
 {
-    return of_group(c, "QUEUE.FORGET", NULL);
+    return of_group(c, "QUEUE.FORGET", NULL, QUEUE_CREATES_NOTHING);
 }

@@ -198,7 +198,7 @@ int cmd_queue_consume(struct cli *c)
     buf_init(&k.receipts);
     queue_catch_signals(&before);
     k.client.stop = &queue_stop;
-    code = queue_warn_if_new(c, &k.client, c->argv[0]);
+    code = queue_warn_if_new(c, &k.client, c->argv[0], QUEUE_CREATES_TOPIC);
     if (code == CLI_OK) {
         code = consume(&k);
         leave(&k);

@@ -1,4 +1,4 @@
-/* Warns before a command creates a topic or a consumer group by using it, because the name may be misspelled. The
+/* Warns before a command uses a topic or a consumer group that does not exist, because the name may be misspelled. The
  * checks are advice only: if the cluster refuses them or is slow, the command proceeds without a warning. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
@@ -9,13 +9,12 @@
 
 enum { NAME_BYTES = 32 }; /* cli_nearest ignores longer names. */
 
-/* Looks for `name` in the field `key` of an array of maps. Returns true if it is there. Otherwise `similar` receives
- * the name that was probably meant, or an empty string. */
+/* Looks for `name` in the field `key` of an array of maps. Returns true if it is there. Otherwise `similar`, which is
+ * empty or holds an earlier candidate, receives the name that was probably meant, if there is one. */
 static bool find_name(slice_t rows, const char *key, const char *name, char similar[NAME_BYTES])
 {
     struct reader r = reader_of(rows);
     struct resp_value array;
-    similar[0] = '\0';
     uint32_t count = resp_next(&r, &array) && array.type == RT_ARRAY ? array.count : 0;
     for (uint32_t i = 0; i < count; i++) {
         slice_t other = resp_field_text(queue_next_message(&r), key);
@@ -34,9 +33,34 @@ static bool find_name(slice_t rows, const char *key, const char *name, char simi
     return false;
 }
 
-static void warn(struct cli *c, const char *what, const char *name, const char *similar)
+/* Returns true if --group is known not to exist. `members` is the reply to QUEUE.GROUPS, which lacks a group that was
+ * created by QUEUE.SEEK and has never had a consumer. Such a group has positions in the reply to QUEUE.INFO. */
+static bool is_group_missing(struct cli *c, struct resp_client *client, const char *topic, slice_t members,
+                             uint64_t deadline_ms, char similar[NAME_BYTES])
 {
-    fprintf(c->err, "synaxis: %s: creating %s '%s', which does not exist yet", c->command->path, what, name);
+    const slice_t info[] = {SLICE_LIT("QUEUE.INFO"), slice_str(topic)};
+    slice_t reply, partitions, positions;
+    if (resp_error_word(members).len > 0 || find_name(members, "group", c->opt.group, similar) ||
+        resp_call(client, deadline_ms, info, 2, &reply) != CALL_OK ||
+        !resp_map_value(reply, "partition_list", &partitions)) {
+        return false;
+    }
+    struct reader r = reader_of(partitions);
+    struct resp_value array;
+    for (uint32_t left = resp_next(&r, &array) && array.type == RT_ARRAY ? array.count : 0; left > 0; left--) {
+        if (resp_map_value(queue_next_message(&r), "groups", &positions) &&
+            find_name(positions, "group", c->opt.group, similar)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void warn(struct cli *c, bool creates, const char *what, const char *name, const char *similar)
+{
+    fprintf(c->err,
+            creates ? "synaxis: %s: creating %s '%s', which does not exist yet" : "synaxis: %s: %s '%s' does not exist",
+            c->command->path, what, name);
     if (similar[0] != '\0') {
         fputs(" (did you mean '", c->err);
         output_text(c->err, slice_str(similar));
@@ -46,7 +70,7 @@ static void warn(struct cli *c, const char *what, const char *name, const char *
     fflush(c->err);
 }
 
-int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *topic)
+int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *topic, enum queue_use use)
 {
     const slice_t groups[] = {SLICE_LIT("QUEUE.GROUPS"), slice_str(topic)};
     const slice_t list[] = {SLICE_LIT("QUEUE.LIST"), SLICE_LIT("NOSTREAMS")};
@@ -59,14 +83,15 @@ int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *top
     if (!client->was_asked && !resp_worth_retrying(reply)) {
         return cli_refused(c, reply); /* A second failed login would only be delayed and logged. */
     }
-    if (slice_eq(resp_error_word(reply), SLICE_LIT("NOTOPIC"))) {
+    if (use == QUEUE_CREATES_TOPIC && slice_eq(resp_error_word(reply), SLICE_LIT("NOTOPIC"))) {
         bool appeared =
             resp_call(client, deadline_ms, list, 2, &reply) == CALL_OK && find_name(reply, "topic", topic, similar);
         if (!appeared) {
-            warn(c, "topic", topic, similar);
+            warn(c, true, "topic", topic, similar);
         }
-    } else if (c->opt.group != NULL && !find_name(reply, "group", c->opt.group, similar) && similar[0] != '\0') {
-        warn(c, "consumer group", c->opt.group, similar);
+    } else if (c->opt.group != NULL && is_group_missing(c, client, topic, reply, deadline_ms, similar) &&
+               (use != QUEUE_CREATES_TOPIC || similar[0] != '\0')) {
+        warn(c, use != QUEUE_CREATES_NOTHING, "consumer group", c->opt.group, similar);
     }
     return CLI_OK;
 }

@@ -174,7 +174,7 @@ static void publish_batch(struct publisher *p)
     uint64_t wait_ms = p->c->opt.timeout_ms, deadline, unreachable = 0;
     uint32_t left = p->n, before;
     bool nobody = false; /* has ever answered */
-    if (p->lines[0].number == 1 && (p->code = queue_warn_if_new(p->c, &p->client, p->c->argv[0])) != CLI_OK) {
+    if (p->lines[0].number == 1 && (p->code = queue_warn_if_new(p->c, &p->client, p->c->argv[0], QUEUE_CREATES_TOPIC)) != CLI_OK) {
         return;
     }
     deadline = now_ms() + wait_ms;

@@ -79,7 +79,7 @@ static int warn_if_new(struct cli *c, const char *topic)
     struct resp_client client;
     int code = cli_client(c, &client);
     if (code == CLI_OK) {
-        code = queue_warn_if_new(c, &client, topic);
+        code = queue_warn_if_new(c, &client, topic, QUEUE_CREATES_TOPIC);
         resp_client_fini(&client);
     }
     return code;
