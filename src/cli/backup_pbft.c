@@ -26,7 +26,7 @@ int backup_source_ask(const struct backup_source *from, const struct words *w, s
         return cli_ask_on(from->c, from->client, w->v, w->n, 0, deadline_ms, reply);
     }
     while (!quorum_agree(from->quorum, w, deadline_ms, reply)) {
-        if (now_ms() >= deadline_ms) {
+        if (now_ms() >= deadline_ms || quorum_is_refused(from->quorum)) {
             return quorum_failed(from->c, from->quorum);
         }
         poll_pause();

@@ -16,6 +16,10 @@
 
 enum { RECV_BYTES = 64 * 1024 };
 
+static const char HANDSHAKE_TIMED_OUT[] =
+    "the TLS handshake timed out: the server is not responding, or does not use TLS";
+static const char HANDSHAKE_CLOSED[] = "the server closed the connection during the TLS handshake; its log may say why";
+
 /* The TLS context that all connections of this process share, or NULL if TLS is off. */
 static struct tls_context *context;
 
@@ -97,6 +101,12 @@ const char *channel_failure(struct channel *c, const char *fallback)
     return tls_state(c->tls) == TLS_FAILED ? text : fallback;
 }
 
+bool channel_is_tls_refusal(const char *why)
+{
+    return strstr(why, ": TLS: ") != NULL && strstr(why, HANDSHAKE_TIMED_OUT) == NULL &&
+           strstr(why, HANDSHAKE_CLOSED) == NULL;
+}
+
 /* Runs the TLS handshake to its end. Returns NULL on success, and otherwise the reason for the failure. */
 static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
 {
@@ -109,11 +119,11 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
         struct pollfd p = {.fd = c->fd, .events = POLLIN};
         flush(c);
         if (now >= deadline_ms || (poll(&p, 1, (int)(deadline_ms - now)) == 0)) {
-            return "the TLS handshake timed out: the server is not responding, or does not use TLS";
+            return HANDSHAKE_TIMED_OUT;
         }
         ssize_t n = recv(c->fd, input, sizeof input, 0);
         if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-            return "the server closed the connection during the TLS handshake; its log may say why";
+            return HANDSHAKE_CLOSED;
         }
         /* A TLS server begins with a handshake record (0x16) or an alert (0x15). */
         if (n > 0 && !received && input[0] != 0x16 && input[0] != 0x15) {

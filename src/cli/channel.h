@@ -43,5 +43,8 @@ ssize_t channel_recv(struct channel *c, struct buf *in);
 /* Returns why the connection failed, after channel_send or channel_recv has: the cause that TLS knows, or else
  * `fallback`. The result is valid until the next call on this thread. */
 const char *channel_failure(struct channel *c, const char *fallback);
+/* Returns true if `why`, the address of a failed connection and its cause, says that one side refused the other's TLS.
+ * Unlike a timeout or a closed connection, a refusal lasts until a certificate or a setting is changed. */
+bool channel_is_tls_refusal(const char *why);
 
 #endif

@@ -403,14 +403,16 @@ static int without_command(struct cli *c, int n, char **words)
 
 int cli_dispatch(struct cli *c, int n, char **words)
 {
+    static const char INVALID_CHECK[] = "invalid arguments; see synaxis status --help";
     int used = 0;
     if (!move_command_to_front(n, words)) {
-        return without_command(c, n, words);
+        int code = without_command(c, n, words);
+        return code == CLI_USAGE && status_wants_check(n, words) ? status_check_failed(c, INVALID_CHECK) : code;
     }
     c->command = find_command(n, words, &used);
     bool is_plugin = c->command->run == cmd_status && status_wants_check(n, words); /* For Nagios, exit code 2 means CRITICAL. */
     if (!cli_parse(c, n - used, words + used)) {
-        return is_plugin ? status_check_failed(c, "invalid arguments; see synaxis status --help") : CLI_USAGE;
+        return is_plugin ? status_check_failed(c, INVALID_CHECK) : CLI_USAGE;
     }
     if (c->opt.help) {
         print_command_help(c->out, c->command);

@@ -135,6 +135,25 @@ static int code_of(enum error_word e)
     }
 }
 
+/* Returns advice in terms of the command line for an error whose own advice is meant for other clients, or NULL. */
+static const char *command_line_advice(slice_t error)
+{
+    static const struct {
+        const char *prefix, *advice;
+    } table[] = {
+        {"NOAUTH ", "Log in with --password and --user, or with SYNAXIS_PASSWORD and SYNAXIS_USER."},
+        {"ERR this port speaks TLS", "Add --tls, or --cacert with the certificate of the server's authority."},
+        {"ERR unknown command ", "The node's release may be too old for this command; synaxis status shows the versions."},
+    };
+    for (size_t i = 0; i < sizeof table / sizeof *table; i++) {
+        size_t len = strlen(table[i].prefix);
+        if (error.len >= len && memcmp(error.ptr, table[i].prefix, len) == 0) {
+            return table[i].advice;
+        }
+    }
+    return NULL;
+}
+
 int cli_refused(struct cli *c, slice_t error_reply)
 {
     struct reader r = reader_of(error_reply);
@@ -150,8 +169,9 @@ int cli_refused(struct cli *c, slice_t error_reply)
     if (!error_find(v.str, &e)) {
         return CLI_FAILED;
     }
-    if (e != ERROR_ERR) {
-        fprintf(c->err, "  %s\n", error_table[e].todo);
+    const char *advice = command_line_advice(v.str);
+    if (advice != NULL || e != ERROR_ERR) {
+        fprintf(c->err, "  %s\n", advice != NULL ? advice : error_table[e].todo);
     }
     return code_of(e);
 }
@@ -208,7 +228,9 @@ int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, u
     for (bool told = c->opt.quiet;; told = true) {
         enum call_status status = resp_call_waiting(client, wait_ms, argv, argc, reply);
         bool again = status != CALL_OK || resp_worth_retrying(*reply), stopped = client->stop != NULL && *client->stop != 0;
-        if (again && !stopped && now_ms() < until_ms) {
+        /* A command that has begun its work keeps trying, because the node's certificate may be renewed. */
+        bool refused = status == CALL_UNREACHABLE && !client->has_replied && channel_is_tls_refusal(client->why);
+        if (again && !stopped && !refused && now_ms() < until_ms) {
             if (!told) {
                 say_trouble(c, client, status, *reply);
             }

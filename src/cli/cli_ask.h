@@ -54,7 +54,7 @@ int cli_client(struct cli *c, struct resp_client *client);
 int cli_ask(struct cli *c, struct resp_client *client, const struct words *w, uint64_t extra_ms, slice_t *reply);
 
 /* The same for what goes on until it is interrupted: as long as no node answers, or only with LOADING and its like, it is asked again until
- * until_ms, after one line on c->err. CLI_STOPPED: client->stop was set, and there is no reply. */
+ * until_ms, after one line on c->err. A TLS refusal before the first reply ends it at once. CLI_STOPPED: client->stop was set, and there is no reply. */
 enum { CLI_STOPPED = -1 };
 int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, uint32_t argc, uint64_t extra_ms, uint64_t until_ms, slice_t *reply);
 

@@ -28,6 +28,8 @@ static void describe_silence(const struct member *m, struct buf *out)
     if (word.len > 0) {
         bool denied = !resp_worth_retrying(buf_slice(&m->attempt->refusal));
         buf_printf(out, "%s %s", m->id, denied ? "refuses this user or password" : "cannot check logins at present");
+    } else if (m->attempt != NULL && channel_is_tls_refusal(m->attempt->why)) {
+        buf_printf(out, "%s cannot be queried at %s", m->id, m->attempt->why);
     } else if (m->resp.port != 0) {
         buf_printf(out, "%s does not answer at %s:%u (if it has another address here, add that to --nodes)", m->id,
                    m->resp.host, m->resp.port);

@@ -21,11 +21,12 @@ struct member {
     volatile sig_atomic_t stop; /* Set to interrupt the call in progress. */
     enum member_state state;
     struct buf reply;
+    struct buf failure; /* Why the last call had no reply, ending in a NUL. It is empty if there was a reply. */
     struct sockaddr_storage address; /* The address that sent the reply. */
 };
 
 struct quorum {
-    pthread_mutex_t mutex; /* Guards the fields below and each member's state, reply and address. */
+    pthread_mutex_t mutex; /* Guards the fields below and each member's state, reply, failure and address. */
     pthread_cond_t changed;
     uint64_t round, deadline_ms;
     struct buf command; /* The command to send, as a sequence of length-prefixed arguments. */
@@ -60,6 +61,8 @@ static void member_call(struct member *m)
     if (round == q->round) {
         buf_clear(&m->reply);
         buf_append_slice(&m->reply, replied ? reply : SLICE_NONE);
+        buf_clear(&m->failure);
+        buf_append(&m->failure, m->client.why, replied ? 0 : strlen(m->client.why) + 1);
         memcpy(&m->address, &address, sizeof address);
         m->state = replied ? MEMBER_REPLIED : MEMBER_FAILED;
         pthread_cond_broadcast(&q->changed);
@@ -153,6 +156,7 @@ void quorum_close(struct quorum *q)
         pthread_join(q->members[i].thread, NULL);
         resp_client_fini(&q->members[i].client);
         buf_fini(&q->members[i].reply);
+        buf_fini(&q->members[i].failure);
     }
     pthread_cond_destroy(&q->changed);
     pthread_mutex_destroy(&q->mutex);
@@ -263,11 +267,29 @@ bool quorum_agree(struct quorum *q, const struct words *w, uint64_t deadline_ms,
     return false;
 }
 
-int quorum_failed(struct cli *c, const struct quorum *q)
+bool quorum_is_refused(struct quorum *q)
+{
+    uint32_t refusals = 0;
+    pthread_mutex_lock(&q->mutex);
+    for (const struct member *m = q->members; m < q->members + q->n; m++) {
+        refusals += m->failure.len > 0 && channel_is_tls_refusal((const char *)m->failure.ptr);
+    }
+    pthread_mutex_unlock(&q->mutex);
+    return refusals >= quorum_needed(q);
+}
+
+int quorum_failed(struct cli *c, struct quorum *q)
 {
     fprintf(c->err,
             "synaxis: %s: --verify: fewer than %u of the %u nodes gave the same reply, so no reply can be trusted\n  "
             "See synaxis status, check that --nodes lists every node once, or wait longer with --timeout.\n",
             c->command->path, quorum_needed(q), q->n);
+    pthread_mutex_lock(&q->mutex);
+    for (const struct member *m = q->members; m < q->members + q->n; m++) {
+        if (m->failure.len > 1) {
+            fprintf(c->err, "  %s\n", (const char *)m->failure.ptr);
+        }
+    }
+    pthread_mutex_unlock(&q->mutex);
     return CLI_NO_QUORUM;
 }

@@ -36,7 +36,10 @@ bool quorum_matched(struct quorum *q, slice_t *reply);
  * Honest nodes then disagree, for example because a value is being written, and the caller may retry. */
 bool quorum_agree(struct quorum *q, const struct words *w, uint64_t deadline_ms, slice_t *reply);
 
-/* Prints to c->err that f+1 nodes did not agree, and returns CLI_NO_QUORUM. */
-int quorum_failed(struct cli *c, const struct quorum *q);
+/* Returns true if the latest calls to f+1 nodes ended in a TLS refusal, which retrying does not cure. */
+bool quorum_is_refused(struct quorum *q);
+
+/* Prints to c->err that f+1 nodes did not agree, and why nodes did not reply. Returns CLI_NO_QUORUM. */
+int quorum_failed(struct cli *c, struct quorum *q);
 
 #endif

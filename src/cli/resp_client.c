@@ -298,6 +298,7 @@ static enum call_status read_reply(struct resp_client *c, uint64_t deadline_ms, 
             take_push(c, n);
         } else if (n > 0) {
             c->reply_len = n;
+            c->has_replied = true;
             *reply = slice_of(c->in.ptr, n);
             return CALL_OK;
         } else {
@@ -411,6 +412,7 @@ static void pause_until(uint64_t at_ms)
 static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64_t renew_ms, const slice_t *argv, uint32_t argc, slice_t *reply)
 {
     uint32_t failures = 0;
+    char tls_refusal[sizeof c->why] = "";
     buf_clear(&c->refusal);
     for (;;) {
         enum call_status s = call_once(c, deadline_ms, argv, argc, reply);
@@ -428,6 +430,12 @@ static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64
             return s;
         }
         if (s == CALL_UNREACHABLE) {
+            /* A node's TLS refusal explains more than another node that is down. */
+            if (channel_is_tls_refusal(c->why)) {
+                memcpy(tls_refusal, c->why, sizeof tls_refusal);
+            } else if (tls_refusal[0] != '\0' && !c->was_asked) {
+                memcpy(c->why, tls_refusal, sizeof c->why);
+            }
             if (c->was_asked && renew_ms > 0) {
                 deadline_ms = now_ms() + renew_ms;
             }

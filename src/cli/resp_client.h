@@ -52,6 +52,7 @@ struct resp_client {
     char why[512];    /* of the last failure, naming the address */
     struct buf refusal; /* the last error for which the last call tried again; empty: there was none */
     bool was_asked;   /* the last try got as far as the command */
+    bool has_replied; /* true once any node has replied to this client */
     void (*on_push)(void *arg, slice_t push); /* receives each RESP3 push; if NULL, pushes are dropped */
     void *push_arg;
     const volatile sig_atomic_t *stop; /* borrowed, may be NULL: when it is not 0 every wait ends as if its deadline had passed */

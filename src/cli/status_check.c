@@ -62,11 +62,12 @@ static enum health check(struct cli *c)
 
 bool status_wants_check(int n, char *const *words)
 {
-    bool found = false;
+    bool has_status = false, has_check = false;
     for (int i = 0; i < n; i++) {
-        found |= strcmp(words[i], "--check") == 0;
+        has_status |= strcmp(words[i], "status") == 0;
+        has_check |= strcmp(words[i], "--check") == 0 || strncmp(words[i], "--check=", strlen("--check=")) == 0;
     }
-    return found;
+    return has_status && has_check;
 }
 
 int status_check_failed(struct cli *c, const char *why)

@@ -82,13 +82,16 @@ static bool take(struct survey *s, uint64_t first_ms)
     return true;
 }
 
-/* Returns the failed report that explains most: a lasting refusal, a temporary one, a timeout, or else the last. */
+/* Returns the failed report that explains most: a lasting error reply, a temporary one, a timeout, a TLS refusal, or
+ * else the last. */
 static const struct node_report *best_failure(const struct survey *s)
 {
     const struct node_report *best = s->reports;
     int best_rank = 0;
     for (const struct node_report *r = s->reports; r < s->reports + s->n_reports; r++) {
-        int rank = r->refusal.len > 0 ? 3 - resp_worth_retrying(buf_slice(&r->refusal)) : r->status == CALL_TIMEOUT;
+        int rank = r->refusal.len > 0          ? 4 - resp_worth_retrying(buf_slice(&r->refusal))
+                   : r->status == CALL_TIMEOUT ? 2
+                                               : channel_is_tls_refusal(r->why);
         if (rank >= best_rank) {
             best = r;
             best_rank = rank;
@@ -151,8 +154,8 @@ bool survey_take_settled(struct survey *s)
 
 bool survey_was_refused(const struct survey *s)
 {
-    slice_t refusal = buf_slice(&best_failure(s)->refusal);
-    return refusal.len > 0 && !resp_worth_retrying(refusal);
+    const struct node_report *r = best_failure(s);
+    return r->refusal.len > 0 ? !resp_worth_retrying(buf_slice(&r->refusal)) : channel_is_tls_refusal(r->why);
 }
 
 int survey_failed(struct cli *c, struct survey *s)

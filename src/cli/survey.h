@@ -32,7 +32,7 @@ bool survey_take(struct survey *s);
 bool survey_take_settled(struct survey *s);
 
 /* After a failed survey, returns true if a node refused it for a reason that waiting does not cure, such as a wrong
- * password. */
+ * password or a missing client certificate. */
 bool survey_was_refused(const struct survey *s);
 
 /* Prints to c->err why the survey failed, and returns the exit code. */

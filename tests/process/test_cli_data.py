@@ -38,6 +38,9 @@ def test_options_may_precede_the_command():
                             (['--wait', 'cluster', 'add'], 'cluster add: too few'), (['--wait', '1s', 'lock', 'run'], 'lock run: too few')):
             done = synaxis(cluster, *words)
             assert done.returncode == 2 and said in done.stderr, done
+        for words in ['--typo', 'status', '--check'], ['--check', '--typo', 'status'], ['--nodes', 'status', '--check'], ['status', '--check=1']:
+            done = synaxis(cluster, *words)
+            assert done.returncode == 3 and done.stdout.startswith('SYNAXIS UNKNOWN - invalid arguments'), done
         typed = 'COMP_WORDS=(synaxis --nodes a : 1 user p); COMP_CWORD=6; _synaxis; echo "${COMPREPLY[@]}"'
         assert subprocess.check_output(['bash', '-c', output(cluster, 'completion', 'bash') + typed], text=True).split() == ['password']
 
@@ -93,6 +96,7 @@ def test_an_older_cluster_refuses_a_purge():
         output(cluster, 'queue', 'publish', 'orders', 'kept')
         done = synaxis(cluster, 'queue', 'purge', 'orders', '--yes')
         assert done.returncode == 1 and 'QUEUE.PURGE' in done.stderr and figures(cluster)['orders'][0] == 1, done
+        assert 'release may be too old' in done.stderr, done
 
 
 def test_new_topics_are_reported_and_keys_are_listed():
@@ -107,6 +111,10 @@ def test_new_topics_are_reported_and_keys_are_listed():
         assert said('publish', 'orders', 'x') == said('consume', 'orders', '-g', 'billing', '--count', 1) == ''
         assert "topic 'ordrs', which does not exist yet (did you mean 'orders'?)" in said('consume', 'ordrs', '-g', 'g', '--block', 0)
         assert "did you mean 'billing'" in said('consume', 'orders', '-g', 'biling', '--block', 0)
+        assert "group 'billings', which does not exist yet (did you mean 'billing'?)" in said('seek', 'orders', 'END', '-g', 'billings')
+        assert said('seek', 'orders', 'END', '-g', 'billing') == said('lag', 'orders', '-g', 'billings') == ''
+        for command in 'lag', 'dlq', 'redrive', 'forget':
+            assert "consumer group 'audit' does not exist" in said(command, 'orders', '-g', 'audit')
         assert said('consume', 'other', '-g', 'g', '--block', 0, '--quiet') == ''
 
         keys = {f'price:{number}' for number in range(2500)}

@@ -94,6 +94,28 @@ def test_an_intermediate_as_authority_trusts_only_what_it_signed():
         wait_for('the cause on the other side', lambda: 'it does not trust the authority' in last.log())
 
 
+def test_a_refusal_ends_a_command_that_would_wait():
+    with Cluster(4, pbft=True, tls=True, env={'REQUIREPASS': 'secret'}) as cluster:
+        *nodes, down = cluster.all
+        for node in cluster.all:
+            node.kill()
+        for node in nodes:
+            node.env['TLS_AUTH_CLIENTS'] = 'yes'
+            node.start()
+        listed = ['--nodes', ','.join(f'127.0.0.1:{node.resp}' for node in (down, *nodes))]
+        ca, path = ['--cacert', down.env['TLS_CA']], f'{cluster.base}/backup'
+        login = [*ca, '--cert', down.env['TLS_CERT'], '--cert-key', down.env['TLS_KEY'], '--password', 'secret']
+        wait_for('three nodes', lambda: run('status', '--check', *listed, *login).returncode == 1)
+        for words in (['backup', path], ['backup', path, '--verify'], ['cache', 'get', 'k', '--verify'], ['status', '--check'],
+                      ['cluster', 'upgrade', '--wait']):
+            for options, cause in (ca, 'requires a client certificate'), (['--tls'], 'not trusted'):
+                done = subprocess.run([BINARY, *words, *listed, *options, '--timeout', '2s' if 'get' in words else '1h'], env={},
+                                      capture_output=True, text=True, timeout=15 * SLOW, check=False)
+                assert done.returncode == 3 and cause in done.stdout + done.stderr and 'trying on' not in done.stderr, done
+        assert 'Add --tls' in run('status', *listed).stderr
+        assert 'Log in with --password' in run('status', *listed, *login[:-2]).stderr
+
+
 def trusting(path):
     context = ssl.create_default_context(cafile=path)
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
