@@ -136,6 +136,16 @@ static enum call_status check(struct watch *w)
     return status;
 }
 
+/* Subscribes at a new node. A follower may push events that the previous node has pushed already, so those that arrive
+ * during a first check are dropped. The state that the second check reads includes them. */
+static enum call_status subscribe(struct watch *w)
+{
+    w->client.on_push = NULL;
+    enum call_status status = check(w);
+    w->client.on_push = on_push;
+    return status == CALL_OK && w->error.len == 0 ? check(w) : status;
+}
+
 static bool is_done(const struct watch *w)
 {
     return queue_stop != 0 || w->events >= w->c->opt.count || ferror(w->c->out);
@@ -171,7 +181,7 @@ static int run(struct watch *w)
     for (uint32_t tries = 1; !is_done(w); tries++) {
         uint32_t node = client->at;
         w->moved = false;
-        enum call_status status = check(w);
+        enum call_status status = subscribe(w);
         bool all_tried = tries >= client->n_endpoints;
         bool worth_waiting = resp_worth_retrying(buf_slice(&w->error)) && now_ms() < give_up_ms;
         if (status == CALL_OK && w->error.len == 0) {
@@ -203,7 +213,6 @@ int cmd_lock_watch(struct cli *c)
     }
     queue_catch_signals(&before);
     w.client.stop = &queue_stop;
-    w.client.on_push = on_push;
     w.client.push_arg = &w;
     code = run(&w);
     queue_restore_signals(&before);
