@@ -141,13 +141,20 @@ static void keep_reply(void *arg, uint32_t i, slice_t reply)
     buf_append_slice(arg, reply);
 }
 
-/* Without a second try: whether the first did it cannot be told afterwards. */
+/* Sends a command that must not run twice. The next address is tried only if the command was certainly not executed: the node could not be
+ * reached, or replied NOQUORUM. */
 static int ask_once(struct cli *c, struct resp_client *client, const struct words *w, struct buf *reply)
 {
     struct buf command = {0};
     slice_t refusal = SLICE_NONE;
     resp_command(&command, w->v, w->n);
-    enum call_status status = resp_pipeline(client, now_ms() + c->opt.timeout_ms + transfer_ms(command.len), buf_slice(&command), 1, keep_reply, reply, &refusal);
+    enum call_status status = CALL_OK;
+    bool not_done = true;
+    for (uint32_t tries = 0; not_done && tries < client->n_endpoints; tries++) {
+        buf_clear(reply);
+        status = resp_pipeline(client, now_ms() + c->opt.timeout_ms + transfer_ms(command.len), buf_slice(&command), 1, keep_reply, reply, &refusal);
+        not_done = status != CALL_OK ? !client->was_asked : slice_ieq(resp_error_word(refusal.len > 0 ? refusal : buf_slice(reply)), "NOQUORUM");
+    }
     buf_fini(&command);
     if (refusal.len > 0) {
         return cli_refused(c, refusal);

@@ -408,6 +408,18 @@ static void pause_until(uint64_t at_ms)
     }
 }
 
+/* Returns true if the node cannot reach a majority and the client has another address, whose node may. */
+static bool should_ask_another(const struct resp_client *c, slice_t reply)
+{
+    return c->n_endpoints > 1 && slice_ieq(resp_error_word(reply), "NOQUORUM");
+}
+
+static void leave_node(struct resp_client *c)
+{
+    resp_client_close(c);
+    c->at = (c->at + 1) % c->n_endpoints;
+}
+
 /* renew_ms: how long a node that is asked instead of a lost one has; 0: what is left. */
 static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64_t renew_ms, const slice_t *argv, uint32_t argc, slice_t *reply)
 {
@@ -423,6 +435,7 @@ static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64
         if (s == CALL_OK) {
             buf_clear(&c->refusal);
             buf_append_slice(&c->refusal, *reply);
+            failures = 0; /* A node is there, so the call lasts until its deadline. */
         } else {
             c->at = (c->at + 1) % c->n_endpoints;
         }
@@ -449,6 +462,9 @@ static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64
         if (now_ms() >= deadline_ms) {
             return s;
         }
+        if (s == CALL_OK && c->was_asked && should_ask_another(c, *reply)) {
+            leave_node(c);
+        }
     }
 }
 
@@ -466,7 +482,8 @@ static enum call_status pipeline_once(struct resp_client *c, uint64_t deadline_m
                                       void (*fn)(void *arg, uint32_t i, slice_t reply), void *arg, slice_t *refusal)
 {
     enum call_status s = be_connected(c, deadline_ms, refusal);
-    if (s != CALL_OK || refusal->len > 0) {
+    c->was_asked = s == CALL_OK && refusal->len == 0;
+    if (!c->was_asked) {
         return s;
     }
     buf_consume(&c->in, c->reply_len);
@@ -475,15 +492,20 @@ static enum call_status pipeline_once(struct resp_client *c, uint64_t deadline_m
         fail(c, "the connection was closed");
         return CALL_UNREACHABLE;
     }
+    bool cut_off = false;
     for (uint32_t i = 0; i < n; i++) {
         slice_t reply;
         s = read_reply(c, deadline_ms, &reply);
         if (s != CALL_OK) {
             return s;
         }
+        cut_off = cut_off || should_ask_another(c, reply);
         fn(arg, i, reply);
         buf_consume(&c->in, c->reply_len);
         c->reply_len = 0;
+    }
+    if (cut_off) {
+        leave_node(c);
     }
     return CALL_OK;
 }

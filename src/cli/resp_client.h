@@ -64,7 +64,7 @@ void resp_client_close(struct resp_client *c);
 
 /* Sends one command, waits for its reply (RESP3 bytes, borrowed until the next call). After a connection failure the next
  * address is tried, each once; the replies LOADING, UNCERTAIN, NOQUORUM and BUSY are tried again until the deadline, and the last
- * of them is then returned. So a command that changes something must carry IDEM. */
+ * of them is then returned. After NOQUORUM the next address is tried. So a command that changes something must carry IDEM. */
 enum call_status resp_call(struct resp_client *c, uint64_t deadline_ms, const slice_t *argv, uint32_t argc, slice_t *reply);
 
 /* The same for a command that waits at the node: one that is asked anew, because the connection to another was lost, has all of each_ms too. */
@@ -72,7 +72,7 @@ enum call_status resp_call_waiting(struct resp_client *c, uint64_t each_ms, cons
 
 /* Sends n whole commands at once and hands the reply to number i (from 0, in order) to fn. CALL_OK: all were answered, or the connection was
  * refused, *refusal then being the error reply (otherwise empty). Anything else: those for which fn was not called may or may not have happened;
- * nothing is tried again, but the next call goes to the next address. */
+ * nothing is tried again, but the next call goes to the next address. It also does after a NOQUORUM. */
 enum call_status resp_pipeline(struct resp_client *c, uint64_t deadline_ms, slice_t commands, uint32_t n,
                                void (*fn)(void *arg, uint32_t i, slice_t reply), void *arg, slice_t *refusal);
 

@@ -117,6 +117,7 @@ FULL_ONLY = [
     'test_pubsub_faults.test_a_node_that_falls_behind_the_backlog_closes_its_subscribers',
     # These are variants of a test that stays in the default tier.
     'test_cli_data.test_an_older_cluster_refuses_a_purge',
+    'test_cli_data.test_commands_leave_a_node_that_is_cut_off',
     'test_user_commands.test_the_manuals_users_can_import',
     'test_user_commands.test_a_typed_password_is_not_shown',
     'test_eviction.test_eviction_under_write_back',

@@ -1,9 +1,11 @@
 """The command line's views of queues, keys and locks, queue purge, and options before the command."""
 import json
+import os
 import signal
 import subprocess
 
 from harness import BINARY, CALM, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from proxy import ProxiedCluster
 from resp import as_map
 from test_cli import environment, synaxis
 
@@ -126,6 +128,23 @@ def test_new_topics_are_reported_and_keys_are_listed():
         assert len(output(cluster, 'cache', 'keys', '--count', 3).split()) == 3
         assert output(cluster, '--db', 1, 'cache', 'keys', '--json') == output(cluster, 'cache', 'keys', '--type', 'hash', '--json') == '[]\n'
         assert synaxis(cluster, 'cache', 'keys', '--type', 'hsah').returncode == 2
+
+
+def test_commands_leave_a_node_that_is_cut_off():
+    needs_one_program('it may not answer NOQUORUM')
+    with ProxiedCluster(3, env={'REQUEST_TIMEOUT': str(int(500 * SLOW))}) as cluster:
+        wait_raised(cluster)
+        alone = cluster.all[0]
+        retry(alone.client().cmd, 'QUEUE.CREATE', 'orders')
+        cluster.proxy.isolate(alone.name)
+        wait_for('the refusal', lambda: 'NOQUORUM' in synaxis(cluster, 'lock', 'info', 'job', '--timeout', f'{int(2 * SLOW)}s').stderr, 60)
+        nodes = ['--nodes', ','.join(f'127.0.0.1:{node.resp}' for node in cluster.all), '--timeout', f'{int(15 * SLOW)}s']
+        for command in 'user list', 'cache set key 1 --nx', 'lock run job -- true', 'queue publish orders x --quiet', 'queue list':
+            output(cluster, *nodes, *command.split())
+        assert 'trying on' not in synaxis(cluster, *nodes, 'backup', os.path.join(cluster.base, 'backup')).stderr
+        assert os.path.exists(os.path.join(cluster.base, 'backup'))
+        alone.kill()
+        output(cluster, *nodes, 'cache', 'set', 'key', 2, '--xx')
 
 
 def test_a_watch_follows_failures_and_nothing_is_zero_without_a_majority():
