@@ -73,7 +73,7 @@ static int ask_get_verified(struct cli *c, const struct resp_client *client, str
     two_words(&w, "GET", c->argv[0]);
     uint64_t deadline_ms = now_ms() + c->opt.timeout_ms;
     bool agreed;
-    while (!(agreed = quorum_agree(q, &w, deadline_ms, &reply)) && now_ms() < deadline_ms) {
+    while (!(agreed = quorum_agree(q, &w, deadline_ms, &reply)) && now_ms() < deadline_ms && !quorum_is_refused(q)) {
         usleep(PAUSE_US);
     }
     code = !agreed ? quorum_failed(c, q) : resp_error_word(reply).len > 0 ? cli_refused(c, reply) : CLI_OK;

@@ -122,6 +122,7 @@ int lock_acquire_verified(struct cli *c, struct resp_client *client, const struc
                           struct lock_claim *claim, struct buf *refusal)
 {
     struct attempts a = {.code = CLI_OK};
+    struct buf failures = {0};
     bool done = false;
     for (uint32_t i = 0; i < client->n_endpoints && !done; i++) {
         const struct endpoint *e = &client->endpoints[i];
@@ -135,13 +136,16 @@ int lock_acquire_verified(struct cli *c, struct resp_client *client, const struc
                 fprintf(c->err, "synaxis: %s: %s:%u reported a grant that %u nodes deny\n", c->command->path, e->host,
                         e->port, quorum_needed(claim->quorum));
             }
+        } else {
+            buf_printf(&failures, "  %s\n", one.why);
         }
         resp_client_fini(&one);
     }
     buf_fini(&a.refusals);
-    if (done) {
-        return a.code;
+    int code = done ? a.code : quorum_failed(c, claim->quorum);
+    if (!done && failures.len > 0) {
+        fwrite(failures.ptr, 1, failures.len, c->err);
     }
-    int code = quorum_failed(c, claim->quorum);
-    return a.denied ? CLI_NOT_ACQUIRED : code;
+    buf_fini(&failures);
+    return !done && a.denied ? CLI_NOT_ACQUIRED : code;
 }

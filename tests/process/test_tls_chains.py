@@ -107,9 +107,9 @@ def test_a_refusal_ends_a_command_that_would_wait():
         login = [*ca, '--cert', down.env['TLS_CERT'], '--cert-key', down.env['TLS_KEY'], '--password', 'secret']
         wait_for('three nodes', lambda: run('status', '--check', *listed, *login).returncode == 1)
         for words in (['backup', path], ['backup', path, '--verify'], ['cache', 'get', 'k', '--verify'], ['status', '--check'],
-                      ['cluster', 'upgrade', '--wait']):
+                      ['cluster', 'upgrade', '--wait'], ['lock', 'acquire', 'job', '--verify']):
             for options, cause in (ca, 'requires a client certificate'), (['--tls'], 'not trusted'):
-                done = subprocess.run([BINARY, *words, *listed, *options, '--timeout', '2s' if 'get' in words else '1h'], env={},
+                done = subprocess.run([BINARY, *words, *listed, *options, '--timeout', '1h'], env={},
                                       capture_output=True, text=True, timeout=15 * SLOW, check=False)
                 assert done.returncode == 3 and cause in done.stdout + done.stderr and 'trying on' not in done.stderr, done
         assert 'Add --tls' in run('status', *listed).stderr
