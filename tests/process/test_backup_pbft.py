@@ -6,11 +6,12 @@ import shutil
 import socket
 import socketserver
 import struct
+import subprocess
 import threading
 import time
 
 from compat_data import speaker
-from harness import Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import encode
 from test_backup import Work, consume_all, fill, tool
 from test_inspect import inspect
@@ -186,6 +187,18 @@ class Forger(socketserver.BaseRequestHandler):
                 else:
                     node.sendall(command)
                     self.request.sendall(node.recv(65536))
+
+
+def test_a_download_that_is_always_overtaken_fails_with_its_cause():
+    with pbft_cluster() as cluster:
+        say, path = speaker(cluster.nodes[0]), os.path.join(cluster.base, 'other')
+        fill_large(say)
+        arguments = [BINARY, 'backup', '-', '--nodes', f'127.0.0.1:{cluster.nodes[0].resp}']
+        with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as child:
+            # The snapshot is many times larger than the pipe, so another backup replaces it before its last part is read.
+            while child.stdout.read(200000):
+                back_up(ports_of(cluster.nodes), path)
+            assert child.wait() == 1 and b'Writes replace a snapshot' in child.stderr.read()
 
 
 def test_verify_ignores_a_node_that_forges_the_snapshot():
