@@ -79,7 +79,7 @@ static int probe_acl_file(struct config *c, bool has_users, struct buf *error)
 /* Returns 0 if the port can be bound, or else an errno. */
 static int try_port(const char *host, unsigned port)
 {
-    char service[8];
+    char service[12];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV}, *address;
     snprintf(service, sizeof service, "%u", port);
     if (getaddrinfo(host, service, &hints, &address) != 0) {
