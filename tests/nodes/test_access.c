@@ -265,7 +265,9 @@ static void test_each_console_view_has_a_permission(void **state)
     (void)state;
     const struct view *v;
     for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
-        if (v->command == NULL || access_command_id(catalogue, slice_str(v->command)) == UINT32_MAX) {
+        /* A subcommand may follow the command's name, as in CLIENT LIST. */
+        slice_t name = v->command != NULL ? slice_of(v->command, strcspn(v->command, " ")) : SLICE_NONE;
+        if (access_command_id(catalogue, name) == UINT32_MAX) {
             fail_msg("the view %s does not say which command shows as much", v->name);
         }
     }

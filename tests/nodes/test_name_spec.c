@@ -94,7 +94,8 @@ static const char NAMES_OF_THINGS[] = " destination destkey key key1 key2 newkey
 static const char OTHER_ARGUMENTS[] =
     " arg argument bit bits bytes category clientname command consumer count cursor database decrement end event field "
     "function group id increment index last-id length lock_id message milliseconds "
-    "min-idle-time name numpayloads numkeys numreplicas numresources offset offset-or-time origin owner partition "
+    "min-idle-time name number numpayloads numkeys numreplicas numresources offset offset-or-time origin owner "
+    "partition "
     "password pattern payload protover reason receipt rule script seconds secret "
     "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time "
     "username value "
