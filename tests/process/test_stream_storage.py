@@ -172,4 +172,6 @@ def test_streams_are_adopted_while_clients_write():
         assert not errors, errors
         assert [say('XLEN', f'log{number}') for number in range(6)] == rounds
         assert say('DBSIZE') == 4007 and 9000 < say('TTL', 'mortal') <= 10000 and say('TTL', 'old7') == -1
-        wait_for('the directory to forget them', lambda: sum(node.metric('synaxis_queue_topics') for node in cluster.nodes) == 4007)
+        # An XADD that is in flight during the switch can leave an empty topic behind, which is not a key.
+        wait_for('the directory to forget them',
+                 lambda: 0 <= sum(node.metric('synaxis_queue_topics') for node in cluster.nodes) - 4007 <= len(workers))
