@@ -126,7 +126,7 @@ part_set() {
 record_served() {
     local line
     driver -ports "$5" -n "$keys" read >/dev/null
-    line=$("$work/rate_driver" -port "$5" -connections "$connections" -pipeline "$6" -keys "$keys" -bytes "$bytes" -ms $((seconds * 1000)) -pids "$7" "$4" \
+    line=$("$work/rate_driver" -ports "$5" -connections "$connections" -pipeline "$6" -keys "$keys" -bytes "$bytes" -ms $((seconds * 1000)) -pids "$7" "$4" \
         2>>"$work/client.log") || die "rate_driver: $(tail -1 "$work/client.log")"
     printf '%s' "$line" | python3 -c '
 import json, sys

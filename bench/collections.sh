@@ -54,7 +54,7 @@ record_rate() {
     lrange) type=list ;;
     esac
     [ -z "$type" ] || { fill "$1" "$type" 1 $read_elements && keys=$read_elements; }
-    line=$("$work/rate_driver" -port "${system_port[$1]}" -connections 50 -pipeline "$3" -keys $keys -bytes 16 -ms $((seconds * 1000)) \
+    line=$("$work/rate_driver" -ports "${system_port[$1]}" -connections 50 -pipeline "$3" -keys $keys -bytes 16 -ms $((seconds * 1000)) \
         -pids "${system_pids[$1]}" "$2" 2>>"$work/client.log") || die "$1, $2: $(tail -1 "$work/client.log")"
     [[ $line =~ \"messages_per_s\":([0-9.]+) ]] || die "$1, $2: no rate in $line"
     figure "$1" "${2^^}/s, pipelines of $3" "${BASH_REMATCH[1]}"

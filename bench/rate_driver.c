@@ -2,36 +2,42 @@
  * event loop for every reply. That takes longer than a server needs for the command, so redis-benchmark reports its own
  * limit for both servers.
  *
- *   rate_driver -port P [-connections C] [-pipeline N] [-keys K] [-bytes B] [-ms T] [-pids PID,...] MODE
+ *   rate_driver -ports P,... [-connections C] [-pipeline N] [-keys K] [-bytes B] [-ms T] [-pids PID,...] MODE
  *
- * The load is a closed loop on one thread: each connection sends N commands in one write, and sends the next N when all
- * replies have arrived. MODE selects the command from the table below. What it reads must already exist, because a nil
- * reply ends the run like an error. The result is one line of JSON on stdout, in which a "message" is one command and a
- * latency covers all N commands. */
+ * The load is a closed loop on one thread: each connection sends N operations in one write, and sends the next N when
+ * all replies have arrived. Connections are assigned to the ports in turn. MODE selects the operation from the table
+ * below. What it reads must already exist, because a nil reply ends the run like an error. The result is one line of
+ * JSON on stdout, in which a "message" is one operation and a latency covers all N operations. */
 #include "driver.h"
 
 #include <sys/epoll.h>
 
-enum { CONNECTIONS_MAX = 1024, READY_MAX = 256, ARGUMENTS_MAX = 4, NUMBER_DIGITS = 8, REQUEST_MAX = 1 << 20 };
+enum { CONNECTIONS_MAX = 1024, READY_MAX = 256, ARGUMENTS_MAX = 5, NUMBER_DIGITS = 8, REQUEST_MAX = 1 << 20 };
+enum { PORTS_MAX = 64, COMMANDS_MAX = 4, SHA_DIGITS = 40, REPLY_TIMEOUT_MS = 60000 };
 
-/* In an argument, eight # at the end stand for a random number below K, and "*" stands for a value of B bytes. */
+/* An operation consists of one or more commands. In an argument, eight # at the end stand for a random number below K,
+ * "*" stands for a value of B bytes, and "@" stands for the SHA1 digest of the script. */
 struct mode {
     const char *name;
-    const char *arguments[ARGUMENTS_MAX + 1];
+    const char *commands[COMMANDS_MAX][ARGUMENTS_MAX + 1];
     uint32_t reply_lines;
 };
 
 static const struct mode modes[] = {
-    {"get", {"GET", "key:0000########"}, 2},
-    {"set", {"SET", "key:0000########", "*"}, 1},
-    {"lpush", {"LPUSH", "list", "*"}, 1},
-    {"hset", {"HSET", "hash", "element:########", "*"}, 1},
-    {"zadd", {"ZADD", "zset", "########", "element:########"}, 1},
-    {"sadd", {"SADD", "set", "element:########"}, 1},
-    {"hget", {"HGET", "hash", "element:########"}, 2},
-    {"zscore", {"ZSCORE", "zset", "element:########"}, 2},
-    {"lrange", {"LRANGE", "list", "0", "99"}, 201},
+    {"get", {{"GET", "key:0000########"}}, 2},
+    {"set", {{"SET", "key:0000########", "*"}}, 1},
+    {"lpush", {{"LPUSH", "list", "*"}}, 1},
+    {"hset", {{"HSET", "hash", "element:########", "*"}}, 1},
+    {"zadd", {{"ZADD", "zset", "########", "element:########"}}, 1},
+    {"sadd", {{"SADD", "set", "element:########"}}, 1},
+    {"hget", {{"HGET", "hash", "element:########"}}, 2},
+    {"zscore", {{"ZSCORE", "zset", "element:########"}}, 2},
+    {"lrange", {{"LRANGE", "list", "0", "99"}}, 201},
+    {"evalsha", {{"EVALSHA", "@", "1", "key:0000########", "*"}}, 1},
+    {"multi", {{"MULTI"}, {"SET", "key:0000########", "*"}, {"SET", "key:0000########", "*"}, {"EXEC"}}, 6},
 };
+
+static const char script[] = "return redis.call('SET', KEYS[1], ARGV[1])";
 
 struct lane {
     int fd;
@@ -43,34 +49,58 @@ struct load {
     const struct mode *mode;
     uint32_t pipeline, keys, bytes;
     char request[REQUEST_MAX];
-    size_t command_bytes, number_ends[ARGUMENTS_MAX], numbers;
+    char sha[SHA_DIGITS + 1];
+    size_t operation_bytes, number_ends[COMMANDS_MAX * ARGUMENTS_MAX], numbers;
     uint64_t random;
 };
 static struct load load;
 
-/* Builds the pipeline of commands once. All commands have the same length, so only their numbers change later. */
-static void prepare(void)
+/* Loads the script into the server at `port`, and stores its digest. */
+static void load_script(uint16_t port)
+{
+    char line[256] = "";
+    int fd = connect_loopback(port);
+    dprintf(fd, "*3\r\n$6\r\nSCRIPT\r\n$4\r\nLOAD\r\n$%zu\r\n%s\r\n", strlen(script), script);
+    FILE *replies = fdopen(fd, "r");
+    if (replies == NULL || fgets(line, sizeof line, replies) == NULL || strcmp(line, "$40\r\n") != 0 ||
+        fgets(load.sha, sizeof load.sha, replies) == NULL) {
+        die("SCRIPT LOAD failed: %s", line);
+    }
+    fclose(replies);
+}
+
+/* Encodes a command at offset `n` of the request, and returns the offset of its end. */
+static size_t append_command(size_t n, const char *const *arguments)
 {
     static char value[REQUEST_MAX / 4];
     memset(value, 'x', load.bytes);
     size_t count = 0;
-    while (load.mode->arguments[count] != NULL) {
+    while (arguments[count] != NULL) {
         count++;
     }
-    size_t n = (size_t)snprintf(load.request, REQUEST_MAX, "*%zu\r\n", count);
+    n += (size_t)snprintf(load.request + n, REQUEST_MAX - n, "*%zu\r\n", count);
     for (size_t i = 0; i < count; i++) {
-        const char *argument = strcmp(load.mode->arguments[i], "*") == 0 ? value : load.mode->arguments[i];
+        const char *argument = strcmp(arguments[i], "*") == 0 ? value : arguments[i];
+        argument = strcmp(argument, "@") == 0 ? load.sha : argument;
         n += (size_t)snprintf(load.request + n, REQUEST_MAX - n, "$%zu\r\n%s\r\n", strlen(argument), argument);
         if (strchr(argument, '#') != NULL) {
             load.number_ends[load.numbers++] = n - 2;
         }
     }
-    load.command_bytes = n;
-    if (load.command_bytes * load.pipeline > REQUEST_MAX) {
+    return n;
+}
+
+/* Builds the pipeline once. All operations have the same length, so only their numbers change later. */
+static void prepare(void)
+{
+    for (size_t i = 0; i < COMMANDS_MAX && load.mode->commands[i][0] != NULL; i++) {
+        load.operation_bytes = append_command(load.operation_bytes, load.mode->commands[i]);
+    }
+    if (load.operation_bytes * load.pipeline > REQUEST_MAX) {
         die("-pipeline and -bytes are too large together");
     }
     for (uint32_t i = 1; i < load.pipeline; i++) {
-        memcpy(load.request + i * load.command_bytes, load.request, load.command_bytes);
+        memcpy(load.request + i * load.operation_bytes, load.request, load.operation_bytes);
     }
 }
 
@@ -88,10 +118,10 @@ static void send_pipeline(struct lane *l, uint64_t now)
 {
     for (uint32_t i = 0; i < load.pipeline; i++) {
         for (size_t k = 0; k < load.numbers; k++) {
-            put_number(load.request + i * load.command_bytes + load.number_ends[k]);
+            put_number(load.request + i * load.operation_bytes + load.number_ends[k]);
         }
     }
-    size_t n = load.command_bytes * load.pipeline;
+    size_t n = load.operation_bytes * load.pipeline;
     if (send(l->fd, load.request, n, MSG_NOSIGNAL) != (ssize_t)n) {
         die("send: %s", strerror(errno));
     }
@@ -124,13 +154,14 @@ int main(int argc, char **argv)
 {
     static struct lane lanes[CONNECTIONS_MAX];
     uint32_t connections = 50, ms = 2000;
-    uint16_t port = 0;
+    uint16_t ports[PORTS_MAX];
+    uint32_t port_count = 0;
     const char *pids = NULL, *mode = argc > 1 ? argv[argc - 1] : "";
     struct hist h;
     load = (struct load){.pipeline = 1, .keys = 10000, .bytes = 32, .random = 1};
     for (int i = 1; i + 2 < argc; i += 2) {
         uint32_t v = (uint32_t)atol(argv[i + 1]);
-        port = strcmp(argv[i], "-port") == 0 ? (uint16_t)v : port;
+        port_count = strncmp(argv[i], "-port", 5) == 0 ? read_ports(argv[i + 1], ports, PORTS_MAX) : port_count;
         connections = strcmp(argv[i], "-connections") == 0 ? v : connections;
         load.pipeline = strcmp(argv[i], "-pipeline") == 0 ? v : load.pipeline;
         load.keys = strcmp(argv[i], "-keys") == 0 ? v : load.keys;
@@ -141,15 +172,19 @@ int main(int argc, char **argv)
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
         load.mode = strcmp(mode, modes[i].name) == 0 ? &modes[i] : load.mode;
     }
-    if (load.mode == NULL || port == 0 || connections == 0 || connections > CONNECTIONS_MAX || load.pipeline == 0 ||
-        load.keys == 0 || load.keys > 100000000 || load.bytes == 0 || load.bytes > REQUEST_MAX / 8) {
+    if (load.mode == NULL || port_count == 0 || connections == 0 || connections > CONNECTIONS_MAX ||
+        load.pipeline == 0 || load.keys == 0 || load.keys > 100000000 || load.bytes == 0 ||
+        load.bytes > REQUEST_MAX / 8) {
         die("usage: see the head of bench/rate_driver.c");
+    }
+    for (uint32_t i = 0; i < port_count && strcmp(mode, "evalsha") == 0; i++) {
+        load_script(ports[i]);
     }
     prepare();
     hist_init(&h);
     int epoll = epoll_create1(EPOLL_CLOEXEC);
     for (uint32_t i = 0; i < connections; i++) {
-        lanes[i].fd = connect_loopback(port);
+        lanes[i].fd = connect_loopback(ports[i % port_count]);
         epoll_ctl(epoll, EPOLL_CTL_ADD, lanes[i].fd, &(struct epoll_event){.events = EPOLLIN, .data.ptr = &lanes[i]});
     }
     struct meters from = meters_read(pids);
@@ -157,11 +192,12 @@ int main(int argc, char **argv)
     for (uint32_t i = 0; i < connections; i++) {
         send_pipeline(&lanes[i], now);
     }
-    while (now < end) {
+    /* The last pipelines are awaited, so that the count includes every operation that the servers executed. */
+    for (uint32_t active = connections; active > 0;) {
         struct epoll_event ready[READY_MAX];
-        int n = epoll_wait(epoll, ready, READY_MAX, 5000);
+        int n = epoll_wait(epoll, ready, READY_MAX, REPLY_TIMEOUT_MS);
         if (n <= 0) {
-            die("no answer within 5 s");
+            die("no reply within %d ms", REPLY_TIMEOUT_MS);
         }
         now = now_us();
         for (int i = 0; i < n; i++) {
@@ -169,7 +205,11 @@ int main(int argc, char **argv)
             if (read_replies(l)) {
                 answered += load.pipeline;
                 hist_record(&h, now - l->sent_us);
-                send_pipeline(l, now);
+                if (now < end) {
+                    send_pipeline(l, now);
+                } else {
+                    active--;
+                }
             }
         }
     }
