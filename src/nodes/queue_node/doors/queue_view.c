@@ -3,13 +3,25 @@
  * Not here: what HTTP answers (http_queue_view.c), and who is given what (queue_consume.c). */
 #include "nodes/queue_node/doors/queue_door.h"
 #include "communication/resp_fields.h"
+#include "utils/number.h"
+
+enum { JOINED_BYTES = NUMBER_DIGITS_MAX + 1 };
+
+/* Writes the numbers with `separator` between them, and returns the length. `text` needs JOINED_BYTES for each number. */
+static size_t join_numbers(uint8_t *text, uint8_t separator, const uint64_t *numbers, size_t count)
+{
+    size_t len = 0;
+    for (size_t i = 0; i < count; i++) {
+        len += number_digits(text + len, numbers[i]);
+        text[len++] = separator;
+    }
+    return len - 1;
+}
 
 void put_receipt(struct buf *b, const struct receipt *r)
 {
-    char text[96];
-    int len = snprintf(text, sizeof text, "%u-%llu-%llu-%llu", r->partition, (unsigned long long)r->generation,
-                       (unsigned long long)r->offset, (unsigned long long)r->delivery);
-    resp_bulk(b, slice_of(text, (size_t)len));
+    uint8_t text[4 * JOINED_BYTES];
+    resp_bulk(b, slice_of(text, join_numbers(text, '-', (uint64_t[]){r->partition, r->generation, r->offset, r->delivery}, 4)));
 }
 
 static bool receipt_number(slice_t s, size_t *at, uint64_t max, uint64_t *out)
@@ -42,12 +54,11 @@ bool get_receipt(slice_t s, struct receipt *r)
 
 void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset)
 {
-    char tail[48];
-    uint8_t text[LIMIT_KEY_BYTES + sizeof tail];
-    int len = snprintf(tail, sizeof tail, ":%u:%llu", partition, (unsigned long long)offset);
+    uint8_t text[LIMIT_KEY_BYTES + 1 + 2 * JOINED_BYTES];
     memcpy(text, topic.ptr, topic.len);
-    memcpy(text + topic.len, tail, (size_t)len);
-    resp_bulk(b, slice_of(text, topic.len + (size_t)len));
+    text[topic.len] = ':';
+    size_t len = join_numbers(text + topic.len + 1, ':', (uint64_t[]){partition, offset}, 2);
+    resp_bulk(b, slice_of(text, topic.len + 1 + len));
 }
 
 static void put_stream_fields(struct buf *b, slice_t body)
@@ -126,9 +137,8 @@ void put_message(struct buf *b, const struct topic_ref *t, const struct delivery
 
 void put_stream_id(struct buf *b, struct stream_id id)
 {
-    char text[48];
-    int len = snprintf(text, sizeof text, "%llu-%llu", (unsigned long long)id.ms, (unsigned long long)id.seq);
-    resp_bulk(b, slice_of(text, (size_t)len));
+    uint8_t text[2 * JOINED_BYTES];
+    resp_bulk(b, slice_of(text, join_numbers(text, '-', (uint64_t[]){id.ms, id.seq}, 2)));
 }
 
 void put_stream_entry(struct buf *b, const struct queue_message *m)
