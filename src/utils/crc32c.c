@@ -9,6 +9,7 @@
 __attribute__((target("sse4.2"))) static uint32_t crc32c_sse42(uint32_t crc, const uint8_t *p, size_t n)
 {
     uint64_t c = ~crc;
+#pragma GCC unroll 8
     for (; n >= 8; p += 8, n -= 8) {
         uint64_t v;
         memcpy(&v, p, 8);
