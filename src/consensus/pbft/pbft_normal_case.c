@@ -173,12 +173,23 @@ static bool record_prepare(struct pbft *r, struct pbft_slot *s, uint32_t by, con
     return true;
 }
 
+/* Returns true if the encoded run equals the oldest in its origin's queue, which this replica has signed or verified.
+ */
+static bool is_queued(const struct pbft *r, const struct pbft_run *run, slice_t encoded)
+{
+    const struct pbft_queued_run *e = run->origin < r->o.n ? r->queues[run->origin].head : NULL;
+    return e != NULL && slice_eq(slice_of(e->bytes, e->len), encoded);
+}
+
+/* Returns true if every run in the primary's batch comes from its origin. The primary's own runs need no check, because
+ * its vote signs the whole batch. */
 static bool runs_signed(const struct pbft *r, const struct pbft_batch *b)
 {
-    struct reader in = reader_of(b->runs);
     struct pbft_run run;
-    while (pbft_batch_next(&in, &run)) {
-        if (!pbft_run_verify(r, &run)) {
+    for (struct reader in = reader_of(b->runs); reader_left(&in) > 0;) {
+        slice_t encoded = reader_bytes(&in);
+        if (!pbft_run_get(encoded, &run) ||
+            !(run.origin == pbft_primary(r, r->view) || is_queued(r, &run, encoded) || pbft_run_verify(r, &run))) {
             return false;
         }
     }
