@@ -45,7 +45,7 @@ void execute_command(struct command_context *c)
     c->run->current.reply_limit = command_reply_limit(c);
     c->now_ms = c->run->now_ms;
     c->wall_ms = c->run->wall_ms;
-    c->subcommand = command_subcommand(c->cmd, c->argv, c->argc, c->reply);
+    c->subcommand = c->cmd->subcommands != NULL ? command_subcommand(c->cmd, c->argv, c->argc, c->reply) : 0;
     if (c->subcommand >= 0) {
         c->cmd->exec(c);
     }
@@ -82,6 +82,7 @@ void execution_use_service(struct execution *x, uint8_t service)
 void execution_fini(struct execution *x)
 {
     buf_fini(&x->keys_read);
+    buf_fini(&x->undo.records);
     buf_fini(&x->line_writes);
     buf_fini(&x->other_writes);
 }
@@ -135,12 +136,15 @@ void execution_apply_op(struct execution *x, uint8_t service, slice_t op, struct
 }
 
 /* Returns the row for a step, or NULL if no node of this release would have sent the step. */
-static const struct command *step_command(const struct execution *x, const struct step *s)
+static const struct command *step_command(struct execution *x, const struct step *s)
 {
-    struct reader r = reader_of(s->bytes);
-    slice_t name = reader_bytes(&r);
-    const struct command *cmd = engine_find_command(x->n, name);
-    cmd = cmd != NULL ? cmd : eviction_command(name);
+    slice_t name = s->few[0];
+    if (!slice_eq(name, x->last_command_name)) {
+        const struct command *found = engine_find_command(x->n, name);
+        x->last_command = found != NULL ? found : eviction_command(name);
+        x->last_command_name = name;
+    }
+    const struct command *cmd = x->last_command;
     bool valid = cmd != NULL && command_arity_ok(cmd, s->argc) && !(cmd->traits & TRAIT_SCRIPTS_ONLY) &&
                  (x->entry != NULL || cmd->flags & CMD_READ) && (s->large_arg == 0 || cmd->flags & CMD_LONG_ARG) &&
                  (!(cmd->traits & TRAIT_RUNS_SCRIPT) || (x->entry != NULL && x->current.unit->flags & UNIT_SCRIPTS));
@@ -152,10 +156,13 @@ static enum command_stop run_command(struct execution *x, const struct command *
                                      struct buf *out)
 {
     struct step_arguments args;
-    step_arguments_init(&args, s);
+    bool has_many = s->argc > STEP_FEW_ARGUMENTS;
+    if (has_many) {
+        step_arguments_init(&args, s);
+    }
     uint8_t flags = x->current.unit->flags;
     struct command_context c = {.cmd = cmd,
-                                .argv = args.argv,
+                                .argv = has_many ? args.argv : s->few,
                                 .argc = s->argc,
                                 .reply = out,
                                 .db = s->db,
@@ -167,9 +174,11 @@ static enum command_stop run_command(struct execution *x, const struct command *
     x->current.reversible &= !(cmd->traits & TRAIT_RUNS_SCRIPT);
     execute_command(&c);
     if (s->large_arg != 0 && !x->current.large_stored) {
-        cache_sm_discard_large(cache_machine(x->g), args.argv[s->large_arg]);
+        cache_sm_discard_large(cache_machine(x->g), c.argv[s->large_arg]);
     }
-    step_arguments_fini(&args);
+    if (has_many) {
+        step_arguments_fini(&args);
+    }
     return c.stop;
 }
 
@@ -249,7 +258,8 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
             changed = changed ||
                       (cache_sm_changed_since(store, s.bytes, x->now_ms, s.index, s.was) && !MUTANT("ENGINE_WATCH"));
         } else if (cmd != NULL) {
-            fenced = fenced || (cmd->names[1].no_db_prefix && is_fenced(x, cmd, &s));
+            fenced = fenced ||
+                     (cmd->names[1].no_db_prefix && s.argc > (uint32_t)cmd->names[1].first && is_fenced(x, cmd, &s));
             growth += cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY ? s.bytes.len : 0;
         } else if (s.kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && x->entry != NULL && step_service(&s)) {
             services |= 1u << s.service;
@@ -369,8 +379,8 @@ static enum unit_status run_unit(struct execution *x, const struct batch *b, enu
 {
     struct unit_state *u = &x->current;
     size_t start = out->len, body = start + 1 + sizeof(uint32_t);
-    buf_put_u8(out, 0);
-    buf_put_u32(out, 0);
+    buf_reserve(out, body - start);
+    out->len = body;
     buf_clear(&x->keys_read);
     bool has_scripts = status == UNIT_DONE && u->unit->flags & UNIT_SCRIPTS;
     status = has_scripts ? scripts_begin_unit(x, b, out) : status;

@@ -51,10 +51,10 @@ struct unit_state {
     struct script_caller caller;
 };
 
-/* The previous states of the keys that a reversible unit has changed. */
+/* The previous states of the keys that a reversible unit has changed (key_access.c). */
 struct undo_log {
-    struct map by_name;
-    struct list records;
+    struct buf records;
+    struct map by_name; /* the names of all but the first few records */
     size_t bytes;
 };
 
@@ -71,6 +71,10 @@ struct execution {
 
     /* A command increments this to get a number that no other command of the batch has, even in another unit. */
     uint32_t serial;
+
+    /* The command that was looked up last, because the units of a batch often have the same one. */
+    const struct command *last_command;
+    slice_t last_command_name;
 
     struct unit_state current;
     uint32_t scripts_run; /* by the whole batch */

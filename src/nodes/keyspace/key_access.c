@@ -15,8 +15,9 @@
 
 enum {
     UNDO_BYTES_MAX = 16 * 1024 * 1024,
-    LISTED_BYTE_WORK = 4,    /* This also limits a list of keys to 16 MB. */
-    COPY_BYTES_PER_WORK = 4, /* Copying and hashing a value costs one unit of work for this many bytes. */
+    UNDO_UNINDEXED_BYTES = 4096, /* Up to this size, the undo log may hold a key several times. */
+    LISTED_BYTE_WORK = 4,        /* This also limits a list of keys to 16 MB. */
+    COPY_BYTES_PER_WORK = 4,     /* Copying and hashing a value costs one unit of work for this many bytes. */
 };
 
 bool command_charge(struct command_context *c, uint64_t work)
@@ -159,24 +160,29 @@ static void record_use(const struct command_context *c, slice_t name)
 static bool open_key(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
 {
     struct cache_item item;
-    *key = (struct key){.name = name};
-    if (name.len > LIMIT_KEY_BYTES) {
+    key->name = name;
+    key->position = (struct store_position){0};
+    if (name.len > LIMIT_KEY_BYTES || !read_item(c, key, &item)) {
+        *key = (struct key){.name = name};
         size_t prefix = c->db != 0 ? name.len - database_name(name).len : 0;
-        return command_error(c, "ERR", "the key has %zu bytes, the most is %zu", name.len - prefix,
-                             LIMIT_KEY_BYTES - prefix);
-    }
-    if (!read_item(c, key, &item)) {
-        return false;
+        return name.len > LIMIT_KEY_BYTES && command_error(c, "ERR", "the key has %zu bytes, the most is %zu",
+                                                           name.len - prefix, LIMIT_KEY_BYTES - prefix);
     }
     c->run->current.reads_cached_state |= expected != KEY_STREAM || item.type == 0;
     key->guard = item.guard;
     key->token = item.token;
+    key->filled = key->moved = key->grows = false;
     if (item.exists) {
         key->type = KEY_STRING + item.type;
         key->value = item.value;
         key->large = item.large;
         key->expire_ms = item.expire_ms;
         record_use(c, name);
+    } else {
+        key->type = KEY_ABSENT;
+        key->value = SLICE_NONE;
+        key->large = false;
+        key->expire_ms = 0;
     }
     return key->type == KEY_ABSENT || expected == KEY_ANY || key->type == expected ||
            command_error(c, "WRONGTYPE", "Operation against a key holding the wrong kind of value");
@@ -249,57 +255,75 @@ uint32_t key_idle_seconds(const struct command_context *c, const struct key *key
 
 /* --- The undo log */
 
+/* In undo_log.records this follows the name, the value and the guard, so that the log can be read from its end. */
 struct undo_record {
-    struct map_node by_name;
-    struct list link;
-    slice_t name;
-    struct cache_item item;
-    uint8_t bytes[]; /* the name, the value and the guard */
+    size_t name_bytes;
+    struct cache_item item; /* Only the lengths of its slices are valid. */
 };
 
-static bool record_has_name(const struct map_node *node, const void *name)
+struct undo_name {
+    struct map_node by_name;
+    size_t len;
+    uint8_t bytes[];
+};
+
+static bool undo_name_is(const struct map_node *node, const void *name)
 {
-    return slice_eq(CONTAINER_OF(node, struct undo_record, by_name)->name, *(const slice_t *)name);
+    const struct undo_name *known = CONTAINER_OF(node, struct undo_name, by_name);
+    return slice_eq(slice_of(known->bytes, known->len), *(const slice_t *)name);
 }
 
-static slice_t copy_bytes(uint8_t **to, slice_t from)
+/* Adds a name to the index of the undo log. Returns false if it is there already. */
+static bool undo_index_add(struct execution *x, slice_t name)
 {
-    slice_t copy = slice_of(*to, from.len);
-    if (from.len > 0) {
-        memcpy(*to, from.ptr, from.len);
-    }
-    *to += from.len;
-    return copy;
-}
-
-/* Records the state of a key before the unit first changes it. Returns false if the change cannot be undone. */
-static bool undo_log_add(struct execution *x, const struct key *key)
-{
-    struct cache_item item;
-    struct store_position position;
-    cache_sm_read(cache_machine(x->g), key->name, x->now_ms, &item, &position);
-    if (key->type > KEY_STRING || key->large || item.type != 0 || item.large) {
+    uint64_t hash = hash_bytes(x->n->hash_key, name);
+    if (map_find(&x->undo.by_name, hash, &name, undo_name_is) != NULL) {
         return false;
     }
-    uint64_t hash = hash_bytes(x->n->hash_key, key->name);
-    if (x->undo.bytes == 0) {
-        map_init(&x->undo.by_name);
-        list_init(&x->undo.records);
-    } else if (map_find(&x->undo.by_name, hash, &key->name, record_has_name) != NULL) {
-        return true;
+    struct undo_name *added = xmalloc(sizeof *added + name.len);
+    added->len = name.len;
+    if (name.len > 0) {
+        memcpy(added->bytes, name.ptr, name.len);
+    }
+    map_insert(&x->undo.by_name, &added->by_name, hash);
+    return true;
+}
+
+/* Records the state of a key before the unit changes it. Returns false if the change cannot be undone. */
+static bool undo_log_add(struct execution *x, const struct key *key)
+{
+    struct undo_record r;
+    r.name_bytes = key->name.len;
+    cache_sm_read_again(cache_machine(x->g), key->name, x->now_ms, &r.item, &key->position);
+    if (key->type > KEY_STRING || key->large || r.item.type != 0 || r.item.large) {
+        return false;
     }
     /* The size decides what replicas do, so it must not depend on the size of a struct. */
-    size_t bytes = key->name.len + item.value.len + item.guard.len;
-    struct undo_record *r = xmalloc(sizeof *r + bytes);
-    uint8_t *at = r->bytes;
-    r->name = copy_bytes(&at, key->name);
-    r->item = item;
-    r->item.value = copy_bytes(&at, item.value);
-    r->item.guard = copy_bytes(&at, item.guard);
-    map_insert(&x->undo.by_name, &r->by_name, hash);
-    list_push_back(&x->undo.records, &r->link);
-    x->undo.bytes += bytes + 1;
-    return x->undo.bytes <= UNDO_BYTES_MAX;
+    size_t bytes = x->undo.bytes + key->name.len + r.item.value.len + r.item.guard.len + 1;
+    if (bytes > UNDO_UNINDEXED_BYTES && !undo_index_add(x, key->name)) {
+        return true;
+    }
+    buf_append_slice(&x->undo.records, key->name);
+    buf_append_slice(&x->undo.records, r.item.value);
+    buf_append_slice(&x->undo.records, r.item.guard);
+    buf_append(&x->undo.records, &r, sizeof r);
+    x->undo.bytes = bytes;
+    return bytes <= UNDO_BYTES_MAX;
+}
+
+/* Writes the records back from the last to the first, so that each key ends in its oldest state. */
+static void undo_log_restore(struct execution *x)
+{
+    for (const uint8_t *end = x->undo.records.ptr + x->undo.records.len; end > x->undo.records.ptr;) {
+        struct undo_record r;
+        end -= sizeof r;
+        memcpy(&r, end, sizeof r);
+        r.item.guard.ptr = end - r.item.guard.len;
+        r.item.value.ptr = r.item.guard.ptr - r.item.value.len;
+        end = r.item.value.ptr - r.name_bytes;
+        cache_sm_write(cache_machine(x->g), slice_of(end, r.name_bytes), &r.item, NULL, STORE_UNBOUNDED);
+        note_write(x, slice_of(end, r.name_bytes));
+    }
 }
 
 void undo_log_end(struct execution *x, bool restore)
@@ -308,16 +332,17 @@ void undo_log_end(struct execution *x, bool restore)
     if (x->undo.bytes == 0) {
         return;
     }
-    list_each_safe (it, &x->undo.records) {
-        struct undo_record *r = CONTAINER_OF(it, struct undo_record, link);
-        if (restore && x->current.changed) {
-            cache_sm_write(cache_machine(x->g), r->name, &r->item, NULL, STORE_UNBOUNDED);
-            note_write(x, r->name);
-        }
-        map_remove(&x->undo.by_name, &r->by_name);
-        free(r);
+    if (restore && x->current.changed) {
+        undo_log_restore(x);
     }
-    map_fini(&x->undo.by_name);
+    if (x->undo.by_name.count > 0) {
+        size_t at = 0;
+        for (struct map_node *node; (node = map_take(&x->undo.by_name, &at)) != NULL;) {
+            free(CONTAINER_OF(node, struct undo_name, by_name));
+        }
+        map_fini(&x->undo.by_name);
+    }
+    buf_clear(&x->undo.records);
     x->undo.bytes = 0;
 }
 

@@ -127,7 +127,7 @@ static bool reply_set(struct command_context *c, const struct set_options *o, co
     if (o->returns_count) {
         resp_int(c->reply, done);
     } else if (done) {
-        resp_simple(c->reply, "OK");
+        buf_append_slice(c->reply, SLICE_LIT("+OK\r\n"));
     } else {
         resp_null(c->reply);
     }
@@ -139,8 +139,8 @@ static void set_key(struct command_context *c, struct set_options *o)
     struct key key;
     slice_t value = c->argv[o->value_arg];
     bool needs_string = o->returns_old || o->condition >= IF_EQUAL, guard_raised = false;
-    if (!expiry_option_resolve(c, &o->expiry) || !command_string_fits(c, value.len) ||
-        (o->fill_arg != 0 && !key_may_fill(c, c->argv[1], o->fill_token)) ||
+    if ((o->expiry.kind != EXPIRY_OMITTED && !expiry_option_resolve(c, &o->expiry)) ||
+        !command_string_fits(c, value.len) || (o->fill_arg != 0 && !key_may_fill(c, c->argv[1], o->fill_token)) ||
         !key_open_write(c, c->argv[1], needs_string ? KEY_STRING : KEY_ANY, &key) ||
         (o->fence_arg != 0 && !apply_fence(c, o, &key, &guard_raised))) {
         return;

@@ -16,16 +16,40 @@ void batch_put_head(struct buf *out, const struct batch *b)
     buf_put_u8(out, b->flags);
 }
 
+/* Removes a length-prefixed field from the front of `rest`. Returns false if it is incomplete. Every replica decodes
+ * every unit, and this takes half the instructions of a struct reader, which must remember its failure. */
+static inline bool take_field(slice_t *rest, slice_t *field)
+{
+    size_t bytes = sizeof(uint32_t) + (rest->len >= sizeof(uint32_t) ? (size_t)le32_get(rest->ptr) : 0);
+    if (bytes > rest->len) {
+        return false;
+    }
+    *field = slice_of(rest->ptr + sizeof(uint32_t), bytes - sizeof(uint32_t));
+    *rest = slice_of(rest->ptr + bytes, rest->len - bytes);
+    return true;
+}
+
+static inline bool decode_unit(slice_t bytes, struct unit *u)
+{
+    if (bytes.len == 0) {
+        return false;
+    }
+    slice_t rest = slice_of(bytes.ptr + 1, bytes.len - 1);
+    u->flags = bytes.ptr[0];
+    bool valid = take_field(&rest, &u->keys) && take_field(&rest, &u->script_info);
+    u->steps = rest;
+    return valid;
+}
+
 static bool keys_are_valid(const struct unit *u)
 {
-    struct reader r = reader_of(u->keys);
     uint32_t n = 0;
-    for (; r.ok && reader_left(&r) > 0; n++) {
-        if (reader_bytes(&r).len > LIMIT_KEY_BYTES) {
+    for (slice_t rest = u->keys, key; rest.len > 0; n++) {
+        if (!take_field(&rest, &key) || key.len > LIMIT_KEY_BYTES) {
             return false;
         }
     }
-    return r.ok && (!(u->flags & UNIT_LINE) || n == 1);
+    return !(u->flags & UNIT_LINE) || n == 1;
 }
 
 bool batch_decode(slice_t op, struct batch *b)
@@ -38,9 +62,9 @@ bool batch_decode(slice_t op, struct batch *b)
     b->flags = reader_u8(&r);
     b->units = slice_of(r.p, reader_left(&r));
     uint32_t n = 0;
-    for (; r.ok && reader_left(&r) > 0; n++) {
+    for (slice_t rest = b->units, bytes; r.ok && rest.len > 0; n++) {
         struct unit u;
-        if (!unit_decode(reader_bytes(&r), &u) || !keys_are_valid(&u) ||
+        if (!take_field(&rest, &bytes) || !decode_unit(bytes, &u) || !keys_are_valid(&u) ||
             (u.flags & UNIT_SCRIPTS && !(b->flags & BATCH_SCRIPTS))) {
             return false;
         }
@@ -58,17 +82,12 @@ void unit_put(struct buf *out, const struct unit *u)
 
 bool unit_decode(slice_t bytes, struct unit *u)
 {
-    struct reader r = reader_of(bytes);
-    u->flags = reader_u8(&r);
-    u->keys = reader_bytes(&r);
-    u->script_info = reader_bytes(&r);
-    u->steps = slice_of(r.p, reader_left(&r));
-    return r.ok;
+    return decode_unit(bytes, u);
 }
 
 bool batch_next_unit(struct reader *r, struct unit *u)
 {
-    return reader_left(r) > 0 && unit_decode(reader_bytes(r), u);
+    return reader_left(r) > 0 && decode_unit(reader_bytes(r), u);
 }
 
 void step_put_command(struct buf *out, uint32_t db, uint32_t large_arg, const slice_t *argv, uint32_t argc)
@@ -104,17 +123,30 @@ void step_put_handover(struct buf *out, slice_t op)
     buf_put_bytes(out, op);
 }
 
-static bool read_command(struct reader *r, struct step *s)
+/* Reads a STEP_COMMAND after its kind. */
+static inline bool read_command(struct reader *r, struct step *s)
 {
-    s->db = reader_u8(r);
-    s->large_arg = reader_u8(r);
-    s->argc = reader_u32(r);
-    const uint8_t *start = r->p;
-    for (uint32_t i = 0; i < s->argc && r->ok; i++) {
-        reader_bytes(r);
+    enum { HEAD_BYTES = 2 + sizeof(uint32_t) };
+    const uint8_t *head = r->p;
+    if (reader_left(r) < HEAD_BYTES) {
+        return false;
     }
-    s->bytes = slice_of(start, (size_t)(r->p - start));
-    return s->db < DATABASES && s->large_arg < s->argc;
+    uint32_t argc = le32_get(head + 2);
+    slice_t rest = slice_of(head + HEAD_BYTES, reader_left(r) - HEAD_BYTES), argument;
+    for (uint32_t i = 0; i < argc; i++) {
+        if (!take_field(&rest, &argument)) {
+            return false;
+        }
+        if (i < STEP_FEW_ARGUMENTS) {
+            s->few[i] = argument;
+        }
+    }
+    s->db = head[0];
+    s->large_arg = head[1];
+    s->argc = argc;
+    s->bytes = slice_of(head + HEAD_BYTES, (size_t)(rest.ptr - head) - HEAD_BYTES);
+    r->p = rest.ptr;
+    return s->db < DATABASES && s->large_arg < argc;
 }
 
 bool step_next(struct reader *r, struct step *s)
@@ -160,7 +192,7 @@ bool unit_result_next(struct reader *r, uint8_t unit_flags, struct unit_result *
 void step_arguments_init(struct step_arguments *a, const struct step *s)
 {
     struct reader r = reader_of(s->bytes);
-    a->argv = s->argc <= sizeof a->few / sizeof a->few[0] ? a->few : xmalloc(s->argc * sizeof *a->argv);
+    a->argv = s->argc <= STEP_FEW_ARGUMENTS ? a->few : xmalloc(s->argc * sizeof *a->argv);
     for (uint32_t i = 0; i < s->argc; i++) {
         a->argv[i] = reader_bytes(&r);
     }

@@ -55,6 +55,8 @@ enum step_kind {
     STEP_HANDOVER,   /* An operation for a blocking pop (handover.h). It is the only step of its unit. */
 };
 
+enum { STEP_FEW_ARGUMENTS = 8 };
+
 struct step {
     enum step_kind kind;
     uint8_t db, large_arg; /* of a command; see struct command_context */
@@ -63,7 +65,8 @@ struct step {
     bool query;
     uint64_t index; /* of a WATCH condition: the entry, and the CACHE_WAS_* bits */
     uint8_t was;
-    slice_t bytes; /* the length-prefixed arguments, the operation, or the watched key */
+    slice_t bytes;                   /* the length-prefixed arguments, the operation, or the watched key */
+    slice_t few[STEP_FEW_ARGUMENTS]; /* the first arguments of a command, of which there is at least one */
 };
 
 /* The outcome of a unit. */
@@ -118,7 +121,7 @@ bool unit_result_next(struct reader *r, uint8_t unit_flags, struct unit_result *
 /* The arguments of a STEP_COMMAND as an array. */
 struct step_arguments {
     slice_t *argv;
-    slice_t few[8];
+    slice_t few[STEP_FEW_ARGUMENTS];
 };
 void step_arguments_init(struct step_arguments *a, const struct step *s);
 void step_arguments_fini(struct step_arguments *a);

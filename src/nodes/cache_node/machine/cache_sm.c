@@ -132,7 +132,6 @@ struct cache_database cache_sm_database(const struct cache_sm *m, uint32_t datab
 static void count_in(struct cache_sm *m, const struct cell *c)
 {
     count_database(m, c, 1);
-    m->sum += cell_hash(c);
     m->stats.bytes += cell_cost(c);
     m->stats.keys += c->key_bits & CELL_EXISTS ? 1 : 0;
     m->key_bytes += c->key_bits & CELL_EXISTS ? c->key_bits & CELL_KEY : 0;
@@ -141,7 +140,6 @@ static void count_in(struct cache_sm *m, const struct cell *c)
 static void count_out(struct cache_sm *m, const struct cell *c)
 {
     count_database(m, c, UINT64_MAX);
-    m->sum -= cell_hash(c);
     m->stats.bytes -= cell_cost(c);
     m->stats.keys -= c->key_bits & CELL_EXISTS ? 1 : 0;
     m->key_bytes -= c->key_bits & CELL_EXISTS ? c->key_bits & CELL_KEY : 0;
@@ -161,7 +159,7 @@ static void drop(struct cache_sm *m, struct cell *c, slice_t key, uint64_t versi
 }
 
 /* The cell with the item, in place or as another cell in the same place. */
-static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item)
+static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, bool in_place)
 {
     uint64_t expire_ms = item->exists ? item->expire_ms : 0;
     bool moves = cell_expire_ms(c) != expire_ms;
@@ -169,7 +167,9 @@ static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, con
         due_remove(&m->due, c);
     }
     struct cell *now = c;
-    if (!cell_write(c, item)) {
+    if (in_place) {
+        cell_write(c, item);
+    } else {
         now = cell_new(key, item);
         *table_find(m->table, key) = now;
         if (!moves && expire_ms != 0) {
@@ -183,17 +183,16 @@ static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, con
     return now;
 }
 
-struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version)
+/* Takes the reference to the large value of the new item, and releases what the old value refers to. */
+static void exchange_references(struct cache_sm *m, const struct cell *c, const struct cache_item *item)
 {
-    bool filled = c != NULL && c->key_bits & CELL_FILLED;
     struct cache_large_ref had;
-    bool leaves = c != NULL && c->key_bits & CELL_LARGE && cache_get_large_ref(cell_item(c).value, &had);
-    m->puts++;
-    if (c != NULL && c->type != 0 && !m->moving && !(item->exists && item->type == c->type && slice_eq(item->value, cell_item(c).value))) {
+    bool leaves = c != NULL && c->key_bits & CELL_LARGE && cache_get_large_ref(cell_value(c), &had);
+    if (c != NULL && c->type != 0 && !m->moving && !(item->exists && item->type == c->type && slice_eq(item->value, cell_value(c)))) {
         if (c->type >= CACHE_TYPE_LIST) {
-            sm_collection_release(m, cell_item(c).value);
+            sm_collection_release(m, cell_value(c));
         } else {
-            m->opt.release(m->opt.other_arg, c->type, cell_item(c).value);
+            m->opt.release(m->opt.other_arg, c->type, cell_value(c));
         }
     }
     if (item->exists && item->large) {
@@ -202,13 +201,27 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
     if (leaves) {
         sm_large_unref(m, &had);
     }
-    if (version == m->index) {
+}
+
+struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version)
+{
+    bool filled = c != NULL && c->key_bits & CELL_FILLED;
+    bool in_place = c != NULL && cell_fits(c, item); /* The counts of keys and bytes then stay as they are. */
+    uint64_t key_digest = cell_key_digest(key);
+    m->puts++;
+    if (item->large || (c != NULL && (c->type != 0 || c->key_bits & CELL_LARGE))) {
+        exchange_references(m, c, item);
+    }
+    if (m->fills.n > 0 && version == m->index) {
         sm_fill_end(m, key); /* F2; a key that is due keeps its version, and whoever fills it */
     }
     if (c != NULL) {
         syn_assert(version >= c->version); /* MC8 */
         sm_snap_touch(m, c);
-        count_out(m, c);
+        m->sum -= cell_hash(c, key_digest);
+        if (!in_place) {
+            count_out(m, c);
+        }
         if (!(c->key_bits & CELL_EXISTS)) {
             sm_guard_unlink(m, c);
         }
@@ -216,7 +229,7 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
             sm_stale_keep(m, c);
         }
     }
-    if (item->exists) {
+    if (m->stales.n > 0 && item->exists) {
         sm_stale_drop(m, key); /* F4 */
     }
     if (!item->exists && item->guard.len == 0) {
@@ -224,7 +237,7 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
         return NULL;
     }
     if (c != NULL) {
-        c = rewrite(m, c, key, item);
+        c = rewrite(m, c, key, item, in_place);
     } else {
         c = cell_new(key, item);
         table_insert(m->table, c);
@@ -235,7 +248,10 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
     c->key_bits = (uint16_t)((c->key_bits & ~CELL_FILLED) | (filled && item->exists && item->type == 0 ? CELL_FILLED : 0));
     c->version = version;
     c->saved = m->snap.number;
-    count_in(m, c);
+    m->sum += cell_hash(c, key_digest);
+    if (!in_place) {
+        count_in(m, c);
+    }
     if (c->key_bits & CELL_GUARD) {
         sm_guard_stored(m, c);
     }
@@ -248,9 +264,10 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
 void sm_mark_filled(struct cache_sm *m, struct cell *c)
 {
     syn_assert(c->key_bits & CELL_EXISTS);
-    count_out(m, c);
+    uint64_t key_digest = cell_key_digest(cell_key(c));
+    m->sum -= cell_hash(c, key_digest);
     c->key_bits |= CELL_FILLED;
-    count_in(m, c);
+    m->sum += cell_hash(c, key_digest);
 }
 
 uint64_t cache_sm_bound(const struct cache_sm *m)
@@ -464,6 +481,7 @@ static void check_cell(void *arg, struct cell *c)
     syn_assert(cell_cost(c) == item_cost(cell_key(c), &item));
     syn_assert(c->version <= seen->index);
     count_in(seen, c);
+    seen->sum += cell_hash(c, cell_key_digest(cell_key(c)));
     seen->due.n += c->key_bits & CELL_DUE ? 1 : 0;
     seen->guards.bytes += item.exists ? 0 : cell_cost(c);
     seen->larges.n += c->key_bits & CELL_LARGE ? 1 : 0;

@@ -44,15 +44,54 @@ enum { AT_LARGES, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_GRAVES, AT_FILLS, AT_STAL
 
 /* cache_sm_cell.c: pure layout */
 struct cell *cell_new(slice_t key, const struct cache_item *item);  /* item exists, or has a guard */
-bool cell_write(struct cell *c, const struct cache_item *item);     /* in place; false: it needs another size, nothing was done */
-slice_t cell_key(const struct cell *c);
-struct cache_item cell_item(const struct cell *c);
-uint64_t cell_expire_ms(const struct cell *c);                      /* 0: never */
+bool cell_fits(const struct cell *c, const struct cache_item *item); /* Returns true if the item has the cell's layout. */
+void cell_write(struct cell *c, const struct cache_item *item);     /* Overwrites the cell with an item that fits. */
 uint32_t cell_due_place(const struct cell *c);
 void cell_set_due_place(struct cell *c, uint32_t place);
-uint64_t cell_cost(const struct cell *c);
 uint64_t item_cost(slice_t key, const struct cache_item *item);     /* of the cell it would be; 0: none */
-uint64_t cell_hash(const struct cell *c);                           /* equal on all replicas */
+/* Returns the cell's share of the digest, which is equal on all replicas. `key_digest` is cell_key_digest() of its key. */
+uint64_t cell_hash(const struct cell *c, uint64_t key_digest);
+uint64_t cell_key_digest(slice_t key);
+
+enum { CELL_DUE_BYTES = 12, CELL_GUARD_BYTES = 10 }; /* The second excludes the name of the resource. */
+
+static inline size_t cell_guard_offset(const struct cell *c)
+{
+    return c->key_bits & CELL_DUE ? CELL_DUE_BYTES : 0;
+}
+
+static inline size_t cell_key_offset(const struct cell *c)
+{
+    size_t at = cell_guard_offset(c);
+    return c->key_bits & CELL_GUARD ? at + CELL_GUARD_BYTES + le16_get(c->bytes + at + 8) : at;
+}
+
+static inline slice_t cell_key(const struct cell *c)
+{
+    return slice_of(c->bytes + cell_key_offset(c), c->key_bits & CELL_KEY);
+}
+
+static inline slice_t cell_value(const struct cell *c)
+{
+    return slice_of(c->bytes + cell_key_offset(c) + (c->key_bits & CELL_KEY), c->value_len);
+}
+
+/* Returns 0 if the key does not expire. */
+static inline uint64_t cell_expire_ms(const struct cell *c)
+{
+    return c->key_bits & CELL_DUE ? le64_get(c->bytes) : 0;
+}
+
+static inline struct cache_item cell_item(const struct cell *c)
+{
+    const uint8_t *guard = c->bytes + cell_guard_offset(c);
+    bool guarded = c->key_bits & CELL_GUARD;
+    return (struct cache_item){.exists = c->key_bits & CELL_EXISTS, .type = c->type, .large = c->key_bits & CELL_LARGE,
+                               .value = cell_value(c), .expire_ms = cell_expire_ms(c), .token = guarded ? le64_get(guard) : 0,
+                               .guard = guarded ? slice_of(guard + CELL_GUARD_BYTES, le16_get(guard + 8)) : SLICE_NONE};
+}
+
+uint64_t cell_cost(const struct cell *c);
 static inline bool cell_lives(const struct cell *c, uint64_t now_ms)
 {
     return (c->key_bits & CELL_EXISTS) && !((c->key_bits & CELL_DUE) && cell_expire_ms(c) <= now_ms);

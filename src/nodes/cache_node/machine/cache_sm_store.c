@@ -22,17 +22,34 @@ static bool is_present(const struct cache_sm *m, const struct cell *c, uint64_t 
     return c != NULL && cell_lives(c, key_time_ms) && (c->type == 0 || !sm_all_fields_expired(m, c, key_time_ms));
 }
 
+static void read_cell(const struct cache_sm *m, const struct cell *c, uint64_t now_ms, struct cache_item *item)
+{
+    if (is_present(m, c, now_ms + m->downtime_ms)) {
+        *item = cell_item(c);
+        item->expire_ms -= item->expire_ms != 0 ? m->downtime_ms : 0;
+    } else if (c != NULL) {
+        *item = (struct cache_item){.guard = cell_item(c).guard, .token = cell_item(c).token};
+    } else {
+        *item = (struct cache_item){0};
+    }
+}
+
+static struct cell *cell_at(const struct cache_sm *m, slice_t key, const struct store_position *position)
+{
+    return position != NULL && position->puts == m->puts ? position->cell : sm_cell(m, key);
+}
+
 void cache_sm_read(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                    struct store_position *position)
 {
-    struct cell *c = sm_cell(m, key);
-    *position = (struct store_position){c, m->puts};
-    *item = c != NULL ? cell_item(c) : (struct cache_item){0};
-    if (!is_present(m, c, now_ms + m->downtime_ms)) {
-        *item = (struct cache_item){.guard = item->guard, .token = item->token};
-    } else if (item->expire_ms != 0) {
-        item->expire_ms -= m->downtime_ms;
-    }
+    *position = (struct store_position){sm_cell(m, key), m->puts};
+    read_cell(m, position->cell, now_ms, item);
+}
+
+void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
+                         const struct store_position *position)
+{
+    read_cell(m, cell_at(m, key, position), now_ms, item);
 }
 
 uint64_t cache_sm_version(struct cache_sm *m, slice_t key, const struct store_position *position)
@@ -52,10 +69,18 @@ static bool repeats_write(const struct cache_sm *m, const struct cell *c, const 
            old.guard.len == 0 && slice_eq(item->value, old.value);
 }
 
+static bool has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost, unsigned flags)
+{
+    m->beyond = flags & STORE_SLACK ? STORE_SLACK_BYTES : 0;
+    bool fits = new_cost <= old_cost || sm_has_room(m, old_cost, new_cost);
+    m->beyond = 0;
+    return fits;
+}
+
 enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct cache_item *item,
                                  const struct store_position *position, unsigned flags)
 {
-    struct cell *c = position != NULL && position->puts == m->puts ? position->cell : sm_cell(m, key);
+    struct cell *c = cell_at(m, key, position);
     struct cache_item stored = *item;
     stored.expire_ms += stored.expire_ms != 0 ? m->downtime_ms : 0;
     if (repeats_write(m, c, &stored)) {
@@ -65,23 +90,25 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
     if (item->large && !sm_large_is_complete(m, item->value)) {
         return STORE_PARTS_MISSING;
     }
-    m->beyond = flags & STORE_SLACK ? STORE_SLACK_BYTES : 0;
-    bool fits = flags & STORE_UNBOUNDED || sm_has_room(m, c != NULL ? cell_cost(c) : 0, item_cost(key, &stored));
-    m->beyond = 0;
-    if (!fits) {
+    if (!(flags & STORE_UNBOUNDED) && !has_room(m, c != NULL ? cell_cost(c) : 0, item_cost(key, item), flags)) {
         return STORE_NO_MEMORY;
     }
     bool created = !is_present(m, c, m->now_ms) || c->type != item->type;
     if (c != NULL && c->key_bits & CELL_EXISTS && !cell_lives(c, m->now_ms) && m->opt.expired != NULL) {
         m->opt.expired(m->opt.other_arg, key, false, false);
     }
+    /* The table of changes serves clients that have watched an absent key. If they can have seen this string absent,
+     * the write that created it, or removed its expiry, is already in the table. */
+    bool is_noted = !created && item->exists && c->type == 0 && !(c->key_bits & CELL_DUE);
     m->moving = flags & STORE_MOVED;
     c = sm_put(m, c, key, &stored, m->index);
     m->moving = false;
     if (flags & STORE_FILLED && item->exists) {
         sm_mark_filled(m, c);
     }
-    sm_changes_note(m, key, m->index);
+    if (!is_noted) {
+        sm_changes_note(m, key, m->index);
+    }
     return created ? STORE_CREATED : STORE_CHANGED;
 }
 
@@ -93,10 +120,7 @@ void cache_sm_clear(struct cache_sm *m)
 
 bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes, unsigned flags)
 {
-    m->beyond = flags & STORE_SLACK ? STORE_SLACK_BYTES : 0;
-    bool fits = sm_has_room(m, 0, bytes);
-    m->beyond = 0;
-    return fits;
+    return has_room(m, 0, bytes, flags);
 }
 
 /* An absent key has two upper bounds for its last change: its version, which is exact for recent deletions but rises

@@ -19,6 +19,10 @@ void cache_sm_end(struct cache_sm *m);
 void cache_sm_read(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                    struct store_position *position);
 
+/* Like cache_sm_read(), for a key that was read before. It saves the lookup if `position` is still valid. */
+void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
+                         const struct store_position *position);
+
 /* Returns the version (see cache_sm_get) of a key that has just been read. For an absent key this costs a lookup. */
 uint64_t cache_sm_version(struct cache_sm *m, slice_t key, const struct store_position *position);
 

@@ -78,12 +78,13 @@ void sm_table_init(struct cache_table *t, uint64_t hash_key)
 
 static void **chain_find(struct bucket *b, uint64_t hash, slice_t key)
 {
-    uint8_t tag = (uint8_t)(hash >> 56);
+    const uint64_t ones = 0x0101010101010101u;
     for (; b != NULL; b = next_of(b)) {
-        unsigned cells = b->used & (b->used & BUCKET_CHAINED ? (1u << BUCKET_LINK) - 1 : (1u << BUCKET_CELLS) - 1);
-        for (; cells != 0; cells &= cells - 1) {
-            int i = __builtin_ctz(cells);
-            if (b->tags[i] == tag && slice_eq(cell_key(b->slots[i]), key)) {
+        /* All tags are compared at once. This finds every zero byte, and at times a byte that is 1. */
+        uint64_t differences = le64_get((const uint8_t *)b) ^ (hash >> 56) * ones;
+        for (uint64_t matches = (differences - ones) & ~differences & ones >> 8 << 7; matches != 0; matches &= matches - 1) {
+            int i = __builtin_ctzll(matches) / 8;
+            if (b->used >> i & 1 && slice_eq(cell_key(b->slots[i]), key)) {
                 return &b->slots[i];
             }
         }
