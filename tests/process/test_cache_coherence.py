@@ -182,6 +182,10 @@ def test_cache_states_of_a_line():
             seen('III')
             assert two.cmd('GET', key) is None
             seen('IEI')
+            assert three.cmd('SET', key, 'y') == 'OK', 'a node that has not read the key does not cache its write'
+            seen('III')
+            assert three.cmd('GET', key) == 'y'
+            seen('IIE')
 
 
 def test_cache_states_of_a_line_written_back():
@@ -305,6 +309,8 @@ def test_cache_evicts_the_least_recently_used():
 
         def use(*words):
             client.cmd(*words)
+            if words[0] == 'SET' and words[1] not in used[-8:]:
+                return  # A write does not create a line.
             if words[1] in used:
                 used.remove(words[1])
             used.append(words[1])

@@ -79,7 +79,12 @@ def test_cache_metrics_of_writes_through():
         watch = Watch(cluster)
         for value in range(5):
             clients[1].cmd('SET', '{k}', value)
-        assert watch.step() == [{}, {'bus_transactions_total write': 5, 'lines E': 1}, {}]
+        assert watch.step() == [{}, {'bus_transactions_total write': 5}, {}], 'a write does not create a line'
+        clients[1].cmd('GET', '{k}')
+        watch.step()
+        clients[1].cmd('SET', '{k}', 'owned')
+        assert clients[1].cmd('GET', '{k}') == 'owned'
+        assert watch.step() == [{}, {'bus_transactions_total write': 1, 'hits_total': 1}, {}], 'a write keeps the line up to date'
         clients[0].cmd('GET', '{k}')
         watch.step()
         clients[1].cmd('SET', '{k}', 'once more')

@@ -1,5 +1,6 @@
 /* Tells the home of a group's keys about the entries of the command engine (command_writes.h). Each declared key is
- * reported once when its entry is proposed, and once when the reply leaves. */
+ * reported when its entry is proposed. One that is written through a line, or with write-back, is reported again when
+ * the reply leaves. */
 #include "nodes/cache_node/command_writes.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
@@ -26,10 +27,19 @@ bool cache_commands_admit(struct node *n, struct node_group *g, slice_t declared
 void cache_commands_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t declared, bool again)
 {
     struct home *home = group_cache(g)->home;
-    for (struct reader r = reader_of(declared); home != NULL && reader_left(&r) > 0;) {
-        node_id_t writer = reader_u8(&r) == 0 ? 0 : from != 0 ? from : n->opt.self;
-        home_clock(home, n->now_ms);
-        home_proposed(home, writer, reader_bytes(&r), again);
+    if (home == NULL) {
+        return;
+    }
+    home_clock(home, n->now_ms);
+    for (struct reader r = reader_of(declared); reader_left(&r) > 0;) {
+        bool through_line = reader_u8(&r) != 0;
+        slice_t key = reader_bytes(&r);
+        if (through_line || n->opt.cache_back) {
+            home_proposed(home, !through_line ? 0 : from != 0 ? from : n->opt.self, key, again);
+        }
+        if (!n->opt.cache_back) {
+            (through_line ? home_delay_reads : home_declared)(home, key, g->ticket_proposed);
+        }
     }
 }
 
@@ -121,6 +131,7 @@ static void hold_reply(struct node *n, struct group_cache *q, const struct comma
     for (struct reader r = reader_of(w->other_writes); reader_left(&r) > 0 && !MUTANT("ENGINE_UNDECLARED");) {
         home_applied(q->home, reader_bytes(&r), w->index);
     }
+    home_entry_applied(q->home, w->index);
     home_close(q->home, w->index);
 }
 

@@ -23,9 +23,11 @@ void cache_commands_end(struct node *n, struct node_group *g);
 struct command_writes {
     uint64_t index;
     struct request_id req;
-    bool repeated;                     /* the request was applied by an earlier entry */
-    bool cleared;                      /* all keys of the group were deleted */
-    struct buf *declared;              /* needed only where the group has a home; its content may be taken */
+    bool repeated; /* the request was applied by an earlier entry */
+    bool cleared;  /* all keys of the group were deleted */
+    /* With write-through, only the keys written through lines. It is needed only where the group has a home, and its
+     * content may be taken. */
+    struct buf *declared;
     slice_t line_writes, other_writes; /* the changed keys, each with a length prefix */
     struct buf *reply;                 /* empty if there is none; its content may be taken */
 };

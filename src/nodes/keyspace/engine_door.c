@@ -245,7 +245,10 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
         return c->long_at == 0; /* A large value is never dirty in a line. */
     }
     if (e->cmd->flags & CMD_WRITE) {
-        return !cacher_has_waiters(lines, at, key);
+        /* Only a read makes the node cache a key. The exception is for NOLOOP, which needs the line to tell the
+         * client's own writes from those of others (cacher_listen.c). */
+        return cache_conn(c->conn)->track_noloop ? !cacher_has_waiters(lines, at, key)
+                                                 : cacher_has_copy(lines, at, key);
     }
     /* A read does not wait for the writes of other clients, of which a hot key always has some. CACHE.GET does, because
      * it reports on the line. */

@@ -63,11 +63,15 @@ const struct command *engine_find_command(struct node *n, slice_t name)
 
 /* --- The parts of a batch that other services look at */
 
-/* Appends the declared keys of all units, in the format of command_writes.h. */
-static void put_declared_keys(const struct batch *b, struct buf *out)
+/* Appends the declared keys of the units that have all of `flags`, in the format of command_writes.h. */
+static void put_declared_keys(const struct batch *b, uint8_t flags, struct buf *out)
 {
-    struct reader units = reader_of(b->units);
-    for (struct unit u; batch_next_unit(&units, &u);) {
+    for (struct reader units = reader_of(b->units); reader_left(&units) > 0;) {
+        slice_t bytes = reader_bytes(&units);
+        struct unit u;
+        if ((bytes.ptr[0] & flags) != flags || !unit_decode(bytes, &u)) {
+            continue;
+        }
         for (struct reader r = reader_of(u.keys); reader_left(&r) > 0;) {
             buf_put_u8(out, (u.flags & UNIT_LINE) != 0);
             buf_put_bytes(out, reader_bytes(&r));
@@ -183,7 +187,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     }
     m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));
     if (group_cache(g)->home != NULL) {
-        put_declared_keys(&b, &declared);
+        put_declared_keys(&b, n->opt.cache_back ? 0 : UNIT_LINE, &declared);
     }
     struct command_writes writes = {.index = e->index,
                                     .req = b.req,
@@ -322,7 +326,7 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
     }
     waits = waits || streams_await_adoption(g) || (group_cache(g)->eviction.holds_writes && !(b.flags & BATCH_FREES));
     if (!waits && n->opt.cache_back) {
-        put_declared_keys(&b, &scratch);
+        put_declared_keys(&b, 0, &scratch);
     }
     waits = waits || !cache_commands_admit(n, g, buf_slice(&scratch));
     *st = FORWARD_NOT_READY;
@@ -346,7 +350,7 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
     bool valid = batch_decode(operation(a->payload), &b);
     syn_assert(valid);
     struct dedup *dedup = &engine_machine(g)->dedup;
-    put_declared_keys(&b, &scratch);
+    put_declared_keys(&b, 0, &scratch);
     cache_commands_proposed(n, g, a->from, buf_slice(&scratch),
                             dedup_find(dedup, b.req) != NULL || dedup_too_old(dedup, b.req));
     if (group_queue(g)->n_parked > 0 && g->ready) {

@@ -103,6 +103,13 @@ bool cacher_is_writing(const struct cacher *c, struct cache_place at, slice_t ke
     return l != NULL && line_flight(l)->writes > 0;
 }
 
+bool cacher_has_copy(const struct cacher *c, struct cache_place at, slice_t key)
+{
+    const struct line *l = lines_find_hashed(&c->lines, at.hash, at.group, key);
+    return l != NULL && l->life == c->groups[at.group].life && !has_waiters(l) &&
+           (l->state == MESI_S || l->state == MESI_E || l->state == MESI_SM || l->state == MESI_EM);
+}
+
 /* Leaves the reply in c->reply and the change in c->change. */
 static void run_op(struct cacher *c, const struct line *l, slice_t op, const struct cache_item *item, struct cache_clock clock)
 {

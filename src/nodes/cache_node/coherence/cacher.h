@@ -70,6 +70,8 @@ bool cacher_peek(const struct cacher *c, struct cache_place at, slice_t key, str
 /* Whether ops wait for the key's line, so that a further one would wait too; and whether writes of this node are under way for it. */
 bool cacher_has_waiters(const struct cacher *c, struct cache_place at, slice_t key);
 bool cacher_is_writing(const struct cacher *c, struct cache_place at, slice_t key);
+/* Returns true if the node has a copy of the key that a write through it would keep up to date, and no op waits for it. */
+bool cacher_has_copy(const struct cacher *c, struct cache_place at, slice_t key);
 /* Keys with these hashes will be asked for soon: what that needs of memory is asked for now and together, so that it need not be waited for. Changes nothing. */
 void cacher_expect(const struct cacher *c, const uint32_t *hashes, uint32_t n);
 /* Runs an op on a key: the reply comes through io.reply with this cookie, perhaps during the call. */

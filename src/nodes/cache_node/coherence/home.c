@@ -30,7 +30,7 @@ static bool key_is(const struct map_node *n, const void *arg)
 
 struct home_key *home_key_find(struct home *h, slice_t key)
 {
-    struct map_node *n = map_find(&h->keys, hash_bytes(h->o.hash_key, key), &key, key_is);
+    struct map_node *n = h->keys.count > 0 ? map_find(&h->keys, hash_bytes(h->o.hash_key, key), &key, key_is) : NULL;
     return n != NULL ? CONTAINER_OF(n, struct home_key, by_key) : NULL;
 }
 
@@ -257,7 +257,7 @@ static void rename_state(struct home_key *k)
  * flush is, could read what that changes: its owner may have crashed since. And who were granted a line that such a command waits for would hold it up again. */
 static bool must_wait(const struct home *h, const struct home_key *k)
 {
-    return h->o.back && (k->writes > 0 || k->reserved != NULL || (k->flushes > 0 && is_stable(k)));
+    return k->reserved != NULL || (h->o.back && (k->writes > 0 || (k->flushes > 0 && is_stable(k))));
 }
 
 static void request(struct home *h, struct home_key *k, uint8_t slot, uint8_t kind, uint64_t txn)
@@ -329,6 +329,10 @@ static void step(struct home *h, struct home_key *k, enum home_event ev, const s
     uint32_t act = cell->actions;
     uint8_t slot = c->slot;
     syn_assert(cell->next < CELL_UNREAD);
+    /* In W every copy is being invalidated and none is granted. A new INV would only void the ACKs that are on their way. */
+    if (k->state == HOME_W && (copies(k) & ~k->waiting) == 0) {
+        act &= ~(uint32_t)HACT_INV;
+    }
     if (act & HACT_CLEAR) {
         k->sharers = 0;
         k->owner = NO_SLOT;
@@ -495,10 +499,25 @@ void home_proposed(struct home *h, node_id_t writer, slice_t key, bool again)
     step(h, k, others ? HOME_WRITE_O : HOME_WRITE, &(struct cause){.slot = slot, .had = had});
 }
 
+void home_declared(struct home *h, slice_t key, uint64_t index)
+{
+    struct home_key *k = home_key_find(h, key);
+    h->stats.writes++;
+    if (k != NULL && copies(k) != 0) {
+        step(h, k, HOME_WRITE_O, &(struct cause){.slot = NO_SLOT});
+    }
+    if (k != NULL) {
+        reservation_for_entry(h, k, index);
+    }
+}
+
 /* The writer's own copy went when it was proposed. If it has one now, it gave the write up and read again: what is older than the write. */
 void home_applied(struct home *h, slice_t key, uint64_t ticket)
 {
-    struct home_key *k = home_key_make(h, key);
+    struct home_key *k = home_key_find(h, key);
+    if (k == NULL) {
+        return;
+    }
     k->newest = ticket;
     if (copies(k) != 0) { /* somebody got a copy since it was proposed */
         step(h, k, HOME_WRITE_O, &(struct cause){.slot = NO_SLOT});

@@ -72,6 +72,13 @@ void home_prefetch(const struct home *h, struct reader keys);
 /* Writes through. Each key of a write: home_proposed when its entry is in the log, home_applied when memory has it, home_owned when its reply leaves. `writer`
  * is the node whose client wrote; 0: nobody's, all copies go (expiry, FLUSHALL, commands over several keys). again: memory has this write already. */
 void home_proposed(struct home *h, node_id_t writer, slice_t key, bool again);
+/* Follows home_proposed for the entry at `index`. If copies of the key are being invalidated, reads of it wait until home_entry_applied, or for a short time:
+ * a copy of the old value would cost the write a second round of invalidations. Not for write-back. */
+void home_delay_reads(struct home *h, slice_t key, uint64_t index);
+/* Takes the place of home_proposed, home_delay_reads and home_owned for a write that makes nobody the owner. It creates no directory entry. Not for write-back. */
+void home_declared(struct home *h, slice_t key, uint64_t index);
+/* Serves the reads that waited for the entries up to `index`. Call it after home_applied for all keys of that entry, and before home_close. */
+void home_entry_applied(struct home *h, uint64_t index);
 /* ticket: io.release is called with it when every key of it that was told of is free of older copies; home_close ends the telling. */
 void home_applied(struct home *h, slice_t key, uint64_t ticket);
 void home_close(struct home *h, uint64_t ticket);

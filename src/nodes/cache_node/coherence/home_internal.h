@@ -32,8 +32,9 @@ struct holder {
 
 struct asking { struct list link; uint64_t txn; uint8_t slot; uint8_t kind; };
 
-/* A key that a command over several keys waits for: nobody becomes its owner until the command is done, or until its time is over. */
-struct reservation { struct list link; struct home_key *key; uint64_t until_ms; };
+/* A key that a command over several keys waits for: nobody becomes its owner until the command is done, or until its time is over.
+ * With write-through, a reservation delays reads until the entry at `index` is applied. With write-back, `index` is UINT64_MAX. */
+struct reservation { struct list link; struct home_key *key; uint64_t until_ms, index; };
 
 struct ticket_ref { struct list in_key; struct ticket *ticket; };
 struct ticket { struct map_node by_no; struct list link; uint64_t no; uint32_t keys; bool closed; };
@@ -89,6 +90,7 @@ bool home_key_settled(const struct home_key *k);                    /* nobody ow
 void home_key_take_back(struct home *h, struct home_key *k);        /* its owner, if it has one, is asked to give it up */
 void home_key_go_on(struct home *h, struct home_key *k);            /* serves who waits, if nothing is in the way; the key may be gone afterwards */
 /* home_reserve.c */
+void reservation_for_entry(struct home *h, struct home_key *k, uint64_t index); /* see home_delay_reads */
 void reservation_end(struct home_key *k);
 void reservations_timers(struct home *h);
 uint64_t reservations_deadline(const struct home *h);

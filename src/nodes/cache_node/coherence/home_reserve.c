@@ -1,15 +1,16 @@
 /* Keys that are kept from new owners while a command over several keys waits for them (docs/internals/cache.md, "Commands over several keys").
+ * With write-through, a key is kept from readers while a write that has invalidated their copies is replicated ("Writing `through`").
  *
  * Not responsible for the command, which its node keeps and asks again, nor for what is granted: home.c looks whether a key is reserved. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
 #include <stdlib.h>
 
-static void reservation_begin(struct home *h, struct home_key *k)
+static void reservation_begin(struct home *h, struct home_key *k, uint64_t index)
 {
     k->reserved = malloc(sizeof *k->reserved);
     syn_assert(k->reserved != NULL);
-    *k->reserved = (struct reservation){.key = k, .until_ms = h->now_ms + HOME_RESERVE_MS};
+    *k->reserved = (struct reservation){.key = k, .until_ms = h->now_ms + HOME_RESERVE_MS, .index = index};
     list_push_back(&h->reserved, &k->reserved->link);
 }
 
@@ -30,7 +31,7 @@ bool home_settle(struct home *h, slice_t key)
         return false;
     }
     if (k->reserved == NULL) {
-        reservation_begin(h, k);
+        reservation_begin(h, k, UINT64_MAX);
     }
     if (home_key_settled(k)) {
         return true;
@@ -50,6 +51,28 @@ void home_unreserve(struct home *h, slice_t key)
     struct home_key *k = home_key_find(h, key);
     if (k != NULL) {
         unreserve(h, k);
+    }
+}
+
+/* A read that already waits is not held up by a further write, so that a stream of writes cannot starve it. */
+void reservation_for_entry(struct home *h, struct home_key *k, uint64_t index)
+{
+    syn_assert(!h->o.back);
+    if ((k->waiting != 0 || k->reserved != NULL) && list_empty(&k->asking)) {
+        reservation_end(k);
+        reservation_begin(h, k, index);
+    }
+}
+
+void home_delay_reads(struct home *h, slice_t key, uint64_t index)
+{
+    reservation_for_entry(h, home_key_find(h, key), index);
+}
+
+void home_entry_applied(struct home *h, uint64_t index)
+{
+    while (!list_empty(&h->reserved) && CONTAINER_OF(h->reserved.next, struct reservation, link)->index <= index) {
+        unreserve(h, CONTAINER_OF(h->reserved.next, struct reservation, link)->key);
     }
 }
 
