@@ -46,22 +46,27 @@ static struct span fields_of(enum peer_kind kind)
     case PEER_FORWARD: return span_of(PEER_FORWARD);
     case PEER_FORWARD_REPLY: return span_of(PEER_FORWARD_REPLY);
     case PEER_CONSENSUS: return span_of(PEER_CONSENSUS);
+    case PEER_CACHE: return span_of(PEER_CACHE);
+    case PEER_BLOCKS: return span_of(PEER_BLOCKS);
+    case PEER_SETTLED: return span_of(PEER_SETTLED);
     default: return span_of(kind);
     }
 }
 
 /* First bytes of the short forms that nearly all tokens have. These go without the library's general path, which takes a hundred instructions each. */
-enum { FIXINT_END = 0x80, FIXARRAY = 0x90, FIXARRAY_MAX = 15, BIN_8 = 0xc4, UINT_16 = 0xcd, UINT_32 = 0xce };
+enum { FIXINT_END = 0x80, FIXARRAY = 0x90, FIXARRAY_MAX = 15, BIN_8 = 0xc4, BIN_16 = 0xc5, UINT_8 = 0xcc, UINT_16 = 0xcd, UINT_32 = 0xce, UINT_64 = 0xcf, ARRAY_32 = 0xdd };
+enum { TOKEN_BYTES_MAX = 16 };
 
-static void put_token(struct buf *out, mpack_token_t t)
+/* The put functions write one token at p, where there must be room for TOKEN_BYTES_MAX, and return its end. */
+static uint8_t *put_token(uint8_t *p, mpack_token_t t)
 {
     mpack_tokbuf_t tb;
     mpack_tokbuf_init(&tb);
-    char *p = (char *)buf_reserve(out, 16);
-    size_t left = 16;
-    int rc = mpack_write(&tb, &p, &left, &t);
+    char *at = (char *)p;
+    size_t left = TOKEN_BYTES_MAX;
+    int rc = mpack_write(&tb, &at, &left, &t);
     syn_assert(rc == MPACK_OK || t.type == MPACK_TOKEN_BIN);
-    out->len += 16 - left;
+    return p + TOKEN_BYTES_MAX - left;
 }
 
 static void put_be32(uint8_t *p, uint32_t v)
@@ -95,53 +100,73 @@ static uint64_t field_number(const struct field *d, const void *at)
     SYN_UNREACHABLE();
 }
 
-static void put_number(struct buf *out, uint64_t v)
+static inline uint8_t *put_number(uint8_t *p, uint64_t v)
 {
     if (v < FIXINT_END) {
-        buf_put_u8(out, (uint8_t)v);
-    } else if (v <= UINT8_MAX || v > UINT32_MAX) {
-        put_token(out, mpack_pack_uint(v));
-    } else if (v <= UINT16_MAX) {
-        buf_put_u8(out, UINT_16);
-        buf_put_u16(out, __builtin_bswap16((uint16_t)v));
-    } else {
-        buf_put_u8(out, UINT_32);
-        buf_put_u32(out, __builtin_bswap32((uint32_t)v));
+        p[0] = (uint8_t)v;
+        return p + 1;
     }
+    if (v <= UINT8_MAX) {
+        p[0] = UINT_8;
+        p[1] = (uint8_t)v;
+        return p + 2;
+    }
+    if (v <= UINT16_MAX) {
+        p[0] = UINT_16;
+        le16_put(p + 1, __builtin_bswap16((uint16_t)v));
+        return p + 3;
+    }
+    if (v <= UINT32_MAX) {
+        p[0] = UINT_32;
+        le32_put(p + 1, __builtin_bswap32((uint32_t)v));
+        return p + 5;
+    }
+    p[0] = UINT_64;
+    le64_put(p + 1, __builtin_bswap64(v));
+    return p + 9;
 }
 
-static void put_bytes(struct buf *out, slice_t b)
+static uint8_t *put_bytes_head(uint8_t *p, size_t len)
 {
-    if (b.len <= UINT8_MAX) {
-        buf_put_u8(out, BIN_8);
-        buf_put_u8(out, (uint8_t)b.len);
-    } else {
-        put_token(out, mpack_pack_bin((mpack_uint32_t)b.len));
+    if (len <= UINT8_MAX) {
+        p[0] = BIN_8;
+        p[1] = (uint8_t)len;
+        return p + 2;
     }
-    buf_append_slice(out, b);
+    if (len <= UINT16_MAX) {
+        p[0] = BIN_16;
+        le16_put(p + 1, __builtin_bswap16((uint16_t)len));
+        return p + 3;
+    }
+    return put_token(p, mpack_pack_bin((mpack_uint32_t)len));
 }
 
 void frame_add(struct frame_builder *f, const struct peer_msg *m)
 {
     struct span s = fields_of(m->kind);
     syn_assert(s.count > 0);
+    struct buf *out = f->out;
+    size_t tokens_bytes = (size_t)(s.count + 2) * TOKEN_BYTES_MAX;
+    uint8_t *p = buf_reserve(out, tokens_bytes);
     if (s.count < FIXARRAY_MAX) {
-        buf_put_u8(f->out, (uint8_t)(FIXARRAY + s.count + 1));
+        *p++ = (uint8_t)(FIXARRAY + s.count + 1);
     } else {
-        put_token(f->out, mpack_pack_array(s.count + 1));
+        p = put_token(p, mpack_pack_array(s.count + 1));
     }
-    put_number(f->out, (uint64_t)m->kind);
-    for (uint32_t i = s.first; i < s.first + s.count; i++) {
-        const struct field *d = &FIELDS[i];
+    p = put_number(p, (uint64_t)m->kind);
+    for (const struct field *d = &FIELDS[s.first], *end = d + s.count; d < end; d++) {
         const void *at = (const char *)m + d->offset;
         if (d->type == FIELD_BYTES) {
             const slice_t *b = at;
             syn_assert(b->len <= d->max);
-            put_bytes(f->out, *b);
+            out->len = (size_t)(put_bytes_head(p, b->len) - out->ptr);
+            buf_append_slice(out, *b);
+            p = buf_reserve(out, tokens_bytes);
         } else {
-            put_number(f->out, field_number(d, at));
+            p = put_number(p, field_number(d, at));
         }
     }
+    out->len = (size_t)(p - out->ptr);
     f->count++;
 }
 
@@ -154,7 +179,7 @@ void frame_end(struct frame_builder *f)
     uint8_t *head = f->out->ptr + f->start;
     uint8_t *body = head + PEER_FRAME_HEADER_BYTES;
     size_t len = f->out->len - f->start - PEER_FRAME_HEADER_BYTES;
-    body[0] = 0xdd; /* array 32 */
+    body[0] = ARRAY_32;
     put_be32(body + 1, f->count);
     if (f->codes != NULL && f->codes->on) {
         uint8_t code[FRAME_MAC_BYTES];
@@ -209,13 +234,26 @@ static bool take_any_token(struct frame_reader *r, mpack_token_t *t)
 static inline bool take_token(struct frame_reader *r, mpack_token_t *t)
 {
     const uint8_t *p = r->body.ptr + r->at;
-    bool array = r->body.len - r->at >= 2 && p[0] >= FIXARRAY && p[0] <= FIXARRAY + FIXARRAY_MAX;
-    if (!array && (r->body.len - r->at < 2 || p[0] != BIN_8)) {
+    size_t left = r->body.len - r->at;
+    if (left > 1 && p[0] >= FIXARRAY && p[0] <= FIXARRAY + FIXARRAY_MAX) {
+        t->type = MPACK_TOKEN_ARRAY;
+        t->length = p[0] - FIXARRAY;
+        r->at += 1;
+    } else if (left > 1 && p[0] == BIN_8) {
+        t->type = MPACK_TOKEN_BIN;
+        t->length = p[1];
+        r->at += 2;
+    } else if (left > 2 && p[0] == BIN_16) {
+        t->type = MPACK_TOKEN_BIN;
+        t->length = __builtin_bswap16(le16_get(p + 1));
+        r->at += 3;
+    } else if (left > 4 && p[0] == ARRAY_32) {
+        t->type = MPACK_TOKEN_ARRAY;
+        t->length = __builtin_bswap32(le32_get(p + 1));
+        r->at += 5;
+    } else {
         return take_any_token(r, t);
     }
-    t->type = array ? MPACK_TOKEN_ARRAY : MPACK_TOKEN_BIN;
-    t->length = array ? p[0] - FIXARRAY : p[1];
-    r->at += array ? 1 : 2;
     return true;
 }
 
@@ -230,6 +268,12 @@ static inline bool take_number(struct frame_reader *r, uint64_t max, uint64_t *o
     } else if (left > 4 && r->body.ptr[r->at] == UINT_32) {
         *out = __builtin_bswap32(le32_get(r->body.ptr + r->at + 1));
         r->at += 5;
+    } else if (left > 1 && r->body.ptr[r->at] == UINT_8) {
+        *out = r->body.ptr[r->at + 1];
+        r->at += 2;
+    } else if (left > 8 && r->body.ptr[r->at] == UINT_64) {
+        *out = __builtin_bswap64(le64_get(r->body.ptr + r->at + 1));
+        r->at += 9;
     } else {
         mpack_token_t t;
         if (!take_any_token(r, &t)) {
@@ -370,16 +414,43 @@ bool frame_next(struct frame_reader *r, struct peer_msg *m)
     return r->reason == NULL;
 }
 
-const char *frame_check(slice_t body, const struct protocol *protocol)
+const char *frame_open(struct checked_frame *f, slice_t body, const struct protocol *protocol)
 {
     struct frame_reader r;
-    struct peer_msg m;
     frame_read(&r, body);
-    while (frame_next(&r, &m)) {
-        const char *why = m.kind == PEER_CONSENSUS ? consensus_msg_invalid(protocol, &m.u.consensus) : NULL;
+    f->left = r.left;
+    f->taken = 0;
+    for (uint32_t i = 0;; i++) {
+        if (i == FRAME_KEPT_MESSAGES) {
+            f->rest = r;
+        }
+        struct peer_msg *m = &f->messages[i < FRAME_KEPT_MESSAGES ? i : FRAME_KEPT_MESSAGES];
+        if (!frame_next(&r, m)) {
+            return r.reason;
+        }
+        const char *why = m->kind == PEER_CONSENSUS ? consensus_msg_invalid(protocol, &m->u.consensus) : NULL;
         if (why != NULL) {
             return why;
         }
     }
-    return r.reason;
+}
+
+const struct peer_msg *frame_take(struct checked_frame *f)
+{
+    if (f->left == 0) {
+        return NULL;
+    }
+    f->left--;
+    if (f->taken < FRAME_KEPT_MESSAGES) {
+        return &f->messages[f->taken++];
+    }
+    bool decoded = frame_next(&f->rest, &f->messages[FRAME_KEPT_MESSAGES]);
+    syn_assert(decoded);
+    return &f->messages[FRAME_KEPT_MESSAGES];
+}
+
+const char *frame_check(slice_t body, const struct protocol *protocol)
+{
+    struct checked_frame f;
+    return frame_open(&f, body, protocol);
 }

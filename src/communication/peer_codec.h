@@ -25,4 +25,18 @@ const char *frame_check(slice_t body, const struct protocol *protocol);
 void frame_read(struct frame_reader *r, slice_t body);
 bool frame_next(struct frame_reader *r, struct peer_msg *m);
 
+/* A frame whose messages are all well formed. The check keeps the first FRAME_KEPT_MESSAGES, so that they are decoded only once.
+ * Further ones are decoded again, because a frame of tiny messages would otherwise need forty times its size in memory. */
+enum { FRAME_KEPT_MESSAGES = 256 };
+struct checked_frame {
+    uint32_t left; /* messages that frame_take has not returned yet */
+    uint32_t taken;
+    struct frame_reader rest;
+    struct peer_msg messages[FRAME_KEPT_MESSAGES + 1];
+};
+/* Checks a body as frame_check does. If the result is NULL, *f is ready for frame_take. */
+const char *frame_open(struct checked_frame *f, slice_t body, const struct protocol *protocol);
+/* Returns the next message, which is valid until the next call, or NULL after the last one. */
+const struct peer_msg *frame_take(struct checked_frame *f);
+
 #endif

@@ -301,6 +301,31 @@ static void expect_bad(slice_t body, const char *reason)
     }
 }
 
+static void a_checked_frame_returns_every_message_in_order(void **state)
+{
+    (void)state;
+    const uint32_t counts[] = {1, FRAME_KEPT_MESSAGES - 1, FRAME_KEPT_MESSAGES, FRAME_KEPT_MESSAGES + 1, 3 * FRAME_KEPT_MESSAGES};
+    for (size_t k = 0; k < sizeof counts / sizeof *counts; k++) {
+        struct buf out = {0};
+        struct frame_builder f;
+        frame_begin(&f, &out);
+        for (uint32_t i = 0; i < counts[k]; i++) {
+            frame_add(&f, &(struct peer_msg){.kind = PEER_BLOCKS, .u.blocks.durable = i});
+        }
+        frame_end(&f);
+        struct checked_frame frame;
+        slice_t body = body_of(&out);
+        assert_null(frame_open(&frame, body, NULL));
+        for (uint32_t i = 0; i < counts[k]; i++) {
+            assert_int_equal(frame.left, counts[k] - i);
+            assert_int_equal(frame_take(&frame)->u.blocks.durable, i);
+        }
+        assert_null(frame_take(&frame));
+        assert_non_null(frame_open(&frame, slice_of(body.ptr, body.len - 1), NULL));
+        buf_fini(&out);
+    }
+}
+
 static void i35_declared_lengths_are_not_believed(void **state)
 {
     (void)state;
@@ -533,6 +558,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(an_empty_frame_leaves_nothing),
         cmocka_unit_test(i34_frame_lengths),
         cmocka_unit_test(every_prefix_is_incomplete_and_every_flipped_bit_is_seen),
+        cmocka_unit_test(a_checked_frame_returns_every_message_in_order),
         cmocka_unit_test(i35_declared_lengths_are_not_believed),
         cmocka_unit_test(i36_nesting_ends_at_once),
         cmocka_unit_test(i37_frames_are_exact),

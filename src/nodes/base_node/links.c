@@ -430,7 +430,8 @@ bool links_frame(struct node *n, link_id_t id, slice_t body)
         link_refuse_as(n, l, REFUSED_PEER_MAC, "a frame has a wrong code: something between the nodes has changed, left out or repeated what they say");
         return false;
     }
-    const char *why = frame_check(body, n->opt.protocol);
+    struct checked_frame frame;
+    const char *why = frame_open(&frame, body, n->opt.protocol);
     if (why != NULL) {
         link_refuse(n, l, why);
         return false;
@@ -441,16 +442,13 @@ bool links_frame(struct node *n, link_id_t id, slice_t body)
     if (p != NULL && l->hello_seen) {
         p->heard_ms = n->now_ms;
     }
-    struct frame_reader r;
-    struct peer_msg m;
-    frame_read(&r, body);
-    while (frame_next(&r, &m)) {
-        on_message(n, l, &m);
+    for (const struct peer_msg *m; (m = frame_take(&frame)) != NULL;) {
+        on_message(n, l, m);
         l = link_find(n, id);
         if (l == NULL) {
             return false;
         }
-        if (l->in.on && !coded && r.left > 0) {
+        if (l->in.on && !coded && frame.left > 0) {
             link_refuse_as(n, l, REFUSED_PEER_MAC, "something stands behind its HELLO that has no code");
             return false;
         }
