@@ -89,7 +89,7 @@ static void measure_links(struct shell *s)
 
 void shell_sample_metrics(struct shell *s)
 {
-    uint64_t now = shell_now_ms(s);
+    uint64_t now = s->poll_ms;
     if (s->measured_ms != 0 && now - s->measured_ms < MEASURE_MS) {
         return;
     }

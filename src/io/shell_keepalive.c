@@ -116,7 +116,7 @@ static bool is_stuck(struct client *c, int fd)
 void clients_poll_paused(struct shell *s)
 {
     struct buf stuck = {0};
-    uint64_t now = shell_now_ms(s);
+    uint64_t now = s->poll_ms;
     if (now - s->clients_polled_ms < POLL_MS) {
         return;
     }
