@@ -31,6 +31,7 @@ service_files += files('doors/http_page.c', 'base_node/observability/protocol_tr
 service_files += files('doors/http_cors.c', 'doors/node_view.c', 'doors/connections_view.c')
 service_files += files('base_node/replica/divergence.c', 'base_node/replica/costly_entries.c', 'cache_node/script_budget.c')
 service_files += files('base_node/membership/keyspace_layout.c')
+service_files += files('base_node/replica/group_schedule.c')
 node_files = service_files + files('access/access_service.c', 'access/accounts.c', 'access/command_catalogue.c', 'access/access_change.c', 'access/acl_update.c', 'access/access_machine.c', 'access/password.c',
         'access/freshness.c', 'doors/admission.c',
         'access/rights.c', 'access/access_table.c', 'access/access_user.c', 'doors/acl_log.c', 'doors/cmd_acl.c', 'doors/login.c',

@@ -202,9 +202,8 @@ static void damaged_duty(struct node *n, struct node_group *g)
 static void node_timers(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        struct node_group *g = &n->groups[i];
-        if (g->hosted && group_deadline(n, g) <= n->now_ms) {
-            group_tick(n, g);
+        if (schedule_is_due(n, i)) {
+            group_tick(n, &n->groups[i]);
         }
     }
     links_timers(n);
@@ -213,6 +212,7 @@ static void node_timers(struct node *n)
     services_call(run_timers, n);
     if (n->now_ms >= n->housekeeping_ms) {
         n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
+        schedule_mark_all(n); /* The duties below may change any group. */
         peers_duty(n);
         wall_clock_update(n);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -245,15 +245,10 @@ static void node_timers(struct node *n)
     }
 }
 
-static uint64_t node_next_deadline(const struct node *n)
+static uint64_t node_next_deadline(struct node *n)
 {
     uint64_t at = n->housekeeping_ms;
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
-        const struct node_group *g = &n->groups[i];
-        uint64_t d = g->hosted ? group_deadline(n, g) : UINT64_MAX;
-        at = d < at ? d : at;
-    }
-    uint64_t others[] = {links_deadline(n), wheel_next_ms(&n->wheel), doors_deadline(n), route_deadline(n),
+    uint64_t others[] = {schedule_update(n), links_deadline(n), wheel_next_ms(&n->wheel), doors_deadline(n), route_deadline(n),
                          cluster_meta_deadline(n), bootstrap_deadline(n)};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
         at = others[i] < at ? others[i] : at;
@@ -347,10 +342,9 @@ static void node_turn_end(struct node *n)
     }
 }
 
-/* Of the disk, to a replica that has ended since. */
-static bool is_too_late(const struct node_group *g, const struct event *ev)
+static bool is_for_replica(const struct event *ev)
 {
-    return ev->type >= EV_SNAP_WRITTEN && ev->type <= EV_SNAP_READ && !g->hosted;
+    return ev->type >= EV_SNAP_WRITTEN && ev->type <= EV_SNAP_READ;
 }
 
 static void node_space(struct node *n, uint64_t level)
@@ -384,8 +378,11 @@ static void node_store_reach(struct node *n, enum store_reach reach, const char 
 static void node_dispatch(struct node *n, struct event *ev)
 {
     struct node_group *g = ev->group < n->opt.groups ? &n->groups[ev->group] : NULL;
-    if (is_too_late(g, ev)) {
-        return;
+    if (is_for_replica(ev)) {
+        if (!g->hosted) {
+            return; /* The replica was removed while the disk worked for it. */
+        }
+        schedule_mark(n, g->id);
     }
     switch (ev->type) {
     case EV_TURN_END:

@@ -91,6 +91,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     n->doors = doors_new(n);
     n->dirty = xcalloc(o->groups, sizeof *n->dirty);
     n->dirty_next = xcalloc(o->groups, sizeof *n->dirty_next);
+    schedule_init(n);
     n->groups = xcalloc(o->groups, sizeof *n->groups);
     n->fresh = true;
     space_init(n);
@@ -154,6 +155,7 @@ void node_free(struct node *n)
     free(n->waits);
     free(n->dirty);
     free(n->dirty_next);
+    schedule_fini(n);
     free(n->groups);
     free(n);
 }

@@ -11,6 +11,7 @@
 #include "nodes/base_node/replica/costly_entries.h"
 #include "nodes/base_node/membership/creation_settings.h"
 #include "nodes/base_node/replica/divergence.h"
+#include "nodes/base_node/replica/group_schedule.h"
 #include "nodes/base_node/membership/replication_factor.h"
 #include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/base_node/groups.h"
@@ -95,6 +96,7 @@ struct node {
      * processed. */
     uint32_t *dirty, *dirty_next;
     uint32_t n_dirty;
+    struct group_schedule schedule;
 
     /* The members, and other nodes that some group still needs. A slot with ID 0 is free
      * (base_node/peers/peer_table.c). */

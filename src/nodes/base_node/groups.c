@@ -135,6 +135,7 @@ void group_unhost(struct node *n, struct node_group *g)
 
 void group_touch(struct node *n, struct node_group *g)
 {
+    schedule_mark(n, g->id);
     if (!g->dirty) {
         g->dirty = true;
         syn_assert(n->n_dirty < n->opt.groups);
@@ -370,6 +371,7 @@ uint64_t group_digest(const struct node_group *g)
 
 void group_deliver(struct node *n, struct node_group *g)
 {
+    schedule_mark(n, g->id); /* It may have been touched in an earlier turn, whose output was held. */
     group_notice(n, g);
     group_apply_committed(n, g);
     group_notice(n, g);

@@ -315,6 +315,7 @@ static void on_consensus(struct node *n, struct node_peer *p, const struct conse
     consensus_read_until(g->consensus, n->read_ms);
     if (!consensus_step(g->consensus, m, node_memory_above(n, 5), n->now_ms)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
+        schedule_mark(n, g->id);
         return;
     }
     group_touch(n, g);

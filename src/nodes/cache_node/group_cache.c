@@ -377,7 +377,10 @@ uint64_t cache_next_due_ms(const struct node_group *g)
 
 uint64_t cache_wake_ms(const struct node *n, const struct node_group *g)
 {
-    return leader_entry_wake_ms(n, g, &group_cache(g)->due, cache_next_due_ms(g));
+    const struct group_cache *q = group_cache(g);
+    uint64_t due = leader_entry_wake_ms(n, g, &q->due, cache_next_due_ms(g));
+    uint64_t home = q->home != NULL ? home_deadline(q->home) : UINT64_MAX;
+    return home < due ? home : due;
 }
 
 void cache_propose_due(struct node *n, struct node_group *g)

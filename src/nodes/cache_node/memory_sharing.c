@@ -237,6 +237,7 @@ static void limit_directories(struct node *n)
         home_stats(home, &own);
         uint64_t bytes = directory_part(n, g, n->opt.cache_memory_bytes / DIRECTORY_SHARE, all.home.bytes - own.bytes);
         home_clock(home, n->now_ms);
+        schedule_mark(n, i);
         home_set_limits(home, directory_part(n, g, keys, all.home.keys - own.keys) + 1,
                         bytes == 0 || bytes > DIRECTORY_BYTES_MIN ? bytes : DIRECTORY_BYTES_MIN);
     }

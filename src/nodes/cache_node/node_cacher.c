@@ -95,6 +95,7 @@ static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
         return cacher_on(cache_here(n)->cacher, m);
     } else if (group_cache(g)->home != NULL) {
         home_clock(group_cache(g)->home, n->now_ms);
+        schedule_mark(n, g->id);
         bool ok = home_on(group_cache(g)->home, from, m);
         settled_advance(n, g);
         return ok;
@@ -221,11 +222,6 @@ uint64_t cache_deadline(const struct node *n)
     uint64_t at = cacher_deadline(cache_here(n)->cacher), wave = legacy_writes_deadline(n);
     at = wave < at ? wave : at;
     at = eviction_deadline(n) < at ? eviction_deadline(n) : at;
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
-        const struct home *h = group_cache(&n->groups[i])->home;
-        uint64_t due = h != NULL ? home_deadline(h) : UINT64_MAX;
-        at = due < at ? due : at;
-    }
     return at;
 }
 

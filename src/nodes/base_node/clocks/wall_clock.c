@@ -100,6 +100,7 @@ void wall_clock_update(struct node *n)
     uint32_t majority = count / 2 + 1;
     n->wall.agreed = (struct wall_offsets){low[count - majority], high[majority - 1]};
     n->wall.clocks = count;
+    schedule_mark_all(n);
 }
 
 bool wall_clock_is_confirmed(const struct node *n)

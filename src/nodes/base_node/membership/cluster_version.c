@@ -39,6 +39,7 @@ void cluster_version_raise(struct node *n, uint32_t version)
         return;
     }
     n->cluster_version = version;
+    schedule_mark_all(n);
     doors_version_changed(n);
     cluster_meta_mark_dirty(n);
     node_log(n, LOG_INFO, ABOUT(VERSION),
