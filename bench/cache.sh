@@ -1,5 +1,5 @@
 #!/bin/bash
-# The cache on this machine: Synaxis (three nodes on loopback) beside Redis 7 (one server), and what coherence costs.
+# The cache on this machine: Synaxis (three nodes on loopback) beside Redis (one server), and what coherence costs.
 #
 #   bench/cache.sh                       all parts, about six minutes; prints the table, raw results in bench/results/
 #   bench/cache.sh get set               only these parts
@@ -14,7 +14,7 @@
 #   memory     resident bytes of a line beyond its key and value, at a million lines
 #   failover   the home of some keys is killed with -9, which had copies of its own: time to the next acknowledged write of one of its keys
 #
-# Rates: redis-benchmark for both sides, in alternation within each round, medians over rounds. docs/internals/benchmarks.md explains each row.
+# Rates: redis-benchmark for both sides, in alternation within each round, medians over rounds. bench/README.md explains each row.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh

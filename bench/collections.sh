@@ -114,7 +114,7 @@ measure_memory() {
 bench_need_synaxis
 bench_begin
 bench_redis
-gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/rate_driver" bench/rate_driver.c src/utils/hist.c src/utils/assert.c || die "bench/rate_driver.c does not build"
+bench_build_driver rate_driver
 rm -f "$raw"
 measure_rates
 for type in list hash zset set; do

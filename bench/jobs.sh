@@ -21,40 +21,6 @@ raw=$results/jobs.jsonl
 declare -A titles=([bullmq]=BullMQ [celery]=Celery [sidekiq]=Sidekiq)
 declare -A warm_up_jobs=([bullmq]=2000 [celery]=300 [sidekiq]=1000)
 
-# Sets $command to the program of a library, with the environment that points it at a system: program_of LIBRARY SYSTEM
-program_of() {
-    command=(env "JOBS_PORT=${system_port[$2]}" "JOBS_JOURNAL=$work/$1-$2.ran")
-    case "$1" in
-    bullmq) command+=(node "$programs/bullmq_jobs.mjs") ;;
-    celery) command+=("$python" "$programs/celery_jobs.py") ;;
-    sidekiq) command+=(ruby "$programs/sidekiq_jobs.rb") ;;
-    esac
-}
-
-has_lines() { [ "$(wc -l <"$1")" -ge "$2" ]; }
-
-server_ticks() {
-    local pid sum=0
-    for pid in ${system_pids[$1]//,/ }; do
-        sum=$((sum + $(process_ticks "$pid")))
-    done
-    echo $sum
-}
-
-# run_jobs LIBRARY SYSTEM COUNT: adds jobs and waits for the worker. Sets $rate, and $cpu_us to the servers' time per job.
-run_jobs() {
-    local journal=$work/$1-$2.ran began ticks
-    : >"$journal"
-    program_of "$1" "$2"
-    ticks=$(server_ticks "$2")
-    began=$("${command[@]}" add "$3" 2>>"$work/client.log") || die "$1 cannot add jobs to $2: $(tail -3 "$work/client.log")"
-    wait_until $((60 + 10 * seconds)) "$1 to complete its jobs on $2 (BENCH_KEEP=yes keeps $work/$1-$2.log)" has_lines "$journal" "$3"
-    cpu_us=$((($(server_ticks "$2") - ticks) * 1000000 / $(getconf CLK_TCK) / $3))
-    rate=$(awk -v began="$began" -v count="$3" '!seen[$1]++ { distinct++ } $2 > last { last = $2 }
-        END { if (distinct != count || NR != count) exit 1; printf "%.1f", count / (last - began) }' "$journal") ||
-        die "$1 on $2: not every job ran exactly once"
-}
-
 measure() {
     local system round worker workers=() count=0
     both_start

@@ -1,4 +1,4 @@
-# Shared by collections.sh, jobs.sh and lost_jobs.sh. Source it after lib.sh, which sets $work, $raw and the sx_ variables.
+# Shared by speed.sh, collections.sh, jobs.sh and lost_jobs.sh. Source it after lib.sh, which sets $work, $raw and the sx_ variables.
 # shellcheck shell=bash disable=SC2034,SC2154
 
 programs=$PWD/tests/programs/load
@@ -20,13 +20,18 @@ sx_client_port() {
 
 sx_is_balanced() { "$bin" status --nodes "$sx_nodes" --timeout 2s | grep -q '^OK'; }
 
-# Starts an empty Redis and an empty cluster, and fills system_port and system_pids for "redis" and "synaxis".
-both_start() {
-    redis_start always
+# Starts an empty cluster, and waits until its leaders stay where they are.
+sx_start_settled() {
     sx_start
     wait_until 30 "the cluster to serve lists" serves_lists "${sx_resp[1]}"
     wait_until 30 "the cluster to settle" sx_is_balanced
     sleep 4 # The first leaders hand over to the preferred ones after 3 s.
+}
+
+# Starts an empty Redis and an empty cluster, and fills system_port and system_pids for "redis" and "synaxis".
+both_start() {
+    redis_start always
+    sx_start_settled
     system_port[redis]=$redis_port system_pids[redis]=$redis_pid system_pids[synaxis]=$(sx_pids)
     system_port[synaxis]=$(sx_client_port) || die "database 0 has no leader"
 }
@@ -46,8 +51,8 @@ figure() {
 print_figures() {
     [ -s "$raw" ] || die "BENCH_ROWS='${BENCH_ROWS:-}' selects no row (see --help)"
     python3 bench/beside_table.py "$raw"
-    printf '\nOne Redis %s with appendfsync always; three Synaxis nodes, with the clients at the %s.\n' \
-        "$("$redis_server" --version | sed 's/.* v=\([^ ]*\).*/\1/')" "${BENCH_NODE:-leader}"
+    printf '\nOne %s with appendfsync always; three Synaxis nodes, with the clients at the %s.\n' \
+        "$(redis_version "$redis_server")" "${BENCH_NODE:-leader}"
 }
 
 # need_library NAME: installs BullMQ, Celery or Sidekiq as the tests do, unless it is there.
@@ -61,4 +66,38 @@ need_library() {
     celery) bench_install python3-celery python3-redis ;;
     sidekiq) bench_install ruby-sidekiq ;;
     esac
+}
+
+# Sets $command to the program of a library, with the environment that points it at a system: program_of LIBRARY SYSTEM
+program_of() {
+    command=(env "JOBS_PORT=${system_port[$2]}" "JOBS_JOURNAL=$work/$1-$2.ran")
+    case "$1" in
+    bullmq) command+=(node "$programs/bullmq_jobs.mjs") ;;
+    celery) command+=("$python" "$programs/celery_jobs.py") ;;
+    sidekiq) command+=(ruby "$programs/sidekiq_jobs.rb") ;;
+    esac
+}
+
+has_lines() { [ "$(wc -l <"$1")" -ge "$2" ]; }
+
+server_ticks() {
+    local pid sum=0
+    for pid in ${system_pids[$1]//,/ }; do
+        sum=$((sum + $(process_ticks "$pid")))
+    done
+    echo $sum
+}
+
+# run_jobs LIBRARY SYSTEM COUNT: adds jobs and waits for the worker. Sets $rate, and $cpu_us to the servers' time per job.
+run_jobs() {
+    local journal=$work/$1-$2.ran began ticks
+    : >"$journal"
+    program_of "$1" "$2"
+    ticks=$(server_ticks "$2")
+    began=$("${command[@]}" add "$3" 2>>"$work/client.log") || die "$1 cannot add jobs to $2: $(tail -3 "$work/client.log")"
+    wait_until $((60 + 10 * seconds)) "$1 to complete its jobs on $2 (BENCH_KEEP=yes keeps $work/$1-$2.log)" has_lines "$journal" "$3"
+    cpu_us=$((($(server_ticks "$2") - ticks) * 1000000 / $(getconf CLK_TCK) / $3))
+    rate=$(awk -v began="$began" -v count="$3" '!seen[$1]++ { distinct++ } $2 > last { last = $2 }
+        END { if (distinct != count || NR != count) exit 1; printf "%.1f", count / (last - began) }' "$journal") ||
+        die "$1 on $2: not every job ran exactly once"
 }

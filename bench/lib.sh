@@ -52,7 +52,8 @@ bench_begin() {
     mkdir -p "$results"
 }
 
-bench_peers() { bench_install etcd-server redis-server golang-go golang-etcd-server-dev gcc libc6-dev python3 curl; }
+bench_etcd() { bench_install etcd-server golang-go golang-etcd-server-dev gcc libc6-dev python3 curl; }
+bench_peers() { bench_etcd && bench_redis; }
 
 # Installs packages from Debian without letting servers among them start as services.
 bench_install() {
@@ -79,8 +80,13 @@ bench_install() {
 bench_build_tools() {
     gcc -O2 -pthread -o "$work/probe" bench/probe.c || die "bench/probe.c does not build"
     say "bench: building the etcd driver"
-    GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE="$work/gocache" go build -o "$work/etcd_lock" bench/etcd_lock.go ||
+    GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE="$PWD/.run/tools/gocache" go build -o "$work/etcd_lock" bench/etcd_lock.go ||
         die "bench/etcd_lock.go does not build"
+}
+
+# Builds the load generator bench/$1.c as $work/$1.
+bench_build_driver() {
+    gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/$1" "bench/$1.c" src/utils/hist.c src/utils/assert.c || die "bench/$1.c does not build"
 }
 
 bench_need_synaxis() {
@@ -194,6 +200,21 @@ group = json.load(sys.stdin)["groups"][0]
 print(group["leader"][1:], group["term"])'
 }
 
+# Makes sx_start start four PBFT nodes.
+sx_use_pbft() {
+    local n
+    if [ ! -d "$work/keys" ]; then
+        "$bin" keygen n1 n2 n3 n4 --quiet --out "$work/all" >/dev/null || die "synaxis keygen failed"
+        for n in 1 2 3 4; do
+            mkdir -p "$work/keys/n$n" && chmod 700 "$work/keys/n$n" && cp "$work/all/"*.pub "$work/all/n$n.key" "$work/keys/n$n/"
+        done
+    fi
+    sx_all=(1 2 3 4) sx_keys=$work/keys sx_env=(CONSENSUS_TYPE=pbft)
+}
+
+# Makes sx_start start three Raft nodes with default settings.
+sx_use_raft() { sx_all=(1 2 3) sx_keys='' sx_env=() sx_resp=() sx_peer=() sx_http=() sx_pid=(); }
+
 # --- etcd: three members with its defaults. Arrays etcd_client, etcd_peer, etcd_pid.
 
 etcd_start_member() {
@@ -243,15 +264,27 @@ etcd_leader() {
 }
 
 # --- Redis: one, every write flushed before its answer; or nothing ever (redis_start memory).
-redis_server=${REDIS_SERVER:-redis-server}
+# Prints the name and version of the Redis or Valkey program $1.
+redis_version() { "$1" --version | sed 's/ .*v=\([^ ]*\).*/ \1/'; }
 
-# The server's program: its package's, or that of redis-tools, which is the same under another name.
+# Lists the servers to compare with in $redis_servers, and selects the first as $redis_server. They are REDIS_SERVER if
+# it is set, otherwise Redis and Valkey from conda-forge, otherwise Debian's Redis.
 bench_redis() {
+    local program
     bench_install redis-tools gcc libc6-dev python3 curl
-    if [ -z "${REDIS_SERVER:-}" ] && ! command -v redis-server >/dev/null && [ -x /usr/bin/redis-check-rdb ]; then
-        redis_server=$work/redis-server
-        ln -s /usr/bin/redis-check-rdb "$redis_server"
+    redis_servers=(${REDIS_SERVER:+"$REDIS_SERVER"})
+    if [ -z "${REDIS_SERVER:-}" ]; then
+        tools/setup.sh bench
+        for program in "$PWD"/.run/tools/{redis-server.env/bin/redis,valkey-server.env/bin/valkey}-server; do
+            [ ! -x "$program" ] || redis_servers+=("$program")
+        done
     fi
+    if [ ${#redis_servers[@]} = 0 ]; then
+        ln -s /usr/bin/redis-check-rdb "$work/redis-server" # redis-tools contains the whole server under this name.
+        redis_servers=("$work/redis-server")
+    fi
+    redis_server=${redis_servers[0]}
+    say "bench: the peer is $(redis_version "$redis_server")"
 }
 
 redis_start() {

@@ -40,12 +40,7 @@ primary() { curl -s "http://127.0.0.1:${sx_http[1]}/raft/state" | sed -n 's/.*"l
 
 round_of() {
     local system=$1 round=$2 first
-    sx_resp=() sx_peer=() sx_http=() sx_pid=()
-    if [ "$system" = pbft ]; then
-        sx_all=(1 2 3 4) sx_keys=$work/keys sx_env=(CONSENSUS_TYPE=pbft)
-    else
-        sx_all=(1 2 3) sx_keys='' sx_env=()
-    fi
+    "sx_use_$system"
     sx_start
     record "$system" locks "$round" locks
     record "$system" batches "$round" batches
@@ -62,10 +57,6 @@ round_of() {
 bench_need_synaxis
 bench_begin
 rm -f "$raw"
-"$bin" keygen n1 n2 n3 n4 --quiet --out "$work/all" || die "no keys"
-for n in 1 2 3 4; do
-    mkdir -p "$work/keys/n$n" && chmod 700 "$work/keys/n$n" && cp "$work/all/"*.pub "$work/all/n$n.key" "$work/keys/n$n/"
-done
 for round in $(seq "$rounds"); do
     say "round $round of $rounds"
     round_of raft "$round"

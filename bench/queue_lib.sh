@@ -3,7 +3,8 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # what lib.sh sets, and what is set for the scripts
 
 bench_queue_peers() {
-    bench_install nats-server rabbitmq-server librabbitmq-dev redis-server redis-tools gcc libc6-dev python3 curl
+    bench_install nats-server rabbitmq-server librabbitmq-dev
+    bench_redis
 }
 
 bench_queue_tools() {

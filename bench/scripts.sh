@@ -4,8 +4,6 @@
 #
 #   bench/scripts.sh               3 alternating rounds of 5 s; prints a table, raw results go to bench/results/
 #   bench/scripts.sh --rounds 5 --seconds 20
-#
-# docs/internals/benchmarks.md has the figures.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -25,7 +23,7 @@ record() {
 bench_need_synaxis
 bench_begin
 bench_redis
-gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/exec_driver" bench/exec_driver.c src/utils/hist.c src/utils/assert.c || die "bench/exec_driver.c does not build"
+bench_build_driver exec_driver
 rm -f "$raw"
 sx_start
 redis_start always

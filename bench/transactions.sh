@@ -4,8 +4,6 @@
 #
 #   bench/transactions.sh          3 alternating rounds of 5 s; prints a table, raw results go to bench/results/
 #   bench/transactions.sh --rounds 5 --seconds 20
-#
-# docs/internals/benchmarks.md has the figures.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -24,7 +22,7 @@ record() {
 
 bench_need_synaxis
 bench_begin
-gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/exec_driver" bench/exec_driver.c src/utils/hist.c src/utils/assert.c || die "bench/exec_driver.c does not build"
+bench_build_driver exec_driver
 rm -f "$raw"
 sx_start
 for round in $(seq "$rounds"); do

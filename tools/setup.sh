@@ -15,6 +15,7 @@
 #     lintian     the checker of Debian packages
 #     helm        Helm, for the chart
 #   kubernetes  what ./test --long kubernetes needs besides Helm: the API server, the controller manager, kubectl and etcd
+#   bench       Valkey and a recent Redis, which the benchmarks compare with
 #   package     the compiler and libraries, and what tools/package.sh needs
 #   clang       the second compiler
 #   ccache      a compiler cache, which Meson uses for the build folders that it creates from then on
@@ -26,6 +27,7 @@
 # Prometheus and Docker's engine are unpacked into .run/tools, because installing Debian's packages would start a daemon. What the console is tested with
 # comes there from npm, and Chromium and libraries written for Redis from Debian; without them the tests that need them are skipped.
 # Helm and Kubernetes come there from conda-forge, if micromamba is installed; otherwise their tests are skipped too.
+# So do Valkey and Redis for the benchmarks, which otherwise use Debian's Redis.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 
@@ -144,6 +146,14 @@ unpack_engine() {
     rm -rf "$scratch"
 }
 
+# Installs the conda-forge packages $2 into .run/tools/$1.env.
+create_conda_environment() {
+    say "fetching $2 from conda-forge into .run/tools"
+    mkdir -p "$root/.run/tools"
+    # shellcheck disable=SC2086
+    micromamba create --yes --quiet --prefix "$root/.run/tools/$1.env" --override-channels --channel conda-forge $2 >&2
+}
+
 # Installs the conda-forge packages $2 into .run/tools/$1.env, and links their programs $3 into .run/tools.
 fetch_from_conda_forge() {
     absent=
@@ -155,15 +165,21 @@ fetch_from_conda_forge() {
         say "tests will be skipped without:$absent. Put these programs on the PATH (conda-forge has them in: $2), or install micromamba"
         return 0
     fi
-    say "fetching $2 from conda-forge into .run/tools"
-    mkdir -p "$root/.run/tools"
-    # shellcheck disable=SC2086
-    if ! micromamba create --yes --quiet --prefix "$root/.run/tools/$1.env" --override-channels --channel conda-forge $2 >&2; then
+    if ! create_conda_environment "$1" "$2"; then
         say "they cannot be fetched: the tests that need them will be skipped"
         return 0
     fi
     for program in $3; do
         ln -sf "$1.env/bin/$program" "$root/.run/tools/$program"
+    done
+}
+
+# These servers are not linked into .run/tools, because the tests use Debian's Redis.
+fetch_benchmark_peers() {
+    command -v micromamba >/dev/null 2>&1 || return 0
+    for server in valkey-server redis-server; do
+        [ -x "$root/.run/tools/$server.env/bin/$server" ] || create_conda_environment "$server" "$server" ||
+            say "$server cannot be fetched: the benchmarks will run without it"
     done
 }
 
@@ -220,6 +236,7 @@ packages_of() {
     process) echo "$process_packages" ;;
     drivers) echo "golang-github-gomodule-redigo-dev $(unless_present go golang-go) $(node_packages)" ;;
     job-queues | prometheus | helm) ;;
+    bench) echo redis-tools ;;
     kubernetes) echo curl jq openssl ;;
     browser) node_packages ;;
     lintian | clang | ccache) echo "$1" ;;
@@ -241,6 +258,7 @@ finish_step() {
     prometheus) unpack_prometheus ;;
     browser) fetch_console_tools; install_browser ;;
     engine) unpack_engine ;;
+    bench) fetch_benchmark_peers ;;
     helm) fetch_from_conda_forge helm "kubernetes-helm>=4" helm ;;
     kubernetes) fetch_from_conda_forge kubernetes "kubernetes-server kubernetes-client etcd" "kube-apiserver kube-controller-manager kubectl etcd" ;;
     esac

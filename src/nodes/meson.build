@@ -22,7 +22,7 @@ openapi_c = custom_target('openapi', input : '../../share/openapi.json', output 
   command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'openapi_json', meson.project_version()])
 # The page for people, with the manual in it.
 manual = []
-foreach page : ['choose', 'clients', 'http', 'redis', 'job-queues', 'import', 'migrate', 'locks', 'queues', 'cache', 'transactions', 'pubsub', 'promises', 'commands', 'errors', 'settings', 'metrics', 'monitoring', 'log', 'install', 'backup', 'operating', 'upgrading', 'security', 'users', 'tls', 'console', 'containers', 'kubernetes', 'pbft']
+foreach page : ['choose', 'clients', 'http', 'redis', 'job-queues', 'import', 'migrate', 'locks', 'queues', 'cache', 'transactions', 'pubsub', 'promises', 'commands', 'errors', 'settings', 'metrics', 'monitoring', 'log', 'install', 'backup', 'operating', 'upgrading', 'security', 'users', 'tls', 'console', 'containers', 'kubernetes', 'pbft', 'performance']
   manual += '../../docs/' + page + '.md'
 endforeach
 pages_c = custom_target('pages', input : manual, output : 'pages.c', command : [find_program('python3'), files('../../tools/codegen/embed_pages.py'), '@OUTPUT@', 'pages', '@INPUT@'])
