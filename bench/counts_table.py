@@ -14,7 +14,10 @@ EVENTS = {'raw_syscalls:sys_enter': 'system calls', 'syscalls:sys_enter_fdatasyn
 
 def operations(path: Path) -> int:
     result = json.loads(path.read_text(encoding='utf-8'))
-    return int(result.get('messages') or result['acquire_us']['count'])
+    if 'messages' in result:
+        return int(result['messages'])
+    # When the time is over, each lane has one pair in flight. The nodes execute it, but `synaxis bench` does not count it.
+    return int(result['pairs'] + result['connections'] * result['pipeline'])
 
 
 def by_perf(folder: Path) -> dict[str, float]:
