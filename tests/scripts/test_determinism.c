@@ -113,6 +113,7 @@ static bool run_by_sha(struct scripts *s, slice_t text, struct buf *out)
     buf_put_u64(out, (uint64_t)work);
     buf_put_u64(out, outcome.compile_work);
     fake_host_fini(&empty);
+    scripts_check_restore(s, sha);
     return outcome.from_image;
 }
 
@@ -123,7 +124,7 @@ static void test_an_image_changes_no_result_and_no_price(void **state)
     struct buf text = {0};
     for (size_t i = 0; i < TEXTS; i++) {
         buf_clear(&text);
-        buf_printf(&text, "%s%*s", texts[i], SCRIPT_IMAGE_TEXT_BYTES + (int)i, "");
+        buf_printf(&text, "%s%*s", texts[i], 1 + (int)i, "");
         assert_false(run_by_sha(scripts[0], buf_slice(&text), &reply[0]));
         run_by_sha(scripts[1], buf_slice(&text), &reply[1]);
         run_by_sha(scripts[1], slice_str(texts[0]), &reply[1]);
@@ -133,6 +134,34 @@ static void test_an_image_changes_no_result_and_no_price(void **state)
     buf_fini(&text);
 }
 
+/* Each script writes to another part of the image, or tries to. run_by_sha() checks that every byte is restored. */
+static void test_a_repeated_script_starts_from_its_image(void **state)
+{
+    (void)state;
+    static const char *const writers[] = {
+        "return redis.call('set', 'key', 1.5)",
+        "return 'a' .. math.random(9) .. 'b'",
+        "local t = {} for i = 1, 2000 do t[i] = 's' .. i end return #t",
+        "local t = {} for i = 1, 40000 do t[i % 7] = {i} end return #t",
+        "collectgarbage() loadstring('return 1') return collectgarbage('count')",
+        "for _, t in pairs(_G) do if type(t) == 'table' then local x = setmetatable({}, t) x.a = 1 end end",
+        "for _, t in ipairs{getmetatable(''), getmetatable(_G)} do local x = setmetatable({}, t) x.a = 1 end",
+        "local old = cjson.encode_max_depth() cjson.encode_max_depth(5) return {old, cjson.encode{1, 'text'}}",
+        "cjson.encode(string.rep('x', 5000)) cjson.encode_keep_buffer(false) return cjson.decode('[1]')",
+        "local function f(n) return n > 0 and 1 + f(n - 1) or 0 end return f(500)",
+        "return coroutine.wrap(function(...) coroutine.yield(select('#', ...)) end)(1, 2)",
+        "return {pcall(rawset, _G, 'KEYS', 1), pcall(table.insert, math, 1), pcall(setmetatable, redis, {})}",
+        "return loadstring('local a = ... return function() return a .. [[x]] end')('y')()",
+        "return missing",
+        "return string.rep('x', 1e8)",
+    };
+    for (size_t i = 0; i < sizeof writers / sizeof writers[0]; i++) {
+        assert_false(run_by_sha(scripts[0], slice_str(writers[i]), &reply[0]));
+        assert_true(run_by_sha(scripts[0], slice_str(writers[i]), &reply[1]));
+        assert_true(slice_eq(buf_slice(&reply[0]), buf_slice(&reply[1])));
+    }
+}
+
 static void test_the_cache_of_images_is_bounded(void **state)
 {
     (void)state;
@@ -140,7 +169,7 @@ static void test_the_cache_of_images_is_bounded(void **state)
     struct buf text = {0};
     for (int i = 0; i <= MORE_THAN_FIT; i++) {
         buf_clear(&text);
-        buf_printf(&text, "return %*d", SCRIPT_IMAGE_TEXT_BYTES, i % MORE_THAN_FIT);
+        buf_printf(&text, "return %d", i % MORE_THAN_FIT);
         assert_false(run_by_sha(scripts[0], buf_slice(&text), &reply[0]));
     }
     buf_fini(&text);
@@ -151,6 +180,7 @@ int main(void)
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_engines_give_equal_replies),
                                        cmocka_unit_test(test_earlier_scripts_leave_no_trace),
                                        cmocka_unit_test(test_an_image_changes_no_result_and_no_price),
+                                       cmocka_unit_test(test_a_repeated_script_starts_from_its_image),
                                        cmocka_unit_test(test_the_cache_of_images_is_bounded)};
     for (int i = 0; i < 2; i++) {
         scripts[i] = scripts_new(NULL);

@@ -98,8 +98,10 @@ static bool has_sha(const struct map_node *node, const void *sha)
 struct stored_script *script_table_find(struct script_table *t, slice_t sha)
 {
     char lower[SCRIPT_SHA_BYTES + 1];
-    struct map_node *node =
-        script_sha_parse(sha, lower) ? map_find(&t->by_sha, hash_bytes(0, slice_str(lower)), lower, has_sha) : NULL;
+    if (t->by_sha.count == 0 || !script_sha_parse(sha, lower)) {
+        return NULL;
+    }
+    struct map_node *node = map_find(&t->by_sha, hash_bytes(0, slice_of(lower, SCRIPT_SHA_BYTES)), lower, has_sha);
     return node != NULL ? CONTAINER_OF(node, struct stored_script, by_sha) : NULL;
 }
 
@@ -132,7 +134,7 @@ void script_table_use(struct script_table *t, struct stored_script *s, enum scri
 
 bool script_table_pays_compiling(struct script_table *t, struct stored_script *s)
 {
-    if (s->text.len < SCRIPT_IMAGE_TEXT_BYTES || s->class == SCRIPTS_INVALID) {
+    if (s->class == SCRIPTS_INVALID) {
         return true;
     }
     if (t->compiled < s->warm_until) {

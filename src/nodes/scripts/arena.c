@@ -21,12 +21,16 @@ struct block {
 };
 struct arena {
     /* `bytes` is the capacity and `used` the allocated total. Blocks below offset `fixed` belong to the saved image.
-     * The last block ends at offset `end`, and has the size `last`. */
-    uint32_t bytes, fixed, end, last, used;
+     * The last block ends at offset `end`, and has the size `last`. Blocks that end at or below `nursery_end` are
+     * never freed. */
+    uint32_t bytes, fixed, end, last, used, nursery_end;
     /* A bitmap of the free lists that are not empty. */
     uint64_t filled[LISTS / 64];
     uint32_t lists[LISTS];
 };
+
+/* The header's size determines the addresses that scripts see, which released cluster versions have fixed. */
+_Static_assert(sizeof(struct arena) == 816, "the offset of the first block must not change");
 
 static struct block *block_at(const struct arena *a, uint32_t at)
 {
@@ -160,27 +164,37 @@ static uint32_t size_for(size_t bytes)
     return size < 2 * GRAIN ? 2 * GRAIN : size;
 }
 
+static void *append_block(struct arena *a, uint32_t size)
+{
+    struct block *b = block_at(a, a->end);
+    b->size = size;
+    b->before = a->last;
+    a->end += size;
+    a->last = size;
+    a->used += size;
+    return (uint8_t *)b + HEAD;
+}
+
+/* This is not inlined, so that an allocation in the nursery need not save registers. */
+__attribute__((noinline)) static void *reuse_or_append_block(struct arena *a, uint32_t size)
+{
+    uint32_t at = find_free(a, size);
+    if (at == 0) {
+        return a->bytes - a->end >= size ? append_block(a, size) : NULL;
+    }
+    list_drop(a, at);
+    a->used += block_at(a, at)->size;
+    split(a, at, size);
+    return (uint8_t *)block_at(a, at) + HEAD;
+}
+
 void *arena_alloc(struct arena *a, size_t bytes)
 {
     if (bytes > a->bytes) {
         return NULL;
     }
-    uint32_t size = size_for(bytes), at = find_free(a, size);
-    if (at != 0) {
-        list_drop(a, at);
-        a->used += block_at(a, at)->size;
-        split(a, at, size);
-    } else if (a->bytes - a->end >= size) {
-        at = a->end;
-        block_at(a, at)->size = size;
-        block_at(a, at)->before = a->last;
-        a->end += size;
-        a->last = size;
-        a->used += size;
-    } else {
-        return NULL;
-    }
-    return (uint8_t *)block_at(a, at) + HEAD;
+    uint32_t size = size_for(bytes);
+    return a->end + size <= a->nursery_end ? append_block(a, size) : reuse_or_append_block(a, size);
 }
 
 static uint32_t offset_of(const struct arena *a, const void *block)
@@ -193,9 +207,19 @@ bool arena_is_fixed(const struct arena *a, const void *p)
     return (const uint8_t *)p < (const uint8_t *)a + a->fixed && (const uint8_t *)p >= (const uint8_t *)a;
 }
 
+size_t arena_block_bytes(const struct arena *a, const void *block)
+{
+    return block_at(a, offset_of(a, block))->size - HEAD;
+}
+
+static bool may_release(const struct arena *a, uint32_t at)
+{
+    return at >= a->fixed && at + block_at(a, at)->size > a->nursery_end;
+}
+
 void arena_free(struct arena *a, void *block)
 {
-    if (block != NULL && !arena_is_fixed(a, block)) {
+    if (block != NULL && may_release(a, offset_of(a, block))) {
         release(a, offset_of(a, block));
     }
 }
@@ -207,7 +231,7 @@ void *arena_realloc(struct arena *a, void *block, size_t bytes)
     }
     uint32_t at = offset_of(a, block), old_size = block_at(a, at)->size, size = size_for(bytes);
     if (size <= old_size) {
-        if (at >= a->fixed) {
+        if (may_release(a, at)) {
             split(a, at, size);
         }
         return block;
@@ -300,16 +324,22 @@ void arena_fini(struct arena_owner *o)
     *o = (struct arena_owner){0};
 }
 
-/* Free blocks inside the image are removed from their lists, as if they were in use, so that no run allocates there. */
-void arena_save_image(struct arena_owner *o)
+/* Free blocks are removed from their lists, as if they were in use, so that no run allocates there. */
+void arena_seal(struct arena *a, size_t nursery_bytes)
 {
-    struct arena *a = o->arena;
     for (uint32_t list = 0; list < LISTS; list++) {
         while (a->lists[list] != 0) {
             list_drop(a, a->lists[list]);
         }
     }
     a->fixed = a->end;
+    a->nursery_end = a->bytes - a->end > nursery_bytes ? a->end + (uint32_t)nursery_bytes : a->bytes;
+}
+
+void arena_save_image(struct arena_owner *o)
+{
+    struct arena *a = o->arena;
+    arena_seal(a, 0);
     free(o->image);
     o->image_bytes = a->end;
     o->image = xmalloc(o->image_bytes);

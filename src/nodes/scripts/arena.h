@@ -31,20 +31,27 @@ void arena_init(struct arena_owner *o, size_t bytes, void *(*memory)(size_t byte
 /* Frees the image, and the arena's memory unless the caller supplied it. */
 void arena_fini(struct arena_owner *o);
 
-/* Saves the arena's contents for arena_restore(). All existing blocks become fixed: freeing them has no effect. Call it
- * only once. */
+/* Makes all existing blocks fixed: freeing them has no effect, and the allocator never writes to them. The next
+ * `nursery_bytes` become the nursery. Blocks that lie within it are allocated in order and never reused, which is much
+ * faster than keeping free lists. */
+void arena_seal(struct arena *a, size_t nursery_bytes);
+
+/* Seals the arena without a nursery, and saves its contents for arena_restore(). Call it only once. */
 void arena_save_image(struct arena_owner *o);
 
 /* Resets the arena to the saved image, which discards all later allocations and changes. */
 void arena_restore(struct arena_owner *o);
 
-/* Returns true if `p` points into memory that was allocated before arena_save_image(). */
+/* Returns true if `p` points into memory that was allocated before the arena was last sealed. */
 bool arena_is_fixed(const struct arena *a, const void *p);
 
 /* These work like malloc, free and realloc, and return NULL if the arena is full. Blocks are aligned to 16 bytes. */
 void *arena_alloc(struct arena *a, size_t bytes);
 void arena_free(struct arena *a, void *block);
 void *arena_realloc(struct arena *a, void *block, size_t bytes);
+
+/* Returns the usable size of an allocated block. */
+size_t arena_block_bytes(const struct arena *a, const void *block);
 
 /* Returns the total size in bytes of the allocated blocks, including their headers. */
 size_t arena_used(const struct arena *a);

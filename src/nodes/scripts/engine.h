@@ -10,12 +10,16 @@
 #include "nodes/scripts/image_cache.h"
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/scripts.h"
+#include "nodes/scripts/state_reset.h"
 
 /* The Lua state and the arena that holds it, with a copy of the arena taken after all libraries were opened. Every run
- * starts by restoring that copy, so all engines on one thread can share this object. */
+ * starts by restoring that copy or an image, so all engines on one thread can share this object. */
 struct script_memory {
     struct arena_owner arena;
     lua_State *lua;
+    struct state_reset reset;
+    /* The SHA of the image to which state_reset() can return the arena, or an empty string. */
+    char image_sha[SCRIPT_SHA_BYTES + 1];
     /* The number of engines that share it. */
     uint32_t users;
 };

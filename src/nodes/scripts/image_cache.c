@@ -2,6 +2,7 @@
 #include "nodes/scripts/image_cache.h"
 
 #include "utils/alloc.h"
+#include "utils/hash.h"
 
 #include <stdlib.h>
 
@@ -13,6 +14,7 @@ static void evict_down_to(struct image_cache *cache, size_t bytes)
         struct script_image *oldest = CONTAINER_OF(cache->images.prev, struct script_image, link);
         cache->bytes -= oldest->size;
         list_remove(&oldest->link);
+        map_remove(&cache->by_sha, &oldest->by_sha);
         free(oldest);
     }
 }
@@ -20,25 +22,36 @@ static void evict_down_to(struct image_cache *cache, size_t bytes)
 void image_cache_init(struct image_cache *cache)
 {
     list_init(&cache->images);
+    map_init(&cache->by_sha);
     cache->bytes = 0;
 }
 
 void image_cache_fini(struct image_cache *cache)
 {
     evict_down_to(cache, 0);
+    map_fini(&cache->by_sha);
+}
+
+static uint64_t hash_of(const char *sha)
+{
+    return hash_bytes(0, slice_of(sha, SCRIPT_SHA_BYTES));
+}
+
+static bool has_sha(const struct map_node *node, const void *sha)
+{
+    return memcmp(CONTAINER_OF(node, struct script_image, by_sha)->sha, sha, SCRIPT_SHA_BYTES) == 0;
 }
 
 const struct script_image *image_cache_find(struct image_cache *cache, const char *sha)
 {
-    list_each (it, &cache->images) {
-        struct script_image *image = CONTAINER_OF(it, struct script_image, link);
-        if (memcmp(image->sha, sha, SCRIPT_SHA_BYTES) == 0) {
-            list_remove(it);
-            list_push_front(&cache->images, it);
-            return image;
-        }
+    struct map_node *node = map_find(&cache->by_sha, hash_of(sha), sha, has_sha);
+    if (node == NULL) {
+        return NULL;
     }
-    return NULL;
+    struct script_image *image = CONTAINER_OF(node, struct script_image, by_sha);
+    list_remove(&image->link);
+    list_push_front(&cache->images, &image->link);
+    return image;
 }
 
 struct script_image *image_cache_add(struct image_cache *cache, const char *sha, const struct arena *arena)
@@ -50,6 +63,7 @@ struct script_image *image_cache_add(struct image_cache *cache, const char *sha,
     memcpy(image->sha, sha, sizeof image->sha);
     memcpy(image->bytes, arena, size);
     list_push_front(&cache->images, &image->link);
+    map_insert(&cache->by_sha, &image->by_sha, hash_of(sha));
     cache->bytes += size;
     return image;
 }

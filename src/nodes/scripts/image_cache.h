@@ -6,18 +6,20 @@
 #include "nodes/scripts/arena.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/list.h"
+#include "utils/map.h"
 
 struct script_image {
     struct list link;
+    struct map_node by_sha;
     char sha[SCRIPT_SHA_BYTES + 1];
     uint64_t compile_work, text_bytes; /* what the meter had counted */
     size_t size;
     uint8_t bytes[];
 };
 
-/* An image has tens of kilobytes, so a full cache has only some hundred, and a list is enough to find one. */
 struct image_cache {
     struct list images; /* the most recently used first */
+    struct map by_sha;
     size_t bytes;
 };
 

@@ -178,6 +178,7 @@ static int base_collectgarbage(lua_State *L)
     enum { COLLECT, COUNT, STEP };
     switch (luaL_checkoption(L, 1, "collect", options)) {
     case COLLECT:
+        meter->has_collected = true;
         meter_charge(arena_used(meter->arena) / 4);
         lua_pushinteger(L, lua_gc(L, LUA_GCCOLLECT, 0));
         return 1;

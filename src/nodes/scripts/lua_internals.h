@@ -1,9 +1,10 @@
-/* Mirrors the private structs of Lua 5.1, as far as metering needs them (metered_core.c). Version 5.1.5 is the last of
+/* Mirrors the private structs of Lua 5.1, as far as metering and state_reset.c need them. Version 5.1.5 is the last of
  * its line, so the layout is stable; check_internals() in lua_libraries.c verifies it against the linked library. These
  * structs are only read: every modification is left to Lua. */
 #ifndef SYN_NODES_SCRIPTS_LUA_INTERNALS_H
 #define SYN_NODES_SCRIPTS_LUA_INTERNALS_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 /* Lua's LUA_TDEADKEY: the type of a table key whose object was collected. The node still holds the object's address. */
@@ -46,11 +47,25 @@ struct lua_string {
     uint64_t size;
 };
 
-/* The first fields of Lua's global_State: the hash table of interned strings. */
+/* The header that all of Lua's collectable objects begin with. */
+struct lua_object {
+    struct lua_object *next;
+    uint8_t type;
+};
+
+/* The first fields of Lua's global_State. `strings` is the hash table of interned strings, and `objects` lists all
+ * other objects. */
 struct lua_global_state {
     struct lua_string **strings;
     uint32_t strings_used;
     int32_t strings_size;
+    void *(*allocate)(void *arg, void *block, size_t old_bytes, size_t bytes);
+    void *allocate_arg;
+    uint8_t current_white, gc_state;
+    int32_t sweep_index;
+    struct lua_object *objects;
+    void *gc_lists[5];
+    char *concat_buffer;
 };
 
 /* The first fields of lua_State. */

@@ -30,7 +30,7 @@ static int no_such_global(lua_State *L)
 static void collect(lua_State *L, struct meter *m)
 {
     if (!m->gc_running) {
-        m->gc_running = true;
+        m->gc_running = m->has_collected = true;
         m->collect_at = SCRIPT_MEMORY_BYTES / 2;
         lua_gc(L, LUA_GCRESTART, 0);
         return;
@@ -117,6 +117,7 @@ static void check_internals(lua_State *L)
     const struct lua_thread *thread = (const void *)L;
     syn_assert(thread->top == thread->stack + 2 && thread->base == thread->top - 1 && thread->c_calls == 0);
     syn_assert(thread->global->strings_size > 0 && thread->global->strings_used < 4096);
+    syn_assert(thread->global->allocate == metered_lua_alloc && thread->global->objects == (const void *)t);
     lua_settop(L, 0);
 }
 

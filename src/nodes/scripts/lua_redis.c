@@ -5,13 +5,14 @@
 
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
+#include "nodes/scripts/lua_internals.h"
 #include "utils/decimal.h"
 #include "utils/assert.h"
 
 /* The Redis version that INFO reports too. Scripts check it to find out which commands exist. */
 #define REDIS_VERSION_TEXT "7.2.4"
 enum { REDIS_VERSION_NUMBER = 0x070204, REPL_AOF = 1, REPL_REPLICA = 2, LOG_LEVELS = 4 };
-enum { WORK_COMMAND = 500 };
+enum { WORK_COMMAND = 500, FEW_ARGUMENTS = 32 };
 
 static int push_error(lua_State *L, const char *text)
 {
@@ -32,20 +33,20 @@ static int fail(lua_State *L, const char *text)
  * keeps it alive until the command ends. */
 static bool collect_args(lua_State *L, slice_t *argv, int n)
 {
+    const struct lua_thread *thread = (const void *)L;
     uint64_t bytes = 0;
     for (int i = 1; i <= n; i++) {
-        if (lua_type(L, i) == LUA_TNUMBER) {
+        if (thread->base[i - 1].type == LUA_TNUMBER) {
             char text[DECIMAL_TEXT_BYTES];
             meter_charge(WORK_NUMBER_TEXT);
             lua_pushlstring(L, text, decimal_print(text, lua_tonumber(L, i), 'g', 17, false));
             lua_replace(L, i);
-        } else if (lua_type(L, i) != LUA_TSTRING) {
+        } else if (thread->base[i - 1].type != LUA_TSTRING) {
             return false;
         }
-        size_t len = 0;
-        const char *argument = lua_tolstring(L, i, &len);
-        argv[i - 1] = slice_of(argument, len);
-        bytes += len;
+        const struct lua_string *argument = thread->base[i - 1].as.object;
+        argv[i - 1] = slice_of(argument + 1, argument->size);
+        bytes += argument->size;
     }
     meter_charge(bytes / 4 + (uint64_t)n * WORK_CALL);
     return true;
@@ -67,9 +68,12 @@ static int call_host(lua_State *L, bool raises)
     struct scripts *s = script_running();
     int n = lua_gettop(L);
     const char *error = n == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
-    /* The array is a userdata on the Lua stack, above the arguments, so that it does not leak if the script is
-     * aborted. */
-    slice_t *argv = error == NULL ? lua_newuserdata(L, (size_t)n * sizeof *argv) : NULL;
+    /* A long array is a userdata on the Lua stack, so that it does not leak if the script is aborted. Before cluster
+     * version 8 every array is one, and its allocation affects addresses and work. */
+    slice_t few[FEW_ARGUMENTS], *argv = few;
+    if (error == NULL && (n > FEW_ARGUMENTS || !s->many_arguments)) {
+        argv = lua_newuserdata(L, (size_t)n * sizeof *argv);
+    }
     if (error == NULL && !collect_args(L, argv, n)) {
         error = "ERR Lua redis lib command arguments must be strings or integers";
     }
@@ -80,12 +84,12 @@ static int call_host(lua_State *L, bool raises)
     s->host_work = 0;
     s->host->call(s->host->arg, argv, (uint32_t)n, &s->reply);
     charge_command(s, WORK_COMMAND + s->reply.len / 4 + s->host_work);
-    syn_assert(resp_reply_size(buf_slice(&s->reply)) == s->reply.len);
     if (s->many_arguments) {
         lua_settop(L, 0); /* Lua limits the stack of a C function, and the reply needs room on it. */
     }
     struct reader r = reader_of(buf_slice(&s->reply));
     resp_to_lua(L, &r, s->resp);
+    syn_assert(reader_done(&r));
     return raises && s->reply.ptr[0] == '-' ? lua_error(L) : 1;
 }
 

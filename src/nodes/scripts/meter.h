@@ -29,6 +29,7 @@ struct meter {
     struct arena *arena;
     bool libraries_read_only;        /* changing a library's table raises an error */
     bool gc_running;                 /* false at first: most runs end before they need a collection */
+    bool has_collected;              /* the collector has run, so any object may have been written to */
     size_t collect_at;               /* the arena use, in bytes, that triggers a collection */
     uint64_t text_bytes;             /* the length of all source text compiled in this run */
     const struct lua_table *growing; /* a large table that Lua may be rehashing, or NULL */

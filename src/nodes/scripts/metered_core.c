@@ -115,6 +115,16 @@ static void charge_growth(const struct lua_table *t, uint32_t log2_nodes)
     meter_charge(nodes + (pairs > expected ? (pairs - expected) * WORK_HOP : 0));
 }
 
+/* This is not inlined, so that other allocations do not set up the large stack frame of charge_growth(). */
+__attribute__((noinline)) static void *allocate_while_growing(size_t bytes)
+{
+    size_t nodes = bytes / sizeof(struct lua_node);
+    if (bytes % sizeof(struct lua_node) == 0 && (nodes & (nodes - 1)) == 0) {
+        charge_growth(meter->growing, (uint32_t)__builtin_ctzll(nodes));
+    }
+    return metered_malloc(bytes);
+}
+
 void *metered_lua_alloc(void *unused, void *block, size_t old_bytes, size_t bytes)
 {
     (void)unused;
@@ -123,11 +133,10 @@ void *metered_lua_alloc(void *unused, void *block, size_t old_bytes, size_t byte
         metered_free(block);
         return NULL;
     }
-    size_t nodes = bytes / sizeof(struct lua_node);
-    if (block == NULL && meter->growing != NULL && bytes % sizeof(struct lua_node) == 0 && (nodes & (nodes - 1)) == 0) {
-        charge_growth(meter->growing, (uint32_t)__builtin_ctzll(nodes));
+    if (block != NULL) {
+        return metered_realloc(block, bytes);
     }
-    return metered_realloc(block, bytes);
+    return meter->growing != NULL ? allocate_while_growing(bytes) : metered_malloc(bytes);
 }
 
 /* Charges for the lookup before an assignment. If the key is new and the table is large, Lua may rehash the table, so

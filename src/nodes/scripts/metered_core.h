@@ -60,6 +60,9 @@ extern int core_lua_setmetatable(lua_State *L, int index);
 /* Lua's internal function that makes room for `n` more values on the stack. It is not wrapped. */
 extern void luaD_growstack(struct lua_State *L, int n);
 
+/* Lua's internal function that rehashes the interned strings into `size` chains, a power of two. It is not wrapped. */
+extern void luaS_resize(struct lua_State *L, int size);
+
 /* Lua's internal function that raises a runtime error with a formatted message. It is not wrapped. */
 extern __attribute__((noreturn, format(printf, 2, 3))) void luaG_runerror(struct lua_State *L, const char *format, ...);
 

@@ -79,19 +79,24 @@ int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)
     return n;
 }
 
+static void *abort_if_null(void *block)
+{
+    if (block == NULL) {
+        meter_abort(SCRIPT_OUT_OF_MEMORY);
+    }
+    return block;
+}
+
 void *metered_realloc(void *block, size_t n)
 {
     meter_charge(WORK_OBJECT + n / WORK_BYTES);
-    void *moved = arena_realloc(meter->arena, block, n);
-    if (moved == NULL) {
-        meter_abort(SCRIPT_OUT_OF_MEMORY);
-    }
-    return moved;
+    return abort_if_null(arena_realloc(meter->arena, block, n));
 }
 
 void *metered_malloc(size_t n)
 {
-    return metered_realloc(NULL, n);
+    meter_charge(WORK_OBJECT + n / WORK_BYTES);
+    return abort_if_null(arena_alloc(meter->arena, n));
 }
 
 void metered_free(void *block)

@@ -80,7 +80,7 @@ static void push_text(lua_State *L, const struct resp_value *v, int resp)
     }
 }
 
-/* The recursion is bounded, because the caller has checked the reply with resp_reply_size(), which limits its depth. */
+/* The recursion is bounded, because each level keeps a table on the Lua stack, whose size is limited. */
 void resp_to_lua(lua_State *L, struct reader *r, int resp)
 {
     struct resp_value v;

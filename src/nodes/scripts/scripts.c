@@ -10,8 +10,9 @@
 
 #define CHUNK_NAME "@user_script"
 /* Scratch buffers larger than REPLY_KEPT_BYTES are freed after a run. Garbage collection starts once the arena holds
- * GARBAGE_BYTES. */
-enum { REPLY_KEPT_BYTES = 64 * 1024, GARBAGE_BYTES = 1024 * 1024, RESTORED_BYTES_PER_WORK = 32 };
+ * GARBAGE_BYTES. Most runs allocate less than NURSERY_BYTES. */
+enum { REPLY_KEPT_BYTES = 64 * 1024, GARBAGE_BYTES = 1024 * 1024, NURSERY_BYTES = 64 * 1024 };
+enum { RESTORED_BYTES_PER_WORK = 32 };
 
 _Thread_local struct meter *meter;
 static _Thread_local struct script_memory *shared;
@@ -37,6 +38,7 @@ static void acquire_memory(struct scripts *s)
         s->meter.arena = shared->arena.arena;
         shared->lua = libraries_open(&s->meter);
         arena_save_image(&shared->arena);
+        state_reset_init(&shared->reset, s->meter.arena, shared->lua);
     }
     shared->users++;
     s->memory = shared;
@@ -97,13 +99,36 @@ void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1])
 
 bool script_sha_parse(slice_t sha, char hex[SCRIPT_SHA_BYTES + 1])
 {
-    bool valid = sha.len == SCRIPT_SHA_BYTES;
-    for (size_t i = 0; valid && i < SCRIPT_SHA_BYTES; i++) {
-        hex[i] = (char)(sha.ptr[i] | 0x20);
-        valid = (sha.ptr[i] >= '0' && sha.ptr[i] <= '9') || (hex[i] >= 'a' && hex[i] <= 'f');
-    }
     hex[SCRIPT_SHA_BYTES] = '\0';
-    return valid;
+    if (sha.len != SCRIPT_SHA_BYTES) {
+        return false;
+    }
+    /* The loop has no branches, so that the compiler vectorizes it. */
+    uint8_t invalid = 0;
+    memcpy(hex, sha.ptr, SCRIPT_SHA_BYTES);
+    for (size_t i = 0; i < SCRIPT_SHA_BYTES; i++) {
+        uint8_t digit = (uint8_t)hex[i], lower = digit | 0x20;
+        invalid |= ((uint8_t)(digit - '0') > 9) & ((uint8_t)(lower - 'a') > 5);
+        hex[i] = (char)lower;
+    }
+    return invalid == 0;
+}
+
+static void restore_image(struct script_memory *m, const struct script_image *image)
+{
+    if (memcmp(m->image_sha, image->sha, SCRIPT_SHA_BYTES) != 0 || !state_reset(&m->reset, image->bytes)) {
+        memcpy(m->arena.arena, image->bytes, image->size);
+        memcpy(m->image_sha, image->sha, SCRIPT_SHA_BYTES);
+    }
+}
+
+void scripts_check_restore(struct scripts *s, const char *sha)
+{
+    const struct script_image *image = image_cache_find(&s->images, sha);
+    if (image != NULL) {
+        restore_image(s->memory, image);
+        syn_assert(memcmp(s->meter.arena, image->bytes, image->size) == 0);
+    }
 }
 
 /* Resets the Lua state and the work counter for a new run. Lua may be called only between this and run_end(), and the
@@ -115,13 +140,14 @@ static void run_begin(struct scripts *s, const struct script_host *host, const s
         acquire_memory(s);
     }
     if (image != NULL) {
-        memcpy(s->meter.arena, image->bytes, image->size);
+        restore_image(s->memory, image);
     } else {
         arena_restore(&s->memory->arena);
+        s->memory->image_sha[0] = '\0';
     }
     s->meter.left = SCRIPT_WORK;
     s->meter.libraries_read_only = false;
-    s->meter.gc_running = false;
+    s->meter.gc_running = s->meter.has_collected = false;
     s->meter.collect_at = GARBAGE_BYTES;
     s->meter.growing = NULL;
     s->meter.text_bytes = image != NULL ? image->text_bytes : 0;
@@ -137,6 +163,9 @@ static void run_end(struct scripts *s)
 {
     meter = NULL;
     s->host = NULL;
+    if (s->meter.has_collected) {
+        s->memory->image_sha[0] = '\0';
+    }
     if (s->reply.cap > REPLY_KEPT_BYTES) {
         buf_fini(&s->reply);
     }
@@ -265,33 +294,39 @@ bool scripts_is_too_long(slice_t text, struct buf *error)
     return text.len > SCRIPT_TEXT_BYTES;
 }
 
-static bool try_push_script(struct scripts *s, slice_t text, struct buf *error)
+/* Compiles the script, and prepares the Lua state for being saved as its image. */
+static bool build_image(struct scripts *s, slice_t text, struct buf *error)
 {
     int why = setjmp(s->meter.abort_jump);
     if (why != SCRIPT_NOT_ABORTED) {
         put_abort_error((enum script_abort_reason)why, text, error);
         return false;
     }
-    return push_script(s, text, error);
+    if (!push_script(s, text, error)) {
+        return false;
+    }
+    state_reserve_strings(s->lua);
+    arena_seal(s->meter.arena, NURSERY_BYTES);
+    return true;
 }
 
 /* Begins the run of a request with a SHA, and leaves the Lua state as push_script() does. */
 static struct script_outcome begin_compiled(struct scripts *s, const struct script_request *request,
                                             const struct script_host *host, struct buf *error)
 {
-    bool has_image = request->text.len >= SCRIPT_IMAGE_TEXT_BYTES;
-    const struct script_image *image = has_image ? image_cache_find(&s->images, request->sha) : NULL;
+    const struct script_image *image = image_cache_find(&s->images, request->sha);
     run_begin(s, host, image);
     if (image != NULL) {
         return (struct script_outcome){.compiled = true, .from_image = true, .compile_work = image->compile_work};
     }
     meter_charge(WORK_CALL);
-    struct script_outcome outcome = {.compiled = try_push_script(s, request->text, error)};
+    struct script_outcome outcome = {.compiled = build_image(s, request->text, error)};
     outcome.compile_work = (uint64_t)(SCRIPT_WORK - s->meter.left);
-    if (outcome.compiled && has_image) {
+    if (outcome.compiled) {
         struct script_image *added = image_cache_add(&s->images, request->sha, s->meter.arena);
         added->compile_work = outcome.compile_work;
         added->text_bytes = s->meter.text_bytes;
+        memcpy(s->memory->image_sha, request->sha, SCRIPT_SHA_BYTES);
     }
     return outcome;
 }

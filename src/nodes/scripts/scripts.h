@@ -69,6 +69,10 @@ struct script_outcome {
 struct script_outcome scripts_run(struct scripts *s, const struct script_request *request,
                                   const struct script_host *host, struct buf *reply);
 
+/* Restores the image of a script as its next run would, and asserts that the arena then equals the image byte for byte.
+ * It does nothing if the engine has no such image. Tests call it after a run. */
+void scripts_check_restore(struct scripts *s, const char *sha);
+
 /* Returns true, with an error in `error`, if the text exceeds SCRIPT_TEXT_BYTES. */
 bool scripts_is_too_long(slice_t text, struct buf *error);
 
@@ -97,7 +101,6 @@ enum {
     SCRIPT_REPLY_DEPTH = 14, /* nested tables; our RESP parsers allow 15, and EXEC adds one */
     SCRIPT_WORK = 64 * 1000 * 1000,
     SCRIPT_COMMAND_WORK = 64 * 1000 * 1000, /* BullMQ's scripts remove up to 10,000 jobs, with 7 commands for each. */
-    SCRIPT_IMAGE_TEXT_BYTES = 256,          /* A shorter script is compiled for each run, and has no image. */
     SCRIPT_SHA_BYTES = 40,                  /* the length of a SHA-1 in hexadecimal digits */
 };
 
