@@ -174,16 +174,20 @@ static inline const uint8_t *take_plain(const uint8_t *p, const uint8_t *end, ui
     uint8_t type = p[0];
     const uint8_t *digits = ++p;
     uint64_t v = 0;
-    for (; p < end && *p >= '0' && *p <= '9'; p++) {
-        v = v * 10 + (uint64_t)(*p - '0');
-    }
-    if (p == digits || p - digits > 18 || (*digits == '0' && p - digits > 1) || end - p < 2 || p[0] != '\r' || p[1] != '\n') {
-        return NULL;
+    if (end - p >= 3 && memcmp(p + 1, "\r\n", 2) == 0 && *p >= '0' && *p <= '9') { /* Most lengths have one digit. */
+        v = (uint64_t)(*p++ - '0');
+    } else {
+        for (; p < end && *p >= '0' && *p <= '9'; p++) {
+            v = v * 10 + (uint64_t)(*p - '0');
+        }
+        if (p == digits || p - digits > 18 || *digits == '0' || end - p < 2 || memcmp(p, "\r\n", 2) != 0) {
+            return NULL;
+        }
     }
     p += 2;
     *number = v;
     if (type == '$') {
-        return (uint64_t)(end - p) >= v + 2 && p[v] == '\r' && p[v + 1] == '\n' ? p + v + 2 : NULL;
+        return (uint64_t)(end - p) >= v + 2 && memcmp(p + v, "\r\n", 2) == 0 ? p + v + 2 : NULL;
     }
     return type == ':' || ((type == '*' || type == '%') && v <= INT32_MAX) ? p : NULL;
 }

@@ -4,22 +4,49 @@
 #include "communication/resp_fields.h"
 #include "nodes/lock_manager/machine/deadlock_query.h"
 #include "utils/glob.h"
+#include "utils/number.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
+/* The most bytes that a grant has besides the names of its resource and owner. */
+enum { GRANT_FIXED_BYTES = 256 };
+
+static inline uint8_t *put_text(uint8_t *p, slice_t text)
+{
+    memcpy(p, text.ptr, text.len);
+    return p + text.len;
+}
+
+static inline uint8_t *put_decimal(uint8_t *p, uint64_t value)
+{
+    *p = (uint8_t)('0' + value);
+    return p + (value < 10 ? 1 : number_digits(p, value));
+}
+
+/* Writes a bulk string without its leading '$' and its final CRLF. */
+static inline uint8_t *put_counted(uint8_t *p, slice_t text)
+{
+    return put_text(put_text(put_decimal(p, text.len), SLICE_LIT("\r\n")), text);
+}
+
+/* Appends the RESP3 map of a grant. Every replica does this for every grant, so the constant parts are copied whole. */
 static void put_grant(struct buf *b, const struct holder *h, uint64_t waited_ms)
 {
-    resp_map(b, 7);
-    resp_bulk_str(b, "lock_id");
-    resp_bulk_u64(b, h->lock_id);
-    resp_field_bulk(b, "resource", resource_name(h->resource));
-    resp_bulk_str(b, "mode");
-    resp_bulk_str(b, mode_name(h->mode));
-    resp_field_bulk(b, "owner", owner_name(h->owner));
-    resp_field_u64(b, "token", h->token);
-    resp_field_u64(b, "ttl_ms", h->ttl_ms ? h->ttl_ms : h->session ? h->session->ttl_ms : 0);
-    resp_field_u64(b, "waited_ms", waited_ms);
+    uint8_t digits[NUMBER_DIGITS_MAX];
+    slice_t id = slice_of(digits, number_digits(digits, h->lock_id));
+    uint8_t *p = buf_reserve(b, (size_t)GRANT_FIXED_BYTES + h->resource->name_len + h->owner->name_len);
+    p = put_counted(put_text(p, SLICE_LIT("%7\r\n$7\r\nlock_id\r\n$")), id);
+    p = put_counted(put_text(p, SLICE_LIT("\r\n$8\r\nresource\r\n$")), resource_name(h->resource));
+    p = h->mode == LOCK_SHARED ? put_text(p, SLICE_LIT("\r\n$4\r\nmode\r\n$6\r\nSHARED"))
+                               : put_text(p, SLICE_LIT("\r\n$4\r\nmode\r\n$9\r\nEXCLUSIVE"));
+    p = put_counted(put_text(p, SLICE_LIT("\r\n$5\r\nowner\r\n$")), owner_name(h->owner));
+    p = put_text(p, SLICE_LIT("\r\n$5\r\ntoken\r\n:"));
+    p = h->token == h->lock_id ? put_text(p, id) : put_decimal(p, h->token);
+    p = put_text(p, SLICE_LIT("\r\n$6\r\nttl_ms\r\n:"));
+    p = put_decimal(p, h->ttl_ms ? h->ttl_ms : h->session ? h->session->ttl_ms : 0);
+    p = put_decimal(put_text(p, SLICE_LIT("\r\n$9\r\nwaited_ms\r\n:")), waited_ms);
+    b->len = (size_t)(put_text(p, SLICE_LIT("\r\n")) - b->ptr);
 }
 
 void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms)
