@@ -4,6 +4,7 @@
  * so a grant names the operation that it belongs to. What the log grants and ends is recorded in that operation, for the history check. */
 #include "sim_internal.h"
 
+#include "nodes/lock_manager/machine/lock_batch.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -51,6 +52,14 @@ static struct sim_op *op_of_owner(struct sim *s, slice_t owner)
 }
 
 /* An acquire enters the canonical log: it is granted by this entry, refused, or queued at this index. */
+static void note_acquire(struct sim *s, const struct lock_op *op, uint64_t index)
+{
+    struct sim_op *o = op->kind == LOCK_OP_ACQUIRE ? op_of_owner(s, op->owner) : NULL;
+    if (o != NULL && !o->granted && o->enqueued++ == 0) {
+        o->enqueue_index = index;
+    }
+}
+
 void lock_check_entry(struct sim *s, const struct sim_node *n, uint32_t group, uint64_t index, slice_t payload, uint64_t leader_us)
 {
     struct reader r = reader_of(payload);
@@ -61,14 +70,13 @@ void lock_check_entry(struct sim *s, const struct sim_node *n, uint32_t group, u
     if (group == 0) {
         session_check_entry(s, n, for_locks ? &op : NULL, leader_us);
     }
-    if (!for_locks || op.kind != LOCK_OP_ACQUIRE) {
-        return;
-    }
-    struct sim_op *o = op_of_owner(s, op.owner);
-    if (o != NULL && !o->granted) {
-        if (o->enqueued++ == 0) {
-            o->enqueue_index = index;
+    if (for_locks && op.kind == LOCK_OP_BATCH) {
+        TRACE(s, "group %u index %llu: batch of %u lock operations", group, (unsigned long long)index, lock_batch_count(op.items));
+        for (r = lock_batch_reader(op.items); lock_batch_next(&r, &op, names);) {
+            note_acquire(s, &op, index);
         }
+    } else if (for_locks) {
+        note_acquire(s, &op, index);
     }
 }
 

@@ -99,6 +99,18 @@ static void flood(struct sim *s, struct sim_client *c)
     }
 }
 
+/* Pipelines acquires without WAIT or IDEM, which their node submits as one batch. The locks are left to expire. */
+static void acquire_burst(struct sim *s, struct sim_client *c)
+{
+    for (uint64_t left = prng_range(&c->prng, 3, 6); left > 0; left--) {
+        uint64_t op = new_acquire(s, c, (uint32_t)prng_below(&c->prng, RES_CHECKED));
+        s->ops[op].wait_ms = 0;
+        s->ops[op].ttl_ms = 200;
+        s->ops[op].untracked = true;
+        op_send(s, c, op);
+    }
+}
+
 void workload_next(struct sim *s, struct sim_client *c)
 {
     if (c->conn >= 0 && prng_chance(&c->prng, 20000)) {
@@ -120,6 +132,9 @@ void workload_next(struct sim *s, struct sim_client *c)
         flood(s, c);
     }
     uint64_t r = prng_below(&c->prng, 100);
+    if (r < 10) {
+        acquire_burst(s, c);
+    }
     if (r < 70) {
         start_acquire(s, c);
     } else if (r < 90) {

@@ -7,6 +7,7 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
 #include "nodes/keyspace/blocking.h"
+#include "nodes/lock_manager/batcher.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/lock_service.h"
 #include "nodes/pubsub/pubsub.h"
@@ -29,6 +30,7 @@ void services_update_clock(struct node *n)
 
 void services_turn(struct node *n)
 {
+    batcher_flush(n);
     do {
         cache_turn(n);
     } while (engine_flush(n));

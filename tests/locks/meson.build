@@ -12,6 +12,7 @@ test('deadlock_graph', executable('test_deadlock_graph', 'test_deadlock_graph.c'
 test('long_cycle', executable('test_long_cycle', 'test_long_cycle.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_authorize', executable('test_lock_authorize', 'test_lock_authorize.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_key', executable('test_lock_key', 'test_lock_key.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
+test('lock_batch', executable('test_lock_batch', 'test_lock_batch.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_idem', executable('test_lock_idem', 'test_lock_idem.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_pack', executable('test_lock_pack', 'test_lock_pack.c', dependencies : [lock_world_dep, cmocka_dep]), suite : ['locks', 'slow'])
 test('lock_txn', executable('test_lock_txn', 'test_lock_txn.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks', timeout : 120)

@@ -49,7 +49,8 @@ static struct lock_op op_of(uint32_t kind, uint64_t origin, uint64_t target)
                             .lock_id = 3,
                             .reason = SLICE_LIT("why"),
                             .target = {target, 2},
-                            .group = 1};
+                            .group = 1,
+                            .items = kind == LOCK_OP_BATCH ? SLICE_LIT("\x01") : SLICE_NONE};
 }
 
 static void authorization_of_every_kind(void **state)
@@ -73,6 +74,7 @@ static void authorization_of_every_kind(void **state)
         [LOCK_OP_VICTIM] = LOCK_ALLOW_NOBODY,
         [LOCK_OP_RESTART_TTLS] = LOCK_ALLOW_NOBODY,
         [LOCK_OP_HEARTBEAT] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_BATCH] = LOCK_ALLOW_CLIENT,
     };
     (void)state;
     /* This fails when a kind of operation is added. Decide whether a Byzantine node may propose it, and list it
@@ -113,6 +115,17 @@ static void a_user_is_refused_before_its_cluster_version(void **state)
     lock_op_encode(&b, &op);
     assert_true(locks_authorize(buf_slice(&b), liar(), FEATURE_SCOPED_IDS));
     assert_false(locks_authorize(buf_slice(&b), liar(), FEATURE_SCOPED_IDS - 1));
+    buf_fini(&b);
+}
+
+static void a_batch_is_refused_before_its_cluster_version(void **state)
+{
+    (void)state;
+    struct lock_op op = op_of(LOCK_OP_BATCH, liar(), liar());
+    struct buf b = {0};
+    lock_op_encode(&b, &op);
+    assert_true(locks_authorize(buf_slice(&b), liar(), FEATURE_ENGINE));
+    assert_false(locks_authorize(buf_slice(&b), liar(), FEATURE_ENGINE - 1));
     buf_fini(&b);
 }
 
@@ -235,6 +248,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(authorization_of_every_kind),
         cmocka_unit_test(a_user_is_refused_before_its_cluster_version),
+        cmocka_unit_test(a_batch_is_refused_before_its_cluster_version),
         cmocka_unit_test(due_removes_only_expired_locks),
         cmocka_unit_test(authorized_operations_leave_a_restorable_state),
     };

@@ -6,6 +6,7 @@
 #include "nodes/base_node/routing/outbox.h"
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/lock_manager/batcher.h"
 #include "nodes/lock_manager/deadlock_search.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
@@ -38,6 +39,7 @@ struct node_locks {
     uint32_t observed_events;
     /* Scratch space for the default owner name of a request that gives no OWNER. */
     struct buf owner;
+    struct lock_batcher batcher;
     struct deadlocks deadlocks;
     /* Sessions live in group 0. This resends the end of each session to the other groups in which it is registered,
      * until they confirm it. */

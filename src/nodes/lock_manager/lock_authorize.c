@@ -34,6 +34,7 @@ static const uint8_t KINDS[LOCK_OP_MAX] = {
     [LOCK_OP_VICTIM] = LOCK_ALLOW_NOBODY,
     [LOCK_OP_RESTART_TTLS] = LOCK_ALLOW_NOBODY,
     [LOCK_OP_HEARTBEAT] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_BATCH] = LOCK_ALLOW_CLIENT, /* The state machine refuses the items that lock_batch_allows does not. */
 };
 
 enum lock_authorization locks_authorization_of(uint32_t kind)
@@ -53,7 +54,8 @@ bool locks_authorize(slice_t bytes, uint64_t origin, uint32_t cluster_version)
     slice_t names[LIMIT_ACQUIREALL_NAMES];
     struct lock_op op;
     if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) ||
-        (op.user != 0 && cluster_version < FEATURE_SCOPED_IDS)) {
+        (op.user != 0 && cluster_version < FEATURE_SCOPED_IDS) ||
+        (op.kind == LOCK_OP_BATCH && cluster_version < FEATURE_ENGINE)) {
         return false;
     }
     enum lock_authorization rule = locks_authorization_of(op.kind);

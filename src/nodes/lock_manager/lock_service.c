@@ -2,12 +2,14 @@
 #include "nodes/lock_manager/group_locks.h"
 
 #include "nodes/base_node/links.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/lock_manager/lock_service.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/lock_authorize.h"
+#include "nodes/lock_manager/machine/lock_batch.h"
 #include "nodes/lock_manager/orphaned_grant.h"
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
@@ -143,12 +145,14 @@ const struct lock_sm *node_locks(const struct node *n, uint32_t group)
 static void open_locks(struct node *n)
 {
     lock_out_init(&locks_of_node(n)->out);
+    batcher_open(n);
 }
 
 static void close_locks(struct node *n)
 {
     lock_out_fini(&locks_of_node(n)->out);
     buf_fini(&locks_of_node(n)->owner);
+    batcher_close(n);
 }
 
 static void close_replica(struct node *n, struct node_group *g)
@@ -263,12 +267,51 @@ bool locks_token_is_fenced(const struct node_group *g, slice_t resource, uint64_
 
 /* --- requests */
 
+/* Returns the kind of the operation in a write request, or 0 if there is none. */
+static uint8_t kind_of(slice_t payload)
+{
+    return payload.len > 1 ? payload.ptr[1] : 0;
+}
+
+/* Returns the items of a write request if it is a valid batch, and otherwise SLICE_NONE. */
+static slice_t batch_items(slice_t payload)
+{
+    struct lock_op op;
+    bool is_batch =
+        kind_of(payload) == LOCK_OP_BATCH && lock_op_decode(slice_of(payload.ptr + 1, payload.len - 1), &op, NULL, 0);
+    return is_batch ? op.items : SLICE_NONE;
+}
+
+/* Returns the kind of a batch's first operation. A batch has either only releases or none (batcher.c). */
+static uint8_t first_kind_of(slice_t items)
+{
+    struct reader r = lock_batch_reader(items);
+    struct lock_op op;
+    slice_t resource;
+    return lock_batch_next(&r, &op, &resource) ? (uint8_t)op.kind : 0;
+}
+
+/* The sender of a batch may learn of a new cluster version before the leader does. It must then retry, because replicas
+ * ignore a batch in an entry of an older version. */
+static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
+                            enum forward_status *status)
+{
+    *status = FORWARD_NOT_READY;
+    return kind_of(a->payload) == LOCK_OP_BATCH && cluster_version_of(n, g) < FEATURE_ENGINE;
+}
+
+static struct reply_format reply_format(bool is_query, slice_t payload)
+{
+    uint32_t count = is_query ? 0 : lock_batch_count(batch_items(payload));
+    return (struct reply_format){count > 0 ? "[=r]" : NULL, count};
+}
+
 /* Classifies a request for a nearly full disk, which accepts only those that free space. A heartbeat frees none but is
  * accepted too: it takes only a few bytes, and without it the sending node's clients would lose their places in the
  * wait queues. */
 static enum space_need space_needed(slice_t payload)
 {
-    uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
+    uint8_t kind = kind_of(payload) == LOCK_OP_BATCH ? first_kind_of(batch_items(payload)) : kind_of(payload);
     bool frees = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END ||
                  kind == LOCK_OP_SESSION_DROP || kind == LOCK_OP_SESSION_DETACHED || kind == LOCK_OP_HEARTBEAT;
     return frees ? SPACE_FREES : SPACE_CONSUMES;
@@ -330,5 +373,7 @@ const struct service LOCK_SERVICE = {
     .leader_wake_ms = leader_wake_ms,
     .idle_limit_ms = idle_limit_ms,
     .space_needed = space_needed,
+    .intercept_write = intercept_write,
+    .reply_format = reply_format,
     .query = query,
 };

@@ -25,16 +25,15 @@ static void release(struct node *n, uint32_t group, slice_t grant)
     route_internal(n, group, &op);
 }
 
-/* Releases every lock in the reply to an abandoned request: one map for ACQUIRE, or an array of maps for ACQUIREALL. */
-static void done_orphaned(struct node *n, struct request *r, struct reply a)
+void orphaned_grant_release_reply(struct node *n, uint32_t group, slice_t reply)
 {
-    struct reader rd = reader_of(a.bytes);
+    struct reader rd = reader_of(reply);
     struct resp_value v;
-    if (a.kind != REPLY_RESULT || !resp_next(&rd, &v)) {
+    if (!resp_next(&rd, &v)) {
         return;
     }
     if (v.type == RT_MAP) {
-        release(n, r->group, a.bytes);
+        release(n, group, reply);
         return;
     }
     for (uint32_t i = 0; v.type == RT_ARRAY && i < v.count; i++) {
@@ -42,8 +41,13 @@ static void done_orphaned(struct node *n, struct request *r, struct reply a)
         if (!resp_skip(&rd)) {
             return;
         }
-        release(n, r->group, slice_of(at, (size_t)(rd.p - at)));
+        release(n, group, slice_of(at, (size_t)(rd.p - at)));
     }
+}
+
+static void done_orphaned(struct node *n, struct request *r, struct reply a)
+{
+    orphaned_grant_release_reply(n, r->group, a.bytes);
 }
 
 /* Handles the reply to the CANCEL. A reply of 0 means that the request was not waiting, so it is resent to learn

@@ -3,7 +3,7 @@
 #ifndef SYN_NODES_LOCK_MANAGER_ORPHANED_GRANT_H
 #define SYN_NODES_LOCK_MANAGER_ORPHANED_GRANT_H
 
-#include <stdbool.h>
+#include "utils/slice.h"
 
 struct node;
 struct request;
@@ -14,5 +14,9 @@ struct request;
  * Returns false for any other request. It also does so for an ACQUIRE with an IDEM id, whose client can retry and
  * receive the same grant, and for one with a KEY, which cannot be released without the secret. */
 bool orphaned_grant_release(struct node *n, struct request *r);
+
+/* Releases every lock in a reply that no client will read: one map for ACQUIRE, or an array of maps for ACQUIREALL.
+ * Does nothing if the reply is an error. */
+void orphaned_grant_release_reply(struct node *n, uint32_t group, slice_t reply);
 
 #endif

@@ -1,4 +1,4 @@
-/* LOCK.* commands that change something: options to one operation, one entry of the resource's group.
+/* LOCK.* commands that change something: options to one operation for the resource's group.
  *
  * A lock without OWNER, SESSION or CONNECTION is owned by its own request: two such acquires of one resource exclude each
  * other, whatever connection they came from (connection pools; docs/internals/decisions/002-owner-of-a-lock.md). */
@@ -165,7 +165,7 @@ static bool use_connection_session(struct call *c, struct acquire_options *o)
 }
 
 /* May lie in `text`. */
-static slice_t default_owner(struct call *c, const struct acquire_options *o, const struct request *r, struct buf *text)
+static slice_t default_owner(struct call *c, const struct acquire_options *o, uint64_t seq, struct buf *text)
 {
     if (o->owner.len > 0) {
         return o->owner;
@@ -182,9 +182,18 @@ static slice_t default_owner(struct call *c, const struct acquire_options *o, co
     number_append(text, o->connection ? c->conn->id : c->n->opt.incarnation);
     if (!o->connection) {
         buf_put_u8(text, '/');
-        number_append(text, r->seq);
+        number_append(text, seq);
     }
     return buf_slice(text);
+}
+
+/* Returns the request for an operation that is not part of a batch. */
+static struct request *own_request(struct call *c, uint32_t group, bool waits)
+{
+    if (c->transaction == NULL) {
+        batcher_flush_group(c->n, group);
+    }
+    return call_request(c, group, REQUEST_WRITE, waits);
 }
 
 /* Numbers the operation and sends it on its way, signed when the lock has a key. */
@@ -251,11 +260,18 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
         apply_in_script(c, &op, o.session != 0 || o.connection || o.key.len > 0);
         return;
     }
-    struct request *r = call_request(c, lock_home(c->n, names[0]), REQUEST_WRITE, o.wait_ms > 0);
+    uint32_t group = lock_home(c->n, names[0]);
+    op.ttl_ms = o.ttl_ms != 0 || o.session != 0 || MUTANT("K12") ? o.ttl_ms : c->n->opt.lock_ttl_ms; /* replicas may have other settings */
+    if (o.key.len == 0 && batcher_accepts(c, group, &op)) {
+        /* The operation has no request of its own, but uses up a request number, which makes its default owner unique. */
+        op.owner = default_owner(c, &o, c->n->next_seq++, &locks_of_node(c->n)->owner);
+        batcher_add(c, group, &op);
+        return;
+    }
+    struct request *r = own_request(c, group, o.wait_ms > 0);
     /* A group that does not know the session yet refuses the request, which is then sent again. */
     conn_slot(c->conn, c->slot)->may_retry = o.session != 0 && r->group != 0 && !r->waits;
-    op.owner = default_owner(c, &o, r, &locks_of_node(c->n)->owner);
-    op.ttl_ms = o.ttl_ms != 0 || o.session != 0 || MUTANT("K12") ? o.ttl_ms : c->n->opt.lock_ttl_ms; /* replicas may have other settings */
+    op.owner = default_owner(c, &o, r->seq, &locks_of_node(c->n)->owner);
     submit(c, r, &op, o.key);
 }
 
@@ -353,8 +369,12 @@ static void change_held(struct call *c, enum lock_op_kind kind, uint32_t options
         apply_in_script(c, &op, key.len > 0);
         return;
     }
-    struct request *r = call_request(c, lock_home(c->n, c->argv[1]), REQUEST_WRITE, op.wait_ms > 0);
-    submit(c, r, &op, key);
+    uint32_t group = lock_home(c->n, c->argv[1]);
+    if (key.len == 0 && batcher_accepts(c, group, &op)) {
+        batcher_add(c, group, &op);
+    } else {
+        submit(c, own_request(c, group, op.wait_ms > 0), &op, key);
+    }
 }
 
 static void handle_lock_release(struct call *c)
@@ -404,14 +424,14 @@ static void handle_session_create(struct call *c)
             return;
         }
     }
-    submit(c, call_request(c, 0, REQUEST_WRITE, false), &op, SLICE_NONE);
+    submit(c, own_request(c, 0, false), &op, SLICE_NONE);
 }
 
 static void session_op(struct call *c, enum lock_op_kind kind)
 {
     struct lock_op op = {.kind = kind};
     if (arg_u64(c, c->argv[1], "the session", 1, UINT64_MAX, &op.session)) {
-        submit(c, call_request(c, 0, REQUEST_WRITE, false), &op, SLICE_NONE);
+        submit(c, own_request(c, 0, false), &op, SLICE_NONE);
     }
 }
 

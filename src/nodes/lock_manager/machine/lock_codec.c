@@ -2,6 +2,7 @@
  *
  * u8 kind, u32 mask of the fields that follow, then those fields in the order of the enum; little-endian. Unknown bits, bytes left
  * over and lengths beyond limits.h make the whole operation malformed. */
+#include "nodes/lock_manager/machine/lock_batch.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 enum field {
@@ -140,6 +141,12 @@ static void take_resources(struct reader *r, struct lock_op *op, slice_t *resour
     op->resources = resources;
 }
 
+static struct request_id take_request_id(struct reader *r)
+{
+    uint64_t origin = reader_u64(r);
+    return (struct request_id){origin, reader_u64(r)};
+}
+
 /* What no well-formed operation of its kind lacks. */
 static bool op_valid(const struct lock_op *op)
 {
@@ -150,6 +157,7 @@ static bool op_valid(const struct lock_op *op)
     case LOCK_OP_RENEW: return op->n == 1;
     case LOCK_OP_CONVERT: return op->n == 1 && mode;
     case LOCK_OP_FORCE: return op->n == 1 && op->reason.len > 0;
+    case LOCK_OP_BATCH: return lock_batch_count(op->items) > 0 && lock_batch_count(op->items) <= LOCK_BATCH_OPS_MAX && op->idem.len == 0;
     default: return op->kind > 0 && op->kind < LOCK_OP_MAX;
     }
 }
@@ -162,32 +170,29 @@ bool lock_op_decode(slice_t bytes, struct lock_op *op, slice_t *resources, uint3
     if (!r.ok || (m & ~(uint32_t)F_ALL)) {
         return false;
     }
-    if (m & F_REQ) {
-        op->req.origin = reader_u64(&r);
-        op->req.seq = reader_u64(&r);
+    for (uint32_t left = m & ~(uint32_t)F_KEY; left != 0; left &= left - 1) {
+        switch (__builtin_ctz(left)) {
+        case __builtin_ctz(F_REQ): op->req = take_request_id(&r); break;
+        case __builtin_ctz(F_LOW): op->low = reader_u64(&r); break;
+        case __builtin_ctz(F_IDEM): op->idem = take_short(&r, LIMIT_IDEM_BYTES); break;
+        case __builtin_ctz(F_RESOURCES): take_resources(&r, op, resources, max); break;
+        case __builtin_ctz(F_MODE): op->mode = (enum lock_mode)reader_u8(&r); break;
+        case __builtin_ctz(F_OWNER): op->owner = take_short(&r, 4 * LIMIT_OWNER_BYTES); break;
+        case __builtin_ctz(F_SESSION): op->session = reader_u64(&r); break;
+        case __builtin_ctz(F_TTL): op->ttl_ms = reader_u64(&r); break;
+        case __builtin_ctz(F_MAXHOLD): op->maxhold_ms = reader_u64(&r); break;
+        case __builtin_ctz(F_WAIT): op->wait_ms = reader_u64(&r); break;
+        case __builtin_ctz(F_META): op->meta = take_short(&r, LIMIT_META_BYTES); break;
+        case __builtin_ctz(F_LOCK_ID): op->lock_id = reader_u64(&r); break;
+        case __builtin_ctz(F_REASON): op->reason = take_short(&r, LIMIT_META_BYTES); break;
+        case __builtin_ctz(F_TARGET): op->target = take_request_id(&r); break;
+        case __builtin_ctz(F_GROUP): op->group = reader_u32(&r); break;
+        case __builtin_ctz(F_ITEMS): op->items = reader_bytes(&r); break;
+        case __builtin_ctz(F_ONCE): op->once = true; break;
+        case __builtin_ctz(F_USER): op->user = reader_u64(&r); break;
+        default: SYN_UNREACHABLE();
+        }
     }
-    op->low = m & F_LOW ? reader_u64(&r) : 0;
-    op->idem = m & F_IDEM ? take_short(&r, LIMIT_IDEM_BYTES) : SLICE_NONE;
-    if (m & F_RESOURCES) {
-        take_resources(&r, op, resources, max);
-    }
-    op->mode = m & F_MODE ? (enum lock_mode)reader_u8(&r) : 0;
-    op->owner = m & F_OWNER ? take_short(&r, 4 * LIMIT_OWNER_BYTES) : SLICE_NONE;
-    op->session = m & F_SESSION ? reader_u64(&r) : 0;
-    op->ttl_ms = m & F_TTL ? reader_u64(&r) : 0;
-    op->maxhold_ms = m & F_MAXHOLD ? reader_u64(&r) : 0;
-    op->wait_ms = m & F_WAIT ? reader_u64(&r) : 0;
-    op->meta = m & F_META ? take_short(&r, LIMIT_META_BYTES) : SLICE_NONE;
-    op->lock_id = m & F_LOCK_ID ? reader_u64(&r) : 0;
-    op->reason = m & F_REASON ? take_short(&r, LIMIT_META_BYTES) : SLICE_NONE;
-    if (m & F_TARGET) {
-        op->target.origin = reader_u64(&r);
-        op->target.seq = reader_u64(&r);
-    }
-    op->group = m & F_GROUP ? reader_u32(&r) : 0;
-    op->items = m & F_ITEMS ? reader_bytes(&r) : SLICE_NONE;
-    op->once = (m & F_ONCE) != 0;
-    op->user = m & F_USER ? reader_u64(&r) : 0;
     r.ok = r.ok && (!(m & F_USER) || op->user != 0);
     op->key = m & F_KEY ? reader_take(&r, LOCK_KEY_BYTES) : SLICE_NONE;
     op->signed_bytes = slice_of(bytes.ptr, bytes.len - reader_left(&r));

@@ -198,7 +198,8 @@ struct lock_sm {
     struct resource *regrants;
     struct owner *rechecks;
     struct lock_out *out;    /* during an apply */
-    struct buf *answers;     /* during a step of a transaction: where its reply goes; else NULL */
+    struct buf *answers;     /* during a step of a transaction or batch: where its reply goes; else NULL */
+    struct buf batch_replies; /* the result of the batch that is being applied */
     struct snap_writer snap_writer;
     struct lock_snap snap;
     struct lock_restore *restore;
@@ -230,6 +231,8 @@ void reply_error(struct lock_sm *sm, struct request_id req, struct idem_key idem
 void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct resource *r, const struct owner *o, uint64_t lock_id,
                 uint64_t token);
 uint64_t holder_ttl_left(const struct holder *h, uint64_t now); /* 0: it has no end, or it is over */
+/* lock_batch.c */
+void lock_op_batch(struct lock_sm *sm, const struct lock_op *batch);
 /* lock_pack.c */
 static inline uint64_t packed_due_ms(const struct packed *p) { return p->granted_ms + p->renewed_ms + p->ttl_ms; }
 static inline bool is_packed(const struct snap_item *x) { return x->priv[0] != 0; } /* x: the `all` of a resource */

@@ -119,6 +119,7 @@ void lock_sm_free(struct lock_sm *sm)
     map_fini(&sm->waiters);
     map_fini(&sm->waiting_idems);
     free(sm->deadlines.items);
+    buf_fini(&sm->batch_replies);
     lock_restore_drop(sm);
     free(sm);
 }
@@ -149,9 +150,12 @@ void reply_end(struct lock_sm *sm, struct request_id req, struct idem_key idem, 
     r->code = code;
     r->reply_len = o->replies.len - r->reply_off;
     slice_t reply = lock_out_reply(o, r);
-    sm->digest = hash_u64(sm->digest ^ hash_bytes((uint64_t)code, reply));
-    if (code != LOCK_NEED_ATTACH) {
-        lock_remember(sm, req, idem, code, reply);
+    /* The reply to an operation of a batch is hashed and remembered as part of the batch's result. */
+    if (req.origin != 0 || sm->answers != &sm->batch_replies) {
+        sm->digest = hash_u64(sm->digest ^ hash_bytes((uint64_t)code, reply));
+        if (code != LOCK_NEED_ATTACH) {
+            lock_remember(sm, req, idem, code, reply);
+        }
     }
     if (req.origin == 0) {
         if (sm->answers != NULL) {
@@ -202,7 +206,8 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
 static bool is_too_new(const struct lock_sm *sm, const struct lock_op *op)
 {
     return (op->kind == LOCK_OP_RESTART_TTLS && sm->cluster_version == CLUSTER_VERSION_FIRST) || (op->kind == LOCK_OP_HEARTBEAT && sm->cluster_version < FEATURE_BFT) ||
-           (op->key.len > 0 && sm->cluster_version < FEATURE_HOLDER_KEYS) || (op->user != 0 && sm->cluster_version < FEATURE_SCOPED_IDS);
+           (op->key.len > 0 && sm->cluster_version < FEATURE_HOLDER_KEYS) || (op->user != 0 && sm->cluster_version < FEATURE_SCOPED_IDS) ||
+           (op->kind == LOCK_OP_BATCH && sm->cluster_version < FEATURE_ENGINE);
 }
 
 void lock_dispatch(struct lock_sm *sm, const struct lock_op *op)
@@ -218,6 +223,7 @@ void lock_dispatch(struct lock_sm *sm, const struct lock_op *op)
     case LOCK_OP_DUE: sm->cluster_version > CLUSTER_VERSION_FIRST ? lock_end_due(sm) : lock_op_due(sm, op->items); break;
     case LOCK_OP_RESTART_TTLS: lock_sm_lead(sm, sm->time_ms); break;
     case LOCK_OP_HEARTBEAT: reply_ok(sm, op); break;
+    case LOCK_OP_BATCH: lock_op_batch(sm, op); break;
     case LOCK_OP_VICTIM: lock_op_victim(sm, op); break;
     case LOCK_OP_SESSION_CREATE:
     case LOCK_OP_SESSION_KEEPALIVE:

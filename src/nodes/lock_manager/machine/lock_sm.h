@@ -35,6 +35,7 @@ enum lock_op_kind {
     LOCK_OP_VICTIM,           /* leader: refuse the waiting request `target` as deadlocked across groups; reason = the cycle */
     LOCK_OP_RESTART_TTLS,             /* leader: nobody could renew for a while, every TTL runs in full again; not under CLUSTER_VERSION_FIRST */
     LOCK_OP_HEARTBEAT,             /* the node that asks is there: what it asked for goes on waiting; not before FEATURE_BFT */
+    LOCK_OP_BATCH,            /* items: several operations with one request ID (lock_batch.h); not before FEATURE_ENGINE */
     LOCK_OP_MAX
 };
 
@@ -60,7 +61,7 @@ struct lock_op {
     slice_t reason;
     struct request_id target;
     uint32_t group;
-    slice_t items;            /* LOCK_OP_DUE: encoded by lock_sm_due */
+    slice_t items;            /* LOCK_OP_DUE: encoded by lock_sm_due. LOCK_OP_BATCH: by lock_batch_add */
     slice_t key;              /* of the lock (lock_signature.h), or empty; not before FEATURE_HOLDER_KEYS */
     slice_t signature;            /* with a key: that the sender knows its secret */
     slice_t signed_bytes;           /* decode: what the proof is about */

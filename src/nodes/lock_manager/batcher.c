@@ -1,0 +1,174 @@
+/* Submits the lock operations of one turn in batches, and passes each reply to its client (batcher.h).
+ *
+ * Releases form batches of their own, because a leader whose disk is nearly full still accepts them. This may reorder a
+ * connection's release and its other lock commands, which are in flight together only if they name different resources
+ * (doors/pipeline_order.c). */
+#include "nodes/lock_manager/batcher.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/lock_manager/doors/lock_door.h"
+#include "nodes/lock_manager/machine/lock_batch.h"
+#include "nodes/lock_manager/orphaned_grant.h"
+#include "utils/alloc.h"
+#include "utils/array.h"
+
+/* A batch takes no further operations once it has this size. */
+enum { BATCH_BYTES = 32 * 1024 };
+
+enum batch_class { BATCH_RELEASES, BATCH_OTHERS, BATCH_CLASSES };
+
+/* The command that receives the reply to one operation. */
+struct recipient {
+    conn_id_t conn;
+    uint64_t slot;
+    enum metric_operation operation;
+    bool acquires;
+};
+
+struct open_lock_batch {
+    struct list link; /* In lock_batcher.open while `count` is above 0. */
+    uint32_t group;
+    struct buf items;
+    struct recipient *recipients;
+    uint32_t count, cap;
+};
+
+/* The recipients of a submitted batch, in the order of its operations. */
+struct sent_lock_batch {
+    struct list link;
+    uint32_t count;
+    struct recipient recipients[];
+};
+
+static struct lock_batcher *batcher_of(const struct node *n)
+{
+    return &locks_of_node(n)->batcher;
+}
+
+static struct open_lock_batch *batch_of(const struct node *n, uint32_t group, enum batch_class class)
+{
+    return &batcher_of(n)->by_group[group * BATCH_CLASSES + class];
+}
+
+void batcher_open(struct node *n)
+{
+    struct lock_batcher *batcher = batcher_of(n);
+    batcher->by_group = xcalloc((size_t)n->opt.groups * BATCH_CLASSES, sizeof *batcher->by_group);
+    list_init(&batcher->open);
+    list_init(&batcher->sent);
+}
+
+void batcher_close(struct node *n)
+{
+    struct lock_batcher *batcher = batcher_of(n);
+    for (uint32_t i = 0; i < n->opt.groups * BATCH_CLASSES; i++) {
+        buf_fini(&batcher->by_group[i].items);
+        free(batcher->by_group[i].recipients);
+    }
+    free(batcher->by_group);
+    list_each_safe (it, &batcher->sent) {
+        free(CONTAINER_OF(it, struct sent_lock_batch, link));
+    }
+}
+
+static void reply_to(struct node *n, const struct request *r, const struct recipient *to, slice_t reply)
+{
+    struct conn *conn = conn_find(n, to->conn);
+    metrics_request(&n->metrics, METRIC_REQUEST_WRITE, to->operation, reply, n->now_ms - r->began_ms);
+    if (conn != NULL) {
+        conn_reply(n, conn, to->slot, reply);
+    } else if (to->acquires) {
+        orphaned_grant_release_reply(n, r->group, reply);
+    }
+}
+
+/* An error of the whole request, such as a timeout, is the reply to each of its operations. */
+static void done_batch(struct node *n, struct request *r, struct reply a)
+{
+    struct sent_lock_batch *sent = (struct sent_lock_batch *)(uintptr_t)r->arg;
+    bool has_list = a.kind == REPLY_RESULT && sent->count > 1;
+    struct reader replies = reader_of(a.bytes);
+    uint32_t count = has_list ? reader_u32(&replies) : sent->count;
+    syn_assert(count == sent->count);
+    for (uint32_t i = 0; i < sent->count; i++) {
+        reply_to(n, r, &sent->recipients[i], has_list ? reader_bytes(&replies) : a.bytes);
+    }
+    list_remove(&sent->link);
+    free(sent);
+}
+
+static struct sent_lock_batch *copy_recipients(struct node *n, const struct open_lock_batch *b)
+{
+    size_t bytes = b->count * sizeof *b->recipients;
+    struct sent_lock_batch *sent = xmalloc(sizeof *sent + bytes);
+    sent->count = b->count;
+    memcpy(sent->recipients, b->recipients, bytes);
+    list_push_back(&batcher_of(n)->sent, &sent->link);
+    return sent;
+}
+
+/* Submits a batch that is not empty. A single operation is sent as itself, which is cheaper for the replicas. */
+static void submit_batch(struct node *n, struct open_lock_batch *b)
+{
+    struct lock_op op = {.kind = LOCK_OP_BATCH, .items = buf_slice(&b->items)};
+    slice_t resource;
+    if (b->count == 1) {
+        struct reader first = lock_batch_reader(op.items);
+        bool decoded = lock_batch_next(&first, &op, &resource);
+        syn_assert(decoded);
+    }
+    struct request *r = request_new(n, b->group, REQUEST_WRITE, false, done_batch);
+    r->arg = (uintptr_t)copy_recipients(n, b);
+    r->items = b->count - 1; /* The request's own work covers the first operation. */
+    op.req = request_id_of(n, r);
+    op.low = request_low(n, b->group, false);
+    buf_put_u8(&r->payload, SERVICE_LOCKS);
+    lock_op_encode(&r->payload, &op);
+    buf_clear(&b->items);
+    b->count = 0;
+    list_remove(&b->link);
+    request_submit(n, r);
+}
+
+/* Without a leader, each operation gets its own request. It then counts towards the limit on parked requests, and is
+ * dropped if its client disconnects. */
+bool batcher_accepts(const struct call *c, uint32_t group, const struct lock_op *op)
+{
+    return c->transaction == NULL && c->n->cluster_version >= FEATURE_ENGINE && lock_batch_allows(op, group) &&
+           group_reachable_leader(c->n, &c->n->groups[group]) != 0;
+}
+
+void batcher_add(struct call *c, uint32_t group, const struct lock_op *op)
+{
+    struct open_lock_batch *b = batch_of(c->n, group, op->kind == LOCK_OP_RELEASE ? BATCH_RELEASES : BATCH_OTHERS);
+    if (b->count == LOCK_BATCH_OPS_MAX || b->items.len >= BATCH_BYTES) {
+        submit_batch(c->n, b);
+    }
+    if (b->count == 0) {
+        b->group = group;
+        list_push_back(&batcher_of(c->n)->open, &b->link);
+    }
+    lock_batch_add(&b->items, op);
+    *array_push(b->recipients, b->count, b->cap) = (struct recipient){.conn = c->conn->id,
+                                                                      .slot = c->slot,
+                                                                      .operation = command_operation(c->cmd),
+                                                                      .acquires = op->kind == LOCK_OP_ACQUIRE};
+    c->later = true;
+}
+
+void batcher_flush_group(struct node *n, uint32_t group)
+{
+    for (enum batch_class class = 0; class < BATCH_CLASSES; class ++) {
+        if (batch_of(n, group, class)->count > 0) {
+            submit_batch(n, batch_of(n, group, class));
+        }
+    }
+}
+
+void batcher_flush(struct node *n)
+{
+    const struct list *open = &batcher_of(n)->open;
+    while (!list_empty(open)) {
+        submit_batch(n, CONTAINER_OF(open->next, struct open_lock_batch, link));
+    }
+}
