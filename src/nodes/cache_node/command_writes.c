@@ -24,15 +24,15 @@ bool cache_commands_admit(struct node *n, struct node_group *g, slice_t declared
     return admitted;
 }
 
-void cache_commands_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t declared, bool again)
+void cache_commands_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t keys, bool through_line,
+                             bool again)
 {
     struct home *home = group_cache(g)->home;
     if (home == NULL) {
         return;
     }
     home_clock(home, n->now_ms);
-    for (struct reader r = reader_of(declared); reader_left(&r) > 0;) {
-        bool through_line = reader_u8(&r) != 0;
+    for (struct reader r = reader_of(keys); reader_left(&r) > 0;) {
         slice_t key = reader_bytes(&r);
         if (through_line || n->opt.cache_back) {
             home_proposed(home, !through_line ? 0 : from != 0 ? from : n->opt.self, key, again);

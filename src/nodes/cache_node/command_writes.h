@@ -11,9 +11,10 @@
  * to give them up, and returns false until they have. */
 bool cache_commands_admit(struct node *n, struct node_group *g, slice_t declared);
 
-/* On the leader, starts to invalidate the declared keys of an entry that was just proposed. `from` is the requesting
- * node, or 0 for this one. `again` is true if the request has already been applied. */
-void cache_commands_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t declared, bool again);
+/* On the leader, starts to invalidate the length-prefixed keys that one unit of the entry just proposed has declared.
+ * `from` is the requesting node, or 0 for this one. `again` is true if the request has already been applied. */
+void cache_commands_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t keys, bool through_line,
+                             bool again);
 
 /* Enclose the execution of an entry on every replica. */
 void cache_commands_begin(struct node_group *g, const struct applied_op *e);

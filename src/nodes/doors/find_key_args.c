@@ -84,6 +84,10 @@ bool command_next_names(const struct command *cmd, const slice_t *argv, uint32_t
     range->n = 0;
     while (range->n == 0 && range->spec < SPECS && cmd->names[range->spec].kind != 0) {
         const struct name_spec *s = &cmd->names[range->spec];
+        if (s->first >= argc) {
+            range->spec++;
+            continue;
+        }
         range->kind = s->kind;
         range->no_db_prefix = s->no_db_prefix;
         range->step = 1;

@@ -21,7 +21,7 @@ static void finish_unit(struct pending_unit *u)
 {
     struct client_queue *q = u->queue;
     q->passed_over = false;
-    free(u);
+    pending_unit_free(u);
     client_queue_unit_landed(q);
 }
 
@@ -112,7 +112,7 @@ static struct pending_unit *add_scripts(struct pending_unit *take_u, slice_t tex
     route.omitted_scripts = SLICE_NONE;
     struct pending_unit *u = pending_unit_new(take_u->queue, &unit, &route);
     buf_fini(&info);
-    free(take_u);
+    pending_unit_free(take_u);
     return u;
 }
 
@@ -183,7 +183,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
                           const struct line_grant *grant)
 {
     struct client_queue *q = u->queue;
-    struct unit unit = unit_of(u);
+    struct unit unit = u->bytes[0] & UNIT_LINE ? unit_of(u) : (struct unit){.flags = u->bytes[0]};
     bool executed = result->status < UNIT_DEFERRED;
     if (result->status == UNIT_NEEDS_ENTRIES && !(unit.flags & (UNIT_LINE | UNIT_TRANSACTION))) {
         struct incomplete_unit of = {u, u->route.group, index, unit.flags & UNIT_RESP3 ? 3 : 2, u->route.reads_only};
@@ -218,6 +218,12 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
     }
 }
 
+/* Returns true if `body` is exactly one RESP value. That of most writes needs no parsing. */
+static bool is_one_value(slice_t body)
+{
+    return slice_eq(body, SLICE_LIT("+OK\r\n")) || (body.len > 0 && resp_reply_size(body) == body.len);
+}
+
 /* Returns true if the reply has a well-formed result for each unit, and a grant for each UNIT_LINE. */
 static bool reply_is_valid(const struct open_batch *b, struct reader results, size_t grant_bytes)
 {
@@ -229,7 +235,7 @@ static bool reply_is_valid(const struct open_batch *b, struct reader results, si
             return false;
         }
         bool is_resp = r.status == UNIT_REFUSED || (r.status < UNIT_DEFERRED && has_ask(&u->route));
-        if (is_resp && (r.body.len == 0 || resp_reply_size(r.body) != r.body.len)) {
+        if (is_resp && !is_one_value(r.body)) {
             return false;
         }
         if (r.status == UNIT_NEEDS_SCRIPTS &&

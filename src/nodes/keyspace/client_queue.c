@@ -73,17 +73,42 @@ static struct client_queue *queue_of(struct node *n, conn_id_t id)
     return q;
 }
 
+/* Small units are allocated in one size and reused. Hundreds of them are freed together, which is more than malloc's
+ * fast path holds. */
+enum { SMALL_UNIT_BYTES = 192, SPARE_UNITS_MAX = 2048 };
+
 struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit *unit, const struct unit_route *route)
 {
-    size_t len = 1 + 2 * sizeof(uint32_t) + unit->keys.len + unit->script_info.len + unit->steps.len;
-    struct pending_unit *u = xmalloc(sizeof *u + len + route->omitted_scripts.len);
-    *u = (struct pending_unit){.queue = q, .route = *route, .len = len};
-    struct buf in_place = {.ptr = u->bytes, .cap = len + route->omitted_scripts.len};
-    unit_put(&in_place, unit);
-    buf_append_slice(&in_place, route->omitted_scripts);
-    syn_assert(in_place.ptr == u->bytes && in_place.len == in_place.cap);
+    struct engine_node *e = engine_node(q->n);
+    size_t len = unit_size(unit), bytes = len + route->omitted_scripts.len;
+    struct pending_unit *u;
+    if (bytes <= SMALL_UNIT_BYTES && e->n_spare_units > 0) {
+        u = first_unit(&e->spare_units);
+        list_remove(&u->link);
+        e->n_spare_units--;
+    } else {
+        u = xmalloc(sizeof *u + (bytes > SMALL_UNIT_BYTES ? bytes : SMALL_UNIT_BYTES));
+    }
+    u->queue = q;
+    u->route = *route;
+    u->len = len;
+    unit_write(u->bytes, unit);
+    if (route->omitted_scripts.len > 0) {
+        memcpy(u->bytes + len, route->omitted_scripts.ptr, route->omitted_scripts.len);
+    }
     u->route.omitted_scripts.ptr = u->bytes + len;
     return u;
+}
+
+void pending_unit_free(struct pending_unit *take_u)
+{
+    struct engine_node *e = engine_node(take_u->queue->n);
+    if (take_u->len + take_u->route.omitted_scripts.len <= SMALL_UNIT_BYTES && e->n_spare_units < SPARE_UNITS_MAX) {
+        list_push_front(&e->spare_units, &take_u->link);
+        e->n_spare_units++;
+    } else {
+        free(take_u);
+    }
 }
 
 void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route)
@@ -321,6 +346,7 @@ void client_queues_open(struct node *n)
     list_init(&e->queues);
     list_init(&e->ready);
     list_init(&e->batches);
+    list_init(&e->spare_units);
     e->blocked = blocked_clients_new(n);
     e->waiters = waiters_new();
     e->receipts = receipts_new();
@@ -348,6 +374,7 @@ void client_queues_close(struct node *n)
         free_units(&q->fetching);
         free(q);
     }
+    free_units(&e->spare_units);
     long_replies_expire(n, true);
     blocked_clients_free(e->blocked);
     waiters_free(e->waiters);

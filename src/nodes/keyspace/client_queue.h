@@ -40,6 +40,8 @@ struct engine_node {
     struct list batches;      /* the requests in flight */
     struct write_pacer pacer; /* decides when the ready queues are sent */
     bool offered;             /* engine_flush() has run since the last queue became ready */
+    struct list spare_units;  /* allocations that pending_unit_new() reuses */
+    uint32_t n_spare_units;
     struct sent_scripts sent_scripts;
     struct long_replies long_replies;
     /* The state of blocking pops (blocking.h). The pointers are NULL until the service is opened. */

@@ -65,6 +65,9 @@ static inline void change_work(struct client_queue *q, int64_t change)
 /* Allocates a copy of a unit for a queue. The copy is in no list. */
 struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit *unit, const struct unit_route *route);
 
+/* Frees a unit that is in no list. Its queue must still exist. */
+void pending_unit_free(struct pending_unit *take_u);
+
 /* Notes that one of the queue's units is no longer in flight. After the last one, the queue sends its next units, or is
  * freed if it has none and its client has gone. */
 void client_queue_unit_landed(struct client_queue *q);

@@ -65,6 +65,17 @@ static bool declares_keys(const struct node *n, const struct command *cmd)
     return !cache_here(n)->is_bft && (n->opt.cache_back ? writes || strings : writes && strings);
 }
 
+/* Appends the keys that the command declares. `keys` is the result of find_keys(). */
+static void declare_keys(const struct node *n, const struct engine_call *e, const struct command_keys *keys,
+                         struct buf *declared)
+{
+    if (declares_keys(n, e->cmd) && keys->n == 1) {
+        buf_put_bytes(declared, keys->first);
+    } else if (declares_keys(n, e->cmd)) {
+        find_keys(n, e, declared);
+    }
+}
+
 static bool reads_only(const struct node *n, const struct command *cmd)
 {
     return !(cmd->flags & CMD_WRITE) && !(cmd->traits & TRAIT_RUNS_SCRIPT) && !declares_keys(n, cmd);
@@ -104,9 +115,7 @@ bool engine_fits_transaction(struct call *c, const char *word)
 static void add_to_transaction(struct call *c, const struct engine_call *e, const struct command_keys *keys)
 {
     struct transaction *t = c->transaction;
-    if (declares_keys(c->n, e->cmd)) {
-        find_keys(c->n, e, &t->keys);
-    }
+    declare_keys(c->n, e, keys, &t->keys);
     buf_append_slice(&t->script_info, e->script_info);
     buf_append_slice(&t->omitted_scripts, e->omitted_scripts);
     step_put_command(&t->steps, e->db, 0, e->argv, e->argc);
@@ -170,17 +179,18 @@ const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = lines_are_do
 
 /* --- Single commands */
 
-void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, uint64_t cookie, uint8_t flags)
+static void enqueue(struct node *n, const struct engine_call *e, const struct command_keys *keys, slice_t step,
+                    uint64_t cookie, uint8_t flags)
 {
     struct buf *declared = &engine_node(n)->keys;
     buf_clear(declared);
-    struct command_keys keys = find_keys(n, e, declares_keys(n, e->cmd) ? declared : NULL);
+    declare_keys(n, e, keys, declared);
     bool is_script = e->cmd->traits & TRAIT_RUNS_SCRIPT, is_stream = e->cmd->names[0].kind == NAME_STREAM;
     struct unit unit = {flags | unit_flags_of(n, e->cmd), buf_slice(declared), e->script_info, step};
-    struct unit_route route = {.group = keys.group,
-                               .order = is_script || keys.n != 1 ? ORDER_STRICT
-                                        : is_stream              ? ORDER_STREAMS
-                                                                 : ORDER_KEYS,
+    struct unit_route route = {.group = keys->group,
+                               .order = is_script || keys->n != 1 ? ORDER_STRICT
+                                        : is_stream               ? ORDER_STREAMS
+                                                                  : ORDER_KEYS,
                                .reads_only = reads_only(n, e->cmd),
                                .frees = e->cmd->traits & TRAIT_FREES,
                                .omitted_scripts = e->omitted_scripts,
@@ -192,6 +202,12 @@ void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, u
         *(e->cmd->flags & CMD_WRITE ? &cache_here(n)->writes : &cache_here(n)->reads) += 1;
     }
     client_queue_add(n, cache_asker(cache_doors(n), cookie), &unit, &route);
+}
+
+void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, uint64_t cookie, uint8_t flags)
+{
+    struct command_keys keys = find_keys(n, e, NULL);
+    enqueue(n, e, &keys, step, cookie, flags);
 }
 
 static slice_t encode_step(struct node *n, const struct engine_call *e, uint32_t large_arg)
@@ -303,7 +319,8 @@ bool engine_find_group(struct call *c, uint32_t *group)
     return keys_are_valid(c, &e, &keys);
 }
 
-static void start(struct call *c, const struct engine_call *e, slice_t key, struct cache_place at, bool via_line)
+static void start(struct call *c, const struct engine_call *e, const struct command_keys *keys, struct cache_place at,
+                  bool via_line)
 {
     struct node *n = c->n;
     bool writes = e->cmd->flags & CMD_WRITE;
@@ -317,7 +334,7 @@ static void start(struct call *c, const struct engine_call *e, slice_t key, stru
         large_upload_sent(c->conn);
     }
     if (!via_line) {
-        engine_enqueue(n, e, step, cookie, client_flags(c->conn));
+        enqueue(n, e, keys, step, cookie, client_flags(c->conn));
         return;
     }
     if (writes) {
@@ -326,14 +343,14 @@ static void start(struct call *c, const struct engine_call *e, slice_t key, stru
     } else {
         ask->large = c->cmd->flags & (CMD_BIG_REPLY | CMD_DEFERS_REPLY);
         if (track_wants(c->conn)) {
-            cache_ask_keep_key(ask, key);
+            cache_ask_keep_key(ask, keys->first);
         }
     }
     if (!writes || n->opt.cache_back) {
         cache_conn(c->conn)->lines_end = c->slot + 1;
     }
     cache_doors(n)->writer = c->conn->id;
-    run_on_line(n, e->cmd, at, key, step, cookie);
+    run_on_line(n, e->cmd, at, keys->first, step, cookie);
     cache_doors(n)->writer = 0;
 }
 
@@ -360,7 +377,7 @@ void engine_submit(struct call *c, const struct engine_call *e)
         }
         bool via_line = cached && uses_line(c, e, at, keys.first);
         if (e->join != NULL || may_begin(c, via_line && (n->opt.cache_back || !(e->cmd->flags & CMD_WRITE)))) {
-            start(c, e, keys.first, at, via_line);
+            start(c, e, &keys, at, via_line);
         }
     }
 }

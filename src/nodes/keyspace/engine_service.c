@@ -350,9 +350,11 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
     bool valid = batch_decode(operation(a->payload), &b);
     syn_assert(valid);
     struct dedup *dedup = &engine_machine(g)->dedup;
-    put_declared_keys(&b, 0, &scratch);
-    cache_commands_proposed(n, g, a->from, buf_slice(&scratch),
-                            dedup_find(dedup, b.req) != NULL || dedup_too_old(dedup, b.req));
+    bool again = dedup_find(dedup, b.req) != NULL || dedup_too_old(dedup, b.req);
+    struct reader units = reader_of(b.units);
+    for (struct unit u; batch_next_unit(&units, &u);) {
+        cache_commands_proposed(n, g, a->from, u.keys, u.flags & UNIT_LINE, again);
+    }
     if (group_queue(g)->n_parked > 0 && g->ready) {
         find_appends(n, g, &b, true);
     }

@@ -72,12 +72,36 @@ bool batch_decode(slice_t op, struct batch *b)
     return r.ok && b->req.origin != 0 && n > 0 && n <= (b->flags & BATCH_SERVICE_OPS ? 1 : LIMIT_BATCH_UNITS);
 }
 
+/* These two write into space that has been reserved, and return the position after what they wrote. */
+static inline uint8_t *write_bytes(uint8_t *at, slice_t bytes)
+{
+    if (bytes.len > 0) {
+        memcpy(at, bytes.ptr, bytes.len);
+    }
+    return at + bytes.len;
+}
+
+static inline uint8_t *write_field(uint8_t *at, slice_t field)
+{
+    le32_put(at, (uint32_t)field.len);
+    return write_bytes(at + sizeof(uint32_t), field);
+}
+
+size_t unit_size(const struct unit *u)
+{
+    return 1 + 2 * sizeof(uint32_t) + u->keys.len + u->script_info.len + u->steps.len;
+}
+
+void unit_write(uint8_t *at, const struct unit *u)
+{
+    *at = u->flags;
+    write_bytes(write_field(write_field(at + 1, u->keys), u->script_info), u->steps);
+}
+
 void unit_put(struct buf *out, const struct unit *u)
 {
-    buf_put_u8(out, u->flags);
-    buf_put_bytes(out, u->keys);
-    buf_put_bytes(out, u->script_info);
-    buf_append_slice(out, u->steps);
+    unit_write(buf_reserve(out, unit_size(u)), u);
+    out->len += unit_size(u);
 }
 
 bool unit_decode(slice_t bytes, struct unit *u)
@@ -92,12 +116,21 @@ bool batch_next_unit(struct reader *r, struct unit *u)
 
 void step_put_command(struct buf *out, uint32_t db, uint32_t large_arg, const slice_t *argv, uint32_t argc)
 {
-    buf_put_u8(out, STEP_COMMAND);
-    buf_put_u8(out, (uint8_t)db);
-    buf_put_u8(out, (uint8_t)large_arg);
-    buf_put_u32(out, argc);
+    enum { ARGC_AT = 3, HEAD_BYTES = ARGC_AT + sizeof(uint32_t) };
+    size_t bytes = HEAD_BYTES;
     for (uint32_t i = 0; i < argc; i++) {
-        buf_put_bytes(out, argv[i]);
+        bytes += sizeof(uint32_t) + argv[i].len;
+    }
+    syn_assert(bytes <= UINT32_MAX);
+    uint8_t *at = buf_reserve(out, bytes);
+    out->len += bytes;
+    at[0] = STEP_COMMAND;
+    at[1] = (uint8_t)db;
+    at[2] = (uint8_t)large_arg;
+    le32_put(at + ARGC_AT, argc);
+    at += HEAD_BYTES;
+    for (uint32_t i = 0; i < argc; i++) {
+        at = write_field(at, argv[i]);
     }
 }
 

@@ -102,6 +102,9 @@ void batch_put_head(struct buf *out, const struct batch *b);
 bool batch_decode(slice_t op, struct batch *b);
 
 void unit_put(struct buf *out, const struct unit *u);
+/* Works like unit_put(), but writes to `at`, which must have room for unit_size() bytes. */
+void unit_write(uint8_t *at, const struct unit *u);
+size_t unit_size(const struct unit *u);
 bool unit_decode(slice_t bytes, struct unit *u);
 
 /* Reads the next unit of a batch that batch_decode() has accepted. Returns false after the last one. */
