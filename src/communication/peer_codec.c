@@ -14,6 +14,8 @@
 #include <mpack.h>
 #include <stddef.h>
 
+#define SPECIALIZED __attribute__((always_inline)) static inline
+
 enum field_type { FIELD_BOOL, FIELD_U8, FIELD_U32, FIELD_U64, FIELD_BYTES };
 
 struct field {
@@ -34,23 +36,18 @@ struct span {
 
 #define COUNT_ROW(message, member, ftype, fmax) +(PEER_##message == kind)
 #define BEFORE_ROW(message, member, ftype, fmax) +(PEER_##message < kind)
-static inline struct span span_of(enum peer_kind kind)
+SPECIALIZED struct span span_of(enum peer_kind kind)
 {
     return (struct span){(uint32_t)(0 PEER_FIELDS(BEFORE_ROW)), (uint32_t)(0 PEER_FIELDS(COUNT_ROW))};
 }
 
-/* Of the kinds that every request passes the compiler counts the rows. */
+/* The kinds that ordinary requests use. Each gets its own copy of put_message and take_fields, in which the compiler unrolls the
+ * rows of FIELDS and resolves their types, offsets and limits. */
+#define FREQUENT_KINDS(X) X(PEER_CONSENSUS) X(PEER_FORWARD) X(PEER_FORWARD_REPLY) X(PEER_CACHE) X(PEER_BLOCKS) X(PEER_SETTLED)
+
 static struct span fields_of(enum peer_kind kind)
 {
-    switch (kind) {
-    case PEER_FORWARD: return span_of(PEER_FORWARD);
-    case PEER_FORWARD_REPLY: return span_of(PEER_FORWARD_REPLY);
-    case PEER_CONSENSUS: return span_of(PEER_CONSENSUS);
-    case PEER_CACHE: return span_of(PEER_CACHE);
-    case PEER_BLOCKS: return span_of(PEER_BLOCKS);
-    case PEER_SETTLED: return span_of(PEER_SETTLED);
-    default: return span_of(kind);
-    }
+    return span_of(kind);
 }
 
 /* First bytes of the short forms that nearly all tokens have. These go without the library's general path, which takes a hundred instructions each. */
@@ -84,7 +81,7 @@ void frame_begin(struct frame_builder *f, struct buf *out)
     out->len += HEAD_BYTES;
 }
 
-static uint64_t field_number(const struct field *d, const void *at)
+SPECIALIZED uint64_t field_number(const struct field *d, const void *at)
 {
     switch (d->type) {
     case FIELD_BOOL: return *(const bool *)at;
@@ -100,7 +97,7 @@ static uint64_t field_number(const struct field *d, const void *at)
     SYN_UNREACHABLE();
 }
 
-static inline uint8_t *put_number(uint8_t *p, uint64_t v)
+SPECIALIZED uint8_t *put_number(uint8_t *p, uint64_t v)
 {
     if (v < FIXINT_END) {
         p[0] = (uint8_t)v;
@@ -141,11 +138,9 @@ static uint8_t *put_bytes_head(uint8_t *p, size_t len)
     return put_token(p, mpack_pack_bin((mpack_uint32_t)len));
 }
 
-void frame_add(struct frame_builder *f, const struct peer_msg *m)
+SPECIALIZED void put_message(struct buf *out, const struct peer_msg *m, struct span s)
 {
-    struct span s = fields_of(m->kind);
     syn_assert(s.count > 0);
-    struct buf *out = f->out;
     size_t tokens_bytes = (size_t)(s.count + 2) * TOKEN_BYTES_MAX;
     uint8_t *p = buf_reserve(out, tokens_bytes);
     if (s.count < FIXARRAY_MAX) {
@@ -154,7 +149,9 @@ void frame_add(struct frame_builder *f, const struct peer_msg *m)
         p = put_token(p, mpack_pack_array(s.count + 1));
     }
     p = put_number(p, (uint64_t)m->kind);
-    for (const struct field *d = &FIELDS[s.first], *end = d + s.count; d < end; d++) {
+#pragma GCC unroll 16
+    for (uint32_t i = 0; i < s.count; i++) {
+        const struct field *d = &FIELDS[s.first + i];
         const void *at = (const char *)m + d->offset;
         if (d->type == FIELD_BYTES) {
             const slice_t *b = at;
@@ -167,6 +164,15 @@ void frame_add(struct frame_builder *f, const struct peer_msg *m)
         }
     }
     out->len = (size_t)(p - out->ptr);
+}
+
+void frame_add(struct frame_builder *f, const struct peer_msg *m)
+{
+#define PUT_CASE(k) case k: put_message(f->out, m, span_of(k)); break;
+    switch (m->kind) {
+    FREQUENT_KINDS(PUT_CASE)
+    default: put_message(f->out, m, fields_of(m->kind)); break;
+    }
     f->count++;
 }
 
@@ -231,7 +237,7 @@ static bool take_any_token(struct frame_reader *r, mpack_token_t *t)
 }
 
 /* The head of an array or of bytes. */
-static inline bool take_token(struct frame_reader *r, mpack_token_t *t)
+SPECIALIZED bool take_token(struct frame_reader *r, mpack_token_t *t)
 {
     const uint8_t *p = r->body.ptr + r->at;
     size_t left = r->body.len - r->at;
@@ -257,12 +263,10 @@ static inline bool take_token(struct frame_reader *r, mpack_token_t *t)
     return true;
 }
 
-static inline bool take_number(struct frame_reader *r, uint64_t max, uint64_t *out)
+static bool take_long_number(struct frame_reader *r, uint64_t *out)
 {
     size_t left = r->body.len - r->at;
-    if (left > 0 && r->body.ptr[r->at] < FIXINT_END) {
-        *out = r->body.ptr[r->at++];
-    } else if (left > 2 && r->body.ptr[r->at] == UINT_16) {
+    if (left > 2 && r->body.ptr[r->at] == UINT_16) {
         *out = __builtin_bswap16(le16_get(r->body.ptr + r->at + 1));
         r->at += 3;
     } else if (left > 4 && r->body.ptr[r->at] == UINT_32) {
@@ -284,6 +288,16 @@ static inline bool take_number(struct frame_reader *r, uint64_t max, uint64_t *o
             return false;
         }
         *out = mpack_unpack_uint(t);
+    }
+    return true;
+}
+
+SPECIALIZED bool take_number(struct frame_reader *r, uint64_t max, uint64_t *out)
+{
+    if (r->at < r->body.len && r->body.ptr[r->at] < FIXINT_END) {
+        *out = r->body.ptr[r->at++];
+    } else if (!take_long_number(r, out)) {
+        return false;
     }
     if (*out > max) {
         r->reason = "field out of range";
@@ -307,7 +321,7 @@ static bool take_bytes(struct frame_reader *r, uint64_t max, slice_t *out)
     return true;
 }
 
-static bool take_field(struct frame_reader *r, const struct field *d, void *at)
+SPECIALIZED bool take_field(struct frame_reader *r, const struct field *d, void *at)
 {
     uint64_t v;
     if (d->type == FIELD_BYTES) {
@@ -330,7 +344,7 @@ static bool take_field(struct frame_reader *r, const struct field *d, void *at)
     return true;
 }
 
-static bool take_array(struct frame_reader *r, uint64_t max, uint32_t *count)
+SPECIALIZED bool take_array(struct frame_reader *r, uint64_t max, uint32_t *count)
 {
     mpack_token_t t;
     if (!take_token(r, &t)) {
@@ -384,9 +398,27 @@ static const char *message_invalid(const struct peer_msg *m)
     }
 }
 
+/* `count` is the length of the message's array, which includes its kind. */
+SPECIALIZED bool take_fields(struct frame_reader *r, struct peer_msg *m, uint32_t count, struct span s)
+{
+    if (s.count == 0 || count != s.count + 1) {
+        r->reason = s.count == 0 ? "unknown kind of message" : "wrong number of fields";
+        return false;
+    }
+#pragma GCC unroll 16
+    for (uint32_t i = 0; i < s.count; i++) {
+        const struct field *d = &FIELDS[s.first + i];
+        if (!take_field(r, d, (char *)m + d->offset)) {
+            return false;
+        }
+    }
+    r->reason = message_invalid(m);
+    return r->reason == NULL;
+}
+
 bool frame_next(struct frame_reader *r, struct peer_msg *m)
 {
-    uint32_t count;
+    uint32_t count = 0;
     uint64_t kind;
     if (r->reason != NULL) {
         return false;
@@ -400,18 +432,11 @@ bool frame_next(struct frame_reader *r, struct peer_msg *m)
         return false;
     }
     *m = (struct peer_msg){.kind = (enum peer_kind)kind};
-    struct span s = fields_of(m->kind);
-    if (s.count == 0 || count != s.count + 1) {
-        r->reason = s.count == 0 ? "unknown kind of message" : "wrong number of fields";
-        return false;
+#define TAKE_CASE(k) case k: return take_fields(r, m, count, span_of(k));
+    switch (m->kind) {
+    FREQUENT_KINDS(TAKE_CASE)
+    default: return take_fields(r, m, count, fields_of(m->kind));
     }
-    for (uint32_t i = s.first; i < s.first + s.count; i++) {
-        if (!take_field(r, &FIELDS[i], (char *)m + FIELDS[i].offset)) {
-            return false;
-        }
-    }
-    r->reason = message_invalid(m);
-    return r->reason == NULL;
 }
 
 const char *frame_open(struct checked_frame *f, slice_t body, const struct protocol *protocol)
