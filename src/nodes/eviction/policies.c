@@ -302,7 +302,10 @@ void eviction_update(struct node *n)
     learn_from_replicas(n);
     eviction_here(n)->wake_ms = 0;
     usage_update(n);
-    for (uint32_t i = groups.first; i < groups.first + groups.count && cluster_uses_engine(n); i++) {
+    if (!cluster_uses_engine(n)) {
+        return;
+    }
+    for (uint32_t i = groups.first; i < groups.first + groups.count; i++) {
         struct node_group *g = &n->groups[i];
         if (group_is_primary(g) && g->ready) {
             update_group(n, g);

@@ -39,11 +39,11 @@ static uint64_t keep_bytes(const struct node *n)
 
 void entries_evict(const struct node *n, struct node_group *g)
 {
-    uint64_t durable = consensus_durable(g->consensus), upto = g->applied < durable ? g->applied : durable;
     uint64_t keep = keep_bytes(n), limit = bound_of(n->opt.bounds, BOUND_KEEP_ENTRIES),
              held = consensus_log_entries(g->consensus);
     if (consensus_log_bytes(g->consensus) > keep + keep / 4 ||
         (held > limit + limit / 4 && bound_reached(n->opt.bounds, BOUND_KEEP_ENTRIES, held))) {
+        uint64_t durable = consensus_durable(g->consensus), upto = g->applied < durable ? g->applied : durable;
         consensus_forget(g->consensus, consensus_keep_from(g->consensus, upto, limit, keep));
     }
 }
