@@ -162,6 +162,14 @@ static void test_a_repeated_script_starts_from_its_image(void **state)
     }
 }
 
+/* The script does not mention the name `ok`, so only the engine keeps it from being collected. */
+static void test_field_names_survive_a_collection(void **state)
+{
+    (void)state;
+    run_by_sha(scripts[0], SLICE_LIT("collectgarbage() return redis.call('ping')['o' .. 'k']"), &reply[0]);
+    assert_memory_equal(reply[0].ptr, "$4\r\nPONG\r\n", 10);
+}
+
 static void test_the_cache_of_images_is_bounded(void **state)
 {
     (void)state;
@@ -181,6 +189,7 @@ int main(void)
                                        cmocka_unit_test(test_earlier_scripts_leave_no_trace),
                                        cmocka_unit_test(test_an_image_changes_no_result_and_no_price),
                                        cmocka_unit_test(test_a_repeated_script_starts_from_its_image),
+                                       cmocka_unit_test(test_field_names_survive_a_collection),
                                        cmocka_unit_test(test_the_cache_of_images_is_bounded)};
     for (int i = 0; i < 2; i++) {
         scripts[i] = scripts_new(NULL);

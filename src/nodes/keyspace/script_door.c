@@ -20,20 +20,24 @@
  * are left out, because they must not reach other groups' logs. */
 static void put_caller(const struct call *c, struct buf *out)
 {
-    struct buf rules = {0};
     if (c->transaction != NULL && c->transaction->script_info.len > 0) {
         return;
     }
-    slice_t line = access_is_unrestricted(c->conn) ? SLICE_NONE : buf_slice(&c->conn->account->line);
-    buf_append_str(&rules, access_is_unrestricted(c->conn) ? "" : "on");
+    buf_put_u8(out, 0);
+    buf_put_u64(out, access_id_user(c));
+    if (access_is_unrestricted(c->conn)) {
+        buf_put_bytes(out, SLICE_NONE);
+        return;
+    }
+    struct buf rules = {0};
+    slice_t line = buf_slice(&c->conn->account->line);
+    buf_append_str(&rules, "on");
     for (slice_t token; (token = access_next_token(&line)).len > 0;) {
         if (token.ptr[0] != '#') {
             buf_put_u8(&rules, ' ');
             buf_append_slice(&rules, token);
         }
     }
-    buf_put_u8(out, 0);
-    buf_put_u64(out, access_id_user(c));
     buf_put_bytes(out, buf_slice(&rules));
     buf_fini(&rules);
 }

@@ -95,14 +95,20 @@ static bool has_sha(const struct map_node *node, const void *sha)
     return memcmp(CONTAINER_OF(node, struct stored_script, by_sha)->sha, sha, SCRIPT_SHA_BYTES) == 0;
 }
 
+static struct stored_script *find_lower_case(struct script_table *t, const char *sha)
+{
+    struct map_node *node = map_find(&t->by_sha, script_sha_hash(sha), sha, has_sha);
+    return node != NULL ? CONTAINER_OF(node, struct stored_script, by_sha) : NULL;
+}
+
 struct stored_script *script_table_find(struct script_table *t, slice_t sha)
 {
-    char lower[SCRIPT_SHA_BYTES + 1];
-    if (t->by_sha.count == 0 || !script_sha_parse(sha, lower)) {
+    if (t->by_sha.count == 0 || sha.len != SCRIPT_SHA_BYTES) {
         return NULL;
     }
-    struct map_node *node = map_find(&t->by_sha, hash_bytes(0, slice_of(lower, SCRIPT_SHA_BYTES)), lower, has_sha);
-    return node != NULL ? CONTAINER_OF(node, struct stored_script, by_sha) : NULL;
+    char lower[SCRIPT_SHA_BYTES + 1];
+    struct stored_script *s = find_lower_case(t, (const char *)sha.ptr);
+    return s == NULL && script_sha_parse(sha, lower) ? find_lower_case(t, lower) : s;
 }
 
 struct stored_script *script_table_add(struct script_table *t, slice_t text)
@@ -113,15 +119,14 @@ struct stored_script *script_table_add(struct script_table *t, slice_t text)
     if (s != NULL) {
         return s;
     }
-    uint64_t hash = hash_bytes(0, slice_str(sha));
     s = xmalloc(sizeof *s + text.len);
     *s = (struct stored_script){.text = slice_of(s->bytes, text.len)};
     memcpy(s->sha, sha, sizeof sha);
     if (text.len > 0) {
         memcpy(s->bytes, text.ptr, text.len);
     }
-    map_insert(&t->by_sha, &s->by_sha, hash);
-    t->digest ^= hash;
+    map_insert(&t->by_sha, &s->by_sha, script_sha_hash(sha));
+    t->digest ^= hash_bytes(0, slice_str(sha));
     join_class(t, s, SCRIPTS_EVALUATED);
     return s;
 }

@@ -317,19 +317,21 @@ static void run_script(struct command_context *c, struct stored_script *s)
                            .lua = cache_scripts(c->run->n),
                            .n_keys = (uint32_t)n_keys,
                            .read_only = c->cmd->flags & CMD_READ || scripts_is_read_only(s->text)};
-    slice_t *keys = xmalloc((n_keys + 1) * sizeof *keys);
-    for (uint32_t i = 0; i < n_keys; i++) {
-        keys[i] = c->db != 0 ? database_name(c->argv[3 + i]) : c->argv[3 + i];
+    slice_t *stripped_keys = c->db != 0 ? xmalloc((n_keys + 1) * sizeof *stripped_keys) : NULL;
+    for (uint32_t i = 0; i < n_keys && c->db != 0; i++) {
+        stripped_keys[i] = database_name(c->argv[3 + i]);
     }
-    struct script_request request = {
-        .keys = keys, .n_keys = v.n_keys, .args = c->argv + 3 + n_keys, .n_args = c->argc - 3 - v.n_keys};
+    struct script_request request = {.keys = c->db != 0 ? stripped_keys : c->argv + 3,
+                                     .n_keys = v.n_keys,
+                                     .args = c->argv + 3 + n_keys,
+                                     .n_args = c->argc - 3 - v.n_keys};
     run_stored(c, s, request, &(struct script_host){&v, call_command});
     /* An error that ends the script is counted as the script's reply. */
     slice_t reply = slice_of(c->reply->ptr + c->reply_start, c->reply->len - c->reply_start);
     if (reply.len < v.last_error.len || !slice_eq(slice_of(reply.ptr, v.last_error.len), buf_slice(&v.last_error))) {
         count_last_error(&v);
     }
-    free(keys);
+    free(stripped_keys);
     free(v.sorted_keys);
     buf_fini(&v.names);
     buf_fini(&v.argv);

@@ -8,6 +8,7 @@
 #include <lua.h>
 
 #include "nodes/scripts/image_cache.h"
+#include "nodes/scripts/lua_fields.h"
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/scripts.h"
 #include "nodes/scripts/state_reset.h"
@@ -18,6 +19,7 @@ struct script_memory {
     struct arena_owner arena;
     lua_State *lua;
     struct state_reset reset;
+    void *field_names[FIELDS]; /* valid in every image */
     /* The SHA of the image to which state_reset() can return the arena, or an empty string. */
     char image_sha[SCRIPT_SHA_BYTES + 1];
     /* The number of engines that share it. */
@@ -36,7 +38,7 @@ struct scripts {
     uint64_t work_done;             /* the work of all runs so far */
     int resp;                       /* the RESP version chosen by redis.setresp */
     uint64_t random;                /* state of math.random */
-    bool many_arguments;            /* see script_request.sha */
+    bool has_image;                 /* the run has a script_request.sha, and so follows cluster version 8 */
     struct image_cache images;
     int failed_line; /* the line that raised the error, or 0 if unknown */
     /* The name of the Lua chunk that contains failed_line. */

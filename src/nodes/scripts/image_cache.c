@@ -2,7 +2,6 @@
 #include "nodes/scripts/image_cache.h"
 
 #include "utils/alloc.h"
-#include "utils/hash.h"
 
 #include <stdlib.h>
 
@@ -32,11 +31,6 @@ void image_cache_fini(struct image_cache *cache)
     map_fini(&cache->by_sha);
 }
 
-static uint64_t hash_of(const char *sha)
-{
-    return hash_bytes(0, slice_of(sha, SCRIPT_SHA_BYTES));
-}
-
 static bool has_sha(const struct map_node *node, const void *sha)
 {
     return memcmp(CONTAINER_OF(node, struct script_image, by_sha)->sha, sha, SCRIPT_SHA_BYTES) == 0;
@@ -44,7 +38,7 @@ static bool has_sha(const struct map_node *node, const void *sha)
 
 const struct script_image *image_cache_find(struct image_cache *cache, const char *sha)
 {
-    struct map_node *node = map_find(&cache->by_sha, hash_of(sha), sha, has_sha);
+    struct map_node *node = map_find(&cache->by_sha, script_sha_hash(sha), sha, has_sha);
     if (node == NULL) {
         return NULL;
     }
@@ -63,7 +57,7 @@ struct script_image *image_cache_add(struct image_cache *cache, const char *sha,
     memcpy(image->sha, sha, sizeof image->sha);
     memcpy(image->bytes, arena, size);
     list_push_front(&cache->images, &image->link);
-    map_insert(&cache->by_sha, &image->by_sha, hash_of(sha));
+    map_insert(&cache->by_sha, &image->by_sha, script_sha_hash(sha));
     cache->bytes += size;
     return image;
 }

@@ -153,7 +153,7 @@ static int base_unpack(lua_State *L)
     if (n <= 0) {
         return 0;
     }
-    if (script_running()->many_arguments && n <= VALUES_MAX) {
+    if (script_running()->has_image && n <= VALUES_MAX) {
         /* lua_checkstack would count this function's own arguments against the limit. */
         meter_charge((uint64_t)n * 2);
         const struct lua_thread *thread = (const void *)L;

@@ -1,6 +1,6 @@
-/* Mirrors the private structs of Lua 5.1, as far as metering and state_reset.c need them. Version 5.1.5 is the last of
- * its line, so the layout is stable; check_internals() in lua_libraries.c verifies it against the linked library. These
- * structs are only read: every modification is left to Lua. */
+/* Mirrors the private structs of Lua 5.1, as far as the engine needs them. Version 5.1.5 is the last of its line, so
+ * the layout is stable; check_internals() in lua_libraries.c verifies it against the linked library. Only lua_fields.c
+ * and state_reset.c modify these structs. Every other modification is left to Lua. */
 #ifndef SYN_NODES_SCRIPTS_LUA_INTERNALS_H
 #define SYN_NODES_SCRIPTS_LUA_INTERNALS_H
 
@@ -9,6 +9,9 @@
 
 /* Lua's LUA_TDEADKEY: the type of a table key whose object was collected. The node still holds the object's address. */
 enum { LUA_DEAD_KEY_TYPE = 11 };
+
+/* Lua's FIXEDBIT: the collector never frees an object that has this bit in `marked`. */
+enum { LUA_FIXED_MARK = 1 << 5 };
 
 /* Lua's TValue: a value with its type tag. */
 struct lua_value {

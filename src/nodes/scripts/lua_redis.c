@@ -71,7 +71,7 @@ static int call_host(lua_State *L, bool raises)
     /* A long array is a userdata on the Lua stack, so that it does not leak if the script is aborted. Before cluster
      * version 8 every array is one, and its allocation affects addresses and work. */
     slice_t few[FEW_ARGUMENTS], *argv = few;
-    if (error == NULL && (n > FEW_ARGUMENTS || !s->many_arguments)) {
+    if (error == NULL && (n > FEW_ARGUMENTS || !s->has_image)) {
         argv = lua_newuserdata(L, (size_t)n * sizeof *argv);
     }
     if (error == NULL && !collect_args(L, argv, n)) {
@@ -84,7 +84,7 @@ static int call_host(lua_State *L, bool raises)
     s->host_work = 0;
     s->host->call(s->host->arg, argv, (uint32_t)n, &s->reply);
     charge_command(s, WORK_COMMAND + s->reply.len / 4 + s->host_work);
-    if (s->many_arguments) {
+    if (s->has_image) {
         lua_settop(L, 0); /* Lua limits the stack of a C function, and the reply needs room on it. */
     }
     struct reader r = reader_of(buf_slice(&s->reply));

@@ -36,7 +36,7 @@ static uint32_t main_position(uint32_t log2_nodes, uint64_t key, int32_t type)
 }
 
 /* Finds a key's node and charges for each node before it in the collision chain. Returns NULL if the key is absent. */
-static const struct lua_node *walk_chain(const struct lua_table *t, uint64_t key, int32_t type)
+static inline const struct lua_node *walk_chain(const struct lua_table *t, uint64_t key, int32_t type)
 {
     if (type == LUA_TNUMBER && key << 1 == 0) {
         key = 0; /* -0 and +0 are the same key */
@@ -77,10 +77,23 @@ static void charge_number(const struct lua_table *t, int key)
     }
 }
 
+/* Returns the value of a string key that is the first in its collision chain, as most are, or else NULL. Finding such a
+ * key costs no hops, and needs no second search by Lua. */
+static struct lua_value *first_in_chain(const struct lua_table *t, const struct lua_string *key)
+{
+    struct lua_node *n = &t->nodes[key->hash & ((1U << t->log2_nodes) - 1)];
+    return n->key_type == LUA_TSTRING && n->key == (uintptr_t)key ? &n->value : NULL;
+}
+
 const struct lua_value *luaH_getstr(struct lua_table *t, struct lua_string *key)
 {
-    charge_key(t, (uintptr_t)key, LUA_TSTRING);
-    return core_luaH_getstr(t, key);
+    meter_charge(WORK_CALL);
+    const struct lua_value *value = first_in_chain(t, key);
+    if (value != NULL) {
+        return value;
+    }
+    const struct lua_node *n = t->log2_nodes >= CHAINS_FROM ? walk_chain(t, (uintptr_t)key, LUA_TSTRING) : NULL;
+    return n != NULL && n->key_type == LUA_TSTRING ? &n->value : core_luaH_getstr(t, key);
 }
 
 const struct lua_value *luaH_getnum(struct lua_table *t, int key)
@@ -91,6 +104,9 @@ const struct lua_value *luaH_getnum(struct lua_table *t, int key)
 
 const struct lua_value *luaH_get(struct lua_table *t, const struct lua_value *key)
 {
+    if (key->type == LUA_TSTRING) {
+        return luaH_getstr(t, key->as.object);
+    }
     charge_key(t, key->as.bits, key->type);
     return core_luaH_get(t, key);
 }

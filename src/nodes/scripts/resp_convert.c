@@ -10,11 +10,11 @@ static void push_slice(lua_State *L, slice_t s)
     lua_pushlstring(L, s.len > 0 ? (const char *)s.ptr : "", s.len);
 }
 
-static void push_in_table(lua_State *L, const char *name, slice_t s)
+static void push_in_table(lua_State *L, enum field field, slice_t s)
 {
     lua_createtable(L, 0, 1);
     push_slice(L, s);
-    lua_setfield(L, -2, name);
+    field_set(L, -2, field);
 }
 
 /* Reads `n` values and pushes them as a Lua array. Under RESP2, maps and sets are converted this way too. */
@@ -44,14 +44,14 @@ static void push_map(lua_State *L, struct reader *r, uint32_t n, bool is_set)
             lua_rawset(L, -3);
         }
     }
-    lua_setfield(L, -2, is_set ? "set" : "map");
+    field_set(L, -2, is_set ? FIELD_SET : FIELD_MAP);
 }
 
 static void push_double(lua_State *L, const struct resp_value *v)
 {
     lua_createtable(L, 0, 1);
     lua_pushnumber(L, v->real);
-    lua_setfield(L, -2, "double");
+    field_set(L, -2, FIELD_DOUBLE);
 }
 
 static void push_verbatim(lua_State *L, slice_t s)
@@ -61,10 +61,10 @@ static void push_verbatim(lua_State *L, slice_t s)
     lua_createtable(L, 0, 1);
     lua_createtable(L, 0, 2);
     push_slice(L, s);
-    lua_setfield(L, -2, "string");
+    field_set(L, -2, FIELD_STRING);
     push_slice(L, slice_of(s.ptr - FORMAT - 1, FORMAT));
-    lua_setfield(L, -2, "format");
-    lua_setfield(L, -2, "verbatim_string");
+    field_set(L, -2, FIELD_FORMAT);
+    field_set(L, -2, FIELD_VERBATIM_STRING);
 }
 
 static void push_text(lua_State *L, const struct resp_value *v, int resp)
@@ -76,7 +76,7 @@ static void push_text(lua_State *L, const struct resp_value *v, int resp)
     } else if (v->type == RT_VERBATIM) {
         push_verbatim(L, v->str);
     } else {
-        push_in_table(L, "big_number", v->str);
+        push_in_table(L, FIELD_BIG_NUMBER, v->str);
     }
 }
 
@@ -91,10 +91,10 @@ void resp_to_lua(lua_State *L, struct reader *r, int resp)
         lua_pushnumber(L, (double)v.num);
         break;
     case RT_SIMPLE:
-        push_in_table(L, "ok", v.str);
+        push_in_table(L, FIELD_OK, v.str);
         break;
     case RT_ERROR:
-        push_in_table(L, "err", v.str);
+        push_in_table(L, FIELD_ERR, v.str);
         break;
     case RT_NULL:
         resp == 2 ? lua_pushboolean(L, 0) : lua_pushnil(L);
@@ -143,19 +143,6 @@ static slice_t text_at(lua_State *L, int index)
 static bool fits(const struct writer *w, size_t more)
 {
     return w->out->len + more + 32 <= w->end;
-}
-
-/* Pushes the field `name` of the table on top of the stack and returns true, if the field has the Lua type `type`.
- * Otherwise it leaves the stack unchanged. */
-static bool get_field(lua_State *L, const char *name, int type)
-{
-    lua_pushstring(L, name);
-    lua_rawget(L, -2);
-    bool found = lua_type(L, -1) == type;
-    if (!found) {
-        lua_pop(L, 1);
-    }
-    return found;
 }
 
 static bool put_line(struct writer *w, char type)
@@ -212,11 +199,11 @@ static bool put_verbatim(struct writer *w)
 {
     lua_State *L = w->L;
     char format[4] = "   ";
-    get_field(L, "format", LUA_TSTRING);
+    field_get(L, FIELD_FORMAT, LUA_TSTRING);
     slice_t kind = text_at(L, -1);
     memcpy(format, kind.ptr, kind.len < 3 ? kind.len : 3);
     lua_pop(L, 1);
-    get_field(L, "string", LUA_TSTRING);
+    field_get(L, FIELD_STRING, LUA_TSTRING);
     slice_t s = text_at(L, -1);
     if (!fits(w, s.len)) {
         return false;
@@ -228,9 +215,9 @@ static bool put_verbatim(struct writer *w)
 static bool is_verbatim(lua_State *L)
 {
     bool found = false;
-    if (get_field(L, "format", LUA_TSTRING)) {
+    if (field_get(L, FIELD_FORMAT, LUA_TSTRING)) {
         lua_pop(L, 1);
-        found = get_field(L, "string", LUA_TSTRING);
+        found = field_get(L, FIELD_STRING, LUA_TSTRING);
         lua_pop(L, found ? 1 : 0);
     }
     return found;
@@ -263,29 +250,29 @@ static bool put_list(struct writer *w)
 static bool put_table(struct writer *w)
 {
     lua_State *L = w->L;
-    if (get_field(L, "err", LUA_TSTRING)) {
+    if (field_get(L, FIELD_ERR, LUA_TSTRING)) {
         return put_line(w, '-');
     }
-    if (get_field(L, "ok", LUA_TSTRING)) {
+    if (field_get(L, FIELD_OK, LUA_TSTRING)) {
         return put_line(w, '+');
     }
-    if (get_field(L, "double", LUA_TNUMBER)) {
+    if (field_get(L, FIELD_DOUBLE, LUA_TNUMBER)) {
         resp_double(w->out, lua_tonumber(L, -1));
         return fits(w, 0);
     }
-    if (get_field(L, "big_number", LUA_TSTRING)) {
+    if (field_get(L, FIELD_BIG_NUMBER, LUA_TSTRING)) {
         return put_line(w, '(');
     }
-    if (get_field(L, "verbatim_string", LUA_TTABLE)) {
+    if (field_get(L, FIELD_VERBATIM_STRING, LUA_TTABLE)) {
         if (is_verbatim(L)) {
             return put_verbatim(w);
         }
         lua_pop(L, 1);
     }
-    if (get_field(L, "map", LUA_TTABLE)) {
+    if (field_get(L, FIELD_MAP, LUA_TTABLE)) {
         return put_pairs(w, false);
     }
-    if (get_field(L, "set", LUA_TTABLE)) {
+    if (field_get(L, FIELD_SET, LUA_TTABLE)) {
         return put_pairs(w, true);
     }
     return put_list(w);

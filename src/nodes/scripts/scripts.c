@@ -7,6 +7,7 @@
 #include "nodes/scripts/engine.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
+#include "utils/hash.h"
 
 #define CHUNK_NAME "@user_script"
 /* Scratch buffers larger than REPLY_KEPT_BYTES are freed after a run. Garbage collection starts once the arena holds
@@ -114,6 +115,12 @@ bool script_sha_parse(slice_t sha, char hex[SCRIPT_SHA_BYTES + 1])
     return invalid == 0;
 }
 
+/* The digits of a SHA are evenly distributed, so its first eight are enough. */
+uint64_t script_sha_hash(const char *hex)
+{
+    return hash_u64(le64_get((const uint8_t *)hex));
+}
+
 static void restore_image(struct script_memory *m, const struct script_image *image)
 {
     if (memcmp(m->image_sha, image->sha, SCRIPT_SHA_BYTES) != 0 || !state_reset(&m->reset, image->bytes)) {
@@ -151,7 +158,7 @@ static void run_begin(struct scripts *s, const struct script_host *host, const s
     s->meter.collect_at = GARBAGE_BYTES;
     s->meter.growing = NULL;
     s->meter.text_bytes = image != NULL ? image->text_bytes : 0;
-    s->many_arguments = false;
+    s->has_image = false;
     s->host = host;
     s->resp = 2;
     s->random = random_seeded(0);
@@ -174,14 +181,14 @@ static void run_end(struct scripts *s)
     }
 }
 
-static void put_list_global(lua_State *L, const char *name, const slice_t *items, uint32_t n)
+static void put_list_global(lua_State *L, enum field name, const slice_t *items, uint32_t n)
 {
     lua_createtable(L, (int)n, 0);
     for (uint32_t i = 0; i < n; i++) {
         lua_pushlstring(L, items[i].len > 0 ? (const char *)items[i].ptr : "", items[i].len);
         lua_rawseti(L, -2, (int)i + 1);
     }
-    lua_setglobal(L, name);
+    field_set(L, LUA_GLOBALSINDEX, name);
 }
 
 /* The error handler that lua_pcall calls when a script fails. Like Redis, it records the script line that raised the
@@ -252,12 +259,12 @@ static bool push_script(struct scripts *s, slice_t text, struct buf *error)
 static void run(struct scripts *s, const struct script_request *request, struct buf *reply)
 {
     lua_State *L = s->lua;
-    put_list_global(L, "KEYS", request->keys, request->n_keys);
-    put_list_global(L, "ARGV", request->args, request->n_args);
+    s->has_image = request->sha != NULL;
+    put_list_global(L, FIELD_KEYS, request->keys, request->n_keys);
+    put_list_global(L, FIELD_ARGV, request->args, request->n_args);
     s->meter.libraries_read_only = true;
     if (request->sha != NULL) {
         s->random = request->seed;
-        s->many_arguments = true;
         meter_charge(arena_extent(s->meter.arena) / RESTORED_BYTES_PER_WORK);
     } else if (!push_script(s, request->text, reply)) {
         return;
@@ -302,6 +309,7 @@ static bool build_image(struct scripts *s, slice_t text, struct buf *error)
         put_abort_error((enum script_abort_reason)why, text, error);
         return false;
     }
+    fields_intern(s->lua, s->memory->field_names);
     if (!push_script(s, text, error)) {
         return false;
     }

@@ -110,4 +110,7 @@ void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1]);
 /* Copies a SHA-1 that a client has sent into that form. Returns false if it is none. */
 bool script_sha_parse(slice_t sha, char hex[SCRIPT_SHA_BYTES + 1]);
 
+/* Returns a hash of the SCRIPT_SHA_BYTES digits at `hex`, for use in a map. */
+uint64_t script_sha_hash(const char *hex);
+
 #endif

@@ -45,10 +45,15 @@ static bool read_flags(slice_t list, bool *no_writes, struct buf *error)
     return true;
 }
 
+static bool has_shebang(slice_t text)
+{
+    return text.len >= 2 && memcmp(text.ptr, "#!", 2) == 0;
+}
+
 bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error)
 {
     *no_writes = false;
-    if (text->len < 2 || memcmp(text->ptr, "#!", 2) != 0) {
+    if (!has_shebang(*text)) {
         return true;
     }
     const uint8_t *end = memchr(text->ptr, '\n', text->len);
@@ -77,6 +82,9 @@ bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error)
 
 bool scripts_is_read_only(slice_t text)
 {
+    if (!has_shebang(text)) {
+        return false;
+    }
     bool no_writes = false;
     struct buf error = {0};
     bool ok = shebang_parse(&text, &no_writes, &error);
