@@ -380,6 +380,7 @@ void agreement_check_frame(struct sim *s, struct sim_node *n, slice_t frame)
     struct peer_msg m;
     frame_read(&r, frame);
     while (!s->failed && frame_next(&r, &m)) {
+        s->spent.messages++;
         if (m.kind == PEER_CACHE && (s->o.trace || s->o.verbose)) {
             cache_trace_messages(s, n, m.u.cache.messages);
         }

@@ -46,7 +46,7 @@ static void on_open(struct entry_of *e, struct reader *r)
         t->config = o.config;
         for (uint32_t k = 0; k < o.n_parts; k++) {
             uint32_t number = le32_get(o.parts.ptr + 4 * (size_t)k);
-            struct model_partition *p = number < QSIM_PARTITIONS ? &t->parts[number] : NULL;
+            struct model_partition *p = number < t->n_parts ? &t->parts[number] : NULL;
             if (p == NULL || (p->group != QSIM_NONE && p->group != e->group)) {
                 sim_fail(e->s, "Q11: %s:%u is opened in group %u", t->name, number, e->group);
                 return;

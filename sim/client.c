@@ -180,6 +180,8 @@ void client_step(struct sim *s, const struct sim_event *ev)
             operators_step(s, c);
         } else if (s->operators->quiet && !s->healed) {
             client_wake(s, c, 100000);
+        } else if (s->o.costs) {
+            costs_next(s, c);
         } else if (bank_on(s)) {
             bank_next(s, c);
         } else if (streams_on(s)) {

@@ -192,6 +192,7 @@ void op_write(struct sim *s, uint64_t op, struct buf *out)
     case OP_BANK: bank_ask_write(o, out); break;
     case OP_STREAM: streams_ask_write(s, op, out); break;
     case OP_KEYSPACE: keyspace_ask_write(s, o, out); break;
+    case OP_LOAD: costs_ask_write(o, op, out); break;
     default: SYN_UNREACHABLE();
     }
     buf_append_slice(out, buf_slice(&key));
@@ -284,6 +285,11 @@ static void on_ok(struct sim *s, struct sim_op *o, slice_t reply, const struct r
     case OP_ACQUIRE:
     case OP_ACQUIREALL:
     case OP_CONVERT: on_grant(s, o, reply); break;
+    case OP_LOAD:
+        if (v->type != RT_SIMPLE && v->type != RT_INT) {
+            on_grant(s, o, reply);
+        }
+        break;
     case OP_CHECK:
         o->newest = 0;
         if (v->type == RT_ARRAY && resp_next(r, &newest) && resp_next(r, &newest)) {

@@ -243,9 +243,9 @@ static void machine_fault(struct sim *s, struct sim_node *n, enum sim_fault f)
         break;
     case FAULT_CLOCK_WALL:
         /* In two seeds of three only one node's clock goes wrong, so that no key may expire early. */
-        n = s->wrong_clocks != 0 && s->o.seed % 3 != 0 ? &s->nodes[__builtin_ctz(s->wrong_clocks)] : n;
+        n = s->wrong_clocks != 0 && s->o.seed % 3 != 0 ? &s->nodes[__builtin_ctzll(s->wrong_clocks)] : n;
         n->wall_offset_ms = (int64_t)prng_below(&s->prng, 2 * DAY_MS) - DAY_MS;
-        s->wrong_clocks |= 1u << n->index;
+        s->wrong_clocks |= 1ull << n->index;
         break;
     default: SYN_UNREACHABLE();
     }

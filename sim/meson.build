@@ -5,7 +5,7 @@ sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cach
         'check_divergence.c',
         'operators_old_copy.c',
         'check_clock.c',
-        'failover_scenario.c', 'upgrade_scenario.c',
+        'cost_scenario.c', 'failover_scenario.c', 'upgrade_scenario.c',
         'keyspace_workload.c', 'keyspace_requests.c', 'keyspace_model.c', 'check_keyspace.c',
         'check_blocking_pops.c', 'check_messages.c',
         'queue_client.c', 'queue_work.c',

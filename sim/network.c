@@ -27,19 +27,12 @@ static struct sim_link *link_at(struct sim *s, uint64_t number)
     return &s->links[number - s->links_base];
 }
 
-/* The newest links are looked at first: ids grow. */
+/* The ends of link number k have the IDs 2k + 1 and 2k + 2. */
 static struct sim_link *link_of(struct sim *s, const struct sim_node *n, link_id_t id, uint32_t *end)
 {
-    for (uint32_t i = s->n_links; i-- > 0;) {
-        struct sim_link *l = &s->links[i];
-        for (uint32_t e = 0; e < 2; e++) {
-            if (l->id[e] == id && l->node[e] == n->index) {
-                *end = e;
-                return l;
-            }
-        }
-    }
-    return NULL;
+    struct sim_link *l = link_at(s, (id - 1) / 2);
+    *end = (uint32_t)((id - 1) % 2);
+    return l != NULL && l->node[*end] == n->index ? l : NULL;
 }
 
 static bool link_dead(const struct sim *s, const struct sim_link *l)
@@ -115,7 +108,7 @@ void net_dial_arrives(struct sim *s, struct sim_node *n, const struct sim_event 
         struct sim_node *x = e == 0 ? n : to;
         l->node[e] = x->index;
         l->life[e] = x->life;
-        l->id[e] = s->next_id++;
+        l->id[e] = 2 * l->number + 1 + e;
         l->up[e] = true;
         l->last_at[e] = s->now_us;
     }
@@ -191,6 +184,8 @@ static void link_break(struct sim *s, struct sim_link *l, bool half_open)
 static void send_frame(struct sim *s, struct sim_link *l, uint32_t end, slice_t frame)
 {
     s->r->frames++;
+    s->spent.frames++;
+    s->spent.bytes += frame.len;
     if (l->broken[end]) {
         return;
     }

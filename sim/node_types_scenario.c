@@ -18,7 +18,7 @@ static void draw_node_types(struct sim *s)
     struct prng g;
     uint32_t all = layout_all_services(), some = 0;
     prng_init(&g, s->o.seed ^ 0x74797065);
-    for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
+    for (uint32_t i = 0; i < s->nodes_max; i++) {
         s->serves[i] = (uint32_t)prng_range(&g, 1, all);
         some |= i < s->n_nodes ? s->serves[i] : 0;
     }

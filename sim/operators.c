@@ -17,7 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { THINK_US = 3000000, RETRY_US = 300000, REFUSALS_MAX = 3, NAMES_AT_ONCE = 64 };
+enum { THINK_US = 3000000, RETRY_US = 300000, REFUSALS_MAX = 3, NAMES_AT_ONCE = 64, MANY_GROUPS = 16 };
 
 static const struct act_info {
     const char *name, *what;
@@ -63,7 +63,7 @@ void operators_open(struct sim *s)
         w->on[a] = ((drawn && !s->o.acts_given) || (s->o.acts & bit)) && !s->queue->polite;
         w->any |= w->on[a];
     }
-    bool three = prng_chance(&w->prng, 500000);
+    bool three = prng_chance(&w->prng, 500000) || s->o.costs;
     uint32_t most = s->n_nodes < SIM_REPLICAS_MAX ? s->n_nodes : SIM_REPLICAS_MAX;
     w->now = (struct operator_settings){.factor = s->n_nodes >= 5 && three ? 3
                                                   : w->any && most < 3     ? 3
@@ -76,7 +76,7 @@ void operators_open(struct sim *s)
     }
     if (w->on[SIM_ACT_GROW] && s->o.groups == 0 && prng_chance(&w->prng, 500000)) {
         /* With many groups, at least one is likely to end up entirely on the new nodes. */
-        s->n_groups = SIM_GROUPS_MAX;
+        s->n_groups = MANY_GROUPS;
     }
 }
 
@@ -252,7 +252,7 @@ static uint32_t new_nodes(struct sim *s, uint32_t count)
  * With `alone`, plans to add a single node. Returns false if the cluster's size does not allow it. */
 static bool plan_grow(struct sim *s, struct operators *w, bool alone)
 {
-    uint32_t members = operators_members(s), room = SIM_NODES_MAX - s->n_nodes;
+    uint32_t members = operators_members(s), room = s->nodes_max - s->n_nodes;
     if (alone && members < w->now.factor) {
         return false;
     }
@@ -299,7 +299,7 @@ static bool plan_shrink(struct sim *s, struct operators *w, bool halve)
 static bool plan_replace(struct sim *s, struct operators *w)
 {
     uint32_t i = random_member(s, &w->prng);
-    if (s->n_nodes == SIM_NODES_MAX || !sim_node_may_lose_disk(s, &s->nodes[i])) {
+    if (s->n_nodes == s->nodes_max || !sim_node_may_lose_disk(s, &s->nodes[i])) {
         return false;
     }
     s->wiped_node = i + 1;
@@ -551,7 +551,7 @@ void operators_step(struct sim *s, struct sim_client *c)
         return;
     }
     const struct step *x = &w->plan[w->at];
-    struct sim_node *n = &s->nodes[x->node < SIM_NODES_MAX ? x->node : 0];
+    struct sim_node *n = &s->nodes[x->node < s->nodes_max ? x->node : 0];
     char why[200];
     bool done = true;
     uint64_t after = 0;

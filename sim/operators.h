@@ -6,7 +6,7 @@
 #include "sim_internal.h"
 
 /* The most steps in a plan, and the index of the operator's client in sim.clients. */
-enum { PLAN_STEPS_MAX = 200, OPERATOR_CLIENT = SIM_CLIENTS_MAX };
+enum { PLAN_STEPS_MAX = 8 * SIM_NODES_MAX, OPERATOR_CLIENT = SIM_CLIENTS_MAX };
 
 /* The kinds of step in a plan. */
 enum step_kind {

@@ -5,30 +5,37 @@
 #include "sim_cache.h"
 #include "sim_queue.h"
 
+#include "utils/alloc.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
 enum { THINK_US_MEAN = 40000, WORK_US_MEAN = 30000, GIVE_UP_US = 9000000, DRAIN_BLOCK_MS = 50, DRAIN_COUNT = SIM_HELD_MAX };
 
-static void draw_topic(struct sim_queue *q, uint32_t i)
+static void draw_topic(struct sim *s, uint32_t i)
 {
-    static const char *const NAMES[QSIM_TOPICS] = {"q0", "{q}1", "q2", "scratch"};
+    struct sim_queue *q = s->queue;
     struct prng *g = &q->prng;
     struct model_topic *t = &q->topics[i];
-    snprintf(t->name, sizeof t->name, "%s", NAMES[i]);
+    snprintf(t->name, sizeof t->name, i == QSIM_SCRATCH ? "scratch" : i == 1 && !s->o.costs ? "{q}%u" : "q%u", i);
     t->checked = i < q->n_topics;
-    t->config = (struct topic_config){.partitions = (uint32_t)prng_range(g, 1, QSIM_PARTITIONS), .ordered = prng_chance(g, 400000)};
+    t->config = (struct topic_config){.partitions = (uint32_t)prng_range(g, 1, QSIM_DRAWN_PARTITIONS), .ordered = prng_chance(g, 400000)};
+    if (s->o.partitions > 0 && t->checked) {
+        t->config.partitions = s->o.partitions / q->n_topics + (i < s->o.partitions % q->n_topics);
+    }
     t->config.max_deliver = prng_chance(g, 800000) ? (uint32_t)prng_range(g, 1, 5) : 0;
     t->config.visibility_ms = q->polite ? 20000 : prng_range(g, 100, 3000);
     t->config.backoff_ms = prng_chance(g, 500000) ? 0 : (uint32_t)prng_range(g, 1, 400);
     t->config.backoff_ms_max = t->config.backoff_ms * (uint32_t)prng_range(g, 1, 4);
-    t->retains = i == 2 && prng_chance(g, 300000);
+    t->retains = i == 2 && !s->o.costs && prng_chance(g, 300000);
     t->config.retention_bytes = t->retains ? prng_range(g, 1000, 20000) : 0;
     if (t->retains && prng_chance(g, 500000)) {
         t->config.retention_bytes = 0;
         t->config.max_age_ms = 3600000; /* no run lasts that long */
     }
-    for (uint32_t k = 0; k < QSIM_PARTITIONS; k++) {
+    t->n_parts = t->config.partitions;
+    t->parts = xcalloc(t->n_parts, sizeof *t->parts);
+    for (uint32_t k = 0; k < t->n_parts; k++) {
         t->parts[k].group = QSIM_NONE;
     }
 }
@@ -43,13 +50,17 @@ void queue_sim_open(struct sim *s)
     uint32_t work = s->o.work == SIM_WORK_ALL || s->o.work == 0 ? drawn : s->o.work;
     q->locks = work != SIM_WORK_QUEUES && !s->cache->alone;
     q->on = work != SIM_WORK_LOCKS && !s->cache->alone;
-    q->polite = q->on && prng_chance(&q->prng, 40000);
-    q->n_topics = (uint32_t)prng_range(&q->prng, 1, QSIM_SCRATCH);
-    q->n_groups = (uint32_t)prng_range(&q->prng, 1, QSIM_GROUPS);
-    q->messages_max = prng_range(&q->prng, 40, s->o.lite ? 400 : 1200);
-    for (uint32_t i = 0; i < QSIM_TOPICS; i++) {
-        draw_topic(q, i);
+    q->polite = q->on && (prng_chance(&q->prng, 40000) || s->o.costs);
+    q->n_topics = (uint32_t)prng_range(&q->prng, 1, QSIM_DRAWN_TOPICS);
+    if (s->o.partitions > 0) {
+        q->n_topics = s->o.costs ? s->n_clients : (s->o.partitions + LIMIT_PARTITIONS - 1) / LIMIT_PARTITIONS;
     }
+    q->n_groups = s->o.costs ? 1 : (uint32_t)prng_range(&q->prng, 1, QSIM_GROUPS);
+    q->messages_max = prng_range(&q->prng, 40, s->o.lite ? 400 : 1200);
+    for (uint32_t i = 0; i < QSIM_DRAWN_TOPICS || i < q->n_topics; i++) {
+        draw_topic(s, i);
+    }
+    draw_topic(s, QSIM_SCRATCH);
     for (uint32_t g = 0; g < SIM_GROUPS_MAX; g++) {
         q->due_ms[g] = UINT64_MAX;
     }
@@ -66,7 +77,7 @@ void queue_sim_close(struct sim *s)
 {
     struct sim_queue *q = s->queue;
     for (uint32_t i = 0; i < QSIM_TOPICS; i++) {
-        for (uint32_t k = 0; k < QSIM_PARTITIONS; k++) {
+        for (uint32_t k = 0; k < q->topics[i].n_parts; k++) {
             struct model_partition *p = &q->topics[i].parts[k];
             free(p->messages);
             free(p->deliveries);
@@ -74,6 +85,7 @@ void queue_sim_close(struct sim *s)
                 free(p->positions[g].pends);
             }
         }
+        free(q->topics[i].parts);
     }
     free(q->asks);
     free(q->answered);
@@ -187,6 +199,23 @@ static void consume(struct sim *s, struct sim_client *c, uint32_t topic, uint32_
     wait_for(s, c, op);
 }
 
+void queue_create(struct sim *s, struct sim_client *c, uint32_t topic)
+{
+    wait_for(s, c, ask_new(s, c, ASK_CREATE, topic, 0));
+}
+
+void queue_publish_one(struct sim *s, struct sim_client *c, uint32_t topic, uint32_t size)
+{
+    uint64_t op = ask_new(s, c, ASK_PUBLISH, topic, 0);
+    queue_ask_of(s, &s->ops[op])->size = size;
+    wait_for(s, c, op);
+}
+
+void queue_consume_one(struct sim *s, struct sim_client *c, uint32_t topic, uint64_t block_ms)
+{
+    consume(s, c, topic, 0, 1, block_ms);
+}
+
 static void look(struct sim *s, struct sim_client *c, uint32_t topic, uint32_t group)
 {
     static const enum ask_kind KINDS[] = {ASK_PEEK, ASK_PEEK, ASK_DLQ, ASK_INFO, ASK_LAG};
@@ -233,7 +262,7 @@ static void act(struct sim *s, struct sim_client *c)
     uint32_t topic = (uint32_t)prng_below(&c->prng, q->n_topics), group = (uint32_t)prng_below(&c->prng, q->n_groups);
     uint64_t r = prng_below(&c->prng, 100), produce = c->index % 4 == 0 ? 60 : 25;
     if (!q->topics[topic].made) {
-        wait_for(s, c, ask_new(s, c, ASK_CREATE, topic, 0));
+        queue_create(s, c, topic);
     } else if (r < produce && q->messages < q->messages_max) {
         publish(s, c, topic);
     } else if (r < 85) {

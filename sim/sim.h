@@ -110,12 +110,30 @@ enum sim_failover { FAILOVER_NONE, FAILOVER_KILL, FAILOVER_FREEZE, FAILOVER_CUT 
 enum sim_work { SIM_WORK_LOCKS = 1, SIM_WORK_QUEUES, SIM_WORK_BOTH, SIM_WORK_CACHE, SIM_WORK_ALL, SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS, SIM_WORK_KEYSPACE,
                 SIM_WORK_COLLECTIONS };
 
+enum {
+    SIM_NODES_MAX = 64,
+    SIM_GROUPS_MAX = 256,
+    SIM_CLIENTS_MAX = 2 * SIM_NODES_MAX,
+    SIM_PARTITIONS_MAX = 100000,
+    SIM_SMALL_NODES_MAX = 9, /* A cluster that starts with at most this many nodes never grows beyond it. */
+};
+
+/* The loads of a run with options.costs (cost_scenario.c). */
+enum sim_load { LOAD_IDLE, LOAD_LOCK, LOAD_PUBLISH, LOAD_CONSUME, LOAD_WAIT, LOAD_SET, LOAD_COUNT };
+
+/* What all nodes together did under one load. For LOAD_IDLE, an operation is one second of one node. */
+struct sim_cost {
+    uint64_t ops, messages, frames, bytes, flushes;
+};
+
 struct sim_options {
     const struct protocol *protocol; /* how replicas agree; NULL: RAFT */
     uint64_t seed;
-    uint32_t nodes;        /* 1..9; 0: drawn */
+    uint32_t nodes;        /* 0: drawn */
     uint32_t groups;       /* 0: drawn */
     uint32_t clients;      /* 0: drawn */
+    uint32_t partitions;   /* of all topics together; 0: drawn */
+    bool costs;            /* Measure the costs of operations instead of injecting faults. */
     uint32_t seconds;      /* of phase one; 0: 30 */
     uint32_t work;         /* enum sim_work; 0: drawn */
     bool types;            /* each node has a NODE_TYPE; without it a share of the seeds has them */
@@ -141,6 +159,7 @@ struct sim_result {
     uint64_t trace_hash;
     uint64_t pause_us;     /* With options.failover: the longest time that a command took at a surviving node. */
     struct buf trace;      /* the last lines when options.trace; owned by the caller (buf_fini) */
+    struct sim_cost costs[LOAD_COUNT]; /* With options.costs. */
     uint64_t fired[FAULT_COUNT], acts[SIM_ACT_COUNT], reached[BOUND_COUNT];
     uint64_t events, steps, frames, ops, grants, entries, checked_ops, unknown, virtual_ms;
     uint64_t publishes, deliveries, redelivered, acks, dead, holes;
@@ -159,6 +178,9 @@ struct sim_result {
 void sim_run(const struct sim_options *o, struct sim_result *out);
 /* The faults that a run with these options never has, a bit each: those left out, and those that its protocol knows nothing of. */
 uint64_t sim_faults_off(const struct sim_options *o);
+
+/* Prints the costs per operation of each load, as a table or as a member of a JSON object that follows another member. */
+void sim_print_costs(const struct sim_cost costs[LOAD_COUNT], bool json);
 
 /* The command line of synaxis-sim and of `synaxis sim`: exit code 0 all good, 1 a seed failed, 2 usage. */
 int sim_main(int argc, char **argv);

@@ -244,6 +244,7 @@ static void flush_end(struct sim *s, struct sim_node *n)
     uint64_t life = n->life;
     uint32_t count = n->in_flight;
     n->syncing = false;
+    s->spent.flushes++;
     enum store_status st = s->o.canary == CANARY_SYNC_LIE ? STORE_OK : store_sync(n->store);
     if (st != STORE_OK) {
         store_broke(s, n, STORE_LOG);

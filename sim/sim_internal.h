@@ -19,10 +19,7 @@
 #include "utils/prng.h"
 
 enum {
-    SIM_NODES_MAX = 9,
     SIM_REPLICAS_MAX = 5,
-    SIM_GROUPS_MAX = 16,
-    SIM_CLIENTS_MAX = 32,
     SIM_RESOURCES = 12,
     SIM_HELD_MAX = 16,    /* deliveries that a client of the queue holds */
     SIM_EXPECT_MAX = 128, /* replies a client may wait for on one connection */
@@ -155,7 +152,7 @@ struct sim_node {
 
 enum op_kind {
     OP_ACQUIRE, OP_RELEASE, OP_RENEW, OP_CONVERT, OP_CHECK, OP_INFO, OP_ACQUIREALL, OP_SESSION_CREATE, OP_SESSION_KEEPALIVE,
-    OP_SESSION_END, OP_PING, OP_HELLO, OP_ADMIN, OP_QUEUE, OP_CACHE, OP_BANK, OP_STREAM, OP_KEYSPACE,
+    OP_SESSION_END, OP_PING, OP_HELLO, OP_ADMIN, OP_QUEUE, OP_CACHE, OP_BANK, OP_STREAM, OP_KEYSPACE, OP_LOAD,
 };
 enum op_status { OP_PENDING, OP_OK, OP_REFUSED, OP_STALE, OP_NOT_DONE, OP_UNKNOWN };
 
@@ -233,6 +230,7 @@ struct sim_client {
     bool queue, cache;         /* of the queue workload, of the cache's */
     struct sim_held held[SIM_HELD_MAX];
     uint32_t n_held, drain_at;
+    uint32_t rounds_left;      /* in the current stage of cost_scenario.c */
     bool brought;              /* its last CONSUME had something */
 };
 
@@ -287,6 +285,7 @@ struct sim {
     uint64_t now_us;
     struct event_heap heap;
     uint32_t n_nodes, n_groups, n_clients;
+    uint32_t nodes_max;        /* Operators add no nodes beyond this number. */
     uint64_t first_term;       /* of every group; 0 as 1 */
     bool has_node_types;                /* nodes have a NODE_TYPE each (node_types_scenario.c) */
     uint32_t serves[SIM_NODES_MAX], n_initial_members; /* that they begin with; how many were there then */
@@ -294,7 +293,6 @@ struct sim {
     struct sim_link *links;
     uint32_t n_links, cap_links;
     uint64_t links_base;       /* number of links[0] */
-    uint64_t next_id;
     struct sim_conn *conns;
     uint32_t n_conns, cap_conns;
     /* network */
@@ -333,11 +331,17 @@ struct sim {
         const struct sim_client *reader; /* was woken to read the lock while a write is in flight */
     } bank;
     bool has_stream_keys;           /* some node has had streams as keys (stream_workload.c) */
+    struct sim_cost spent;     /* The counts since the run began. */
+    struct {
+        uint32_t begun;        /* The number of stages that have begun. */
+        uint64_t began_us;     /* When the current stage began, and the counts at that time. */
+        struct sim_cost before;
+    } stage;                   /* cost_scenario.c */
     struct bounds bounds;
     uint64_t slept_us;         /* all machines together */
     /* checkers */
     struct clock_sample clock_samples[SIM_GROUPS_MAX];
-    uint32_t wrong_clocks;     /* one bit for each node whose wall clock was ever wrong */
+    uint64_t wrong_clocks;     /* one bit for each node whose wall clock was ever wrong */
     bool led_by_one_clock;     /* some node has led without knowing another node's wall clock */
     struct sim_session *sessions;
     uint32_t n_sessions, cap_sessions, live_sessions;
@@ -423,6 +427,14 @@ uint32_t node_types_replicas(const struct sim *s, uint32_t group, uint32_t facto
 void failover_shape(struct sim *s);
 uint64_t failover_begin(struct sim *s);
 void failover_end(struct sim *s);
+
+/* cost_scenario.c. costs_advance begins the next stage if the current one is over, and returns false after the last. */
+void costs_shape(struct sim *s);
+void costs_options(const struct sim *s, struct node_options *o);
+bool costs_advance(struct sim *s);
+void costs_next(struct sim *s, struct sim_client *c);
+void costs_ask_write(const struct sim_op *o, uint64_t number, struct buf *out);
+void costs_client_answered(struct sim *s, struct sim_client *c, uint64_t op);
 
 /* faults.c */
 void faults_draw(struct sim *s);

@@ -7,6 +7,7 @@
 #include "consensus/consensus.h"
 
 #include "utils/assert.h"
+#include "utils/limits.h"
 #include "utils/mutant.h"
 
 #include <signal.h>
@@ -53,14 +54,17 @@ static const char *const WORKS[] = {"", " --work locks", " --work queues", " --w
 
 static void replay_text(const struct sim_options *o, const char *mutant, char *out, size_t size)
 {
-    char acts[200] = "";
+    char acts[200] = "", partitions[32] = "";
+    if (o->partitions > 0) {
+        snprintf(partitions, sizeof partitions, " --partitions %u", o->partitions);
+    }
     for (uint32_t a = 0; a < SIM_ACT_COUNT && o->acts_given; a++) {
         if (o->acts >> a & 1) {
             snprintf(acts + strlen(acts), sizeof acts - strlen(acts), "%s%s", acts[0] ? "," : " --operators ", act_name((enum sim_act)a));
         }
     }
-    snprintf(out, size, "replay: synaxis sim --seed %llu --nodes %u --groups %u --clients %u --seconds %u%s%s%s%s%s%s%s%s --trace   (commit %s)\n",
-             (unsigned long long)o->seed, o->nodes, o->groups, o->clients, o->seconds, o->types ? " --types" : "", o->lite ? " --lite" : "", o->ample ? " --ample" : "", WORKS[o->work],
+    snprintf(out, size, "replay: synaxis sim --seed %llu --nodes %u --groups %u --clients %u --seconds %u%s%s%s%s%s%s%s%s%s%s --trace   (commit %s)\n",
+             (unsigned long long)o->seed, o->nodes, o->groups, o->clients, o->seconds, partitions, o->costs ? " --costs" : "", o->types ? " --types" : "", o->lite ? " --lite" : "", o->ample ? " --ample" : "", WORKS[o->work],
              o->keyspace == SIM_KEYSPACE_DRAWN ? "" : o->keyspace == SIM_KEYSPACE_SINGLE ? " --keyspace single" : " --keyspace sharded",
              o->acts_given && acts[0] == '\0' ? " --operators none" : acts, mutant ? " --mutant " : "", mutant ? mutant : "", SIM_COMMIT);
 }
@@ -70,7 +74,7 @@ static void print_usage(FILE *f)
     fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace|collections] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...] [--keyspace single|sharded]\n"
-          "                   [--diverge leader|follower]\n"
+          "                   [--diverge leader|follower] [--partitions N] [--costs]\n"
           "                   [--twice] [--canary sync-lie] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
 }
@@ -124,8 +128,8 @@ static bool act_bits(const char *list, uint32_t *bits)
 
 static bool take_flag(struct command *c, const char *a)
 {
-    bool *flags[] = {&c->o.types, &c->o.lite, &c->o.ample, &c->o.trace, &c->o.verbose, &c->twice, &c->quiet, &c->list_faults};
-    const char *names[] = {"--types", "--lite", "--ample", "--trace", "--verbose", "--twice", "--quiet", "--list-faults"};
+    bool *flags[] = {&c->o.costs, &c->o.types, &c->o.lite, &c->o.ample, &c->o.trace, &c->o.verbose, &c->twice, &c->quiet, &c->list_faults};
+    const char *names[] = {"--costs", "--types", "--lite", "--ample", "--trace", "--verbose", "--twice", "--quiet", "--list-faults"};
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         if (strcmp(a, names[i]) == 0) {
             *flags[i] = true;
@@ -165,13 +169,16 @@ static const char *take_value(struct command *c, const char *a, const char *v)
         c->minutes = strtod(v, NULL);
     } else if (strcmp(a, "--nodes") == 0) {
         c->o.nodes = (uint32_t)strtoul(v, NULL, 10);
-        return c->o.nodes <= 9 ? NULL : "--nodes takes up to 9"; /* 0: drawn, as a line that replays a seed says it */
+        return c->o.nodes <= SIM_NODES_MAX ? NULL : "--nodes takes up to 64"; /* 0: drawn, as a line that replays a seed says it */
     } else if (strcmp(a, "--groups") == 0) {
         c->o.groups = (uint32_t)strtoul(v, NULL, 10);
-        return c->o.groups <= 16 ? NULL : "--groups takes up to 16";
+        return c->o.groups <= SIM_GROUPS_MAX ? NULL : "--groups takes up to 256";
     } else if (strcmp(a, "--clients") == 0) {
         c->o.clients = (uint32_t)strtoul(v, NULL, 10);
         return c->o.clients <= 32 ? NULL : "--clients takes up to 32";
+    } else if (strcmp(a, "--partitions") == 0) {
+        c->o.partitions = (uint32_t)strtoul(v, NULL, 10);
+        return c->o.partitions <= SIM_PARTITIONS_MAX ? NULL : "--partitions takes up to 100000";
     } else if (strcmp(a, "--work") == 0) {
         return take_work(c, v);
     } else if (strcmp(a, "--consensus") == 0) {
@@ -231,6 +238,18 @@ static const char *parse(struct command *c, int argc, char **argv)
         }
         i++;
     }
+    if (consensus_is_bft(c->o.protocol) && (c->o.nodes > SIM_SMALL_NODES_MAX || c->o.costs)) {
+        return "--consensus pbft has one group on up to 9 nodes, and no --costs";
+    }
+    if (c->o.costs && (c->o.nodes == 0 || c->o.types || c->o.diverge != DIVERGE_NOBODY)) {
+        return "--costs needs --nodes, and takes neither --types nor --diverge";
+    }
+    if (c->o.costs && c->o.partitions < 2 * c->o.nodes) {
+        return "--costs needs --partitions of at least twice the nodes: each node has two topics";
+    }
+    if (c->o.costs && c->o.partitions > 2 * c->o.nodes * LIMIT_PARTITIONS) {
+        return "--costs takes up to 2048 partitions for each node: each node has two topics";
+    }
     return NULL;
 }
 
@@ -244,6 +263,13 @@ static void add_counters(struct sim_result *sum, const struct sim_result *r)
     }
     for (uint32_t b = 0; b < BOUND_COUNT; b++) {
         sum->reached[b] += r->reached[b];
+    }
+    for (uint32_t i = 0; i < LOAD_COUNT; i++) {
+        sum->costs[i].ops += r->costs[i].ops;
+        sum->costs[i].messages += r->costs[i].messages;
+        sum->costs[i].frames += r->costs[i].frames;
+        sum->costs[i].bytes += r->costs[i].bytes;
+        sum->costs[i].flushes += r->costs[i].flushes;
     }
     const uint64_t *from = &r->events;
     uint64_t *to = &sum->events;
@@ -415,6 +441,10 @@ static void print_text(const struct command *c, const struct totals *t, double t
     printf("%llu seeds, %llu failed, %llu run twice; %.2f simulated hours in %.1f s (%.0f seeds/min, %.0f x real time)\n",
            (unsigned long long)t->seeds, (unsigned long long)t->failed, (unsigned long long)t->twice, hours, took,
            (double)t->seeds / took * 60, hours * 3600 / took);
+    if (c->o.costs) {
+        sim_print_costs(s->costs, false);
+        return;
+    }
     printf("events %llu, steps %llu, frames %llu, entries %llu, requests %llu (ok %llu, refused %llu, uncertain %llu), grants %llu\n",
            (unsigned long long)s->events, (unsigned long long)s->steps, (unsigned long long)s->frames, (unsigned long long)s->entries,
            (unsigned long long)s->ops, (unsigned long long)s->answers_ok, (unsigned long long)s->answers_error,
@@ -452,7 +482,7 @@ static void print_text(const struct command *c, const struct totals *t, double t
     }
 }
 
-static void print_json(const struct totals *t, double took)
+static void print_json(const struct command *c, const struct totals *t, double took)
 {
     const struct sim_result *s = &t->sum;
     printf("{\"commit\":\"%s\",\"seeds\":%llu,\"failed\":%llu,\"seconds\":%.1f,\"virtual_ms\":%llu,\"events\":%llu,\"steps\":%llu,"
@@ -463,7 +493,11 @@ static void print_json(const struct totals *t, double took)
     for (uint32_t f = 0; f < FAULT_COUNT; f++) {
         printf("%s\"%s\":%llu", f ? "," : "", fault_name((enum sim_fault)f), (unsigned long long)s->fired[f]);
     }
-    printf("}}\n");
+    printf("}");
+    if (c->o.costs) {
+        sim_print_costs(s->costs, true);
+    }
+    printf("}\n");
 }
 
 static bool select_mutant(const char *name)
@@ -519,7 +553,7 @@ int sim_main(int argc, char **argv)
     }
     double took = seconds_now() - began;
     if (c.json) {
-        print_json(&t, took);
+        print_json(&c, &t, took);
     } else {
         print_text(&c, &t, took);
     }

@@ -81,6 +81,7 @@ static void options_fill(struct sim *s, struct sim_node *n)
     o->bounds = &s->bounds;
     queue_options(s, o);
     cache_options(s, o);
+    costs_options(s, o);
     if (consensus_is_bft(s->o.protocol) && n->index > 0) { /* they say when all make a snapshot, and what is in it */
         o->log_bytes_least = s->nodes[0].opt.log_bytes_least;
         o->queue_chunk_bytes = s->nodes[0].opt.queue_chunk_bytes;
@@ -500,7 +501,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     n->opt.incarnation = n->recovered.incarnation;
     n->opt.log_blocks = n->recovered.blocks;
     n->opt.fresh = n->recovered.fresh;
-    n->opt.sim_checks = prng_chance(&s->prng, 300000);
+    n->opt.sim_checks = prng_chance(&s->prng, 300000) && !s->o.costs;
     n->last_now_ms = n->mono_base_ms;
     n->node = node_new(&n->opt, &n->recovered, n->mono_base_ms, WALL_BASE_S * 1000ull);
     n->up = true;

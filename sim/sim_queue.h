@@ -10,9 +10,10 @@
 #include "nodes/queue_node/machine/topics.h"
 
 enum {
-    QSIM_TOPICS = 4,       /* the last one is made and deleted again and again, and not checked */
-    QSIM_SCRATCH = 3,
-    QSIM_PARTITIONS = 6,
+    QSIM_TOPICS = SIM_CLIENTS_MAX + 1,
+    QSIM_SCRATCH = QSIM_TOPICS - 1, /* This topic is made and deleted again and again, and not checked. */
+    QSIM_DRAWN_TOPICS = 3,          /* Without options.partitions, a seed has up to this many topics and partitions of each. */
+    QSIM_DRAWN_PARTITIONS = 6,
     QSIM_GROUPS = 3,
     QSIM_KEYS = 5,
     QSIM_RECEIPTS = SIM_HELD_MAX,
@@ -94,7 +95,8 @@ struct model_topic {
     struct topic_config config;/* as asked for; visibility and so on are what OPEN said */
     bool made;                 /* some client was told so */
     bool checked, retains;
-    struct model_partition parts[QSIM_PARTITIONS];
+    struct model_partition *parts; /* owned; n_parts of them */
+    uint32_t n_parts;
 };
 
 struct sim_queue {
@@ -119,6 +121,10 @@ struct sim_queue {
 void queue_sim_open(struct sim *s);
 void queue_sim_close(struct sim *s);
 void queue_next(struct sim *s, struct sim_client *c);
+/* Each sends one request, and the client waits for its reply. block_ms UINT64_MAX: the consumer does not block. */
+void queue_create(struct sim *s, struct sim_client *c, uint32_t topic);
+void queue_publish_one(struct sim *s, struct sim_client *c, uint32_t topic, uint32_t size);
+void queue_consume_one(struct sim *s, struct sim_client *c, uint32_t topic, uint64_t block_ms);
 void queue_hold(struct sim *s, struct sim_client *c);
 void queue_client_answered(struct sim *s, struct sim_client *c, uint64_t op);
 struct queue_ask *queue_ask_of(struct sim *s, const struct sim_op *o);

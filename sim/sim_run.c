@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TRACE_BYTES = 1 << 20, SETTLE_EVERY_US = 200000, LIVENESS_US = 60000000, SECONDS_DEFAULT = 30, SWEEP_EVENTS = 1024 };
+enum { TRACE_BYTES = 1 << 20, SETTLE_EVERY_US = 200000, LIVENESS_US = 60000000, SECONDS_DEFAULT = 30, SWEEP_EVENTS = 1024, STAGE_EVERY_US = 1000 };
 
 void sim_trace(struct sim *s, const char *fmt, ...)
 {
@@ -148,14 +148,15 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     s->o.seconds = o->seconds ? o->seconds : SECONDS_DEFAULT;
     prng_init(&s->prng, o->seed);
     heap_init(&s->heap);
-    s->next_id = 1;
     s->now_us = 1000;
     s->first_term = draw_first_term(o->seed);
     draw_shape(s);
     divergence_shape(s);
     shape_for_doubts(s);
+    s->nodes_max = s->n_nodes <= SIM_SMALL_NODES_MAX ? SIM_SMALL_NODES_MAX : SIM_NODES_MAX;
     node_types_shape(s);
     faults_draw(s);
+    costs_shape(s);
     cache_sim_open(s);
     keyspace_open(s);
     failover_shape(s);
@@ -283,7 +284,12 @@ void sim_run(const struct sim_options *o, struct sim_result *out)
     struct sim *s = calloc(1, sizeof *s);
     syn_assert(s != NULL);
     sim_open(s, o, out);
-    run_until(s, s->o.seconds * 1000000ull);
+    if (!s->o.costs) {
+        run_until(s, s->o.seconds * 1000000ull);
+    }
+    while (s->o.costs && !s->failed && costs_advance(s)) {
+        run_until(s, s->now_us + STAGE_EVERY_US);
+    }
     if (!s->failed && s->o.failover != FAILOVER_NONE) {
         run_until(s, failover_begin(s));
         failover_end(s);

@@ -242,6 +242,10 @@ void client_answered(struct sim *s, struct sim_client *c, uint64_t op)
         operators_answered(s, c, o);
         return;
     }
+    if (s->o.costs) {
+        costs_client_answered(s, c, op);
+        return;
+    }
     if (c->queue) {
         queue_client_answered(s, c, op);
         return;
