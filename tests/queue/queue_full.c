@@ -62,6 +62,11 @@ static void open_topic(struct queue_full *q, uint64_t id, struct topic_config co
     apply(q);
 }
 
+void queue_full_empty_topic(struct queue_full *q, uint64_t id)
+{
+    open_topic(q, id, (struct topic_config){0});
+}
+
 static void put_item(struct queue_full *q, struct publish_item it)
 {
     it.body = SLICE_LIT("x");

@@ -35,6 +35,9 @@ void queue_full_dead(struct queue_full *q);
 /* Creates all four topics in an empty state machine and fills every table. This includes queue_full_dead. */
 void queue_full_fill(struct queue_full *q);
 
+/* Creates the topic `id` with one empty partition. */
+void queue_full_empty_topic(struct queue_full *q, uint64_t id);
+
 /* Publishes n one-byte messages to `topic` in one entry, each delayed by `delay_ms`. */
 void queue_full_publish(struct queue_full *q, uint64_t topic, uint32_t n, uint64_t delay_ms);
 

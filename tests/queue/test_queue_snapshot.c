@@ -107,9 +107,35 @@ static void full_tables_are_read_back(void **state)
     }
 }
 
+/* A step visits a bounded number of objects. With this many small partitions, one ends right after a partition. */
+static void a_step_may_end_between_partitions(void **state)
+{
+    (void)state;
+    struct queue_full m;
+    struct buf snapshot = {0};
+    queue_full_init(&m, &BOUNDS_DEFAULT, 1);
+    for (uint64_t id = 1; id <= 5000; id++) {
+        queue_full_empty_topic(&m, id);
+    }
+    queue_sm_snapshot_begin(m.sm, 2);
+    uint32_t steps = 1;
+    while (!queue_sm_snapshot_step(m.sm, SNAPSHOT_BYTES, &snapshot)) {
+        steps++;
+    }
+    assert_true(steps > 2);
+    struct queue_sm *copy = queue_full_machine(&BOUNDS_DEFAULT);
+    assert_true(queue_sm_restore_piece(copy, buf_slice(&snapshot)));
+    assert_true(queue_sm_restore_end(copy));
+    assert_true(queue_sm_state_hash(copy) == queue_sm_state_hash(m.sm));
+    queue_sm_free(copy);
+    queue_full_fini(&m);
+    buf_fini(&snapshot);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_step_may_end_between_partitions),
         cmocka_unit_test(full_tables_are_read_back),
         cmocka_unit_test(no_step_is_long_at_the_limits),
     };

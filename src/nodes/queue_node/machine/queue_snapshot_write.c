@@ -453,10 +453,13 @@ bool queue_write_parts(struct queue_sm *sm, size_t max)
     int budget = VISITS_PER_STEP;
     s->next = s->next != NULL ? s->next : sm->partitions.next;
     for (;;) {
-        if ((s->part != NULL && !write_part(sm, max, &budget)) || --budget < 0) {
+        if (s->part != NULL && !write_part(sm, max, &budget)) {
             return false;
         }
-        s->part = NULL;
+        s->part = NULL; /* It has no view any more, so the next step must not resume it. */
+        if (--budget < 0) {
+            return false;
+        }
         if (s->next == &sm->partitions) {
             return snap_advance_to(&sm->snap_writer, (struct snap_position){{(uint64_t)QAT_END << 56, 0, 0}}, max);
         }
