@@ -32,7 +32,8 @@ static const struct stage {
     int32_t stagger;  /* Client i has this many times (i % STAGGER_ROUNDS) additional rounds. */
 } STAGES[] = {
     {DO_NOTHING, NOT_MEASURED, 0, 3, 0},
-    {DO_CREATE, NOT_MEASURED, 1, 3, 0},
+    {DO_CREATE, NOT_MEASURED, 1, 0, 0},
+    {DO_NOTHING, NOT_MEASURED, 0, 2, 0},
     {DO_NOTHING, LOAD_IDLE, 0, 6, 0},
     {DO_LOCK, LOAD_LOCK, ROUNDS / 2, 0, 0},
     {DO_PUBLISH, LOAD_PUBLISH, ROUNDS, 0, 0},
@@ -72,10 +73,21 @@ void costs_options(const struct sim *s, struct node_options *o)
     }
 }
 
+/* Groups open a topic's partitions in the background, after QUEUE.CREATE has returned. */
+static bool is_open(const struct model_topic *t)
+{
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        if (t->parts[i].group == QSIM_NONE) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool stage_is_over(struct sim *s, const struct stage *stage)
 {
     for (uint32_t i = 0; i < s->n_clients; i++) {
-        if (s->clients[i].rounds_left > 0) {
+        if (s->clients[i].rounds_left > 0 || (stage->action == DO_CREATE && !is_open(&s->queue->topics[i]))) {
             return false;
         }
     }
@@ -145,7 +157,8 @@ void costs_ask_write(const struct sim_op *o, uint64_t number, struct buf *out)
     } else if (o->owner == 0) {
         buf_printf(out, "LOCK.ACQUIRE {lock%llu} EXCLUSIVE TTL 30000\r\n", (unsigned long long)number);
     } else {
-        buf_printf(out, "LOCK.RELEASE {lock%llu} %llu\r\n", (unsigned long long)o->owner, (unsigned long long)o->lock_id);
+        buf_printf(out, "LOCK.RELEASE {lock%llu} %llu\r\n", (unsigned long long)o->owner,
+                   (unsigned long long)o->lock_id);
     }
 }
 
@@ -166,11 +179,19 @@ void costs_next(struct sim *s, struct sim_client *c)
     }
     enum action action = STAGES[s->stage.begun - 1].action;
     switch (action) {
-    case DO_CREATE: queue_create(s, c, c->index); break;
+    case DO_CREATE:
+        queue_create(s, c, c->index);
+        break;
     case DO_SET:
-    case DO_LOCK: send_keyed(s, c, action, 0); break;
-    case DO_PUBLISH: queue_publish_one(s, c, c->index, VALUE_BYTES); break;
-    case DO_CONSUME: queue_consume_one(s, c, c->index, UINT64_MAX); break;
+    case DO_LOCK:
+        send_keyed(s, c, action, 0);
+        break;
+    case DO_PUBLISH:
+        queue_publish_one(s, c, c->index, VALUE_BYTES);
+        break;
+    case DO_CONSUME:
+        queue_consume_one(s, c, c->index, UINT64_MAX);
+        break;
     case DO_WAIT:
         if (is_producer(s, c)) {
             queue_publish_one(s, c, c->index + s->n_clients / 2, VALUE_BYTES);
@@ -178,7 +199,8 @@ void costs_next(struct sim *s, struct sim_client *c)
             queue_consume_one(s, c, c->index, 5000);
         }
         break;
-    case DO_NOTHING: SYN_UNREACHABLE();
+    case DO_NOTHING:
+        SYN_UNREACHABLE();
     }
 }
 
@@ -223,10 +245,11 @@ void sim_print_costs(const struct sim_cost costs[LOAD_COUNT], bool json)
         double messages = (double)c->messages / ops, frames = (double)c->frames / ops;
         double bytes = (double)c->bytes / ops, flushes = (double)c->flushes / ops;
         if (json) {
-            printf("%s\"%s\":{\"messages\":%.2f,\"frames\":%.2f,\"bytes\":%.0f,\"flushes\":%.2f}", i > 0 ? "," : "", LOADS[i].name,
-                   messages, frames, bytes, flushes);
+            printf("%s\"%s\":{\"messages\":%.2f,\"frames\":%.2f,\"bytes\":%.0f,\"flushes\":%.2f}", i > 0 ? "," : "",
+                   LOADS[i].name, messages, frames, bytes, flushes);
         } else {
-            printf("%-8s %8.2f %8.2f %8.0f %8.2f  %s\n", LOADS[i].name, messages, frames, bytes, flushes, LOADS[i].unit);
+            printf("%-8s %8.2f %8.2f %8.0f %8.2f  %s\n", LOADS[i].name, messages, frames, bytes, flushes,
+                   LOADS[i].unit);
         }
     }
     fputs(json ? "}" : "", stdout);

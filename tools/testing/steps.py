@@ -260,6 +260,15 @@ class Canary(Simulator):
 
 
 @dataclass(frozen=True)
+class Costs(Simulator):
+    """Checks that messages and flushes per operation stay flat as the simulated cluster grows."""
+
+    def run(self, shell: Shell) -> Result:
+        code, output = shell.run([sys.executable, 'tests/sim/costs.py', self.path(SIMULATOR)])
+        return self.conclude(Result(passed=int(code == 0)), code, output)
+
+
+@dataclass(frozen=True)
 class Adversaries(Step):
     """`count` seeds, starting at `first`, for each kind of faulty PBFT replica."""
     count: int

@@ -4,9 +4,12 @@ from dataclasses import replace
 
 from builds import ASAN, RELEASE, TSAN, Build
 from shell import ROOT
-from steps import (Adversaries, BareMachine, Canary, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, Step, Structure, ToolTest,
-                   Unit)
+from steps import (Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, Step, Structure,
+                   ToolTest, Unit)
 
+# With all kinds of fault at once, a cluster of this size would hardly get to serve a request.
+LARGE_CLUSTER = ('--nodes 50 --groups 100 --partitions 10000 --clients 32 --work both --seconds 10 --ample --operators add,remove '
+                 '--only crash,power_node,net_partition,net_isolate,pause,shutdown,client_retry,client_dies')
 # The simulator's options, and the number of seeds in each tier. From 500 seeds on, it also checks that every kind of fault has occurred.
 SEED_COLUMNS = ('quick', 'default', 'full', 'asan', 'long')
 SEEDS = {
@@ -20,6 +23,8 @@ SEEDS = {
     'simulator-collections-pbft':  ('--work collections --consensus pbft', (1, 5, 80, 5, 3000)),
     'simulator-collections-calm':  ('--work collections --only client_dies,client_flood,client_split,op_snapshot --operators none', (0, 2, 30, 2, 1000)),
     'simulator-pbft':              ('--consensus pbft',                (2, 60, 500, 30, 25000)),
+    'simulator-large':             (LARGE_CLUSTER,                       (0, 0, 2, 0, 50)),
+    'simulator-steady':            ('--costs --nodes 5 --partitions 1000', (0, 1, 2, 1, 0)),
     'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 10, 10, 10, 0)),
     'simulator-diverged-follower': ('--work locks --diverge follower', (0, 10, 10, 10, 0)),
 }
@@ -81,6 +86,7 @@ FULL: list[Step] = [
     *SOURCE_CHECKS,
     Unit('unit'),
     *simulator('full'),
+    Costs('simulator-costs'),
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
     Processes('process-beside', '--tier default --beside a027c02'),
