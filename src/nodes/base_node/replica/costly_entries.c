@@ -28,6 +28,7 @@ void costly_begin_turn(struct node *n)
     if (costly->done >= bound_of(n->opt.bounds, BOUND_COSTLY_WORK)) {
         uint64_t rest = (n->now_ms - costly->turn_began_ms) / REST_SHARE;
         costly->rest_until_ms = n->now_ms + (rest < REST_MS_MAX ? rest : REST_MS_MAX);
+        schedule_mark_all(n); /* This can be earlier than the time for which other groups are waiting. */
     }
     costly->done = 0;
     costly->turn_began_ms = n->now_ms;
