@@ -108,12 +108,14 @@ def steps(seen, node, key):
     return [(event['from'] + event['to'], event['bus']) for event in seen.events if event['kind'] == 'line' and event['node'] == node and event['key'] == key]
 
 
-def lines(policy, wanted):
+def lines(policy, wanted, noloop=False):
     """Two nodes read and write one key. `wanted` lists the expected MESI transitions of each node's cache line."""
     needs_one_program('it has no events')
     needs_raft('there are no lines')
     with Cluster(3, env={'CACHE_WRITE_POLICY': policy, 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '60000'}) as cluster:
-        with Events(cluster.nodes[2], 'protocol') as seen, cluster.nodes[0].client() as one, cluster.nodes[1].client() as two:
+        with Events(cluster.nodes[2], 'protocol') as seen, cluster.nodes[0].client(3) as one, cluster.nodes[1].client() as two:
+            if noloop:
+                one.cmd('CLIENT', 'TRACKING', 'ON', 'OPTIN', 'NOLOOP')
             for client in (one, two):  # Give both nodes a lease from the group's leader first.
                 client.cmd('GET', '{k}warm')
             with cluster.nodes[2].client() as three:
@@ -142,9 +144,17 @@ def test_a_line_that_is_flushed_and_written_again():
             assert steps(seen, 'n1', 'k')[:4] == [('IM', 'BusRdX'), ('ME', 'Flush'), ('EM', None), ('ME', 'Flush')], steps(seen, 'n1', 'k')
 
 
+WRITE_THROUGH = {'n1': [('IE', 'BusRd'), ('EM', None), ('ME', 'Flush'), ('ES', 'BusRd'), ('SI', 'BusUpgr')],
+                 'n2': [('IS', 'BusRd'), ('SM', 'BusUpgr'), ('ME', 'Flush'), ('EI', 'BusRdX')]}
+
+
 def test_cache_line_events_with_write_through():
-    lines('through', {'n1': [('IE', 'BusRd'), ('EM', None), ('ME', 'Flush'), ('ES', 'BusRd'), ('SI', 'BusUpgr'), ('IM', 'BusRdX'), ('ME', 'Flush')],
-                      'n2': [('IS', 'BusRd'), ('SM', 'BusUpgr'), ('ME', 'Flush'), ('EI', 'BusRdX')]})
+    """The last write of n1 finds no copy there, and creates none."""
+    lines('through', WRITE_THROUGH)
+
+
+def test_a_write_with_noloop_creates_a_line():
+    lines('through', {**WRITE_THROUGH, 'n1': WRITE_THROUGH['n1'] + [('IM', 'BusRdX'), ('ME', 'Flush')]}, noloop=True)
 
 
 def test_an_election():
