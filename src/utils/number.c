@@ -34,21 +34,27 @@ slice_t number_print(char text[21], int64_t v)
     return slice_of(text + at, 21 - at);
 }
 
+#define TENS(t) t "0" t "1" t "2" t "3" t "4" t "5" t "6" t "7" t "8" t "9"
+
 size_t number_digits(uint8_t *p, uint64_t v)
 {
-    size_t n = 1;
-    for (uint64_t bound = 10; v >= bound && ++n < NUMBER_DIGITS_MAX;) {
-        bound *= 10;
+    static const char PAIRS[] =
+        TENS("0") TENS("1") TENS("2") TENS("3") TENS("4") TENS("5") TENS("6") TENS("7") TENS("8") TENS("9");
+    size_t n = 0;
+    uint64_t top = v;
+    for (; top >= 10000; top /= 10000) {
+        n += 4;
     }
+    n += 1 + (size_t)(top >= 10) + (size_t)(top >= 100) + (size_t)(top >= 1000);
     uint8_t *at = p + n;
     for (; v >= 100; v /= 100) {
-        uint32_t two = (uint32_t)(v % 100);
-        *--at = (uint8_t)('0' + two % 10);
-        *--at = (uint8_t)('0' + two / 10);
+        at -= 2;
+        memcpy(at, &PAIRS[v % 100 * 2], 2);
     }
-    *--at = (uint8_t)('0' + (uint32_t)v % 10);
     if (v >= 10) {
-        *--at = (uint8_t)('0' + (uint32_t)v / 10);
+        memcpy(p, &PAIRS[v * 2], 2);
+    } else {
+        *p = (uint8_t)('0' + v);
     }
     return n;
 }

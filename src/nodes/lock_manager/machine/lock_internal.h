@@ -7,6 +7,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
+#include "nodes/lock_manager/machine/lock_spares.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
@@ -188,6 +189,7 @@ struct lock_sm {
     uint64_t floor;          /* tokens of forgotten free resources are at most this */
     struct list sessions_all, sessions_ended;
     struct deadlines deadlines;
+    struct spares spare_holders, spare_owners;
     uint64_t origin_timeout_ms;     /* no node that something waits for was silent for LOCK_ORIGIN_TIMEOUT_MS before; no part of the replicated state */
     uint64_t lead_ms;        /* log time of the newest LOCK_OP_RESTART_TTLS (under CLUSTER_VERSION_FIRST: when this replica became leader) */
     uint64_t index, term, time_ms;

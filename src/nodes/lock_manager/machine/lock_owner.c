@@ -4,6 +4,9 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
+/* Owners whose name and key fit in this many bytes are allocated with one size, so that their blocks can be reused. */
+enum { SHORT_OWNER_BYTES = 40 };
+
 struct owner_id { slice_t name, key; };
 
 static bool owner_eq(const struct map_node *n, const void *key)
@@ -20,8 +23,9 @@ struct owner *owner_get(struct lock_sm *sm, slice_t name, slice_t key)
     if (n != NULL) {
         return CONTAINER_OF(n, struct owner, by_name);
     }
-    struct owner *o = malloc(sizeof *o + name.len + key.len);
-    syn_assert(o != NULL && (key.len == 0 || key.len == LOCK_KEY_BYTES));
+    size_t len = name.len + key.len;
+    struct owner *o = len <= SHORT_OWNER_BYTES ? spares_take(&sm->spare_owners, sizeof *o + SHORT_OWNER_BYTES) : xmalloc(sizeof *o + len);
+    syn_assert(key.len == 0 || key.len == LOCK_KEY_BYTES);
     *o = (struct owner){.name_len = (uint16_t)name.len, .has_key = key.len > 0};
     memcpy(o->name, name.ptr, name.len);
     if (key.len > 0) {
@@ -73,6 +77,10 @@ void owner_rest(struct lock_sm *sm, struct owner *o)
 {
     if (o->n_holds == 0 && o->waits == NULL) {
         map_remove(&sm->owners, &o->by_name);
-        free(o);
+        if (o->name_len + owner_key(o).len <= SHORT_OWNER_BYTES) {
+            spares_give(&sm->spare_owners, o);
+        } else {
+            free(o);
+        }
     }
 }

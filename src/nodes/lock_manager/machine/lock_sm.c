@@ -120,6 +120,8 @@ void lock_sm_free(struct lock_sm *sm)
     map_fini(&sm->waiting_idems);
     free(sm->deadlines.items);
     buf_fini(&sm->batch_replies);
+    spares_fini(&sm->spare_holders);
+    spares_fini(&sm->spare_owners);
     lock_restore_drop(sm);
     free(sm);
 }

@@ -154,7 +154,7 @@ static void count_mode(struct lock_sm *sm, uint8_t mode, int by)
 
 struct holder *holder_new(struct lock_sm *sm, struct resource *r, struct owner *o, struct session *s, uint8_t mode)
 {
-    struct holder *h = xmalloc(sizeof *h);
+    struct holder *h = spares_take(&sm->spare_holders, sizeof *h);
     *h = (struct holder){.resource = r, .owner = o, .session = s, .mode = mode, .count = 1, .saved = sm->snap_writer.generation};
     h->due.mark.kind = DUE_HOLDER;
     list_push_back(&r->holders, &h->in_resource);
@@ -201,7 +201,7 @@ void holder_free(struct lock_sm *sm, struct holder *h)
     count_mode(sm, h->mode, -1);
     owner_rest(sm, h->owner);
     free(h->meta);
-    free(h);
+    spares_give(&sm->spare_holders, h);
     regrant_mark(sm, r);
 }
 

@@ -17,7 +17,7 @@ static bool waiter_eq(const struct map_node *n, const void *key)
 
 struct waiter *waiter_find(struct lock_sm *sm, struct request_id req)
 {
-    struct map_node *n = map_find(&sm->waiters, request_id_hash(req), &req, waiter_eq);
+    struct map_node *n = sm->waiters.count > 0 ? map_find(&sm->waiters, request_id_hash(req), &req, waiter_eq) : NULL;
     return n != NULL ? CONTAINER_OF(n, struct waiter, by_request) : NULL;
 }
 
