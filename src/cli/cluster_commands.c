@@ -307,6 +307,21 @@ static int print_result(const struct change *change, bool done, const struct buf
     return CLI_OK;
 }
 
+/* Every group has one leader, so nodes beyond the number of groups add no capacity for writes. */
+static void warn_of_few_groups(const struct change *change, const struct view *view)
+{
+    if (change->judge != judge_add || view->n_members <= view->n_groups || change->c->opt.quiet) {
+        return;
+    }
+    struct buf text = {0};
+    buf_printf(&text,
+               "the cluster has %u members but only %u groups, so some nodes will lead none. GROUPS is fixed when a "
+               "cluster is created: to spread the load over all nodes, create one with GROUPS=%u or more",
+               view->n_members, view->n_groups, 2 * view->n_members);
+    say(change->c, "note: ", &text);
+    buf_fini(&text);
+}
+
 static int give_up(const struct change *change, struct survey *s, const struct run *run, enum step step)
 {
     struct cli *c = change->c;
@@ -333,6 +348,7 @@ static int drive(struct change *change, struct survey *s, struct run *run, uint6
             step = STEP_ACCEPTED;
         }
         if (step == STEP_DONE || (!waits && step == STEP_ACCEPTED)) {
+            warn_of_few_groups(change, &s->view);
             return print_result(change, step == STEP_DONE, &run->text);
         }
         if (step == STEP_FAILED || (!waits && step == STEP_BLOCKED)) {

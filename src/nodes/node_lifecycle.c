@@ -102,7 +102,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     n->replication.current = o->replication_factor;
     n->version_too_old = n->version_too_old || !cluster_meta_load(n, buf_slice(&recovered->cluster_meta));
     doors_version_changed(n);
-    placement_compute(n);
+    placement_compute_by_ring(n); /* node_recover_group needs this placement. */
     n->opt.node_uuid = n->meta.disk != 0 ? n->meta.disk : o->node_uuid;
     n->origin = node_origin(n->opt.node_uuid, o->incarnation);
     for (uint32_t i = 0; i < o->groups; i++) {
@@ -113,6 +113,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     for (uint32_t i = 0; i < o->groups && !n->fresh; i++) {
         node_recover_group(n, &n->groups[i], &recovered->groups[i]);
     }
+    placement_compute(n);
     services_call(open, n);
     links_start(n);
     return n;
@@ -133,6 +134,7 @@ void node_free(struct node *n)
     /* The timing wheel is freed first, so that it never refers to a timer inside an object that has been freed. */
     wheel_fini(&n->wheel);
     route_fini(n);
+    free(n->placement.table.rows);
     doors_free(n);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         group_unhost(n, &n->groups[i]);

@@ -12,6 +12,7 @@
 #include "nodes/base_node/membership/creation_settings.h"
 #include "nodes/base_node/replica/divergence.h"
 #include "nodes/base_node/replica/group_schedule.h"
+#include "nodes/base_node/membership/placement_record.h"
 #include "nodes/base_node/membership/replication_factor.h"
 #include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/base_node/groups.h"
@@ -127,6 +128,7 @@ struct node {
     uint64_t members_version;
     /* The sequence number of the EF_CLUSTER_META write that saves the current member list to disk. */
     uint64_t members_meta_seq;
+    struct placement_record placement;
     /* A ring with the names of the latest nodes that this process saw leave the member list, and how many it has seen.
      * They let `synaxis status` tell a removed node from a mistyped name. */
     char removed_members[16][64];

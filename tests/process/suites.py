@@ -48,6 +48,7 @@ FULL_ONLY = [
     'test_run_script.test_a_build_needs_no_libraries_of_the_tests',
     'test_monitoring.test_dashboards_have_grafanas_types',
     'test_monitoring_failures',
+    'test_scale_out',
     'test_monitoring.test_every_query_of_every_dashboard_has_data_from_a_real_prometheus',
     'test_absent_commands.test_an_older_node_follows_rules_that_name_absent_commands',
     'test_user_commands.test_the_manuals_users_work_with_drivers',

@@ -17,8 +17,8 @@ def groups_of(node):
     return [as_map(row) for row in node.client().cmd('CLUSTER.GROUPS')]
 
 
-def grow(cluster, names):
-    new = newcomers(cluster, names)
+def grow(cluster, names, env=None):
+    new = newcomers(cluster, names, env)
     for node in new:
         retry(cluster.nodes[0].client().cmd, 'CLUSTER.ADD', f'{node.name}@127.0.0.1:{node.peer}')
     for node in new:

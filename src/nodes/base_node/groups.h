@@ -70,7 +70,7 @@ struct node_group {
      * group (group_takes_part). */
     node_id_t heard_leader;
     uint64_t heard_term;
-    /* The nodes on which the hash ring wants the group's replicas. The first is the preferred leader. */
+    /* The nodes that should host the group's replicas. The first is the preferred leader. */
     struct consensus_config placement;
 
     /* Log time is the group's own clock, in milliseconds. It stops while the group has no leader, and never decreases

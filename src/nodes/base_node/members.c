@@ -56,6 +56,7 @@ void members_duty(struct node *n, struct node_group *g)
     if (!cluster_meta_is_durable(n, n->members_meta_seq)) {
         return; /* a start must find whom it needs for a majority */
     }
+    placement_record_duty(n, g);
     placement_duty(n, g);
 }
 
@@ -76,8 +77,11 @@ void members_snapshot(const struct node *n, struct buf *out)
         const struct node_member *m = &n->opt.members[i];
         member_encode(m, out);
     }
-    for (uint32_t i = 0; i < n->opt.n_members && n->layout.n_classes > 0; i++) {
-        buf_put_u32(out, n->opt.members[i].services);
+    for (uint32_t i = 0; i < n->opt.n_members && (n->layout.n_classes > 0 || n->placement.version != 0); i++) {
+        buf_put_u32(out, n->layout.n_classes > 0 ? n->opt.members[i].services : 0);
+    }
+    if (n->placement.version != 0) {
+        placement_record_save(n, out);
     }
 }
 
@@ -182,7 +186,7 @@ bool members_restore(struct node *n, struct reader *r)
         members_changed(n);
     }
     free(list);
-    return ok;
+    return ok && (reader_left(r) == 0 || placement_record_load(n, reader_u64(r), r));
 }
 
 static void members_broadcast(struct node *n)
@@ -201,6 +205,7 @@ static void apply_cluster_id(struct node *n, const struct node_group *g, struct 
     if (reader_done(r) && g->id == 0 && n->cluster_id == 0) {
         n->cluster_id = id;
         cluster_meta_mark_dirty(n);
+        n->groups[0].members_retry_ms = 0; /* A new cluster records its placement at once. */
         if (group_leads(g)) {
             members_broadcast(n);
         }
@@ -261,6 +266,13 @@ void members_apply(struct node *n, struct node_group *g, uint64_t index, slice_t
     }
     if (what == META_UPGRADE) {
         return; /* that it was written by newer rules has said it all */
+    }
+    if (what == META_PLACEMENT) {
+        /* Every replica announces the record, so that it reaches all nodes even if the leader fails. */
+        if (g->id == 0 && placement_record_load(n, index, &r) && n->placement.version == index) {
+            members_broadcast(n);
+        }
+        return;
     }
     if (what == META_NODE_TYPE) {
         apply_serves(n, g, index, &r);

@@ -22,6 +22,7 @@ enum {
     META_SNAPSHOT_REQUEST = 7 /* no payload (checkpoint.h) */,
     META_BACKUP_REQUEST = 13 /* no payload (checkpoint.h) */,
     META_CLOCK = 12 /* empty, or a struct group_clock (group_clock.h) */,
+    META_PLACEMENT = 14 /* a table (placement_record.h) */,
     META_NODE_TYPE = 8 /* u32 member, u32 services (node_types.h) */
 };
 
@@ -29,7 +30,7 @@ enum {
 bool node_is_member(const struct node *n, node_id_t id);
 
 /* Does a leader's periodic membership work: assigns the ID of a new cluster, and moves the group's replicas one step
- * towards the nodes that the hash ring assigns to it. Called several times a second; does nothing on a follower. */
+ * towards the nodes of its placement. Called several times a second; does nothing on a follower. */
 void members_duty(struct node *n, struct node_group *g);
 
 /* Applies the SERVICE_META operation `op`, which is the entry at `index`. */
@@ -41,11 +42,11 @@ void member_encode(const struct node_member *m, struct buf *out);
 /* Reads what member_encode wrote. Returns false if the bytes are malformed. */
 bool member_decode(struct reader *r, struct node_member *m);
 
-/* Appends the cluster ID and the member list, with its version, to `out`. */
+/* Appends the cluster ID and the member list, with its version, to `out`. The recorded placement follows, if any. */
 void members_snapshot(const struct node *n, struct buf *out);
 
-/* Reads what members_snapshot wrote. Adopts the list if it is newer than this node's, and the cluster ID if this node
- * has none. Returns false if the bytes are malformed. */
+/* Reads what members_snapshot wrote. Adopts the list and the recorded placement if they are newer than this node's, and
+ * the cluster ID if this node has none. Returns false if the bytes are malformed. */
 bool members_restore(struct node *n, struct reader *r);
 
 /* Sends the cluster ID and the member list to a linked peer, unless this node knows neither yet. */

@@ -254,7 +254,7 @@ static void handle_cluster_upgrade(struct call *c)
     call_submit(c, r);
 }
 
-/* Asks, group by group, for the leadership to go to its place on the ring; the answer says how many had to. */
+/* Asks, group by group, for the leadership to go to the preferred leader; the answer says how many had to. */
 static void handle_cluster_rebalance(struct call *c)
 {
     if (is_fixed(c)) {
@@ -291,7 +291,7 @@ static const struct command ROWS[] = {
      "0.1.0", NO_NAMES},
     {"CLUSTER.TRANSFER", 3, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_transfer, "cluster", "Hands the leadership of a group to a node.",
      "group id", "0.1.0", NO_NAMES},
-    {"CLUSTER.REBALANCE", 1, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_rebalance, "cluster", "Moves every leadership to its place on the ring now.",
+    {"CLUSTER.REBALANCE", 1, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_rebalance, "cluster", "Moves every leadership to the group's preferred leader now.",
      "", "0.1.0", NO_NAMES},
     {"CLUSTER.UPGRADE", 1, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_upgrade, "cluster",
      "Raises the cluster to the newest version that its programs know; older ones cannot join it any more.", "", "0.4.0", NO_NAMES},

@@ -184,29 +184,11 @@ static void create_bft_replica(struct node *n, bool lost)
     }
 }
 
-/* Computes every group's initial configuration from the stored set of initial members. The current member list cannot
- * be used, because it may have changed since the other nodes bootstrapped. */
-static void compute_initial_configs(const struct node *n, struct consensus_config *out)
-{
-    struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
-    uint32_t replicas = n->meta.replicas;
-    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
-        nodes[i] = (struct layout_node){.id = n->meta.initial_members[i].node,
-                                        .services = n->meta.initial_members[i].services};
-    }
-    uint32_t *rows = xcalloc((size_t)n->opt.groups * replicas, sizeof *rows);
-    layout_place(&n->layout, nodes, n->meta.n_initial_members, n->opt.virtual_nodes, n->opt.groups, replicas, rows);
-    for (uint32_t g = 0; g < n->opt.groups; g++) {
-        config_from_row(&rows[(size_t)g * replicas], replicas, &out[g]);
-    }
-    free(rows);
-}
-
 static void create_groups(struct node *n)
 {
     uint32_t n_hosted = 0, replicas = n->meta.replicas;
     struct consensus_config *first = xcalloc(n->opt.groups, sizeof *first);
-    compute_initial_configs(n, first);
+    placement_initial(n, first);
     if (consensus_is_bft(n->opt.protocol)) {
         create_bft_replica(n, false);
         n_hosted = 1;
@@ -223,6 +205,7 @@ static void create_groups(struct node *n)
     n->replication = (struct replication_factor){n->opt.replication_factor, 1};
     n->fresh = false;
     node_types_on_bootstrap(n);
+    placement_compute(n);
     node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
              "created a new cluster of %u nodes: this node hosts %u of its %u groups; each group has up to %u replicas "
              "and survives the loss of %u",

@@ -12,6 +12,7 @@
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
@@ -41,6 +42,7 @@ void cluster_version_raise(struct node *n, uint32_t version)
     n->cluster_version = version;
     schedule_mark_all(n);
     doors_version_changed(n);
+    placement_compute(n);
     cluster_meta_mark_dirty(n);
     node_log(n, LOG_INFO, ABOUT(VERSION),
              "the cluster has version %u now: nodes that run older releases can no longer join it", version);

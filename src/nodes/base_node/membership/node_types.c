@@ -11,7 +11,6 @@
 #include "nodes/base_node/membership/node_types.h"
 
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
@@ -170,7 +169,6 @@ void node_types_on_bootstrap(struct node *n)
     /* Give the initial member list version 1, which is lower than that of any later change. It is then sent to joining
      * nodes like any other version of the list. */
     n->members_version = 1;
-    placement_compute(n);
     n->members_meta_seq = cluster_meta_mark_dirty(n);
 }
 

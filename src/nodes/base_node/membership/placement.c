@@ -1,10 +1,12 @@
 /* Computes which nodes host each group, and moves a group there one server at a time.
  *
- * The hash ring over the members gives each group its replica set. The group's leader changes the configuration towards
+ * Each group's replica set is the balanced one that is closest to the recorded placement (placement_record.h). Before
+ * FEATURE_ENGINE it comes from the hash ring over the members. The group's leader changes the configuration towards
  * that set in steps: it adds a learner, waits until the learner has caught up, promotes it, and then removes the
  * surplus replicas (docs/internals/raft.md, "Membership"). */
 #include "nodes/base_node/membership/placement.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
@@ -17,7 +19,7 @@
 
 enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000 };
 
-void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out)
+static void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out)
 {
     out->count = 0;
     while (out->count < max_count && row[out->count] != 0) {
@@ -26,19 +28,74 @@ void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_c
     }
 }
 
-void placement_compute(struct node *n)
+static struct replica_table table_new(const struct node *n, uint32_t width)
+{
+    return (struct replica_table){n->opt.groups, width, xcalloc((size_t)n->opt.groups * width, sizeof(uint32_t))};
+}
+
+enum place_rule { BY_RING, BALANCE_RING, BALANCE_RECORD };
+
+/* Returns a table of `replicas` nodes for each group. The caller frees its rows. */
+static struct replica_table place(const struct node *n, const struct layout_node *nodes, uint32_t count,
+                                  uint32_t replicas, enum place_rule rule)
+{
+    struct replica_table ring = {0};
+    if (rule != BALANCE_RECORD) {
+        ring = table_new(n, replicas);
+        layout_place(&n->layout, nodes, count, n->opt.virtual_nodes, n->opt.groups, replicas, ring.rows);
+    }
+    if (rule == BY_RING || consensus_is_bft(n->opt.protocol)) {
+        return ring;
+    }
+    struct replica_table balanced = table_new(n, replicas);
+    layout_balance(&n->layout, nodes, count, rule == BALANCE_RECORD ? &n->placement.table : &ring, &balanced);
+    free(ring.rows);
+    return balanced;
+}
+
+static void place_on_members(struct node *n, enum place_rule rule)
 {
     struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         nodes[i] = (struct layout_node){.id = n->opt.members[i].id, .services = n->opt.members[i].services};
     }
-    uint32_t rf = replication_factor_of(n);
-    uint32_t *rows = xcalloc((size_t)n->opt.groups * rf, sizeof *rows);
-    layout_place(&n->layout, nodes, n->opt.n_members, n->opt.virtual_nodes, n->opt.groups, rf, rows);
-    for (uint32_t g = 0; g < n->opt.groups; g++) {
-        config_from_row(&rows[(size_t)g * rf], rf, &n->groups[g].placement);
+    struct replica_table t = place(n, nodes, n->opt.n_members, replication_factor_of(n), rule);
+    for (uint32_t g = 0; g < t.groups; g++) {
+        config_from_row(&t.rows[(size_t)g * t.width], t.width, &n->groups[g].placement);
     }
-    free(rows);
+    free(t.rows);
+}
+
+/* Only programs that balance their groups know KEYSPACE=single, so such a cluster is balanced from its first entry. Any
+ * other may have older members, until its version says otherwise. */
+static enum place_rule initial_rule(const struct node *n)
+{
+    return n->keyspace_layout.single ? BALANCE_RING : BY_RING;
+}
+
+void placement_compute(struct node *n)
+{
+    enum place_rule rule = n->cluster_version >= FEATURE_ENGINE ? BALANCE_RING : initial_rule(n);
+    place_on_members(n, n->placement.version != 0 ? BALANCE_RECORD : rule);
+}
+
+void placement_compute_by_ring(struct node *n)
+{
+    place_on_members(n, BY_RING);
+}
+
+void placement_initial(const struct node *n, struct consensus_config *out)
+{
+    struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
+    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+        nodes[i] = (struct layout_node){.id = n->meta.initial_members[i].node,
+                                        .services = n->meta.initial_members[i].services};
+    }
+    struct replica_table t = place(n, nodes, n->meta.n_initial_members, n->meta.replicas, initial_rule(n));
+    for (uint32_t g = 0; g < t.groups; g++) {
+        config_from_row(&t.rows[(size_t)g * t.width], t.width, &out[g]);
+    }
+    free(t.rows);
 }
 
 int config_find(const struct consensus_config *c, node_id_t id)
@@ -173,7 +230,7 @@ static bool config_matches(const struct consensus_config *c, const struct consen
     return same;
 }
 
-/* Transfers leadership to the node that the ring prefers, which spreads the leaders over the nodes. To avoid churn, a
+/* Transfers leadership to the preferred leader, which spreads the leaders over the nodes. To avoid churn, a
  * leader waits for STABLE_MS after its election and between attempts. */
 static void transfer_to_preferred(struct node *n, struct node_group *g)
 {

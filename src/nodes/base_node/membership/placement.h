@@ -9,8 +9,16 @@
 struct node;
 struct node_group;
 
-/* Recomputes every group's placement from the member list and the hash ring. */
+/* Recomputes every group's placement from the recorded placement, the member list, the replication factor and the
+ * cluster version. Call it whenever one of them changes. */
 void placement_compute(struct node *n);
+
+/* Sets every group's placement to that of the hash ring alone, as cluster version 1 computed it. */
+void placement_compute_by_ring(struct node *n);
+
+/* Computes every group's initial configuration from the stored set of initial members. The current member list cannot
+ * be used, because it may have changed since the other nodes bootstrapped. */
+void placement_initial(const struct node *n, struct consensus_config *out);
 
 /* On a leader, makes one configuration change that brings the group's replicas closer to the nodes that should host
  * them. If they are already there, transfers leadership to the first of those nodes, the preferred leader. */
@@ -23,7 +31,7 @@ void placement_rebalance(struct node *n, struct node_group *g);
  * true, which tells admin_execute that the reply is complete. */
 bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, struct buf *reply);
 
-/* Returns true if the hosted group's replicas are on the nodes that the ring chose, and all of them vote. */
+/* Returns true if the hosted group's replicas are on the nodes of its placement, and all of them vote. */
 bool placement_is_reached(const struct node_group *g);
 
 /* Stores the leader's view of replica `id` in *out. Returns false if that node has no replica, or if this node is not
@@ -37,10 +45,6 @@ bool replicas_have_quorum(const struct node *n, const struct node_group *g, cons
  * refuses the change, for example because another one is in progress. */
 bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *action,
                      node_id_t node);
-
-/* Builds a configuration of voters from `row`, the IDs of the nodes that layout_place chose for one group. The row ends
- * at the first 0 or after `max_count` IDs. */
-void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out);
 
 /* Returns the position of node `id` in the configuration, or -1 if it is absent. */
 int config_find(const struct consensus_config *c, node_id_t id);

@@ -1,7 +1,7 @@
 /* Deletes a replica that was removed from its group, and creates a new one if the group returns to this node.
  *
  * A removed replica never receives the entry that removes it, because the leader stops replicating to it as soon as
- * that entry is appended. The replica therefore queries the leader once the hash ring places the group elsewhere. It
+ * that entry is appended. The replica therefore queries the leader once the group is placed on other nodes. It
  * trusts the reply if the leader's term is not lower than its own and no leader has contacted it since the query. A
  * leader that had added it again, and counted on its log, would have contacted it.
  *

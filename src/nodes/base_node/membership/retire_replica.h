@@ -25,7 +25,7 @@ struct replica_retirement {
     uint32_t leader;       /* The leader that confirmed the removal. */
 };
 
-/* Advances the retirement. If the hash ring no longer assigns the group to this node, asks the leader whether the
+/* Advances the retirement. If the placement no longer assigns the group to this node, asks the leader whether the
  * replica is still in the group, and deletes it if not. Called periodically for every group. */
 void retire_duty(struct node *n, struct node_group *g);
 

@@ -263,6 +263,7 @@ static void place_span(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, 
     free(placed);
 }
 
+/* Lists the nodes that serve all of `services`, or all nodes if there is none. Returns their number. */
 static uint32_t nodes_for(uint32_t services, const struct layout_node *nodes, uint32_t n, uint32_t *ids)
 {
     uint32_t count = 0;
@@ -271,7 +272,7 @@ static uint32_t nodes_for(uint32_t services, const struct layout_node *nodes, ui
             ids[count++] = nodes[i].id;
         }
     }
-    return count;
+    return count > 0 || services == 0 ? count : nodes_for(0, nodes, n, ids);
 }
 
 void layout_place(const struct service_layout *s, const struct layout_node *nodes, uint32_t n, uint32_t virtual_nodes,
@@ -281,7 +282,22 @@ void layout_place(const struct service_layout *s, const struct layout_node *node
     uint32_t ids[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < s->n_classes || i == 0; i++) {
         uint32_t count = nodes_for(classes[i].services, nodes, n, ids);
-        count = count > 0 ? count : nodes_for(0, nodes, n, ids);
         place_span(ids, count, virtual_nodes, classes[i].groups, replicas, rows);
+    }
+}
+
+static struct replica_table table_part(const struct replica_table *t, struct group_span groups)
+{
+    return (struct replica_table){groups.count, t->width, &t->rows[(size_t)groups.first * t->width]};
+}
+
+void layout_balance(const struct service_layout *s, const struct layout_node *nodes, uint32_t n,
+                    const struct replica_table *before, struct replica_table *out)
+{
+    const struct layout_class all = {.groups = {0, out->groups}}, *classes = s->n_classes > 0 ? s->classes : &all;
+    uint32_t ids[NODE_MEMBERS_MAX] = {0};
+    for (uint32_t i = 0; i < s->n_classes || i == 0; i++) {
+        struct replica_table from = table_part(before, classes[i].groups), to = table_part(out, classes[i].groups);
+        balance_groups(&from, ids, nodes_for(classes[i].services, nodes, n, ids), &to);
     }
 }

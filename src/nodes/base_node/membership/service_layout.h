@@ -9,6 +9,7 @@
 
 #include "nodes/node.h"
 #include "nodes/service.h"
+#include "utils/balance.h"
 
 /* A range of consecutive group IDs. */
 struct group_span {
@@ -76,6 +77,11 @@ uint32_t layout_node_services(const struct service_layout *s, uint32_t node_type
  * IDs for each group. A row with fewer nodes keeps its trailing zeros. */
 void layout_place(const struct service_layout *s, const struct layout_node *nodes, uint32_t n, uint32_t virtual_nodes,
                   uint32_t groups, uint32_t replicas, uint32_t *rows);
+
+/* Fills `out` with the balanced placement that is closest to `before`, using balance_groups. Each class of groups is
+ * balanced on its own, over the same candidates as in layout_place. */
+void layout_balance(const struct service_layout *s, const struct layout_node *nodes, uint32_t n,
+                    const struct replica_table *before, struct replica_table *out);
 
 /* Appends the names of a set of services, for example "lock_manager,queue_node". */
 void layout_service_names(uint32_t services, char separator, struct buf *out);

@@ -41,6 +41,9 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
         return FORWARD_NOT_READY;
     }
     schedule_mark(n, g->id); /* The service may start a timer even if it refuses the write. */
+    if (payload.ptr[0] == SERVICE_META) {
+        placement_record_duty(n, g); /* The placement after a change of members starts from the current one. */
+    }
     if (s != NULL && s->intercept_write != NULL && s->intercept_write(n, g, &a, &st)) {
         return st;
     }
