@@ -46,10 +46,13 @@ static void end_line(struct buf *out, size_t from)
 void resp_put_line(struct buf *out, char type, slice_t text)
 {
     syn_assert(type == '+' || type == '-');
-    buf_put_u8(out, (uint8_t)type);
-    size_t from = out->len;
-    buf_append_slice(out, text);
-    end_line(out, from);
+    uint8_t *p = buf_reserve(out, text.len + 3);
+    out->len += text.len + 3;
+    *p++ = (uint8_t)type;
+    for (size_t i = 0; i < text.len; i++) {
+        *p++ = text.ptr[i] == '\r' || text.ptr[i] == '\n' ? ' ' : text.ptr[i];
+    }
+    memcpy(p, "\r\n", 2);
 }
 
 void resp_simple(struct buf *out, const char *s)

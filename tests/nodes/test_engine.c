@@ -108,6 +108,30 @@ static void test_aborted_transaction_keeps_events_of_earlier_pop(void **state)
     assert_non_null(strstr(one_take(o, 2), "{a}list"));
 }
 
+/* The first changes go into the undo log without an index, so it holds some keys several times. */
+static void test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly(void **state)
+{
+    struct one_node *o = *state;
+    one_ask(o, 1, "SET {a}k old PX 5000000\r\nSET {a}long old\r\nSETRANGE {a}big 1000000 x");
+    const char *replies = one_ask(o, 1,
+                                  "MULTI\r\nSET {a}k one\r\nDEL {a}k\r\nSET {a}k three\r\nINCR {a}n\r\nINCR {a}n\r\n"
+                                  "SETRANGE {a}long 5000 x\r\nAPPEND {a}long y\r\nAPPEND {a}long z\r\nSET {a}k four\r\n"
+                                  "GET {a}big\r\nGET {a}big\r\nGET {a}big\r\nGET {a}big\r\nEXEC");
+    assert_non_null(strstr(replies, "+QUEUED\r\n-LIMIT "));
+    assert_string_equal(one_ask(o, 1, "GET {a}k\r\nPERSIST {a}k\r\nEXISTS {a}n\r\nGET {a}long"),
+                        "$3\r\nold\r\n:1\r\n:0\r\n$3\r\nold\r\n");
+}
+
+static void test_watch_notices_a_key_that_was_created_overwritten_and_flushed(void **state)
+{
+    struct one_node *o = *state;
+    one_open(o, 2, DOOR_RESP);
+    one_ask(o, 1, "WATCH k\r\nMULTI\r\nSET k mine");
+    one_ask(o, 2, "SET k one\r\nSET k two");
+    assert_string_equal(one_ask(o, 2, "FLUSHALL"), "+OK\r\n");
+    assert_string_equal(one_ask(o, 1, "EXEC"), "*-1\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -115,6 +139,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_barrier, begin, end),
         cmocka_unit_test_setup_teardown(test_full_disk_accepts_deletions_beside_writes, begin, end),
         cmocka_unit_test_setup_teardown(test_aborted_transaction_keeps_events_of_earlier_pop, begin, end),
+        cmocka_unit_test_setup_teardown(test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(test_watch_notices_a_key_that_was_created_overwritten_and_flushed, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,7 +10,6 @@
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/multi.h"
 
-#include "utils/hash.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -38,24 +37,20 @@ uint32_t command_count(void)
     return n;
 }
 
-static size_t upper(slice_t name, uint8_t *out)
+/* Returns where the search for a name begins, whatever its case. */
+static uint32_t first_place(const struct doors *d, slice_t name)
 {
-    if (name.len > COMMAND_NAME_MAX) {
-        return 0;
+    uint32_t hash = 0;
+    for (size_t i = 0; i < name.len && i < COMMAND_NAME_MAX; i++) {
+        hash = (hash ^ (name.ptr[i] | 0x20u)) * 0x9e3779b1u;
     }
-    for (size_t i = 0; i < name.len; i++) {
-        uint8_t ch = name.ptr[i];
-        out[i] = (uint8_t)(ch >= 'a' && ch <= 'z' ? ch - 32 : ch);
-    }
-    return name.len;
+    return hash >> 16 & d->table_mask;
 }
 
 static uint32_t place_of(const struct doors *d, slice_t name)
 {
-    uint8_t up[COMMAND_NAME_MAX];
-    slice_t s = slice_of(up, upper(name, up));
-    uint32_t at = (uint32_t)hash_bytes(0, s) & d->table_mask;
-    while (d->table[at] != NULL && !slice_eq(slice_str(d->table[at]->name), s)) {
+    uint32_t at = first_place(d, name);
+    while (d->table[at] != NULL && !slice_ieq(name, d->table[at]->name)) {
         at = (at + 1) & d->table_mask;
     }
     return at;
@@ -63,7 +58,7 @@ static uint32_t place_of(const struct doors *d, slice_t name)
 
 static void commands_add(struct doors *d, const struct command *c)
 {
-    uint32_t at = (uint32_t)hash_bytes(0, slice_str(c->name)) & d->table_mask;
+    uint32_t at = first_place(d, slice_str(c->name));
     syn_assert(strlen(c->name) <= COMMAND_NAME_MAX);
     while (d->table[at] != NULL) {
         syn_assert(strcmp(d->table[at]->name, c->name) != 0);

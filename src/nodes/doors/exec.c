@@ -6,14 +6,25 @@
 #include "nodes/doors/transaction.h"
 
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/command_stats.h"
 #include "nodes/doors/gather.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/service_calls.h"
 #include "utils/array.h"
 #include "utils/errors.h"
+#include "utils/number.h"
 
-#include <stdio.h>
 #include <stdlib.h>
+
+enum { STEP_HEAD_BYTES = 3 }; /* what a step has beyond its queued command (keyspace/unit.h) */
+
+/* Frees a buffer. Most of a transaction's buffers are never used. */
+static void release(struct buf *b)
+{
+    if (b->ptr != NULL) {
+        buf_fini(b);
+    }
+}
 
 static void transaction_free(struct transaction *t)
 {
@@ -24,13 +35,13 @@ static void transaction_free(struct transaction *t)
         }
     }
     for (uint32_t i = 0; i < SERVICE_IDS; i++) {
-        buf_fini(&t->all[i]);
+        release(&t->all[i]);
     }
-    buf_fini(&t->error);
-    buf_fini(&t->keys);
-    buf_fini(&t->script_info);
-    buf_fini(&t->omitted_scripts);
-    buf_fini(&t->steps);
+    release(&t->error);
+    release(&t->keys);
+    release(&t->script_info);
+    release(&t->omitted_scripts);
+    release(&t->steps);
     multi_state_fini(&t->multi_state);
     free(t->parts);
     free(t);
@@ -58,8 +69,8 @@ void transaction_join(struct transaction *t, const struct transaction_step *s)
     struct transaction_operation *p = array_push(t->parts, t->n_parts, t->cap_parts);
     *p = (struct transaction_operation){
         .slot = s->slot, .join = s->join, .number = s->number, .service = s->service, .request = s->request};
-    const struct txn_ops *ops = service_by_id(s->service)->txn_ops;
-    if (s->request != NULL && ops->reply_format != NULL) {
+    const struct txn_ops *ops = s->request != NULL ? service_by_id(s->service)->txn_ops : NULL;
+    if (ops != NULL && ops->reply_format != NULL) {
         p->form = ops->reply_format(s->query, buf_slice(&s->request->payload));
     }
 }
@@ -154,9 +165,10 @@ static void reply_all(struct node *n, struct conn *c, struct transaction *t, sli
         release_orphaned_grants(n, t);
     }
     if (c != NULL && !as_one_array) {
-        char header[16];
-        snprintf(header, sizeof header, "*%u\r\n", t->commands);
-        reply_header(n, c, t, slice_str(header));
+        uint8_t header[32] = "*";
+        size_t len = 1 + number_digits(header + 1, t->commands);
+        memcpy(header + len, "\r\n", 2);
+        reply_header(n, c, t, slice_of(header, len + 2));
     }
     for (uint32_t i = 0; i < t->n_parts; i++) {
         reply_part(n, c, &t->parts[i], reply_result(reader_bytes(&r)));
@@ -285,9 +297,11 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
                      .reply = &exec->n->doors->scratch,
                      .transaction = t,
                      .began_ms = m->exec_ms};
-    c.cmd = command_find(c.n->doors, argv[0]);
+    struct doors *d = c.n->doors;
+    struct command_stats *stats = command_stats_of(d, argv[0]);
+    c.cmd = d->table[stats - d->stats]; /* The two arrays have the same order. */
     c.slot = conn_alloc_slot(c.conn);
-    conn_slot(c.conn, c.slot)->stats = command_stats_of(c.n->doors, argv[0]);
+    conn_slot(c.conn, c.slot)->stats = stats;
     conn_slot(c.conn, c.slot)->began_ms = c.n->now_ms;
     t->commands++;
     buf_clear(c.reply);
@@ -308,20 +322,6 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
     return !c.again;
 }
 
-static uint32_t max_argc(const struct multi_state *m)
-{
-    struct reader r = reader_of(buf_slice(&m->commands));
-    uint32_t largest = 0;
-    for (uint32_t i = 0; i < m->n; i++) {
-        uint32_t argc = reader_u32(&r);
-        largest = argc > largest ? argc : largest;
-        for (uint32_t k = 0; k < argc; k++) {
-            reader_bytes(&r);
-        }
-    }
-    return largest;
-}
-
 static bool run_all(struct call *c, struct transaction *t, const struct multi_state *m)
 {
     struct reader watched = reader_of(buf_slice(&m->watched)), r = reader_of(buf_slice(&m->commands));
@@ -332,7 +332,7 @@ static bool run_all(struct call *c, struct transaction *t, const struct multi_st
         require_group(t, group, false);
         t->format->add_watch(t, key, index, reader_u8(&watched));
     }
-    slice_t *argv = xmalloc((max_argc(m) + 1) * sizeof *argv);
+    slice_t *argv = xmalloc((m->max_argc + 1) * sizeof *argv);
     bool all = true;
     for (uint32_t i = 0; i < m->n && all; i++) {
         all = run_one(c, t, m, &r, argv);
@@ -354,7 +354,7 @@ static void notify_prepared(const struct call *exec)
 static void feed_monitors(const struct call *exec, const struct transaction *t, const struct multi_state *m)
 {
     struct reader r = reader_of(buf_slice(&m->commands));
-    slice_t *argv = xmalloc((max_argc(m) + 1) * sizeof *argv);
+    slice_t *argv = xmalloc((m->max_argc + 1) * sizeof *argv);
     for (uint32_t i = 0; i < m->n; i++) {
         struct call c = {.n = exec->n, .conn = exec->conn, .argv = argv, .argc = next_argv(&r, argv)};
         c.cmd = command_find(c.n->doors, argv[0]);
@@ -394,7 +394,7 @@ void exec_begin(struct call *c, struct multi_state *m)
         return;
     }
     m->exec_ms = m->exec_ms != 0 ? m->exec_ms : c->n->now_ms;
-    struct transaction *t = xcalloc(1, sizeof *t);
+    struct transaction *t = xmalloc(sizeof *t);
     *t = (struct transaction){.format = format,
                               .began_ms = c->n->now_ms,
                               .n = c->n,
@@ -403,6 +403,8 @@ void exec_begin(struct call *c, struct multi_state *m)
                               .first = c->conn->next_slot,
                               .db = c->conn->db};
     list_push_back(&c->n->doors->transactions, &t->link);
+    array_reserve(t->parts, t->cap_parts, m->n);
+    buf_reserve(&t->steps, m->commands.len + (size_t)m->n * STEP_HEAD_BYTES);
     if (!run_all(c, t, m)) {
         discard_replies(c->n, c->conn, t);
         c->conn->next_slot = t->first;

@@ -13,10 +13,14 @@
 
 #include <stdlib.h>
 
+/* The queue begins with this capacity, so that a short transaction does not have to move it. */
+enum { FIRST_CAPACITY_BYTES = 512 };
+
 static struct multi_state *multi_state_of(struct conn *c)
 {
     if (c->multi_state == NULL) {
-        c->multi_state = xcalloc(1, sizeof *c->multi_state);
+        c->multi_state = xmalloc(sizeof *c->multi_state);
+        *c->multi_state = (struct multi_state){.commands = {xmalloc(FIRST_CAPACITY_BYTES), 0, FIRST_CAPACITY_BYTES}};
     }
     return c->multi_state;
 }
@@ -62,8 +66,6 @@ void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, ui
  * does not support transactions. `bytes` is the size of the queue including this command. */
 static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
 {
-    char name[COMMAND_NAME_MAX + 1];
-    command_lower_name(c->cmd, name);
     uint32_t cluster_version = consensus_is_bft(c->n->opt.protocol) ? FEATURE_BFT_TRANSACTIONS : FEATURE_TRANSACTIONS;
     if (c->n->cluster_version < cluster_version) {
         call_error(c, "LOADING",
@@ -71,6 +73,8 @@ static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
                    "started, or else upgrade every node and send CLUSTER.UPGRADE",
                    cluster_version, c->n->cluster_version);
     } else if (!(c->cmd->flags & CMD_TXN_OK)) {
+        char name[COMMAND_NAME_MAX + 1];
+        command_lower_name(c->cmd, name);
         const char *reason = absent_command_reason(c->argv[0]);
         call_error(c, "ERR", "'%s' cannot be part of a transaction; %s", name,
                    reason != NULL ? reason : "send it without MULTI");
@@ -97,6 +101,7 @@ bool multi_state_add(struct call *c, struct multi_state *m)
         buf_put_bytes(&m->commands, c->argv[i]);
     }
     m->n++;
+    m->max_argc = c->argc > m->max_argc ? c->argc : m->max_argc;
     m->runs_alone |= !command_uses_engine(c->cmd);
     return true;
 }
@@ -110,7 +115,7 @@ bool multi_add_command(struct call *c)
     struct multi_state *m = multi_state_of(conn);
     if (multi_state_add(c, m)) {
         update_multi_bytes(c->n, conn);
-        resp_simple(c->reply, "QUEUED");
+        buf_append_slice(c->reply, SLICE_LIT("+QUEUED\r\n"));
     } else {
         conn->multi_refused = true;
     }

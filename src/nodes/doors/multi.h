@@ -14,6 +14,7 @@ struct multi_state {
     struct buf commands;
     /* The number of queued commands. */
     uint32_t n;
+    uint32_t max_argc; /* the largest argument count among them */
     bool runs_alone;   /* a command does not use the engine, so EXEC may not overlap with other commands */
     uint64_t exec_ms;  /* when the current attempt of EXEC began, or 0 */
     uint64_t until_ms; /* the deadline for retries; 0 until all handlers have run once */

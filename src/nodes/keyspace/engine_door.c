@@ -162,7 +162,12 @@ static void transaction_submit(struct call *c, struct transaction *t)
                                .omitted_scripts = buf_slice(&t->omitted_scripts),
                                .transaction = t};
     c->later = true;
+    /* The queue copies the unit, so the transaction need not hold these buffers while it waits. */
+    struct buf keys = t->keys, steps = t->steps;
+    t->keys = t->steps = (struct buf){0};
     client_queue_add(c->n, c->conn->id, &unit, &route);
+    buf_fini(&keys);
+    buf_fini(&steps);
 }
 
 /* Returns true if no command of the connection waits for a cached copy. Otherwise it sets c->again, because a command

@@ -217,7 +217,9 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
     }
     if (c != NULL) {
         syn_assert(version >= c->version); /* MC8 */
-        sm_snap_touch(m, c);
+        if (m->snap_writer.active) {
+            sm_snap_touch(m, c);
+        }
         m->sum -= cell_hash(c, key_digest);
         if (!in_place) {
             count_out(m, c);
