@@ -16,7 +16,10 @@
 
 #include <stdlib.h>
 
-enum { STEP_HEAD_BYTES = 3 }; /* what a step has beyond its queued command (keyspace/unit.h) */
+enum {
+    STEP_HEAD_BYTES = 3, /* what a step has beyond its queued command (keyspace/unit.h) */
+    FEW_ARGUMENTS = 16,
+};
 
 /* Frees a buffer. Most of a transaction's buffers are never used. */
 static void release(struct buf *b)
@@ -332,12 +335,14 @@ static bool run_all(struct call *c, struct transaction *t, const struct multi_st
         require_group(t, group, false);
         t->format->add_watch(t, key, index, reader_u8(&watched));
     }
-    slice_t *argv = xmalloc((m->max_argc + 1) * sizeof *argv);
+    slice_t few[FEW_ARGUMENTS], *argv = m->max_argc < FEW_ARGUMENTS ? few : xmalloc((m->max_argc + 1) * sizeof *argv);
     bool all = true;
     for (uint32_t i = 0; i < m->n && all; i++) {
         all = run_one(c, t, m, &r, argv);
     }
-    free(argv);
+    if (argv != few) {
+        free(argv);
+    }
     return all;
 }
 

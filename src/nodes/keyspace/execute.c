@@ -16,6 +16,7 @@ enum {
     WAITING_READ_BYTES = 16 * 1024,
     KEYS_READ_BYTES = 256 * 1024,
     WRITE_FILTER_BITS = 4096,
+    KEPT_STEPS = 8,
     HANDLER_WORK = 3000, /* about the cost of an operation on a lock or a queue */
 };
 
@@ -242,27 +243,55 @@ static enum unit_status check_services(struct execution *x, uint32_t services, s
     return status;
 }
 
+/* The first steps of a transaction stay decoded between its check and its execution. */
+struct checked_steps {
+    struct checked_step {
+        struct step step;
+        const struct command *cmd; /* NULL unless the step is a command */
+    } kept[KEPT_STEPS + 1];        /* The last element holds each of the other steps in turn. */
+    uint32_t count;                /* of all steps */
+    struct reader others;
+};
+
+/* Decodes the next step into its element of `steps`. Returns NULL as step_next() returns false. */
+static const struct checked_step *decode_step(struct execution *x, struct reader *r, struct checked_steps *steps,
+                                              uint32_t index)
+{
+    struct checked_step *next = &steps->kept[index < KEPT_STEPS ? index : KEPT_STEPS];
+    if (reader_left(r) == 0 || !step_next(r, &next->step)) {
+        return NULL;
+    }
+    next->cmd = next->step.kind == STEP_COMMAND ? step_command(x, &next->step) : NULL;
+    return next;
+}
+
 /* Decides, before anything changes, whether the transaction may run. */
-static enum unit_status check_transaction(struct execution *x, const struct batch *b, struct buf *out)
+static enum unit_status check_transaction(struct execution *x, const struct batch *b, struct checked_steps *steps,
+                                          struct buf *out)
 {
     struct reader r = reader_of(x->current.unit->steps);
     struct cache_sm *store = cache_machine(x->g);
     uint32_t services = 0, commands = 0;
     uint64_t growth = 0;
     bool changed = false, fenced = false;
-    for (struct step s; step_next(&r, &s);) {
-        const struct command *cmd = s.kind == STEP_COMMAND ? step_command(x, &s) : NULL;
-        commands += s.kind != STEP_WATCH;
-        if (s.kind == STEP_WATCH) {
+    steps->count = 0;
+    for (const struct checked_step *next; (next = decode_step(x, &r, steps, steps->count)) != NULL;) {
+        const struct step *s = &next->step;
+        const struct command *cmd = next->cmd;
+        if (++steps->count == KEPT_STEPS) {
+            steps->others = r;
+        }
+        commands += s->kind != STEP_WATCH;
+        if (s->kind == STEP_WATCH) {
             x->current.reads_cached_state = true;
             changed = changed ||
-                      (cache_sm_changed_since(store, s.bytes, x->now_ms, s.index, s.was) && !MUTANT("ENGINE_WATCH"));
+                      (cache_sm_changed_since(store, s->bytes, x->now_ms, s->index, s->was) && !MUTANT("ENGINE_WATCH"));
         } else if (cmd != NULL) {
             fenced = fenced ||
-                     (cmd->names[1].no_db_prefix && s.argc > (uint32_t)cmd->names[1].first && is_fenced(x, cmd, &s));
-            growth += cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY ? s.bytes.len : 0;
-        } else if (s.kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && x->entry != NULL && step_service(&s)) {
-            services |= 1u << s.service;
+                     (cmd->names[1].no_db_prefix && s->argc > (uint32_t)cmd->names[1].first && is_fenced(x, cmd, s));
+            growth += cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY ? s->bytes.len : 0;
+        } else if (s->kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && x->entry != NULL && step_service(s)) {
+            services |= 1u << s->service;
         } else {
             return refuse_malformed(out);
         }
@@ -287,25 +316,27 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
 static enum unit_status run_transaction(struct execution *x, const struct batch *b, struct buf *out)
 {
     struct unit_state *u = &x->current;
-    struct reader r = reader_of(u->unit->steps);
+    struct checked_steps steps;
     size_t start = out->len;
-    enum unit_status status = check_transaction(x, b, out);
+    enum unit_status status = check_transaction(x, b, &steps, out);
     u->reversible = true;
-    for (struct step s; status == UNIT_DONE && step_next(&r, &s);) {
+    for (uint32_t i = 0; status == UNIT_DONE && i < steps.count; i++) {
+        const struct checked_step *next = i < KEPT_STEPS ? &steps.kept[i] : decode_step(x, &steps.others, &steps, i);
+        const struct step *s = &next->step;
         size_t at = out->len, body = at + sizeof(uint32_t);
         enum command_stop stop = STOP_NONE;
         u->replied_bytes = body - start;
-        if (s.kind == STEP_SERVICE_OP) {
-            run_service_op(x, &s, out);
-        } else if (s.kind == STEP_COMMAND) {
+        if (s->kind == STEP_SERVICE_OP) {
+            run_service_op(x, s, out);
+        } else if (s->kind == STEP_COMMAND) {
             buf_put_u32(out, 0);
-            stop = run_command(x, step_command(x, &s), &s, out);
+            stop = run_command(x, next->cmd, s, out);
         } else {
             continue;
         }
         /* The reply to a lock or queue write is short, and the client's node needs it in its own format. */
         if (out->len - start > UNIT_REPLY_BYTES && out->len - body > SHORT_REPLY_BYTES &&
-            (s.kind == STEP_COMMAND || s.query)) {
+            (s->kind == STEP_COMMAND || s->query)) {
             u->exhausted = EXHAUSTED_REPLY;
             out->len = body;
             resp_error(out, "LIMIT", "%s the replies exceed 3 MiB",
@@ -428,12 +459,31 @@ static void mark_shared_lines(const struct execution *x, const struct batch *b, 
     }
 }
 
+/* Prefetches the declared keys of the units that `r` reads next, and returns the number of these units. In a large
+ * store each key would otherwise wait twice for memory, first for its bucket and then for its cell. */
+static uint32_t prefetch_keys(const struct execution *x, struct reader r)
+{
+    slice_t keys[STORE_PREFETCH_KEYS];
+    uint32_t n_keys = 0, n_units = 0;
+    for (struct unit u; n_keys < STORE_PREFETCH_KEYS && batch_next_unit(&r, &u); n_units++) {
+        struct reader declared = reader_of(u.keys);
+        while (n_keys < STORE_PREFETCH_KEYS && reader_left(&declared) > 0) {
+            keys[n_keys++] = reader_bytes(&declared);
+        }
+    }
+    if (n_keys > 1) {
+        cache_sm_prefetch(cache_machine(x->g), keys, n_keys);
+    }
+    return n_units;
+}
+
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work)
 {
     const struct bounds *bounds = x->n->opt.bounds;
     struct reader r = reader_of(b->units);
     size_t start = results->len, client_start = start;
     bool batch_full = streams_await_adoption(x->g), client_waits = false, has_lines = false;
+    uint32_t prefetched = cache_sm_is_large(cache_machine(x->g)) ? prefetch_keys(x, r) : UINT32_MAX;
     *work = 0;
     for (struct unit u; batch_next_unit(&r, &u);) {
         size_t at = results->len;
@@ -469,6 +519,9 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         has_lines |= (u.flags & UNIT_LINE) != 0;
         *work += x->current.work_left < UNIT_WORK ? (uint64_t)(UNIT_WORK - x->current.work_left) : 0;
         *work += x->current.script_command_work;
+        if (--prefetched == 0) {
+            prefetched = prefetch_keys(x, r);
+        }
     }
     if (has_lines && (x->other_writes.len > 0 || x->cleared) && !MUTANT("ENGINE_SHARED")) {
         mark_shared_lines(x, b, results, start);

@@ -57,7 +57,7 @@ enum { CELL_DUE_BYTES = 12, CELL_GUARD_BYTES = 10 }; /* The second excludes the 
 
 static inline size_t cell_guard_offset(const struct cell *c)
 {
-    return c->key_bits & CELL_DUE ? CELL_DUE_BYTES : 0;
+    return (size_t)(c->key_bits / CELL_DUE % 2) * CELL_DUE_BYTES;
 }
 
 static inline size_t cell_key_offset(const struct cell *c)

@@ -3,6 +3,8 @@
 
 #include "utils/assert.h"
 
+enum { CACHED_KEYS_MAX = 16 * 1024 }; /* About this many small keys fit into a second-level cache. */
+
 void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
 {
     syn_assert(index >= m->index && now_ms + m->downtime_ms >= m->now_ms);
@@ -50,6 +52,22 @@ void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struc
                          const struct store_position *position)
 {
     read_cell(m, cell_at(m, key, position), now_ms, item);
+}
+
+bool cache_sm_is_large(const struct cache_sm *m)
+{
+    return m->table->count > CACHED_KEYS_MAX;
+}
+
+void cache_sm_prefetch(const struct cache_sm *m, const slice_t *keys, uint32_t n)
+{
+    uint64_t hashes[STORE_PREFETCH_KEYS] = {0};
+    syn_assert(n <= STORE_PREFETCH_KEYS);
+    for (uint32_t i = 0; i < n; i++) {
+        hashes[i] = table_hash(m->table, keys[i]);
+    }
+    table_fetch_buckets(m->table, hashes, n);
+    table_fetch_cells(m->table, hashes, n);
 }
 
 uint64_t cache_sm_version(struct cache_sm *m, slice_t key, const struct store_position *position)
