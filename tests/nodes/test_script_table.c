@@ -72,7 +72,8 @@ static void test_a_script_pays_again_after_many_others(void **state)
 {
     (void)state;
     struct stored_script *s = use(0, 1000, SCRIPTS_LOADED), *tiny = use(0, 10, SCRIPTS_LOADED);
-    assert_true(script_table_pays_compiling(&table, tiny) && script_table_pays_compiling(&table, tiny));
+    assert_true(script_table_pays_compiling(&table, tiny));
+    assert_false(script_table_pays_compiling(&table, tiny));
     assert_true(script_table_pays_compiling(&table, s));
     for (uint32_t i = 1; i <= 26; i++) {
         assert_false(script_table_pays_compiling(&table, s));
