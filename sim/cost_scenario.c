@@ -18,7 +18,7 @@ enum {
     STAGGER_ROUNDS = 40,
     WAIT_ROUNDS = 5,
     WAIT_GAP_US = 20000, /* For DO_WAIT, a producer pauses this long, so that its consumer is blocked again. */
-    STAGE_US_MAX = 60000000,
+    RUN_US_MAX = 300000000,
     NOT_MEASURED = LOAD_COUNT,
 };
 
@@ -32,8 +32,7 @@ static const struct stage {
     int32_t stagger;  /* Client i has this many times (i % STAGGER_ROUNDS) additional rounds. */
 } STAGES[] = {
     {DO_NOTHING, NOT_MEASURED, 0, 3, 0},
-    {DO_CREATE, NOT_MEASURED, 1, 0, 0},
-    {DO_NOTHING, NOT_MEASURED, 0, 2, 0},
+    {DO_CREATE, NOT_MEASURED, 1, 2, 0},
     {DO_NOTHING, LOAD_IDLE, 0, 6, 0},
     {DO_LOCK, LOAD_LOCK, ROUNDS / 2, 0, 0},
     {DO_PUBLISH, LOAD_PUBLISH, ROUNDS, 0, 0},
@@ -73,21 +72,10 @@ void costs_options(const struct sim *s, struct node_options *o)
     }
 }
 
-/* Groups open a topic's partitions in the background, after QUEUE.CREATE has returned. */
-static bool is_open(const struct model_topic *t)
-{
-    for (uint32_t i = 0; i < t->n_parts; i++) {
-        if (t->parts[i].group == QSIM_NONE) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static bool stage_is_over(struct sim *s, const struct stage *stage)
 {
     for (uint32_t i = 0; i < s->n_clients; i++) {
-        if (s->clients[i].rounds_left > 0 || (stage->action == DO_CREATE && !is_open(&s->queue->topics[i]))) {
+        if (s->clients[i].rounds_left > 0) {
             return false;
         }
     }
@@ -110,8 +98,13 @@ bool costs_advance(struct sim *s)
 {
     if (s->stage.begun > 0) {
         const struct stage *stage = &STAGES[s->stage.begun - 1];
-        if (s->now_us > s->stage.began_us + STAGE_US_MAX) {
+        if (s->now_us > RUN_US_MAX) {
             sim_fail(s, "stage %u of the measurement does not end", s->stage.begun);
+        }
+        /* Groups open new topics in the background, so this stage counts its seconds from the last flush. */
+        if (stage->action == DO_CREATE && s->spent.flushes != s->stage.before.flushes) {
+            s->stage.began_us = s->now_us;
+            s->stage.before = s->spent;
         }
         if (!stage_is_over(s, stage)) {
             return true;

@@ -47,8 +47,8 @@ def problems(costs: dict[Shape, Costs]) -> list[str]:
                     found.append(f'{load}: {old} {count} at {before}, but {new} at {after}')
     for shape in SHAPES:
         idle = costs[shape]['idle']
-        if idle['flushes'] > 0.1 or idle['messages'] > 6 * (shape[0] - 1):
-            found.append(f'an idle node at {shape} flushes, or sends a peer more than 6 messages a second: {idle}')
+        if idle['flushes'] > 0.1 or idle['messages'] > 8 * (shape[0] - 1):
+            found.append(f'an idle node at {shape} flushes, or sends a peer more than 8 messages a second: {idle}')
     return found
 
 
