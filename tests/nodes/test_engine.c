@@ -116,9 +116,10 @@ static void test_transaction_over_a_limit_restores_keys_that_it_changed_repeated
     const char *replies = one_ask(o, 1,
                                   "MULTI\r\nSET {a}k one\r\nDEL {a}k\r\nSET {a}k three\r\nINCR {a}n\r\nINCR {a}n\r\n"
                                   "SETRANGE {a}long 5000 x\r\nAPPEND {a}long y\r\nAPPEND {a}long z\r\nSET {a}k four\r\n"
+                                  "INCR {a}late\r\n"
                                   "GET {a}big\r\nGET {a}big\r\nGET {a}big\r\nGET {a}big\r\nEXEC");
     assert_non_null(strstr(replies, "+QUEUED\r\n-LIMIT "));
-    assert_string_equal(one_ask(o, 1, "GET {a}k\r\nPERSIST {a}k\r\nEXISTS {a}n\r\nGET {a}long"),
+    assert_string_equal(one_ask(o, 1, "GET {a}k\r\nPERSIST {a}k\r\nEXISTS {a}n {a}late\r\nGET {a}long"),
                         "$3\r\nold\r\n:1\r\n:0\r\n$3\r\nold\r\n");
 }
 
