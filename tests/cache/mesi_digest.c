@@ -99,7 +99,8 @@ static uint64_t flight_digest(struct view *v, uint32_t node, uint8_t key, const 
     uint64_t h = mix(txn_of(v, node, key, f->txn), f->snoop_epoch);
     h = f->snoop_epoch != 0 ? mix(h, seq_of(v, f->snoop_epoch, key, f->snoop_seq)) : h;
     h = mix(mix(h, f->asked_ms), f->retry_ms);
-    h = mix(h, (f->tries < 6 ? f->tries : 6) | (uint64_t)f->writes << 8 | (uint64_t)f->unsure << 16 | (uint64_t)(f->in_group.next != NULL) << 17);
+    h = mix(h, (f->tries < 6 ? f->tries : 6) | (uint64_t)f->writes << 8 | (uint64_t)f->unsure << 16 | (uint64_t)(f->in_group.next != NULL) << 17 |
+                   (uint64_t)f->any_done << 18);
     h = mix(h, version_of(v, key, f->newest));
     list_each(it, (struct list *)&f->waiters) {
         const struct waiter *x = CONTAINER_OF(it, struct waiter, link);

@@ -57,6 +57,7 @@ static const struct scenario all[] = {
     {"through 2x1: an old answer comes again", W(2, 1), W2, {R = 1, WR = 2, DUP = 1}, 0, 0},
     {"through 2x1: two writes in one turn", W(2, 1), W2, {R = 1, WR = 1, [STEP_TWICE] = 1}, 0, 0},
     {"through 2x1: memory changes by itself", W(2, 1), W2, {R = 1, WR = 1, EXPIRE = 1, EVICT = 1}, 0, 0},
+    {"through 2x1: a sharer writes twice, one write is refused", W(2, 1), "r0r1", {R = 1, WR = 2, REFUSE = 1}, 0, 0},
     {"through 2x1: a write comes again", W(2, 1), W2, {R = 1, WR = 1, AGAIN = 1}, 0, 0},
     {"through 3x1: a write comes again", W(3, 1), W3, {R = 1, WR = 2, AGAIN = 1}, 150000, 0},
     {"through 2x1: refused", W(2, 1), "r0r1w1", {R = 1, WR = 1, REFUSE = 1}, 0, 0},

@@ -539,6 +539,7 @@ void cacher_wrote(struct cacher *c, uint32_t group, slice_t key, slice_t op, enu
     struct flight *f = line_flight(l);
     f->writes--;
     f->unsure |= outcome == CACHER_UNSURE;
+    f->any_done |= outcome == CACHER_DONE || outcome == CACHER_DONE_OWNED;
     if ((outcome == CACHER_DONE || outcome == CACHER_DONE_OWNED) && version >= f->newest) { /* answers may come in another order; one entry's have one version */
         follow(c, l, op, before, version);
         f->newest = version;
@@ -550,8 +551,8 @@ void cacher_wrote(struct cacher *c, uint32_t group, slice_t key, slice_t op, enu
     bool this_lease = lease_lives(c, g) && (seq > g->lease_no || MUTANT("LEASE_OWNER")); /* A home numbers leases and ownership with one counter. */
     bool ours = outcome == CACHER_DONE_OWNED && epoch == g->epoch && this_lease && !snooped && !f->unsure && l->version == version &&
                 version == f->newest;
-    bool failed = outcome == CACHER_NOT_DONE && !f->unsure && l->life == g->life && lease_lives(c, g);
-    f->unsure = false;
+    bool failed = outcome == CACHER_NOT_DONE && !f->unsure && !f->any_done && l->life == g->life && lease_lives(c, g);
+    f->unsure = f->any_done = false;
     f->newest = 0;
     cacher_step(c, l, ours ? MESI_DONE_E : failed ? MESI_FAILED : MESI_DONE, NULL);
 }

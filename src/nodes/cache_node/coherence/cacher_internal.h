@@ -43,6 +43,7 @@ struct flight {
     uint32_t tries;
     uint32_t writes;         /* writes through on their way */
     bool unsure;             /* one of them may or may not have been done */
+    bool any_done;           /* One of them was done, so the home may no longer list this copy. */
     uint64_t newest;         /* version of the newest of them that is done */
     struct list waiters;
 };
