@@ -25,6 +25,12 @@ else
   # What these two then say of checked code is wrong: the sanitizer's own branches look like calls with NULL.
   add_project_arguments(cc.get_supported_arguments('-Wno-nonnull', '-Wno-format-overflow'), language : 'c')
 endif
+# Link-time optimisation saves a tenth of the instructions, but would make linking each of the many tests slow.
+lto = get_option('lto').require(cc.get_id() == 'gcc', error_message : 'the option lto needs GCC')
+if lto.enabled() or (lto.auto() and get_option('tests').disabled() and get_option('optimization') not in ['0', 'g'])
+  add_project_arguments('-flto=auto', language : 'c')
+  add_project_link_arguments('-flto=auto', language : 'c')
+endif
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language : 'c') # everything that a target reaches must guide it
 endif

@@ -90,7 +90,7 @@ bench_build_driver() {
 }
 
 bench_need_synaxis() {
-    [ -x "$bin" ] || die "$bin is missing: meson setup build && ninja -C build, or set SYNAXIS"
+    [ -x "$bin" ] || die "$bin is missing: meson setup build -Dtests=disabled && ninja -C build, or set SYNAXIS"
 }
 
 port_is_open() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }

@@ -18,7 +18,8 @@ void buf_fini(struct buf *b)
     *b = (struct buf){0};
 }
 
-uint8_t *buf_grow(struct buf *b, size_t n)
+/* It is rarely called, and inlining it at link time would only make every caller larger. */
+__attribute__((noinline)) uint8_t *buf_grow(struct buf *b, size_t n)
 {
     syn_assert(n <= SIZE_MAX / 4 && b->len <= SIZE_MAX / 4);
     size_t cap = b->cap ? b->cap : 64;
