@@ -24,10 +24,8 @@ enum {
     PBFT_CHECKPOINTS_KEPT = 4,
     /* The most batches that the primary proposes ahead of execution. A deeper pipeline would gain nothing. */
     PBFT_PIPELINE = 16,
-    /* How long the primary delays a batch, and a replica its run, to wait for more requests. */
+    /* How long the primary delays a batch to wait for more requests. */
     PBFT_LINGER_MS = 1,
-    /* A replica that had fewer requests outstanding than this never delays its next run. */
-    PBFT_WAVE_REQUESTS_MIN = 8,
     /* The assumed throughput of a link and of disks under load. Retransmission timeouts grow with the size of a
      * message, so that a large one is not sent again while it is still in transit. */
     PBFT_SLOW_BYTES_PER_MS = 4096,
@@ -343,8 +341,6 @@ struct pbft {
     /* This replica's requests that have not been signed as a run yet, and their count. */
     struct buf open_run;
     uint32_t n_open_run;
-    /* How many of its requests were outstanding when this replica's last run was executed. */
-    uint64_t wave_requests;
     struct pbft_queue queues[PBFT_MEMBERS_MAX];
     /* Primary only: the last request of each origin that has been put into a batch. */
     uint64_t ordered[PBFT_MEMBERS_MAX];

@@ -96,9 +96,9 @@ void pbft_requests_free(struct pbft *r);
 /* Returns how long to wait before treating a message of `bytes` bytes as lost: `least_ms` plus the transfer time. Under
  * load the result grows to twice the average request latency, but by at most a factor of eight. */
 uint64_t pbft_resend_timeout_ms(const struct pbft *r, uint64_t least_ms, size_t bytes);
-/* Returns the time at which this replica stops delaying its next run or batch for more requests, or UINT64_MAX if no
- * such delay is running. */
-uint64_t pbft_linger_until_ms(const struct pbft *r);
+/* Returns the time at which the primary stops delaying its next batch for more requests, or UINT64_MAX if no such delay
+ * is running. */
+uint64_t pbft_batch_at_ms(const struct pbft *r);
 /* Returns the earliest time since which an origin's requests, or a due batch, have waited without progress. Returns
  * UINT64_MAX if nothing is waiting. */
 uint64_t pbft_waiting_since_ms(const struct pbft *r);

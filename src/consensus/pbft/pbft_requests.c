@@ -68,9 +68,6 @@ void pbft_requests_executed(struct pbft *r, uint32_t origin)
     uint64_t done = r->exec.last_request[origin];
     while (q->head != NULL && q->head->first <= done) {
         q->served_ms = r->now_ms;
-        if (origin == r->o.self) {
-            r->wave_requests = q->head->last - q->head->first + 1 + r->n_open_run;
-        }
         r->avg_latency_ms = (7 * r->avg_latency_ms + r->now_ms - q->head->since_ms) / 8;
         queue_pop(q);
     }
@@ -278,21 +275,7 @@ static bool should_delay_batch(const struct pbft *r)
            (!first || (origins != 0 && !all && r->now_ms <= since_ms + PBFT_LINGER_MS));
 }
 
-/* Returns when the open run should be signed, or UINT64_MAX if it is empty or waits for the previous run. Clients that
- * were just answered tend to send again at once. Without a short wait for them, they would alternate with the clients
- * of the open run, and every batch would be half as large. */
-static uint64_t run_at_ms(const struct pbft *r)
-{
-    const struct pbft_queue *q = &r->queues[r->o.self];
-    if (r->halted || r->n_open_run == 0 || (q->head != NULL && r->open_run.len < r->o.linger_bytes)) {
-        return UINT64_MAX;
-    }
-    bool waits = r->open_run.len < r->o.linger_bytes && r->wave_requests >= PBFT_WAVE_REQUESTS_MIN &&
-                 r->n_open_run < r->wave_requests - r->wave_requests / 8;
-    return waits ? q->served_ms + PBFT_LINGER_MS + 1 : 0;
-}
-
-static uint64_t batch_at_ms(const struct pbft *r)
+uint64_t pbft_batch_at_ms(const struct pbft *r)
 {
     size_t bytes;
     uint64_t since_ms;
@@ -301,12 +284,6 @@ static uint64_t batch_at_ms(const struct pbft *r)
     }
     unordered_origins(r, &bytes, &since_ms);
     return since_ms + PBFT_LINGER_MS + 1;
-}
-
-uint64_t pbft_linger_until_ms(const struct pbft *r)
-{
-    uint64_t run = run_at_ms(r), batch = batch_at_ms(r);
-    return run != 0 && run < batch ? run : batch;
 }
 
 /* Proposes the next batch if this replica is the primary and has a reason to (pbft.md, N1). Returns true if it did. */
@@ -350,7 +327,7 @@ static void raise_epoch(struct pbft *r)
 
 void pbft_requests_turn(struct pbft *r)
 {
-    if (run_at_ms(r) <= r->now_ms) {
+    if (r->n_open_run > 0 && (r->queues[r->o.self].head == NULL || r->open_run.len >= r->o.linger_bytes)) {
         close_run(r);
     }
     raise_epoch(r);
