@@ -16,7 +16,7 @@ def operations(path: Path) -> int:
     result = json.loads(path.read_text(encoding='utf-8'))
     if 'messages' in result:
         return int(result['messages'])
-    # When the time is over, each lane has one pair in flight. The nodes execute it, but `synaxis bench` does not count it.
+    # When the run ends, each lane has one pair in flight. The nodes execute it, but `synaxis bench` does not count it.
     return int(result['pairs'] + result['connections'] * result['pipeline'])
 
 

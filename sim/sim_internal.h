@@ -428,7 +428,7 @@ void failover_shape(struct sim *s);
 uint64_t failover_begin(struct sim *s);
 void failover_end(struct sim *s);
 
-/* cost_scenario.c. costs_advance begins the next stage if the current one is over, and returns false after the last. */
+/* cost_scenario.c. costs_advance begins the next stage if the current one has ended, and returns false after the last. */
 void costs_shape(struct sim *s);
 void costs_options(const struct sim *s, struct node_options *o);
 bool costs_advance(struct sim *s);

@@ -27,7 +27,7 @@ void survey_close(struct survey *s);
 /* Queries the given addresses, and then the other nodes that these name. Returns false if none answered. */
 bool survey_take(struct survey *s);
 
-/* The same, for a caller that does not poll. It repeats the survey for a short while if it has caught a group in the
+/* Like survey_take, for a caller that does not poll. It repeats the survey briefly if it has caught a group in the
  * middle of a leader change, and waits for the whole timeout before it concludes that no node answers. */
 bool survey_take_settled(struct survey *s);
 

@@ -19,7 +19,8 @@ void buf_fini(struct buf *b)
 }
 
 /* It is rarely called, and inlining it at link time would only make every caller larger. */
-__attribute__((noinline)) uint8_t *buf_grow(struct buf *b, size_t n)
+__attribute__((noinline))
+uint8_t *buf_grow(struct buf *b, size_t n)
 {
     syn_assert(n <= SIZE_MAX / 4 && b->len <= SIZE_MAX / 4);
     size_t cap = b->cap ? b->cap : 64;
