@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { WGL_STATE_WORDS = 12 };
+enum { WGL_STATE_WORDS = 24 };
 #define WGL_NEVER UINT64_MAX
 
 struct wgl_state {
