@@ -32,7 +32,7 @@ struct holder {
 
 struct asking { struct list link; uint64_t txn; uint8_t slot; uint8_t kind; };
 
-/* A key that a command over several keys waits for: nobody becomes its owner until the command is done, or until its time is over.
+/* Reserves a key for a command on several keys. No node becomes its owner until the command is done or the reservation expires.
  * With write-through, a reservation delays reads until the entry at `index` is applied. With write-back, `index` is UINT64_MAX. */
 struct reservation { struct list link; struct home_key *key; uint64_t until_ms, index; };
 
