@@ -20,6 +20,7 @@
 #   clang       the second compiler
 #   ccache      a compiler cache, which Meson uses for the build folders that it creates from then on
 #   fuzz        clang with libFuzzer
+#   diagrams    Graphviz and mscgen, with which tools/docs/diagrams.sh draws the diagrams of the manual
 #   fresh       what tools/fresh-machine.sh needs: debootstrap
 #   engine      what tools/testing/engine.sh needs: Docker's engine, unpacked into .run/tools, and Compose
 #
@@ -241,6 +242,7 @@ packages_of() {
     browser) node_packages ;;
     lintian | clang | ccache) echo "$1" ;;
     package) echo "$run_packages $package_packages" ;;
+    diagrams) echo graphviz mscgen fonts-liberation ;;
     fresh) echo debootstrap ;;
     engine) echo "$engine_packages" ;;
     fuzz) echo "$run_packages $test_libraries $fuzz_packages" ;;
