@@ -21,11 +21,8 @@ service_files += files('legacy/transaction_codec.c',  'legacy/transactions.c')
 openapi_c = custom_target('openapi', input : '../../share/openapi.json', output : 'openapi_json.c',
   command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'openapi_json', meson.project_version()])
 # The page for people, with the manual in it.
-manual = []
-foreach page : ['choose', 'clients', 'http', 'redis', 'job-queues', 'import', 'migrate', 'locks', 'queues', 'cache', 'transactions', 'pubsub', 'promises', 'commands', 'errors', 'settings', 'metrics', 'monitoring', 'log', 'install', 'backup', 'operating', 'upgrading', 'security', 'users', 'tls', 'console', 'containers', 'kubernetes', 'pbft', 'performance']
-  manual += '../../docs/' + page + '.md'
-endforeach
-pages_c = custom_target('pages', input : manual, output : 'pages.c', command : [find_program('python3'), files('../../tools/codegen/embed_pages.py'), '@OUTPUT@', 'pages', '@INPUT@'])
+pages_c = custom_target('pages', output : 'pages.c', depfile : 'pages.d', depend_files : files('../../tools/codegen/embed_pages.py'),
+  command : [find_program('python3'), '-B', files('../../tools/codegen/embed_manual.py'), '@OUTPUT@', '@DEPFILE@', meson.project_source_root() / 'docs'])
 console_c = custom_target('console', input : console_files, output : 'console.c', command : [find_program('python3'), files('../../tools/codegen/embed_pages.py'), '@OUTPUT@', 'console_files', '@INPUT@'])
 service_files += files('doors/http_page.c', 'base_node/observability/protocol_trace.c', 'base_node/observability/console_views.c', 'doors/http_events.c', 'doors/cluster_views.c')
 service_files += files('doors/http_cors.c', 'doors/node_view.c', 'doors/connections_view.c')

@@ -27,7 +27,8 @@ sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 import disasters  # noqa: E402
 from machines import Machines, NoMachine, isolated, make_base, run  # noqa: E402
 from manual import follow, know_each_other, terminal  # noqa: E402
-from manual_examples import examples, read, type_page  # noqa: E402
+from manual_examples import read, type_page  # noqa: E402
+from manual_pages import examples  # noqa: E402
 
 NEWER = '99.0'
 LISTENS = "ss -Hltn | awk '{ print $4 }'"

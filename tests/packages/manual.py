@@ -1,5 +1,6 @@
 """Runs the examples of a manual page on machines, as an operator would."""
-from manual_examples import Terminal, examples, read, type_example
+from manual_examples import Terminal, read, type_example
+from manual_pages import examples
 
 
 def terminal(machine):

@@ -24,67 +24,15 @@ import subprocess
 import termios
 import threading
 import time
-from dataclasses import dataclass, field
 
 from harness import BINARY, ROOT, SLOW
+from manual_pages import examples
 from run_script import place, settle, up
 
-FENCE = re.compile(r'^ *```(\w*)$')
-COMMENT = re.compile(r'^ *<!-- (varies|soon|not typed|on)(?:: (.*))? -->$')
 PYTHON = '/usr/bin/python3'  # the interpreter that sees Debian's python3-redis
 GO = '/usr/share/gocode'  # where Debian installs golang-github-gomodule-redigo-dev
 RUN = {'sh': '. {0}', 'python': PYTHON + ' {0}', 'js': 'mv {0} {0}.mjs && node {0}.mjs', 'java': 'java {0}',
        'go': f'GO111MODULE=off GOPATH={GO} GOCACHE=$HOME/go go run {{0}}', 'c': 'cc -o {0}.out {0} -lhiredis && {0}.out'}
-
-
-@dataclass
-class Example:
-    """One runnable block of a page. `reply` is its expected output, or None if the page shows none."""
-    line: int
-    language: str
-    code: str
-    reply: str | None = None
-    varies: list[str] = field(default_factory=list)
-    soon: bool = False
-    machines: list[str] = field(default_factory=list)
-
-
-def examples(text):
-    """Returns the runnable blocks of a page, in order."""
-    found, notes, block, last = [], {}, None, None
-    for number, line in enumerate(text.split('\n'), 1):
-        fence, comment = FENCE.match(line), COMMENT.match(line)
-        if block is not None and not fence:
-            block.append(line)
-        elif fence and block is None:
-            block, language, begun = [], fence[1], number
-        elif fence:
-            code = '\n'.join(block)
-            if language == 'redis' and 'not typed' in notes:
-                notes = {}
-            elif language == 'redis':
-                found.append(dialogue(begun, block, notes))
-            elif language in RUN and 'not typed' not in notes:
-                last = Example(begun, language, code, machines=(notes.get('on') or '').split())
-                found.append(last)
-            elif not language and last:
-                last.reply, last.varies, last.soon = code, (notes.get('varies') or '').split(), 'soon' in notes
-            if language or 'not typed' in notes:
-                notes = {}
-            last = last if language in RUN else None
-            block = None
-        elif comment:
-            notes[comment[1]] = comment[2]
-        elif line.strip():
-            last, notes = None, {}
-    return found
-
-
-def dialogue(line, block, notes):
-    """Returns the Example for a redis block, which contains both commands and replies."""
-    typed = [text[2:] for text in block if text.startswith('> ')]
-    reply = '\n'.join(text for text in block if not text.startswith('> '))
-    return Example(line, 'redis', '\n'.join(typed), reply, (notes.get('varies') or '').split(), 'soon' in notes)
 
 
 def for_shell(commands, port, known):

@@ -25,6 +25,7 @@ import tempfile
 import time
 import traceback
 
+import manual_pages
 import suites
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -54,13 +55,13 @@ class Running:
 
 
 def list_tests():
-    """Names module.function, in file order, found without importing anything."""
+    """Names module.function, in file order, found without importing a test. Each page of the manual with examples adds one."""
     names = []
     for name in sorted(os.listdir(HERE)):
         if name.startswith('test_') and name.endswith('.py'):
             with open(os.path.join(HERE, name), encoding='utf-8') as stream:
                 names += [f'{name[:-3]}.{m}' for m in re.findall(r'^def (test_\w+)\(\)', stream.read(), re.M)]
-    return names
+    return names + [f'test_manual_examples.{test}' for test in manual_pages.tested_pages()]
 
 
 def listed(name, entries):

@@ -1,85 +1,42 @@
 """Runs the examples in README.md and docs/, and checks the pages' references. manual_examples.py has the notation."""
 import contextlib
+import functools
 import glob
 import os
 import re
 
-from harness import ROOT, Skip
-from manual_examples import examples, read, type_on_own_cluster
+from harness import ROOT, Cluster, Skip
+from manual_examples import read, type_on_own_cluster
+from manual_pages import ON_THREE_MACHINES, examples, tested_pages
 from test_drivers import node_modules
 
-TYPED = {'README.md',
-         *(f'docs/{name}.md' for name in 'cache choose clients commands http locks migrate operating promises queues redis transactions users'.split())}
 
-
-def typed(page, **options):
-    complaints = type_on_own_cluster(read(page), **options)
+def run_examples(page):
+    modules = None
+    if any(example.language == 'js' for example in examples(read(page))):
+        with contextlib.suppress(Skip):  # Without npm, the examples in the other languages still run.
+            modules = os.path.join(node_modules(), 'node_modules')
+    complaints = type_on_own_cluster(read(page), modules=modules)
     assert not complaints, f'{page}, ' + f'\n{page}, '.join(complaints)
 
 
-def test_readme():
-    typed('README.md')
+# Every page with examples has a test that is named after it, such as test_locks for docs/locks.md.
+globals().update({test: functools.partial(run_examples, page) for test, page in tested_pages().items()})
 
 
-def test_cache():
-    typed('docs/cache.md')
+def test_the_pages_with_examples_are_found():
+    assert {'README.md', 'docs/commands.md', 'docs/locks.md'} <= set(tested_pages().values())
+    assert all(examples(read(page)) for page in ON_THREE_MACHINES)
 
 
-def test_choose():
-    typed('docs/choose.md')
-
-
-def test_clients():
-    modules = None
-    with contextlib.suppress(Skip):  # Without npm, the examples in the other languages still run.
-        modules = os.path.join(node_modules(), 'node_modules')
-    typed('docs/clients.md', modules=modules)
-
-
-def test_commands():
-    typed('docs/commands.md')
-
-
-def test_http():
-    typed('docs/http.md')
-
-
-def test_locks():
-    typed('docs/locks.md')
-
-
-def test_migrate():
-    typed('docs/migrate.md')
-
-
-def test_operating():
-    typed('docs/operating.md')
-
-
-def test_queues():
-    typed('docs/queues.md')
-
-
-def test_redis():
-    typed('docs/redis.md')
-
-
-def test_promises():
-    typed('docs/promises.md')
-
-
-def test_users():
-    typed('docs/users.md')
-
-
-def test_transactions():
-    typed('docs/transactions.md')
-
-
-def test_every_page_with_examples_is_tested():
-    pages = ['README.md', *(os.path.relpath(path, ROOT) for path in glob.glob(f'{ROOT}/docs/*.md'))]
-    on_three_machines = {'docs/install.md', 'docs/backup.md'}  # tests/packages/e2e.py types these.
-    assert {page for page in pages if examples(read(page))} == TYPED | on_three_machines
+def test_the_server_has_every_page_and_its_diagrams():
+    with Cluster(1) as cluster:
+        node = cluster.nodes[0]
+        pages = sorted(os.path.basename(path) for path in glob.glob(f'{ROOT}/docs/*.md'))
+        assert re.findall(r'<li><a href="/docs/([^"]+)"', node.request('GET', '/')[1]) == pages
+        for page in pages:
+            for diagram in re.findall(r'\]\((images/[^)]+\.svg)\)', node.request('GET', f'/docs/{page}')[1]):
+                assert '<svg' in node.request('GET', f'/docs/{diagram}')[1], (page, diagram)
 
 
 def test_links_lead_somewhere():

@@ -122,6 +122,9 @@ static void put_plain_page(struct http_call *h, struct buf *b)
     put_link(b, "/openapi.json", "all paths, for programs and generators");
     buf_append_str(b, "</ul>\n<h2>Manual</h2>\n<ul>\n");
     for (const struct page *p = pages; p->name[0] != '\0'; p++) {
+        if (strchr(p->name, '/') != NULL) {
+            continue; /* This is a diagram. */
+        }
         /* A page's title is its first line, after the leading "# ". */
         int title = p->bytes > 2 ? (int)strcspn((const char *)p->text + 2, "\n") : 0;
         buf_printf(b, "<li><a href=\"/docs/%s\">%.*s</a></li>\n", p->name, title, (const char *)p->text + 2);
@@ -188,7 +191,7 @@ static void http_manual(struct http_call *h)
         http_refuse(h, 404, "ERR", NULL, "no such page: GET / lists them");
         return;
     }
-    struct http_answer a = {.n = h->n, .status = 200, .type = HTTP_TEXT};
+    struct http_answer a = {.n = h->n, .status = 200, .type = type_of(p->name), .extra = HTML_POLICY};
     buf_append(&a.body, p->text, p->bytes);
     http_send(h, &a);
     buf_fini(&a.body);
