@@ -3,6 +3,9 @@
 #include "one_node.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/keyspace/client_queue.h"
 #include "nodes/node_state.h"
 
@@ -133,6 +136,49 @@ static void test_watch_notices_a_key_that_was_created_overwritten_and_flushed(vo
     assert_string_equal(one_ask(o, 1, "EXEC"), "*-1\r\n");
 }
 
+static void put_mset(struct buf *commands, uint32_t first, uint32_t count, const char *value)
+{
+    buf_append_str(commands, "MSET");
+    for (uint32_t i = first; i < first + count; i++) {
+        buf_printf(commands, " {a}%u %s", i, value);
+    }
+    buf_append_str(commands, "\r\n");
+}
+
+/* Sends the commands, empties `commands`, and returns the replies. */
+static const char *ask_all(struct one_node *o, struct buf *commands)
+{
+    buf_put_u8(commands, 0);
+    one_send(o, 1, (const char *)commands->ptr);
+    buf_clear(commands);
+    one_run(o, 20);
+    return one_take(o, 1);
+}
+
+/* The batch has units with no declared key, with one, and with more than are prefetched at a time. */
+static void test_a_batch_in_a_store_that_is_large_enough_for_prefetching(void **state)
+{
+    enum { KEYS = 17000, KEYS_PER_MSET = 200, ROUNDS = 2 * STORE_PREFETCH_KEYS };
+    struct one_node *o = *state;
+    struct buf commands = {0}, expected = {0};
+    for (uint32_t first = 0; first < KEYS; first += KEYS_PER_MSET) {
+        put_mset(&commands, first, KEYS_PER_MSET, "1");
+        assert_string_equal(ask_all(o, &commands), "+OK\r\n");
+    }
+    assert_true(cache_sm_is_large(cache_machine(&o->node->groups[cache_group(o->node, SLICE_LIT("{a}"))])));
+    for (uint32_t i = 0; i < ROUNDS; i++) {
+        buf_printf(&commands, "INCR {a}%u\r\nINCR {a}new%u\r\nRPUSH {a}list x\r\n", KEYS - 1 - i, i);
+        buf_append_str(&commands, "MULTI\r\n");
+        put_mset(&commands, 0, i + 1, "5");
+        buf_printf(&commands, "INCR {a}%u\r\nEXEC\r\n", i);
+        buf_printf(&expected, ":2\r\n:1\r\n:%u\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:6\r\n", i + 1);
+    }
+    buf_put_u8(&expected, 0);
+    assert_string_equal(ask_all(o, &commands), (const char *)expected.ptr);
+    buf_fini(&commands);
+    buf_fini(&expected);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -143,6 +189,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly, begin,
                                         end),
         cmocka_unit_test_setup_teardown(test_watch_notices_a_key_that_was_created_overwritten_and_flushed, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_batch_in_a_store_that_is_large_enough_for_prefetching, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,10 @@
 /* Tests that the lock commands of one turn share log entries (lock_manager/batcher.c), under Raft and PBFT. */
 #include "four_nodes.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_batch.h"
+#include "nodes/node_state.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -108,11 +110,82 @@ static void every_command_of_a_batch_gets_its_timeout(void **state)
     four_stop(f);
 }
 
+static int leader_of(struct four *f)
+{
+    int node = 0;
+    while (node < FOUR && !four_node(f, node)->groups[0].leads) {
+        node++;
+    }
+    assert_true(node < FOUR);
+    return node;
+}
+
+/* The acquires and the releases of one turn alternate, and only the acquires are refused. */
+static void a_low_disk_accepts_a_batch_of_releases(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft();
+    four_run(f, 1000);
+    for (int node = 0; node < FOUR; node++) {
+        four_node(f, leader_of(f))->space_low = false;
+        four_send(f, node, 0, "LOCK.ACQUIRE a EXCLUSIVE\r\nLOCK.ACQUIRE b EXCLUSIVE");
+        four_run(f, 50);
+        const char *grants = four_take(f, node, 0);
+        unsigned long long a = next_token(&grants), b = next_token(&grants);
+        four_node(f, leader_of(f))->space_low = true;
+        char line[64];
+        for (int i = 0; i < 2; i++) {
+            four_send(f, node, 1, i == 0 ? "LOCK.ACQUIRE c EXCLUSIVE" : "LOCK.ACQUIRE d EXCLUSIVE");
+            snprintf(line, sizeof line, "LOCK.RELEASE %s %llu", i == 0 ? "a" : "b", i == 0 ? a : b);
+            four_send(f, node, 0, line);
+        }
+        four_run(f, 50);
+        assert_string_equal(four_take(f, node, 0), ":1\r\n:1\r\n");
+        const char *refusals = four_take(f, node, 1);
+        assert_memory_equal(refusals, "-FULL ", strlen("-FULL "));
+        assert_non_null(strstr(refusals, "\n-FULL "));
+        assert_int_equal(stats(f).held_exclusive, 0);
+    }
+    four_stop(f);
+}
+
+static void stay_below_batches(int node, struct node_options *options)
+{
+    (void)node;
+    options->version_max = FEATURE_ENGINE - 1;
+}
+
+/* Replicas would ignore a batch in an entry of the older version, and its clients would time out. */
+static void a_batch_waits_until_the_leader_has_its_cluster_version(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft_with(stay_below_batches);
+    four_run(f, 1000);
+    int leader = leader_of(f), follower = (leader + 1) % FOUR;
+    for (int node = 0; node < FOUR; node++) {
+        four_node(f, node)->opt.version_max = FEATURE_ENGINE;
+    }
+    four_node(f, follower)->cluster_version = FEATURE_ENGINE;
+    four_send(f, follower, 0, "LOCK.ACQUIRE a EXCLUSIVE\r\nLOCK.ACQUIRE b EXCLUSIVE");
+    four_run(f, 100);
+    assert_string_equal(four_take(f, follower, 0), "");
+    assert_int_equal(stats(f).refused_malformed, 0);
+    four_node(f, leader)->cluster_version = FEATURE_ENGINE;
+    four_run(f, 200);
+    const char *grants = four_take(f, follower, 0);
+    uint64_t first = next_token(&grants);
+    assert_int_equal(next_token(&grants), first);
+    assert_int_equal(stats(f).grants, 2);
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(at_the_leader_and_at_followers),
         cmocka_unit_test(every_command_of_a_batch_gets_its_timeout),
+        cmocka_unit_test(a_low_disk_accepts_a_batch_of_releases),
+        cmocka_unit_test(a_batch_waits_until_the_leader_has_its_cluster_version),
     };
     return cmocka_run_group_tests_name("lock_batches", tests, NULL, NULL);
 }
