@@ -173,8 +173,8 @@ static bool record_prepare(struct pbft *r, struct pbft_slot *s, uint32_t by, con
     return true;
 }
 
-/* Returns true if the encoded run equals the oldest in its origin's queue, which this replica has signed or verified.
- */
+/* Returns true if the encoded run equals the oldest one in its origin's queue. This replica has signed or verified
+ * every run in a queue. */
 static bool is_queued(const struct pbft *r, const struct pbft_run *run, slice_t encoded)
 {
     const struct pbft_queued_run *e = run->origin < r->o.n ? r->queues[run->origin].head : NULL;

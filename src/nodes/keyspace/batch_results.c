@@ -218,7 +218,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
     }
 }
 
-/* Returns true if `body` is exactly one RESP value. That of most writes needs no parsing. */
+/* Returns true if `body` is exactly one RESP value. Most writes reply with OK, which needs no parsing. */
 static bool is_one_value(slice_t body)
 {
     return slice_eq(body, SLICE_LIT("+OK\r\n")) || (body.len > 0 && resp_reply_size(body) == body.len);

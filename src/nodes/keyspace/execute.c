@@ -253,7 +253,7 @@ struct checked_steps {
     struct reader others;
 };
 
-/* Decodes the next step into its element of `steps`. Returns NULL as step_next() returns false. */
+/* Decodes the next step into its element of `steps`. Returns NULL at the end, or if the step is malformed. */
 static const struct checked_step *decode_step(struct execution *x, struct reader *r, struct checked_steps *steps,
                                               uint32_t index)
 {

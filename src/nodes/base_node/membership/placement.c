@@ -66,8 +66,8 @@ static void place_on_members(struct node *n, enum place_rule rule)
     free(t.rows);
 }
 
-/* Only programs that balance their groups know KEYSPACE=single, so such a cluster is balanced from its first entry. Any
- * other may have older members, until its version says otherwise. */
+/* Every release that supports KEYSPACE=single also balances its groups, so such a cluster is balanced from the start. A
+ * sharded cluster may have members of older releases, so it uses the ring until it reaches FEATURE_ENGINE. */
 static enum place_rule initial_rule(const struct node *n)
 {
     return n->keyspace_layout.single ? BALANCE_RING : BY_RING;

@@ -254,7 +254,8 @@ static void rename_state(struct home_key *k)
 }
 
 /* With write-back: whoever is granted a line before a command over several keys is in memory could write what that command then takes away, and before a
- * flush is, could read what that changes: its owner may have crashed since. And who were granted a line that such a command waits for would hold it up again. */
+ * flush is, could read what that changes: its owner may have crashed since. And who were granted a line that such a command waits for would hold it up again.
+ * With write-through, only a reservation makes a read wait (home_delay_reads). */
 static bool must_wait(const struct home *h, const struct home_key *k)
 {
     return k->reserved != NULL || (h->o.back && (k->writes > 0 || (k->flushes > 0 && is_stable(k))));

@@ -115,8 +115,9 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
     if (c != NULL && c->key_bits & CELL_EXISTS && !cell_lives(c, m->now_ms) && m->opt.expired != NULL) {
         m->opt.expired(m->opt.other_arg, key, false, false);
     }
-    /* The table of changes serves clients that have watched an absent key. If they can have seen this string absent,
-     * the write that created it, or removed its expiry, is already in the table. */
+    /* The table of changes is consulted only for clients that have watched an absent key. Overwriting a string without
+     * an expiry needs no record there: any such client began to watch before the write that created the string or
+     * removed its expiry, and that write was recorded. */
     bool is_noted = !created && item->exists && c->type == 0 && !(c->key_bits & CELL_DUE);
     m->moving = flags & STORE_MOVED;
     c = sm_put(m, c, key, &stored, m->index);

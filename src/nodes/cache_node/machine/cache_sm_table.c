@@ -80,7 +80,8 @@ static void **chain_find(struct bucket *b, uint64_t hash, slice_t key)
 {
     const uint64_t ones = 0x0101010101010101u;
     for (; b != NULL; b = next_of(b)) {
-        /* All tags are compared at once. This finds every zero byte, and at times a byte that is 1. */
+        /* All seven tags are compared at once: a matching tag gives a zero byte in `differences`. The test for zero bytes can also
+         * report a tag that does not match, which the comparison of keys then rejects. */
         uint64_t differences = le64_get((const uint8_t *)b) ^ (hash >> 56) * ones;
         for (uint64_t matches = (differences - ones) & ~differences & ones >> 8 << 7; matches != 0; matches &= matches - 1) {
             int i = __builtin_ctzll(matches) / 8;
