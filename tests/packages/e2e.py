@@ -3,7 +3,7 @@
 
   tests/packages/e2e.py [--package DIRECTORY]      --package uses what tools/package.sh built in DIRECTORY
 
-It builds the package and checks it with lintian. On one machine it runs the five-minute tutorial of README.md against
+It builds the package and checks it with lintian. On one machine it runs the five-minute tour of docs/tour.md against
 the installed service, then an upgrade, a removal and a purge. On three machines it follows docs/install.md from the
 package to a secured cluster, and then docs/backup.md through the loss of all three machines and of two (disasters.py).
 
@@ -80,8 +80,8 @@ def start(machine):
 
 
 def first_minutes(machine):
-    """Runs the tutorial of README.md. It is written for three nodes, so all its ports are mapped to this one node."""
-    text = read('README.md').split('\n## Five minutes by hand\n')[1].split('\n**Kill a node.**')[0]
+    """Runs docs/tour.md. It is written for three nodes, so all its ports are mapped to this one node."""
+    text = read('docs/tour.md').split('\n## Kill a node\n')[0]
 
     def ours(said):
         return re.sub(r'\b80(01|02)\b', '8000', re.sub(r'\b73[89]9\b', '7379', said.replace('build/synaxis', 'synaxis')))
@@ -165,7 +165,7 @@ def use_all(lab, folder):
     alone = step('a machine boots', lab.start, 'alone')
     step('the package is installed', install, alone, folder)
     step('its service starts, for this machine only', start, alone)
-    step("README's first five minutes", first_minutes, alone)
+    step('the five-minute tour', first_minutes, alone)
     step('killed, it comes back', killed, alone)
     step('a backup is restored', restored, alone)
     step('an upgrade keeps settings and data', upgrade, alone, folder)

@@ -126,8 +126,8 @@ def test_the_tour_goes_as_its_text_says():
         assert 'expected:' not in done.stdout and 'DEADLOCK' in done.stdout, done.stdout
         after_kill = done.stdout.split('LPUSH tour-jobs')[1].split('kill -9', 1)[1]
         assert '2) "send invoice 7"' in after_kill, done.stdout
-        with open(os.path.join(ROOT, 'README.md'), encoding='utf-8') as text:
-            first = next(line for line in text if line.startswith('redis-cli') and 'LOCK.ACQUIRE' in line)
+        with open(os.path.join(ROOT, 'docs', 'tour.md'), encoding='utf-8') as text:
+            first = re.search(r'redis-cli .*LOCK\.ACQUIRE[^)\n]*', text.read())[0]
         child, _ = up(env)
         client = Client(int(env['RESP_PORT']))
         words = shlex.split(first)

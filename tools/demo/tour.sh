@@ -311,5 +311,5 @@ tour() {
     tour_write_back
     rm -f "$dir/bob"
     [ $tour_failed = 0 ] || { stop_cluster && die "the tour did not go as its text says"; }
-    heading "That was it. README.md has five minutes by hand; docs/choose.md says what to use when."
+    heading "That was it. Try it yourself with docs/tour.md; docs/concepts.md says which service to use when."
 }
