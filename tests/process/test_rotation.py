@@ -1,4 +1,4 @@
-"""Changes PEER_SECRET and REQUIREPASS by rolling restarts under load (docs/operating.md, "Changing secrets")."""
+"""Changes PEER_SECRET and REQUIREPASS by rolling restarts under load (docs/security.md, "Changing secrets")."""
 from all_clients import Clients
 from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released
 from resp import Client
