@@ -5,8 +5,8 @@
  * retries them until they are acknowledged. Acts use their own random generator, so they do not affect a run that has
  * none.
  *
- * One act finishes before the next begins, as docs/operating.md requires. While an act or its effects are in progress,
- * no other node loses its disk. */
+ * One act finishes before the next begins, as docs/scaling.md and recovery.md require. While an act or its effects are
+ * in progress, no other node loses its disk. */
 #include "operators.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -213,7 +213,7 @@ void operators_options(struct sim *s, struct sim_node *n)
     struct node_options *o = &n->opt;
     uint32_t listed = o->n_members;
     /* With SIM_ACT_OLD_LISTS a restarted node keeps its outdated member list. The exception is a node with an empty
-     * disk that lists only itself, because it would bootstrap a new cluster, as operating.md warns. */
+     * disk that lists only itself, because it would bootstrap a new cluster, as scaling.md warns. */
     bool alone = listed == 1 && sim_storage_is_empty(n->disk);
     if (n->life == 0 || alone || !s->operators->on[SIM_ACT_OLD_LISTS]) {
         list_members(s, n, o);

@@ -1,5 +1,5 @@
 /* Implements `synaxis keygen`, which generates the key pairs with which nodes authenticate each other
- * (docs/operating.md, "Keys"). NAME.pub is copied to all nodes, and NAME.key only to the node NAME. Existing files are
+ * (docs/security.md). NAME.pub is copied to all nodes, and NAME.key only to the node NAME. Existing files are
  * replaced only with --rotate, which keeps the previous public key valid beside the new one. */
 #include "cli/keygen.h"
 

@@ -1,4 +1,4 @@
-/* The text format of the nodes' Ed25519 keys (docs/operating.md, "Keys"). Every node has the public key file NAME.pub
+/* The text format of the nodes' Ed25519 keys (docs/security.md). Every node has the public key file NAME.pub
  * of every node, and only node NAME has the private key file NAME.key. This module does no I/O. */
 #ifndef SYN_COMMUNICATION_PEER_KEYS_H
 #define SYN_COMMUNICATION_PEER_KEYS_H

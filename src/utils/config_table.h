@@ -54,7 +54,9 @@
       "together. sharded: spread over all groups, as in Redis Cluster. If it is unset, a node follows its cluster; clusters that were created " \
       "with a release before 0.6.0 are sharded.")                                                                         \
     X(NUM_PARTITIONS, NUMBER, "6", 1, LIMIT_PARTITIONS, "", "Partitions of a topic that does not say.")                   \
-    X(VIRTUAL_NODES, NUMBER, "128", 1, 4096, "", "Points of each node on the hash ring; the same on every node.")         \
+    X(VIRTUAL_NODES, NUMBER, "128", 1, 4096, "",                                                                          \
+      "Points of each partition on the hash ring that maps a message's KEY or ID to a partition. Fixed when the cluster is created. " \
+      "A ring of nodes with as many points suggests the first placement of replicas, which the cluster then balances.")  \
     X(ACK_TIMEOUT, MS, "30000", 1, 86400000, "", "Visibility time-out: an unacknowledged message is delivered again.")    \
     X(MAX_DELIVERY_ATTEMPTS, NUMBER, "5", 1, 1000, "", "Deliveries before a message is a dead letter, which stays in its topic.")      \
     X(LOCK_TTL, MS, "30000", 10, 86400000, "", "Time to live of a lock or session that names none.")                      \

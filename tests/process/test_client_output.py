@@ -1,4 +1,4 @@
-"""Unread replies (docs/operating.md, "Memory for clients").
+"""Unread replies (docs/sizing.md, "Memory for clients").
 
 Large replies arrive intact, and a client that reads nothing uses little memory.
 """

@@ -4,7 +4,7 @@ from resp import as_map
 
 
 def newcomers(cluster, names, env=None):
-    """Returns new, unstarted nodes whose CLUSTER_NODES lists the old and new members (docs/operating.md)."""
+    """Returns new, unstarted nodes whose CLUSTER_NODES lists the old and new members (docs/scaling.md)."""
     ports = [free_port() for _ in names]
     members = ','.join([cluster.nodes[0].env['CLUSTER_NODES']] + [f'{name}@127.0.0.1:{port}' for name, port in zip(names, ports)])
     nodes = [Node(name, cluster.base, {'NODE_ID': name, 'CLUSTER_NODES': members, 'RESP_PORT': str(free_port()), 'PEER_PORT': str(port),

@@ -1,4 +1,4 @@
-"""Follows docs/operating.md, "Moving to other machines", and checks what CLUSTER_NODES must list afterwards."""
+"""Follows docs/scaling.md, "Moving to other machines", and checks what CLUSTER_NODES must list afterwards."""
 import shutil
 
 from harness import CALM, PBFT, Cluster, acquire, needs_one_program, needs_raft, retry, wait_for

@@ -210,7 +210,7 @@ def check_tampering(env, keys):
             wait_for('clients to go on', lambda begun=begun: load.moved_on(begun, 100), 40)
         load.stop()
         load.check()
-        assert any('a frame has a wrong code' in n.log() for n in cluster.nodes)
+        assert any('a peer message failed authentication' in n.log() for n in cluster.nodes)
 
 
 def test_tampered_frames_are_detected_with_a_secret():

@@ -54,7 +54,7 @@ static void print_agreement(struct buf *out)
                    "- the majority of `REPLICATION_FACTOR` is smaller than `MIN_QUORUM`;\n"
                    "- with `CONSENSUS_TYPE=pbft`: `CLUSTER_NODES` has not 4, 7, 10, 13 or 16 nodes, there are no `PEER_KEYS`, or `GROUPS` (other than 1), `REPLICATION_FACTOR` "
                    "(fewer than all) or `CACHE_WRITE_POLICY=back` is set;\n"
-                   "- a key of `PEER_KEYS` is missing, unreadable, open to everybody, or another node's ([operating](operating.md#keys));\n"
+                   "- a key of `PEER_KEYS` is missing, unreadable, open to everybody, or another node's ([node keys](security.md#node-keys));\n"
                    "- `TLS_CERT` or `TLS_KEY` cannot be used or the certificate does not name this node, or other `TLS_` settings stand without them ([security](security.md#tls));\n"
                    "- `STATE_STORE=redis` without a `REDIS_URL` that can be used.\n\n"
                    "## Names of nodes\n\n"

@@ -428,7 +428,7 @@ bool links_frame(struct node *n, link_id_t id, slice_t body)
     }
     bool coded = l->in.on;
     if (coded && !frame_mac_verify(&l->in, &body)) {
-        link_refuse_as(n, l, REFUSED_PEER_MAC, "a frame has a wrong code: something between the nodes has changed, left out or repeated what they say");
+        link_refuse_as(n, l, REFUSED_PEER_MAC, "a peer message failed authentication (bad MAC): traffic was altered, dropped or replayed");
         return false;
     }
     struct checked_frame frame;

@@ -147,7 +147,7 @@ static void admit(struct node *n, struct node_group *g, node_id_t who)
     next.members[at].voter = false;
     next.members[at].disk = p->uuid;
     if (replicas_have_quorum(n, g, &next)) {
-        replicas_change(n, g, &next, "making a learner of (it starts with an empty disk)", who);
+        replicas_change(n, g, &next, "making a learner of the empty replica on", who);
     }
 }
 

@@ -448,7 +448,7 @@ enum store_status redis_session_open(struct redis_session *s, const struct redis
             error,
             "; if the other nodes still have their data, delete this node's keys so that it starts empty and copies "
             "the data from them, one node at a time: redis-cli --scan --pattern '%s*' | xargs -n 100 redis-cli UNLINK; "
-            "if all nodes report this, delete nothing and read \"State in Redis\" in the operating manual",
+            "if all nodes report this, delete nothing and read \"When Redis loses data\" in docs/recovery.md",
             s->namespace_key);
     }
     return err == -ENOTRECOVERABLE ? STORE_CORRUPT : err == -ENOSPC ? STORE_FULL : STORE_FAILED;
