@@ -116,18 +116,18 @@ static void print_family(struct buf *out, const char *family, const char *descri
         }
     }
     buf_append_str(out, ".El\n.Pp\nA time is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d.\nExit "
-                        "codes and variables of the environment:\n"
+                        "codes and environment variables are described in\n"
                         ".Xr synaxis 1 .\n.Sh SEE ALSO\n.Xr synaxis 1\n");
 }
 
 void man_lock(struct buf *out)
 {
-    print_family(out, "lock", "take, hold, release and look at locks of a Synaxis cluster");
+    print_family(out, "lock", "acquire, hold, release and inspect the locks of a Synaxis cluster");
 }
 
 void man_session(struct buf *out)
 {
-    print_family(out, "session", "sessions of a Synaxis cluster, which hold locks together");
+    print_family(out, "session", "manage sessions, which tie several locks to one lease");
 }
 
 void man_queue(struct buf *out)
@@ -137,7 +137,7 @@ void man_queue(struct buf *out)
 
 void man_cache(struct buf *out)
 {
-    print_family(out, "cache", "read, write and look at the cache of a Synaxis cluster");
+    print_family(out, "cache", "read, write and inspect the keys of a Synaxis cluster");
 }
 
 void man_user(struct buf *out)
@@ -174,13 +174,13 @@ void man_settings(struct buf *out)
     buf_append_str(
         out, ".Sh SYNOPSIS\n.Nm synaxis\n.Cm server\n.Fl -config\n.Pa /etc/synaxis/synaxis.conf\n"
              ".Sh DESCRIPTION\nEach line is\n.Li NAME=value ;\nwhat follows a\n.Li #\nis a comment.\n"
-             "Of two lines for one setting the later counts.\n"
-             "An unknown name, or a value that is not accepted, stops the start; all faults are named at once.\n.Pp\n"
-             "The environment wins over the file\n.Pq Ev SYNAXIS_NAME , No or else Ev NAME ,\nand flags win over "
+             "If a setting appears twice, the later line wins.\n"
+             "A node refuses to start with an unknown name or an invalid value, and reports all errors at once.\n.Pp\n"
+             "The environment overrides the file\n.Pq Ev SYNAXIS_NAME , No or else Ev NAME ,\nand flags override "
              "both:\n.Fl -name\nin lower case, with dashes for underscores.\n.Pp\n"
-             "A secret is all that stands behind the\n.Li = ,\nso its comment needs a line of its own.\n"
+             "A secret includes everything after the\n.Li = ,\nso its comment needs a line of its own.\n"
              "A secret can also come from a file:\n.Li REQUIREPASS_FILE=/etc/synaxis/password .\n.Pp\n"
-             "To see what a start would say, without starting anything:\n"
+             "To check the settings without starting the node:\n"
              ".Dl synaxis server --config /etc/synaxis/synaxis.conf --check-config\n"
              ".Sh SETTINGS\n.Bl -tag -width indent\n");
     for (int i = 0; i < SETTING_COUNT; i++) {
@@ -190,12 +190,12 @@ void man_settings(struct buf *out)
     }
     buf_append_str(
         out,
-        ".El\n.Sh FILES\n.Bl -tag -width indent\n.It Pa /etc/synaxis/synaxis.conf\nWhat the service of the package "
-        "reads.\n"
-        ".It Pa /var/lib/synaxis\nThe data of its node.\n.El\n"
+        ".El\n.Sh FILES\n.Bl -tag -width indent\n.It Pa /etc/synaxis/synaxis.conf\nThe settings of the packaged "
+        "service.\n"
+        ".It Pa /var/lib/synaxis\nIts data directory.\n.El\n"
         ".Sh EXAMPLES\nThe first of three nodes; the others differ in\n.Cm NODE_ID\nand\n.Cm NODE_HOST :\n"
         ".Bd -literal -offset "
         "indent\nCLUSTER_NODES=n1@10.0.0.1:7380,n2@10.0.0.2:7380,n3@10.0.0.3:7380\nNODE_ID=n1\nNODE_HOST=10.0.0.1\n"
-        "DATA_DIR=/var/lib/synaxis\nREQUIREPASS=what clients must know\nPEER_KEYS=/etc/synaxis/keys\n.Ed\n.Sh SEE "
+        "DATA_DIR=/var/lib/synaxis\nREQUIREPASS_FILE=/etc/synaxis/password\nPEER_KEYS=/etc/synaxis/keys\n.Ed\n.Sh SEE "
         "ALSO\n.Xr synaxis 1\n");
 }
