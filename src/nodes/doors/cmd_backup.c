@@ -104,7 +104,7 @@ static void handle_backup(struct call *c)
     if (bft && c->n->cluster_version < FEATURE_ENGINE) {
         call_error(c, "ERR",
                    "under PBFT an online backup needs cluster version 8: upgrade all nodes, or copy all data "
-                   "directories while no node runs (docs/backup.md)");
+                   "directories while no node runs (docs/upgrading.md)");
     } else if (slice_ieq(c->argv[1], "SETTINGS") && c->argc == 2) {
         put_settings(c);
     } else if (!bft && slice_ieq(c->argv[1], "CUT") && c->argc == 4) {
