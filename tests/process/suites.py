@@ -118,6 +118,8 @@ FULL_ONLY = [
     'test_pubsub_faults.test_a_replica_that_installs_a_snapshot_leaves_no_gap',
     'test_pubsub_faults.test_a_node_that_falls_behind_the_backlog_closes_its_subscribers',
     # These are variants of a test that stays in the default tier.
+    'test_examples.test_a_payment_is_credited_once_when_its_node_is_killed',
+    'test_examples.test_a_payment_is_credited_once_when_its_worker_is_killed',
     'test_cli_data.test_an_older_cluster_refuses_a_purge',
     'test_cli_data.test_commands_leave_a_node_that_is_cut_off',
     'test_user_commands.test_the_manuals_users_can_import',
@@ -168,6 +170,7 @@ FULL_ONLY = [
     'test_upgrade_switch.test_clients_do_not_notice_the_switch_with_write_back',
     # These wait for long timeouts.
     'test_cli_data.test_a_watch_follows_failures_and_nothing_is_zero_without_a_majority',
+    'test_examples.test_celery_tasks_survive_the_loss_of_their_node',
     'test_job_queues.test_bullmq_when_nodes_die',
     'test_job_queues.test_celery_when_nodes_die',
     'test_job_queues.test_rq_when_nodes_die',

@@ -99,7 +99,9 @@ def flake8(root: str, build: str, names: list[str]) -> list[str]:
 
 
 def mypy(root: str, build: str, names: list[str]) -> list[str]:
+    # Despite --ignore-missing-imports, Debian 12's mypy reports libraries whose stubs it knows of, such as redis-py.
     return ['mypy', '--no-error-summary', '--no-color-output', f'--cache-dir={build}/mypy', '--follow-imports=silent', '--ignore-missing-imports',
+            '--disable-error-code=import',
             '--disallow-untyped-defs', '--disallow-any-generics', '--warn-return-any', '--warn-unused-ignores', '--strict-equality', *names]
 
 

@@ -1,0 +1,80 @@
+"""A worker that credits each payment to its account exactly once, although messages are delivered at least once.
+
+    python3 exactly_once_worker.py NAME
+
+Give each worker its own NAME, and keep the name across restarts so that the worker gets its partitions back at once.
+A message's key is the account, and its payload is the amount in cents.
+"""
+import logging
+import re
+import signal
+import sys
+import time
+from typing import Any
+
+from redis import Redis, RedisError, ResponseError
+
+from connection import connect, is_temporary
+
+# The common {shop} tag keeps these in one Raft group, so that a transaction can change all of them.
+PAYMENTS, BALANCES, CONFIRMATIONS = "{shop}payments", "{shop}balances", "{shop}confirmations"
+CONSUMER_GROUP = "accounting"
+
+
+def credit(client: Redis, message: dict[str, Any]) -> None:
+    """Credits one payment. Raises STALERECEIPT, and changes nothing, if this delivery is no longer valid."""
+    account, cents, receipt = message["key"], message["payload"], message["receipt"]
+
+    # Validate first: as in Redis, a command that fails inside MULTI does not undo the other commands.
+    if not account or not re.fullmatch(r"[0-9]{1,9}", cents):
+        client.execute_command("QUEUE.NACK", PAYMENTS, "GROUP", CONSUMER_GROUP, receipt, "FATAL", "REASON", "malformed")
+        logging.warning("%s is malformed, and became a dead letter", message["id"])
+        return
+
+    # The effects commit together with the acknowledgement, and a message can be acknowledged only once.
+    with client.pipeline(transaction=True) as transaction:
+        transaction.hincrby(BALANCES, account, int(cents))
+        transaction.execute_command("QUEUE.PUBLISH", CONFIRMATIONS, message["id"], "KEY", account)
+        transaction.execute_command("QUEUE.ACK", PAYMENTS, "GROUP", CONSUMER_GROUP, receipt)
+        transaction.execute()
+    logging.info("%s credited %s cents to %s", message["id"], cents, account)
+
+
+def poll(client: Redis, name: str) -> None:
+    """Waits up to a second for a payment, and credits it."""
+    reply = client.execute_command("QUEUE.CONSUME", PAYMENTS, "GROUP", CONSUMER_GROUP, "CONSUMER", name, "BLOCK", 1000)
+    for fields in reply:
+        message = dict(zip(fields[::2], fields[1::2]))
+        try:
+            credit(client, message)
+        except ResponseError as error:
+            if not str(error).startswith("STALERECEIPT"):
+                raise
+            logging.warning("%s skipped: the receipt is stale", message["id"])
+
+
+def main() -> None:
+    if len(sys.argv) != 2:
+        sys.exit("usage: python3 exactly_once_worker.py NAME")
+    logging.basicConfig(level=logging.INFO, format="%(message)s")
+    name, client = sys.argv[1], connect()
+    stop_signals: list[int] = []
+    for stop_signal in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(stop_signal, lambda number, frame: stop_signals.append(number))
+
+    while not stop_signals:
+        try:
+            poll(client, name)
+        except RedisError as error:
+            if not is_temporary(error):
+                raise
+            # There is nothing to repair: either the transaction committed, or its message will be delivered again.
+            logging.warning("retrying after: %s", error)
+            time.sleep(0.2)
+
+    # Leaving hands this worker's partitions to the others without a delay.
+    client.execute_command("QUEUE.LEAVE", PAYMENTS, "GROUP", CONSUMER_GROUP, "CONSUMER", name)
+
+
+if __name__ == "__main__":
+    main()
