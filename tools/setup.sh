@@ -14,6 +14,7 @@
 #     browser     Chromium and its driver, for the console
 #     lintian     the checker of Debian packages
 #     helm        Helm, for the chart
+#     site        MkDocs, which builds the manual as a site
 #   kubernetes  what ./test --long kubernetes needs besides Helm: the API server, the controller manager, kubectl and etcd
 #   bench       Valkey and a recent Redis, which the benchmarks compare with
 #   package     the compiler and libraries, and what tools/package.sh needs
@@ -243,6 +244,7 @@ packages_of() {
     lintian | clang | ccache) echo "$1" ;;
     package) echo "$run_packages $package_packages" ;;
     diagrams) echo graphviz mscgen fonts-liberation ;;
+    site) echo mkdocs ;;
     fresh) echo debootstrap ;;
     engine) echo "$engine_packages" ;;
     fuzz) echo "$run_packages $test_libraries $fuzz_packages" ;;
@@ -271,7 +273,7 @@ dry=no
 [ $# -gt 0 ] || usage
 steps="" packages=""
 for step in "$@"; do
-    [ "$step" != test ] || step="unit lint process drivers job-queues prometheus browser helm package lintian ccache"
+    [ "$step" != test ] || step="unit lint process drivers job-queues prometheus browser helm site package lintian ccache"
     steps="$steps $step"
 done
 for step in $steps; do

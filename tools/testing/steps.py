@@ -26,7 +26,7 @@ PROCESS_RUNNER = 'tests/process/run.py'
 PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis-toy': 'synaxis-toy',
                    'tests/cache/ops_tool': 'ops_tool', 'tests/scripts/script_tool': 'script_tool'}
 PROCESS_PACKAGES = {'drivers': r"'go'|'npm'|golang|django|flask|\.m?js\b", 'prometheus': r"promtool|'prometheus'", 'browser': 'chromium',
-                    'helm': "'helm'"}
+                    'helm': "'helm'", 'site': "'mkdocs'"}
 FULL_TIER_PACKAGES = {'job-queues': r'ruby-sidekiq|php-symfony'}
 
 
