@@ -33,8 +33,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74, SEGMENT_BYTES = 16 * 1024 * 1024, CONFIG_FILE_BYTES_MAX = 1024 * 1024,
-       OWN_DESCRIPTORS = 256 };
+enum { EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74, SEGMENT_BYTES = 16 * 1024 * 1024, CONFIG_FILE_BYTES_MAX = 1024 * 1024 };
 
 static bool read_file(void *arg, const char *path, struct buf *out, const char **why)
 {
@@ -267,7 +266,7 @@ static uint64_t raise_fd_limit(void)
     rlim_t was = l.rlim_cur;
     l.rlim_cur = l.rlim_max;
     l.rlim_cur = setrlimit(RLIMIT_NOFILE, &l) == 0 ? l.rlim_max : was;
-    uint64_t left = l.rlim_cur > 2 * OWN_DESCRIPTORS ? l.rlim_cur - OWN_DESCRIPTORS : l.rlim_cur / 2;
+    uint64_t left = l.rlim_cur > 2 * LIMIT_RESERVED_DESCRIPTORS ? l.rlim_cur - LIMIT_RESERVED_DESCRIPTORS : l.rlim_cur / 2;
     return left < LIMIT_CONNECTIONS ? left : LIMIT_CONNECTIONS;
 }
 

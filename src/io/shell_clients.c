@@ -18,7 +18,6 @@ enum {
     EFFECT_KEEP_BYTES = 128 * 1024,
     READ_BYTES_MIN = 4 * 1024,
     READ_SHARE = 4, /* One read from every client takes at most this fraction of CLIENT_MEMORY. */
-    HTTP_MORE = 32, /* clients, when all places are taken: who asks how the node is must not find it dead */
 };
 
 struct client_write {
@@ -359,7 +358,7 @@ void clients_accept(struct shell *s, enum door_kind door, int take_fd)
         s->teardown_budget += 2; /* The node may close a client to make room, and that must not be postponed. */
         shell_event(s, &crowded);
     }
-    if (s->n_clients >= s->max_clients + (c->door == DOOR_HTTP ? HTTP_MORE : 0)) {
+    if (s->n_clients >= s->max_clients + (c->door == DOOR_HTTP ? LIMIT_SPARE_HTTP_CONNECTIONS : 0)) {
         client_refuse(c);
         return;
     }

@@ -14,12 +14,10 @@
 #include <stdlib.h>
 
 enum {
-    CLIENT_MS = 10 * 1000,
     PEER_MS = 3 * 1000,
     LINGER_MS = 2 * 1000,
     TIMEOUT_CHECK_MS = 250,
     ROUND_MS = 5,
-    BYTES_MAX = 64 * 1024, /* limit for a whole handshake; enough for two certificate chains */
 };
 
 struct handshake {
@@ -91,7 +89,7 @@ static bool advance_tls(struct handshake *h)
     struct buf plain = {0}, out = {0}, input = {0};
     buf_swap(&input, &h->received);
     enum tls_state st = tls_decrypt(h->tls, buf_slice(&input), &plain, &out);
-    bool finished = st != TLS_HANDSHAKING || h->bytes > BYTES_MAX;
+    bool finished = st != TLS_HANDSHAKING || h->bytes > LIMIT_TLS_HANDSHAKE_BYTES;
     transport_write(h->tcp, buf_slice(&out));
     if (st == TLS_FAILED) {
         handshake_finish(h, HANDSHAKE_REFUSED, &plain, tls_why(h->tls));
@@ -226,7 +224,7 @@ void handshake_accept(struct shell *s, struct transport *w, uv_tcp_t *tcp, bool 
     if (peer && s->peer_handshakes >= LIMIT_PREAUTH_LINKS) {
         evict_oldest_peer(s);
     }
-    struct handshake *h = handshake_new(s, w, tcp, peer ? PEER_MS : CLIENT_MS, owner, fn);
+    struct handshake *h = handshake_new(s, w, tcp, peer ? PEER_MS : LIMIT_TLS_HANDSHAKE_MS, owner, fn);
     h->peer = peer;
     s->peer_handshakes += peer;
     h->plain_allowed = peer ? s->certs->plain_peers : s->certs->plain_clients;
@@ -255,7 +253,7 @@ void handshake_bytes(struct transport *w, slice_t bytes)
     h->bytes += bytes.len;
     buf_append_slice(&h->received, bytes);
     /* The bytes normally wait for on_round, but too many are buffered, so they are processed at once. */
-    if (h->received.len > BYTES_MAX) {
+    if (h->received.len > LIMIT_TLS_HANDSHAKE_BYTES) {
         list_remove(&h->ready);
         handshake_step(h);
     } else if (list_empty(&h->ready)) {

@@ -6,6 +6,7 @@
 #include "tls/tls_context_internal.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
+#include "utils/limits.h"
 
 #include <errno.h>
 #include <openssl/err.h>
@@ -15,8 +16,6 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-enum { CHAIN_BYTES_MAX = 32 * 1024 /* limit on an unauthenticated peer's certificate chain */ };
 
 static const char CIPHERS_1_2[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
@@ -169,7 +168,7 @@ static bool load(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, st
     SSL_CTX_set_num_tickets(ctx, 0);
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
-    SSL_CTX_set_max_cert_list(ctx, CHAIN_BYTES_MAX);
+    SSL_CTX_set_max_cert_list(ctx, LIMIT_TLS_CHAIN_BYTES);
     SSL_CTX_set_default_passwd_cb(ctx, no_password);
     int known = SSL_CTX_set_cipher_list(ctx, CIPHERS_1_2);
     syn_assert(known == 1);

@@ -14,97 +14,147 @@
  *   EVENTS   the letters of Redis' notify-keyspace-events
  *   POLICIES a list of eviction policies (eviction_policy.h) */
 #define CONFIG_TABLE(X)                                                                                                   \
-    X(NODE_ID, NAME, "", 0, 63, "",                                                                                       \
-      "This node's name, one of those in CLUSTER_NODES, or its host there. Not set: the member on this machine, by its host name; n1 when there is one member only.")                               \
-    X(NODE_HOST, HOST, "127.0.0.1", 0, 255, "",                                                                           \
-      "Address to listen on. 0.0.0.0 is every IPv4 address, and :: every IPv4 and IPv6 address. "                         \
-      "Beyond loopback only with a password for clients and a secret for peers.")                                         \
-    X(NODE_PORT, PORT, "8000", 1, 65535, "", "HTTP: API, health, metrics.")                                      \
-    X(NODE_TYPE, ROLES, "lock_manager,queue_node,cache_node", 0, 0, "lock_manager|queue_node|cache_node",                 \
-      "Which services this node serves. It takes commands for all of them and forwards what it does not serve.")                                                                                \
-    X(CLUSTER_NODES, MEMBERS, "", 0, 65536, "",                                                                           \
-      "All members and their peer addresses, the same on each: id@host:port,... or host:port,..., where the names of the hosts are the ids "   \
-      "(or n1, n2, ... in this order). Not set: a cluster of one node.")                                                                     \
-    X(RESP_PORT, PORT, "7379", 1, 65535, "", "Redis protocol, for clients.")                                              \
-    X(PEER_PORT, PORT, "7380", 1, 65535, "", "For the other nodes. Not set: the port of this node in CLUSTER_NODES.")     \
-    X(METRICS_PORT, PORT, "0", 0, 65535, "", "A second port for /metrics; 0: on NODE_PORT only.")                         \
-    X(PROBE_PORT, PORT, "0", 0, 65535, "",                                                                                \
-      "A port that answers only /livez and /readyz, in plain HTTP and without a password or certificate; 0: none.")       \
-    X(DATA_DIR, PATH, "data", 0, 1023, "", "Directory of the log and snapshots; one node's own.")                         \
-    X(STATE_STORE, CHOICE, "embedded", 0, 0, "embedded|redis",                                                            \
-      "Where the log, snapshots and messages of this node live: in files in DATA_DIR, or in the Redis server of REDIS_URL, for nodes without a disk.") \
-    X(REDIS_URL, SECRET, "", 0, 1023, "", "STATE_STORE=redis: redis://[user:password@]host[:port][/database][?prefix=text], rediss:// for TLS (with ca=file behind the ?), or unix://path.") \
-    X(CONSENSUS_TYPE, CHOICE, "raft", 0, 0, "raft|pbft",                                                                          \
-      "How the nodes agree. raft survives crashes of a minority; pbft also nodes that lie, fewer than a third.")                                      \
-    X(CLOCK_SLACK, MS, "1000", 10, 60000, "",                                                                             \
-      "CONSENSUS_TYPE=pbft: how far the clocks of the nodes may be apart. A node votes for nothing whose time is further from its own.") \
-    X(ELECTION_TIMEOUT_MIN, MS, "150", 10, 60000, "", "A follower that hears no leader for so long stands for election.") \
-    X(ELECTION_TIMEOUT_MAX, MS, "300", 10, 120000, "", "Upper end of the random election time-out.")                      \
-    X(HEARTBEAT_INTERVAL, MS, "50", 1, 30000, "", "How often a leader shows that it lives; below ELECTION_TIMEOUT_MIN.")  \
-    X(REQUEST_TIMEOUT, MS, "3000", 10, 600000, "", "How long a request waits for a leader before it is answered LOADING or NOQUORUM.") \
-    X(MAX_RETRIES, NUMBER, "3", 0, 100, "", "How often a request is sent on again when its leader changes.")              \
-    X(REPLICATION_FACTOR, NUMBER, "3", 1, 15, "", "Replicas of each group; at most the number of nodes.")                 \
-    X(MIN_QUORUM, NUMBER, "0", 0, 15, "",                                                                                 \
-      "Refuse to start when the majority of REPLICATION_FACTOR is smaller than this; 0: any. It never changes what a "    \
-      "majority is.")                                                                                                     \
-    X(GROUPS, NUMBER, "0", 0, 1024, "",                                                                                   \
-      "Consensus groups, fixed when the cluster is created; 0: two per node.")                                            \
-    X(KEYSPACE, CHOICE, "single", 0, 0, "single|sharded",                                                                 \
-      "Where database 0 is stored, fixed when the cluster is created. single: in one group, so that any keys, streams and locks can be used " \
-      "together. sharded: spread over all groups, as in Redis Cluster. If it is unset, a node follows its cluster; clusters that were created " \
-      "with a release before 0.6.0 are sharded.")                                                                         \
-    X(NUM_PARTITIONS, NUMBER, "6", 1, LIMIT_PARTITIONS, "", "Partitions of a topic that does not say.")                   \
-    X(VIRTUAL_NODES, NUMBER, "128", 1, 4096, "",                                                                          \
-      "Points of each partition on the hash ring that maps a message's KEY or ID to a partition. Fixed when the cluster is created. " \
-      "A ring of nodes with as many points suggests the first placement of replicas, which the cluster then balances.")  \
-    X(ACK_TIMEOUT, MS, "30000", 1, 86400000, "", "Visibility time-out: an unacknowledged message is delivered again.")    \
-    X(MAX_DELIVERY_ATTEMPTS, NUMBER, "5", 1, 1000, "", "Deliveries before a message is a dead letter, which stays in its topic.")      \
-    X(LOCK_TTL, MS, "30000", 10, 86400000, "", "Time to live of a lock or session that names none.")                      \
-    X(CACHE_SIZE, CAPACITY, "64mb", 1, 1099511627776, "", "Cache of this node: entries (1000) or bytes (64mb).")          \
-    X(CACHE_MEMORY, BYTES, "8gb", 1048576, 1099511627776, "",                                                             \
-      "Memory for the keys on this node, shared by all databases. Beyond it writes are refused (OOM), or keys are evicted under MAXMEMORY_POLICY. Set it equally on all nodes: a group follows its leader's. " \
-      "The default is at most half of the memory that the machine, the cgroup and ulimit allow.")                         \
-    X(MAXMEMORY_POLICY, POLICIES, "noeviction", 0, 0, "",                                                                 \
-      "Which keys are evicted when CACHE_MEMORY is full, as in Redis: for all databases (allkeys-lru), for some (1:allkeys-lru,2:volatile-ttl), " \
-      "or both (allkeys-lru,0:noeviction). Set it equally on all nodes: the cluster follows one leader's.")               \
-    X(CLIENT_MEMORY, BYTES, "512mb", 1048576, 1099511627776, "",                                                          \
-      "Memory for answers that clients have not read and for commands that are not complete: beyond it the connections that hold the most are closed.") \
-    X(TCP_KEEPALIVE, MS, "60000", 0, 86400000, "",                                                                        \
-      "A client connection on which nothing moves is asked whether its machine is still there, and closed if that does not answer for so long; 0: never.") \
-    X(TCP_USER_TIMEOUT, MS, "60000", 0, 86400000, "",                                                                     \
-      "A client connection is closed whose machine has not acknowledged, or whose program not read, what was sent to it for so long; 0: as the system has it.") \
-    X(UNDELIVERED_POPS, CHOICE, "return", 0, 0, "return|aside",                                                           \
-      "What happens to an element that a blocking pop took for a client of this node, if the node fails before it confirms the reply. " \
-      "return: it goes back to its key, and may be delivered twice. aside: it goes to the key NAME:undelivered.")         \
-    X(CACHE_POLICY, CHOICE, "lru", 0, 0, "lru|s3fifo",                                                                    \
-      "Which line goes when the cache is full: lru, or s3fifo, which lets a scan pass by.")                               \
-    X(CACHE_WRITE_POLICY, CHOICE, "through", 0, 0, "through|back",                                                        \
-      "Fixed when the cluster is created. through: a write is acknowledged once replicated. back: at once; a crash loses what was not flushed yet.") \
-    X(NOTIFY_KEYSPACE_EVENTS, EVENTS, "", 0, 0, "",                                                                       \
-      "Which keyspace notifications are published, in the letters of Redis, such as Egx. Give every node the same value. CONFIG SET overrides it.") \
-    X(CACHE_FLUSH_INTERVAL, MS, "1000", 10, 600000, "", "back: the oldest unflushed write is at most this old.")          \
-    X(CACHE_LEASE, MS, "2000", 100, 60000, "",                                                                            \
-      "How long a node may serve its cached lines without hearing from home. Fixed when the cluster is created. "          \
-      "If it is not set, nodes use leases of 400 ms where they can, so that a dead node delays writes less.")              \
-    X(LOG_LEVEL, CHOICE, "info", 0, 0, "debug|info|warn|error", "Log lines below this are not written.")                  \
-    X(LOG_FORMAT, CHOICE, "auto", 0, 0, "text|json|auto", "auto: text on a terminal, JSON lines elsewhere.")              \
-    X(SECCOMP, CHOICE, "on", 0, 0, "on|off",                                                                              \
-      "on: before its first client comes a node gives up new privileges and the system calls that it never needs, where the system offers that.") \
-    X(CORE_DUMPS, CHOICE, "off", 0, 0, "off|on",                                                                          \
-      "off: a crash leaves no copy of the memory, which has passwords and what clients store; on: as the system is set.")  \
-    X(TLS_CERT, PATH, "", 0, 1023, "", "This node's certificate and those between it and its authority, in PEM. With it all ports but PROBE_PORT use TLS.")             \
-    X(TLS_KEY, PATH, "", 0, 1023, "", "The private key of TLS_CERT, in PEM and without a password.")                       \
-    X(TLS_CA, PATH, "", 0, 1023, "", "The authorities that sign the certificates of nodes and clients, in PEM: roots or intermediates. Not set: those of the system, for nodes alone.") \
-    X(TLS_AUTH_CLIENTS, CHOICE, "no", 0, 0, "no|optional|yes",                                                            \
-      "Whether clients have to show a certificate that TLS_CA signed; optional: a client that shows one must show a good one.") \
-    X(TLS_PLAIN, CHOICE, "none", 0, 0, "none|clients|peers|all",                                                          \
-      "Who may still speak without TLS on the same ports, while a cluster changes to it. This node's own links try TLS first.") \
-    X(REQUIREPASS, SECRET, "", 0, 255, "", "Password of clients (AUTH, HTTP basic); empty: none needed.")                 \
-    X(REQUIREPASS_OLD, SECRET, "", 0, 255, "", "The password before REQUIREPASS: clients may use it, too, until it is unset.")                        \
-    X(ACL_FILE, PATH, "", 0, 1023, "", "Users and their rights, as an ACL file of Redis: a new cluster begins with them, ACL LOAD reads it again, ACL SAVE writes it.")                                 \
-    X(PEER_SECRET, SECRET, "", 16, 255, "", "Shared by all nodes; a peer proves that it knows it.")                       \
-    X(PEER_SECRET_OLD, SECRET, "", 16, 255, "", "The secret before PEER_SECRET: peers that have no other yet are linked with, too.")           \
-    X(PEER_KEYS, PATH, "", 0, 1023, "",                                                                                  \
-      "Directory of the nodes' keys that synaxis keygen makes: NAME.pub of every node, and this node's own NAME.key. A peer proves with its key who it is.")
+    X(NODE_ID, NAME, "", 0, 63, "",                                                                                    \
+      "This node's name, or its host, as listed in CLUSTER_NODES. If it is not set, the node picks the member that "   \
+      "has this machine's host name. The only node of a cluster is called n1.")                                        \
+    X(NODE_HOST, HOST, "127.0.0.1", 0, 255, "",                                                                        \
+      "The address to listen on. 0.0.0.0 means every IPv4 address, and :: every IPv4 and IPv6 address. Any address "   \
+      "other than loopback requires that both clients and peers authenticate.")                                        \
+    X(NODE_PORT, PORT, "8000", 1, 65535, "", "The port for the HTTP API, the console, health checks and metrics.")     \
+    X(NODE_TYPE, ROLES, "lock_manager,queue_node,cache_node", 0, 0, "lock_manager|queue_node|cache_node",              \
+      "The services that this node provides. It accepts the commands of all services, and forwards those that it "     \
+      "does not provide.")                                                                                             \
+    X(CLUSTER_NODES, MEMBERS, "", 0, 65536, "",                                                                        \
+      "All members and their peer addresses. Give every node the same list. Without ids, the nodes are named after "   \
+      "their hosts, or n1, n2 and so on. If it is not set, the cluster has one node.")                                 \
+    X(RESP_PORT, PORT, "7379", 1, 65535, "", "The port for Redis clients.")                                            \
+    X(PEER_PORT, PORT, "7380", 1, 65535, "",                                                                           \
+      "The port for the other nodes. If it is not set, the node uses its own port in CLUSTER_NODES.")                  \
+    X(METRICS_PORT, PORT, "0", 0, 65535, "",                                                                           \
+      "A second port that serves /metrics, in addition to NODE_PORT. 0 turns it off.")                                 \
+    X(PROBE_PORT, PORT, "0", 0, 65535, "",                                                                             \
+      "A port that serves only /livez and /readyz, in plain HTTP and without a password or certificate. 0 turns it "   \
+      "off.")                                                                                                          \
+    X(DATA_DIR, PATH, "data", 0, 1023, "",                                                                             \
+      "The directory for this node's log and snapshots. Each node needs its own.")                                     \
+    X(STATE_STORE, CHOICE, "embedded", 0, 0, "embedded|redis",                                                         \
+      "Where this node stores its log, snapshots and messages. With embedded, they are files in DATA_DIR. With "       \
+      "redis, which is for nodes without a disk, they are in the Redis server at REDIS_URL.")                          \
+    X(REDIS_URL, SECRET, "", 0, 1023, "",                                                                              \
+      "The Redis server for STATE_STORE=redis, as redis://[user:password@]host[:port][/database][?prefix=text] or "    \
+      "unix://path. For TLS, use rediss:// and add the parameter ca=file.")                                            \
+    X(CONSENSUS_TYPE, CHOICE, "raft", 0, 0, "raft|pbft",                                                               \
+      "The consensus protocol. Raft tolerates crashes of a minority of the nodes. PBFT tolerates arbitrary "           \
+      "(Byzantine) faults in fewer than a third of them.")                                                             \
+    X(CLOCK_SLACK, MS, "1000", 10, 60000, "",                                                                          \
+      "Under PBFT, the largest allowed difference between the nodes' clocks. A node does not vote for a proposal "     \
+      "whose timestamp is further than this from its own clock.")                                                      \
+    X(ELECTION_TIMEOUT_MIN, MS, "150", 10, 60000, "",                                                                  \
+      "The lower bound of the random election timeout. A follower starts an election if its leader is silent for "     \
+      "that long.")                                                                                                    \
+    X(ELECTION_TIMEOUT_MAX, MS, "300", 10, 120000, "", "The upper bound of the random election timeout.")              \
+    X(HEARTBEAT_INTERVAL, MS, "50", 1, 30000, "",                                                                      \
+      "The interval between a leader's heartbeats. It must be less than ELECTION_TIMEOUT_MIN.")                        \
+    X(REQUEST_TIMEOUT, MS, "3000", 10, 600000, "",                                                                     \
+      "How long a request waits for a leader before it fails with LOADING or NOQUORUM.")                               \
+    X(MAX_RETRIES, NUMBER, "3", 0, 100, "",                                                                            \
+      "This setting is accepted but has no effect. A node retries a request until REQUEST_TIMEOUT has passed.")        \
+    X(REPLICATION_FACTOR, NUMBER, "3", 1, 15, "",                                                                      \
+      "The number of replicas of each Raft group. A cluster with fewer nodes has one replica on each.")                \
+    X(MIN_QUORUM, NUMBER, "0", 0, 15, "",                                                                              \
+      "The node refuses to start if a majority of REPLICATION_FACTOR replicas is smaller than this. 0 turns the "      \
+      "check off. It does not change the size of a quorum.")                                                           \
+    X(GROUPS, NUMBER, "0", 0, 1024, "",                                                                                \
+      "The number of Raft groups, fixed when the cluster is created. 0 means two for each node.")                      \
+    X(KEYSPACE, CHOICE, "single", 0, 0, "single|sharded",                                                              \
+      "Where database 0 is stored, fixed when the cluster is created. With single, it is in one Raft group, so any "   \
+      "keys, streams and locks can be used together. With sharded, it is spread over all Raft groups, as in Redis "    \
+      "Cluster. If it is not set, a node of an existing cluster keeps that cluster's layout.")                         \
+    X(NUM_PARTITIONS, NUMBER, "6", 1, LIMIT_PARTITIONS, "",                                                            \
+      "The number of partitions of a topic that is created without PARTITIONS.")                                       \
+    X(VIRTUAL_NODES, NUMBER, "128", 1, 4096, "",                                                                       \
+      "The number of points that each node has on the hash ring. Give every node the same value.")                     \
+    X(ACK_TIMEOUT, MS, "30000", 1, 86400000, "",                                                                       \
+      "The default visibility timeout. A message that is not acknowledged within this time is delivered again.")       \
+    X(MAX_DELIVERY_ATTEMPTS, NUMBER, "5", 1, 1000, "",                                                                 \
+      "The default number of deliveries after which a message becomes a dead letter. Dead letters stay in their "      \
+      "topic.")                                                                                                        \
+    X(LOCK_TTL, MS, "30000", 10, 86400000, "", "The time to live of a lock or session that is created without TTL.")   \
+    X(CACHE_SIZE, CAPACITY, "64mb", 1, 1099511627776, "",                                                              \
+      "The capacity of this node's cache of recently read keys. A number without a unit counts entries.")              \
+    X(CACHE_MEMORY, BYTES, "8gb", 1048576, 1099511627776, "",                                                          \
+      "The memory for the keys on this node, shared by all databases. When it is full, writes fail with OOM, or "      \
+      "keys are evicted according to MAXMEMORY_POLICY. Give every node the same value, because a Raft group uses "     \
+      "that of its leader. The default is capped at half of the memory that the machine, the cgroup and ulimit "       \
+      "allow.")                                                                                                        \
+    X(MAXMEMORY_POLICY, POLICIES, "noeviction", 0, 0, "",                                                              \
+      "Which keys are evicted when CACHE_MEMORY is full, as in Redis. A policy can apply to all databases "            \
+      "(allkeys-lru), to some (1:allkeys-lru,2:volatile-ttl), or to all with exceptions (allkeys-lru,0:noeviction). "  \
+      "Give every node the same value, because the cluster uses that of one leader.")                                  \
+    X(CLIENT_MEMORY, BYTES, "512mb", 1048576, 1099511627776, "",                                                       \
+      "The memory for unread replies and partly received commands, for all clients together. When it is full, the "    \
+      "node closes the connections that use the most.")                                                                \
+    X(TCP_KEEPALIVE, MS, "60000", 0, 86400000, "",                                                                     \
+      "The node sends keepalive probes on idle client connections, and closes a connection whose other end does not "  \
+      "respond for this long. 0 turns the probes off.")                                                                \
+    X(TCP_USER_TIMEOUT, MS, "60000", 0, 86400000, "",                                                                  \
+      "The node closes a client connection if the data that it sent stays unacknowledged or unread for this long. 0 "  \
+      "uses the system's default.")                                                                                    \
+    X(UNDELIVERED_POPS, CHOICE, "return", 0, 0, "return|aside",                                                        \
+      "What happens to an element that a blocking pop removed for a client of this node, if the node fails before "    \
+      "it confirms the reply. With return, the element goes back to its key and may be delivered twice. With aside, "  \
+      "it goes to the key NAME:undelivered.")                                                                          \
+    X(CACHE_POLICY, CHOICE, "lru", 0, 0, "lru|s3fifo",                                                                 \
+      "Which cached copy is dropped when CACHE_SIZE is full. With lru, it is the least recently used. With s3fifo, "   \
+      "a scan of many keys does not displace the frequently used ones.")                                               \
+    X(CACHE_WRITE_POLICY, CHOICE, "through", 0, 0, "through|back",                                                     \
+      "When a write is acknowledged, fixed when the cluster is created. With through, it is acknowledged after it "    \
+      "is replicated. With back, it is acknowledged at once, and a crash loses the writes that were not yet "          \
+      "flushed.")                                                                                                      \
+    X(NOTIFY_KEYSPACE_EVENTS, EVENTS, "", 0, 0, "",                                                                    \
+      "The keyspace notifications to publish, in Redis' notation, such as Egx. Give every node the same value. "       \
+      "CONFIG SET overrides it.")                                                                                      \
+    X(CACHE_FLUSH_INTERVAL, MS, "1000", 10, 600000, "",                                                                \
+      "With CACHE_WRITE_POLICY=back, the longest time for which a write stays unflushed.")                             \
+    X(CACHE_LEASE, MS, "2000", 100, 60000, "",                                                                         \
+      "How long a node may serve cached copies without contact with their leader, fixed when the cluster is "          \
+      "created. If it is not set, nodes use leases of 400 ms where they can, so that a failed node delays writes "     \
+      "less.")                                                                                                         \
+    X(LOG_LEVEL, CHOICE, "info", 0, 0, "debug|info|warn|error", "The lowest level that is logged.")                    \
+    X(LOG_FORMAT, CHOICE, "auto", 0, 0, "text|json|auto",                                                              \
+      "The format of the log. With auto, it is text on a terminal and JSON lines elsewhere.")                          \
+    X(SECCOMP, CHOICE, "on", 0, 0, "on|off",                                                                           \
+      "With on, the node drops the ability to gain privileges and blocks the system calls that it does not need, "     \
+      "before it accepts its first client. This applies where the kernel supports it.")                                \
+    X(CORE_DUMPS, CHOICE, "off", 0, 0, "off|on",                                                                       \
+      "With off, a crash leaves no core dump, which would contain passwords and client data. With on, the system's "   \
+      "setting applies.")                                                                                              \
+    X(TLS_CERT, PATH, "", 0, 1023, "",                                                                                 \
+      "A PEM file with this node's certificate and any intermediate certificates. If it is set, all ports except "     \
+      "PROBE_PORT use TLS.")                                                                                           \
+    X(TLS_KEY, PATH, "", 0, 1023, "", "A PEM file with the private key of TLS_CERT, without a passphrase.")            \
+    X(TLS_CA, PATH, "", 0, 1023, "",                                                                                   \
+      "A PEM file with the root or intermediate authorities that sign the certificates of nodes and clients. If it "   \
+      "is not set, the system's authorities are used, and only to verify nodes.")                                      \
+    X(TLS_AUTH_CLIENTS, CHOICE, "no", 0, 0, "no|optional|yes",                                                         \
+      "Whether clients must present a certificate that TLS_CA signed. With optional, a client needs none, but an "     \
+      "invalid one is refused.")                                                                                       \
+    X(TLS_PLAIN, CHOICE, "none", 0, 0, "none|clients|peers|all",                                                       \
+      "Who may still connect to the same ports without TLS while a cluster migrates to TLS. The node's own "           \
+      "connections to peers try TLS first.")                                                                           \
+    X(REQUIREPASS, SECRET, "", 0, 255, "",                                                                             \
+      "The password for clients, who send it with AUTH or HTTP basic authentication. If it is not set, none is "       \
+      "needed.")                                                                                                       \
+    X(REQUIREPASS_OLD, SECRET, "", 0, 255, "",                                                                         \
+      "The previous REQUIREPASS, for use during a rotation. Clients may use either password while it is set.")         \
+    X(ACL_FILE, PATH, "", 0, 1023, "",                                                                                 \
+      "A file of users and their permissions, in the format of Redis. A new cluster starts with these users. ACL "     \
+      "LOAD reads the file again, and ACL SAVE writes it.")                                                            \
+    X(PEER_SECRET, SECRET, "", 16, 255, "", "A secret that all nodes share and use to authenticate each other.")       \
+    X(PEER_SECRET_OLD, SECRET, "", 16, 255, "",                                                                        \
+      "The previous PEER_SECRET, for use during a rotation. Peers may use either secret while it is set.")             \
+    X(PEER_KEYS, PATH, "", 0, 1023, "",                                                                                \
+      "The directory of the keys with which nodes authenticate each other, as created by synaxis keygen. It holds "    \
+      "NAME.pub for every node, and this node's own NAME.key.")
 
 #endif

@@ -7,55 +7,100 @@
 
 /* X(word, HTTP status, what happened, what to do) */
 #define ERROR_WORDS(X)                                                                                                   \
-    X(ERR, 400, "The request is wrong: an unknown command, too few or too many arguments, or a bad value.", "Correct the request.")       \
+    X(ERR, 400,                                                                                                        \
+      "The request is invalid: the command is unknown, or it has the wrong number of arguments or a bad argument.",    \
+      "Correct the request.")                                                                                          \
     X(WRONGTYPE, 400, "The key holds a value of another type.", "Use the commands of that type, or another key.")      \
-    X(NOAUTH, 401, "The connection has not authenticated.", "Send AUTH, or HELLO 3 AUTH user password.")               \
-    X(WRONGPASS, 401, "User and password do not match.", "Correct them; repeated failures are slowed down.")          \
-    X(NOPERM, 403, "The user has no right to this command or name (ACL), the lock was taken with a KEY that this request lacks, or a page of another site asked through a browser.", "See ACL WHOAMI and ACL GETUSER, and have an administrator give the right; send the KEY; ask from the site itself.") \
-    X(NOPROTO, 400, "HELLO asked for a protocol version other than 2 or 3.", "Ask for 2 or 3.")                        \
-    X(NOSERVICE, 501, "No node of this cluster serves that: all were created with another NODE_TYPE. The text names the one that does.", \
-      "Ask the cluster that has such nodes.")                                                                            \
-    X(LOADING, 503, "No leader yet, or the node is still recovering; certainly nothing was done.",                      \
-      "Retry; this is safe.")                                                                                            \
-    X(UNCERTAIN, 504, "No answer came from the leader; the command may have been done or not.",                      \
-      "Read the state first, or retry with the same IDEM id.")                                                           \
-    X(NOQUORUM, 503, "A majority of the group's replicas cannot be reached; nothing was done.",                         \
-      "Retry later; look at the cluster's health.")                                                                      \
-    X(BUSY, 503, "The node has too much to do, another node did not give up a key in time, or there is no room for more messages of this kind; nothing was done.", \
-      "Retry after a pause; the text says whether messages have to be consumed first.")                                                                                         \
-    X(LOCKED, 409, "Somebody else has the lock and WAIT was 0, or, with ONCE, this owner has it. The text names one holder and counts the others.", \
-      "Retry, or pass WAIT.")                                                                                            \
-    X(TIMEOUT, 408, "The wait time ran out before the lock was granted.", "Retry, or wait longer.")                   \
-    X(DEADLOCK, 409, "Waiting would have closed a cycle; the text names it.",                                           \
-      "Release what you hold, then start over.")                                                                         \
-    X(STALE, 409, "The lock id is not, or no longer, a holder's; the text names the current token.",                    \
-      "Stop acting on that lock; acquire it anew.")                                                                      \
-    X(NOSESSION, 404, "The session has ended or never was; what it held is freed.", "Create a new session.")          \
-    X(CROSSGROUP, 422, "The names live in different groups, and the command is all or nothing.",                        \
-      "With KEYSPACE=sharded, give the names a common {tag}, or use a database from 1 to 15, where all names live together (SELECT 1, redis://host/1, ?db=1). With KEYSPACE=single, use one database, and topics that have a {tag} or one partition.")                                                                                  \
-    X(IDEMREUSED, 422, "This user sent the same IDEM id for another resource, mode or operation; nothing was done.",     \
-      "Give each request an id of its own, and repeat an id only to retry that request.")                                \
-    X(FENCED, 412, "A newer fencing token than the given one was granted.", "Stop: the lock was lost; acquire anew.") \
-    X(FULL, 507, "The disk or its reserve is full; nothing was done.", "Free space; reads and releases go on.")       \
-    X(OOM, 507, "The keys have filled CACHE_MEMORY; nothing was done.",                                                    \
-      "Delete keys, give them times to live, or raise CACHE_MEMORY.")                                                    \
-    X(NOSCRIPT, 404, "The cluster knows no script of that hash.", "Send its text with EVAL.")                              \
-    X(NOTBUSY, 409, "No script is running.", "Nothing to do: a script ends by itself.")                                \
-    X(LIMIT, 422, "A bound was reached; the text names it. A key of the cache that is too long is ERR, as all bad arguments.",  \
-      "Stay below it; docs/settings.md lists what can be set.")                                                          \
-    X(NOKEY, 404, "There is no such key, or its time to live is over.", "Read the value from its source, and set the key.")   \
-    X(NOTOPIC, 404, "There is no such topic.", "Create it, or publish to it, which makes it.")                        \
-    X(TOPICEXISTS, 409, "A topic of that name has other options.", "Look with QUEUE.INFO; change with QUEUE.ALTER.")   \
-    X(NOGROUP, 404, "There is no such consumer group, or no such stream.",                                              \
-      "XGROUP CREATE stream group $ MKSTREAM makes both; QUEUE.CONSUME makes its group by itself.")                     \
-    X(BUSYGROUP, 409, "The consumer group exists already.", "Use it, or destroy it first.")                             \
-    X(STALEFILL, 409, "The right to fill is over: the key was written, deleted or filled since, or somebody else has the right.",   \
-      "Use the value for this one answer, do not cache it; ask with CACHE.LEASE again.")                                   \
-    X(STALERECEIPT, 409, "The delivery is over: acknowledged, timed out, or given to another consumer.",           \
-      "Do not act on it any more; the message may be with another consumer. XACK answers 0 instead.")                    \
-    X(EXECABORT, 400, "Something between MULTI and EXEC was refused; nothing of it was done.", "The answer to the command that was refused says why; leave that one out.")        \
-    X(UNBLOCKED, 409, "The wait was given up: CLIENT UNBLOCK ended it, the same IDEM id was asked again and waits in its place, the consumer left its group, or the cluster heard nothing of the node.", \
-      "Read the answer to the later request, or ask again.")
+    X(NOAUTH, 401, "The connection is not authenticated.", "Send AUTH, or HELLO 3 AUTH user password.")                \
+    X(WRONGPASS, 401,                                                                                                  \
+      "The user name or the password is wrong.",                                                                       \
+      "Correct them. The server delays its reply after repeated failures.")                                            \
+    X(NOPERM, 403,                                                                                                     \
+      "The user's ACL rules do not allow this command or name, or the lock was acquired with a KEY that the request "  \
+      "lacks. Over HTTP, it can also mean that a browser sent the request for a page of another site.",                \
+      "Check ACL WHOAMI and ask an administrator for the permission, or pass the lock's KEY. In a browser, use the "   \
+      "node's own site.")                                                                                              \
+    X(NOPROTO, 400, "HELLO requested a protocol version other than 2 or 3.", "Request version 2 or 3.")                \
+    X(NOSERVICE, 501,                                                                                                  \
+      "No node of this cluster provides the service that the command needs. The message names the missing "            \
+      "NODE_TYPE.",                                                                                                    \
+      "Send the command to a cluster that has such nodes.")                                                            \
+    X(LOADING, 503,                                                                                                    \
+      "There is no leader yet, or the node is still recovering. The command was not executed.",                        \
+      "Retry; this is safe.")                                                                                          \
+    X(UNCERTAIN, 504,                                                                                                  \
+      "The leader did not reply in time. The command may or may not have been executed.",                              \
+      "Read the state first, or retry with the same IDEM id.")                                                         \
+    X(NOQUORUM, 503,                                                                                                   \
+      "The node cannot reach a majority of the Raft group's replicas. The command was not executed.",                  \
+      "Retry later, and check the cluster's health.")                                                                  \
+    X(BUSY, 503,                                                                                                       \
+      "The node is overloaded, another node did not release a cached key in time, or the storage for messages is "     \
+      "full. The command was not executed.",                                                                           \
+      "Retry after a pause. If the message says that storage is full, consume or delete messages first.")              \
+    X(LOCKED, 409,                                                                                                     \
+      "Another owner holds the lock and the request did not ask to wait. With ONCE, it can also mean that the same "   \
+      "owner holds the lock or waits for it. The message names one holder and counts the others.",                     \
+      "Retry, or pass WAIT.")                                                                                          \
+    X(TIMEOUT, 408, "The WAIT time ran out before the lock was granted.", "Retry, or wait longer.")                    \
+    X(DEADLOCK, 409,                                                                                                   \
+      "Waiting for the lock would cause a deadlock. The message lists the cycle.",                                     \
+      "Release the locks that you hold, then start over.")                                                             \
+    X(STALE, 409,                                                                                                      \
+      "The lock id does not belong to a current holder: the lock has expired or was released. The message names the "  \
+      "current token.",                                                                                                \
+      "Stop the work that the lock protected, and acquire the lock again.")                                            \
+    X(NOSESSION, 404, "The session has ended or never existed. Its locks were released.", "Create a new session.")     \
+    X(CROSSGROUP, 422,                                                                                                 \
+      "The command must be atomic, but its names belong to different Raft groups.",                                    \
+      "With KEYSPACE=sharded, give the names a common {tag}, or use a database from 1 to 15 (SELECT 1, "               \
+      "redis://host/1, ?db=1). With KEYSPACE=single, use one database, and topics that have a {tag} or one "           \
+      "partition.")                                                                                                    \
+    X(IDEMREUSED, 422,                                                                                                 \
+      "This user has already sent the same IDEM id with another resource, mode or operation. The command was not "     \
+      "executed.",                                                                                                     \
+      "Give each request its own id, and repeat an id only to retry that request.")                                    \
+    X(FENCED, 412,                                                                                                     \
+      "The request's fencing token is older than one that was granted or used since. The write was refused.",          \
+      "You have lost the lock. Stop the work that it protected, and acquire it again.")                                \
+    X(FULL, 507,                                                                                                       \
+      "The disk is full, or only its reserve is left. The command was not executed.",                                  \
+      "Free disk space. Reads and lock releases still work.")                                                          \
+    X(OOM, 507,                                                                                                        \
+      "The keys have filled CACHE_MEMORY. The command was not executed.",                                              \
+      "Delete keys, give them a TTL, or raise CACHE_MEMORY.")                                                          \
+    X(NOSCRIPT, 404, "The cluster has no script with this SHA-1 hash.", "Send the script's text with EVAL.")           \
+    X(NOTBUSY, 409,                                                                                                    \
+      "SCRIPT KILL found no running script.",                                                                          \
+      "No action is needed: the server stops long scripts by itself.")                                                 \
+    X(LIMIT, 422,                                                                                                      \
+      "The request exceeds a limit, which the message names. A key that is too long gets ERR instead, like any "       \
+      "other bad argument.",                                                                                           \
+      "Stay within the limit; docs/limits.md lists all of them.")                                                      \
+    X(NOKEY, 404, "The key does not exist, or it has expired.", "Read the value from its source, and set the key.")    \
+    X(NOTOPIC, 404, "The topic does not exist.", "Create the topic, or publish to it, which creates it.")              \
+    X(TOPICEXISTS, 409,                                                                                                \
+      "A topic with this name already exists, and has different options.",                                             \
+      "Inspect it with QUEUE.INFO, or change it with QUEUE.ALTER.")                                                    \
+    X(NOGROUP, 404,                                                                                                    \
+      "The consumer group or the stream does not exist.",                                                              \
+      "XGROUP CREATE stream group $ MKSTREAM creates both. QUEUE.CONSUME creates its consumer group automatically.")   \
+    X(BUSYGROUP, 409, "The consumer group already exists.", "Use it, or destroy it first.")                            \
+    X(STALEFILL, 409,                                                                                                  \
+      "The fill token is no longer valid: the key was written or deleted since CACHE.LEASE, or another client holds "  \
+      "the fill lease.",                                                                                               \
+      "Use the value for this request only, and do not cache it. Call CACHE.LEASE again next time.")                   \
+    X(STALERECEIPT, 409,                                                                                               \
+      "The receipt is no longer valid: the delivery was acknowledged, timed out, or went to another consumer. XACK "   \
+      "returns 0 instead of this error.",                                                                              \
+      "Stop processing the message, because another consumer may have it.")                                            \
+    X(EXECABORT, 400,                                                                                                  \
+      "A command between MULTI and EXEC was refused, so the transaction was not executed.",                            \
+      "Correct or remove the refused command; its own reply gives the reason.")                                        \
+    X(UNBLOCKED, 409,                                                                                                  \
+      "A blocked command was cancelled: CLIENT UNBLOCK ended it, a retry with the same IDEM id took its place, the "   \
+      "consumer left its consumer group, or the cluster lost contact with the node.",                                  \
+      "Read the reply to the retry, or send the command again.")
 
 enum error_word {
 #define X(word, http, what, todo) ERROR_##word,

@@ -1,6 +1,7 @@
 /* Every bound of the product, each with its reason. Whatever grows with what others send has its bound here; at the bound
  * the request is refused (LIMIT, BUSY or a protocol error), counted, and nothing else is disturbed. Bytes unless the name
- * ends in a unit or names what is counted. Bounds that an operator may set are in config_table.h. */
+ * ends in a unit or names what is counted. Bounds that an operator may set are in config_table.h.
+ * docs/limits.md is generated from these values and tools/docs/pages/limits.md.in. */
 #ifndef SYN_UTILS_LIMITS_H
 #define SYN_UTILS_LIMITS_H
 
@@ -11,6 +12,12 @@ enum {
     LIMIT_PREAUTH_BYTES = 64 * 1024,               /* whole command and everything unread behind it; unread answers; a body by HTTP; a frame of a peer */
     LIMIT_PREAUTH_MS = 5000,                       /* time to authenticate; an idle stranger frees its place */
     LIMIT_PREAUTH_LINKS = 128,                     /* opened by others to the peers' port: all members of the largest cluster, twice */
+    LIMIT_PEER_HELLO_MS = 3000,                    /* time for a peer to authenticate */
+    LIMIT_FREE_LOGIN_FAILURES = 10,                /* wrong passwords from an address before replies are delayed */
+    LIMIT_LOGIN_DELAY_MS = 4000,                   /* the longest such delay */
+    LIMIT_TLS_HANDSHAKE_MS = 10 * 1000,            /* for a client */
+    LIMIT_TLS_HANDSHAKE_BYTES = 64 * 1024,         /* enough for two certificate chains */
+    LIMIT_TLS_CHAIN_BYTES = 32 * 1024,             /* the other side's certificate chain */
 
     /* RESP, of an authenticated client. */
     LIMIT_COMMAND_ARGS = 1024,                            /* of commands whose cost is not in their words' bytes, as COMMAND DOCS */
@@ -46,6 +53,9 @@ enum {
     LIMIT_WATCHER_STALL_MS = 60 * 1000,            /* it has read nothing for so long: its place is free for others */
     LIMIT_HTTP_PIPELINE = 32,                      /* unanswered requests per connection; then reading stops */
     LIMIT_JSON_DEPTH = 16,                         /* our own requests need 4 */
+    LIMIT_HTTP_READ_COMMANDS = 256,                /* in one POST /read */
+    LIMIT_HTTP_MESSAGES = 1000,                    /* published by one request */
+    LIMIT_HTTP_RECEIPTS = 10000,                   /* acknowledged by one request */
 
     /* Between nodes. */
     LIMIT_FRAME_BYTES = 4 * 1024 * 1024,           /* one turn's messages to a peer; refused before memory is taken */
@@ -98,12 +108,34 @@ enum {
     LIMIT_GROUPS_PER_PARTITION = 1024,             /* each holds messages back and is looked at when one is consumed */
     LIMIT_CONSUMERS_PER_POSITION = 10 * 1000,      /* XREADGROUP makes them by name, nothing but XGROUP DELCONSUMER ends them */
     LIMIT_PARTS_PER_CLAIM = 4096,                  /* partitions of one topic in one group */
+    LIMIT_MESSAGE_HEADERS = 64,
+    LIMIT_TOPIC_FENCE_BYTES = 8 * 1024 * 1024,     /* fencing tokens that a Raft group remembers for its topics */
+    LIMIT_XREAD_STREAMS = 64,                      /* in one XREAD or XREADGROUP */
+    LIMIT_XREAD_DEFAULT_COUNT = 1000,              /* entries from each stream, without COUNT */
+    LIMIT_XCLAIM_REPLY_BYTES = 16 * 1024 * 1024,   /* further entries are claimed but not returned */
+
+    /* Keys, scripts and pub/sub. */
+    LIMIT_BITFIELD_OPERATIONS = 100000,
+    LIMIT_UNIT_WORK = 64 * 1000 * 1000,            /* of one command or transaction: about 0.1 s */
+    LIMIT_UNDO_BYTES = 16 * 1024 * 1024,           /* overwritten data that a transaction can roll back */
+    LIMIT_BLOCKED_POP_BYTES = 64 * 1024 * 1024,    /* blocking pops that wait at one leader */
+    LIMIT_FILL_LEASES = 65536,                     /* per Raft group */
+    LIMIT_TRACKED_KEYS = 1000000,                  /* per node, for CLIENT TRACKING */
+    LIMIT_TRACKING_PREFIXES = 1024,                /* per connection */
+    LIMIT_LOADED_SCRIPTS = 10000,                  /* stored by SCRIPT LOAD, per Raft group */
+    LIMIT_LOADED_SCRIPT_BYTES = 16 * 1024 * 1024,
+    LIMIT_EVAL_SCRIPTS = 2000,                     /* stored by EVAL, per Raft group */
+    LIMIT_EVAL_SCRIPT_BYTES = 4 * 1024 * 1024,
+    LIMIT_SUBSCRIBER_BYTES = 32 * 1024 * 1024,     /* unread messages; Redis has the same hard limit */
+    LIMIT_PATTERN_WORK = 32 * 1024 * 1024,         /* of matching a message against all of a node's patterns */
 
     /* What ends by time. Part of what an entry does, the same on every node: another value needs newer rules (nodes/base_node/membership/cluster_version.h). */
     LIMIT_DUE_PER_ENTRY = 1024,                    /* locks, waits and sessions, deliveries, members: some 2 ms; the rest with the next entry */
 
     /* Doors of one node. */
     LIMIT_CONNECTIONS = 10 * 1000,                 /* Redis' default; each may hold a buffer */
+    LIMIT_SPARE_HTTP_CONNECTIONS = 32,             /* so that health checks work when all connections are taken */
+    LIMIT_RESERVED_DESCRIPTORS = 256,              /* for files and peers; clients may not take them */
     LIMIT_REQUESTS_PARKED = 100 * 1000,            /* waiting for a leader; beyond it BUSY at once */
     LIMIT_LOG_LINE_BYTES = 2 * 1024,               /* one log line, escaped */
     LIMIT_LOG_LINES_PER_SECOND = 1,                /* per source of trouble (bad input, one peer) */

@@ -8,21 +8,21 @@
 /* The events, as X(NAME, "name in the log", "description for the manual"). */
 #define LOG_EVENTS(X)                                                                                                  \
     X(OTHER, "other", "Any message that has no more specific event.")                                                  \
-    X(START, "start", "The node is starting. Shows its version, ports and data directory.")                            \
+    X(START, "start", "The node is starting, with the version, ports and data directory shown.")                       \
     X(SETTINGS, "settings", "The settings that were given, and warnings about them.")                                  \
     X(STOP, "stop", "The node was asked to stop, or has stopped.")                                                     \
     X(LINKED, "linked", "A connection to a peer was established.")                                                     \
     X(LINK_LOST, "link_lost", "An established connection to a peer was lost.")                                         \
     X(LINK_REFUSED, "link_refused",                                                                                    \
       "A peer connection was closed because of the peer's identity, settings or messages.")                            \
-    X(LEADING, "leading", "This node became the leader of the group.")                                                 \
-    X(NOT_LEADING, "not_leading", "This node no longer leads the group. `peer` is the new leader, if known.")          \
+    X(LEADING, "leading", "This node became the leader of a Raft group.")                                              \
+    X(NOT_LEADING, "not_leading", "This node stopped leading a Raft group; `peer` is the new leader, if known.")       \
     X(HANDOVER, "handover", "Leadership is being transferred to `peer`.")                                              \
     X(REPLICA, "replica", "A replica was added, removed or given another role, or the replication factor changed.")    \
     X(CATCH_UP, "catch_up", "A replica is fetching state from other nodes.")                                           \
     X(SNAPSHOT_FAILED, "snapshot_failed", "A snapshot could not be written, or a received one was rejected.")          \
     X(DAMAGED, "damaged", "Data on this node's disk is damaged and cannot be used.")                                   \
-    X(DIVERGED, "diverged", "The replicas of a group have different states after the same entry.")                     \
+    X(DIVERGED, "diverged", "The replicas of a Raft group have different states after the same entry.")                \
     X(OLD_COPY, "old_copy", "A node is running on an outdated copy of its data directory.")                            \
     X(BOOTSTRAP, "founding", "A new cluster is being created, or is waiting for its members.")                         \
     X(MEMBER, "member", "A member was added, removed or changed.")                                                     \
@@ -30,14 +30,10 @@
     X(DISK_SPACE, "disk_space", "The disk is full, or has free space again.")                                          \
     X(STORE_WAIT, "store_wait", "The Redis server of STATE_STORE=redis stopped responding, or responds again.")        \
     X(CLOCK, "clock", "This node's clock differs from those of the other nodes.")                                      \
-    X(CLIENT_CLOSED, "client_closed",                                                                                  \
-      "The node closed a client connection, for example because it used too much memory or may have lost its locks.")  \
-    X(CLIENT_REFUSED, "client_refused",                                                                                \
-      "An unauthenticated client gave a wrong password, or was disconnected. At most one line per second.")            \
+    X(CLIENT_CLOSED, "client_closed", "The node closed a client connection, for the reason shown.")                    \
+    X(CLIENT_REFUSED, "client_refused", "An unauthenticated client gave a wrong password or was disconnected.")        \
     X(LOCK_FORCED, "lock_forced", "A lock was released with LOCK.FORCE.")                                              \
-    X(AUDIT, "audit",                                                                                                  \
-      "A client forced a lock, changed the members or the access rules, or stopped a node. Shows the user, the "       \
-      "client address and the result.")
+    X(AUDIT, "audit", "A client ran an administrative command ([audit lines](#audit-lines)).")
 
 enum log_event {
 #define X(name, text, meaning) LOG_EVENT_##name,

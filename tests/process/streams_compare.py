@@ -18,11 +18,10 @@ KEYS = ('a', 'b', 'bb', 'c', 'd', 'n', 'none', 'new', 'gone')
 
 
 def documented(about):
-    """The rows of docs/commands.md, "What differs from Redis", that are of this; each from its second column on."""
+    """Returns the subjects in one list of docs/commands.md, "What differs from Redis"."""
     with open(os.path.join(harness.ROOT, 'docs', 'commands.md'), encoding='utf-8') as stream:
-        section = stream.read().split('\n## What differs from Redis\n')[1]
-    begins = f'| {about} | '
-    return [line[len(begins):] for line in section.splitlines() if line.startswith(begins)]
+        section = stream.read().split(f'\n### Differences in {about}\n')[1].split('\n#')[0]
+    return [line[len('- **'):].split('.**')[0] for line in section.splitlines() if line.startswith('- **')]
 
 
 class Redis:

@@ -223,7 +223,7 @@ def test_object_idletime():
 
 
 def doc_rows():
-    return documented('keys')
+    return documented('keys') + documented('other configurations')
 
 
 def test_when_a_key_goes_is_told_alike():

@@ -51,7 +51,7 @@ KNOWN = {
 
 
 def doc_rows():
-    return [row.split(' | ')[0] for row in documented('streams')]
+    return documented('streams')
 
 
 def test_streams_differences_are_documented():

@@ -6,7 +6,12 @@ endforeach
 # The reference pages in docs/ are what the tables in the source say; `gen_docs --write docs` makes them so.
 examples_c = custom_target('command_examples', input : '../../tools/docs/command_examples.txt', output : 'command_examples.c',
   command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'command_examples', meson.project_version()])
-differences_c = custom_target('redis_differences', input : '../../tools/docs/redis_differences.txt', output : 'redis_differences.c',
-  command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'redis_differences', meson.project_version()])
-gen_docs = executable('gen_docs', '../../tools/docs/gen_docs.c', '../../tools/docs/gen_man.c', examples_c, differences_c, dependencies : [nodes_dep, cli_dep, utils_dep])
+page_templates = []
+foreach page : ['cache-states', 'commands', 'errors', 'limits', 'log', 'metrics', 'settings']
+  page_templates += '../../tools/docs/pages' / page + '.md.in'
+endforeach
+templates_c = custom_target('page_templates', input : page_templates, output : 'page_templates.c',
+  command : [find_program('python3'), files('../../tools/codegen/page_templates.py'), '@OUTPUT@', '@INPUT@'])
+gen_docs = executable('gen_docs', '../../tools/docs/gen_docs.c', '../../tools/docs/gen_man.c', '../../tools/docs/page_parts.c',
+  '../../tools/docs/reflow.c', examples_c, templates_c, include_directories : '../../tools/docs', dependencies : [nodes_dep, cli_dep, utils_dep])
 test('generated_docs', gen_docs, args : ['--check', meson.project_source_root() / 'docs'], suite : 'utils')

@@ -14,7 +14,7 @@ import urllib.parse
 from collections.abc import Iterator
 from typing import Any
 
-from mkdocs.structure.files import File, Files  # type: ignore
+from mkdocs.structure.files import File, Files
 
 log = logging.getLogger('mkdocs.hooks')
 # Matches code, which is left alone, or else a relative link with its text, path and anchor.

@@ -27,7 +27,7 @@
 
 #include <stdio.h>
 
-enum { DIAL_FIRST_MS = 20, DIAL_MS_MAX = 250, HELLO_MS_MAX = 3000, SILENT_ELECTIONS = 3 };
+enum { DIAL_FIRST_MS = 20, DIAL_MS_MAX = 250, SILENT_ELECTIONS = 3 };
 
 #define KEYSPACE_DIFFERS "its KEYSPACE differs: unset it or make it equal on all nodes, and upgrade releases before 0.6.0, which are always sharded"
 
@@ -542,7 +542,7 @@ static void links_drop_mute(struct node *n)
     while (m != NULL) {
         struct link *l = CONTAINER_OF(m, struct link, by_id);
         m = map_next(&n->links, m);
-        if ((!l->hello_seen || l->ignored) && n->now_ms - l->opened_ms > HELLO_MS_MAX) {
+        if ((!l->hello_seen || l->ignored) && n->now_ms - l->opened_ms > LIMIT_PEER_HELLO_MS) {
             link_refuse(n, l, l->ignored ? "it goes on with an old copy of its directory" : l->keyspace_differs ? KEYSPACE_DIFFERS : "no HELLO in time");
             m = map_first(&n->links); /* the map has changed */
         }

@@ -129,7 +129,7 @@ static void handle_backup(struct call *c)
 
 static const struct command ROWS[] = {
     {"CLUSTER.BACKUP", -2, CMD_READ | CMD_ADMIN | CMD_BIG_REPLY, handle_backup, "cluster",
-     "Used by synaxis backup: returns the cluster's settings, takes a snapshot of a group, reads part of that "
+     "Serves synaxis backup. It returns the cluster's settings, takes a snapshot of a Raft group, reads part of that "
      "snapshot, or reports a complete backup to the nodes' metrics.",
      "SETTINGS | CUT group index | READ group origin index offset | MANIFEST index | PART index number | DONE", "0.4.0",
      NO_NAMES},

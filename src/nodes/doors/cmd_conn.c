@@ -161,12 +161,12 @@ static void handle_hello(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK, handle_ping, "connection", "Answers PONG, or the message.", "[message]", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
-    {"ECHO", 2, CMD_TXN_OK | CMD_FAST, handle_echo, "connection", "Answers the message.", "message", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
-    {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Chooses the protocol version; may authenticate and name.",
+    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK, handle_ping, "connection", "Returns PONG, or the message.", "[message]", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
+    {"ECHO", 2, CMD_TXN_OK | CMD_FAST, handle_echo, "connection", "Returns the message.", "message", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
+    {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Selects the protocol version, and optionally authenticates and names the connection.",
      "[protover [AUTH username password] [SETNAME clientname]]", "0.1.0", NO_NAMES},
     {"AUTH", -2, CMD_FAST | CMD_NO_AUTH, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", NO_NAMES},
     {"QUIT", -1, CMD_FAST | CMD_NO_AUTH | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_quit, "connection", "Closes the connection.", "", "0.1.0", NO_NAMES},
-    {"RESET", 1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_reset, "connection", "Brings the connection back to its first state.", "", "0.1.0", NO_NAMES},
+    {"RESET", 1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_reset, "connection", "Resets the connection to its initial state.", "", "0.1.0", NO_NAMES},
 };
 const struct command_table cmd_conn_rows = COMMAND_TABLE(ROWS);

@@ -139,12 +139,12 @@ static void handle_shutdown(struct call *c)
 
 static const struct command ROWS[] = {
     {"TIME", 1, CMD_TXN_OK | CMD_FAST, handle_time, "server", "Shows this node's wall clock.", "", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
-    {"ROLE", 1, CMD_FAST, handle_role, "server", "Answers master on every node that serves, and slave on one that cannot.", "", "0.1.0", NO_NAMES},
-    {"WAIT", 3, CMD_FAST, handle_wait, "server", "Answers how many replicas hold what was acknowledged: a majority always does.",
+    {"ROLE", 1, CMD_FAST, handle_role, "server", "Returns master on every node that can serve requests, and slave on one that cannot.", "", "0.1.0", NO_NAMES},
+    {"WAIT", 3, CMD_FAST, handle_wait, "server", "Returns the number of replicas that hold the acknowledged writes. A majority always holds them.",
      "numreplicas timeout", "0.1.0", NO_NAMES},
-    {"SLOWLOG", -2, CMD_ADMIN, handle_slowlog, "server", "Is answered as by a Redis that has noticed no slow command: nothing is recorded.", "<GET [count] | LEN | RESET | HELP>", "0.1.0", NO_NAMES},
-    {"LATENCY", -2, CMD_ADMIN, handle_latency, "server", "Is answered as by a Redis that has noticed no delay: nothing is recorded. GET /metrics has histograms.", "<LATEST | DOCTOR | HISTORY event | GRAPH event | HISTOGRAM [command ...] | RESET [event ...] | HELP>", "0.1.0", NO_NAMES},
-    {"MODULE", -2, CMD_ADMIN, handle_module, "server", "Lists modules: there are none.", "<LIST | HELP>", "0.1.0", NO_NAMES},
-    {"SHUTDOWN", -1, CMD_ADMIN | CMD_AUDITED, handle_shutdown, "server", "Hands over leaderships and stops this node. The options make no difference, and ABORT is an error.", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "0.1.0", NO_NAMES},
+    {"SLOWLOG", -2, CMD_ADMIN, handle_slowlog, "server", "Replies as if the slow log were empty. The server does not record slow commands.", "<GET [count] | LEN | RESET | HELP>", "0.1.0", NO_NAMES},
+    {"LATENCY", -2, CMD_ADMIN, handle_latency, "server", "Replies as if no latency event had occurred. The server records none; GET /metrics has latency histograms.", "<LATEST | DOCTOR | HISTORY event | GRAPH event | HISTOGRAM [command ...] | RESET [event ...] | HELP>", "0.1.0", NO_NAMES},
+    {"MODULE", -2, CMD_ADMIN, handle_module, "server", "Returns an empty list, because modules are not supported.", "<LIST | HELP>", "0.1.0", NO_NAMES},
+    {"SHUTDOWN", -1, CMD_ADMIN | CMD_AUDITED, handle_shutdown, "server", "Transfers this node's leaderships and stops it. The options have no effect, except that ABORT is an error.", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "0.1.0", NO_NAMES},
 };
 const struct command_table cmd_server_rows = COMMAND_TABLE(ROWS);

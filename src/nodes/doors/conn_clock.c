@@ -15,7 +15,7 @@
 #include "utils/hash.h"
 #include "utils/limits.h"
 
-enum { HTTP_TIMER_MS = 1000, FAILED_FREE = 10, FAILED_MS = 1000, FAILED_MS_MAX = 4000, FAILED_MAX = 1000 };
+enum { HTTP_TIMER_MS = 1000, FAILED_MS = 1000, FAILED_MAX = 1000 };
 
 void doors_wake(struct node *n, uint64_t at_ms)
 {
@@ -79,11 +79,11 @@ bool conn_login_failed(struct node *n, struct conn *c, uint64_t slot)
     metrics_refused(&n->metrics, REFUSED_AUTH);
     log_unauthenticated(n, c, "wrong user or password");
     g->count += g->count < FAILED_MAX;
-    if (g->count <= FAILED_FREE) {
+    if (g->count <= LIMIT_FREE_LOGIN_FAILURES) {
         return false;
     }
-    uint64_t wait = (uint64_t)FAILED_MS * (g->count / FAILED_FREE);
-    c->login_answer_ms = n->now_ms + (wait < FAILED_MS_MAX ? wait : FAILED_MS_MAX);
+    uint64_t wait = (uint64_t)FAILED_MS * (g->count / LIMIT_FREE_LOGIN_FAILURES);
+    c->login_answer_ms = n->now_ms + (wait < LIMIT_LOGIN_DELAY_MS ? wait : LIMIT_LOGIN_DELAY_MS);
     c->login_slot = slot;
     conn_pause(n, c);
     doors_wake(n, c->login_answer_ms);

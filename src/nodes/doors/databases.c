@@ -224,7 +224,7 @@ static void handle_swapdb(struct call *c)
 
 static const struct command ROWS[] = {
     {"SELECT", 2, CMD_TXN_OK | CMD_FAST, handle_select, "connection",
-     "Selects a database, which is a separate namespace. Each of the databases 1 to 15 keeps all its names in one "
+     "Selects a database, which is a separate namespace. Each of the databases 1 to 15 keeps all its names in one Raft "
      "group.",
      "index", "0.1.0", NO_NAMES},
     {"SWAPDB", 3, CMD_WRITE | CMD_FAST, handle_swapdb, "server",

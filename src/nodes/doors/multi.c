@@ -178,8 +178,8 @@ static void handle_unwatch(struct call *c)
 
 static const struct command ROWS[] = {
     {"MULTI", 1, CMD_FAST | CMD_NOT_QUEUED, handle_multi, "transactions",
-     "Starts a transaction: the commands up to EXEC are executed atomically. With KEYSPACE=sharded, their names "
-     "must be in one group.",
+     "Starts a transaction: the commands up to EXEC are executed atomically. With KEYSPACE=sharded, their names must "
+     "be in one Raft group.",
      "", "0.4.0", NO_NAMES},
     {"EXEC", 1, CMD_NOT_QUEUED, handle_exec, "transactions",
      "Executes the commands queued since MULTI as one log entry and returns their replies. If a watched key has "

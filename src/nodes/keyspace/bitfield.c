@@ -6,7 +6,7 @@
 #include "utils/number.h"
 
 /* The limit on operations keeps the reply below that of a unit. */
-enum { OPERATIONS_MAX = 100000, OPERATION_WORK = 300 };
+enum { OPERATION_WORK = 300 };
 
 enum field_action { FIELD_GET, FIELD_SET, FIELD_INCRBY };
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL };
@@ -86,9 +86,9 @@ static bool parse_operations(struct command_context *c, struct field_operations 
         if (!parse_operation(c, &at, &op)) {
             return false;
         }
-        if (ops->n == OPERATIONS_MAX) {
+        if (ops->n == LIMIT_BITFIELD_OPERATIONS) {
             return command_error(c, "LIMIT", "the command has more than %d operations: nothing was done, split it",
-                                 OPERATIONS_MAX);
+                                 LIMIT_BITFIELD_OPERATIONS);
         }
         *array_push(ops->items, ops->n, ops->cap) = op;
         uint64_t end = op.action != FIELD_GET ? (op.offset + op.bits + 7) / 8 : 0;

@@ -11,7 +11,6 @@
 #include "utils/mutant.h"
 
 enum {
-    UNIT_WORK = 64 * 1000 * 1000,
     SHORT_REPLY_BYTES = 60, /* A transaction keeps a reply of this size even beyond its limit. */
     WAITING_READ_BYTES = 16 * 1024,
     KEYS_READ_BYTES = 256 * 1024,
@@ -494,7 +493,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         batch_full |= bound_reached(bounds, BOUND_BATCH_WORK, *work) ||
                       (x->entry != NULL && bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, at - start));
         enum unit_status status = UNIT_DONE;
-        bool continues = (u.flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && *work <= UNIT_WORK &&
+        bool continues = (u.flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && *work <= LIMIT_UNIT_WORK &&
                          at - start <= UNIT_REPLY_BYTES - LIMIT_VALUE_BYTES;
         if (client_waits ||
             (!continues && (batch_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, at - client_start)))) {
@@ -503,7 +502,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
             status = UNIT_AWAITS_BUDGET;
         }
         /* Storing the unit's own arguments is free, because the size of an entry limits them. */
-        x->current = (struct unit_state){.unit = &u, .work_left = UNIT_WORK + (int64_t)u.steps.len / 4};
+        x->current = (struct unit_state){.unit = &u, .work_left = LIMIT_UNIT_WORK + (int64_t)u.steps.len / 4};
         status = run_unit(x, b, status, results);
         if (status == UNIT_UNREGISTERED) {
             return false;
@@ -517,7 +516,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         client_waits =
             status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && x->entry != NULL) || x->current.has_long_reply;
         has_lines |= (u.flags & UNIT_LINE) != 0;
-        *work += x->current.work_left < UNIT_WORK ? (uint64_t)(UNIT_WORK - x->current.work_left) : 0;
+        *work += x->current.work_left < LIMIT_UNIT_WORK ? (uint64_t)(LIMIT_UNIT_WORK - x->current.work_left) : 0;
         *work += x->current.script_command_work;
         if (--prefetched == 0) {
             prefetched = prefetch_keys(x, r);

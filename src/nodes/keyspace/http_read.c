@@ -12,8 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { READ_COMMANDS_MAX = 256 };
-
 /* The commands that are accepted. None of their replies contains a map, which put_shortened() relies on. A request may
  * have one of the PAGE_COMMANDS, whose replies can be large, so that the sum of its replies is bounded. */
 static const char *const SHORT_COMMANDS[] = {"SELECT", "DBSIZE", "TYPE",  "PTTL", "MEMORY", "STRLEN", "LLEN",
@@ -211,7 +209,7 @@ static void serve_body(struct http_call *h, struct json_in *in)
     size_t n = 0;
     uint64_t max_bytes = LIMIT_VALUE_BYTES;
     /* No key is shortened, because max_bytes is at least the length of the longest one. */
-    if (!json_list(in, "commands", READ_COMMANDS_MAX, &n) ||
+    if (!json_list(in, "commands", LIMIT_HTTP_READ_COMMANDS, &n) ||
         !json_count(in, "max_bytes", LIMIT_KEY_BYTES, LIMIT_VALUE_BYTES, &max_bytes)) {
         http_bad_field(h, in);
     } else if (n == 0) {

@@ -14,7 +14,6 @@
 #include <string.h>
 
 enum {
-    UNDO_BYTES_MAX = 16 * 1024 * 1024,
     UNDO_UNINDEXED_BYTES = 4096, /* Up to this size, the undo log may hold a key several times. */
     LISTED_BYTE_WORK = 4,        /* This also limits a list of keys to 16 MB. */
     COPY_BYTES_PER_WORK = 4,     /* Copying and hashing a value costs one unit of work for this many bytes. */
@@ -308,7 +307,7 @@ static bool undo_log_add(struct execution *x, const struct key *key)
     buf_append_slice(&x->undo.records, r.item.guard);
     buf_append(&x->undo.records, &r, sizeof r);
     x->undo.bytes = bytes;
-    return bytes <= UNDO_BYTES_MAX;
+    return bytes <= LIMIT_UNDO_BYTES;
 }
 
 /* Writes the records back from the last to the first, so that each key ends in its oldest state. */

@@ -223,7 +223,7 @@ static const struct command ROWS[] = {
     {"COPY", -3, KEY_WRITE, handle_destination, "generic", "Copies a key.",
      "source destination [DB database] [REPLACE]", "0.3.0", TWO_KEYS, copy_command, TRAIT_GROWS},
     {"MOVE", 3, KEY_WRITE | CMD_FAST, handle_destination, "generic",
-     "Moves a key to another database, which must be in the same group.", "key database", "0.4.0", ONE_KEY,
+     "Moves a key to another database, which must be in the same Raft group.", "key database", "0.4.0", ONE_KEY,
      move_command},
 };
 const struct command_table keys_rows = COMMAND_TABLE(ROWS);

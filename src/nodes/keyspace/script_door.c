@@ -408,7 +408,7 @@ static void handle_function(struct call *c)
 #define SCRIPT_ARGS " numkeys [key [key ...]] [arg [arg ...]]"
 
 static const struct command ROWS[] = {
-    {"EVAL", -3, KEY_WRITE | CMD_MANY_ARGS, handle_eval, "script", "Runs a Lua script atomically in one group.",
+    {"EVAL", -3, KEY_WRITE | CMD_MANY_ARGS, handle_eval, "script", "Runs a Lua script atomically in one Raft group.",
      "script" SCRIPT_ARGS, "0.3.0", SCRIPT_KEYS, eval_command, TRAIT_RUNS_SCRIPT},
     {"EVAL_RO", -3, KEY_READ | CMD_MANY_ARGS, handle_eval, "script", "Runs a Lua script that may not write.",
      "script" SCRIPT_ARGS, "0.4.0", SCRIPT_KEYS, eval_command, TRAIT_RUNS_SCRIPT},

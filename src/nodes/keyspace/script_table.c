@@ -3,6 +3,7 @@
 
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/alloc.h"
+#include "utils/limits.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -18,7 +19,8 @@ enum {
 
 static const struct {
     uint64_t count, bytes;
-} LIMITS[SCRIPT_CLASSES] = {[SCRIPTS_LOADED] = {10000, 16 << 20}, [SCRIPTS_EVALUATED] = {2000, 4 << 20}};
+} LIMITS[SCRIPT_CLASSES] = {[SCRIPTS_LOADED] = {LIMIT_LOADED_SCRIPTS, LIMIT_LOADED_SCRIPT_BYTES},
+                            [SCRIPTS_EVALUATED] = {LIMIT_EVAL_SCRIPTS, LIMIT_EVAL_SCRIPT_BYTES}};
 
 static void save_script(const struct snap_item *item, struct buf *out)
 {

@@ -11,7 +11,6 @@ enum {
     PAGE_ENTRIES = 1000,
     PAGE_PENDING_ROWS = 10000,
     /* A list of claimed or pending entries is cut off here. The remaining entries stay pending for the consumer. */
-    LIST_BYTES_MAX = 16 * 1024 * 1024,
 };
 
 struct stream_fetch {
@@ -90,7 +89,7 @@ static void take_listed(struct stream_fetch *f, struct reader *page, uint32_t ro
     }
     q->name = reader_take(&ids, reader_left(&ids));
     q->ids = reader_take(&offsets, reader_left(&offsets));
-    q->count = f->out.len > LIST_BYTES_MAX ? 0 : q->count;
+    q->count = f->out.len > LIMIT_XCLAIM_REPLY_BYTES ? 0 : q->count;
 }
 
 static void take_pending(struct stream_fetch *f, struct reader *page, uint32_t rows)

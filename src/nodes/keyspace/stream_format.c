@@ -8,8 +8,6 @@
 #include <string.h>
 
 /* XREAD and XREADGROUP return at most this many entries of a stream unless COUNT is given. */
-enum { DEFAULT_READ_COUNT = 1000 };
-
 bool stream_number(slice_t s, uint64_t *out)
 {
     size_t zeros = 0;
@@ -114,7 +112,7 @@ static bool read_option(struct command_context *c, uint32_t *i, bool grouped, st
 bool stream_read_options(struct command_context *c, bool grouped, struct read_options *o)
 {
     uint32_t i = 1;
-    *o = (struct read_options){.count = DEFAULT_READ_COUNT};
+    *o = (struct read_options){.count = LIMIT_XREAD_DEFAULT_COUNT};
     for (; i < c->argc && !(slice_ieq(c->argv[i], "STREAMS") && i + 1 < c->argc); i++) {
         if (!read_option(c, &i, grouped, o)) {
             return false;

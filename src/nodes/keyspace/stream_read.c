@@ -237,7 +237,7 @@ static const struct command ROWS[] = {
      "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("COUNT BLOCK"),
      xread_command, TRAIT_OWN_HANDLER},
     {"XREADGROUP", -7, STREAM_WRITE(CONSUME) | CMD_BIG_REPLY | CMD_BLOCKING, handle_xreadgroup, "stream",
-     "Reads new entries for a consumer of a group, or the consumer's pending entries.",
+     "Reads new entries for a member of a consumer group, or that consumer's pending entries.",
      "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0",
      STREAMS_AFTER("GROUP GROUP COUNT BLOCK"), xreadgroup_command, TRAIT_OWN_HANDLER | TRAIT_FREES},
 };

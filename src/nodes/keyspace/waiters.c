@@ -19,7 +19,6 @@
 #include <stdlib.h>
 
 enum {
-    WAITER_BYTES_MAX = 64 * 1024 * 1024,
     LATE_ARRIVAL_MS = 250,
     /* Under PBFT, an element is left this long to an older waiter of another node, which may be faulty. */
     DEFER_MS = 500,
@@ -465,7 +464,7 @@ static enum forward_status admit_pop(struct node *n, const struct leader_request
     if ((w != NULL && w->dropped) || !keys_are_home(n, g, pop)) {
         return FORWARD_NOT_READY;
     }
-    if (w == NULL && waiters_of(n)->bytes >= WAITER_BYTES_MAX) {
+    if (w == NULL && waiters_of(n)->bytes >= LIMIT_BLOCKED_POP_BYTES) {
         return FORWARD_BUSY;
     }
     bool is_new = w == NULL;
@@ -486,7 +485,7 @@ static void add_foreign_waiter(struct node *n, node_id_t from, const struct wait
 {
     struct wait_request renamed = *request;
     renamed.id.origin = from;
-    if (waiters_of(n)->bytes < WAITER_BYTES_MAX / 2 && find_waiter(n, renamed.id) == NULL) {
+    if (waiters_of(n)->bytes < LIMIT_BLOCKED_POP_BYTES / 2 && find_waiter(n, renamed.id) == NULL) {
         add_waiter(n, from, &renamed, pop);
     }
 }

@@ -11,9 +11,7 @@
 #include <stdlib.h>
 
 enum {
-    OUTPUT_BYTES_MAX = 32 * 1024 * 1024, /* Redis has the same hard limit for a subscriber. */
-    STEP_WORK = 64,                      /* the work of a lookup, or of visiting one subscriber or pattern */
-    PATTERN_WORK_MAX = 32 * 1024 * 1024,
+    STEP_WORK = 64, /* the work of a lookup, or of visiting one subscriber or pattern */
 };
 
 /* A channel, a shard channel or a pattern that has subscribers. */
@@ -147,7 +145,7 @@ bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *p
     for (uint32_t i = 0; i < count; i++) {
         work += find_channel(n, SUBSCRIPTION_PATTERN, patterns[i]) == NULL ? pattern_work(patterns[i]) : 0;
     }
-    return work <= PATTERN_WORK_MAX;
+    return work <= LIMIT_PATTERN_WORK;
 }
 
 static struct subscriber *subscriber_of(struct node *n, struct conn *c)
@@ -306,7 +304,7 @@ bool subscriptions_are_allowed(const struct conn *c)
 
 uint64_t subscriptions_output_limit(const struct conn *c)
 {
-    return c->subscriber != NULL && c->subscriber->n_fed > 0 ? OUTPUT_BYTES_MAX : LIMIT_OUTPUT_BYTES;
+    return c->subscriber != NULL && c->subscriber->n_fed > 0 ? LIMIT_SUBSCRIBER_BYTES : LIMIT_OUTPUT_BYTES;
 }
 
 /* --- Delivering */

@@ -6,8 +6,6 @@
 
 #include <stdio.h>
 
-enum { PREFIXES_MAX = 1024 };
-
 struct tracking { bool bcast, optin, optout, noloop; uint64_t redirect; struct buf prefixes; uint32_t n_prefixes; };
 
 static bool take_redirect(struct call *c, slice_t id, struct tracking *t)
@@ -124,7 +122,7 @@ static const char *conflict(const struct cache_conn *k, const struct tracking *t
     if (t->redirect == 0 && k->conn->proto < 3) {
         return "CLIENT TRACKING needs RESP3, or REDIRECT to a connection that has it or has sent SUBSCRIBE " TRACK_CHANNEL;
     }
-    return t->n_prefixes + k->n_prefixes > PREFIXES_MAX ? "too many prefixes: the most is 1024" : NULL;
+    return t->n_prefixes + k->n_prefixes > LIMIT_TRACKING_PREFIXES ? "too many prefixes: the most is 1024" : NULL;
 }
 
 /* Into its place: they are shown in order. */

@@ -12,8 +12,6 @@
 
 #include <stdlib.h>
 
-enum { TRACKED_MAX = 1000000 };
-
 struct tracked_key {
     struct map_node by_key;
     struct list all;
@@ -168,7 +166,7 @@ void track_read(struct node *n, struct conn *c, slice_t key)
     }
     struct tracked_key *t = key_find(n, key);
     if (t == NULL) {
-        if (d->tracked.count >= TRACKED_MAX) {
+        if (d->tracked.count >= LIMIT_TRACKED_KEYS) {
             key_gone(n, CONTAINER_OF(d->tracked_all.next, struct tracked_key, all));
         }
         t = calloc(1, sizeof *t + key.len);

@@ -12,7 +12,6 @@
 #include <stdlib.h>
 
 enum {
-    FILLS_MAX = 65536,                  /* rights of a group */
     FILL_KEEP_MS = 60000,               /* a right whose time is over stays that long for a late fill, while nobody asks for it */
     FILL_LOOKS = 2,                     /* of the oldest rights, each time that one is given */
     STALE_KEEP_MS = 10 * 60 * 1000,     /* a last value is kept that long, ... */
@@ -103,7 +102,7 @@ static void fill_free(struct cache_sm *m, struct fill *f)
 /* Those who died with a right leave it behind: a few of the oldest are looked at, and go or have another turn. */
 static void fills_sweep(struct cache_sm *m)
 {
-    uint64_t keep_ms = m->fills.n >= FILLS_MAX / 2 ? 0 : FILL_KEEP_MS;
+    uint64_t keep_ms = m->fills.n >= LIMIT_FILL_LEASES / 2 ? 0 : FILL_KEEP_MS;
     for (int i = 0; i < FILL_LOOKS && m->fills.n > 0; i++) {
         struct fill *f = CONTAINER_OF(m->fills.all.next, struct fill, in_age);
         if (m->now_ms >= f->until_ms && m->now_ms - f->until_ms >= keep_ms) {
@@ -290,7 +289,7 @@ void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct bu
             fill_free(m, f);
         }
         fills_sweep(m);
-        if (m->fills.n >= FILLS_MAX || !sm_has_room(m, 0, fill_cost(a->key.len))) {
+        if (m->fills.n >= LIMIT_FILL_LEASES || !sm_has_room(m, 0, fill_cost(a->key.len))) {
             sm_say_full(out);
             return;
         }
@@ -345,7 +344,7 @@ bool sm_fill_restore(struct cache_sm *m, struct reader *r)
 {
     uint64_t token = reader_u64(r), until_ms = reader_u64(r);
     slice_t key = reader_bytes(r);
-    if (!r->ok || m->fills.n == FILLS_MAX || key.len > LIMIT_KEY_BYTES || token > m->index || fill_find(m, key) != NULL) {
+    if (!r->ok || m->fills.n == LIMIT_FILL_LEASES || key.len > LIMIT_KEY_BYTES || token > m->index || fill_find(m, key) != NULL) {
         return false;
     }
     fill_add(m, key, token, until_ms);
@@ -371,7 +370,7 @@ void sm_fills_check(const struct cache_sm *m)
         const struct fill *f = CONTAINER_OF(it, struct fill, in_age);
         sum += fill_digest(f), bytes += fill_cost(f->key_len), n++;
     }
-    syn_assert(n == m->fills.n && n == m->fills.by_key.count && n <= FILLS_MAX && sum == m->fills.sum && bytes == m->fills.bytes);
+    syn_assert(n == m->fills.n && n == m->fills.by_key.count && n <= LIMIT_FILL_LEASES && sum == m->fills.sum && bytes == m->fills.bytes);
     sum = bytes = n = 0;
     list_each(it, (struct list *)&m->stales.all) {
         const struct stale *s = CONTAINER_OF(it, struct stale, in_age);

@@ -391,7 +391,7 @@ static void handle_xpending(struct call *c)
 static const struct command ROWS[] = {
     {"XPENDING", -3, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xpending, "stream", "Shows what was delivered and not acknowledged.",
      "key group [[IDLE milliseconds] start end count [consumer]]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XINFO", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xinfo, "stream", "Shows a stream, its groups or their consumers.", "<STREAM | GROUPS | CONSUMERS> key [group]",
+    {"XINFO", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xinfo, "stream", "Shows a stream, its consumer groups or their consumers.", "<STREAM | GROUPS | CONSUMERS> key [group]",
      "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1)},
 };
 const struct command_table cmd_stream_info_rows = COMMAND_TABLE(ROWS);

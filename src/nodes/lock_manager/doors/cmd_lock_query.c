@@ -139,22 +139,20 @@ static void handle_lock_unwatch(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"LOCK.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "Replies 1 while no newer token of the resource was granted, even if the time of this one is over; else 0 and the newest.", "resource token",
+    {"LOCK.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "Returns 1 if no newer token has been granted for the resource, even if this token's lock has expired. Otherwise returns 0 and the newest token.", "resource token",
      "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
     {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
     {"LOCK.VERIFY", -5, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_verify, "lock",
-     "Replies for how many more milliseconds this owner holds the lock with this token, in this mode or a stronger "
-     "one, and with this META if one is given; 0 if it does not. Under PBFT, believe f+1 nodes.",
+     "Returns the milliseconds for which this owner still holds the lock with this token, or 0 if it does not. The lock must have this mode or a stronger one, and this META if one is given. Under PBFT, trust the result only if f+1 nodes confirm it.",
      "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.5.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), EXEC_BY_HANDLER},
-    {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists locks that are held or waited for, page by page.",
+    {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists the locks that have a holder or a waiter, page by page.",
      "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WAITGRAPH", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_waitgraph, "lock", "Shows who waits for whom, as edges or as Graphviz text.",
      "[DOT] [GROUP group]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_watch, "lock",
-     "Pushes what happens to a resource (RESP3): granted, released, expired, forced, contended, converted. After moved this node has no part in it any "
-     "more: watch from another.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.UNWATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_unwatch, "lock", "Ends LOCK.WATCH.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+     "Subscribes to the events of a resource, as RESP3 pushes: granted, released, expired, forced, contended and converted. The event moved means that this node has lost its replica of the resource, so watch it on another node.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+    {"LOCK.UNWATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_unwatch, "lock", "Cancels LOCK.WATCH.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"SESSION.LIST", 1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(SESSION), handle_session_list, "session", "Lists the sessions.", "", "0.1.0", NO_NAMES},
 };
 const struct command_table cmd_lock_query_rows = COMMAND_TABLE(ROWS);

@@ -8,8 +8,6 @@
 
 #include <stdlib.h>
 
-enum { HEADERS_MAX = 64 };
-
 bool arg_option(struct call *c, uint32_t i, slice_t *v)
 {
     if (i + 1 >= c->argc) {
@@ -292,7 +290,7 @@ struct publish_options {
     slice_t guard;         /* FENCE, empty: none */
     uint64_t delay_ms, token;
     uint32_t n_headers;
-    slice_t headers[2 * HEADERS_MAX];
+    slice_t headers[2 * LIMIT_MESSAGE_HEADERS];
 };
 
 static bool publish_options(struct call *c, uint32_t from, struct publish_options *o)
@@ -325,8 +323,8 @@ static bool publish_options(struct call *c, uint32_t from, struct publish_option
             ok = arg_name(c, v, "the resource of FENCE", LIMIT_KEY_BYTES) && arg_u64(c, c->argv[i + 2], "the token of FENCE", 0, UINT64_MAX, &o->token);
             i++;
         } else if (slice_ieq(word, "HEADER")) {
-            if (i + 2 >= c->argc || o->n_headers == HEADERS_MAX) {
-                call_error(c, "ERR", "syntax error: HEADER name value, at most %d of them", HEADERS_MAX);
+            if (i + 2 >= c->argc || o->n_headers == LIMIT_MESSAGE_HEADERS) {
+                call_error(c, "ERR", "syntax error: HEADER name value, at most %d of them", LIMIT_MESSAGE_HEADERS);
                 return false;
             }
             o->headers[2 * o->n_headers] = v;
@@ -650,26 +648,26 @@ static void handle_queue_leave(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.CREATE", -2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_create, "queue", "Makes a topic; again with the same options it changes nothing. REPLICAS is only checked: all topics have REPLICATION_FACTOR copies.",
+    {"QUEUE.CREATE", -2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_create, "queue", "Creates a topic. Repeating the command with the same options changes nothing. REPLICAS is only checked, because every topic has REPLICATION_FACTOR replicas.",
      "topic [PARTITIONS count] [REPLICAS count] [MAXDELIVER count] [VISIBILITY milliseconds] [RETENTION bytes] [MAXAGE milliseconds] "
      "[BACKOFF milliseconds] [BACKOFFMAX milliseconds] [ORDERED <key | none>]",
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.ALTER", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_alter, "queue", "Changes a topic's options, all but PARTITIONS and ORDERED.",
+    {"QUEUE.ALTER", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_alter, "queue", "Changes a topic's options, except PARTITIONS and ORDERED.",
      "topic [REPLICAS count] [MAXDELIVER count] [VISIBILITY milliseconds] [RETENTION bytes] [MAXAGE milliseconds] [BACKOFF milliseconds] "
      "[BACKOFFMAX milliseconds]",
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.DELETE", 2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
-     "Publishes a message; answered topic:partition:offset once a majority has it on disk. Makes the topic if there is none.",
+     "Publishes a message, and returns topic:partition:offset once a majority of the replicas has it on disk. Creates the topic if it does not exist.",
      "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), EXEC_BY_HANDLER},
-    {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, each with its own answer.",
+    {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, and returns a result for each.",
      "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",
-     "Takes messages for a consumer of a group, which joins by itself; they come again unless acknowledged in time.",
+     "Delivers messages to a consumer, which joins its consumer group automatically. A message is delivered again unless it is acknowledged in time.",
      "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
-    {"QUEUE.JOIN", -6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_join, "queue", "Makes a consumer a member of its group and shows its partitions.",
+    {"QUEUE.JOIN", -6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_join, "queue", "Adds a consumer to its consumer group, and returns the partitions assigned to it.",
      "topic GROUP group CONSUMER consumer [TTL milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.LEAVE", 6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_leave, "queue", "Takes a consumer out of its group; what it has in flight is available at once.",
+    {"QUEUE.LEAVE", 6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_leave, "queue", "Removes a consumer from its consumer group. Its unacknowledged messages become available at once.",
      "topic GROUP group CONSUMER consumer", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_queue_rows = COMMAND_TABLE(ROWS);

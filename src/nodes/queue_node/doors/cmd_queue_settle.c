@@ -362,18 +362,18 @@ static void handle_queue_forget(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries: their messages are done for the group. Replies how many; STALERECEIPT when none was left to acknowledge.",
+    {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries, so that the consumer group does not receive their messages again. Returns their number, or fails with STALERECEIPT if none of the receipts is valid.",
      "topic GROUP group receipt [receipt ...]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
     {"QUEUE.NACK", -5, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(NACK), handle_queue_nack, "queue",
-     "Gives a delivery back: after a delay, uncounted (SILENT), or to the dead letters at once (FATAL).",
+     "Rejects a delivery, so that the message is delivered again, optionally after a delay. With SILENT, the attempt is not counted. With FATAL, the message becomes a dead letter at once.",
      "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
-    {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Moves the visibility deadline of a delivery to so long from now.",
+    {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Sets the visibility deadline of a delivery to the given number of milliseconds from the present.",
      "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
      "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds).",
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.FORGET", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_forget, "queue",
-     "Forgets a consumer group without members: its position, and what was kept for it only.", "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "Deletes a consumer group that has no members, with its position and the messages that were kept only for it.", "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue", "Makes dead letters available again, oldest first.",
      "topic GROUP group [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PURGE", 2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_purge, "queue",

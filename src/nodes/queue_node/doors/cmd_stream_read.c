@@ -12,8 +12,8 @@
 
 #include <stdlib.h>
 
-enum { STEP_LOOK = 0, STEP_WAIT = 1, STEP_SHIFT = 16, XREAD_KEYS_MAX = 64 };
-_Static_assert(XREAD_KEYS_MAX <= 64, "kept_call.absent has a bit for each");
+enum { STEP_LOOK = 0, STEP_WAIT = 1, STEP_SHIFT = 16 };
+_Static_assert(LIMIT_XREAD_STREAMS <= 64, "kept_call.absent has a bit for each");
 
 /* topic NULL: nothing had the name, which is this word, when the directory was asked. */
 struct xread_key { struct topic_ref *topic; uint64_t topic_id; struct stream_id after; uint32_t word; };
@@ -324,15 +324,15 @@ void handle_xread(struct call *c)
         return;
     }
     struct read_options o;
-    struct xread_key keys[XREAD_KEYS_MAX];
+    struct xread_key keys[LIMIT_XREAD_STREAMS];
     bool ends;
     uint32_t n = 0;
     struct command_context args = context_of(c);
     if (!stream_read_options(&args, false, &o)) {
         return;
     }
-    if (o.n_keys > XREAD_KEYS_MAX) {
-        call_error(c, "LIMIT", "XREAD takes at most %d streams", XREAD_KEYS_MAX);
+    if (o.n_keys > LIMIT_XREAD_STREAMS) {
+        call_error(c, "LIMIT", "XREAD takes at most %d streams", LIMIT_XREAD_STREAMS);
         return;
     }
     if (!xread_ids(c, &o, keys, &ends)) {
@@ -400,8 +400,8 @@ void handle_xreadgroup(struct call *c)
             return;
         }
     }
-    if (o.n_keys > XREAD_KEYS_MAX) {
-        call_error(c, "LIMIT", "XREADGROUP takes at most %d streams", XREAD_KEYS_MAX);
+    if (o.n_keys > LIMIT_XREAD_STREAMS) {
+        call_error(c, "LIMIT", "XREADGROUP takes at most %d streams", LIMIT_XREAD_STREAMS);
         return;
     }
     if (o.n_keys > 1) {

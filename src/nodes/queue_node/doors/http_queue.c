@@ -6,7 +6,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 #include "utils/array.h"
 
-enum { MESSAGES_MAX = 1000, RECEIPTS_MAX = 10000, HEADERS_MAX = 64, MAX_MESSAGES_DEFAULT = 10, RECEIPT_BYTES = 96 };
+enum { MAX_MESSAGES_DEFAULT = 10, RECEIPT_BYTES = 96 };
 
 /* Arguments as they come; what is made for them (numbers, decoded bytes) lives until args_fini. */
 struct args {
@@ -139,7 +139,7 @@ static bool message_options(struct json_in *in, struct args *a, slice_t idem)
     option(a, "KEY", key);
     option(a, "ID", id);
     option_number(a, "DELAY", delay_ms);
-    return fence_option(in, a) && json_pairs(in, "headers", HEADERS_MAX, take_header, a);
+    return fence_option(in, a) && json_pairs(in, "headers", LIMIT_MESSAGE_HEADERS, take_header, a);
 }
 
 static bool payload(struct json_in *in, struct args *a)
@@ -207,7 +207,7 @@ static void http_publish(struct http_call *h)
     size_t count = 0;
     if (http_body(h, &in, fields)) {
         arg_str(&a, "QUEUE.PUBLISH");
-        bool ok = json_text(&in, "topic", true, LIMIT_KEY_BYTES, &topic) && json_list(&in, "messages", MESSAGES_MAX, &count);
+        bool ok = json_text(&in, "topic", true, LIMIT_KEY_BYTES, &topic) && json_list(&in, "messages", LIMIT_HTTP_MESSAGES, &count);
         arg(&a, topic);
         if (ok && count > 0 && many(&in, &a, count)) {
             http_command_as(h, &queue_publish_many, a.v, a.n, view_published_many);
@@ -320,7 +320,7 @@ static bool fill_ack(struct http_call *h, struct json_in *in, struct args *a)
     size_t count = 0;
     bool has = false;
     (void)h;
-    if (!fill_delivery(in, a, "QUEUE.ACK", &has) || !json_list(in, "receipts", RECEIPTS_MAX, &count)) {
+    if (!fill_delivery(in, a, "QUEUE.ACK", &has) || !json_list(in, "receipts", LIMIT_HTTP_RECEIPTS, &count)) {
         return false;
     }
     if (a->named && count > 0) {

@@ -1,14 +1,14 @@
 /* Newest fencing tokens that publishes came with, by topic and resource: one with an older token is refused (docs/internals/queue.md, "Fenced publishes").
  *
  * N1: a token never falls while it is remembered, except by QUEUE_OP_RESET_FENCE.
- * N2: at most FENCES_BYTES_MAX are remembered in a group; beyond, the pair that no publish came with for longest is
+ * N2: at most LIMIT_TOPIC_FENCE_BYTES are remembered in a group; beyond, the pair that no publish came with for longest is
  * forgotten. N3: all of it is replicated, and the locks that are asked besides are those of the same group as of the same entry. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
-enum { FENCES_BYTES_MAX = 8 * 1024 * 1024, FENCE_COST = 32 /* its place in the map, the allocator */ };
+enum { FENCE_COST = 32 /* its place in the map, the allocator */ };
 
 struct fence {
     struct map_node by_name;
@@ -80,7 +80,7 @@ static void fence_add(struct queue_sm *sm, const struct fence_name *name, uint64
     snap_add(&sm->snap_writer, &sm->fences.in_use, &f->in_use);
     sm->fences.n++;
     sm->fences.bytes += fence_cost(f);
-    while (sm->fences.bytes > FENCES_BYTES_MAX) { /* N2 */
+    while (sm->fences.bytes > LIMIT_TOPIC_FENCE_BYTES) { /* N2 */
         fence_free(sm, CONTAINER_OF(sm->fences.in_use.next, struct fence, in_use));
     }
 }
@@ -184,5 +184,5 @@ void queue_fences_check(const struct queue_sm *sm)
         bytes += fence_cost(f);
         n++;
     }
-    syn_assert(n == sm->fences.n && n == sm->fences.by_name.count && bytes == sm->fences.bytes && bytes <= FENCES_BYTES_MAX);
+    syn_assert(n == sm->fences.n && n == sm->fences.by_name.count && bytes == sm->fences.bytes && bytes <= LIMIT_TOPIC_FENCE_BYTES);
 }
