@@ -73,7 +73,9 @@
     X(NUM_PARTITIONS, NUMBER, "6", 1, LIMIT_PARTITIONS, "",                                                            \
       "The number of partitions of a topic that is created without PARTITIONS.")                                       \
     X(VIRTUAL_NODES, NUMBER, "128", 1, 4096, "",                                                                       \
-      "The number of points that each node has on the hash ring. Give every node the same value.")                     \
+      "The number of points that each partition has on the hash ring that maps a message's KEY or ID to a "            \
+      "partition, fixed when the cluster is created. A ring of nodes with as many points suggests the first "          \
+      "placement of replicas, which the cluster then balances.")                                                       \
     X(ACK_TIMEOUT, MS, "30000", 1, 86400000, "",                                                                       \
       "The default visibility timeout. A message that is not acknowledged within this time is delivered again.")       \
     X(MAX_DELIVERY_ATTEMPTS, NUMBER, "5", 1, 1000, "",                                                                 \
