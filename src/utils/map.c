@@ -2,6 +2,7 @@
 #include "utils/map.h"
 
 #include "utils/assert.h"
+#include "utils/prefetch.h"
 
 #include <stdlib.h>
 
@@ -115,12 +116,12 @@ void map_prefetch(const struct map *m, const uint64_t *hashes, size_t n, size_t 
         return;
     }
     for (size_t i = 0; i < n; i++) {
-        __builtin_prefetch(&m->now.buckets[hashes[i] & m->now.mask]);
+        prefetch_memory(&m->now.buckets[hashes[i] & m->now.mask]);
     }
     for (size_t i = 0; i < n; i++) {
         const char *first = (const char *)m->now.buckets[hashes[i] & m->now.mask];
         for (size_t at = 0; first != NULL && at < node_bytes; at += CACHE_LINE_BYTES) {
-            __builtin_prefetch(first + at);
+            prefetch_memory(first + at);
         }
     }
 }

@@ -6,6 +6,7 @@
 #include "nodes/collections/btree.h"
 
 #include "utils/alloc.h"
+#include "utils/prefetch.h"
 #include "utils/slice_order.h"
 
 #include <stdatomic.h>
@@ -364,7 +365,7 @@ bool btree_search(const struct btree *t, uint64_t tag, slice_t member, uint64_t 
         node = child[low].node;
         /* The search of a node depends on each step before, so its cache misses would otherwise come one by one. */
         for (uint32_t at = 0; at < SORTED_LEAF_BYTES; at += CACHE_LINE_BYTES) {
-            __builtin_prefetch((const void *)((uintptr_t)node + at));
+            prefetch_memory((const void *)((uintptr_t)node + at));
         }
     }
     int order = 1;

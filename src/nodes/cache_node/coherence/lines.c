@@ -6,6 +6,7 @@
 #include "nodes/cache_node/coherence/lines_internal.h"
 
 #include "utils/hash.h"
+#include "utils/prefetch.h"
 
 #include <stdlib.h>
 
@@ -155,18 +156,18 @@ struct line *lines_find_hashed(const struct lines *s, uint32_t hash, uint32_t gr
 void lines_expect(const struct lines *s, const uint32_t *hashes, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
-        __builtin_prefetch(bucket_at(s, bucket_of(s, hashes[i])));
+        prefetch_memory(bucket_at(s, bucket_of(s, hashes[i])));
     }
     for (uint32_t i = 0; i < n; i++) {
         uint32_t at = *bucket_at(s, bucket_of(s, hashes[i]));
         if (at != LINES_NONE) {
-            __builtin_prefetch(line_at(s, at));
+            prefetch_memory(line_at(s, at));
         }
     }
     for (uint32_t i = 0; i < n; i++) {
         uint32_t at = *bucket_at(s, bucket_of(s, hashes[i]));
         if (at != LINES_NONE) {
-            __builtin_prefetch(line_at(s, at)->block);
+            prefetch_memory(line_at(s, at)->block);
         }
     }
 }

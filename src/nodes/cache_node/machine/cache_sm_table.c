@@ -8,6 +8,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "utils/hash.h"
+#include "utils/prefetch.h"
 
 #include <stdlib.h>
 
@@ -114,7 +115,7 @@ struct cell **table_find(const struct cache_table *t, slice_t key)
 void table_fetch_buckets(const struct cache_table *t, const uint64_t *hashes, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
-        __builtin_prefetch(hash_bucket(t, hashes[i]));
+        prefetch_memory(hash_bucket(t, hashes[i]));
     }
 }
 
@@ -124,7 +125,7 @@ void table_fetch_cells(const struct cache_table *t, const uint64_t *hashes, uint
         const struct bucket *b = hash_bucket(t, hashes[i]);
         for (int at = 0; b != NULL && at < BUCKET_CELLS; at++) {
             if (b->tags[at] == (uint8_t)(hashes[i] >> 56)) {
-                __builtin_prefetch(b->slots[at], 1);
+                prefetch_memory(b->slots[at]);
             }
         }
     }
