@@ -430,6 +430,24 @@ class Cluster:
         for node in nodes or self.all:
             wait_for(f'{node.name} to be ready', lambda node=node: node.ready() or self._must_live(node), 30)
 
+    def wait_placed(self, factor=3):
+        """Waits until replicas have stopped moving, and returns the set of each group's nodes.
+
+        A new sharded cluster is ready before it has balanced its replicas (decision 054).
+        """
+        def placement_at(node):
+            with node.client() as client:
+                rows = client.cmd('CLUSTER.GROUPS')
+            return [{as_map(replica)['id'] for replica in as_map(row)['replicas']} for row in rows]
+
+        def placed():
+            first, *others = [placement_at(node) for node in self.all]
+            loads = [sum(node.name in names for names in first) for node in self.all]
+            # Older nodes and PBFT keep the first placement.
+            balanced = BESIDE or PBFT or (max(loads) - min(loads) <= 1 and all(len(names) == factor for names in first))
+            return balanced and all(other == first for other in others) and first
+        return wait_for('the replicas to be balanced', placed, 60)
+
     @staticmethod
     def _must_live(node):
         if node.proc is not None and node.proc.poll() is not None:

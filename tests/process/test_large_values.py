@@ -246,6 +246,7 @@ def test_large_values_through_a_node_without_a_replica():
     """A node without a replica fetches the parts from the leader. A read completes even if its key is overwritten."""
     needs_raft('every node has every group')
     with Cluster(3, env={**CALM, 'REPLICATION_FACTOR': '1', 'GROUPS': '3'}, sharded=True) as cluster:
+        cluster.wait_placed(factor=1)
         wait_raised(cluster)
         clients = clients_of(cluster)
         for i in range(3):

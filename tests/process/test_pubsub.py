@@ -64,6 +64,7 @@ def test_every_node_hears_every_node():
 def test_nodes_without_a_replica_hear_every_group():
     needs_raft('every node has every replica')
     with Cluster(5, CALM, sharded=True) as cluster:
+        cluster.wait_placed()
         every_node_hears_every_node(cluster)
 
 

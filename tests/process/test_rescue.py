@@ -14,6 +14,15 @@ def rescue(old, cluster, *options, code=0):
     return tool('rescue', old, *options, code=code, env=cluster.nodes[0].env)
 
 
+def wait_caught_up(cluster, survivor):
+    """Waits until the survivor has applied all that is committed in its groups. It need not be in a write's majority."""
+    views = [speaker(node)('CLUSTER.GROUPS') for node in cluster.nodes]
+    committed = [max(group['commit_index'] for group in replicas) for replicas in zip(*views)]
+    say = speaker(survivor)
+    wait_for(f'{survivor.name} to catch up', lambda: all(
+        group['role'] == 'NONE' or group['applied_index'] >= index for group, index in zip(say('CLUSTER.GROUPS'), committed)))
+
+
 def test_the_survivor_of_three_begins_a_cluster():
     needs_raft('one node alone proves nothing')
     with Cluster(3) as old, Cluster(names=['s1', 's2', 's3'], start=False) as new:
@@ -21,9 +30,7 @@ def test_the_survivor_of_three_begins_a_cluster():
         fill(say)
         held = acquire(old.nodes[0].client(), 'payroll', 'OWNER', 'alice', 'TTL', 600000)
         survivor = old.nodes[2]
-        leads = [group['last_index'] for group in speaker(survivor)('CLUSTER.GROUPS')]
-        wait_for('the third node to have it all', lambda: all(
-            group['applied_index'] >= last for group, last in zip(speaker(survivor)('CLUSTER.GROUPS'), leads)))
+        wait_caught_up(old, survivor)
         for node in old.nodes:
             node.kill()
         for node in old.nodes[:2]:
@@ -75,12 +82,12 @@ def test_a_survivor_that_had_not_every_group():
     """Each of five nodes hosts only some groups. The survivor lacks group 0, which is rebuilt from its groups."""
     needs_raft('one node alone proves nothing')
     with Cluster(5, sharded=True) as old, Cluster(1, start=False) as new:
+        placed = old.wait_placed()
         say = speaker(old.nodes[0])
         fill(say)
-        groups = say('CLUSTER.GROUPS')
-        placed = {group['group']: [replica['id'] for replica in group['replicas']] for group in groups}
         survivor = next(node for node in old.nodes if node.name not in placed[0])
         keys = {f'key{i}': say('CACHE.STATE', f'key{i}')['group'] for i in range(200)}
+        wait_caught_up(old, survivor)
         for node in old.nodes:
             node.terminate()
         told = rescue(survivor.data, new, '--yes')
