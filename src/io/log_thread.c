@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { RETRY_MS = 500, LOOK_MS = 1000, PREPARE_MS = 1000, READS_IN_A_ROW = 16, QUICK_US = 400, STALL_US = 20 * 1000, LONG_STALL_US = 100 * 1000, DISTRUST_MS = 1000, LONG_DISTRUST_MS = 600 * 1000 };
+enum { RETRY_MS = 500, LOOK_MS = 1000, PREPARE_MS = 1000, READS_IN_A_ROW = 16, QUICK_US = 1000, STALL_US = 20 * 1000, LONG_STALL_US = 100 * 1000, DISTRUST_MS = 1000, LONG_DISTRUST_MS = 600 * 1000 };
 
 struct outbox { /* for the loop's thread */
     bool done;
