@@ -156,7 +156,7 @@ static const char *ask_all(struct one_node *o, struct buf *commands)
 }
 
 /* The batch has units with no declared key, with one, and with more than are prefetched at a time. */
-static void test_a_batch_in_a_store_that_is_large_enough_for_prefetching(void **state)
+static void test_a_batch_whose_keys_are_prefetched_in_several_steps(void **state)
 {
     enum { KEYS = 17000, KEYS_PER_MSET = 200, ROUNDS = 2 * STORE_PREFETCH_KEYS };
     struct one_node *o = *state;
@@ -165,7 +165,6 @@ static void test_a_batch_in_a_store_that_is_large_enough_for_prefetching(void **
         put_mset(&commands, first, KEYS_PER_MSET, "1");
         assert_string_equal(ask_all(o, &commands), "+OK\r\n");
     }
-    assert_true(cache_sm_is_large(cache_machine(&o->node->groups[cache_group(o->node, SLICE_LIT("{a}"))])));
     for (uint32_t i = 0; i < ROUNDS; i++) {
         buf_printf(&commands, "INCR {a}%u\r\nINCR {a}new%u\r\nRPUSH {a}list x\r\n", KEYS - 1 - i, i);
         buf_append_str(&commands, "MULTI\r\n");
@@ -189,7 +188,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly, begin,
                                         end),
         cmocka_unit_test_setup_teardown(test_watch_notices_a_key_that_was_created_overwritten_and_flushed, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_batch_in_a_store_that_is_large_enough_for_prefetching, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_batch_whose_keys_are_prefetched_in_several_steps, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -458,8 +458,8 @@ static void mark_shared_lines(const struct execution *x, const struct batch *b, 
     }
 }
 
-/* Prefetches the declared keys of the units that `r` reads next, and returns the number of these units. In a large
- * store each key would otherwise wait twice for memory, first for its bucket and then for its cell. */
+/* Prefetches the declared keys of the units that `r` reads next, and returns the number of these units.
+ * Each key would otherwise wait twice for memory, first for its bucket and then for its cell. */
 static uint32_t prefetch_keys(const struct execution *x, struct reader r)
 {
     slice_t keys[STORE_PREFETCH_KEYS];
@@ -482,7 +482,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     struct reader r = reader_of(b->units);
     size_t start = results->len, client_start = start;
     bool batch_full = streams_await_adoption(x->g), client_waits = false, has_lines = false;
-    uint32_t prefetched = cache_sm_is_large(cache_machine(x->g)) ? prefetch_keys(x, r) : UINT32_MAX;
+    uint32_t prefetched = prefetch_keys(x, r);
     *work = 0;
     for (struct unit u; batch_next_unit(&r, &u);) {
         size_t at = results->len;

@@ -3,8 +3,6 @@
 
 #include "utils/assert.h"
 
-enum { CACHED_KEYS_MAX = 16 * 1024 }; /* About this many small keys fit into a second-level cache. */
-
 void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
 {
     syn_assert(index >= m->index && now_ms + m->downtime_ms >= m->now_ms);
@@ -52,11 +50,6 @@ void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struc
                          const struct store_position *position)
 {
     read_cell(m, cell_at(m, key, position), now_ms, item);
-}
-
-bool cache_sm_is_large(const struct cache_sm *m)
-{
-    return m->table->count > CACHED_KEYS_MAX;
 }
 
 void cache_sm_prefetch(const struct cache_sm *m, const slice_t *keys, uint32_t n)

@@ -23,9 +23,6 @@ void cache_sm_read(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cach
 void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                          const struct store_position *position);
 
-/* Returns true if the keys are too many for the processor's caches, so that prefetching them saves time. */
-bool cache_sm_is_large(const struct cache_sm *m);
-
 /* Starts loading the memory of at most STORE_PREFETCH_KEYS keys that are about to be read. It changes nothing. */
 void cache_sm_prefetch(const struct cache_sm *m, const slice_t *keys, uint32_t n);
 enum { STORE_PREFETCH_KEYS = 16 };
