@@ -1,5 +1,5 @@
-/* Tests when a follower considers its leader silent (docs/internals/raft.md, "Silence"). Time does not count while the
- * node has unread input, or while a long frame from the leader is still arriving.
+/* Tests when a follower considers its leader silent (docs/internals/raft.md, "Failure detection"). Time does not
+ * count while the node has unread input, or while a long frame from the leader is still arriving.
  *
  * The test plays node 2, which leads a group in which this node votes, and then stops sending. */
 #include "one_node.h"

@@ -81,7 +81,7 @@ struct pbft_options {
     uint32_t queue_bytes_max;
 };
 
-/* The protocol's own part of the replicated state. Every checkpoint covers it. pbft.md calls it the "base". */
+/* The protocol's own part of the replicated state. Every checkpoint covers it. */
 struct pbft_exec_state {
     /* The number of batches executed, and the number of requests executed. */
     uint64_t seq, index;

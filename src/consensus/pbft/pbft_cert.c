@@ -1,4 +1,4 @@
-/* Signs and verifies statements and certificates (docs/internals/pbft.md, "Who proves what"). Validity depends only on
+/* Signs and verifies statements and certificates (docs/internals/pbft.md, "Authentication"). Validity depends only on
  * the signatures, never on which replica delivered them. */
 #include "consensus/pbft/pbft_internal.h"
 

@@ -1,4 +1,4 @@
-/* The cryptographic functions that PBFT uses (docs/internals/pbft.md, "Who proves what"). They are passed as a table,
+/* The cryptographic functions that PBFT uses (docs/internals/pbft.md, "Authentication"). They are passed as a table,
  * so that tests can replace the real ones (pbft_sodium.c) with faster ones. */
 #ifndef SYN_CONSENSUS_PBFT_CRYPTO_H
 #define SYN_CONSENSUS_PBFT_CRYPTO_H

@@ -10,7 +10,7 @@
 
 /* pbft_cert.c */
 /* The kinds of signed statement. A statement also has a digest and two numbers, a and b, which depend on the kind. In a
- * vote they are the view and the sequence number (pbft.md, "Who proves what"). */
+ * vote they are the view and the sequence number (pbft.md, "Authentication"). */
 enum pbft_sign_kind {
     PBFT_SIGN_RUN = 'R',
     PBFT_SIGN_VOTE = 'V',

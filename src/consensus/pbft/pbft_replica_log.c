@@ -1,5 +1,5 @@
 /* Turns executed batches into the node's log entries, schedules their writes, and orders reads (see pbft_replica.h and
- * docs/internals/pbft.md, "What the node is asked and told").
+ * docs/internals/pbft.md, "Interface to the node").
  *
  * Invariant: when a stable checkpoint is on disk, so are all entries up to its ENTRY_CHECKPOINT, because they precede
  * it in the same write or an earlier one (pbft.md, D5). */

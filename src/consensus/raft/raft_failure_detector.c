@@ -1,6 +1,6 @@
-/* Decides when a silent peer counts as failed (docs/internals/raft.md, "Silence" and R17). That determines when a
- * follower starts an election, when it stops refusing votes in favour of its leader, and when a leader that has lost
- * its quorum steps down. A closed connection bypasses these timeouts: see raft_peer_lost. */
+/* Decides when a silent peer counts as failed (docs/internals/raft.md, "Failure detection" and R17). That determines
+ * when a follower starts an election, when it stops refusing votes in favour of its leader, and when a leader that has
+ * lost its quorum steps down. A closed connection bypasses these timeouts: see raft_peer_lost. */
 #include "consensus/raft/raft.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* The snapshots of a store: written beside the newest, swapped in when durable (docs/internals/disk.md, "Snapshots"; W6, W7, S15, S26).
+/* The snapshots of a store: written beside the newest, swapped in when durable (docs/internals/disk.md, "Snapshot files"; W6, W7, S15, S26).
  *
  * Responsible for the life of snapshot files; their format is snapshot_file.c's. Runs on the upkeep side.
  * Invariants: a group's newest snapshot is whole, synced, and its name is in a synced directory before its index is

@@ -1,6 +1,6 @@
 /* A test harness that runs 4 to 16 PBFT replicas in one process, in virtual time. Its disks and its network can fail,
  * and Byzantine replicas ("liars") sign their false messages with valid keys. Oracles check the invariants of
- * docs/internals/pbft.md, "What always holds".
+ * docs/internals/pbft.md, "Invariants".
  *
  * A violated invariant prints a message and aborts the process. All randomness comes from the seed. */
 #ifndef TESTS_CONSENSUS_PBFT_NET_H

@@ -1,5 +1,5 @@
 /* Checks the safety invariants of PBFT against everything that correct replicas do in the test harness
- * (docs/internals/pbft.md, "What always holds"). */
+ * (docs/internals/pbft.md, "Invariants"). */
 #include "pbft_net.h"
 
 #include <stdlib.h>

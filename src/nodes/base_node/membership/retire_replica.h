@@ -1,4 +1,4 @@
-/* Retires a replica that was removed from its group, and deletes its data (docs/internals/raft.md, "Members"). */
+/* Retires a replica that was removed from its group, and deletes its data (docs/internals/raft.md, "Membership"). */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_RETIRE_REPLICA_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_RETIRE_REPLICA_H
 
