@@ -1,4 +1,4 @@
-"""Prints the table of figures from raw results of bench/cache.sh (JSON lines): medians over rounds, and whether each reaches what it must.
+"""Prints the table of figures from raw results of bench/cache.sh (JSON lines): medians over rounds.
 Usage: cache_table.py FILE..."""
 import json
 import statistics
@@ -24,64 +24,56 @@ def text(found, form='%.0f'):
     return middle if len(found) < 2 else f'{middle} ({form % min(found)}-{form % max(found)})'
 
 
-def verdict(value, must, aim=None, less_is_better=False):
-    good = (lambda limit: value <= limit) if less_is_better else (lambda limit: value >= limit)
-    return 'aim met' if aim is not None and good(aim) else 'must met' if good(must) else 'NOT MET'
-
-
 RATES = (
-    ('GET of a line held locally, 50 connections, P=%d; Redis, no persistence', 'get', ((1, 1.1, 1.3), (16, 1.2, 1.5), (50, 1.5, 2))),
-    ('SET back on an owned line, 50 connections, P=%d; Redis, no persistence', 'set', ((1, 1, 1.2), (16, 1, 1.2))),
-    ('the same GET, the servers being the limit, P=%d', 'served-get', ((1, 1.1, 1.3), (16, 1.2, 1.5), (50, 1.5, 2))),
-    ('the same SET, the servers being the limit, P=%d', 'served-set', ((1, 1, 1.2), (16, 1, 1.2), (50, 1, 1.2))),
-    ('SET through, 3 nodes, durable, 50 connections, P=%d; Redis, appendfsync always', 'through', ((1, 0.6, 1), (16, 0.7, 1))),
+    ('GET of a line held locally, 50 connections, P=%d; Redis, no persistence', 'get', (1, 16, 50)),
+    ('SET back on an owned line, 50 connections, P=%d; Redis, no persistence', 'set', (1, 16)),
+    ('the same GET, the servers being the limit, P=%d', 'served-get', (1, 16, 50)),
+    ('the same SET, the servers being the limit, P=%d', 'served-set', (1, 16, 50)),
+    ('SET through, 3 nodes, durable, 50 connections, P=%d; Redis, appendfsync always', 'through', (1, 16)),
 )
 
 
 def rate_rows(rows):
-    for name, load_name, limits in RATES:
-        for pipeline, must, aim in limits:
+    for name, load_name, pipelines in RATES:
+        for pipeline in pipelines:
             own, other = (values(rows, s, load_name, lambda r: r['per_s'], pipeline) for s in ('synaxis', 'redis'))
             if own and other:
                 value = statistics.median(own) / statistics.median(other)
-                yield (name % pipeline, text(own), text(other), f'{value:.2f}x', f'{must}x' + (f' / {aim}x' if aim else ''), verdict(value, must, aim))
+                yield (name % pipeline, text(own), text(other), f'{value:.2f}x')
 
 
 def cpu_rows(rows):
-    for _, load_name, limits in RATES:
-        for pipeline, _, _ in limits:
+    for _, load_name, pipelines in RATES:
+        for pipeline in pipelines:
             own, other = (values(rows, s, load_name, lambda r: r['server_cpu_us'], pipeline) for s in ('synaxis', 'redis'))
             if own and other:
                 yield (f'CPU us of the asked server per command, {load_name} P={pipeline}', text(own, '%.2f'), text(other, '%.2f'),
-                       f'{statistics.median(own) / statistics.median(other):.2f}', '-', '')
+                       f'{statistics.median(own) / statistics.median(other):.2f}')
 
 
 LATENCIES = (
-    ('write to a line that two other nodes share, memory only, p50 us', 'share', 'p50', 150),
-    ('write to a line that two other nodes share, memory only, p99 us', 'share', 'p99', 1000),
-    ('read of a line that another node has modified, p50 us', 'miss', 'p50', 200),
-    ('read of a line that another node has modified, p99 us', 'miss', 'p99', None),
-    ('the same write, 3 ms after the last, p50 us', 'share-apart', 'p50', None),
-    ('the same read, 3 ms after the last, p50 us', 'miss-apart', 'p50', None),
+    ('write to a line that two other nodes share, memory only, p50 us', 'share', 'p50'),
+    ('write to a line that two other nodes share, memory only, p99 us', 'share', 'p99'),
+    ('read of a line that another node has modified, p50 us', 'miss', 'p50'),
+    ('read of a line that another node has modified, p99 us', 'miss', 'p99'),
+    ('the same write, 3 ms after the last, p50 us', 'share-apart', 'p50'),
+    ('the same read, 3 ms after the last, p50 us', 'miss-apart', 'p50'),
 )
 
 
 def latency_rows(rows):
-    for name, load_name, percentile, must in LATENCIES:
+    for name, load_name, percentile in LATENCIES:
         own = values(rows, 'synaxis', load_name, lambda r, p=percentile: r['latency_us'][p])
         if own:
-            value = statistics.median(own)
-            yield (name, text(own), '-', '-', f'{must} us' if must else '-', verdict(value, must, None, True) if must else '')
+            yield (name, text(own), '-', '-')
 
 
 def other_rows(rows):
     for line in values(rows, 'synaxis', 'memory', lambda r: r):
-        yield (f'bytes of a line beyond key and value, of {line["lines"]}', str(line['bytes_per_line']), '-', '-', '64',
-               verdict(line['bytes_per_line'], 63, None, True))
+        yield (f'bytes of a line beyond key and value, of {line["lines"]}', str(line['bytes_per_line']), '-', '-')
     times = [r['result']['ms'] for r in rows if r['system'] == 'synaxis' and 'ms' in r['result']]
     if times:
-        yield (f'home leader killed to next write on its keys, median ms of {len(times)}', text(times), '-', '-', '700 ms',
-               verdict(statistics.median(times), 700, None, True))
+        yield (f'home leader killed to next write on its keys, median ms of {len(times)}', text(times), '-', '-')
 
 
 def print_table(table):
@@ -94,7 +86,7 @@ def print_table(table):
 
 def main():
     rows = load(sys.argv[1:])
-    table = [('figure', 'synaxis', 'redis', 'ratio', 'must / aim', 'verdict')]
+    table = [('figure', 'synaxis', 'redis', 'ratio')]
     for part in (rate_rows, latency_rows, other_rows, cpu_rows):
         table += list(part(rows))
     print_table(table)

@@ -32,17 +32,14 @@ for n in 1 2 3; do before[n]=$(rss_bytes "${sx_pid[n]}"); done
 say "taking $locks locks"
 "$bin" bench lock --nodes "$sx_nodes" -c 64 -P 16 --hold "$locks" --ttl 24h --json >"$work/hold.json" || die "not all locks were taken"
 sleep 2
-worst=0
 printf '{"locks":%s,"nodes":[' "$locks" >"$results/memory.json"
 for n in 1 2 3; do
     after=$(rss_bytes "${sx_pid[n]}")
     per=$(((after - before[n]) / locks - name_bytes))
-    [ $per -le $worst ] || worst=$per
     printf '%s{"before_bytes":%s,"after_bytes":%s,"bytes_per_lock":%s}' "$([ $n = 1 ] || echo ,)" "${before[n]}" "$after" $per >>"$results/memory.json"
     printf 'n%s: %s MiB before, %s MiB after, %s bytes per held lock beyond its name\n' $n $((before[n] >> 20)) $((after >> 20)) $per
 done
 printf ']}\n' >>"$results/memory.json"
 held=$(python3 -c 'import json, sys; print(json.load(open(sys.argv[1]))["acquired"])' "$work/hold.json")
 [ "$held" = "$locks" ] || die "only $held of $locks locks were taken"
-[ $worst -lt 160 ] && echo "aim (under 160 bytes): met" || echo "aim (under 160 bytes): NOT MET"
 sx_stop

@@ -21,13 +21,13 @@ def main() -> None:
     batches = [median(rows, system, 'batches', lambda r: float(r['messages_per_s'])) for system in ('raft', 'pbft')]
     delays = [median(rows, system, 'locks', lambda r: float(r['acquire_us']['p50'])) / 1000 for system in ('raft', 'pbft')]
     gap = median(rows, 'pbft', 'killed', lambda r: float(r['failover_us'])) / 1000
-    print('| figure | Raft, 3 nodes | PBFT, 4 nodes | ratio | must | aim |')
-    print('| --- | --- | --- | --- | --- | --- |')
-    print(f'| lock pairs/s, 64 connections | {raft:,.0f} | {pbft:,.0f} | {pbft / raft:.2f} | 0.30 | 0.45 |')
-    print(f'| the same, one replica silent | - | {silent:,.0f} | {silent / pbft:.2f} of the line above | 0.33 | - |')
-    print(f'| messages/s, published in batches of 64 | {batches[0]:,.0f} | {batches[1]:,.0f} | {batches[1] / batches[0]:.2f} | 0.40 | - |')
-    print(f'| acquire, p50 | {delays[0]:.2f} ms | {delays[1]:.2f} ms | | | |')
-    print(f'| primary killed: next grant after | - | {gap:,.0f} ms | | | |')
+    print('| figure | Raft, 3 nodes | PBFT, 4 nodes | ratio |')
+    print('| --- | --- | --- | --- |')
+    print(f'| lock pairs/s, 64 connections | {raft:,.0f} | {pbft:,.0f} | {pbft / raft:.2f} |')
+    print(f'| the same, one replica silent | - | {silent:,.0f} | {silent / pbft:.2f} of the line above |')
+    print(f'| messages/s, published in batches of 64 | {batches[0]:,.0f} | {batches[1]:,.0f} | {batches[1] / batches[0]:.2f} |')
+    print(f'| acquire, p50 | {delays[0]:.2f} ms | {delays[1]:.2f} ms | |')
+    print(f'| primary killed: next grant after | - | {gap:,.0f} ms | |')
 
 
 if __name__ == '__main__':

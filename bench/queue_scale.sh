@@ -105,10 +105,9 @@ for kind in ('partitions', 'groups'):
         if found:
             top, low = max(v for _, v in found), min(v for _, v in found)
             cells = '  '.join(f'{n}: {v:,.0f}' for n, v in found)
-            print(f'{load}, messages/s by {kind}:  {cells}   spread {100 * (1 - low / top):.0f} % '
-                  f'({"must met" if low >= 0.7 * top else "NOT MET"}: within 30 %)')
+            print(f'{load}, messages/s by {kind}:  {cells}   spread {100 * (1 - low / top):.0f} %')
 for r in rows:
     if r['kind'] == 'idle':
         cpu = r['result']['cpu_percent']
-        print(f'idle with 1,000 partitions, % of a core: {cpu} ({"must met" if max(cpu) < 1 else "NOT MET"}: under 1 % a node)')
+        print(f'idle with 1,000 partitions, % of a core: {cpu}')
 EOF

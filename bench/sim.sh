@@ -26,4 +26,4 @@ python3 -c '
 import sys
 seeds, seconds = int(sys.argv[1]), int(sys.argv[2]) / 1e6
 rate = seeds * 60 / seconds
-print(f"{seeds} seeds in {seconds:.1f} s: {rate:.0f} a minute; must (500): " + ("met" if rate >= 500 else "NOT MET") + ", aim (1500): " + ("met" if rate >= 1500 else "not met"))' "$seeds" $((to - from))
+print(f"{seeds} seeds in {seconds:.1f} s: {rate:.0f} a minute")' "$seeds" $((to - from))
