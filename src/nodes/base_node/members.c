@@ -366,6 +366,8 @@ void members_on_placement(struct node *n, const struct peer_placement *p)
         return;
     }
     struct node_group *g = &n->groups[p->group];
+    /* A former leader forgets the requests that waited there. A replica resends its own when it sees the new term. */
+    bool resend = g->hosted ? p->term > g->heard_term && p->leader != n->opt.self && !group_takes_part(n, g) : p->term > g->term;
     if (!g->hosted && p->term >= g->term) {
         bool other = g->leader != p->leader;
         g->term = p->term;
@@ -380,6 +382,9 @@ void members_on_placement(struct node *n, const struct peer_placement *p)
         if (other) {
             services_leader_hint_changed(n, g);
         }
+    }
+    if (resend) {
+        route_leader_changed(n, g);
     }
 }
 

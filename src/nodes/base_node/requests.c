@@ -322,7 +322,7 @@ static void route_again(struct node *n, struct request *r)
 /* All requests of a group once more, oldest first: those sent to a former leader may be lost, Q2 makes asking harmless. */
 void route_leader_changed(struct node *n, struct node_group *g)
 {
-    if (!group_leads(g) && g->leader == 0) {
+    if (!group_leads(g) && g->leader == 0 && group_leader_hint(n, g) == 0) {
         return;
     }
     for (int w = 0; w < 2; w++) {
