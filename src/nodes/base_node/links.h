@@ -59,6 +59,7 @@ struct node_peer {
     struct buf out; /* The frames built for the peer in this turn. */
     struct frame_builder frame;
     bool frame_open;
+    bool only_requests;    /* `out` has only forwarded reads and writes, which promise the peer nothing. */
     uint32_t frames;       /* The number of frames in `out`, including the open one. */
     uint64_t numbers_sent; /* The sequence number of the last FORWARD or FORWARD_REPLY message sent. */
 };

@@ -29,7 +29,9 @@ void links_send(struct node *n, struct node_peer *p, const struct peer_msg *m)
         p->frame.codes = p->macs;
         p->frame_open = true;
         p->frames = 1;
+        p->only_requests = true;
     }
+    p->only_requests &= m->kind == PEER_FORWARD && m->u.forward.kind != FORWARD_ADMIN;
     frame_add(&p->frame, assign_number(p, m, &copy));
     if (bound_reached(n->opt.bounds, BOUND_FRAME_BYTES, p->out.len - p->frame.start)) {
         frame_end(&p->frame);
@@ -46,7 +48,9 @@ void links_flush(struct node *n)
         if (!p->frame_open) {
             continue;
         }
-        old_copy_send_blocks(n, p);
+        if (!p->only_requests) {
+            old_copy_send_blocks(n, p);
+        }
         frame_end(&p->frame);
         p->frame_open = false;
         if (p->out.len == 0 || !peer_linked(p)) {
