@@ -41,6 +41,7 @@ static const struct stage {
     {DO_CONSUME, LOAD_CONSUME, ROUNDS / 4, 0, 0},
     {DO_CONSUME, NOT_MEASURED, ROUNDS - ROUNDS / 4 - 1, 0, -1},
     {DO_WAIT, LOAD_WAIT, WAIT_ROUNDS, 0, 0},
+    {DO_WAIT, LOAD_REWAIT, WAIT_ROUNDS, 0, 0},
     /* SET comes last, because nodes keep renewing the leases that they acquire for it. */
     {DO_SET, NOT_MEASURED, ROUNDS, 0, 0},
     {DO_SET, LOAD_SET, ROUNDS, 0, 0},
@@ -226,6 +227,7 @@ void sim_print_costs(const struct sim_cost costs[LOAD_COUNT], bool json)
         [LOAD_PUBLISH] = {"publish", "PUBLISH"},
         [LOAD_CONSUME] = {"consume", "CONSUME and ACK, with a backlog"},
         [LOAD_WAIT] = {"wait", "PUBLISH, blocked CONSUME and ACK"},
+        [LOAD_REWAIT] = {"rewait", "the same, for consumers that have waited before"},
         [LOAD_SET] = {"set", "SET"},
     };
     fputs(json ? ",\"costs\":{" : "load     messages   frames    bytes  flushes  per\n", stdout);

@@ -119,7 +119,7 @@ enum {
 };
 
 /* The loads of a run with options.costs (cost_scenario.c). */
-enum sim_load { LOAD_IDLE, LOAD_LOCK, LOAD_PUBLISH, LOAD_CONSUME, LOAD_WAIT, LOAD_SET, LOAD_COUNT };
+enum sim_load { LOAD_IDLE, LOAD_LOCK, LOAD_PUBLISH, LOAD_CONSUME, LOAD_WAIT, LOAD_REWAIT, LOAD_SET, LOAD_COUNT };
 
 /* What all nodes together did under one load. For LOAD_IDLE, an operation is one second of one node. */
 struct sim_cost {

@@ -19,12 +19,15 @@ FLUSH_RATIO = 1.2
 
 # Each row has a shape, a larger one, the loads to compare, and the factor by which their messages and frames may grow.
 # In a small cluster more requests arrive at their group's leader, and more messages share a frame.
-# A blocked consumer waits at every group of its partitions, so 'wait' is flat only for topics with few partitions.
+# 'wait' includes one watch for each group of the consumer's partitions, which 'rewait' finds in place. Both are light
+# loads, so keepalives and clock samples are a large part of them at 50 nodes.
 COMPARISONS = [
-    (SMALL, LARGE, OPERATIONS, 1.6),
-    (MEDIUM, LARGE, OPERATIONS, 1.25),
-    (SMALL_FEW, LARGE_FEW, OPERATIONS, 1.6),
-    (SMALL_FEW, LARGE_FEW, ('wait',), 2.0),
+    (SMALL, LARGE, (*OPERATIONS, 'rewait'), 1.35),
+    (SMALL, LARGE, ('wait',), 1.7),
+    (MEDIUM, LARGE, (*OPERATIONS, 'rewait'), 1.2),
+    (MEDIUM, LARGE, ('wait',), 1.35),
+    (SMALL_FEW, LARGE_FEW, OPERATIONS, 1.35),
+    (SMALL_FEW, LARGE_FEW, ('wait', 'rewait'), 1.9),
     (LARGE_FEW, LARGE, (*OPERATIONS, 'idle'), 1.15),
 ]
 

@@ -23,6 +23,7 @@ SEEDS = {
     'simulator-collections-pbft':  ('--work collections --consensus pbft', (1, 5, 80, 5, 3000)),
     'simulator-collections-calm':  ('--work collections --only client_dies,client_flood,client_split,op_snapshot --operators none', (0, 2, 30, 2, 1000)),
     'simulator-pbft':              ('--consensus pbft',                (2, 60, 500, 30, 25000)),
+    'simulator-watches':           ('--work queues --nodes 5 --groups 14 --partitions 150', (0, 2, 60, 4, 2500)),
     'simulator-large':             (LARGE_CLUSTER,                       (0, 0, 2, 0, 50)),
     'simulator-steady':            ('--costs --nodes 5 --partitions 1000', (0, 1, 2, 1, 0)),
     'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 10, 10, 10, 0)),

@@ -6,6 +6,7 @@
  *
  * The claims of one consumer group at one partition compete for the same messages, so they wait in a FIFO queue. Only
  * as many are proposed from its head as the messages can satisfy; the cost of a message does not depend on the rest.
+ * A watch (doors/queue_watches.c) waits in the same queues, but is answered without messages instead of being proposed.
  *
  * Invariants: C1 a claim is in the log at most once at a time. C2 each claim is answered, or withdrawn by its asker, or forgotten with the
  * leadership; askers then ask the next leader under the same number (Q2 of base_node/requests.c).
@@ -51,6 +52,7 @@ struct parked {
     node_id_t from;      /* 0: our own request */
     uint64_t seq;
     bool wait;
+    bool watch;
     bool proposed;
     struct buf op;       /* owned; claim points into it */
     struct queue_claim claim;
@@ -203,7 +205,7 @@ static bool claim_decode(slice_t op, struct queue_head *h, struct queue_claim *c
     return queue_get_head(&r, h) && h->kind == QUEUE_OP_CLAIM && queue_get_claim(&r, c) && c->n_parts <= LIMIT_PARTITIONS;
 }
 
-static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t seq, bool wait, slice_t op)
+static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t seq, uint8_t flags, slice_t op)
 {
     struct queue_head h;
     struct queue_claim c;
@@ -217,7 +219,8 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
     p->req = h.req;
     p->from = from;
     p->seq = seq;
-    p->wait = wait;
+    p->wait = (flags & CLAIM_WAITS) != 0;
+    p->watch = (flags & CLAIM_WATCHES) != 0;
     struct reader r = reader_of(p->claim.parts);
     for (uint32_t i = 0; i < p->claim.n_parts; i++) {
         uint32_t partition = reader_u32(&r);
@@ -263,11 +266,16 @@ static void found_nothing(struct node *n, struct node_group *g, struct parked *p
     }
 }
 
+/* A watch is answered instead, which frees it and possibly its queues. */
 static enum propose_result parked_propose(struct node *n, struct node_group *g, struct parked *p)
 {
     struct buf payload = {0};
     uint64_t index;
     syn_assert(!p->proposed);
+    if (p->watch) {
+        answer_nothing(n, g, p);
+        return PROPOSE_OK;
+    }
     buf_put_u8(&payload, SERVICE_QUEUE);
     buf_append_slice(&payload, buf_slice(&p->op));
     enum propose_result r = group_propose(n, g, buf_slice(&payload), &index);
@@ -309,7 +317,7 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     if (parked_find(group_queue(g), h.req) != NULL) {
         return FORWARD_OK; /* asked again; C1 */
     }
-    struct parked *p = parked_new(group_queue(g), from, seq, payload.ptr[1] != 0, op);
+    struct parked *p = parked_new(group_queue(g), from, seq, payload.ptr[1], op);
     syn_assert(p != NULL);
     const struct queue_sm *sm = queue_machine(g)->sm;
     if (queue_sm_answered(sm, p->req) || (queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p))) {
@@ -411,7 +419,7 @@ static void wait_queue_follow_publish(struct node *n, struct node_group *g, stru
         w->spare = 0;
     }
     struct parked *p = wait_queue_head(w);
-    if (w->spare == 0 && p != NULL && parked_propose(n, g, p) == PROPOSE_OK) {
+    if (w->spare == 0 && p != NULL && !p->watch && parked_propose(n, g, p) == PROPOSE_OK) {
         w->spare = p->claim.count;
     }
     w->spare -= w->spare > 0;
@@ -472,7 +480,7 @@ void claim_withdraw(struct node *n, uint64_t seq)
         return;
     }
     syn_assert(r->payload.ptr[0] == SERVICE_CLAIM);
-    r->payload.ptr[1] = 0;
+    r->payload.ptr[1] &= CLAIM_WATCHES;
     if (!timer_armed(&r->timer)) {
         wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms);
     }
@@ -480,7 +488,7 @@ void claim_withdraw(struct node *n, uint64_t seq)
         request_answer(n, seq, reply_result(slice_of(nothing, sizeof nothing)));
     } else if (r->state == REQUEST_PROPOSED) {
         queue_claim_cancel(n, &n->groups[r->group], 0, seq);
-    } else if (r->state == REQUEST_SENT) {
+    } else if (r->state == REQUEST_SENT && r->waits) {
         struct node_peer *p = node_peer_of(n, r->sent_to);
         if (p != NULL && peer_linked(p)) {
             uint8_t payload[9] = {SERVICE_CLAIM_CANCEL};

@@ -62,8 +62,12 @@ static inline struct node_queue *queue_here(const struct node *n) { return n->pr
 /* Which group has the directory of topics: what is said of group 0 in this folder is said of this one. */
 static inline uint32_t topics_group(const struct node *n) { return node_groups_of(n, SERVICE_QUEUE).first; }
 
-/* How a claim travels: u8 SERVICE_CLAIM, u8 1 when it may wait, then the operation. */
+/* How a claim travels: u8 SERVICE_CLAIM, u8 flags, then the operation. */
 enum { CLAIM_OP_AT = 2 };
+enum {
+    CLAIM_WAITS = 1,   /* The claim may wait at the leader. */
+    CLAIM_WATCHES = 2, /* The leader replies without messages instead of proposing it. From FEATURE_ENGINE on. */
+};
 
 /* Queries of the queue, after the service byte (queue_node/queries.c). Replies: u8 queue_code or topic_code, then
  *   TOPIC      topic row                      LIST       u32 n, then rows

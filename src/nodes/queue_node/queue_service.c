@@ -91,6 +91,9 @@ static void run_timers(struct node *n)
     local_members_timers(n);
     consume_timers(n);
     prefetch_timers(n);
+    if (n->stopping) {
+        watches_stop(n);
+    }
 }
 
 void queue_on_peer(struct node *n, const struct peer_msg *m)
@@ -235,12 +238,14 @@ void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t
 static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
-    /* A nearly full disk accepts only requests that count as freeing space. Requests for messages (SERVICE_CLAIM) keep
-     * this default, so that consumers can drain the queue. */
+    /* A nearly full disk accepts only requests that count as freeing space. Requests for messages (SERVICE_CLAIM) do,
+     * so that consumers can drain the queue. */
     bool frees = true;
     switch (payload.ptr[0]) {
     case SERVICE_CLAIM_CANCEL:
         return SPACE_NONE;
+    case SERVICE_CLAIM:
+        return (kind & CLAIM_WATCHES) != 0 ? SPACE_NONE : SPACE_FREES;
     /* OPEN frees nothing, but is accepted on a nearly full disk because the topic directory has already committed the
      * change that it carries. Without it, a renamed stream would be unreachable. */
     case SERVICE_QUEUE:

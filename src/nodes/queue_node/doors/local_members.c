@@ -71,12 +71,14 @@ static void release(struct queue_doors *d, struct local_member *m)
     list_remove(&m->all);
     topic_release(d, m->topic);
     free(m->parts);
+    free(m->watches);
     free(m);
 }
 
 static void local_member_free(struct node *n, struct local_member *m)
 {
     prefetch_drop(n, m);
+    watches_free(n, m);
     release(queue_doors(n), m);
 }
 
@@ -103,6 +105,15 @@ static int by_group(const void *a, const void *b)
     return x->partition < y->partition ? -1 : x->partition > y->partition;
 }
 
+static bool has_parts(const struct local_member *m, const struct local_member_part *parts, uint32_t count)
+{
+    bool same = count == m->n_parts;
+    for (uint32_t i = 0; same && i < count; i++) {
+        same = parts[i].partition == m->parts[i].partition && parts[i].since == m->parts[i].since && parts[i].group == m->parts[i].group;
+    }
+    return same;
+}
+
 /* Reads one member's answer; m NULL: only past it. */
 static bool take_joined(struct node *n, struct local_member *m, struct reader *r, uint8_t *code)
 {
@@ -127,11 +138,15 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
         return r->ok;
     }
     qsort(parts, count, sizeof *parts, by_group);
+    bool changed = !has_parts(m, parts, count);
     free(m->parts);
     m->parts = parts;
     m->n_parts = count;
     m->generation = generation;
     m->heard_ms = n->now_ms;
+    if (changed) {
+        watches_withdraw(n, m);
+    }
     return true;
 }
 

@@ -166,6 +166,21 @@ void consumes_joined(struct node *n, struct local_member *m, slice_t error)
     }
 }
 
+void consumes_watch_ended(struct node *n, struct local_member *m, uint32_t group, bool deleted)
+{
+    struct list left;
+    list_replace(&m->consumes, &left);
+    for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
+        if (x->state == CONSUME_WAITING) {
+            x->waited_there |= deleted;
+        }
+        if (x->state == CONSUME_WAITING && !x->restart && !x->over) {
+            consume_wait_at(n, x, group);
+        }
+        consume_leave(n, x);
+    }
+}
+
 void consumes_topic_gone(struct node *n, struct local_member *m)
 {
     struct list left;
@@ -193,7 +208,12 @@ static void consume_due(struct node *n, struct consume *x)
 {
     bool late = n->now_ms >= x->until_ms;
     x->busy++;
-    if (x->state == CONSUME_RETRY && x->topic->refreshing) {
+    if (late && !x->over) {
+        consume_ask_watched(n, x);
+    }
+    if (x->state == CONSUME_ENDED) {
+        /* A group that this node leads has answered at once. */
+    } else if (x->state == CONSUME_RETRY && x->topic->refreshing) {
         wheel_set(&queue_doors(n)->consume_wheel, &x->timer, n->now_ms + RETRY_TOPIC_MS);
     } else if (x->state == CONSUME_RETRY && (x->topic->state != TOPIC_KNOWN || x->topic->id != x->topic_id)) {
         consume_topic_gone(n, x);

@@ -50,7 +50,19 @@ void consume_reply(struct node *n, struct consume *x, slice_t reply);  /* X1 */
 void consume_reply_nothing(struct node *n, struct consume *x);
 void consume_topic_gone(struct node *n, struct consume *x);            /* its call is run again instead of a reply */
 
+/* Makes the member's waiting commands send a claim to `group`. `deleted`: the topic was deleted during the watch. */
+void consumes_watch_ended(struct node *n, struct local_member *m, uint32_t group, bool deleted);
+
 /* queue_consume_claims.c */
+uint32_t member_groups(const struct local_member *m); /* the number of groups that hold its partitions */
+/* Builds a claim with CLAIM_ `flags` for the member's partitions in the group of parts[first]. The caller submits it. */
+struct request *claim_request(struct node *n, const struct local_member *m, const struct consume_options *o, uint32_t first, uint8_t flags,
+                              request_done_fn done);
+/* Sends a waiting claim to `group`, if the member has partitions there. */
+void consume_wait_at(struct node *n, struct consume *x, uint32_t group);
+/* Asks the watched groups for messages when the time of x is up. The absence of a reply to a watch does not prove that a
+ * group has none. The caller checks afterwards whether x has ended or has nothing left to wait for. */
+void consume_ask_watched(struct node *n, struct consume *x);
 void consume_start(struct node *n, struct consume *x);    /* asks the groups of its member's partitions, from the first */
 /* Asks for its claims back. Answers may come at once: x may be freed behind the last of them unless it is busy. */
 void consume_withdraw(struct node *n, struct consume *x);
@@ -59,6 +71,15 @@ void consume_on_reply(struct consume *x, uint64_t seq);
 void consume_reply_messages(struct node *n, struct consume *x, const struct claimed *of, uint32_t n_of);
 /* All deliveries of a claim's answer, unseen. */
 void consume_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, slice_t reply);
+
+/* queue_watches.c */
+bool watches_are_used(const struct node *n, const struct local_member *m); /* it has too many groups for a claim at each */
+/* Ensures that the group of parts[first] is watched. The watch may end before this function returns. */
+void watch_place(struct node *n, struct local_member *m, uint32_t first);
+bool watch_is_pending(const struct local_member *m, uint32_t group);
+/* An active group probably has messages, so it gets a claim instead of a watch. */
+bool watch_is_active(const struct local_member *m, uint32_t group);
+void watch_set_active(struct local_member *m, uint32_t group, bool active);
 
 /* queue_prefetch.c */
 /* Takes what this member's consume of these options got too much. False: it has to be given back. */

@@ -102,7 +102,7 @@ void consume_on_reply(struct consume *x, uint64_t seq)
 }
 
 /* The groups of a member's partitions lie together; the k-th of them. */
-static uint32_t member_groups(const struct local_member *m)
+uint32_t member_groups(const struct local_member *m)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < m->n_parts; i++) {
@@ -130,16 +130,16 @@ void consume_sent(struct consume *x, const struct request *r, bool look)
     *array_push(x->sent, x->n_sent, x->cap_sent) = (struct claim_sent){.seq = r->seq, .group = r->group, .is_check = look};
 }
 
-static void send_claim(struct node *n, struct consume *x, uint32_t first, bool wait)
+struct request *claim_request(struct node *n, const struct local_member *m, const struct consume_options *o, uint32_t first, uint8_t flags,
+                              request_done_fn done)
 {
-    struct local_member *m = x->member;
     uint32_t group = m->parts[first].group;
-    struct request *r = request_new(n, group, REQUEST_WRITE, wait, claim_done);
-    r->arg = (uintptr_t)x;
+    bool wait = (flags & CLAIM_WAITS) != 0;
+    struct request *r = request_new(n, group, REQUEST_WRITE, wait, done);
     r->wait_ms = WAIT_FOREVER;
     struct buf parts = {0};
-    struct queue_claim c = {.topic = x->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m), .count = x->o.count,
-                            .visibility_ms = x->o.visibility_ms, .rotate = m->rotate++, .no_ack = x->o.no_ack};
+    struct queue_claim c = {.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m), .count = o->count,
+                            .visibility_ms = o->visibility_ms, .rotate = m->rotate, .no_ack = o->no_ack};
     for (uint32_t i = first; i < m->n_parts && m->parts[i].group == group; i++) {
         buf_put_u32(&parts, m->parts[i].partition);
         buf_put_u64(&parts, m->parts[i].since);
@@ -147,28 +147,94 @@ static void send_claim(struct node *n, struct consume *x, uint32_t first, bool w
     }
     c.parts = buf_slice(&parts);
     buf_put_u8(&r->payload, SERVICE_CLAIM);
-    buf_put_u8(&r->payload, wait);
+    buf_put_u8(&r->payload, flags);
     queue_put_head(&r->payload, &(struct queue_head){.kind = QUEUE_OP_CLAIM, .req = request_id_of(n, r), .low = request_low(n, group, wait),
                                                      .wall_ms = n->wall_ms});
     queue_put_claim(&r->payload, &c);
     buf_fini(&parts);
+    return r;
+}
+
+static void send_claim(struct node *n, struct consume *x, uint32_t first, bool wait)
+{
+    struct request *r = claim_request(n, x->member, &x->o, first, wait ? CLAIM_WAITS : 0, claim_done);
+    r->arg = (uintptr_t)x;
+    x->member->rotate++;
+    watch_set_active(x->member, r->group, false);
     consume_sent(x, r, false);
     request_submit(n, r);
+}
+
+static bool is_first_of_group(const struct local_member *m, uint32_t i)
+{
+    return i == 0 || m->parts[i].group != m->parts[i - 1].group;
+}
+
+void consume_wait_at(struct node *n, struct consume *x, uint32_t group)
+{
+    for (uint32_t i = 0; i < x->member->n_parts; i++) {
+        if (x->member->parts[i].group == group) {
+            send_claim(n, x, i, true);
+            return;
+        }
+    }
+}
+
+void consume_ask_watched(struct node *n, struct consume *x)
+{
+    const struct local_member *m = x->member;
+    if (m->watches != NULL && x->state == CONSUME_TRYING) {
+        x->tried = 0; /* try_next has skipped the watched groups. */
+    }
+    if (m->watches == NULL || x->state != CONSUME_WAITING) {
+        return;
+    }
+    x->over = true;
+    /* This placeholder keeps an immediate empty reply from ending x before all groups have been asked. */
+    *array_push(x->sent, x->n_sent, x->cap_sent) = (struct claim_sent){.is_check = true};
+    for (uint32_t i = 0; x->state == CONSUME_WAITING && i < m->n_parts; i++) {
+        if (is_first_of_group(m, i) && watch_is_pending(m, m->parts[i].group)) {
+            send_claim(n, x, i, false);
+        }
+    }
+    consume_on_reply(x, 0);
 }
 
 static void wait_everywhere(struct node *n, struct consume *x)
 {
     x->state = CONSUME_WAITING;
     x->restart = false;
-    uint32_t groups = member_groups(x->member);
-    for (uint32_t k = 0; k < groups && x->state == CONSUME_WAITING && !x->restart; k++) {
-        send_claim(n, x, member_group_from(x->member, k), true);
+    struct local_member *m = x->member;
+    bool watches = watches_are_used(n, m);
+    for (uint32_t i = 0; x->state == CONSUME_WAITING && !x->restart && i < m->n_parts; i++) {
+        if (is_first_of_group(m, i) && watches && !watch_is_active(m, m->parts[i].group)) {
+            watch_place(n, m, i);
+        } else if (is_first_of_group(m, i)) {
+            send_claim(n, x, i, true);
+        }
+    }
+}
+
+/* Moves x on to the next group that is worth a claim, and watches those that it skips. Only the first group gets a claim
+ * without a sign that it has messages: that is enough while all groups have a backlog. */
+static void skip_quiet_groups(struct node *n, struct consume *x, uint32_t groups)
+{
+    struct local_member *m = x->member;
+    for (; x->tried < groups; x->tried++, m->rotate++) {
+        uint32_t first = member_group_from(m, (x->first + x->tried) % groups), group = m->parts[first].group;
+        if (watch_is_active(m, group) || (x->tried == 0 && !watch_is_pending(m, group))) {
+            return;
+        }
+        watch_place(n, m, first);
     }
 }
 
 static void try_next(struct node *n, struct consume *x)
 {
     uint32_t groups = member_groups(x->member);
+    if (x->o.block && !x->over && watches_are_used(n, x->member)) {
+        skip_quiet_groups(n, x, groups);
+    }
     if (x->tried < groups) {
         x->state = CONSUME_TRYING;
         uint32_t k = (x->first + x->tried++) % groups; /* each claim moves the member's own count on */
@@ -267,6 +333,9 @@ static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, 
 static void came_late(struct node *n, struct consume *x, uint32_t group, uint32_t count, slice_t reply)
 {
     struct local_member *m = x->topic->id == x->topic_id ? local_member_find(n, x->topic, buf_slice(&x->group), buf_slice(&x->consumer)) : NULL;
+    if (m != NULL) {
+        watch_set_active(m, group, true);
+    }
     if (x->gone || m == NULL || !prefetch_store(n, m, &x->o, group, count, reply)) {
         consume_give_back(n, group, x->topic_id, buf_slice(&x->group), reply); /* X2 */
         if (m != NULL) {
@@ -296,6 +365,7 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
     if (a.kind != REPLY_RESULT) {
         consume_reply(n, x, a.bytes);
     } else if (count > 0) {
+        watch_set_active(x->member, group, true);
         consume_reply_messages(n, x, &(struct claimed){group, a.bytes}, 1);
     } else {
         claim_brought_none(n, x, code, &rd);

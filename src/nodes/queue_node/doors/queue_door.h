@@ -196,6 +196,7 @@ struct local_member {
     bool idle;                  /* all its groups are asked at once; else one after the other, until none has anything */
     struct list consumes;       /* struct consume.of_member */
     struct list prefetched;          /* queue_prefetch.c */
+    struct group_watch *watches; /* owned; indexed by group, NULL before the first watch (queue_watches.c) */
     uint16_t group_len, consumer_len;
     char bytes[];               /* group, consumer */
 };
@@ -227,6 +228,14 @@ void multi_read_timers(struct node *n);
 bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_read.c */
 uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
+
+/* queue_watches.c */
+/* Ends the member's watches because they name other partitions than it has. Their replies have the usual effect. */
+void watches_withdraw(struct node *n, struct local_member *m);
+/* Ends the watches of a member that has no CONSUME, and ignores their replies. */
+void watches_free(struct node *n, struct local_member *m);
+/* Ends the watches on which no CONSUME depends, because a node that stops waits for its pending requests. */
+void watches_stop(struct node *n);
 
 /* queue_prefetch.c */
 void prefetch_drop(struct node *n, struct local_member *m); /* what lies there for it is given back */

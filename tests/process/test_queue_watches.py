@@ -1,0 +1,149 @@
+"""Blocked consumers of a topic with partitions in many groups, at a node that has no replica of some of them.
+
+A consumer with more than eight groups waits with watches, which stay at the leaders between its calls.
+"""
+import signal
+
+from harness import Cluster, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
+from queue_help import ack, consume, lag, members, message, nothing, publish
+from resp import as_map, encode
+
+GROUPS = 12
+
+
+def five_nodes(**env):
+    needs_one_program('watches need cluster version 8')
+    return Cluster(5, env={'GROUPS': str(GROUPS), **env})
+
+
+def begin(cluster, partitions=GROUPS):
+    """Creates a topic. Returns a publisher, and a consumer at the last node that has begun at every partition."""
+    wait_raised(cluster)
+    publisher, consumer = cluster.nodes[0].client(), cluster.nodes[-1].client()
+    assert retry(publisher.cmd, 'QUEUE.CREATE', 't', 'PARTITIONS', partitions) == 'OK'
+    assert consume(consumer, 't') == []
+    return publisher, consumer
+
+
+def block(consumer):
+    """Blocks without a timeout, because a consumer whose time is up asks every group again."""
+    consumer.send(encode('QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 0))
+
+
+def receive(consumer, payload):
+    got = [message(m) for m in consumer.cmd_reply()]
+    assert [(m['payload'], m['deliveries']) for m in got] == [(payload, 1)], got
+    assert ack(consumer, 't', got) == 1
+    return got[0]['id'].split(':')[1]
+
+
+def at_leaders(cluster):
+    return sum(node.metric('synaxis_queue_waiting') for node in cluster.nodes)
+
+
+def wait_at_leaders(cluster, count):
+    wait_for(f'{count} claims or watches at the leaders', lambda: at_leaders(cluster) == count)
+
+
+def every_partition_wakes(publisher, consumer, partitions=GROUPS):
+    """The consumer is blocked already, and is blocked again on return."""
+    woken = set()
+    while len(woken) < partitions:
+        publish(publisher, 't', 'job')
+        woken.add(receive(consumer, 'job'))
+        block(consumer)
+
+
+def groups_of(node):
+    with node.client() as client:
+        return [as_map(row) for row in retry(client.cmd, 'CLUSTER.GROUPS')]
+
+
+def move_every_leader(cluster, admin):
+    """Hands every group to a follower. No link breaks, so only the new term tells the other nodes to ask again."""
+    for group in range(GROUPS):
+        def follower(group=group):
+            return next((node for node in cluster.nodes if groups_of(node)[group]['role'] == 'FOLLOWER'), None)
+        target = wait_for(f'a follower of group {group}', follower)
+        term = groups_of(target)[group]['term']
+        retry(admin.cmd, 'CLUSTER.TRANSFER', group, target.name)
+        wait_for('a new term', lambda group=group, target=target, term=term: groups_of(target)[group]['term'] > term)
+
+
+def test_watches_stay_between_calls_and_take_nothing():
+    with five_nodes() as cluster:
+        publisher, consumer = begin(cluster)
+        block(consumer)
+        wait_at_leaders(cluster, GROUPS)
+        publish(publisher, 't', 'first')
+        receive(consumer, 'first')
+        wait_at_leaders(cluster, GROUPS - 1)
+
+        publish(publisher, 't', 'second')
+        wait_at_leaders(cluster, GROUPS - 2)
+        assert lag(publisher, 't')['in_flight'] == 0
+        block(consumer)
+        receive(consumer, 'second')
+
+        for i in range(2 * GROUPS):
+            publish(publisher, 't', f'm{i}')
+            got = consume(consumer, 't', block=1)
+            assert [m['payload'] for m in got] == [f'm{i}'], 'a short timeout missed a message'
+            ack(consumer, 't', got)
+        nothing(consumer, 't', wait=20)
+
+        retry(consumer.cmd, 'QUEUE.LEAVE', 't', 'GROUP', 'g', 'CONSUMER', 'c')
+        wait_at_leaders(cluster, 0)
+        wait_for('no pending request', lambda: blocked(cluster.nodes[-1]) == 0)
+
+
+def test_silent_watches_do_not_count_as_empty_partitions():
+    with five_nodes(ELECTION_TIMEOUT_MIN='1000', ELECTION_TIMEOUT_MAX='2000') as cluster:
+        _, consumer = begin(cluster)
+        wait_for('watches at all groups', lambda: consume(consumer, 't', block=100) == [] and at_leaders(cluster) == GROUPS)
+        for node in cluster.nodes[:-1]:
+            node.signal(signal.SIGSTOP)
+        expect_error('UNCERTAIN', consumer.cmd, 'QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 200)
+        for node in cluster.nodes[:-1]:
+            node.signal(signal.SIGCONT)
+
+
+def leaders_move_under_a_blocked_consumer(partitions):
+    with five_nodes() as cluster:
+        publisher, consumer = begin(cluster, partitions)
+        block(consumer)
+        wait_at_leaders(cluster, partitions)
+        move_every_leader(cluster, publisher)
+        wait_at_leaders(cluster, partitions)
+        every_partition_wakes(publisher, consumer, partitions)
+
+
+def test_watches_follow_the_leaders():
+    leaders_move_under_a_blocked_consumer(GROUPS)
+
+
+def test_claims_follow_the_leaders():
+    leaders_move_under_a_blocked_consumer(8)
+
+
+def test_a_publish_wakes_the_consumer_after_a_node_has_died():
+    with five_nodes() as cluster:
+        publisher, consumer = begin(cluster)
+        block(consumer)
+        wait_at_leaders(cluster, GROUPS)
+        cluster.nodes[1].kill()
+        every_partition_wakes(publisher, consumer)
+
+
+def test_watches_follow_the_assignment_and_end_with_the_topic():
+    with five_nodes() as cluster:
+        publisher, consumer = begin(cluster, 4 * GROUPS)
+        retry(publisher.cmd, 'QUEUE.JOIN', 't', 'GROUP', 'g', 'CONSUMER', 'other')
+        assert len(members(publisher, 't')['c']) == 2 * GROUPS
+        nothing(consumer, 't', wait=20)
+        block(consumer)
+        retry(publisher.cmd, 'QUEUE.LEAVE', 't', 'GROUP', 'g', 'CONSUMER', 'other')
+        every_partition_wakes(publisher, consumer, 4 * GROUPS)
+        wait_at_leaders(cluster, GROUPS)
+        retry(publisher.cmd, 'QUEUE.DELETE', 't')
+        expect_error('NOTOPIC', consumer.cmd_reply)
