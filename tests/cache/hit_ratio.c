@@ -1,4 +1,4 @@
-/* Hit ratios of the policies on synthetic traces, as the table of docs/internals/cache.md, "Bounds": hit_ratio [REQUESTS]
+/* Hit ratios of the policies on synthetic traces, as the table of docs/internals/benchmarks.md, "Hit rate of a node's cache": hit_ratio [REQUESTS]
  *
  * 100,000 keys. zipf: the k-th key is asked for in proportion to 1 / k^a. scan over zipf: in every 20,000 requests, 10,000 in a row ask for keys that nobody asks
  * for twice. loop: 5,000 keys in turn, for ever, among a tenth of zipf(0.9). The first tenth of a trace warms up and does not count. */
