@@ -1,4 +1,4 @@
-/* What Raft and the log promise, checked in every seed at O(1) per event (docs/internals/simulator.md, checker table).
+/* What Raft and the log promise, checked in every seed at O(1) per event (docs/internals/simulator.md, "Checkers").
  *
  * A model of each replica's disk is kept from the records that the node hands to its log: `tail` with all of them, `durable` with those
  * whose flush is over. Entries are known by a hash chain H(i) = h(H(i-1), term, type, payload), so that logs are compared without

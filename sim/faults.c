@@ -1,4 +1,4 @@
-/* What goes wrong, how often, and when it stops (docs/internals/simulator.md, fault table).
+/* What goes wrong, how often, and when it stops (docs/internals/simulator.md, "Faults").
  *
  * Each seed switches every kind on or off with equal chance and draws its intensity (swarm testing, Groce et al. 2012): a run
  * without a fault reaches states that a run with all of them never does. Faults that happen at a moment are events here; those

@@ -1,4 +1,4 @@
-/* The dispatch of a node's events (docs/internals/architecture.md, "The way of a command"); node_lifecycle.c makes and frees it.
+/* The dispatch of a node's events (docs/internals/architecture.md, "One LOCK.ACQUIRE"); node_lifecycle.c makes and frees it.
  *
  * Responsible for: handing each event to the room it belongs to, and the end of a turn, where batched effects leave in the
  * order that durability demands. Not for: what any of those rooms does.

@@ -1,4 +1,4 @@
-/* A node as a pure object: events in, effects out (docs/internals/architecture.md, "The way of a command").
+/* A node as a pure object: events in, effects out (docs/internals/architecture.md, "One LOCK.ACQUIRE").
  *
  * node_step(node, event, effects) never reads a clock, socket, file, environment or random source. Time comes in the event,
  * randomness from the seed in the options. The shell (src/io) and the simulator (sim/) are two drivers of the same object:

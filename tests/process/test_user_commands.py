@@ -14,7 +14,7 @@ from test_cli import environment
 from test_drivers import node_modules, run
 from test_job_queues import celery_worker, check_program, javascript, python
 
-# For each row of "Examples" in docs/users.md: a command that the user may run, and one that it may not.
+# For each row of "Roles" in docs/users.md: a command that the user may run, and one that it may not.
 COMMANDS = {
     "--role app 'shop:*'": ('HSET shop:1 f v', 'SET other x'),
     "--role app 'bull:*'": ('LPUSH bull:q x', 'KEYS *'),
