@@ -161,11 +161,13 @@ def use_queues(nodes):
 
 
 def use_cache(nodes):
+    """Cycling through more keys than a node caches causes evictions. The hot key causes hits and invalidations."""
     clients = [node.client() for node in nodes]
     for i in range(300):
-        retry(clients[i % 3].cmd, 'SET', f'k{i % 90}', i)
+        retry(clients[i % 3].cmd, 'SET', f'k{i % 90}' if i % 5 else 'hot', i)
         for client in clients:
             retry(client.cmd, 'GET', f'k{i % 90}')
+            retry(client.cmd, 'GET', 'hot')
     for client in clients:
         retry(client.cmd, 'SET', 'short', 1, 'PX', 100)
         client.close()
