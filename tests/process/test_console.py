@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import threading
 
-from harness import ROOT, SLOW, Cluster, Skip, needs_one_program, network_interfaces, released, wait_raised
+from harness import CALM, ROOT, SLOW, Cluster, Skip, needs_one_program, network_interfaces, released, wait_raised
 from proxy import ProxiedCluster
 
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console', 'node_modules')
@@ -86,7 +86,8 @@ def test_tiles_with_dead_nodes():
 
 
 def test_tiles_with_broken_links():
-    browse('partitions.mjs', cluster_class=ProxiedCluster, sharded=True)
+    """Which nodes are ready depends on who leads, so a busy machine must not cause an election."""
+    browse('partitions.mjs', cluster_class=ProxiedCluster, sharded=True, env=CALM)
 
 
 def test_switching_nodes_under_tls_by_an_alias():
