@@ -1,6 +1,7 @@
 """CLIENT TRACKING: a client's own copy is told to be old before the write that made it old is acknowledged; and the cache over HTTP."""
-from harness import SLOW, Cluster, wait_for, wait_raised
+from harness import SLOW, Cluster, needs_one_program, wait_for, wait_raised
 from openapi import Checked
+from proxy import ProxiedCluster
 from resp import RespError, encode
 from test_cache_coherence import LONG, settled
 
@@ -55,6 +56,52 @@ def test_the_push_comes_before_the_writer_is_answered():
                         reader.cmd('CLIENT', 'TRACKING', 'ON', *options)
                         late = late_pushes(reader, writer, 60)
                         assert late == 0, f'{late} of 60 pushes to {beside_reader.name} {options} came after {beside_writer.name} had acknowledged the write'
+
+
+def test_a_read_at_the_leader_is_invalidated_before_the_writer_is_answered():
+    """The slow link would let the write finish first if the reader's node fetched its copy after the read."""
+    needs_one_program('the reads need the command engine')
+    cases = [('h', [('HGET', 'h', 'f')], ('HSET', 'h', 'f', 'v')),
+             ('s', [('XLEN', 's')], ('XADD', 's', '*', 'f', 'v')),
+             ('k', [('SET', 'k', 'own'), ('GET', 'k')], ('SET', 'k', 'v')),
+             ('b', [('SET', 'b', 'own'), ('MGET', 'a', 'b')], ('SET', 'b', 'v'))]
+    with ProxiedCluster(3, {**LONG, 'GROUPS': '1'}) as cluster:
+        wait_raised(cluster)
+        settled(cluster)
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        with follower.client(proto=3) as reader, leader.client() as writer:
+            reader.cmd('CLIENT', 'TRACKING', 'ON')
+            cluster.proxy.set(follower.name, leader.name, delay=(0.05, 0.05))
+            for key, reads, write in cases:
+                writer.cmd(*write)
+                reader.send(b''.join(encode(*command) for command in reads))
+                for _ in reads:
+                    reader.cmd_reply()
+                assert reader.cmd('PING') == 'PONG' and reader.pushes == [], reads
+                writer.cmd(*write)
+                assert reader.cmd('PING') == 'PONG' and reader.pushes == [['invalidate', [key]]], (reads, reader.pushes)
+                reader.pushes.clear()
+
+
+def test_a_read_that_overlaps_a_write_is_invalidated_in_time():
+    """The reader's GET finds the node's copy in the middle of another client's write."""
+    needs_one_program('the reads need the command engine')
+    with ProxiedCluster(3, {**LONG, 'GROUPS': '1'}) as cluster:
+        wait_raised(cluster)
+        settled(cluster)
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        with follower.client(proto=3) as reader, follower.client() as neighbour, leader.client() as writer:
+            reader.cmd('CLIENT', 'TRACKING', 'ON')
+            cluster.proxy.set(follower.name, leader.name, delay=(0.05, 0.05))
+            for _ in range(3):
+                neighbour.cmd('GET', 'k')
+                neighbour.send(encode('INCR', 'k'))
+                writer.cmd('INCR', 'k')
+                reader.pushes.clear()
+                reader.cmd('GET', 'k')
+                writer.cmd('INCR', 'k')
+                assert reader.cmd('PING') == 'PONG' and ['invalidate', ['k']] in reader.pushes
+                neighbour.cmd_reply()
 
 
 def test_what_takes_a_copy_tells_of_it():

@@ -81,6 +81,23 @@ static void fail_unit(struct node *n, const struct open_batch *b, struct pending
     finish_unit(u);
 }
 
+/* Tracks the keys that a unit has read. The units of an MGET are tracked after the last one, so that an invalidation
+ * does not precede their common reply. */
+static void track_unit(struct node *n, const struct pending_unit *u, slice_t keys, uint64_t index)
+{
+    struct client_queue *q = u->queue;
+    struct conn *c = conn_find(n, q->conn);
+    buf_append_slice(&q->keys_read, keys);
+    if (u->route.followers > 0) {
+        return;
+    }
+    bool fetched_first = has_ask(&u->route) && u->route.reads_only && !n->opt.cache_back;
+    if (c != NULL) {
+        (fetched_first ? track_copied_keys : track_keys_read)(n, c, buf_slice(&q->keys_read), index);
+    }
+    buf_fini(&q->keys_read);
+}
+
 static void deliver_result(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index)
 {
     struct client_queue *q = u->queue;
@@ -94,9 +111,8 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
     } else {
         doors_cache_reply(n, u->route.cookie, result->body);
     }
-    struct conn *c = result->keys_read.len > 0 ? conn_find(n, q->conn) : NULL;
-    if (c != NULL) {
-        track_keys_read(n, c, result->keys_read, index);
+    if (result->keys_read.len > 0 || q->keys_read.len > 0) {
+        track_unit(n, u, result->keys_read, index);
     }
 }
 

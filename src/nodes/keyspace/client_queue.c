@@ -26,6 +26,7 @@ static void free_if_abandoned(struct client_queue *q)
 {
     if (q->conn == 0 && !is_busy(q)) {
         list_remove(&q->link);
+        buf_fini(&q->keys_read);
         free(q);
     }
 }
@@ -372,6 +373,7 @@ void client_queues_close(struct node *n)
         free_units(&q->waiting);
         free_units(&q->returned);
         free_units(&q->fetching);
+        buf_fini(&q->keys_read);
         free(q);
     }
     free_units(&e->spare_units);

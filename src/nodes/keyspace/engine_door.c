@@ -293,6 +293,20 @@ static bool may_begin(struct call *c, bool on_line)
     return (!client_queue_is_busy(c->conn) || call_alone(c)) && !cache_has_no_room(c);
 }
 
+/* Returns true if a command that goes to the leader may begin as far as CLIENT TRACKING is concerned. Otherwise it sets
+ * c->again. */
+static bool tracked_copies_are_here(struct call *c, const struct engine_call *e)
+{
+    if (!track_wants(c->conn) || c->large || c->n->opt.cache_back || !reads_only(c->n, e->cmd)) {
+        return true;
+    }
+    struct buf keys = {0};
+    find_keys(c->n, e, &keys);
+    bool here = track_await_copies(c, buf_slice(&keys));
+    buf_fini(&keys);
+    return here;
+}
+
 bool engine_may_split(struct call *c)
 {
     return c->transaction != NULL ||
@@ -381,7 +395,8 @@ void engine_submit(struct call *c, const struct engine_call *e)
             at = c->placed && keys.first.ptr == c->argv[1].ptr ? call_place(c) : cache_place(n, keys.first);
         }
         bool via_line = cached && uses_line(c, e, at, keys.first);
-        if (e->join != NULL || may_begin(c, via_line && (n->opt.cache_back || !(e->cmd->flags & CMD_WRITE)))) {
+        bool on_line = via_line && (n->opt.cache_back || !(e->cmd->flags & CMD_WRITE));
+        if (e->join != NULL || (may_begin(c, on_line) && (via_line || tracked_copies_are_here(c, e)))) {
             start(c, e, &keys, at, via_line);
         }
     }
@@ -465,7 +480,8 @@ void engine_handle_keys(struct call *c)
                          !c->large && keys.n <= bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
     if (!keys.several_groups && (c->transaction != NULL || atomic || (keys.n == 1 && !gets))) {
         engine_submit(c, &e);
-    } else if (!has_whole_pairs(c, &e) || !cache_key_ok(c, keys.too_long)) {
+    } else if (!has_whole_pairs(c, &e) || !cache_key_ok(c, keys.too_long) ||
+               (c->transaction == NULL && !tracked_copies_are_here(c, &e))) {
         return;
     } else if (reads_at_once && !all_keys_are_cached(c)) {
         if (lines_are_done(c)) {

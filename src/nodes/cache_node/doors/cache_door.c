@@ -215,7 +215,9 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
     ask_free(n, (uint32_t)cookie);
     if (a.since != 0) {
         struct conn *reader = conn_find(n, a.conn);
-        if (reader != NULL && cache_conn(reader)->tracking) {
+        if (reader != NULL && a.since == UINT64_MAX) {
+            track_copy_arrived(n, reader);
+        } else if (reader != NULL && cache_conn(reader)->tracking) {
             track_since(n, reader, slice_of(a.key, a.key_len), a.since);
         }
         free(a.key);

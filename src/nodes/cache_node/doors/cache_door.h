@@ -123,6 +123,8 @@ struct cache_conn {
     bool track_broken;          /* whom it redirects to is gone */
     uint8_t caching;            /* CLIENT CACHING: 1 yes, 2 no; ... */
     uint64_t caching_at;        /* ... as long as conn.others is this */
+    uint32_t awaited_copies;    /* Fetches that the next command waits for (track_await_copies). */
+    uint64_t copies_fetched_at; /* One more than conn.non_client_commands when they began. */
     bool tracks_txn;       /* what its transaction reads */
     conn_id_t track_redirect;   /* 0: to itself */
     struct buf prefixes;        /* n_prefixes, buf_put_bytes each */
@@ -139,6 +141,11 @@ void cache_ask_drop_key(struct cache_ask *a);              /* Undoes cache_ask_k
 bool cache_get_hit(struct call *c);                        /* cmd_cache.c: answers GET from a valid line; false: there is none */
 void cache_each_key(struct call *c, enum cache_join_kind kind, const char *each); /* runs `each` for every key (JOIN_OK: with its value), and joins the replies */
 void cache_join_lcs(struct call *c);                       /* reads the two keys of LCS each by itself */
+/* Fetches this node's missing copies of the length-prefixed `keys`, which a tracking client is about to read at the
+ * leader. Returns true if the command may begin. Otherwise it sets c->again. */
+bool track_await_copies(struct call *c, slice_t keys);
+/* Tracks the keys of such a read, which saw entry `index`. Those without a valid copy are invalidated at once. */
+void track_copied_keys(struct node *n, struct conn *c, slice_t keys, uint64_t index);
 void track_keys_read(struct node *n, struct conn *c, slice_t keys, uint64_t index); /* track_txn.c: unit_result.keys_read, as of that entry */
 uint32_t cache_group(const struct node *n, slice_t key);
 struct cache_place cache_place(const struct node *n, slice_t key);
@@ -213,6 +220,7 @@ void track_forget(struct node *n, struct conn *c);                    /* the key
 /* track_txn.c */
 void track_logged_read(struct node *n, struct conn *c, slice_t key, uint64_t index); /* the client read it in that entry */
 void track_since(struct node *n, struct conn *c, slice_t key, uint64_t index); /* it was read then, and this node has just asked for it */
+void track_copy_arrived(struct node *n, struct conn *c); /* Ends one fetch of track_await_copies(). */
 void cache_read_tracked(struct node *n, struct conn *c, slice_t key, uint64_t index); /* cache_door.c: asks for it, then track_since */
 
 /* track_bcast.c */
