@@ -69,6 +69,16 @@ def test_every_port_asks_for_the_password():
         assert opened == {'/docs/{page}', '/console/{file}', '/livez', '/readyz', '/metrics'}, opened
 
 
+def test_a_peer_that_has_no_secret_is_named_whichever_node_dials():
+    for guarded in ('n1', 'n2'):
+        with Cluster(2, per_node={guarded: SECRET}, start=False) as cluster:
+            for node in cluster.nodes:
+                node.start()
+            node = next(node for node in cluster.nodes if node.name == guarded)
+            wait_for('the refusal', lambda node=node: 'closing link' in node.log())
+            assert 'it has no PEER_SECRET' in node.log() and 'linked with' not in node.log()
+
+
 def test_a_peer_without_the_secret_gets_nothing():
     with Cluster(3, env=SECRET, start=False) as cluster:
         odd = cluster.nodes[2]

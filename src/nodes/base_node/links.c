@@ -271,7 +271,8 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
         l->hello_sent_back = true;
         hello_send(n, l, h);
     }
-    if (prove && h->mac.len == 0 && l->accepted && first) {
+    l->awaits_proof = prove && h->mac.len == 0 && l->accepted && first;
+    if (l->awaits_proof) {
         return; /* its proof comes with its second HELLO */
     }
     why = prove ? hello_authenticate(n, l, h, &count) : NULL;
@@ -368,6 +369,10 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
     struct node_peer *p = node_peer_of(n, l->peer);
     if (l->authenticated && creation_settings_receive(n, l, m)) {
         node_log(n, LOG_INFO, ABOUT_PEER(BOOTSTRAP, l->peer), "%s has told how the cluster was created: starting again with its settings", node_name_of(n, l->peer));
+        return;
+    }
+    if (l->awaits_proof) {
+        link_refuse(n, l, hello_missing_proof(n));
         return;
     }
     if (!l->hello_seen || p == NULL) {

@@ -73,6 +73,8 @@ struct link {
     bool accepted;
     /* This node has answered the peer's HELLO with its own. */
     bool hello_sent_back;
+    /* The peer has yet to authenticate itself with its second HELLO. */
+    bool awaits_proof;
     bool hello_seen;
     /* The peer is authenticated, but its HELLO was not accepted because the settings that are fixed at a cluster's
      * creation, such as GROUPS, differ. The link only serves to pass them to whichever of the two nodes is empty

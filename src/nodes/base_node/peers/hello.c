@@ -15,6 +15,9 @@
 
 #include <stdio.h>
 
+static const char NO_KEYS[] = "it has no PEER_KEYS: give every node its key";
+static const char NO_SECRET[] = "it has no PEER_SECRET: set the same one on every node";
+
 bool hello_needs_auth(const struct node *n)
 {
     return n->opt.keys != NULL || n->opt.peer_secret[0] != '\0';
@@ -204,7 +207,7 @@ static const char *authenticate_by_key(struct node *n, struct link *l, const str
     struct node_peer *p = node_peer_of(n, h->node);
     uint8_t exchange[PEER_EXCHANGE_BYTES], shared[PEER_EXCHANGE_BYTES];
     if (peer_hello_signed(h).len == 0) {
-        return "it has no PEER_KEYS: give every node its key";
+        return NO_KEYS;
     }
     if (public_keys == NULL) {
         return "its public key is not in PEER_KEYS: copy it there";
@@ -226,7 +229,7 @@ static const char *authenticate_by_secret(struct node *n, struct link *l, const 
 {
     slice_t secret = slice_str(l->uses_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret);
     if (peer_hello_mac(h).len == 0) {
-        return "it has no PEER_SECRET: set the same one on every node";
+        return NO_SECRET;
     }
     if (!peer_mac_valid(secret, h, l->nonce)) {
         return "its PEER_SECRET differs";
@@ -240,10 +243,19 @@ static const char *authenticate_by_secret(struct node *n, struct link *l, const 
 /* If this node has both keys and a secret, a peer without a key may still authenticate with the secret, so that a
  * cluster can migrate node by node. Under PBFT the secret is never enough, because any node that knows it could
  * impersonate another. */
+static bool secret_suffices(const struct node *n)
+{
+    return n->opt.peer_secret[0] != '\0' && !consensus_is_bft(n->opt.protocol);
+}
+
+const char *hello_missing_proof(const struct node *n)
+{
+    return n->opt.keys != NULL && !secret_suffices(n) ? NO_KEYS : NO_SECRET;
+}
+
 const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *reason)
 {
-    bool secret_suffices = n->opt.peer_secret[0] != '\0' && !consensus_is_bft(n->opt.protocol);
-    if (n->opt.keys != NULL && (peer_hello_signed(h).len > 0 || !secret_suffices)) {
+    if (n->opt.keys != NULL && (peer_hello_signed(h).len > 0 || !secret_suffices(n))) {
         *reason = REFUSED_PEER_KEY;
         return authenticate_by_key(n, l, h);
     }

@@ -35,4 +35,7 @@ bool hello_needs_auth(const struct node *n);
  * peer supports them. On failure, returns a message and stores the refusal counter to increment in *reason. */
 const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *reason);
 
+/* Returns the reason for refusing a peer that sends other messages in place of its authenticated HELLO. */
+const char *hello_missing_proof(const struct node *n);
+
 #endif
