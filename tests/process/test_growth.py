@@ -71,3 +71,13 @@ def test_another_replication_factor_on_one_node_makes_no_second_owner():
                 cluster.wait_ready()
                 for asked in cluster.nodes:
                     expect_error('LOCKED', retry, asked.client().cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')
+
+
+def test_clients_are_told_that_a_new_cluster_waits_for_a_member():
+    with Cluster(3, env={'REQUEST_TIMEOUT': '200'}, start=False) as cluster:
+        first, second = (node.start() for node in cluster.nodes[:2])
+        wait_for('the two nodes to connect', lambda: 'linked with' in first.log() and 'linked with' in second.log())
+        with first.client() as client:
+            assert 'waits for all members of a new cluster' in expect_error('LOADING', client.cmd, 'GET', 'k')
+        status, body = first.request('GET', '/cache/k')
+        assert status == 503 and body['code'] == 'LOADING' and 'waits for all members' in str(body), body

@@ -89,7 +89,7 @@ static bool refuse_unauthenticated(struct call *c)
     if (access_is_loaded(c->n)) {
         call_error(c, "NOAUTH", "Authentication required.");
     } else {
-        call_error(c, "LOADING", ACCESS_UNCONFIRMED_TEXT);
+        call_error(c, "LOADING", "%s", admission_unconfirmed_text(c->n));
     }
     return true;
 }

@@ -69,10 +69,6 @@ void login_users_changed(struct node *n, struct conn *c);
  * Returns false if no login is pending. */
 bool login_overdue(struct node *n, struct conn *c);
 
-/* The text of the LOADING error for a command that is refused because this node cannot confirm that its copy of the
- * access rules is up to date. */
-#define ACCESS_UNCONFIRMED_TEXT ADMISSION_UNCONFIRMED "; nothing was done, retry or ask another node"
-
 /* This node's recent refusals, newest first, as ACL LOG shows them (acl_log.c). */
 struct acl_log;
 

@@ -139,6 +139,15 @@ static void release(struct node *n, struct conn *c)
     conn_resume(n, c);
 }
 
+const char *admission_unconfirmed_text(const struct node *n)
+{
+    if (n->bootstrap.waiting || n->bootstrap.sealed_seq != 0) {
+        return "this node is empty and waits for all members of a new cluster to start, or for an existing cluster to "
+               "add it: nothing was done, retry; synaxis status says who is missing";
+    }
+    return ADMISSION_UNCONFIRMED "; nothing was done, retry or ask another node";
+}
+
 static void refuse_unconfirmed(struct call *c)
 {
     if (c->n->divergence.found) {
@@ -147,7 +156,7 @@ static void refuse_unconfirmed(struct call *c)
         buf_clear(c->reply);
         route_no_leader(c->n, c->reply);
     } else {
-        call_error(c, "LOADING", ACCESS_UNCONFIRMED_TEXT);
+        call_error(c, "LOADING", "%s", admission_unconfirmed_text(c->n));
     }
 }
 

@@ -20,6 +20,9 @@ struct node;
 #define ADMISSION_UNCONFIRMED                                                                                          \
     "this node cannot confirm its ACL rules: it waits for the leader of group 0, or for ACL_FILE to be applied"
 
+/* Returns the text of the LOADING error for a request that is refused because the access rules are unconfirmed. */
+const char *admission_unconfirmed_text(const struct node *n);
+
 /* Whether a request may run now, must be held, or is refused. */
 enum admission { ADMISSION_YES, ADMISSION_LATER, ADMISSION_NO };
 

@@ -18,7 +18,7 @@ static bool authenticate(struct call *c, slice_t user, slice_t password)
     switch (login_try(c->n, c->conn, user, password)) {
     case LOGIN_YES: return true;
     case LOGIN_LATER: c->again = true; return false;
-    case LOGIN_UNKNOWN: call_error(c, "LOADING", ACCESS_UNCONFIRMED_TEXT); return false;
+    case LOGIN_UNKNOWN: call_error(c, "LOADING", "%s", admission_unconfirmed_text(c->n)); return false;
     case LOGIN_NO: break;
     }
     c->later = conn_login_failed(c->n, c->conn, c->slot);
@@ -144,7 +144,7 @@ static void handle_hello(struct call *c)
         return;
     }
     if (!c->conn->authenticated && !access_is_loaded(c->n)) {
-        call_error(c, "LOADING", ACCESS_UNCONFIRMED_TEXT);
+        call_error(c, "LOADING", "%s", admission_unconfirmed_text(c->n));
         return;
     }
     if (!c->conn->authenticated) {

@@ -224,7 +224,7 @@ static bool authorized(struct http_call *h, enum login l)
     }
     bool may = h->conn->authenticated || access_path_is_open(h->req) || (h->req->authorization.len == 0 && access_path_has_public_part(h->req));
     if (!may && (l == LOGIN_UNKNOWN || !access_is_loaded(h->n))) {
-        http_refuse(h, 503, "LOADING", NULL, "%s", ACCESS_UNCONFIRMED_TEXT);
+        http_refuse(h, 503, "LOADING", NULL, "%s", admission_unconfirmed_text(h->n));
     } else if (!may) {
         metrics_refused(&h->n->metrics, REFUSED_NOAUTH);
         http_refuse(h, 401, "NOAUTH", NULL, "the cluster has a password: send it as Authorization: Basic (user default) or Bearer");
