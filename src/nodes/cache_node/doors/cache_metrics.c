@@ -117,6 +117,23 @@ void cache_info_stats(struct node *n, struct buf *b)
     buf_printf(b, "unconfirmed_pops:%llu\r\n", (unsigned long long)receipts_open_handovers(n));
 }
 
+/* Says so if some groups with keys have no replica here, because a missing line would otherwise mean zero keys. */
+static void put_coverage(const struct node *n, struct buf *b)
+{
+    uint32_t with_keys = 0, groups = 0, hosted = 0;
+    services_each (s) {
+        with_keys |= (*s)->id == SERVICE_CACHE || (*s)->keys != NULL ? layout_service_bit(*s) : 0;
+    }
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        bool has_keys = layout_group_services(&n->layout, i) & with_keys;
+        groups += has_keys;
+        hosted += has_keys && n->groups[i].hosted;
+    }
+    if (hosted < groups) {
+        buf_printf(b, "keyspace_partial:counted_groups=%u,total_groups=%u,see=DBSIZE\r\n", hosted, groups);
+    }
+}
+
 void cache_info_keyspace(struct node *n, struct buf *b)
 {
     for (uint32_t database = 0; database < DATABASES; database++) {
@@ -134,4 +151,5 @@ void cache_info_keyspace(struct node *n, struct buf *b)
                        (unsigned long long)sum.with_expiry);
         }
     }
+    put_coverage(n, b);
 }
