@@ -77,7 +77,7 @@ const char *services_why_no_key_events(const struct node *n)
         return "keyspace notifications need CACHE_WRITE_POLICY=through, because writes to cached copies are not in the "
                "log";
     }
-    return cluster_uses_engine(n) ? NULL : ENGINE_UNAVAILABLE_TEXT;
+    return cluster_uses_engine(n) ? NULL : engine_unavailable_text(n);
 }
 
 void services_set_cluster_config(struct call *c, const struct policy_choices *changes, uint32_t key_events)

@@ -33,6 +33,10 @@ BY_TLS = """
 # The default tier leaves these out. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and another test in the
 # default tier covers its feature. run.py prints both times.
 FULL_ONLY = [
+    'test_cache_track.test_a_read_that_overlaps_a_write_is_invalidated_in_time',
+    'test_exposure.test_a_peer_that_has_no_secret_is_named_whichever_node_dials',
+    'test_growth.test_clients_are_told_that_a_new_cluster_waits_for_a_member',
+    'test_node_types.test_info_keyspace_says_when_the_node_has_no_replica_of_the_keys',
     'test_status.test_nodes_die_one_after_another',
     'test_status.test_a_node_is_cut_off',
     'test_status.test_a_user_cannot_log_in_without_a_majority',

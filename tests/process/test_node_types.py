@@ -106,6 +106,32 @@ def test_separate_types_keep_the_older_paths_for_expiry_times_and_scripts():
         expect_error('NOSCRIPT', client.cmd, 'EVALSHA', sha, 1, 'kept')
 
 
+def test_separate_types_refuse_engine_commands_permanently_and_report_partial_key_counts():
+    needs_raft('all nodes serve the same')
+    with typed({'n1': 'queue_node', 'n2': 'cache_node'}, env={'GROUPS': '2'}) as cluster:
+        with cluster.nodes[0].client() as client:
+            retry(client.cmd, 'SET', 'k', 'v')
+            for command in (('HSET', 'h', 'f', 'v'), ('PUBLISH', 'news', 'x')):
+                text = expect_error('NOSERVICE', client.cmd, *command)
+                assert 'on different nodes' in text and 'retry' not in text and 'upgrade' not in text, text
+            client.cmd('MULTI')
+            expect_error('NOSERVICE', client.cmd, 'HSET', 'h', 'f', 'v')
+            client.cmd('DISCARD')
+            for command in (('SUBSCRIBE', 'news'), ('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')):
+                assert 'on different nodes' in expect_error('ERR', client.cmd, *command)
+            assert client.cmd('INFO', 'keyspace').split()[2:] == ['keyspace_partial:counted_groups=1,total_groups=2,see=DBSIZE']
+            assert client.cmd('DBSIZE') == 1
+
+
+def test_info_keyspace_says_when_the_node_has_no_replica_of_the_keys():
+    needs_raft('all nodes serve the same')
+    with typed({'n1': 'lock_manager', 'n2': 'queue_node,cache_node'}, env={'GROUPS': '2'}) as cluster:
+        with cluster.nodes[0].client() as without, cluster.nodes[1].client() as with_replica:
+            retry(without.cmd, 'SET', 'k', 'v')
+            assert without.cmd('INFO', 'keyspace').split()[2:] == ['keyspace_partial:counted_groups=0,total_groups=1,see=DBSIZE']
+            assert with_replica.cmd('INFO', 'keyspace').split()[2:] == ['db0:keys=1,expires=0,avg_ttl=0']
+
+
 def test_status_shows_who_serves_what():
     with nine() as cluster:
         text = synaxis(cluster, 'status').stdout

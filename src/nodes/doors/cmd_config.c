@@ -178,7 +178,7 @@ static bool may_set_policy(struct call *c, uint32_t i, uint32_t database, struct
     if (c->n->doors->use_engine) {
         changes->of[database] = (uint8_t)policy;
     } else if (policy > POLICY_NOEVICTION) {
-        refuse(c, c->argv[i], ENGINE_UNAVAILABLE_TEXT);
+        refuse(c, c->argv[i], engine_unavailable_text(c->n));
         return false;
     }
     return true;

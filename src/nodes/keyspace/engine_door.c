@@ -102,7 +102,7 @@ bool engine_fits_transaction(struct call *c, const char *word)
 {
     /* If the command failed only in EXEC, the rest of the transaction would take effect without it. */
     if (!c->n->doors->use_engine && c->cmd->exec != NULL && c->cmd->names[0].kind == NAME_KEY) {
-        call_error(c, "LOADING", ENGINE_UNAVAILABLE_TEXT);
+        engine_refuse_unavailable(c);
         return false;
     }
     if (c->cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES) && engine_groups_of(c).count > 1) {
@@ -378,7 +378,7 @@ void engine_submit(struct call *c, const struct engine_call *e)
     struct node *n = c->n;
     struct command_keys keys = find_keys(n, e, NULL);
     if (!n->doors->use_engine) {
-        call_error(c, "LOADING", ENGINE_UNAVAILABLE_TEXT);
+        engine_refuse_unavailable(c);
     } else if (!has_whole_pairs(c, e) || !keys_are_valid(c, e, &keys)) {
         syn_assert(e->join == NULL);
     } else if (keys.n == 0 && e->cmd->traits & TRAIT_CACHED) {

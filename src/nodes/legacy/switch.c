@@ -34,6 +34,24 @@ bool cluster_uses_engine(const struct node *n)
     return n->cluster_version >= FEATURE_ENGINE && layout_supports_engine(n);
 }
 
+const char *engine_unavailable_text(const struct node *n)
+{
+    if (layout_supports_engine(n)) {
+        return "the command needs cluster version 8: retry if the cluster has just started; otherwise upgrade every "
+               "node and send CLUSTER.UPGRADE";
+    }
+    return has_service(n, SERVICE_CACHE)
+               ? "the command is not available, because this cluster was created with the cache and the queue on "
+                 "different nodes: use a cluster whose nodes have NODE_TYPE=queue_node,cache_node, or no NODE_TYPE"
+               : "the command is not available, because this cluster has no cache_node: use a cluster whose nodes "
+                 "have NODE_TYPE=cache_node";
+}
+
+void engine_refuse_unavailable(struct call *c)
+{
+    call_error(c, layout_supports_engine(c->n) ? "LOADING" : "NOSERVICE", "%s", engine_unavailable_text(c->n));
+}
+
 const struct command *legacy_command(const char *name)
 {
     for (size_t t = 0; t < sizeof TABLES / sizeof TABLES[0]; t++) {

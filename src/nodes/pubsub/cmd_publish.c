@@ -48,7 +48,7 @@ static void publish_command(struct command_context *c)
 static bool engine_is_available(struct call *c)
 {
     if (!c->n->doors->use_engine) {
-        call_error(c, "LOADING", ENGINE_UNAVAILABLE_TEXT);
+        engine_refuse_unavailable(c);
     }
     return c->n->doors->use_engine;
 }

@@ -79,7 +79,7 @@ static bool await_feed(struct call *c)
     if (n->doors->use_engine) {
         feed_want(n);
     } else if (freshness_use(n)) {
-        call_error(c, "ERR", ENGINE_UNAVAILABLE_TEXT);
+        call_error(c, "ERR", "%s", engine_unavailable_text(n));
         return false;
     }
     if (feed_is_ready(n)) {
