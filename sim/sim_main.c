@@ -22,7 +22,7 @@
 #define SIM_COMMIT "unknown"
 #endif
 
-enum { JOBS_MAX = 16, TRACE_TAIL_BYTES = 6000, ENOUGH_SEEDS = 500, MARK_BYTES = 512 };
+enum { JOBS_MAX = 16, TRACE_TAIL_BYTES = 6000, ENOUGH_SEEDS = 500, OPTIONS_BYTES = 4096 };
 
 struct command {
     struct sim_options o;
@@ -32,6 +32,7 @@ struct command {
     bool json, twice, quiet, list_faults;
     const char *mutant;
     const char *replay;
+    char run_options[OPTIONS_BYTES]; /* The given options that decide what a seed does. */
 };
 
 struct totals {
@@ -40,7 +41,7 @@ struct totals {
 };
 
 /* What the handler of SIGABRT prints; the one process-wide variable here, because a signal handler has no other way. */
-static char replay_line[MARK_BYTES];
+static char replay_line[OPTIONS_BYTES + 256];
 
 static void on_abort(int signum)
 {
@@ -49,24 +50,18 @@ static void on_abort(int signum)
     (void)n;
 }
 
-static const char *const WORKS[] = {"", " --work locks", " --work queues", " --work both", " --work cache", " --work all", " --work transactions", " --work streams", " --work keyspace",
-                                    " --work collections"};
-
-static void replay_text(const struct sim_options *o, const char *mutant, char *out, size_t size)
+/* Keeps an option for the replay line, unless it only selects seeds or changes the output. `value` may be NULL. */
+static void keep_option(struct command *c, const char *name, const char *value)
 {
-    char acts[200] = "", partitions[32] = "";
-    if (o->partitions > 0) {
-        snprintf(partitions, sizeof partitions, " --partitions %u", o->partitions);
-    }
-    for (uint32_t a = 0; a < SIM_ACT_COUNT && o->acts_given; a++) {
-        if (o->acts >> a & 1) {
-            snprintf(acts + strlen(acts), sizeof acts - strlen(acts), "%s%s", acts[0] ? "," : " --operators ", act_name((enum sim_act)a));
+    static const char *const omitted[] = {"--seed",  "--seeds", "--minutes", "--replay", "--jobs",
+                                          "--quiet", "--trace", "--summary", "--verbose"};
+    for (size_t i = 0; i < sizeof omitted / sizeof omitted[0]; i++) {
+        if (strcmp(name, omitted[i]) == 0) {
+            return;
         }
     }
-    snprintf(out, size, "replay: synaxis sim --seed %llu --nodes %u --groups %u --clients %u --seconds %u%s%s%s%s%s%s%s%s%s%s --trace   (commit %s)\n",
-             (unsigned long long)o->seed, o->nodes, o->groups, o->clients, o->seconds, partitions, o->costs ? " --costs" : "", o->types ? " --types" : "", o->lite ? " --lite" : "", o->ample ? " --ample" : "", WORKS[o->work],
-             o->keyspace == SIM_KEYSPACE_DRAWN ? "" : o->keyspace == SIM_KEYSPACE_SINGLE ? " --keyspace single" : " --keyspace sharded",
-             o->acts_given && acts[0] == '\0' ? " --operators none" : acts, mutant ? " --mutant " : "", mutant ? mutant : "", SIM_COMMIT);
+    size_t used = strlen(c->run_options);
+    snprintf(c->run_options + used, sizeof c->run_options - used, " %s%s%s", name, value ? " " : "", value ? value : "");
 }
 
 static void print_usage(FILE *f)
@@ -227,6 +222,7 @@ static const char *parse(struct command *c, int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {
         if (take_flag(c, argv[i])) {
+            keep_option(c, argv[i], NULL);
             continue;
         }
         if (i + 1 >= argc) {
@@ -236,6 +232,7 @@ static const char *parse(struct command *c, int argc, char **argv)
         if (why != NULL) {
             return why;
         }
+        keep_option(c, argv[i], argv[i + 1]);
         i++;
     }
     if (consensus_is_bft(c->o.protocol) && (c->o.nodes > SIM_SMALL_NODES_MAX || c->o.costs)) {
@@ -302,7 +299,8 @@ static void run_seed(const struct command *c, uint64_t seed, struct totals *t)
     struct sim_options o = c->o;
     struct sim_result r;
     o.seed = seed;
-    replay_text(&o, c->mutant, replay_line, sizeof replay_line);
+    snprintf(replay_line, sizeof replay_line, "replay: synaxis sim --seed %llu%s --trace   (commit %s)\n",
+             (unsigned long long)seed, c->run_options, SIM_COMMIT);
     sim_run(&o, &r);
     t->seeds++;
     add_counters(&t->sum, &r);

@@ -209,7 +209,7 @@ class Simulator(Step):
         totals = re.search(r'^(\d+) seeds, (\d+) failed', output, re.M)
         ran, failed = (int(totals[1]), int(totals[2])) if totals else (0, 0)
         result = Result(passed=ran - failed)
-        # The output of a failed seed ends with a 'replay:' line. That line omits some options, such as --consensus.
+        # The output of a failed seed ends with a 'replay:' line.
         start = 0
         for replay in re.finditer(r'replay: synaxis sim --seed (\d+) .*\n', output):
             rerun = f'ninja -C {self.path()} {SIMULATOR} && {shlex.join([self.path(SIMULATOR), *self.options_of(replay[1])])}'
