@@ -349,6 +349,13 @@ void consensus_enable_pre_vote(struct consensus *c)
     }
 }
 
+void consensus_enable_lazy_verification(struct consensus *c)
+{
+    if (c->protocol->enable_lazy_verification != NULL) {
+        c->protocol->enable_lazy_verification(c->replica);
+    }
+}
+
 uint64_t consensus_origin(const struct consensus *c)
 {
     return c->protocol->origin != NULL ? c->protocol->origin(c->replica) : 0;

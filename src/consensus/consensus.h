@@ -297,6 +297,8 @@ void consensus_digest(const struct pbft_crypto *c, slice_t bytes, uint8_t out[CO
 void consensus_set_wall_clock(struct consensus *c, uint64_t wall_ms); /* before each step, tick and proposal */
 /* Tells a PBFT replica that all members understand SUSPECT. Raft always uses its pre-vote and ignores this call. */
 void consensus_enable_pre_vote(struct consensus *c);
+/* Lets a PBFT replica store certificates whose signatures it has not verified yet. Raft ignores this call. */
+void consensus_enable_lazy_verification(struct consensus *c);
 /* What the requests of this node's present life bear as their origin (struct request_id); 0: whatever the node likes. */
 uint64_t consensus_origin(const struct consensus *c);
 /* The state behind ENTRY_CHECKPOINT seq, as a list of digests of 32 bytes, one for each part; any time after it was applied. The parts can be read until a later mark

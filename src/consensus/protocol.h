@@ -92,6 +92,7 @@ struct protocol {
      * state transfer. */
     void (*set_wall_clock)(struct replica *r, uint64_t wall_ms);
     void (*enable_pre_vote)(struct replica *r);
+    void (*enable_lazy_verification)(struct replica *r);
     uint64_t (*origin)(const struct replica *r);
     void (*checkpoint_digests)(struct replica *r, uint64_t seq, slice_t digests);
     bool (*wants_part)(struct replica *r, node_id_t *to, uint64_t *seq, uint32_t *part);

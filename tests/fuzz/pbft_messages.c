@@ -92,6 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                              .queue_bytes_max = 10000,
                              .crypto = {.hash = weak_hash, .sign = weak_sign, .verify = weak_verify}};
     struct pbft *r = pbft_new(&o, SLICE_NONE, false, 1, 1000);
+    r->lazy_verification = size % 2 == 1;
     struct reader in = reader_of(slice_of(data, size));
     uint64_t now = 1, number;
     while (in.ok && reader_left(&in) > 0) {

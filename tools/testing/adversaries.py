@@ -24,7 +24,8 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 LIES = ['silence', 'silence towards one', 'two batches for one place', 'votes for whatever is asked', 'forged certificates', 'certificates held back',
         'new views with parts that do not fit',
         'another state signed', 'another state handed out', 'bytes changed', 'old messages again', 'times that are not now',
-        'everything late', 'two requests with one number', 'claims to be far ahead']
+        'everything late', 'two requests with one number', 'claims to be far ahead',
+        'votes with invalid signatures', 'forged requests of other nodes']
 WORKS = ['locks', 'queues', 'cache', 'transactions']
 PORTION = 250  # seeds per process
 

@@ -105,7 +105,7 @@ static const char *on_vote(struct pbft *r, uint32_t from, enum pbft_type type, s
     pbft_vote_get(bytes, type, &m);
     switch (type) {
     case PBFT_PRE_PREPARE:
-        return pbft_on_pre_prepare(r, &m);
+        return pbft_on_pre_prepare(r, from, &m);
     case PBFT_PREPARE:
         return pbft_on_prepare(r, from, &m);
     case PBFT_COMMIT:
@@ -189,6 +189,7 @@ void pbft_turn(struct pbft *r)
     pbft_view_turn(r);
     pbft_try_new_view(r);
     pbft_requests_turn(r);
+    pbft_verification_turn(r);
     pbft_transfer_turn(r);
     pbft_retransmit_turn(r);
 }
@@ -197,8 +198,9 @@ static void check_slot(const struct pbft *r, const struct pbft_slot *s)
 {
     /* Every slot in use is inside the window (pbft.md, A8). */
     syn_assert(s->seq > r->low_watermark && s->seq <= r->low_watermark + r->window);
-    syn_assert(s->prepared.signers == 0 ||
-               (s->prepared.seq == s->seq && (uint32_t)__builtin_popcount(s->prepared.signers) == pbft_quorum(r)));
+    syn_assert(s->prepared.signers == 0 || s->prepared.seq == s->seq);
+    syn_assert(s->prepared.signers == 0 || s->prepared.signers == pbft_all_mask(r) ||
+               (uint32_t)__builtin_popcount(s->prepared.signers) == pbft_quorum(r));
     /* A prepared certificate is never kept without its batch (pbft.md, D4). */
     syn_assert(s->prepared.signers == 0 || pbft_has_body(s, &s->prepared.digest));
     syn_assert(!s->decided || s->decided_body == NULL || pbft_digest_eq(&s->decided_body->digest, &s->decided_digest));

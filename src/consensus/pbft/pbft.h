@@ -161,6 +161,8 @@ struct pbft_body {
  * signed. */
 struct pbft_logged_vote {
     bool present;
+    /* True if `sig` is known to be valid. Otherwise only the link has authenticated the vote (pbft.md, N10). */
+    bool verified;
     uint64_t view;
     struct pbft_digest digest;
     struct pbft_sig sig;
@@ -196,6 +198,11 @@ struct pbft_slot {
     /* The batch most recently received or proposed for this sequence number. */
     struct pbft_body *fetched;
     uint64_t fetch_sent_ms;
+    /* The batch of a PRE-PREPARE in `proposal_view` whose runs have not been verified yet, or NULL (pbft.md, N11). */
+    struct pbft_body *proposal;
+    uint64_t proposal_view;
+    /* True if the slot needs signatures verified at the end of the turn, unless further votes make that needless. */
+    bool needs_verification;
     /* The monotonic time at which a digest was first assigned to this sequence number. */
     uint64_t pre_prepared_ms;
     /* The time at which this replica last retransmitted its messages for this slot to each peer. */
@@ -297,6 +304,11 @@ struct pbft {
     /* The number of times that the view change timeout has doubled. */
     uint32_t attempts;
     bool pre_vote; /* True if SUSPECT precedes VIEW-CHANGE. The node sets it once all replicas support it. */
+    /* True if signatures are verified only when they are needed (pbft.md, N10 and N11). The node sets it once no
+     * replica can return to a release that cannot read the resulting certificates. */
+    bool lazy_verification;
+    /* The number of invalid signatures in votes, and in batches, that were found after pbft_step had returned. */
+    uint64_t late_bad_votes, late_bad_batches;
     /* True if the replica suspects its view because its own timeout expired, and not only because others do. */
     bool timed_out;
     /* The NEW-VIEW of the current view, kept for replicas that missed it. */
@@ -439,7 +451,8 @@ bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number);
 void pbft_set_batch_due(struct pbft *r, bool due);
 /* Starts a change to the next view if this replica is the primary of its view. Otherwise does nothing. */
 void pbft_resign(struct pbft *r);
-/* Handles timeouts, proposes batches and retransmits. Call it at the end of each turn and at pbft_deadline_ms. */
+/* Handles timeouts, proposes batches, verifies deferred signatures and retransmits. Call it at the end of each turn and
+ * at pbft_deadline_ms. */
 void pbft_turn(struct pbft *r);
 /* Returns the monotonic time by which pbft_turn must be called again. */
 uint64_t pbft_deadline_ms(const struct pbft *r);
@@ -480,6 +493,11 @@ static inline uint32_t pbft_max_faulty(const struct pbft *r)
 static inline uint32_t pbft_quorum(const struct pbft *r)
 {
     return 2 * pbft_max_faulty(r) + 1;
+}
+/* Returns a bit mask of all replicas. */
+static inline uint32_t pbft_all_mask(const struct pbft *r)
+{
+    return (1u << r->o.n) - 1;
 }
 /* Returns the number of the replica that is the primary of `view`. */
 static inline uint32_t pbft_primary(const struct pbft *r, uint64_t view)

@@ -61,16 +61,22 @@ bool pbft_run_verify(const struct pbft *r, const struct pbft_run *run)
     return MUTANT("PB6") || pbft_verify(r, run->origin, PBFT_SIGN_RUN, run->first, run->count, &d, &run->sig);
 }
 
-/* Returns true if this signature already arrived in a vote or a CHECKPOINT and was verified then. That is true of most
+/* Returns true if the log holds this signature as the vote of replica `by` on what the certificate states. */
+static bool is_logged_vote(const struct pbft *r, const struct pbft_cert *c, uint32_t by, const struct pbft_sig *sig)
+{
+    const struct pbft_slot *s = &r->slots[c->seq % r->window];
+    const struct pbft_logged_vote *v = &s->prepares[by];
+    return s->seq == c->seq && v->present && v->view == c->view && pbft_digest_eq(&v->digest, &c->digest) &&
+           memcmp(&v->sig, sig, sizeof *sig) == 0;
+}
+
+/* Returns true if this signature already arrived in a vote or a CHECKPOINT and has been verified. That is true of most
  * signatures in a certificate, and saves verifying them again. */
 static bool already_verified(const struct pbft *r, enum pbft_sign_kind kind, const struct pbft_cert *c, uint32_t by,
                              const struct pbft_sig *sig)
 {
     if (kind == PBFT_SIGN_VOTE) {
-        const struct pbft_slot *s = &r->slots[c->seq % r->window];
-        const struct pbft_logged_vote *v = &s->prepares[by];
-        return s->seq == c->seq && v->present && v->view == c->view && pbft_digest_eq(&v->digest, &c->digest) &&
-               memcmp(&v->sig, sig, sizeof *sig) == 0;
+        return is_logged_vote(r, c, by, sig) && (r->slots[c->seq % r->window].prepares[by].verified || MUTANT("N10c"));
     }
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
         const struct pbft_checkpoint_vote *v = &r->peers[by].checkpoints[i];
@@ -100,24 +106,55 @@ bool pbft_cert_valid(const struct pbft *r, enum pbft_sign_kind kind, const struc
     return true;
 }
 
+bool pbft_logged_vote_valid(struct pbft *r, struct pbft_slot *s, uint32_t by)
+{
+    struct pbft_logged_vote *v = &s->prepares[by];
+    if (v->present && !v->verified) {
+        v->present = v->verified = pbft_verify(r, by, PBFT_SIGN_VOTE, v->view, s->seq, &v->digest, &v->sig);
+        r->late_bad_votes += !v->verified;
+    }
+    return v->present;
+}
+
+bool pbft_cert_reduce(struct pbft *r, struct pbft_cert *c)
+{
+    struct pbft_cert valid = {.view = c->view, .seq = c->seq, .digest = c->digest};
+    syn_assert(c->signers == pbft_all_mask(r));
+    for (uint32_t i = 0; i < r->o.n; i++) {
+        /* A logged vote remembers the result, which saves verifying it again in the other replicas' VIEW-CHANGEs. */
+        bool ok = is_logged_vote(r, c, i, &c->sigs[i])
+                      ? pbft_logged_vote_valid(r, &r->slots[c->seq % r->window], i)
+                      : pbft_verify(r, i, PBFT_SIGN_VOTE, c->view, c->seq, &c->digest, &c->sigs[i]);
+        if (ok || MUTANT("N10b")) {
+            pbft_cert_add(&valid, i, &c->sigs[i]);
+        }
+        if ((uint32_t)__builtin_popcount(valid.signers) == pbft_quorum(r)) {
+            *c = valid;
+            return true;
+        }
+    }
+    return false;
+}
+
 void pbft_cert_add(struct pbft_cert *c, uint32_t replica, const struct pbft_sig *sig)
 {
     uint32_t at = (uint32_t)__builtin_popcount(c->signers);
-    syn_assert(at < PBFT_QUORUM_MAX && c->signers >> replica == 0);
+    syn_assert(replica < PBFT_MEMBERS_MAX && c->signers >> replica == 0);
     c->sigs[at] = *sig;
     c->signers = (uint16_t)(c->signers | 1u << replica);
 }
 
 void pbft_cert_check_equivocation(struct pbft *r, const struct pbft_cert *c)
 {
-    const struct pbft_slot *s = &r->slots[c->seq % r->window];
+    struct pbft_slot *s = &r->slots[c->seq % r->window];
     uint32_t at = 0;
     for (uint32_t i = 0; i < r->o.n && s->seq == c->seq; i++) {
         const struct pbft_logged_vote *v = &s->prepares[i];
         if ((c->signers >> i & 1) == 0) {
             continue;
         }
-        if (v->present && v->view == c->view && !pbft_digest_eq(&v->digest, &c->digest)) {
+        if (v->present && v->view == c->view && !pbft_digest_eq(&v->digest, &c->digest) &&
+            pbft_logged_vote_valid(r, s, i)) {
             pbft_record_equivocation(r, &(struct pbft_equivocation){.replica = i,
                                                                     .type = PBFT_PREPARE,
                                                                     .view = c->view,

@@ -30,6 +30,12 @@ bool pbft_verify(const struct pbft *r, uint32_t by, enum pbft_sign_kind kind, ui
 bool pbft_run_verify(const struct pbft *r, const struct pbft_run *run);
 /* Returns true if `c` has valid signatures of exactly a quorum. `kind` is PBFT_SIGN_VOTE or PBFT_SIGN_CHECKPOINT. */
 bool pbft_cert_valid(const struct pbft *r, enum pbft_sign_kind kind, const struct pbft_cert *c);
+/* Returns true if the slot holds a vote of replica `by` with a valid signature. Verifies the signature if that has not
+ * been done, and discards the vote if it is invalid. */
+bool pbft_logged_vote_valid(struct pbft *r, struct pbft_slot *s, uint32_t by);
+/* Reduces a prepared certificate that holds the votes of all replicas to the first quorum of valid signatures. Returns
+ * false and leaves it unchanged if there are too few, which takes more than f faulty replicas or retired keys. */
+bool pbft_cert_reduce(struct pbft *r, struct pbft_cert *c);
 /* Adds a signature to a certificate. Signers must be added in ascending order. */
 void pbft_cert_add(struct pbft_cert *c, uint32_t replica, const struct pbft_sig *sig);
 /* Compares a valid prepared certificate with the votes that its signers sent to this replica, and records any
@@ -70,9 +76,11 @@ void pbft_accept_pre_prepare(struct pbft *r, struct pbft_slot *s, const struct p
 void pbft_send_prepare(struct pbft *r, struct pbft_slot *s);
 /* Checks whether the slot has become prepared or decided, and acts on that. Call it after each change to the slot. */
 void pbft_slot_advance(struct pbft *r, struct pbft_slot *s);
+/* Verifies the signatures that slots still need after all messages of the turn have arrived (pbft.md, N10 and N11). */
+void pbft_verification_turn(struct pbft *r);
 /* Handles PRE-PREPARE. The primary's signature authenticates it, so any replica may relay it. */
-const char *pbft_on_pre_prepare(struct pbft *r, const struct pbft_vote_msg *m);
-/* Verifies and records a PREPARE. */
+const char *pbft_on_pre_prepare(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
+/* Records a PREPARE. */
 const char *pbft_on_prepare(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
 /* Records a COMMIT. */
 const char *pbft_on_commit(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
@@ -182,7 +190,7 @@ void pbft_send(struct pbft *r, uint32_t to_mask, enum pbft_type type, struct buf
 /* Returns a bit mask of all replicas except this one. */
 static inline uint32_t pbft_peers_mask(const struct pbft *r)
 {
-    return ((1u << r->o.n) - 1) & ~(1u << r->o.self);
+    return pbft_all_mask(r) & ~(1u << r->o.self);
 }
 /* Returns false if the replica has halted or is recovering from the loss of its disk. */
 bool pbft_may_vote(const struct pbft *r);

@@ -68,6 +68,7 @@ static void slot_free(struct pbft_slot *s)
     pbft_body_set(&s->prepared_body, NULL);
     pbft_body_set(&s->decided_body, NULL);
     pbft_body_set(&s->fetched, NULL);
+    pbft_body_set(&s->proposal, NULL);
     memset(s, 0, sizeof *s);
 }
 

@@ -44,10 +44,10 @@ bool pbft_cert_get(struct reader *r, struct pbft_cert *out)
     out->seq = reader_u64(r);
     digest_get(r, &out->digest);
     int n = __builtin_popcount(out->signers);
-    for (int i = 0; i < n && i < PBFT_QUORUM_MAX; i++) {
+    for (int i = 0; i < n; i++) {
         sig_get(r, &out->sigs[i]);
     }
-    r->ok = r->ok && n <= PBFT_QUORUM_MAX && number_ok(out->view) && number_ok(out->seq);
+    r->ok = r->ok && number_ok(out->view) && number_ok(out->seq);
     return r->ok;
 }
 

@@ -73,13 +73,14 @@ static inline bool pbft_digest_eq(const struct pbft_digest *a, const struct pbft
 extern const struct pbft_digest PBFT_NULL_DIGEST;
 
 /* A certificate: the signatures of a quorum on one vote (a PRE-PREPARE or PREPARE), or on one checkpoint, in which case
- * `view` is 0. */
+ * `view` is 0. A replica's own prepared certificate may instead hold the unverified votes of all replicas. Such a
+ * certificate is valid in no message (see pbft_cert_reduce). */
 struct pbft_cert {
     uint64_t view, seq;
     struct pbft_digest digest;
     /* A bit for each replica that signed, or 0 if there is no certificate. `sigs` is in the order of these bits. */
     uint16_t signers;
-    struct pbft_sig sigs[PBFT_QUORUM_MAX];
+    struct pbft_sig sigs[PBFT_MEMBERS_MAX];
 };
 
 /* A run: `count` consecutive requests of replica `origin`, numbered from `first`, under one signature. */

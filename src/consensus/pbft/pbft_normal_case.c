@@ -38,7 +38,7 @@ void pbft_send_prepare(struct pbft *r, struct pbft_slot *s)
         (own->present && own->view >= r->view && !MUTANT("N4"))) {
         return;
     }
-    *own = (struct pbft_logged_vote){.present = true, .view = r->view, .digest = s->digest};
+    *own = (struct pbft_logged_vote){.present = true, .verified = true, .view = r->view, .digest = s->digest};
     pbft_sign(r, PBFT_SIGN_VOTE, r->view, s->seq, &s->digest, &own->sig);
     struct buf b = {0};
     bool propose = pbft_is_primary(r) && s->seq > r->max_s && s->body != NULL;
@@ -85,6 +85,31 @@ static void accept_quorum_digest(struct pbft *r, struct pbft_slot *s)
     }
 }
 
+/* Returns the replicas among `voters` whose signatures have been verified. */
+static uint32_t verified_votes(const struct pbft *r, const struct pbft_slot *s, uint32_t voters)
+{
+    uint32_t verified = 0;
+    for (uint32_t i = 0; i < r->o.n; i++) {
+        verified |= (uint32_t)s->prepares[i].verified << i;
+    }
+    return voters & verified;
+}
+
+/* Returns the replicas among `voters` whose votes form a certificate, or 0 if more signatures must be verified first.
+ * The votes of all replicas need no verification, because a quorum of them come from correct replicas (pbft.md,
+ * N10). */
+static uint32_t certificate_signers(const struct pbft *r, const struct pbft_slot *s, uint32_t voters)
+{
+    uint32_t signers = MUTANT("N10") ? voters : verified_votes(r, s, voters);
+    if (!is_quorum(r, signers)) {
+        return r->lazy_verification && voters == pbft_all_mask(r) ? voters : 0;
+    }
+    while ((uint32_t)__builtin_popcount(signers) > pbft_quorum(r)) {
+        signers &= ~(1u << (31 - __builtin_clz(signers)));
+    }
+    return signers;
+}
+
 /* Makes the slot prepared once it has a quorum of votes and the batch. The certificate and the batch are written to
  * disk before the COMMIT is sent (pbft.md, N6). */
 static void check_prepared(struct pbft *r, struct pbft_slot *s)
@@ -97,9 +122,14 @@ static void check_prepared(struct pbft *r, struct pbft_slot *s)
         pbft_fetch(r, s, &s->digest, voters);
         return;
     }
+    uint32_t signers = certificate_signers(r, s, voters);
+    s->needs_verification = signers == 0;
+    if (s->needs_verification) {
+        return;
+    }
     s->prepared = (struct pbft_cert){.view = r->view, .seq = s->seq, .digest = s->digest};
-    for (uint32_t i = 0; i < r->o.n && (uint32_t)__builtin_popcount(s->prepared.signers) < pbft_quorum(r); i++) {
-        if ((voters >> i & 1) != 0) {
+    for (uint32_t i = 0; i < r->o.n; i++) {
+        if ((signers >> i & 1) != 0) {
             pbft_cert_add(&s->prepared, i, &s->prepares[i].sig);
         }
     }
@@ -136,43 +166,6 @@ static void check_committed(struct pbft *r, struct pbft_slot *s)
     }
 }
 
-void pbft_slot_advance(struct pbft *r, struct pbft_slot *s)
-{
-    if (r->halted) {
-        return;
-    }
-    if (r->active && !in_view(r, s)) {
-        accept_quorum_digest(r, s);
-    }
-    if (in_view(r, s)) {
-        check_prepared(r, s);
-    }
-    check_committed(r, s);
-}
-
-/* Records a vote of replica `by`, whose signature the caller has verified, unless a later one is stored. Returns false
- * if that replica already voted for another digest in the same view. */
-static bool record_prepare(struct pbft *r, struct pbft_slot *s, uint32_t by, const struct pbft_vote_msg *m,
-                           const struct pbft_digest *d)
-{
-    struct pbft_logged_vote *v = &s->prepares[by];
-    if (v->present && v->view == m->view && !pbft_digest_eq(&v->digest, d)) {
-        pbft_record_equivocation(r, &(struct pbft_equivocation){.replica = by,
-                                                                .type = PBFT_PREPARE,
-                                                                .view = m->view,
-                                                                .seq = m->seq,
-                                                                .digest = {v->digest, *d},
-                                                                .sig = {v->sig, m->sig}});
-        if (!MUTANT("N4")) {
-            return false;
-        }
-    }
-    if (!v->present || v->view <= m->view) {
-        *v = (struct pbft_logged_vote){.present = true, .view = m->view, .digest = *d, .sig = m->sig};
-    }
-    return true;
-}
-
 /* Returns true if the encoded run equals the oldest one in its origin's queue. This replica has signed or verified
  * every run in a queue. */
 static bool is_queued(const struct pbft *r, const struct pbft_run *run, slice_t encoded)
@@ -196,13 +189,128 @@ static bool runs_signed(const struct pbft *r, const struct pbft_batch *b)
     return true;
 }
 
+/* Accepts the slot's proposal, whose runs are known to be authentic, and votes for it. */
+static void accept_proposal(struct pbft *r, struct pbft_slot *s)
+{
+    struct pbft_digest d = s->proposal->digest;
+    pbft_body_set(&s->fetched, s->proposal);
+    pbft_body_set(&s->proposal, NULL);
+    pbft_accept_pre_prepare(r, s, &d, true);
+}
+
+/* Returns true if the slot has a proposal that this replica may still accept. */
+static bool has_proposal(const struct pbft *r, const struct pbft_slot *s)
+{
+    return s->proposal != NULL && r->active && s->proposal_view == r->view &&
+           (!in_view(r, s) || pbft_digest_eq(&s->digest, &s->proposal->digest));
+}
+
+/* Returns true if f+1 replicas have voted for the slot's proposal. One of them is correct, so some correct replica has
+ * verified its runs (pbft.md, N11). */
+static bool proposal_is_vouched_for(const struct pbft *r, const struct pbft_slot *s)
+{
+    uint32_t voters = matching_votes(r, s->prepares, r->view, &s->proposal->digest);
+    return (uint32_t)__builtin_popcount(voters) > pbft_max_faulty(r) - (MUTANT("N11") ? 1 : 0);
+}
+
+void pbft_slot_advance(struct pbft *r, struct pbft_slot *s)
+{
+    if (r->halted) {
+        return;
+    }
+    if (has_proposal(r, s) && proposal_is_vouched_for(r, s)) {
+        accept_proposal(r, s); /* This calls pbft_slot_advance again. */
+        return;
+    }
+    if (r->active && !in_view(r, s)) {
+        accept_quorum_digest(r, s);
+    }
+    if (in_view(r, s)) {
+        check_prepared(r, s);
+    }
+    check_committed(r, s);
+}
+
+static void verify_proposal(struct pbft *r, struct pbft_slot *s)
+{
+    struct pbft_batch batch;
+    if (has_proposal(r, s)) {
+        pbft_batch_get(slice_of(s->proposal->bytes, s->proposal->len), &batch);
+        if (runs_signed(r, &batch)) {
+            accept_proposal(r, s);
+        } else {
+            r->late_bad_batches++;
+        }
+    }
+    pbft_body_set(&s->proposal, NULL);
+}
+
+/* Verifies the votes for the slot's digest until a quorum of them is valid, or none is left. */
+static void verify_votes(struct pbft *r, struct pbft_slot *s)
+{
+    uint32_t voters = in_view(r, s) ? matching_votes(r, s->prepares, r->view, &s->digest) : 0;
+    for (uint32_t i = 0; i < r->o.n && !is_quorum(r, verified_votes(r, s, voters)); i++) {
+        if ((voters >> i & 1) != 0) {
+            pbft_logged_vote_valid(r, s, i);
+        }
+    }
+    s->needs_verification = false;
+    pbft_slot_advance(r, s);
+}
+
+void pbft_verification_turn(struct pbft *r)
+{
+    for (uint64_t seq = r->low_watermark + 1; seq <= r->low_watermark + r->window && !r->halted; seq++) {
+        struct pbft_slot *s = &r->slots[seq % r->window];
+        if (s->proposal != NULL) {
+            verify_proposal(r, s);
+        }
+        if (s->needs_verification) {
+            verify_votes(r, s);
+        }
+    }
+}
+
+/* Returns true if the signature on a vote of replica `by`, received from replica `from`, need not be verified on
+ * arrival. That holds for a replica's first vote in a view, if it arrives over that replica's own link. */
+static bool may_skip_signature(const struct pbft *r, const struct pbft_slot *s, uint32_t by, uint32_t from,
+                               uint64_t view)
+{
+    return r->lazy_verification && (from == by || MUTANT("N10d")) &&
+           !(s->prepares[by].present && s->prepares[by].view == view);
+}
+
+/* Records a vote of replica `by`, unless a later one is stored. `verified` tells whether the caller has verified its
+ * signature. Returns false if that replica already voted for another digest in the same view. */
+static bool record_prepare(struct pbft *r, struct pbft_slot *s, uint32_t by, const struct pbft_vote_msg *m,
+                           const struct pbft_digest *d, bool verified)
+{
+    struct pbft_logged_vote *v = &s->prepares[by];
+    if (v->present && v->view == m->view && !pbft_digest_eq(&v->digest, d) && pbft_logged_vote_valid(r, s, by)) {
+        pbft_record_equivocation(r, &(struct pbft_equivocation){.replica = by,
+                                                                .type = PBFT_PREPARE,
+                                                                .view = m->view,
+                                                                .seq = m->seq,
+                                                                .digest = {v->digest, *d},
+                                                                .sig = {v->sig, m->sig}});
+        if (!MUTANT("N4")) {
+            return false;
+        }
+    }
+    if (!v->present || v->view <= m->view) {
+        *v = (struct pbft_logged_vote){
+            .present = true, .verified = verified, .view = m->view, .digest = *d, .sig = m->sig};
+    }
+    return true;
+}
+
 static bool time_is_acceptable(const struct pbft *r, uint64_t time_ms)
 {
     uint64_t skew_ms = time_ms > r->wall_ms ? time_ms - r->wall_ms : r->wall_ms - time_ms;
     return skew_ms <= r->o.slack_ms || MUTANT("T2");
 }
 
-const char *pbft_on_pre_prepare(struct pbft *r, const struct pbft_vote_msg *m)
+const char *pbft_on_pre_prepare(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m)
 {
     struct pbft_slot *s = pbft_slot(r, m->seq);
     struct pbft_batch batch;
@@ -215,23 +323,31 @@ const char *pbft_on_pre_prepare(struct pbft *r, const struct pbft_vote_msg *m)
     }
     pbft_hash(r, m->batch, &d);
     uint32_t primary = pbft_primary(r, r->view);
-    if (!pbft_verify(r, primary, PBFT_SIGN_VOTE, m->view, m->seq, &d, &m->sig) && !MUTANT("S40")) {
+    bool verify = !may_skip_signature(r, s, primary, from, m->view);
+    if (verify && !pbft_verify(r, primary, PBFT_SIGN_VOTE, m->view, m->seq, &d, &m->sig) && !MUTANT("S40")) {
         return "pre_prepare_signature";
     }
-    if (!record_prepare(r, s, primary, m, &d)) {
+    if (!record_prepare(r, s, primary, m, &d, verify)) {
         return "pre_prepare_twice";
     }
     if (in_view(r, s) && !pbft_digest_eq(&s->digest, &d) && !MUTANT("N4")) {
         return "pre_prepare_other"; /* A quorum has voted for another batch. */
     }
     pbft_batch_get(m->batch, &batch); /* pbft_msg_invalid has validated the encoding. */
+    bool in_time = time_is_acceptable(r, batch.time_ms);
     if (!pbft_has_body(s, &d)) {
+        if (r->lazy_verification && in_time && batch.batch_view == r->view) {
+            pbft_body_set(&s->proposal, pbft_body_of(m->batch, &d));
+            s->proposal_view = r->view;
+            s->clock_skew_ms = 0;
+            pbft_slot_advance(r, s);
+            return NULL;
+        }
         if (batch.batch_view != r->view || !runs_signed(r, &batch)) {
             return "pre_prepare_batch";
         }
         pbft_body_set(&s->fetched, pbft_body_of(m->batch, &d));
     }
-    bool in_time = time_is_acceptable(r, batch.time_ms);
     s->clock_skew_ms = in_time ? 0 : (int64_t)(r->wall_ms - batch.time_ms);
     pbft_accept_pre_prepare(r, s, &d, in_time);
     return in_time ? NULL : "time";
@@ -251,10 +367,11 @@ const char *pbft_on_prepare(struct pbft *r, uint32_t from, const struct pbft_vot
         /* The slot is already prepared without this vote, so its signature need not be verified. */
         return NULL;
     }
-    if (!pbft_verify(r, from, PBFT_SIGN_VOTE, m->view, m->seq, &m->digest, &m->sig)) {
+    bool verify = !may_skip_signature(r, s, from, from, m->view);
+    if (verify && !pbft_verify(r, from, PBFT_SIGN_VOTE, m->view, m->seq, &m->digest, &m->sig)) {
         return "prepare_signature";
     }
-    if (!record_prepare(r, s, from, m, &m->digest)) {
+    if (!record_prepare(r, s, from, m, &m->digest, verify)) {
         return "prepare_twice";
     }
     pbft_slot_advance(r, s);

@@ -89,7 +89,8 @@ static bool restore_cert(struct pbft *r, struct reader *in)
 {
     struct pbft_cert c;
     struct pbft_batch b;
-    if (!pbft_cert_get(in, &c) || !pbft_cert_valid(r, PBFT_SIGN_VOTE, &c)) {
+    if (!pbft_cert_get(in, &c) ||
+        !(c.signers == pbft_all_mask(r) ? pbft_cert_reduce(r, &c) : pbft_cert_valid(r, PBFT_SIGN_VOTE, &c))) {
         return false;
     }
     slice_t bytes = slice_of(in->p, reader_left(in));

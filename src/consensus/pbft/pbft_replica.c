@@ -123,6 +123,11 @@ static void enable_pre_vote(struct replica *r)
     r->core->pre_vote = true;
 }
 
+static void enable_lazy_verification(struct replica *r)
+{
+    r->core->lazy_verification = true;
+}
+
 static void status(const struct replica *r, struct consensus_status *out)
 {
     const struct pbft *c = r->core;
@@ -152,6 +157,8 @@ static void status(const struct replica *r, struct consensus_status *out)
                                      .state_mismatches = c->state_mismatches,
                                      .overdue = pbft_overdue(c)};
     memcpy(out->refused, r->refused, sizeof out->refused);
+    out->refused[REFUSAL_SIGNATURE] += c->late_bad_votes;
+    out->refused[REFUSAL_FORM] += c->late_bad_batches;
 }
 
 static struct consensus_capabilities capabilities(const struct replica *r)
@@ -430,6 +437,7 @@ const struct protocol PBFT = {
     .send_part = replica_send_part,
     .take_part = replica_take_part,
     .enable_pre_vote = enable_pre_vote,
+    .enable_lazy_verification = enable_lazy_verification,
     .request_parts = replica_request_parts,
     .append_verified = replica_append_verified,
     .state_transfer_done = replica_state_transfer_done,

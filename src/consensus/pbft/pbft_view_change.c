@@ -32,7 +32,12 @@ void pbft_view_change_send(struct pbft *r)
     struct buf certs = {0};
     uint16_t n = 0;
     for (uint64_t seq = r->low_watermark + 1; seq <= r->low_watermark + r->window; seq++) {
-        const struct pbft_slot *s = &r->slots[seq % r->window];
+        struct pbft_slot *s = &r->slots[seq % r->window];
+        if (s->seq == seq && s->prepared.signers == pbft_all_mask(r)) {
+            /* If this fails, the certificate is sent as it is and the peers refuse the message. Omitting the
+             * certificate instead could lose a decided batch. */
+            pbft_cert_reduce(r, &s->prepared);
+        }
         if (s->seq == seq && s->prepared.signers != 0 && !MUTANT("PB3")) {
             pbft_cert_put(&certs, &s->prepared);
             n++;

@@ -270,6 +270,9 @@ static void group_notice(struct node *n, struct node_group *g)
     if (n->cluster_version >= FEATURE_PBFT_PRE_VOTE) {
         consensus_enable_pre_vote(g->consensus);
     }
+    if (n->cluster_version >= FEATURE_PBFT_LAZY_VERIFICATION) {
+        consensus_enable_lazy_verification(g->consensus);
+    }
     consensus_status(g->consensus, &st);
     bool leads = st.leads, led = g->leads;
     g->may = consensus_capabilities(g->consensus);

@@ -11,6 +11,63 @@ static void sign(const struct pbft *r, enum pbft_sign_kind kind, uint64_t a, uin
     buf_append(out, sig.b, sizeof sig.b);
 }
 
+/* Appends a run that would be executed next if it were authentic. It names `origin`, but `liar` has signed it. */
+static void forge_run(const struct pbft *liar, uint32_t origin, struct buf *runs)
+{
+    struct buf requests = {0}, encoded = {0};
+    struct pbft_digest d;
+    buf_put_bytes(&requests, slice_str("forged"));
+    struct pbft_run run = {.origin = origin,
+                           .first = (pbft_epoch(liar->exec.last_request[origin]) + 1) << 32 | 1,
+                           .count = 1,
+                           .requests = buf_slice(&requests)};
+    pbft_hash(liar, run.requests, &d);
+    pbft_sign(liar, PBFT_SIGN_RUN, run.first, run.count, &d, &run.sig);
+    pbft_run_put(&encoded, &run);
+    buf_put_bytes(runs, buf_slice(&encoded));
+    buf_fini(&encoded);
+    buf_fini(&requests);
+}
+
+/* Appends a PRE-PREPARE, signed by `liar`, for a batch with one forged run of `origin`. */
+static void forge_pre_prepare(const struct pbft *liar, uint64_t view, uint64_t seq, uint32_t origin, struct buf *out)
+{
+    struct buf runs = {0}, batch = {0};
+    forge_run(liar, origin, &runs);
+    pbft_batch_put(&batch, view, liar->wall_ms, 1, buf_slice(&runs));
+    struct pbft_vote_msg m = {.view = view, .seq = seq, .batch = buf_slice(&batch)};
+    pbft_hash(liar, m.batch, &m.digest);
+    pbft_sign(liar, PBFT_SIGN_VOTE, view, seq, &m.digest, &m.sig);
+    pbft_vote_put(out, PBFT_PRE_PREPARE, &m);
+    buf_fini(&batch);
+    buf_fini(&runs);
+}
+
+/* Follows a PREPARE with a PRE-PREPARE for the next sequence number, as if it relayed one of the primary. The forged
+ * run names the primary, because backups do not verify the primary's own runs. */
+static void impersonate_primary(struct net *k, uint32_t from, uint32_t to, slice_t prepare)
+{
+    const struct pbft *r = k->nodes[from].r;
+    struct pbft_vote_msg m;
+    struct buf out = {0};
+    pbft_vote_get(prepare, PBFT_PREPARE, &m);
+    forge_pre_prepare(r, m.view, m.seq + 1, pbft_primary(r, m.view), &out);
+    net_send(k, from, to, PBFT_PRE_PREPARE, buf_slice(&out), 0);
+    buf_fini(&out);
+}
+
+/* Invalidates the signature of the encoded vote in `out`. */
+static void spoil_vote(enum pbft_type type, struct buf *out)
+{
+    struct pbft_vote_msg m;
+    struct buf spoiled = {0};
+    pbft_vote_get(buf_slice(out), type, &m);
+    m.sig.b[0] ^= 1;
+    pbft_vote_put(&spoiled, type, &m);
+    buf_swap(out, &spoiled);
+    buf_fini(&spoiled);
+}
+
 /* Alters the timestamp of a proposed batch. With LIE_EQUIVOCATE, every second recipient gets a different batch with the
  * same requests, and the two sets of recipients swap every 128 ms. */
 static void lie_pre_prepare(struct net *k, uint32_t from, uint32_t to, slice_t bytes, struct buf *out)
@@ -59,9 +116,14 @@ static void lie_view_change(struct net *k, uint32_t from, slice_t bytes, struct 
     struct pbft_cert cert;
     uint16_t n = 0;
     for (struct reader in = reader_of(c.certs); reader_left(&in) > 0 && pbft_cert_get(&in, &cert);) {
-        if ((d->lies & LIE_HIDE) == 0) {
+        if ((d->lies & LIE_FORGE) != 0) {
             cert.digest.b[0] ^= 1;
             cert.view = c.view - 1;
+        }
+        if ((d->lies & LIE_SIGNATURES) != 0 && (cert.signers >> from & 1) != 0) {
+            cert.sigs[__builtin_popcount(cert.signers & ((1u << from) - 1))].b[0] ^= 1;
+        }
+        if ((d->lies & LIE_HIDE) == 0) {
             pbft_cert_put(&certs, &cert);
             n++;
         }
@@ -177,11 +239,15 @@ static void lie_checkpoint(struct net *k, uint32_t from, slice_t bytes, struct b
 static void change(struct net *k, uint32_t from, uint32_t to, uint32_t type, slice_t bytes, struct buf *out)
 {
     uint32_t lies = k->nodes[from].lies;
-    if (type == PBFT_PRE_PREPARE && (lies & (LIE_EQUIVOCATE | LIE_TIME)) != 0) {
+    if (type == PBFT_PRE_PREPARE && (lies & LIE_RUNS) != 0) {
+        struct pbft_vote_msg m;
+        pbft_vote_get(bytes, PBFT_PRE_PREPARE, &m);
+        forge_pre_prepare(k->nodes[from].r, m.view, m.seq, (from + 1) % k->n, out);
+    } else if (type == PBFT_PRE_PREPARE && (lies & (LIE_EQUIVOCATE | LIE_TIME)) != 0) {
         lie_pre_prepare(k, from, to, bytes, out);
     } else if ((type == PBFT_PREPARE || type == PBFT_COMMIT) && (lies & LIE_TWO_FACED) != 0) {
         lie_vote(k, from, to, (enum pbft_type)type, bytes, out);
-    } else if (type == PBFT_VIEW_CHANGE && (lies & (LIE_FORGE | LIE_HIDE)) != 0) {
+    } else if (type == PBFT_VIEW_CHANGE && (lies & (LIE_FORGE | LIE_HIDE | LIE_SIGNATURES)) != 0) {
         lie_view_change(k, from, bytes, out);
     } else if (type == PBFT_NEW_VIEW && (lies & LIE_NEW_VIEW) != 0) {
         lie_new_view(k, from, to, bytes, out);
@@ -193,6 +259,9 @@ static void change(struct net *k, uint32_t from, uint32_t to, uint32_t type, sli
         lie_run(k, from, to, bytes, out);
     } else {
         buf_append_slice(out, bytes);
+    }
+    if ((type == PBFT_PRE_PREPARE || type == PBFT_PREPARE) && (lies & LIE_SIGNATURES) != 0) {
+        spoil_vote((enum pbft_type)type, out);
     }
     if (type == PBFT_STATUS && (lies & LIE_STATUS) != 0) {
         struct pbft_status_msg m;
@@ -220,6 +289,9 @@ void liar_send(struct net *k, uint32_t from, uint32_t to, uint32_t type, slice_t
     struct buf out = {0};
     change(k, from, to, type, bytes, &out);
     net_send(k, from, to, type, buf_slice(&out), (lies & LIE_SLOW) != 0 ? VIEW_MS / 2 : 0);
+    if (type == PBFT_PREPARE && (lies & LIE_RUNS) != 0) {
+        impersonate_primary(k, from, to, bytes);
+    }
     if ((lies & LIE_REPLAY) != 0 && prng_chance(&k->prng, 200000)) {
         net_send(k, from, to, type, buf_slice(&out), prng_below(&k->prng, 20 * VIEW_MS));
     }

@@ -33,10 +33,22 @@ static void fake_sign(void *ctx, slice_t bytes, struct pbft_sig *out)
 
 static bool fake_verify(void *ctx, uint32_t replica, slice_t bytes, const struct pbft_sig *sig)
 {
-    const struct net_key *key = ctx;
+    struct net_key *key = ctx;
     struct pbft_sig want;
     seal(key->net, replica, bytes, &want);
-    return memcmp(&want, sig, sizeof want) == 0;
+    bool valid = memcmp(&want, sig, sizeof want) == 0;
+    key->verified++;
+    key->invalid += !valid;
+    return valid;
+}
+
+bool net_vote_valid(struct net *k, const struct pbft *r, uint32_t by, const struct pbft_cert *vote,
+                    const struct pbft_sig *sig)
+{
+    struct net_key before = k->nodes[r->o.self].key;
+    bool valid = pbft_verify(r, by, PBFT_SIGN_VOTE, vote->view, vote->seq, &vote->digest, sig);
+    k->nodes[r->o.self].key = before;
+    return valid;
 }
 
 /* ---- Nodes ---- */
@@ -115,6 +127,14 @@ void net_enable_pre_vote(struct net *k, uint32_t id)
     }
 }
 
+void net_enable_lazy_verification(struct net *k, uint32_t id)
+{
+    k->lazy |= 1u << id;
+    if (k->nodes[id].r != NULL) {
+        k->nodes[id].r->lazy_verification = true;
+    }
+}
+
 void net_start(struct net *k, uint32_t id, bool lost)
 {
     struct net_node *d = &k->nodes[id];
@@ -132,6 +152,7 @@ void net_start(struct net *k, uint32_t id, bool lost)
         net_fail(k, "%u does not understand its own disk", id);
     }
     d->r->pre_vote = (k->pre_vote >> id & 1) != 0;
+    d->r->lazy_verification = (k->lazy >> id & 1) != 0;
     memset(&d->now, 0, sizeof d->now);
     bool found = d->r->low_watermark == 0;
     for (uint32_t i = 0; i < STATES_KEPT; i++) {
@@ -153,6 +174,7 @@ void net_crash(struct net *k, uint32_t id, size_t writes_kept)
     k->crashes++;
     pbft_free(d->r);
     d->r = NULL;
+    d->in_turn = false;
     for (size_t i = 0; i < writes_kept && i < d->n_writes; i++) {
         if (d->writes[i].replace) {
             buf_clear(&d->disk);
@@ -400,6 +422,7 @@ void net_pump(struct net *k, uint32_t id)
 {
     struct net_node *d = &k->nodes[id];
     uint32_t rounds = 0;
+    d->in_turn = false;
     pbft_clock(d->r, k->now_ms, wall(k, id));
     do {
         if (++rounds > 1000) {
@@ -437,7 +460,10 @@ void net_deliver(struct net *k, size_t i)
         if (bad != NULL && k->trace != NULL) {
             buf_printf(k->trace, "  %u refuses it: %s\n", p.to, bad);
         }
-        net_pump(k, p.to);
+        d->in_turn = true;
+        if (!d->r->lazy_verification) {
+            net_pump(k, p.to);
+        }
     }
     buf_fini(&p.bytes);
 }
@@ -471,7 +497,7 @@ void net_run(struct net *k, uint64_t ms)
             while (d->r != NULL && d->n_writes > 0 && d->writes[0].at_ms <= k->now_ms) {
                 wrote = net_write_done(k, i);
             }
-            if (wrote) {
+            if (wrote || (d->in_turn && prng_chance(&k->prng, 300000))) {
                 net_pump(k, i);
             }
             net_tick(k, i);

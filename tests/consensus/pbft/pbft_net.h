@@ -41,8 +41,13 @@ enum lie {
     LIE_SLOW = 1 << 12,      /* Delays every message by half of VIEW_MS. */
     LIE_REQUESTS = 1 << 13,  /* Signs different requests with the same numbers. */
     LIE_STATUS = 1 << 14,    /* Claims to be far ahead of the others. */
+    /* Puts an invalid signature on its votes, and the same one into the certificates of its VIEW-CHANGE. */
+    LIE_SIGNATURES = 1 << 15,
+    /* Forges other replicas' requests: as primary in its batches, and as backup in PRE-PREPAREs that it claims to
+       relay. */
+    LIE_RUNS = 1 << 16,
     /* This is the number of bits above. */
-    LIE_KINDS = 15
+    LIE_KINDS = 17
 };
 
 /* The state of the toy state machine. Each executed request is hashed into one of the buckets. */
@@ -68,6 +73,8 @@ struct net_write {
 struct net_key {
     struct net *net;
     uint32_t id;
+    /* The number of signatures that the replica has verified, and how many of them were invalid. */
+    uint32_t verified, invalid;
 };
 
 /* One replica with its simulated disk, clock and state machine. */
@@ -88,6 +95,8 @@ struct net_node {
     uint64_t view_seen, entered, proven;
     /* Whether the replica was active in its view after the last turn. */
     bool trace_active;
+    /* True if the replica has received messages and has not ended its turn since. */
+    bool in_turn;
     /* The replica asks for batches, even empty ones, until it has executed this sequence number. 0 means none. */
     uint64_t due;
     /* The number of times that the node has been started. */
@@ -134,6 +143,9 @@ struct net {
     bool manual; /* Not used by the harness. */
     /* One bit for each replica whose pre-vote is enabled, so that it sends SUSPECT before it leaves a view. */
     uint32_t pre_vote;
+    /* One bit for each replica that verifies signatures lazily. Such a replica does not end its turn after each
+     * message, so that it can receive several votes before it verifies any. */
+    uint32_t lazy;
     /* If this is not NULL, a description of every event is appended to it. The test owns the buffer. */
     struct buf *trace;
     /* The hash of the last message traced as sent, and the trace's length after it. If the same message goes to another
@@ -175,6 +187,9 @@ void net_crash(struct net *k, uint32_t id, size_t writes_kept);
 /* Enables the pre-vote of replica `id`, both now and after any restart. */
 void net_enable_pre_vote(struct net *k, uint32_t id);
 
+/* Enables lazy verification at replica `id`, both now and after any restart. */
+void net_enable_lazy_verification(struct net *k, uint32_t id);
+
 /* Ends the turn of replica `id`, which must be up, and carries out its effects until it has none left. Then checks its
  * invariants. */
 void net_pump(struct net *k, uint32_t id);
@@ -187,7 +202,7 @@ bool net_propose(struct net *k, uint32_t id, uint64_t *number);
 void net_send(struct net *k, uint32_t from, uint32_t to, uint32_t type, slice_t bytes, uint64_t late_ms);
 
 /* Removes k->packets[i] and delivers it, unless the recipient is down, the link is cut or the packet is lost at
- * random. */
+ * random. The recipient then ends its turn, unless it verifies lazily. */
 void net_deliver(struct net *k, size_t i);
 
 /* Removes k->packets[i] without delivering it. */
@@ -205,6 +220,10 @@ void net_tick(struct net *k, uint32_t id);
 
 /* Returns the name of a message type as a static string, or "?" for an unknown type. */
 const char *net_type(uint32_t type);
+
+/* Returns true if `sig` is the signature of replica `by` on this vote. It counts as no replica's verification. */
+bool net_vote_valid(struct net *k, const struct pbft *r, uint32_t by, const struct pbft_cert *vote,
+                    const struct pbft_sig *sig);
 
 /* Appends a one-line description of a message to `out`, without a newline. */
 void net_print_msg(struct buf *out, uint32_t type, slice_t bytes);

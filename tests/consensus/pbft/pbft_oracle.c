@@ -114,11 +114,41 @@ static bool on_disk(const struct net *k, uint32_t id, uint64_t view, const struc
     return false;
 }
 
+/* Checks that a certificate of replica `id` has a quorum of valid signatures (pbft.md, A12). */
+static void check_certificate(struct net *k, uint32_t id, const struct pbft_cert *c)
+{
+    const struct pbft *r = k->nodes[id].r;
+    uint32_t at = 0, valid = 0;
+    for (uint32_t i = 0; i < k->n; i++) {
+        valid += (c->signers >> i & 1) != 0 && net_vote_valid(k, r, i, c, &c->sigs[at++]);
+    }
+    if (valid < pbft_quorum(r)) {
+        net_fail(k, "A12: %u relies on a certificate for %llu with %u valid signatures", id, (unsigned long long)c->seq,
+                 valid);
+    }
+}
+
+/* Checks the certificates in a VIEW-CHANGE that replica `id` sends, alone or inside a NEW-VIEW. */
+static void check_certificates(struct net *k, uint32_t id, slice_t view_change)
+{
+    struct pbft_view_change c;
+    struct pbft_cert cert;
+    pbft_view_change_get(view_change, &c);
+    for (struct reader in = reader_of(c.certs); reader_left(&in) > 0 && pbft_cert_get(&in, &cert);) {
+        check_certificate(k, id, &cert);
+        if ((uint32_t)__builtin_popcount(cert.signers) != pbft_quorum(k->nodes[id].r)) {
+            net_fail(k, "A12: %u sends a certificate with more signatures than a quorum", id);
+        }
+    }
+}
+
 /* Checks that a replica never equivocates, and that it writes to disk before it sends (pbft.md, A5 and A6). */
 void oracle_sent(struct net *k, uint32_t id, uint32_t type, slice_t bytes)
 {
     struct pbft_vote_msg m;
     struct pbft_view_change c;
+    struct pbft_new_view v;
+    const struct pbft_slot *s;
     const char *bad = pbft_msg_invalid(type, bytes);
     if (bad != NULL) {
         net_fail(k, "%u sends a malformed %s", id, net_type(type));
@@ -142,6 +172,10 @@ void oracle_sent(struct net *k, uint32_t id, uint32_t type, slice_t bytes)
         if (!on_disk(k, id, 0, &m)) {
             net_fail(k, "A6: %u commits %llu before it is on its disk", id, (unsigned long long)m.seq);
         }
+        s = &k->nodes[id].r->slots[m.seq % k->nodes[id].r->window];
+        if (s->seq == m.seq) {
+            check_certificate(k, id, &s->prepared);
+        }
         break;
     case PBFT_CHECKPOINT:
         pbft_vote_get(bytes, PBFT_CHECKPOINT, &m);
@@ -152,6 +186,13 @@ void oracle_sent(struct net *k, uint32_t id, uint32_t type, slice_t bytes)
         check_no_equivocation(k, id, PBFT_VIEW_CHANGE, c.view, c.stable.seq, hash_bytes(1, c.body));
         if (!on_disk(k, id, c.view, NULL)) {
             net_fail(k, "A6: %u asks for view %llu before it is on its disk", id, (unsigned long long)c.view);
+        }
+        check_certificates(k, id, bytes);
+        break;
+    case PBFT_NEW_VIEW:
+        pbft_new_view_get(bytes, &v);
+        for (struct reader in = reader_of(v.changes); reader_left(&in) > 0;) {
+            check_certificates(k, id, reader_bytes(&in));
         }
         break;
     default:

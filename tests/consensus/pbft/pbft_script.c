@@ -19,8 +19,11 @@
  * - due ID...: makes these replicas wait for one more batch, as they do when a deadline has passed.
  * - resign ID: makes the primary give up its view.
  * - pre-vote: makes all replicas send SUSPECT before they leave a view, as they do from cluster version 7 on.
+ * - lazy: makes all replicas verify signatures lazily, as they do from cluster version 8 on. A replica then receives
+ *   all messages of one `deliver` command in one turn.
  * - leave ID: makes a replica send VIEW-CHANGE for the next view without a reason.
  * - quiet on|off: suppresses or resumes the output of events.
+ * - verifications: prints how many signatures each replica has verified since the last such command.
  * - print: prints the state of every replica. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -98,6 +101,11 @@ static bool packets(struct script *s, bool deliver)
             net_drop(k, i);
         }
     }
+    for (uint32_t i = 0; i < k->n; i++) {
+        if (k->nodes[i].in_turn) {
+            net_pump(k, i);
+        }
+    }
     return any;
 }
 
@@ -162,6 +170,15 @@ static void print(struct script *s)
                    (unsigned long long)r->exec.seq, (unsigned long long)r->exec.index,
                    (unsigned long long)r->exec.log_ms, r->lost ? ", says nothing: lost its disk" : "",
                    r->equivocations > 0 ? ", has proof of a lie" : "", pbft_overdue(r) ? ", overdue" : "");
+    }
+}
+
+static void print_verifications(struct script *s)
+{
+    for (uint32_t i = 0; i < s->k.n; i++) {
+        struct net_key *key = &s->k.nodes[i].key;
+        buf_printf(&s->trace, "  %u verified %u signatures, %u of them invalid\n", i, key->verified, key->invalid);
+        key->verified = key->invalid = 0;
     }
 }
 
@@ -245,6 +262,12 @@ static void command(struct script *s)
         for (uint32_t i = 0; i < s->k.n; i++) {
             net_enable_pre_vote(&s->k, i);
         }
+    } else if (is(s, 0, "lazy")) {
+        for (uint32_t i = 0; i < s->k.n; i++) {
+            net_enable_lazy_verification(&s->k, i);
+        }
+    } else if (is(s, 0, "verifications")) {
+        print_verifications(s);
     } else if (is(s, 0, "leave")) {
         struct pbft *r = s->k.nodes[id_at(s, 1)].r;
         pbft_start_view_change(r, r->view + 1, false);

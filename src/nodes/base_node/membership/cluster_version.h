@@ -65,6 +65,8 @@ enum {
     /* Key and stream commands, transactions and scripts run in the command engine (nodes/keyspace/). A stream is a key,
      * and the groups share CACHE_MEMORY by use. */
     FEATURE_ENGINE = 8,
+    /* A PBFT replica may store the unverified votes of all replicas as a prepared certificate. */
+    FEATURE_PBFT_LAZY_VERIFICATION = 8,
     CLUSTER_VERSION_NEWEST = 8,
 };
 
