@@ -335,9 +335,10 @@ void pbft_requests_turn(struct pbft *r)
         for (struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
             if (r->now_ms >= e->resend_at_ms) {
                 e->resend_at_ms = next_resend_ms(r, 2 * e->len);
-                /* A peer's run normally goes only to the primary. During a view change it goes to all peers, because
-                 * this may be the only replica that has it. */
-                send_run(r, e, i == r->o.self || !r->active ? pbft_peers_mask(r) : 1u << pbft_primary(r, r->view));
+                /* A peer's run normally goes only to the primary. Once this replica wants another view it goes to
+                 * all peers, because this may be the only replica that has it. */
+                bool to_all = i == r->o.self || !r->active || pbft_suspects(r);
+                send_run(r, e, to_all ? pbft_peers_mask(r) : 1u << pbft_primary(r, r->view));
             }
         }
     }
