@@ -33,6 +33,9 @@ if lto.enabled() or (lto.auto() and get_option('tests').disabled() and get_optio
 endif
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language : 'c') # everything that a target reaches must guide it
+  add_project_arguments('-fsanitize-coverage-ignorelist=' + meson.current_source_dir() / 'tests/fuzz/coverage_ignore.txt', language : 'c')
+  # Clang's check of pointer arithmetic also reports NULL + 0, which empty slices compute. GCC's, in ./test --asan, does not.
+  add_project_arguments('-fno-sanitize=pointer-overflow', language : 'c')
 endif
 if get_option('mutants')
   add_project_arguments('-DSYN_MUTANTS=1', language : 'c')

@@ -1,0 +1,217 @@
+/* Fuzzes the parsers of stored data that lie behind a checksum, and the decoders that scripts can call. The first byte
+ * selects the parser (CASES). The target adds the checksums itself, because the fuzzer could not guess them. */
+#include "fuzz_input.h"
+#include "fuzz_node.h"
+
+#include "communication/backup_codec.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
+#include "nodes/node_state.h"
+#include "nodes/queue_node/log/queue_log_internal.h"
+#include "nodes/queue_node/log/queue_log_verify.h"
+#include "nodes/queue_node/log/message.h"
+#include "scripts/fake_host.h"
+#include "storage/embedded/cluster_meta_file.h"
+#include "storage/embedded/files_mem.h"
+#include "storage/embedded/identity.h"
+#include "utils/crc32c.h"
+
+static void append_checksum(struct buf *b)
+{
+    buf_put_u32(b, crc32c(0, b->ptr, b->len));
+}
+
+/* The input is a sequence of a type byte and a record. A record that is accepted must encode to the same bytes. */
+static void check_backup(slice_t input)
+{
+    struct backup_digest read, written;
+    struct backup_record record;
+    struct buf bytes = {0}, again = {0};
+    backup_digest_begin(&read);
+    backup_digest_begin(&written);
+    for (struct reader r = reader_of(input); reader_left(&r) > 0 && r.ok;) {
+        buf_clear(&bytes);
+        buf_put_u8(&bytes, reader_u8(&r));
+        buf_put_bytes(&bytes, take_record(&r));
+        append_checksum(&bytes);
+        if (backup_get(buf_slice(&bytes), &record, &read) != NULL) {
+            break;
+        }
+        buf_clear(&again);
+        backup_put(&again, &record, &written);
+        syn_assert(slice_eq(buf_slice(&bytes), buf_slice(&again)));
+    }
+    buf_fini(&bytes);
+    buf_fini(&again);
+}
+
+/* The input, with a checksum, is both the file IDENTITY and the file KNOWN. */
+static void check_small_files(slice_t input)
+{
+    struct files_mem *mem = files_mem_new();
+    struct files files = files_mem_table(mem);
+    struct buf bytes = {0}, body = {0};
+    struct identity id, again = {0};
+    int error;
+    buf_append_slice(&bytes, input);
+    append_checksum(&bytes);
+    syn_assert(file_replace(&files, "IDENTITY", buf_slice(&bytes)) == 0);
+    syn_assert(file_replace(&files, "KNOWN", buf_slice(&bytes)) == 0);
+    if (identity_read(&files, &id, &error) == IDENTITY_OK) {
+        syn_assert(identity_write(&files, &id) == 0 && identity_read(&files, &again, &error) == IDENTITY_OK);
+        syn_assert(id.node_uuid == again.node_uuid && id.incarnation == again.incarnation && id.floor == again.floor);
+        syn_assert(slice_eq(buf_slice(&id.node_name), buf_slice(&again.node_name)));
+    }
+    if (cluster_meta_read(&files, &body) == 0) {
+        syn_assert(slice_eq(buf_slice(&body), slice_of(input.ptr + 8, input.len - 8)));
+    }
+    identity_fini(&id);
+    identity_fini(&again);
+    buf_fini(&bytes);
+    buf_fini(&body);
+    files_mem_free(mem);
+}
+
+/* The functions that read single fields of the metadata must agree with the node that loads all of it. */
+static void check_cluster_meta(slice_t input)
+{
+    static struct node_options options;
+    bool has_members = cluster_meta_members(input, &options), has_users = cluster_meta_has_users(input);
+    slice_t keyspace = cluster_meta_keyspace_setting(input);
+    struct node *n = fuzz_node_recover(input);
+    if (!n->version_too_old && input.len > 0) {
+        syn_assert(has_members && has_users == (n->acl_version > 0));
+        syn_assert((keyspace.len > 0) == (n->cluster_version > FEATURE_BFT));
+        syn_assert(n->opt.n_members > 0 && n->opt.n_members <= NODE_MEMBERS_MAX);
+    }
+    node_free(n);
+}
+
+/* A snapshot that is accepted must give a state that can be saved again, and the same one on every node. */
+static void check_snapshot(slice_t input)
+{
+    uint8_t digests[2][NODE_DIGEST_BYTES];
+    bool ok = true;
+    for (int i = 0; i < 2 && ok; i++) {
+        struct node *n = fuzz_node_recover(SLICE_NONE);
+        ok = fuzz_node_load(n, input);
+        syn_assert(ok ? node_snapshot_digest(n, 0, digests[i]) : i == 0);
+        node_free(n);
+    }
+    syn_assert(!ok || memcmp(digests[0], digests[1], NODE_DIGEST_BYTES) == 0);
+}
+
+static void check_message(slice_t body)
+{
+    struct message m;
+    slice_t name, value;
+    if (message_get(body, &m)) {
+        struct reader headers = reader_of(m.headers);
+        for (uint32_t i = 0; i < m.n_headers; i++) {
+            syn_assert(message_next_header(&headers, &name, &value));
+        }
+        syn_assert(reader_done(&headers) && m.key.len + m.headers.len + m.payload.len < body.len);
+    }
+}
+
+/* A chunk of a backlog file that is accepted must be rebuilt to the same bytes from its messages. */
+static void check_chunk(slice_t input)
+{
+    struct buf bytes = {0};
+    struct chunk chunk;
+    struct chunk_data data, rebuilt;
+    uint64_t topic;
+    uint32_t partition;
+    buf_append_slice(&bytes, input);
+    if (bytes.len >= CHUNK_HEAD_BYTES) {
+        le32_put(bytes.ptr + CHUNK_HEAD_BYTES - 4, (uint32_t)bytes.len);
+        le32_put(bytes.ptr + 4, crc32c(0, bytes.ptr + 8, bytes.len - 8));
+    }
+    queue_log_check_bytes(&(struct backlog_check){0}, input, true);
+    if (chunk_describe(buf_slice(&bytes), &topic, &partition, &chunk) &&
+        chunk_data_load(&data, buf_slice(&bytes), topic, partition, &chunk)) {
+        syn_assert(queue_log_check_bytes(&(struct backlog_check){0}, buf_slice(&bytes), true));
+        chunk_data_begin(&rebuilt);
+        for (uint32_t i = 0; i < data.n; i++) {
+            struct queue_message m = chunk_data_message(&data, chunk.base, i);
+            uint32_t delta = (uint32_t)(m.offset - chunk.base);
+            syn_assert(chunk_data_find(&data, delta) == i);
+            chunk_data_add(&rebuilt, delta, &(struct queue_appended){.id = m.id, .flags = m.flags, .body = m.body});
+            check_message(m.body);
+        }
+        chunk_data_seal(&rebuilt, topic, partition, chunk.base);
+        syn_assert(slice_eq(buf_slice(&rebuilt.bytes), buf_slice(&bytes)));
+        chunk_data_fini(&rebuilt);
+        chunk_data_fini(&data);
+    }
+    buf_fini(&bytes);
+}
+
+/* The input is both a group's configuration and the manifest of a PBFT checkpoint. */
+static void check_group_records(slice_t input)
+{
+    struct consensus_config config;
+    struct checkpoint_manifest manifest;
+    struct buf again = {0};
+    if (consensus_config_decode(input, &config)) {
+        consensus_config_encode(&config, &again);
+        syn_assert(slice_eq(buf_slice(&again), input));
+    }
+    buf_clear(&again);
+    if (checkpoint_manifest_decode(input, &manifest)) {
+        checkpoint_manifest_encode(&again, &manifest);
+        syn_assert(memcmp(again.ptr, input.ptr, again.len) == 0);
+        syn_assert(((uint64_t)manifest.chunks + manifest.pieces + 1) * CONSENSUS_DIGEST_BYTES <= input.len);
+    }
+    buf_fini(&again);
+}
+
+/* Runs a script with two arguments. It must give one whole reply, which is not 0, the sign of a failed round trip. */
+static void run_script(const char *text, slice_t first, slice_t second)
+{
+    static struct scripts *scripts;
+    struct fake_host host = {0};
+    struct buf reply = {0};
+    scripts = scripts != NULL ? scripts : scripts_new(NULL);
+    slice_t got = fake_run(scripts, &host, slice_str(text), (slice_t[]){first, second}, 2, 0, &reply);
+    fuzz_check_resp(got);
+    syn_assert(got.len > 0 && !slice_eq(got, SLICE_LIT(":0\r\n")));
+    fake_host_fini(&host);
+    buf_fini(&reply);
+}
+
+/* The scripts compare only strings and numbers, because encoding a table may reorder it or cut off its depth. */
+#define SAME "return (type(v) == 'table' or v ~= v or v == again) and 1 or 0"
+
+static void check_msgpack(slice_t input)
+{
+    run_script("local v = cmsgpack.unpack(ARGV[1]) local again = cmsgpack.unpack(cmsgpack.pack(v)) " SAME, input,
+               input);
+}
+
+static void check_json(slice_t input)
+{
+    run_script("local v = cjson.decode(ARGV[1]) local again = cjson.decode(cjson.encode(v)) "
+               "if type(v) == 'number' then return 1 end " SAME,
+               input, input);
+}
+
+/* The input is a line with a format, and the bytes to unpack. */
+static void check_struct(slice_t input)
+{
+    slice_t format = take_until(&input, '\n');
+    run_script("local t = {struct.unpack(ARGV[1], ARGV[2])} if t[#t] > #ARGV[2] + 1 then return 0 end "
+               "return struct.pack(ARGV[1], unpack(t))",
+               format, input);
+}
+
+static const struct fuzz_case CASES[] = {
+    {'b', check_backup},   {'f', check_small_files}, {'m', check_cluster_meta},
+    {'s', check_snapshot}, {'c', check_chunk},       {'g', check_group_records},
+    {'p', check_msgpack},  {'j', check_json},        {'t', check_struct},
+};
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    return run_case(CASES, COUNT(CASES), slice_of(data, size));
+}

@@ -1,0 +1,230 @@
+/* Fuzzes how the command line, including `import` and `backup`, reads the replies of servers. A command must end with a
+ * documented exit code, explain a failure, and print only JSON if it was given --json.
+ *
+ * The first byte selects the command, and the second whether it gets --json. The other bytes are the replies, which are
+ * handed out one at a time to whichever connection reads next.
+ *
+ * Replies can name addresses, so the target must never open a connection. The linker replaces the channel, the clock
+ * and threads with the __wrap_ functions below (meson.build). */
+#include "fuzz_input.h"
+
+#include "cli/channel.h"
+#include "cli/cli.h"
+#include "cli/cli_offline.h"
+#include "cli/commands.h"
+#include "cli/resp_client.h"
+#include "communication/resp.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <jansson.h>
+#include <pthread.h>
+#include <signal.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { WORDS_MAX = 16, NS_PER_SECOND = 1000000000, READ_CLOCK_NS = 100000 };
+
+/* The corpus refers to these by position, so add new ones at the end. FILE stands for a temporary file. */
+static const char *const COMMANDS[] = {
+    "status",
+    "status --check",
+    "status --can-stop n1",
+    "cluster add n2@127.0.0.1:1 --wait",
+    "cluster remove n2 --wait",
+    "cluster transfer 0 n1 --wait",
+    "cluster upgrade --wait",
+    "lock acquire l --ttl 60s",
+    "lock release l 1",
+    "lock renew l 1",
+    "lock check l 1",
+    "lock info l",
+    "lock list",
+    "lock watch l --count 1",
+    "lock graph",
+    "lock graph --dot",
+    "lock force l --reason r",
+    "session create",
+    "session list",
+    "queue create t --partitions 1",
+    "queue publish t hello",
+    "queue list",
+    "queue tail t --count 1",
+    "queue consume t --group g --count 1",
+    "queue groups t",
+    "queue lag t --group g",
+    "queue info t",
+    "queue peek t 0 0",
+    "queue dlq t --group g",
+    "queue redrive t --group g",
+    "queue purge t --yes",
+    "cache set k v",
+    "cache get k",
+    "cache keys",
+    "cache state k",
+    "cache stats",
+    "cache del k",
+    "user list",
+    "user remove u --yes",
+    "backup FILE",
+    "import redis://127.0.0.1:2 --yes --delete",
+    "import redis://127.0.0.1:2 --check",
+};
+
+static slice_t replies;
+static uint64_t now_ns;
+static struct sigaction interrupt_before;
+
+/* This is false in libFuzzer's own threads, and between inputs. */
+static _Thread_local bool in_command;
+
+// NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): The linker's --wrap prescribes these names.
+__typeof__(channel_open) __wrap_channel_open;
+__typeof__(channel_send) __wrap_channel_send;
+__typeof__(channel_recv) __wrap_channel_recv;
+__typeof__(endpoint_connect) __wrap_endpoint_connect;
+__typeof__(clock_gettime) __wrap_clock_gettime, __real_clock_gettime;
+__typeof__(clock_nanosleep) __wrap_clock_nanosleep;
+__typeof__(nanosleep) __wrap_nanosleep, __real_nanosleep;
+__typeof__(usleep) __wrap_usleep;
+__typeof__(pthread_create) __wrap_pthread_create, __real_pthread_create;
+
+/* Once the replies are used up, the server is gone, and a command that runs until Ctrl-C is interrupted. */
+bool __wrap_channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
+{
+    struct sigaction interrupt;
+    (void)e, (void)deadline_ms;
+    *c = (struct channel){.fd = replies.len > 0 ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1};
+    if (c->fd < 0) {
+        snprintf(why, why_size, "%s", strerror(ECONNREFUSED));
+        sigaction(SIGINT, NULL, &interrupt);
+        if (interrupt.sa_handler != interrupt_before.sa_handler) {
+            interrupt.sa_handler(SIGINT);
+        }
+    }
+    return c->fd >= 0;
+}
+
+ssize_t __wrap_channel_send(struct channel *c, slice_t bytes)
+{
+    (void)c;
+    return (ssize_t)bytes.len;
+}
+
+ssize_t __wrap_channel_recv(struct channel *c, struct buf *in)
+{
+    (void)c;
+    size_t len = resp_reply_size(replies);
+    len = len == 0 || len == SIZE_MAX ? replies.len : len;
+    buf_append(in, replies.ptr, len);
+    replies = slice_of(replies.ptr + len, replies.len - len);
+    return (ssize_t)len;
+}
+
+int __wrap_endpoint_connect(const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
+{
+    (void)e, (void)deadline_ms, (void)why, (void)why_size;
+    abort();
+}
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *t)
+{
+    if (!in_command) {
+        return __real_clock_gettime(clock, t);
+    }
+    now_ns += READ_CLOCK_NS;
+    *t = (struct timespec){.tv_sec = (time_t)(now_ns / NS_PER_SECOND), .tv_nsec = (long)(now_ns % NS_PER_SECOND)};
+    return 0;
+}
+
+int __wrap_clock_nanosleep(clockid_t clock, int flags, const struct timespec *t, struct timespec *left)
+{
+    (void)clock, (void)left;
+    uint64_t until_ns = (uint64_t)t->tv_sec * NS_PER_SECOND + (uint64_t)t->tv_nsec;
+    until_ns += flags == TIMER_ABSTIME ? 0 : now_ns;
+    now_ns = until_ns > now_ns ? until_ns : now_ns;
+    return 0;
+}
+
+int __wrap_nanosleep(const struct timespec *t, struct timespec *left)
+{
+    return in_command ? __wrap_clock_nanosleep(CLOCK_MONOTONIC, 0, t, left) : __real_nanosleep(t, left);
+}
+
+int __wrap_usleep(useconds_t us)
+{
+    return __wrap_nanosleep(&(struct timespec){.tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000L}, NULL);
+}
+
+/* Without threads, the commands query the nodes one after another. */
+int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*run)(void *), void *arg)
+{
+    return in_command ? EAGAIN : __real_pthread_create(thread, attributes, run, arg);
+}
+// NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp)
+
+static void check_json_lines(slice_t output)
+{
+    while (output.len > 0) {
+        slice_t line = take_until(&output, '\n');
+        size_t flags = JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL;
+        json_error_t error;
+        json_t *value = json_loadb((const char *)line.ptr, line.len, flags, &error);
+        /* JSON allows a NUL in a member's name, but Jansson does not. */
+        syn_assert(value != NULL || json_error_code(&error) == json_error_null_byte_in_key);
+        json_decref(value);
+    }
+}
+
+static int run_command(struct cli *c, const char *command, bool json)
+{
+    char directory[] = "/tmp/synaxis-fuzz-XXXXXX", file[sizeof directory + 2] = "", line[256];
+    char *words[WORDS_MAX + 1] = {0}, *rest = NULL;
+    int n = 0;
+    snprintf(line, sizeof line, "%s --nodes 127.0.0.1:1 --timeout 1s %s", command, json ? "--json" : "");
+    for (char *word = strtok_r(line, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest)) {
+        if (strcmp(word, "FILE") == 0) {
+            syn_assert(mkdtemp(directory) != NULL);
+            snprintf(file, sizeof file, "%s/b", directory);
+            word = file;
+        }
+        words[n++] = word;
+    }
+    cli_options_init(&c->opt);
+    sigaction(SIGINT, NULL, &interrupt_before);
+    now_ns = 1000 * (uint64_t)NS_PER_SECOND;
+    in_command = true;
+    int code = cli_dispatch(c, n, words);
+    in_command = false;
+    if (file[0] != '\0') {
+        syn_assert((unlink(file) == 0) == (code == CLI_OK));
+        syn_assert(rmdir(directory) == 0);
+    }
+    return code;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (size < 2 || data[0] >= COUNT(COMMANDS)) {
+        return 0;
+    }
+    const char *command = COMMANDS[data[0]];
+    bool json = data[1] % 2 != 0 && strstr(command, "--dot") == NULL && strstr(command, "status --check") == NULL;
+    char *out, *err;
+    size_t out_len, err_len;
+    struct cli c = {.offline = &(struct cli_offline){.newest_cluster_version = 8},
+                    .out = open_memstream(&out, &out_len),
+                    .err = open_memstream(&err, &err_len)};
+    replies = slice_of(data + 2, size - 2);
+    int code = run_command(&c, command, json);
+    fclose(c.out);
+    fclose(c.err);
+    syn_assert((code >= CLI_OK && code <= CLI_NO_KEY) || code == CLI_DATA || code == CLI_IO || code == CLI_TIMEOUT);
+    syn_assert(code == CLI_OK || code == CLI_NO_KEY || out_len + err_len > 0);
+    if (json) {
+        check_json_lines(slice_of(out, out_len));
+    }
+    free(out);
+    free(err);
+    return 0;
+}

@@ -1,0 +1,58 @@
+/* Helpers with which the fuzz targets divide their input. */
+#ifndef SYN_TESTS_FUZZ_FUZZ_INPUT_H
+#define SYN_TESTS_FUZZ_FUZZ_INPUT_H
+
+#include "utils/alloc.h"
+#include "utils/buf.h"
+
+#include <stdlib.h>
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+/* The entry point of a target, which libFuzzer and replay.c call. */
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* A parser with its assertions. The first byte of the input selects it, and it receives the other bytes. */
+struct fuzz_case {
+    uint8_t letter;
+    void (*check)(slice_t input);
+};
+
+/* Runs the case that the input selects, if there is one. Returns 0, as libFuzzer requires. */
+static inline int run_case(const struct fuzz_case *cases, size_t n, slice_t input)
+{
+    for (size_t i = 0; i < n && input.len > 0; i++) {
+        if (input.ptr[0] == cases[i].letter) {
+            cases[i].check(slice_of(input.ptr + 1, input.len - 1));
+        }
+    }
+    return 0;
+}
+
+/* Removes the bytes up to the first `separator` from *rest, and returns them without the separator. */
+static inline slice_t take_until(slice_t *rest, char separator)
+{
+    const uint8_t *end = rest->len > 0 ? memchr(rest->ptr, separator, rest->len) : NULL;
+    slice_t part = slice_of(rest->ptr, end != NULL ? (size_t)(end - rest->ptr) : rest->len);
+    *rest = end != NULL ? slice_of(end + 1, rest->len - part.len - 1) : SLICE_LIT("");
+    return part;
+}
+
+/* Returns a copy of `s` with a terminating NUL. The caller frees it. */
+static inline char *copy_text(slice_t s)
+{
+    char *text = xcalloc(s.len + 1, 1);
+    if (s.len > 0) {
+        memcpy(text, s.ptr, s.len);
+    }
+    return text;
+}
+
+/* Reads a u16 length and that many bytes, or as many as are left. */
+static inline slice_t take_record(struct reader *r)
+{
+    size_t len = reader_u16(r);
+    return reader_take(r, len < reader_left(r) ? len : reader_left(r));
+}
+
+#endif

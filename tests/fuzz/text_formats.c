@@ -1,0 +1,312 @@
+/* Fuzzes the parsers of text that people write: settings, command lines, URLs, ACL files, key files, patterns and
+ * numbers. The first byte selects the parser (CASES). */
+#include "fuzz_input.h"
+
+#include "cli/commands.h"
+#include "cli/resp_client.h"
+#include "communication/cert_name_match.h"
+#include "communication/json_merge.h"
+#include "communication/peer_keys.h"
+#include "io/redis_url.h"
+#include "nodes/access/access_change.h"
+#include "nodes/access/access_user.h"
+#include "nodes/base_node/membership/service_layout.h"
+#include "nodes/cache_node/ops/cache_real.h"
+#include "storage/redis/server_check.h"
+#include "utils/config.h"
+#include "utils/decimal.h"
+#include "utils/glob.h"
+#include "utils/key_event_classes.h"
+#include "utils/number.h"
+#include "utils/text.h"
+#include "utils/units.h"
+
+#include <fnmatch.h>
+#include <jansson.h>
+#include <math.h>
+
+enum { WORDS_MAX = 32, GLOB_BYTES_MAX = 256, GROUPS = 8 };
+
+/* Splits a line at its spaces into a NULL-terminated list, and returns the number of words. */
+static int split_words(slice_t line, char *words[WORDS_MAX + 1])
+{
+    int n = 0;
+    while (line.len > 0 && n < WORDS_MAX) {
+        words[n++] = copy_text(take_until(&line, ' '));
+    }
+    words[n] = NULL;
+    return n;
+}
+
+static void free_words(char **words)
+{
+    for (; *words != NULL; words++) {
+        free(*words);
+    }
+}
+
+/* Every path names the same file, whose contents are the slice at `arg`. */
+static bool read_file(void *arg, const char *path, struct buf *out, const char **why)
+{
+    (void)path, (void)why;
+    buf_append_slice(out, *(const slice_t *)arg);
+    return true;
+}
+
+/* The input is a line of flags, a line of environment variables, and a file. */
+static void check_settings(slice_t input)
+{
+    static struct config c;
+    char *flags[WORDS_MAX + 1], *env[WORDS_MAX + 1];
+    struct buf error = {0}, text = {0};
+    int n_flags = split_words(take_until(&input, '\n'), flags);
+    split_words(take_until(&input, '\n'), env);
+    struct config_input in = {
+        .argc = n_flags, .argv = flags, .env = env, .arg = &input, .read_file = read_file, .host_name = "db1"};
+    bool ok = config_load(&c, &in, &error);
+    syn_assert(ok == (error.len == 0));
+    if (ok && c.action != CONFIG_HELP) {
+        syn_assert(c.self < c.n_members && c.n_members <= CONFIG_MEMBERS_MAX);
+        config_fixed_lines(&c, &text);
+        syn_assert(config_adopt_fixed(&c, buf_slice(&text), &error));
+        config_print(&c, &text);
+        config_log(&c, &text);
+        config_next_interpretation(&c);
+        syn_assert(config_adopt_fixed(&c, input, &error) == (error.len == 0));
+    }
+    config_fini(&c);
+    free_words(flags);
+    free_words(env);
+    buf_fini(&error);
+    buf_fini(&text);
+}
+
+/* The input is a line with the name of a command, and its options and operands. The command is not run. */
+static void check_command_line(slice_t input)
+{
+    slice_t path = take_until(&input, '\n');
+    for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
+        if (!slice_eq(path, slice_str(CLI_COMMANDS[i].path))) {
+            continue;
+        }
+        char *words[WORDS_MAX + 1], *reordered[WORDS_MAX + 1], *message;
+        size_t message_len;
+        int n = split_words(input, words);
+        memcpy(reordered, words, sizeof words);
+        struct cli c = {.command = &CLI_COMMANDS[i], .err = open_memstream(&message, &message_len)};
+        cli_options_init(&c.opt);
+        bool ok = cli_parse(&c, n, reordered);
+        fclose(c.err);
+        syn_assert(ok ? c.opt.help || c.argc <= c.command->operands_max : message_len > 0);
+        free(message);
+        free_words(words);
+    }
+}
+
+static void check_addresses(slice_t input)
+{
+    static struct endpoint endpoints[ENDPOINTS_MAX];
+    char *text = copy_text(input), why[300] = "";
+    struct buf error = {0};
+    struct redis_url url;
+    bool ok = redis_url_parse(text, &url, &error);
+    syn_assert(ok == (error.len == 0));
+    syn_assert(!ok || (strnlen(url.host, sizeof url.host) < sizeof url.host && url.host[0] != '\0' &&
+                       strnlen(url.password, sizeof url.password) < sizeof url.password));
+    uint32_t n = endpoints_parse(text, endpoints, why, sizeof why);
+    syn_assert((n == 0) == (why[0] != '\0'));
+    for (uint32_t i = 0; i < n; i++) {
+        syn_assert(endpoints[i].port != 0 && strstr(text, endpoints[i].host) != NULL);
+    }
+    struct config_member member;
+    buf_clear(&error);
+    syn_assert(config_parse_member(input, &member, &error) == (error.len == 0));
+    buf_fini(&error);
+    free(text);
+}
+
+static void check_acl_file(slice_t input)
+{
+    struct buf why = {0};
+    if (access_text_check(input, "users.acl", &why)) {
+        /* A default user who is mentioned nowhere has all rights and no password. */
+        syn_assert(access_text_leaves_default_open(input) || memchr(input.ptr, 'd', input.len) != NULL);
+    }
+    buf_fini(&why);
+}
+
+/* Users are stored as the line that describes them, so that line must parse to the same user. */
+static void check_acl_rules(slice_t input)
+{
+    struct access_user user, again;
+    struct buf line = {0}, line_again = {0};
+    access_user_init(&user);
+    access_user_init(&again);
+    if (access_user_parse(&user, input, NULL) == NULL) {
+        access_user_describe(&user, &line);
+        syn_assert(access_user_parse(&again, buf_slice(&line), NULL) == NULL);
+        access_user_describe(&again, &line_again);
+        syn_assert(user.n == again.n && slice_eq(buf_slice(&line), buf_slice(&line_again)));
+    }
+    access_user_fini(&user);
+    access_user_fini(&again);
+    buf_fini(&line);
+    buf_fini(&line_again);
+}
+
+static void check_key_file(slice_t input)
+{
+    struct peer_public_keys keys, keys_again;
+    uint8_t seed[PEER_KEY_BYTES], seed_again[PEER_KEY_BYTES];
+    struct buf error = {0}, text = {0};
+    bool is_public = peer_keys_read_public(input, "n1", &keys, &error);
+    syn_assert(is_public == (error.len == 0));
+    if (is_public) {
+        peer_keys_write_public(&text, "n1", &keys);
+        syn_assert(peer_keys_read_public(buf_slice(&text), "n1", &keys_again, &error) && keys.n == keys_again.n);
+        syn_assert(memcmp(keys.keys, keys_again.keys, keys.n * sizeof keys.keys[0]) == 0);
+    }
+    if (peer_keys_read_private(input, "n1", seed, &error)) {
+        syn_assert(!is_public);
+        peer_keys_write_private(&text, "n1", seed);
+        syn_assert(peer_keys_read_private(buf_slice(&text), "n1", seed_again, &error));
+        syn_assert(memcmp(seed, seed_again, sizeof seed) == 0);
+    }
+    buf_fini(&error);
+    buf_fini(&text);
+}
+
+/* The input is a line with a pattern, and a name. Patterns that mean the same to fnmatch() are compared with it. */
+static void check_patterns(slice_t input)
+{
+    input.len = input.len < GLOB_BYTES_MAX ? input.len : GLOB_BYTES_MAX;
+    slice_t pattern = take_until(&input, '\n');
+    char *pattern_text = copy_text(pattern), *name = copy_text(input);
+    bool matches = glob_match(pattern, input);
+    if (strcspn(pattern_text, "[\\") == pattern.len && strlen(name) == input.len) {
+        syn_assert(matches == (fnmatch(pattern_text, name, 0) == 0));
+    }
+    struct buf escaped = {0};
+    for (size_t i = 0; i < input.len; i++) {
+        buf_put_u8(&escaped, '\\');
+        buf_put_u8(&escaped, input.ptr[i]);
+    }
+    syn_assert(glob_match(buf_slice(&escaped), input));
+    syn_assert(!cert_names_match_node(pattern, SLICE_LIT("n1"), input) || pattern.len > 0);
+    buf_fini(&escaped);
+    free(pattern_text);
+    free(name);
+}
+
+/* Compares the conversions of doubles, which scores and scripts use, with those of the C library. */
+static void check_double(const char *text)
+{
+    char ours[DECIMAL_TEXT_BYTES + 1], theirs[DECIMAL_TEXT_BYTES], *end;
+    double value, again, expected = strtod(text, &end);
+    syn_assert(decimal_parse(text, &value) == (size_t)(end - text));
+    if (isnan(expected)) {
+        syn_assert(isnan(value));
+        return;
+    }
+    /* Some releases of glibc round hexadecimal subnormal numbers wrongly. */
+    syn_assert(value == expected || (!isnormal(expected) && strpbrk(text, "xX") != NULL));
+    ours[decimal_print_short(ours, value)] = '\0';
+    syn_assert(decimal_parse(ours, &again) == strlen(ours) && again == value);
+    int precision = (int)(strlen(text) % (DECIMAL_PRECISION_MAX + 1));
+    ours[decimal_print(ours, value, 'g', precision, false)] = '\0';
+    snprintf(theirs, sizeof theirs, "%.*g", precision, value);
+    syn_assert(strcmp(ours, theirs) == 0);
+}
+
+static void check_numbers(slice_t input)
+{
+    char *text = copy_text(input), digits[21], *end;
+    int64_t integer;
+    uint64_t ms, bytes, number;
+    check_double(text);
+    size_t used = decimal_parse_unsigned(text, 10, &number);
+    syn_assert(number == strtoull(text, &end, 10) && used == (size_t)(end - text));
+    bool is_integer = number_parse(input, &integer), is_ms = units_ms(input, &ms);
+    bool is_bytes = units_bytes(input, &bytes);
+    syn_assert(!is_integer || slice_eq(number_print(digits, integer), input));
+    syn_assert(!is_integer || integer < 0 || (is_ms && is_bytes && ms == number && bytes == number));
+    struct real real;
+    struct buf printed = {0};
+    if (real_parse(input, &real) && !real.infinite) {
+        real_print(&printed, real);
+        syn_assert(!is_integer || slice_eq(buf_slice(&printed), input));
+    }
+    buf_fini(&printed);
+    free(text);
+}
+
+/* A file must decode to the same text whether it is read at once or byte by byte. */
+static void check_encodings(slice_t input)
+{
+    struct text_input whole = {0}, pieces = {0};
+    struct buf at_once = {0}, bytewise = {0};
+    text_read(&whole, input, true, &at_once);
+    for (size_t i = 0; i < input.len; i++) {
+        text_read(&pieces, slice_of(input.ptr + i, 1), i + 1 == input.len, &bytewise);
+    }
+    syn_assert(slice_eq(buf_slice(&at_once), buf_slice(&bytewise)));
+    buf_fini(&at_once);
+    buf_fini(&bytewise);
+}
+
+/* The input is a line with keyspace event classes, and the line of the creation settings that divides the groups. */
+static void check_setting_values(slice_t input)
+{
+    char letters[KEY_EVENT_CLASSES_TEXT_BYTES];
+    uint32_t classes, classes_again;
+    if (key_event_classes_parse(take_until(&input, '\n'), &classes) == NULL) {
+        key_event_classes_print(classes, letters);
+        syn_assert(key_event_classes_parse(slice_str(letters), &classes_again) == NULL);
+        syn_assert((classes | EVENTS_NEW) == (classes_again | EVENTS_NEW));
+    }
+    struct service_layout layout, again;
+    struct buf line = {0};
+    if (layout_parse(layout_find_line(input), GROUPS, &layout)) {
+        layout_format(&layout, &line);
+        syn_assert(layout_parse(layout_find_line(buf_slice(&line)), GROUPS, &again));
+        syn_assert(layout.n_classes == again.n_classes);
+    }
+    buf_fini(&line);
+}
+
+static void check_redis_info(slice_t input)
+{
+    struct redis_durability durability = {0};
+    struct buf error = {0};
+    syn_assert(redis_check_server(input, &durability, &error) == (error.len == 0));
+    redis_parse_appendfsync(input, &durability);
+    syn_assert(durability.fsync_known || !durability.fsync_always);
+    buf_fini(&error);
+}
+
+/* Each line is one node's part of a page of the console. The merged page must be a JSON object. */
+static void check_console_parts(slice_t input)
+{
+    struct json_merge merge = {0};
+    struct buf page = {0};
+    while (input.len > 0) {
+        json_merge_add(&merge, take_until(&input, '\n'));
+    }
+    json_merge_sort(&merge, "list", 2);
+    json_merge_finish(&merge, &page);
+    json_t *object = json_loadb((const char *)page.ptr, page.len, JSON_ALLOW_NUL, NULL);
+    syn_assert(json_is_object(object));
+    json_decref(object);
+    buf_fini(&page);
+}
+
+static const struct fuzz_case CASES[] = {
+    {'s', check_settings},  {'c', check_command_line},   {'u', check_addresses},  {'a', check_acl_file},
+    {'r', check_acl_rules}, {'k', check_key_file},       {'g', check_patterns},   {'n', check_numbers},
+    {'e', check_encodings}, {'v', check_setting_values}, {'i', check_redis_info}, {'j', check_console_parts},
+};
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    return run_case(CASES, COUNT(CASES), slice_of(data, size));
+}
