@@ -15,7 +15,7 @@ targets=("$@")
     sed -n '4s/^# *//p' "$0" >&2
     exit 2
 }
-[ ${#targets[@]} -gt 0 ] || targets=(cache_memory cache_msgs cache_ops engine_batches http_requests json_bodies lock_ops log_recovery pbft_messages peer_frames resp_commands resp_replies scripts snapshot_load)
+[ ${#targets[@]} -gt 0 ] || mapfile -t targets < <(ls tests/fuzz/corpus)
 
 tools/setup.sh fuzz || exit 1
 if [ ! -f build-fuzz/build.ninja ]; then
@@ -23,6 +23,8 @@ if [ ! -f build-fuzz/build.ninja ]; then
 fi
 ninja -C build-fuzz "${targets[@]/#/tests/fuzz/fuzz_}" || exit 1
 
+# By default UndefinedBehaviorSanitizer only prints a report, and the input would count as passed.
+export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
 found=0
 for target in "${targets[@]}"; do
     mkdir -p "build-fuzz/corpus/$target" build-fuzz/crashes

@@ -68,6 +68,11 @@ class Selection(unittest.TestCase):
         parts = [step for step in tiers.long_steps('seeds') if step.name == 'simulator-streams']
         self.assertEqual([seed for step in parts for seed in range(step.first, step.first + step.count)], list(range(1, 6251)))
 
+    def test_the_long_fuzz_parts_run_each_target_once_in_under_an_hour(self):
+        parts = tiers.long_steps('fuzz')
+        self.assertEqual(sorted(target for step in parts for target in step.tests()), steps.Fuzzers('all', 1).tests())
+        self.assertLessEqual(max(len(step.tests()) * step.seconds for step in parts), 40 * 60)
+
     def test_a_filter_that_matches_nothing_is_an_error(self):
         code, lines = run_main([script('good', 'true')], '--filter', 'absent')
         self.assertEqual(code, run_tests.USAGE_ERROR)

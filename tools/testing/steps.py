@@ -341,15 +341,17 @@ def process_sources(modules: set[str]) -> str:
 
 @dataclass(frozen=True)
 class Fuzzers(Step):
-    """Runs each libFuzzer target for `seconds`. The script installs and builds what it needs."""
+    """Runs each libFuzzer target of part `part` out of `parts` for `seconds`. The script installs and builds what it needs."""
     seconds: int
+    part: int = 1
+    parts: int = 1
     build: Build | None = field(default=None, kw_only=True)
 
     def tests(self) -> list[str]:
-        return sorted(os.listdir(os.path.join(ROOT, 'tests', 'fuzz', 'corpus')))
+        return list(self.only) or sorted(os.listdir(os.path.join(ROOT, 'tests', 'fuzz', 'corpus')))[self.part - 1::self.parts]
 
     def run(self, shell: Shell) -> Result:
-        code, output = shell.run(['tools/testing/fuzz.sh', str(self.seconds), *self.only], show=every_line)
+        code, output = shell.run(['tools/testing/fuzz.sh', str(self.seconds), *self.tests()], show=every_line)
         found = re.findall(r'^(\w+): (FOUND.*\n(?:(?!\w+: (?:FOUND|nothing found)).*\n)*)', output, re.M)
         return self.conclude(Result(output.count(': nothing found'), [self.failure(text, target) for target, text in found]), code, output)
 

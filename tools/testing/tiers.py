@@ -32,6 +32,8 @@ SEEDS = {
 ADVERSARY_SEEDS = 10000
 # Long runs are split into this many parts, so that each takes less than an hour on two cores.
 SEED_PARTS, ADVERSARY_PARTS, MUTANT_PARTS = 10, 4, 4
+# A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
+FUZZ_SECONDS, FUZZ_PARTS = 600, 5
 
 LARGEST_SIZES = {'SYN_FULL': '1'}
 SANITIZER_OPTIONS = {'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0', 'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}
@@ -124,7 +126,8 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'asan-unit': ('unit tests and seeds under AddressSanitizer and UndefinedBehaviorSanitizer', ASAN_IN_PROCESS),
     'asan-process': ('process tests under the same sanitizers', ASAN_PROCESSES),
     'tsan': ('process tests under ThreadSanitizer', TSAN_PROCESSES),
-    'fuzz': ('two minutes of libFuzzer for each target', [Fuzzers('fuzz', seconds=120)]),
+    **{f'fuzz-{part}': ('ten minutes of libFuzzer for each target', [Fuzzers('fuzz', FUZZ_SECONDS, part, FUZZ_PARTS)])
+       for part in range(1, FUZZ_PARTS + 1)},
     **{f'mutants-{part}': ('known faults, planted one at a time; a test must catch each', [Mutants('mutants', part, MUTANT_PARTS)])
        for part in range(1, MUTANT_PARTS + 1)},
     'debian-12': ('./run demo and the package on a bare Debian 12, with gcc and with clang (needs root)', bare_debian('bookworm')),
