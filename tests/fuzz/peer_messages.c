@@ -12,6 +12,7 @@
 #include "nodes/node_state.h"
 
 enum { CLIENT_SENDS = 0, STEPS_MAX = 64, PEER = 2, RESP_CONN = 1, HTTP_CONN = 2 };
+enum { SHORT_FIELD_BYTES = 255, VIEW_NAME_BYTES = 63 };
 
 static struct one_node o;
 
@@ -67,6 +68,12 @@ static uint64_t last_request(void)
     return req;
 }
 
+/* Shortens a field to what the encoder accepts (communication/peer_fields.h). */
+static slice_t cut(slice_t field, size_t bytes_max)
+{
+    return slice_of(field.ptr, field.len < bytes_max ? field.len : bytes_max);
+}
+
 static void say(uint8_t kind, uint8_t argument, slice_t payload)
 {
     struct peer_msg m = {.kind = kind};
@@ -75,23 +82,27 @@ static void say(uint8_t kind, uint8_t argument, slice_t payload)
         say_admin(payload);
         return;
     case PEER_FORWARD_REPLY:
-        m.u.forward_reply = (struct peer_forward_reply){
-            .req = last_request(), .status = argument, .payload = payload, .number = next_number()};
+        m.u.forward_reply = (struct peer_forward_reply){.req = last_request(),
+                                                        .status = (uint8_t)(argument % (FORWARD_REFUSED + 1)),
+                                                        .payload = payload,
+                                                        .number = next_number()};
         break;
     case PEER_PLACEMENT:
-        m.u.placement = (struct peer_placement){.leader = PEER, .term = argument, .config = payload};
+        m.u.placement =
+            (struct peer_placement){.leader = PEER, .term = argument, .config = cut(payload, SHORT_FIELD_BYTES)};
         break;
     case PEER_QUEUE_CHANGED:
-        m.u.queue_changed = (struct peer_queue_changed){.topic = argument, .group = payload, .generation = 1};
+        m.u.queue_changed =
+            (struct peer_queue_changed){.topic = argument, .group = cut(payload, SHORT_FIELD_BYTES), .generation = 1};
         break;
     case PEER_CACHE:
         m.u.cache.messages = payload;
         break;
     case PEER_WATCH:
-        m.u.watch.views = payload;
+        m.u.watch.views = cut(payload, SHORT_FIELD_BYTES);
         break;
     case PEER_VIEW:
-        m.u.view.view = take_until(&payload, ' ');
+        m.u.view.view = cut(take_until(&payload, ' '), VIEW_NAME_BYTES);
         m.u.view.part = payload;
         break;
     case PEER_SETTLED:
