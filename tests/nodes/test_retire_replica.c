@@ -227,6 +227,45 @@ static void test_pending_requests_are_forwarded_again(void **state)
     assert_int_equal(last_request(FORWARD_WRITE, SERVICE_LOCKS, 0), waits);
 }
 
+/* Blocks a client in the group under test, and returns the number of the request that was forwarded for it. */
+static uint64_t forward_a_waiting_request(void)
+{
+    char name[16], command[64];
+    find_name(name, sizeof name);
+    snprintf(command, sizeof command, "LOCK.ACQUIRE %s EXCLUSIVE WAIT 60000\r\n", name);
+    one_open(&o, 1, DOOR_RESP);
+    one_send(&o, 1, command);
+    one_run(&o, 1);
+    uint64_t waits = last_request(FORWARD_WRITE, SERVICE_LOCKS, 0);
+    assert_true(waits != 0);
+    return waits;
+}
+
+/* The leader has stepped down in between, and has forgotten the requests that waited there. */
+static void test_requests_are_resent_when_the_same_leader_has_a_new_term(void **state)
+{
+    (void)state;
+    uint64_t waits = forward_a_waiting_request();
+    send_heartbeat(TERM);
+    assert_int_equal(last_request(FORWARD_WRITE, SERVICE_LOCKS, 0), 0);
+    send_heartbeat(TERM + 1);
+    assert_int_equal(last_request(FORWARD_WRITE, SERVICE_LOCKS, 0), waits);
+}
+
+/* A removed replica receives no entries, so it learns of a new term only from the leader's announcement. */
+static void test_a_removed_replica_resends_requests_once_for_an_announced_term(void **state)
+{
+    (void)state;
+    uint64_t waits = forward_a_waiting_request();
+    struct peer_msg m = {.kind = PEER_PLACEMENT, .u.placement = {.group = group, .leader = PEER, .term = TERM + 1}};
+    one_peer_says(&o, &m);
+    one_run(&o, 1);
+    assert_int_equal(last_request(FORWARD_WRITE, SERVICE_LOCKS, 0), waits);
+    one_peer_says(&o, &m);
+    one_run(&o, 1);
+    assert_int_equal(last_request(FORWARD_WRITE, SERVICE_LOCKS, 0), 0);
+}
+
 static void test_watchers_are_notified_of_the_move(void **state)
 {
     (void)state;
@@ -269,6 +308,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_replica_contacted_since_its_query_stays, begin, end),
         cmocka_unit_test_setup_teardown(test_the_next_replica_waits_until_nothing_is_left_of_the_last, begin, end),
         cmocka_unit_test_setup_teardown(test_pending_requests_are_forwarded_again, begin, end),
+        cmocka_unit_test_setup_teardown(test_requests_are_resent_when_the_same_leader_has_a_new_term, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_removed_replica_resends_requests_once_for_an_announced_term, begin, end),
         cmocka_unit_test_setup_teardown(test_watchers_are_notified_of_the_move, begin, end),
         cmocka_unit_test_setup_teardown(test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing, begin_first,
                                         end),

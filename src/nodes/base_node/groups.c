@@ -278,6 +278,7 @@ static void group_notice(struct node *n, struct node_group *g)
     g->may = consensus_capabilities(g->consensus);
     bool reigns = leads && (!g->may.keeps_proposals || st.leader == n->opt.self), new_reign = reigns && (!g->is_primary || st.term != g->term);
     bool changed = leads != led || (!g->may.keeps_proposals && (st.leader != g->leader || (leads && st.term != g->term)));
+    bool new_term = !g->may.keeps_proposals && st.term != g->term;
     if (st.elections != g->elections) {
         g->elections = st.elections;
         trace_election(n, g, st.term, g->may.keeps_proposals ? "view_change" : "candidate");
@@ -307,6 +308,9 @@ static void group_notice(struct node *n, struct node_group *g)
             node_log(n, LOG_INFO, ABOUT_GROUP_PEER(NOT_LEADING, g->id, st.leader), "group %u: no longer leading (term %llu, leader %s)", g->id,
                      (unsigned long long)st.term, st.leader ? node_name_of(n, st.leader) : "unknown");
         }
+    } else if (new_term) {
+        /* The same node leads again. It has stepped down in between, and has forgotten the requests that waited there. */
+        route_leader_changed(n, g);
     }
     if (leads && !g->ready && st.ready && g->applied == st.commit && group_clock_resume(n, g)) {
         g->ready = true;

@@ -366,8 +366,7 @@ void members_on_placement(struct node *n, const struct peer_placement *p)
         return;
     }
     struct node_group *g = &n->groups[p->group];
-    /* A former leader forgets the requests that waited there. A replica resends its own when it sees the new term. */
-    bool resend = g->hosted ? p->term > g->heard_term && p->leader != n->opt.self && !group_takes_part(n, g) : p->term > g->term;
+    bool new_term = g->hosted ? p->term > g->heard_term && p->leader != n->opt.self : p->term > g->term;
     if (!g->hosted && p->term >= g->term) {
         bool other = g->leader != p->leader;
         g->term = p->term;
@@ -383,7 +382,9 @@ void members_on_placement(struct node *n, const struct peer_placement *p)
             services_leader_hint_changed(n, g);
         }
     }
-    if (resend) {
+    /* A former leader forgets the requests that waited there. A replica that takes part resends its own in group_notice.
+     * This message may be the one that reveals that the replica takes part no longer. */
+    if (new_term && !group_takes_part(n, g)) {
         route_leader_changed(n, g);
     }
 }
