@@ -61,6 +61,12 @@ bool services_delay_shutdown(struct node *n, uint64_t since_ms)
     return cache_delays_shutdown(n, since_ms) || blocked_clients_delay_shutdown(n);
 }
 
+struct request_counts services_awaited_requests(struct node *n)
+{
+    struct watch_counts watches = queue_count_watches(n);
+    return (struct request_counts){n->n_requests - watches.idle, n->n_parked - watches.idle_parked};
+}
+
 enum eviction_policy services_eviction_policy(struct node *n, uint32_t database)
 {
     return eviction_policy_of(n, database);

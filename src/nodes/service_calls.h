@@ -36,6 +36,15 @@ void services_process_resumed(struct node *n, struct node_group *g);
  * a shutdown that began `since_ms` ago. */
 bool services_delay_shutdown(struct node *n, uint64_t since_ms);
 
+struct request_counts {
+    uint64_t in_flight; /* The requests that have no reply yet. */
+    uint64_t parked;    /* Those of them that wait for their group to have a leader. */
+};
+
+/* Returns this node's requests as INFO and the metrics report them. The watches of consumers that are between two calls
+ * are left out, because nobody waits for their replies. */
+struct request_counts services_awaited_requests(struct node *n);
+
 /* Returns the configured limit on the memory for keys, in bytes, which INFO shows as maxmemory. */
 uint64_t services_memory_limit(const struct node *n);
 

@@ -6,6 +6,7 @@ foreach t : [
   'bad_input',
   'cleanup',
   'consumers',
+  'consumer_watches',
   'databases',
   'doors',
   'effects',

@@ -56,6 +56,7 @@ FULL_ONLY = [
     'test_queue_watches.test_a_publish_wakes_the_consumer_after_a_node_has_died',
     'test_queue_watches.test_silent_watches_do_not_count_as_empty_partitions',
     'test_queue_watches.test_claims_follow_the_leaders',
+    'test_queue_watches.test_a_claim_is_resent_when_a_follower_misses_a_whole_term',
     'test_queue_watches.test_watches_follow_the_assignment_and_end_with_the_topic',
     'test_monitoring.test_every_query_of_every_dashboard_has_data_from_a_real_prometheus',
     'test_absent_commands.test_an_older_node_follows_rules_that_name_absent_commands',

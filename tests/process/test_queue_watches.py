@@ -2,9 +2,10 @@
 
 A consumer with more than eight groups waits with watches, which stay at the leaders between its calls.
 """
+import re
 import signal
 
-from harness import Cluster, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import Cluster, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from queue_help import ack, consume, lag, members, message, nothing, publish
 from resp import as_map, encode
 
@@ -37,12 +38,23 @@ def receive(consumer, payload):
     return got[0]['id'].split(':')[1]
 
 
-def at_leaders(cluster):
+def waiting(cluster):
     return sum(node.metric('synaxis_queue_waiting') for node in cluster.nodes)
 
 
-def wait_at_leaders(cluster, count):
-    wait_for(f'{count} claims or watches at the leaders', lambda: at_leaders(cluster) == count)
+def watches(cluster):
+    def at(node):
+        with node.client() as client:
+            return int(re.search(r'queue_watches:(\d+)', client.cmd('INFO'))[1])
+    return sum(map(at, cluster.nodes))
+
+
+def wait_watches(cluster, count):
+    wait_for(f'{count} watches at the leaders', lambda: watches(cluster) == count)
+
+
+def wait_blocked(cluster, groups):
+    wait_for(f'the consumer to wait at {groups} groups', lambda: waiting(cluster) == groups)
 
 
 def every_partition_wakes(publisher, consumer, partitions=GROUPS):
@@ -74,13 +86,14 @@ def test_watches_stay_between_calls_and_take_nothing():
     with five_nodes() as cluster:
         publisher, consumer = begin(cluster)
         block(consumer)
-        wait_at_leaders(cluster, GROUPS)
+        wait_watches(cluster, GROUPS)
         publish(publisher, 't', 'first')
         receive(consumer, 'first')
-        wait_at_leaders(cluster, GROUPS - 1)
+        wait_watches(cluster, GROUPS - 1)
+        wait_blocked(cluster, 0)
 
         publish(publisher, 't', 'second')
-        wait_at_leaders(cluster, GROUPS - 2)
+        wait_watches(cluster, GROUPS - 2)
         assert lag(publisher, 't')['in_flight'] == 0
         block(consumer)
         receive(consumer, 'second')
@@ -93,14 +106,14 @@ def test_watches_stay_between_calls_and_take_nothing():
         nothing(consumer, 't', wait=20)
 
         retry(consumer.cmd, 'QUEUE.LEAVE', 't', 'GROUP', 'g', 'CONSUMER', 'c')
-        wait_at_leaders(cluster, 0)
+        wait_watches(cluster, 0)
         wait_for('no pending request', lambda: blocked(cluster.nodes[-1]) == 0)
 
 
 def test_silent_watches_do_not_count_as_empty_partitions():
     with five_nodes(ELECTION_TIMEOUT_MIN='1000', ELECTION_TIMEOUT_MAX='2000') as cluster:
         _, consumer = begin(cluster)
-        wait_for('watches at all groups', lambda: consume(consumer, 't', block=100) == [] and at_leaders(cluster) == GROUPS)
+        wait_for('watches at all groups', lambda: consume(consumer, 't', block=100) == [] and watches(cluster) == GROUPS)
         for node in cluster.nodes[:-1]:
             node.signal(signal.SIGSTOP)
         expect_error('UNCERTAIN', consumer.cmd, 'QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 200)
@@ -108,29 +121,31 @@ def test_silent_watches_do_not_count_as_empty_partitions():
             node.signal(signal.SIGCONT)
 
 
-def leaders_move_under_a_blocked_consumer(partitions):
+def leaders_move_under_a_blocked_consumer(partitions, watched):
     with five_nodes() as cluster:
         publisher, consumer = begin(cluster, partitions)
         block(consumer)
-        wait_at_leaders(cluster, partitions)
+        wait_blocked(cluster, partitions)
+        wait_watches(cluster, watched)
         move_every_leader(cluster, publisher)
-        wait_at_leaders(cluster, partitions)
+        wait_blocked(cluster, partitions)
+        wait_watches(cluster, watched)
         every_partition_wakes(publisher, consumer, partitions)
 
 
 def test_watches_follow_the_leaders():
-    leaders_move_under_a_blocked_consumer(GROUPS)
+    leaders_move_under_a_blocked_consumer(GROUPS, watched=GROUPS)
 
 
 def test_claims_follow_the_leaders():
-    leaders_move_under_a_blocked_consumer(8)
+    leaders_move_under_a_blocked_consumer(8, watched=0)
 
 
 def test_a_publish_wakes_the_consumer_after_a_node_has_died():
     with five_nodes() as cluster:
         publisher, consumer = begin(cluster)
         block(consumer)
-        wait_at_leaders(cluster, GROUPS)
+        wait_watches(cluster, GROUPS)
         cluster.nodes[1].kill()
         every_partition_wakes(publisher, consumer)
 
@@ -144,6 +159,28 @@ def test_watches_follow_the_assignment_and_end_with_the_topic():
         block(consumer)
         retry(publisher.cmd, 'QUEUE.LEAVE', 't', 'GROUP', 'g', 'CONSUMER', 'other')
         every_partition_wakes(publisher, consumer, 4 * GROUPS)
-        wait_at_leaders(cluster, GROUPS)
+        wait_blocked(cluster, GROUPS)
         retry(publisher.cmd, 'QUEUE.DELETE', 't')
         expect_error('NOTOPIC', consumer.cmd_reply)
+
+
+def test_a_claim_is_resent_when_a_follower_misses_a_whole_term():
+    needs_raft('leaders are transferred')
+    needs_one_program('an older follower does not resend')
+    with Cluster(3, env={'GROUPS': '1', 'ELECTION_TIMEOUT_MIN': '1000', 'ELECTION_TIMEOUT_MAX': '2000'}) as cluster:
+        wait_raised(cluster)
+        leader = cluster.leader()
+        paused, other = cluster.followers()
+        publisher, consumer = leader.client(), paused.client()
+        retry(publisher.cmd, 'QUEUE.CREATE', 't', 'PARTITIONS', 1)
+        assert consume(consumer, 't') == []
+        block(consumer)
+        wait_blocked(cluster, 1)
+        paused.signal(signal.SIGSTOP)
+        for target in (other, leader):
+            retry(publisher.cmd, 'CLUSTER.TRANSFER', 0, target.name)
+            wait_for(f'{target.name} to lead', lambda target=target: groups_of(target)[0]['role'] == 'LEADER')
+            retry(publisher.cmd, 'SET', 'leader', target.name)
+        paused.signal(signal.SIGCONT)
+        publish(publisher, 't', 'job')
+        receive(consumer, 'job')

@@ -56,20 +56,21 @@ static void info_clients(struct node *n, struct buf *b)
     buf_printf(b, "# Clients\r\nconnected_clients:%llu\r\nblocked_clients:%llu\r\nmaxclients:%llu\r\n",
                (unsigned long long)n->doors->n_conns, (unsigned long long)blocked,
                (unsigned long long)clients_limit(n));
-    buf_printf(b, "pending_requests:%llu\r\n", (unsigned long long)n->n_requests);
+    buf_printf(b, "pending_requests:%llu\r\n", (unsigned long long)services_awaited_requests(n).in_flight);
     subscriptions_info_clients(n, b);
 }
 
 static void info_stats(struct node *n, struct buf *b)
 {
+    struct request_counts requests = services_awaited_requests(n);
     buf_printf(b, "# Stats\r\ntotal_connections_received:%llu\r\ntotal_commands_processed:%llu\r\n",
                (unsigned long long)n->doors->total_conns, (unsigned long long)n->doors->total_commands);
     buf_printf(b,
                "total_net_input_bytes:%llu\r\ntotal_net_output_bytes:%llu\r\nrequests_in_flight:%llu\r\nrequests_"
                "parked:%llu\r\n",
                (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_IN_TOTAL),
-               (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_OUT_TOTAL), (unsigned long long)n->n_requests,
-               (unsigned long long)n->n_parked);
+               (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_OUT_TOTAL),
+               (unsigned long long)requests.in_flight, (unsigned long long)requests.parked);
     subscriptions_info_stats(n, b);
     apis_each (k) {
         if (k->stats != NULL) {

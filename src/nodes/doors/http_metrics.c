@@ -4,6 +4,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/overload.h"
+#include "nodes/service_calls.h"
 
 #include <stdio.h>
 
@@ -102,8 +103,9 @@ static void fill_node(struct node *n)
     metrics_set(m, METRIC_CLIENT_BYTES, client_memory_used(n));
     metrics_set(m, METRIC_CLIENT_BOUND_BYTES, n->opt.client_memory_bytes);
     metrics_set(m, METRIC_MEMORY_LIMIT_BYTES, n->opt.memory_limit_bytes);
-    metrics_set(m, METRIC_REQUESTS_IN_FLIGHT, n->n_requests);
-    metrics_set(m, METRIC_REQUESTS_PARKED, n->n_parked);
+    struct request_counts requests = services_awaited_requests(n);
+    metrics_set(m, METRIC_REQUESTS_IN_FLIGHT, requests.in_flight);
+    metrics_set(m, METRIC_REQUESTS_PARKED, requests.parked);
     metrics_set(m, METRIC_REPLICA_DISPUTED_GROUPS, n->divergence.disputed);
     metrics_set(m, METRIC_WAL_SPACE_LOW, n->space_low);
     metrics_set(m, METRIC_READY, node_is_ready(n));

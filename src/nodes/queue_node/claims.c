@@ -194,6 +194,7 @@ static void parked_free(struct group_queue *q, struct parked *p)
     map_remove(&q->parked_by_req, &p->by_req);
     syn_assert(q->n_parked > 0);
     q->n_parked--;
+    q->n_watches -= p->watch;
     buf_fini(&p->op);
     free(p);
 }
@@ -235,6 +236,7 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
     map_insert(&q->parked_by_req, &p->by_req, request_id_hash(p->req));
     map_insert(&q->parked_by_requester, &p->by_requester, requester_hash(from, seq));
     q->n_parked++;
+    q->n_watches += p->watch;
     return p;
 }
 
@@ -315,6 +317,9 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
         return FORWARD_OK;
     }
     if (parked_find(group_queue(g), h.req) != NULL) {
+        if ((payload.ptr[1] & CLAIM_WAITS) == 0) {
+            queue_claim_cancel(n, g, from, seq); /* Its withdrawal may have been lost with a link. */
+        }
         return FORWARD_OK; /* asked again; C1 */
     }
     struct parked *p = parked_new(group_queue(g), from, seq, payload.ptr[1], op);

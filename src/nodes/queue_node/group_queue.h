@@ -36,6 +36,7 @@ struct group_queue {
     struct list queues_to_check; /* wait queues whose first claim may have something to take */
     uint64_t publishes;         /* counts the PUBLISH operations that were proposed while claims waited */
     uint32_t n_parked;
+    uint32_t n_watches;         /* how many of n_parked are watches */
     struct list message_replies;          /* answers that wait for messages to be read, or to come (queue_node/message_replies.c) */
     uint32_t n_waiting_replies;
     uint64_t replies_at_ms;       /* when the first of those that wait has waited enough */

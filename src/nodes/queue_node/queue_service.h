@@ -10,6 +10,16 @@ void queue_on_peer(struct node *n, const struct peer_msg *m);
 /* Drops the claims (requests for messages) and reads that the peer sent before its restart and that still wait here. */
 void queue_peer_restarted(struct node *n, node_id_t peer);
 
+/* The watches that this node's consumers have placed (doors/queue_watches.c). */
+struct watch_counts {
+    uint64_t awaited;     /* The number of claims that blocked CONSUME commands would need without watches. */
+    uint64_t idle;        /* The watches of members that have no CONSUME. */
+    uint64_t idle_parked; /* Those of the idle watches that wait for their group to have a leader. */
+};
+
+/* Counts this node's watches. The time is proportional to their number. */
+struct watch_counts queue_count_watches(struct node *n);
+
 /* Asserts the invariants of the group's queue state. Most calls do nothing, because the check is slow. */
 void queue_check_invariants(const struct node *n, const struct node_group *g);
 

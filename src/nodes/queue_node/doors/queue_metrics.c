@@ -2,6 +2,7 @@
  * sums over the groups that this node leads, so that a sum over all nodes counts each message once. */
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/queue_service.h"
 #include "nodes/state_machine/counts.h"
 
 static void sum_queues(const struct node *n, struct queue_sm_stats *sum, struct topics_stats *topics, uint64_t *young)
@@ -24,13 +25,23 @@ static void sum_queues(const struct node *n, struct queue_sm_stats *sum, struct 
     }
 }
 
-static uint64_t queues_waiting(const struct node *n)
+static uint64_t watches_at_leader(const struct node *n)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        sum += group_queue(&n->groups[i])->n_parked + group_queue(&n->groups[i])->n_waiting_replies;
+        sum += group_queue(&n->groups[i])->n_watches;
     }
     return sum;
+}
+
+/* A leader cannot tell whether anybody waits for a watch, so watches are counted at the consumer's node instead. */
+static uint64_t queues_waiting(struct node *n)
+{
+    uint64_t sum = queue_count_watches(n).awaited;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        sum += group_queue(&n->groups[i])->n_parked + group_queue(&n->groups[i])->n_waiting_replies;
+    }
+    return sum - watches_at_leader(n);
 }
 
 /* Sums the statistics of the groups that this node leads. The two memory figures cover all local replicas instead:
@@ -119,7 +130,8 @@ void queue_info(struct node *n, struct buf *b)
                 {"queue_expired", s.expired},
                 {"consumer_groups", t.groups},
                 {"consumer_group_members", t.members},
-                {"queue_rebalances", t.rebalances}};
+                {"queue_rebalances", t.rebalances},
+                {"queue_watches", watches_at_leader(n)}};
     buf_append_str(b, "# Queues\r\n");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         buf_printf(b, "%s:%llu\r\n", rows[i].name, (unsigned long long)rows[i].value);

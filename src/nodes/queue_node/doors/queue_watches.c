@@ -10,6 +10,7 @@
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/queue_service.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -114,4 +115,36 @@ void watches_stop(struct node *n)
             watches_free(n, m);
         }
     }
+}
+
+/* Returns the number of groups at which x depends on one of its member's `pending` watches, having no claim there. */
+static uint32_t watches_awaited(const struct consume *x, uint32_t pending)
+{
+    uint32_t claimed = 0;
+    for (uint32_t i = 0; i < x->n_sent; i++) {
+        claimed += !x->sent[i].is_check && watch_is_pending(x->member, x->sent[i].group);
+    }
+    return x->state == CONSUME_WAITING && pending > claimed ? pending - claimed : 0;
+}
+
+struct watch_counts queue_count_watches(struct node *n)
+{
+    struct watch_counts counts = {0};
+    list_each (it, &queue_doors(n)->members_all) {
+        struct local_member *m = CONTAINER_OF(it, struct local_member, all);
+        uint32_t pending = 0, parked = 0;
+        for (uint32_t group = 0; m->watches != NULL && group < n->opt.groups; group++) {
+            uint64_t seq = m->watches[group].seq;
+            pending += seq != 0;
+            parked += seq != 0 && n->n_parked > 0 && request_find(n, seq)->state == REQUEST_PARKED;
+        }
+        if (list_empty(&m->consumes)) {
+            counts.idle += pending;
+            counts.idle_parked += parked;
+        }
+        list_each (link, &m->consumes) {
+            counts.awaited += watches_awaited(CONTAINER_OF(link, struct consume, of_member), pending);
+        }
+    }
+    return counts;
 }
