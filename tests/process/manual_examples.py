@@ -173,7 +173,11 @@ def type_on_own_cluster(text, modules=None):
         os.mkdir(folder)
         if modules:
             os.symlink(modules, os.path.join(folder, 'node_modules'))
-        terminal = Terminal(folder, {'PATH': os.environ['PATH'], 'SYNAXIS_NODES': nodes})
+        # The pages for operators type `synaxis`, as the package installs it.
+        installed = os.path.join(env['RUN_DIR'], 'bin')
+        os.mkdir(installed)
+        os.symlink(os.path.abspath(BINARY), os.path.join(installed, 'synaxis'))
+        terminal = Terminal(folder, {'PATH': f"{installed}:{os.environ['PATH']}", 'SYNAXIS_NODES': nodes})
         try:
             return type_page(text, translated(env), terminal)
         finally:
