@@ -6,7 +6,7 @@
 #   bench/stores.sh --rounds 5 --seconds 20
 #
 # Both stores sync each batch to disk before it is acknowledged (Redis runs with appendfsync always). See
-# docs/internals/redis-store.md.
+# "State in Redis" in docs/internals/benchmarks.md.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
