@@ -105,7 +105,7 @@ def main() -> None:
     for line in [head, ['---'] * len(head), *(cells_of(ROWS[name], results, with_before) for name in args.rows)]:
         print(f'| {" | ".join(line)} |')
     rounds = len(results['Synaxis', ROWS[args.rows[0]].load])
-    print(f'\nFigures are medians of {rounds} rounds of {args.seconds} s. Clients of keys and BullMQ connected to the {args.node}, '
+    print(f'\nFigures are medians of {rounds} rounds of {args.seconds} s. Clients of keys and BullMQ connected to the {args.node},\n'
           'and those of locks and queues to all nodes.')
     print(describe_machine(results['machine', 'probe']))
 
