@@ -104,6 +104,30 @@ def test_a_read_that_overlaps_a_write_is_invalidated_in_time():
                 neighbour.cmd_reply()
 
 
+def test_a_write_between_the_batches_of_an_mget_is_invalidated():
+    """The large values make the MGET take many round trips. Its first key is written and cached again meanwhile."""
+    needs_one_program('the reads need the command engine')
+    with ProxiedCluster(3, {**LONG, 'GROUPS': '1'}) as cluster:
+        wait_raised(cluster)
+        settled(cluster)
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        with follower.client(proto=3) as reader, follower.client() as neighbour:
+            neighbour.cmd('MSET', 'k', 'old', 'large', 'x' * 1000000)
+            neighbour.cmd('HSET', 'h', 'f', 'v')
+            for key in ('k', 'large', 'h'):
+                neighbour.cmd('MGET', key)
+            cluster.proxy.set(follower.name, leader.name, delay=(0.02, 0.02))
+            reader.cmd('CLIENT', 'TRACKING', 'ON')
+            # The hash among the keys sends the MGET to the leader.
+            reader.send(encode('MGET', 'k', *['large'] * 24, 'h'))
+            neighbour.cmd('HGET', 'h', 'f')
+            neighbour.cmd('SET', 'k', 'new')
+            assert neighbour.cmd('GET', 'k') == 'new'
+            value = reader.cmd_reply()[0]
+            assert reader.cmd('PING') == 'PONG'
+            assert value == 'new' or ['invalidate', ['k']] in reader.pushes, (value, reader.pushes)
+
+
 def test_what_takes_a_copy_tells_of_it():
     """An own write, DEL, MGET's keys, the end of a time to live, and FLUSHALL."""
     with Cluster(3, env=LONG) as cluster, cluster.nodes[2].client(proto=3) as reader:

@@ -82,18 +82,20 @@ static void fail_unit(struct node *n, const struct open_batch *b, struct pending
 }
 
 /* Tracks the keys that a unit has read. The units of an MGET are tracked after the last one, so that an invalidation
- * does not precede their common reply. */
+ * does not precede their common reply. Each keeps its own index, because a large MGET is read in several batches. */
 static void track_unit(struct node *n, const struct pending_unit *u, slice_t keys, uint64_t index)
 {
     struct client_queue *q = u->queue;
     struct conn *c = conn_find(n, q->conn);
-    buf_append_slice(&q->keys_read, keys);
+    buf_put_u64(&q->keys_read, index);
+    buf_put_bytes(&q->keys_read, keys);
     if (u->route.followers > 0) {
         return;
     }
     bool fetched_first = has_ask(&u->route) && u->route.reads_only && !n->opt.cache_back;
-    if (c != NULL) {
-        (fetched_first ? track_copied_keys : track_keys_read)(n, c, buf_slice(&q->keys_read), index);
+    for (struct reader r = reader_of(buf_slice(&q->keys_read)); c != NULL && reader_left(&r) > 0;) {
+        uint64_t read_at = reader_u64(&r);
+        (fetched_first ? track_copied_keys : track_keys_read)(n, c, reader_bytes(&r), read_at);
     }
     buf_fini(&q->keys_read);
 }

@@ -28,7 +28,7 @@ struct client_queue {
     bool refused;         /* the leading units that need no space are sent without the others, which were refused */
     bool passed_over;     /* none of the units that were sent last has been answered */
     bool stalled;         /* nothing is sent until the client has read its replies */
-    struct buf keys_read; /* what the answered units of an unfinished MGET have read, for CLIENT TRACKING */
+    struct buf keys_read; /* the index and keys of each answered unit of an unfinished MGET, for CLIENT TRACKING */
     struct deferred_reply resume;
     struct node *n;
 };
