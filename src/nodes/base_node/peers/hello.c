@@ -183,6 +183,7 @@ static bool host_is_shared(const struct node *n, const struct node_peer *p)
 bool hello_matches_certificate(struct node *n, const struct link *l, const struct peer_hello *h, char why[static 400])
 {
     const struct node_peer *p = node_peer_of(n, h->node);
+    syn_assert(p != NULL); /* hello_invalid has refused every node that is not a member. */
     slice_t host = host_is_shared(n, p) ? SLICE_NONE : slice_str(p->member.host);
     if (l->cert_names == NULL || cert_names_match_node(slice_str(l->cert_names), slice_str(p->member.name), host)) {
         return true;
