@@ -16,4 +16,4 @@ sim_lib = static_library('sim',
   include_directories : [src_inc, include_directories('.')],
   dependencies : [nodes_dep])
 sim_dep = declare_dependency(link_with : sim_lib, include_directories : include_directories('.'), dependencies : [nodes_dep])
-sim_exe = executable('synaxis-sim', 'main.c', dependencies : [sim_dep]) # installed it is `synaxis sim`
+sim_exe = executable('synaxis-sim', 'main.c', dependencies : [sim_dep], build_by_default : not get_option('tests').disabled()) # installed it is `synaxis sim`
