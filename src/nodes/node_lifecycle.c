@@ -150,6 +150,7 @@ void node_free(struct node *n)
     links_fini(n);
     views_fini(n);
     metrics_fini(&n->metrics);
+    request_pool_fini(n);
     map_fini(&n->requests);
     effects_fini(&n->startup_effects);
     buf_fini(&n->log_buf);

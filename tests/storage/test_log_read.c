@@ -26,6 +26,14 @@ static struct store *open_holding(struct files_mem *disk, struct store_recovery 
     return s;
 }
 
+static struct store *open_empty(struct files_mem *disk)
+{
+    struct store_recovery r;
+    struct store *s = open_holding(disk, &r);
+    store_recovered_free(&r);
+    return s;
+}
+
 static void expect(const struct play *p, uint32_t group, uint64_t first, uint32_t n, slice_t run)
 {
     struct buf want = {0};
@@ -204,7 +212,7 @@ static void test_committed_entries_come_back(void **state)
         memset(&p.m, 0, sizeof p.m);
         prng_init(&p.g, seed);
         p.disk = files_mem_new();
-        p.store = open_holding(p.disk, &(struct store_recovery){0});
+        p.store = open_empty(p.disk);
         for (int step = 0; step < STEPS; step++) {
             uint32_t group = (uint32_t)prng_below(&p.g, GROUPS);
             const struct model_group *g = &p.m.g[group];
@@ -235,7 +243,7 @@ static void test_trimmed_entries_cannot_be_read(void **state)
     struct play p = {0};
     prng_init(&p.g, 1);
     p.disk = files_mem_new();
-    p.store = open_holding(p.disk, &(struct store_recovery){0});
+    p.store = open_empty(p.disk);
     for (int i = 0; i < 100; i++) {
         write_some(&p, 0);
     }

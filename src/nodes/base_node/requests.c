@@ -587,6 +587,10 @@ void route_fini(struct node *n)
         buf_fini(&r->payload);
         free(r);
     }
+}
+
+void request_pool_fini(struct node *n)
+{
     while (n->free_requests != NULL) {
         struct request *r = n->free_requests;
         n->free_requests = (struct request *)r->by_seq.next;

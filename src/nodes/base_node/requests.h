@@ -154,4 +154,7 @@ void route_no_leader(const struct node *n, struct buf *b);
 /* Frees all requests without calling their callbacks. */
 void route_fini(struct node *n);
 
+/* Frees the requests that are kept for reuse. Call it after the last request_free_detached. */
+void request_pool_fini(struct node *n);
+
 #endif
