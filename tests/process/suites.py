@@ -105,6 +105,7 @@ FULL_ONLY = [
     'test_large_collections.test_a_million_elements_are_changed_copied_restarted_and_deleted',
     'test_large_collections.test_a_short_read_overtakes_long_reads_that_wait_for_room',
     'test_large_collections.test_many_long_replies_take_turns',
+    'test_large_collections.test_long_replies_are_repeated_after_a_leader_change',
     'test_client_output.test_a_client_that_reads_nothing_holds_little',
     'test_old_version.test_long_run',
     'test_pbft.test_a_lost_disk_is_filled_again_while_clients_write',

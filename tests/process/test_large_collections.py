@@ -1,9 +1,10 @@
 """Tests collections that are larger than a frame or than a command's budget."""
 import selectors
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from harness import CALM, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import encode, text
 
 MIB = 1 << 20
@@ -66,6 +67,30 @@ def test_many_long_replies_take_turns():
             expect_error('LIMIT', client.cmd, 'LRANGE', 'long', 0, -1)
         with ThreadPoolExecutor(12) as pool:
             assert list(pool.map(read_all, range(12))) == [40] * 12
+
+
+def test_long_replies_are_repeated_after_a_leader_change():
+    """The new leader lacks the replies that the old one kept, whether the reader is its own client or another node's."""
+    needs_raft('every node reads from its own replica')
+
+    def read_all(node):
+        with node.client(timeout=120) as client:
+            while not done.is_set():
+                assert len(retry(client.cmd, 'LRANGE', 'long', 0, -1)) == 24
+
+    with Cluster(env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client, ThreadPoolExecutor(6) as pool:
+        prepare(cluster)
+        push(client, 'long', 24, MIB // 2)
+        done = threading.Event()
+        readers = [pool.submit(read_all, node) for node in cluster.nodes * 2]
+        try:
+            for node in cluster.nodes * 10:
+                retry(client.cmd, 'CLUSTER.TRANSFER', 0, node.name)
+                assert len(retry(client.cmd, 'LRANGE', 'long', 0, -1)) == 24
+        finally:
+            done.set()
+        for reader in readers:
+            reader.result()
 
 
 def test_a_short_read_overtakes_long_reads_that_wait_for_room():

@@ -12,6 +12,7 @@ enum {
     KEPT_BYTES_MAX = 2 * LONG_REPLY_BYTES_MAX, /* No further reply is kept while the others have this size. */
     PLACEHOLDER_KIND = 2,                      /* the first byte, which is 0 or 1 in a stream's placeholder */
     PLACEHOLDER_BYTES = 1 + 2 * sizeof(uint64_t),
+    PIECE_MARK = 'P',
 };
 
 struct long_reply {
@@ -65,7 +66,9 @@ void long_reply_keep(struct node *n, struct buf *out, size_t start)
     resp_verbatim(out, "ref", slice_of(placeholder, sizeof placeholder));
 }
 
-/* The query holds the reply's ID and an offset. An empty piece means that this node does not have the reply. */
+/* The query holds the reply's ID and an offset. The answer is the byte PIECE_MARK and then the piece. The piece is
+ * empty if this node does not have the reply, as after a leader change, and the mark keeps the answer from being empty.
+ */
 bool long_reply_query(struct node *n, slice_t query, struct buf *piece)
 {
     struct reader r = reader_of(query);
@@ -74,7 +77,11 @@ bool long_reply_query(struct node *n, slice_t query, struct buf *piece)
     while (*link != NULL && (*link)->id != id) {
         link = &(*link)->next;
     }
-    if (reader_done(&r) && *link != NULL && offset < (*link)->len) {
+    if (!reader_done(&r)) {
+        return false;
+    }
+    buf_put_u8(piece, PIECE_MARK);
+    if (*link != NULL && offset < (*link)->len) {
         size_t left = (*link)->len - offset;
         buf_append(piece, (*link)->bytes + offset, left < PIECE_BYTES ? left : PIECE_BYTES);
         (*link)->used_ms = n->now_ms;
@@ -82,7 +89,7 @@ bool long_reply_query(struct node *n, slice_t query, struct buf *piece)
             drop(n, link);
         }
     }
-    return reader_done(&r);
+    return true;
 }
 
 /* --- The client's node */
@@ -104,9 +111,14 @@ static void on_refused(struct node *n, struct gather *g, uint32_t number, slice_
     f->failed = true;
 }
 
-static void on_piece(struct node *n, struct gather *g, uint32_t number, slice_t piece)
+static void on_piece(struct node *n, struct gather *g, uint32_t number, slice_t answer)
 {
     struct fetch *f = (struct fetch *)g;
+    if (answer.len == 0 || answer.ptr[0] != PIECE_MARK) {
+        on_refused(n, g, number, reply_malformed().bytes);
+        return;
+    }
+    slice_t piece = slice_of(answer.ptr + 1, answer.len - 1);
     buf_append_slice(&f->reply, piece);
     if (piece.len == 0) {
         on_refused(n, g, number, SLICE_NONE);
