@@ -203,7 +203,7 @@ static enum unit_status refuse_exhausted(enum exhausted what, struct buf *out)
     }
     return refuse(out, "LIMIT",
                   what == EXHAUSTED_WORK
-                      ? "the transaction would go through more than 64 MiB of values: nothing was done, do it in parts"
+                      ? "the transaction would process too much data: nothing was done, do it in parts"
                       : "the replies would have more than 3 MiB: nothing was done, read less at a time");
 }
 
