@@ -17,11 +17,15 @@ TIMES = ('idle', 'inactive', 'seen-time', 'active-time')
 KEYS = ('a', 'b', 'bb', 'c', 'd', 'n', 'none', 'new', 'gone')
 
 
-def documented(about):
-    """Returns the subjects in one list of docs/commands.md, "What differs from Redis"."""
+def differences(about):
+    """Returns the text of each subject in one list of docs/commands.md, "What differs from Redis"."""
     with open(os.path.join(harness.ROOT, 'docs', 'commands.md'), encoding='utf-8') as stream:
         section = stream.read().split(f'\n### Differences in {about}\n')[1].split('\n#')[0]
-    return [line[len('- **'):].split('.**')[0] for line in section.splitlines() if line.startswith('- **')]
+    return dict(item.partition('.**')[::2] for item in section.split('\n- **')[1:])
+
+
+def documented(about):
+    return list(differences(about))
 
 
 class Redis:

@@ -9,7 +9,7 @@ import shlex
 from cache_script import SCENARIOS
 from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, wait_for
 from resp import Client, as_map, encode
-from streams_compare import Redis, documented, steps_of
+from streams_compare import Redis, differences, documented, steps_of
 from test_cache_coherence import BACK
 
 VALUE_BYTES_MAX = 1024 * 1024
@@ -269,7 +269,7 @@ def test_cache_commands_that_are_missing():
     with Redis() as redis, Cluster(1) as cluster, Client(redis.port) as theirs, cluster.nodes[0].client() as ours:
         here = {name.lower() for name in ours.cmd('COMMAND', 'LIST')}
         there = {name for kind in ('string', 'bitmap', 'keyspace') for name in theirs.cmd('COMMAND', 'LIST', 'FILTERBY', 'ACLCAT', kind)}
-        row = next(row for row in doc_rows() if row.startswith(KNOWN['missing'][0]))
+        row = differences('keys')[KNOWN['missing'][0]]
         named = {name.lower() for name in re.findall(r'\b[A-Z_]{3,}\b', row)}
         missing = {name for name in there - here if '|' not in name} - {'restore-asking'}
         assert missing <= named and not named & here, (missing - named, named & here)

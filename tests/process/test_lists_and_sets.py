@@ -167,11 +167,11 @@ def test_a_cluster_without_the_engine_refuses_the_commands():
     types = {'c': {'NODE_TYPE': 'cache_node'}, 'q': {'NODE_TYPE': 'queue_node'}}
     with started(2, names=list(types), per_node=types) as (_, client):
         for words in (['LPUSH', 'k', 1], ['SMEMBERS', 'k'], ['BITFIELD', 'k', 'SET', 'u8', 0, 1], ['SORT', 'k'], ['HGET', 'k', 1], ['ZADD', 'k', 1, 1]):
-            assert 'on the same nodes' in expect_error('LOADING', client.cmd, *words)
+            assert 'on different nodes' in expect_error('NOSERVICE', client.cmd, *words)
             expect_error('ERR', client.cmd, 'EVAL', CALL, 1, 'k', *words)
             client.cmd('MULTI')
             assert client.cmd('SET', 'k', 1) == 'QUEUED'
-            assert 'on the same nodes' in expect_error('LOADING', client.cmd, *words)
+            assert 'on different nodes' in expect_error('NOSERVICE', client.cmd, *words)
             expect_error('EXECABORT', client.cmd, 'EXEC')
         assert client.cmd('EXISTS', 'k') == 0
 

@@ -66,8 +66,11 @@ def at_the_old_version(binary=BINARY, count=1):
 
 
 def may_differ(words, replies):
-    """At the old version, it depends on timing whether a stream command notices that a string has its name."""
-    return words[0][0] == 'X' and '-WRONGTYPE' in replies
+    """At the old version, it depends on timing whether a stream command notices that a string has its name.
+
+    Timing also decides whether a027c02 answers XADD NOMKSTREAM with RESP2's null on a RESP3 connection.
+    """
+    return words[0][0] == 'X' and ('-WRONGTYPE' in replies or ('NOMKSTREAM' in words and set(replies) == {'_$', '_'}))
 
 
 def compare(seeds):
