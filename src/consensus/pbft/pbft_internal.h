@@ -146,7 +146,7 @@ void pbft_resign_for_stranded(struct pbft *r, struct pbft_peer *p);
 bool pbft_view_of_others(const struct pbft *r, uint64_t *view);
 
 /* pbft_view_change.c, pbft_new_view.c */
-/* Starts the timeout for NEW-VIEW if a quorum has asked for the view that this replica waits for. */
+/* Starts the timeout for NEW-VIEW if a quorum has asked for or entered the view that this replica waits for. */
 void pbft_view_timer_start(struct pbft *r);
 /* Leaves the current view and sends VIEW-CHANGE for `view`. Does nothing if `view` is not higher, or if the replica may
  * not vote. If `backs_off` is true, the view change timeout doubles. */

@@ -195,6 +195,7 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
     p->status = *m;
     p->progress_seq = m->executed;
     pbft_resign_for_stranded(r, p);
+    pbft_view_timer_start(r);
     if (r->lost && r->lost_until == 0 && m->echo != 0 && m->echo == r->nonce) {
         p->echoed = true;
         compute_lost_until(r);

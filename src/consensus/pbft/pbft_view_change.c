@@ -109,11 +109,18 @@ static uint64_t view_reached_by_others(const struct pbft *r)
     return best;
 }
 
+/* Returns true if the peer has asked for `view` or a later one, or is active in one. An active peer does not repeat its
+ * VIEW-CHANGE, and after a restart it has no NEW-VIEW to pass on, so its STATUS may be the only sign of its view. */
+static bool has_reached_view(const struct pbft_peer *p, uint64_t view)
+{
+    return p->change_view >= view || (p->status.active && p->status.view >= view);
+}
+
 void pbft_view_timer_start(struct pbft *r)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < r->o.n; i++) {
-        n += r->peers[i].change_view >= r->view;
+        n += has_reached_view(&r->peers[i], r->view);
     }
     if (!r->active && r->change_at_ms == 0 && (n >= pbft_quorum(r) || MUTANT("PB12"))) {
         r->change_at_ms = r->now_ms + pbft_view_change_timeout_ms(r);
