@@ -409,15 +409,14 @@ void sim_node_pause(struct sim *s, struct sim_node *n, uint64_t us)
     n->busy_until_us = until > n->busy_until_us ? until : n->busy_until_us;
 }
 
-/* False: the directory cannot be used. */
-static bool restore_groups(struct sim *s, struct sim_node *n)
+static enum store_status restore_groups(struct sim *s, struct sim_node *n)
 {
     struct buf error = {0};
     s->applying = n;
     enum store_status st = node_restore(n->node, n->store, &n->recovered, &error);
     s->applying = NULL;
     buf_fini(&error);
-    return st == STORE_OK;
+    return st;
 }
 
 static void start_clocks(struct sim *s, struct sim_node *n)
@@ -512,7 +511,13 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     memset(n->commit_seen, 0, sizeof n->commit_seen);
     struct node_observer o = {.arg = n, .applied = agreement_check_applied, .on_output = check_put_out, .became_leader = agreement_check_leader};
     node_observe(n->node, &o);
-    if (!restore_groups(s, n)) { /* a snapshot is read in full only now */
+    enum store_status st = restore_groups(s, n);
+    if (st == STORE_MISMATCH && n->opt.version_max < CLUSTER_VERSION_NEWEST) {
+        TRACE(s, "n%u does not start: its program is too old for its directory", n->index + 1);
+        sim_node_die(s, n, DEATH_PROCESS);
+        return;
+    }
+    if (st != STORE_OK) { /* a snapshot is read in full only now */
         sim_node_die(s, n, DEATH_PROCESS);
         sim_disk_corrupt(s, n, "a snapshot cannot be restored");
         return;

@@ -209,7 +209,8 @@ static int server_restore(struct server *sv)
     struct buf error = {0};
     enum store_status st = node_restore(sv->shell->node, sv->store, &sv->recovered, &error);
     if (st != STORE_OK) {
-        fprintf(stderr, "synaxis: %.*s; move DATA_DIR away and let the node rejoin\n", (int)error.len, (const char *)error.ptr);
+        const char *advice = st == STORE_MISMATCH ? "" : "; move DATA_DIR away and let the node rejoin";
+        fprintf(stderr, "synaxis: %.*s%s\n", (int)error.len, (const char *)error.ptr, advice);
     }
     buf_fini(&error);
     return st == STORE_OK ? 0 : EXIT_DATA;

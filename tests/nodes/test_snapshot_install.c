@@ -1,11 +1,12 @@
 /* Tests that a follower installs a snapshot of half a million sessions and a million dead letters without stalling. It
  * restores one piece per turn beside its old state, and frees the old state outside the event loop. The test prints the
- * longest step. */
+ * longest step. It also tests that a snapshot of a newer cluster version is not mistaken for a damaged one. */
 #include "../queue/queue_full.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "communication/peer_codec.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
@@ -120,7 +121,7 @@ static uint32_t begin(struct one_node *o)
     return group;
 }
 
-static void send_snapshot(struct one_node *o, uint32_t group, uint64_t index)
+static void offer_snapshot(struct one_node *o, uint32_t group, uint64_t index)
 {
     one_leader_says(o, (struct raft_msg){.type = MSG_HEARTBEAT, .group = group, .from = PEER, .term = TERM});
     one_run(o, 1);
@@ -134,6 +135,11 @@ static void send_snapshot(struct one_node *o, uint32_t group, uint64_t index)
                                          .last = true,
                                          .data = SLICE_LIT("a file")});
     one_run(o, 1);
+}
+
+static void send_snapshot(struct one_node *o, uint32_t group, uint64_t index)
+{
+    offer_snapshot(o, group, index);
     print_message("installed: the longest step took %.1f ms\n", (double)o->step_us_max / 1000);
     const struct node_group *g = &o->node->groups[group];
     struct lock_sm_stats locks;
@@ -159,8 +165,53 @@ static void test_no_step_restores_or_frees_much(void **state)
     buf_fini(&content);
 }
 
+static void start_with_snapshot(struct one_node *o)
+{
+    one_start(o, 1);
+    one_open(o, 1, DOOR_RESP);
+    assert_true(one_make_snapshot(o));
+    one_close(o, 1);
+}
+
+static void test_a_stored_snapshot_of_a_newer_version_is_not_reported_as_damaged(void **state)
+{
+    (void)state;
+    static struct one_node o;
+    struct buf error = {0};
+    start_with_snapshot(&o);
+    o.options.version_max = CLUSTER_VERSION_NEWEST - 1;
+    buf_clear(&o.recovered.cluster_meta); /* The snapshot may become durable before the metadata does. */
+    assert_false(one_restart(&o));
+    assert_int_equal(node_restore(o.node, o.store, &o.recovered, &error), STORE_MISMATCH);
+    buf_put_u8(&error, 0);
+    assert_string_equal((const char *)error.ptr, "the data was written by a newer program: start that one");
+    buf_fini(&error);
+    one_stop(&o);
+}
+
+static void test_a_received_snapshot_of_a_newer_version_stops_the_node(void **state)
+{
+    (void)state;
+    static struct one_node leader, o;
+    start_with_snapshot(&leader);
+    uint32_t group = begin(&o);
+    o.node->opt.version_max = CLUSTER_VERSION_NEWEST - 1;
+    o.received = buf_slice(&leader.snapshot);
+    offer_snapshot(&o, group, 1000);
+    assert_true(o.stopped);
+    assert_int_equal(o.node->groups[group].applied, 0);
+    buf_put_u8(&o.log, 0);
+    assert_non_null(strstr((const char *)o.log.ptr, "upgrade this node"));
+    one_stop(&o);
+    one_stop(&leader);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_no_step_restores_or_frees_much)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_no_step_restores_or_frees_much),
+        cmocka_unit_test(test_a_stored_snapshot_of_a_newer_version_is_not_reported_as_damaged),
+        cmocka_unit_test(test_a_received_snapshot_of_a_newer_version_stops_the_node),
+    };
     return cmocka_run_group_tests_name("snapshot_install", tests, NULL, NULL);
 }

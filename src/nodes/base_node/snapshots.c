@@ -450,14 +450,27 @@ static bool head_is_whole(const struct group_install *in)
     return in->stage > 0 && part_of(in->stage, &part) == NULL;
 }
 
+/* A snapshot of a cluster version that this program does not support is not damaged, and fetching it again cannot help.
+ * A running node therefore stops, as it does at an entry of that version. At startup, node_restore reports the reason. */
+static void halt_if_too_old(struct node *n, const struct node_group *g)
+{
+    if (g->install.cluster_version <= n->opt.version_max) {
+        return;
+    }
+    if (n->begun) {
+        cluster_version_halt(n, "a received snapshot has a cluster version that is newer than this program supports: upgrade this node");
+    } else {
+        n->version_too_old = true;
+    }
+}
+
 static bool take_part(struct node *n, struct node_group *g, slice_t bytes)
 {
     uint32_t part, stage = g->install.stage++;
-    if (stage == 0 && g->checkpoints != NULL) {
-        return checkpoint_restore_head(n, g, bytes);
-    }
     if (stage == 0) {
-        return take_head(n, g, &g->install, bytes);
+        bool ok = g->checkpoints != NULL ? checkpoint_restore_head(n, g, bytes) : take_head(n, g, &g->install, bytes);
+        halt_if_too_old(n, g);
+        return ok;
     }
     const struct service *s = part_of(stage, &part);
     return s->machine->restore_head(restored(g)[s->id], part, bytes);
@@ -525,7 +538,7 @@ void snapshot_piece(struct node *n, struct node_group *g, const struct event *ev
         return;
     }
     if (!ev->ok || !install_feed(n, g, ev->data)) {
-        install_failed(n, g, "its content is malformed");
+        install_failed(n, g, n->version_too_old ? "it needs a newer program" : "its content is malformed");
         return;
     }
     if (!ev->last) {

@@ -109,7 +109,7 @@ static void replay(struct restoring *r, const struct store_recovery *rec)
     r->st = r->st == STORE_OK ? st : r->st;
     free(from);
     free(upto);
-    if (r->st != STORE_OK) {
+    if (r->st != STORE_OK && !r->n->version_too_old) {
         buf_printf(r->error, "the log entries after the snapshots cannot be replayed: %s",
                    store_error(r->s, STORE_UPKEEP));
     }
@@ -123,10 +123,17 @@ static void restore_snapshot(struct restoring *r, uint64_t index)
         r->st = STORE_CORRUPT;
         why = "its content is malformed";
     }
-    if (r->st != STORE_OK) {
+    if (r->st != STORE_OK && !r->n->version_too_old) {
         buf_printf(r->error, "the snapshot of group %" PRIu32 " at index %" PRIu64 " cannot be restored: %s", r->g->id,
                    index, why);
     }
+}
+
+/* Data that this program is too old to read must neither be reported as damaged nor be restored in part. */
+static enum store_status refuse_newer_data(struct buf *error)
+{
+    buf_append_str(error, "the data was written by a newer program: start that one");
+    return STORE_MISMATCH;
 }
 
 enum store_status node_restore(struct node *n, struct store *s, const struct store_recovery *rec, struct buf *error)
@@ -145,7 +152,7 @@ enum store_status node_restore(struct node *n, struct store *s, const struct sto
     }
     n->fx = NULL;
     effects_fini(&r.fx);
-    return r.st;
+    return n->version_too_old ? refuse_newer_data(error) : r.st;
 }
 
 enum store_status node_restore_uncommitted(struct node *n, struct store *s, const struct store_recovery *rec,
@@ -161,6 +168,9 @@ enum store_status node_restore_uncommitted(struct node *n, struct store *s, cons
     }
     n->fx = NULL;
     effects_fini(&r.fx);
+    if (n->version_too_old) {
+        return refuse_newer_data(error);
+    }
     if (r.st != STORE_OK) {
         buf_printf(error, "the end of the log cannot be applied: %s", store_error(s, STORE_UPKEEP));
     }

@@ -9,7 +9,7 @@ struct node;
 
 /* Restores each group's snapshot, and applies the later entries that are known to be committed. It needs exclusive use
  * of the store, because it may write replayed queue messages to their files. On failure, appends to `error` what could
- * not be read or understood. */
+ * not be read or understood. Returns STORE_MISMATCH if the data needs a newer program. */
 enum store_status node_restore(struct node *n, struct store *s, const struct store_recovery *rec, struct buf *error);
 
 /* Also applies the entries that may not have been committed, for offline tools that want all the data on the disk. Call

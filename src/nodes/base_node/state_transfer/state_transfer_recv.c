@@ -298,7 +298,7 @@ static void restore_step(struct node *n, struct node_group *g)
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
     size_t left = t->piece.len - t->at, len = left < READ_BYTES ? left : READ_BYTES;
     if (!snapshot_restore_piece(n, g, slice_of(t->piece.ptr + t->at, len))) {
-        fail(n, g, "it is malformed");
+        fail(n, g, n->version_too_old ? "it needs a newer program" : "it is malformed");
     } else if ((t->at += len) == t->piece.len && is_last_piece(t)) {
         if (snapshot_install_complete(g)) {
             t->phase = TRANSFER_WRITING;
