@@ -291,7 +291,7 @@ uint32_t consensus_facts(const struct consensus *c, struct consensus_fact *out, 
 /* How long a batch took from its proposal until it stands for ever; each once. False: no more. */
 bool consensus_take_latency(struct consensus *c, uint64_t *ms);
 
-/* Where replicas may lie (docs/internals/pbft.md, "Interface to the node"); nothing under Raft. */
+/* These calls apply under PBFT (docs/internals/pbft.md, "Interface to the node"), and do nothing under Raft. */
 enum { CONSENSUS_DIGEST_BYTES = 32 };
 void consensus_digest(const struct pbft_crypto *c, slice_t bytes, uint8_t out[CONSENSUS_DIGEST_BYTES]); /* what names a part */
 void consensus_set_wall_clock(struct consensus *c, uint64_t wall_ms); /* before each step, tick and proposal */

@@ -50,7 +50,7 @@ void consume_reply(struct node *n, struct consume *x, slice_t reply);  /* X1 */
 void consume_reply_nothing(struct node *n, struct consume *x);
 void consume_topic_gone(struct node *n, struct consume *x);            /* its call is run again instead of a reply */
 
-/* Makes the member's waiting commands send a claim to `group`. `deleted`: the topic was deleted during the watch. */
+/* Makes the member's waiting commands send a claim to `group`. `deleted` is true if the topic was deleted meanwhile. */
 void consumes_watch_ended(struct node *n, struct local_member *m, uint32_t group, bool deleted);
 
 /* queue_consume_claims.c */
@@ -73,7 +73,8 @@ void consume_reply_messages(struct node *n, struct consume *x, const struct clai
 void consume_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, slice_t reply);
 
 /* queue_watches.c */
-bool watches_are_used(const struct node *n, const struct local_member *m); /* it has too many groups for a claim at each */
+/* Returns true if the member has partitions in too many groups to keep a claim at each of them. */
+bool watches_are_used(const struct node *n, const struct local_member *m);
 /* Ensures that the group of parts[first] is watched. The watch may end before this function returns. */
 void watch_place(struct node *n, struct local_member *m, uint32_t first);
 bool watch_is_pending(const struct local_member *m, uint32_t group);

@@ -230,7 +230,7 @@ uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
 
 /* queue_watches.c */
-/* Ends the member's watches because they name other partitions than it has. Their replies have the usual effect. */
+/* Withdraws the member's watches after its partitions have changed. Their replies have the usual effect. */
 void watches_withdraw(struct node *n, struct local_member *m);
 /* Ends the watches of a member that has no CONSUME, and ignores their replies. */
 void watches_free(struct node *n, struct local_member *m);
