@@ -44,7 +44,8 @@ def poll(client: Redis, name: str) -> None:
     """Waits up to a second for a payment, and credits it."""
     reply = client.execute_command("QUEUE.CONSUME", PAYMENTS, "GROUP", CONSUMER_GROUP, "CONSUMER", name, "BLOCK", 1000)
     for fields in reply:
-        message = dict(zip(fields[::2], fields[1::2]))
+        # A message is a map in RESP3, which redis-py 8 uses by default, and a flat list in RESP2.
+        message = fields if isinstance(fields, dict) else dict(zip(fields[::2], fields[1::2]))
         try:
             credit(client, message)
         except ResponseError as error:
