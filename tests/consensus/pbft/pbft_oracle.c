@@ -92,7 +92,8 @@ static void check_no_equivocation(struct net *k, uint32_t id, uint32_t type, uin
 }
 
 /* If m is NULL, returns true if replica id's disk records a view of at least `view`. Otherwise returns true if the disk
- * has a certificate for the vote m, or a stable checkpoint that covers it. */
+ * has a certificate for the vote m, or a stable checkpoint that covers it. A certificate of a later view also counts,
+ * whatever its digest: it replaces the earlier one on disk, while the earlier COMMIT may still be retransmitted. */
 static bool on_disk(const struct net *k, uint32_t id, uint64_t view, const struct pbft_vote_msg *m)
 {
     struct reader in = reader_of(buf_slice(&k->nodes[id].disk));
@@ -103,8 +104,8 @@ static bool on_disk(const struct net *k, uint32_t id, uint64_t view, const struc
         if (type == 1 && m == NULL && reader_u64(&one) >= view) {
             return true;
         }
-        if (m != NULL && type == 2 && pbft_cert_get(&one, &c) && c.seq == m->seq && c.view >= m->view &&
-            pbft_digest_eq(&c.digest, &m->digest)) {
+        if (m != NULL && type == 2 && pbft_cert_get(&one, &c) && c.seq == m->seq &&
+            (c.view > m->view || (c.view == m->view && pbft_digest_eq(&c.digest, &m->digest)))) {
             return true;
         }
         if (m != NULL && type == 3 && pbft_cert_get(&one, &c) && c.seq >= m->seq) {
