@@ -144,7 +144,7 @@ static const struct command ROWS[] = {
     {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
     {"LOCK.VERIFY", -5, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_verify, "lock",
      "Returns the milliseconds for which this owner still holds the lock with this token, or 0 if it does not. The lock must have this mode or a stronger one, and this META if one is given. Under PBFT, trust the result only if f+1 nodes confirm it.",
-     "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.5.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+     "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.6.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), EXEC_BY_HANDLER},
     {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists the locks that have a holder or a waiter, page by page.",
      "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
