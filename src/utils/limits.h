@@ -69,6 +69,8 @@ enum {
     LIMIT_META_BYTES = 4 * 1024,                   /* lives in replicated memory for as long as the lock */
     LIMIT_REASON_BYTES = 256,                      /* FORCE ... REASON, for the audit line */
     LIMIT_SESSION_NAME_BYTES = 128,
+    LIMIT_SESSION_TTL_MS_MIN = 100,
+    LIMIT_WAITGRAPH_EDGES = 10000,                 /* from each Raft group; LOCK.WAITGRAPH omits the rest */
     LIMIT_IDEM_BYTES = 128,                        /* a UUID with a prefix */
     LIMIT_ACQUIREALL_NAMES = 64,                   /* one entry; 64 names of 1 KiB are 64 KiB of log */
     LIMIT_WAITERS_PER_RESOURCE = 65536,            /* beyond, the wait is longer than any deadline; refused with LIMIT */

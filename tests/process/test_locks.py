@@ -1,4 +1,5 @@
 """Locks on three real processes: taken, waited for, lost, fenced, refused as a deadlock; with redis-cli and with raw connections."""
+import contextlib
 import shutil
 import subprocess
 import time
@@ -256,6 +257,21 @@ def test_a_repeated_request_is_answered_not_repeated():
         client = cluster.nodes[2].client()
         assert client.cmd('LOCK.RELEASE', 'once', first['lock_id']) == 1
         acquire(client, 'once', 'OWNER', 'b')
+
+
+def test_the_limits_on_a_session_ttl_and_on_the_wait_graph():
+    """The numbers are those of docs/limits.md."""
+    with Cluster(1) as cluster, contextlib.ExitStack() as stack:
+        client = stack.enter_context(cluster.nodes[0].client())
+        expect_error('ERR', client.cmd, 'SESSION.CREATE', 'TTL', 99)
+        assert retry(client.cmd, 'SESSION.CREATE', 'TTL', 100)
+        for number in range(250):
+            client.cmd('LOCK.ACQUIRE', 'busy', 'SHARED', 'OWNER', f'r{number}', 'TTL', 600000)
+        for number in range(41):
+            waiter = stack.enter_context(cluster.nodes[0].client())
+            waiter.send(encode('LOCK.ACQUIRE', 'busy', 'EXCLUSIVE', 'OWNER', f'writer{number}', 'WAIT', 600000))
+        wait_for('all writers to queue', lambda: str(client.cmd('LOCK.INFO', 'busy')).count("'writer") == 41)
+        assert client.cmd('LOCK.WAITGRAPH', 'DOT').count('->') == 10000
 
 
 def test_binary_and_awkward_names():

@@ -409,7 +409,7 @@ static void handle_session_create(struct call *c)
         slice_t word = c->argv[i], v;
         bool ok = option_value(c, i, &v);
         if (ok && slice_ieq(word, "TTL")) {
-            ok = arg_u64(c, v, "TTL", 100, LIMIT_TTL_MS, &op.ttl_ms);
+            ok = arg_u64(c, v, "TTL", LIMIT_SESSION_TTL_MS_MIN, LIMIT_TTL_MS, &op.ttl_ms);
         } else if (ok && slice_ieq(word, "NAME")) {
             op.owner = v;
             ok = arg_name(c, v, "NAME", LIMIT_SESSION_NAME_BYTES);

@@ -199,7 +199,7 @@ static void put_lock_row(struct buf *b, const struct resource *r)
 
 /* By serial: the list is in the order of creation, the cursor is the last serial looked at. Few rows match a narrow pattern: the
  * reply may be short, even empty, while the cursor leads on. */
-enum { LIST_LOOKS_MAX = 20000, EDGES_MAX = 10000 };
+enum { LIST_LOOKS_MAX = 20000 };
 
 static void query_list(const struct lock_sm *sm, const struct lock_query *q, struct buf *b)
 {
@@ -292,8 +292,8 @@ static void query_waitgraph(const struct lock_sm *sm, uint64_t now, bool dot, st
     uint32_t n = 0;
     list_each(it, (struct list *)&sm->resources_all) {
         const struct resource *r = CONTAINER_OF(it, struct resource, all);
-        if (!is_packed(&r->all) && r->n_places > 0 && n < EDGES_MAX) {
-            n += put_edges(r, now, dot, EDGES_MAX - n, &edges);
+        if (!is_packed(&r->all) && r->n_places > 0 && n < LIMIT_WAITGRAPH_EDGES) {
+            n += put_edges(r, now, dot, LIMIT_WAITGRAPH_EDGES - n, &edges);
         }
     }
     if (dot) {
