@@ -112,6 +112,22 @@ def test_reserved_and_oversized_channels_are_refused():
         assert client.cmd('PING') == 'PONG', 'it is not subscribed'
 
 
+def test_the_work_of_listing_channels_is_bounded():
+    needs_raft('only a node without peers answers a pipeline of PUBSUB commands in one turn')
+    channels = [f'{i:02}'.ljust(2048, 'a') for i in range(20)]
+    with Cluster(1) as cluster, cluster.nodes[0].client() as subscriber, cluster.nodes[0].client() as client:
+        for count, channel in enumerate(channels, 1):
+            assert subscriber.cmd('SUBSCRIBE', channel) == ['subscribe', channel, count]
+        assert 'too much work' in expect_error('LIMIT', client.cmd, 'PUBSUB', 'CHANNELS', '*' + 'b' * 2047)
+        assert client.cmd('PUBSUB', 'CHANNELS', '07*') == [channels[7]]
+        # Each of these commands needs two thirds of the limit, and a short pipeline runs in one turn.
+        costly = ('PUBSUB', 'CHANNELS', '*' + 'b' * 1000)
+        client.send(encode(*costly) * 3)
+        first, second, third = (client.read(20 * SLOW) for _ in range(3))
+        assert first == second == [] and str(third).startswith('BUSY'), third
+        assert client.cmd(*costly) == []
+
+
 def test_the_cost_of_patterns_is_bounded_in_sum():
     costly = [f'*{i}'.ljust(2048, 'a') for i in range(8)]
     with Cluster(1) as cluster, contextlib.ExitStack() as stack:

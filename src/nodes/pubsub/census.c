@@ -55,7 +55,7 @@ static bool put_answer(struct node *n, struct reader *query, struct buf *out)
     if (!query->ok || question >= CENSUS_QUESTIONS || kind >= SUBSCRIPTION_KINDS) {
         return false;
     }
-    buf_put_u8(out, true);
+    buf_put_u8(out, LISTING_COMPLETE);
     do {
         slice_t name = reader_bytes(query);
         if (!query->ok || name.len > CHANNEL_BYTES_MAX) {
@@ -64,8 +64,9 @@ static bool put_answer(struct node *n, struct reader *query, struct buf *out)
         if (!asks_for_names(question)) {
             bool patterns = question == CENSUS_RECEIVERS && kind == SUBSCRIPTION_CHANNEL;
             buf_put_u32(out, (uint32_t)subscriptions_count(n, kind, name, patterns));
-        } else if (!subscriptions_list(n, kind, name, start + NAMES_BYTES_MAX, out)) {
-            out->ptr[start] = false;
+        } else {
+            enum listing_status status = subscriptions_list(n, kind, name, start + NAMES_BYTES_MAX, out);
+            out->ptr[start] = (uint8_t)status;
         }
     } while (question == CENSUS_SUBSCRIBERS && reader_left(query) > 0);
     return reader_done(query);
@@ -87,7 +88,7 @@ bool census_on_query(struct node *n, struct node_peer *from, struct reader *r)
 /* Adds an answer to the result. Returns false, and adds nothing, if it is malformed. */
 static bool merge_answer(struct census *s, struct reader *r)
 {
-    bool complete = reader_u8(r);
+    enum listing_status status = reader_u8(r);
     slice_t rest = slice_of(r->p, reader_left(r));
     if (!asks_for_names(s->question)) {
         bool valid = r->ok && rest.len == s->n_counts * sizeof(uint32_t);
@@ -99,9 +100,12 @@ static bool merge_answer(struct census *s, struct reader *r)
     while (r->ok && reader_left(r) > 0) {
         reader_bytes(r);
     }
-    if (r->ok && !complete) {
-        gather_fail(&s->join.g, SLICE_LIT("-LIMIT the matching names have more than 1 MiB at one node: "
-                                          "ask PUBSUB CHANNELS for a narrower pattern\r\n"));
+    if (r->ok && status == LISTING_BUSY) {
+        gather_fail(&s->join.g, SLICE_LIT("-BUSY a node is listing channels for too many commands at once: retry\r\n"));
+    } else if (r->ok && status != LISTING_COMPLETE) {
+        gather_fail(&s->join.g, SLICE_LIT("-LIMIT the matching names have more than 1 MiB at one node, or finding them "
+                                          "takes too much work: give PUBSUB CHANNELS a narrower pattern, with less "
+                                          "text after its first *\r\n"));
     }
     buf_append_slice(&s->names, r->ok ? rest : SLICE_NONE);
     return r->ok;

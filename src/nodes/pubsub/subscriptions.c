@@ -130,13 +130,18 @@ slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind)
 
 /* --- Subscribing and unsubscribing */
 
+/* Returns the number of bytes after the pattern's first star, or 0 if it has none. */
+static uint64_t bytes_after_star(slice_t pattern)
+{
+    const uint8_t *star = pattern.len > 0 ? memchr(pattern.ptr, '*', pattern.len) : NULL;
+    return star != NULL ? (uint64_t)(pattern.ptr + pattern.len - star - 1) : 0;
+}
+
 /* Returns the most work that matching a channel against the pattern can take. The part after the first star may be
  * tried at every position of the channel. */
 static uint64_t pattern_work(slice_t pattern)
 {
-    const uint8_t *star = pattern.len > 0 ? memchr(pattern.ptr, '*', pattern.len) : NULL;
-    uint64_t after_star = star != NULL ? (uint64_t)(pattern.ptr + pattern.len - star - 1) : 0;
-    return STEP_WORK + pattern.len + after_star * CHANNEL_BYTES_MAX;
+    return STEP_WORK + pattern.len + bytes_after_star(pattern) * CHANNEL_BYTES_MAX;
 }
 
 bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *patterns, uint32_t count)
@@ -404,19 +409,33 @@ uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_
     return count;
 }
 
-bool subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, size_t max_bytes, struct buf *out)
+enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, size_t max_bytes,
+                                       struct buf *out)
 {
-    list_each (it, &table_of(n)->channel_lists[kind]) {
+    struct subscriptions *table = table_of(n);
+    if (table->listing_turn != n->turn_no) {
+        table->listing_turn = n->turn_no;
+        table->listing_work = 0;
+    }
+    if (table->listing_work > LIMIT_UNIT_WORK) {
+        return LISTING_BUSY;
+    }
+    uint64_t work_max = table->listing_work + LIMIT_UNIT_WORK, after_star = bytes_after_star(pattern);
+    list_each (it, &table->channel_lists[kind]) {
         slice_t name = name_of(CONTAINER_OF(it, struct channel, link));
+        table->listing_work += STEP_WORK + pattern.len + after_star * name.len;
+        if (table->listing_work > work_max) {
+            return LISTING_TOO_LARGE;
+        }
         if (!glob_match(pattern, name)) {
             continue;
         }
         if (out->len + sizeof(uint32_t) + name.len > max_bytes) {
-            return false;
+            return LISTING_TOO_LARGE;
         }
         buf_put_bytes(out, name);
     }
-    return true;
+    return LISTING_COMPLETE;
 }
 
 void subscriptions_info_clients(const struct node *n, struct buf *out)

@@ -12,7 +12,9 @@ struct subscriptions {
     struct list waiting;                           /* those among them that wait for the feed */
     uint64_t n_fed;                                /* the number of subscriptions that depend on the feed */
     uint64_t pattern_work; /* the most work that matching one channel against all patterns can take */
-    struct buf encoded;    /* the message that is being delivered */
+    uint64_t listing_work; /* the work of subscriptions_list in the turn listing_turn */
+    uint64_t listing_turn;
+    struct buf encoded; /* the message that is being delivered */
 };
 
 void subscriptions_init(struct subscriptions *s);
@@ -49,9 +51,16 @@ void subscriptions_close_fed(struct node *n, const char *why);
  */
 uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_t name, bool patterns);
 
-/* Appends the names of a kind that have subscribers and match `pattern`, each with a length prefix. Returns false if
- * `out` would exceed max_bytes. */
-bool subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, size_t max_bytes,
-                        struct buf *out);
+/* The outcome of subscriptions_list. The values are sent to peers. */
+enum listing_status {
+    LISTING_TOO_LARGE, /* The names exceed max_bytes, or matching them exceeds LIMIT_UNIT_WORK. */
+    LISTING_COMPLETE,
+    LISTING_BUSY, /* Earlier listings of this turn have together exceeded LIMIT_UNIT_WORK. */
+};
+
+/* Appends the names of a kind that have subscribers and match `pattern`, each with a length prefix. `out` does not grow
+ * beyond max_bytes. */
+enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, size_t max_bytes,
+                                       struct buf *out);
 
 #endif
