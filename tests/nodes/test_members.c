@@ -2,7 +2,9 @@
  * refused when the table is full. */
 #include "one_node.h"
 
-#include "nodes/node.h"
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/node_state.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -82,12 +84,47 @@ static void test_the_65th_member_is_refused(void **state)
     assert_string_equal(add(NODE_MEMBERS_MAX + 1), "+OK\r\n");
 }
 
+/* Sends `command` to a follower, which forwards it in `terms` successive terms. The leader then replies that there is
+ * no such member. Returns the reply that the client gets. */
+static const char *forward_removal(const char *command, uint64_t terms)
+{
+    enum { LEADER = 2, TERM = 5 };
+    one_stop(&o);
+    one_start(&o, 3);
+    one_peer_link(&o, LEADER);
+    one_leader_says(&o, (struct raft_msg){.type = MSG_HEARTBEAT, .from = LEADER, .term = TERM});
+    one_run(&o, 1);
+    one_open(&o, 1, DOOR_RESP);
+    one_send(&o, 1, command);
+    for (uint64_t i = 1; i < terms; i++) {
+        one_leader_says(&o, (struct raft_msg){.type = MSG_HEARTBEAT, .from = LEADER, .term = TERM + i});
+        one_run(&o, 1);
+    }
+    const struct request *r = CONTAINER_OF(o.node->groups[0].pending[0].prev, struct request, in_group);
+    assert_int_equal(r->uncertain, terms);
+    struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
+    m.u.forward_reply = (struct peer_forward_reply){
+        .req = r->seq, .payload = SLICE_LIT("-ERR " NO_SUCH_MEMBER_TEXT "\r\n"), .number = 1};
+    one_peer_says(&o, &m);
+    one_run(&o, 1);
+    return one_take(&o, 1);
+}
+
+static void test_a_resent_removal_is_not_reported_as_refused(void **state)
+{
+    (void)state;
+    assert_string_equal(forward_removal("CLUSTER.REMOVE n3\r\n", 2), "+OK\r\n");
+    assert_non_null(strstr(forward_removal("CLUSTER.REMOVE n9\r\n", 2), "-UNCERTAIN "));
+    assert_non_null(strstr(forward_removal("CLUSTER.REMOVE n3\r\n", 1), "-ERR no such member"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_three_hundred_names_come_and_go, begin, end),
         cmocka_unit_test_setup_teardown(test_all_members_fit_into_the_cluster_metadata, begin, end),
         cmocka_unit_test_setup_teardown(test_the_65th_member_is_refused, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_resent_removal_is_not_reported_as_refused, begin, end),
     };
     return cmocka_run_group_tests_name("members", tests, NULL, NULL);
 }

@@ -230,7 +230,7 @@ static const char *change_list(struct node *n, uint8_t what, const struct node_m
         return NULL;
     }
     if (at == NULL) {
-        return "no such member: see CLUSTER.NODES";
+        return NO_SUCH_MEMBER_TEXT;
     }
     if (n->opt.n_members == 1) {
         return "the last member cannot be removed";

@@ -83,4 +83,7 @@ void members_info_removed(const struct node *n, struct buf *out);
  * META_MEMBER_REMOVE. */
 void members_payload(struct node *n, struct request *r, uint8_t what, const struct node_member *m);
 
+/* The text of the ERR reply to a command that names a node that is not a member. */
+#define NO_SUCH_MEMBER_TEXT "no such member: see CLUSTER.NODES"
+
 #endif

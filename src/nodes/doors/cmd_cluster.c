@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/audit.h"
 #include "nodes/doors/door.h"
 
 #include "utils/config.h"
@@ -189,6 +190,18 @@ static void handle_cluster_add(struct call *c)
     members_call(c, r, META_MEMBER_ADD, &m);
 }
 
+/* Replicas do not detect duplicates of a membership change. If the request was resent, "no such member" may therefore be
+ * the reply to the second copy, after the first one removed the member. r->arg is true if this node listed the member
+ * when the command arrived. */
+static void remove_done(struct node *n, struct request *r, struct reply a)
+{
+    if (r->uncertain > 1 && slice_eq(a.bytes, SLICE_LIT("-ERR " NO_SUCH_MEMBER_TEXT "\r\n"))) {
+        slice_t unknown = SLICE_LIT("-UNCERTAIN the node is not a member, but the request was resent and may have removed it: see CLUSTER.NODES\r\n");
+        a = r->arg ? reply_result(SLICE_LIT("+OK\r\n")) : (struct reply){REPLY_UNCERTAIN, unknown};
+    }
+    audit_done(n, r, a);
+}
+
 static void handle_cluster_remove(struct call *c)
 {
     if (is_fixed(c)) {
@@ -197,7 +210,7 @@ static void handle_cluster_remove(struct call *c)
     const struct node_member *m = member_by_name(c->n, c->argv[1]);
     struct node_member unknown = {.id = number_for(c->n, c->argv[1], config_node_number(c->argv[1])), .host = "-"}; /* here, perhaps not to the leader */
     if (c->argv[1].len == 0 || c->argv[1].len >= sizeof unknown.name) {
-        call_error(c, "ERR", "no such member: see CLUSTER.NODES");
+        call_error(c, "ERR", NO_SUCH_MEMBER_TEXT);
         return;
     }
     if (m == NULL) {
@@ -210,6 +223,8 @@ static void handle_cluster_remove(struct call *c)
     }
     struct node_member copy = *m;
     struct request *r = call_request(c, 0, REQUEST_WRITE, false);
+    r->arg = m != &unknown;
+    r->done = remove_done;
     members_call(c, r, META_MEMBER_REMOVE, &copy);
 }
 
@@ -233,7 +248,7 @@ static void handle_cluster_transfer(struct call *c)
         return;
     }
     if (m == NULL) {
-        call_error(c, "ERR", "no such member: see CLUSTER.NODES");
+        call_error(c, "ERR", NO_SUCH_MEMBER_TEXT);
         return;
     }
     transfer(c, (uint32_t)group, m->id);
