@@ -162,6 +162,7 @@ FULL_ONLY = [
     'test_console.test_the_protocol_step_by_step',
     'test_console_browser',
     'test_script_table.test_a_script_that_a_node_knew_survives_the_upgrade',
+    'test_peer_keys.test_a_restarted_node_still_refuses_a_replaced_key',
     'test_peer_keys.test_tampered_frames_are_detected_with_a_secret',
     'test_cluster_lifecycle',
     'test_machine_moves.test_nodes_move_with_their_data_where_hosts_have_names',

@@ -5,7 +5,7 @@ import stat
 import subprocess
 import tempfile
 
-from harness import BINARY, CALM, SLOW, Cluster, acquire, needs_one_program, released, retry, wait_for
+from harness import BINARY, CALM, SLOW, Cluster, acquire, needs_one_program, released, retry, wait_for, wait_raised
 from history import Load
 from tampering_proxy import TamperingProxy
 from proxy import ProxiedCluster
@@ -151,6 +151,25 @@ def test_a_key_is_changed_while_the_cluster_runs():
         two.start()
         wait_for('the old key to be refused', lambda: cluster.nodes[0].refused('peer_key') > 0)
         assert 'closing link with n2: it uses an old key' in cluster.nodes[0].log()
+
+
+def test_a_restarted_node_still_refuses_a_replaced_key():
+    with keyed(Cluster(3, start=False)) as cluster:
+        one, two = cluster.nodes[:2]
+        shutil.copytree(os.path.join(cluster.base, 'keys'), os.path.join(cluster.base, 'old'))
+        assert keygen('n2', '--rotate', cwd=cluster.base).returncode == 0
+        for node in cluster.nodes:
+            copy(cluster, node, 'n2.pub')
+        copy(cluster, two, 'n2.key')
+        cluster.start()
+        wait_raised(cluster)
+        wait_for('n1 to link with n2', lambda: 'linked with n2' in one.log())
+        assert two.terminate() == 0
+        assert one.terminate() == 0
+        one.start()
+        copy(cluster, two, 'n2.key', source='old')
+        two.start()
+        wait_for('the old key to be refused', lambda: 'closing link with n2: it uses an old key' in one.log())
 
 
 def test_a_new_member_brings_its_key():

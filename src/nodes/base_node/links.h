@@ -22,7 +22,7 @@ struct node_peer {
     link_id_t link;              /* The current link, set once its HELLO is accepted; 0 if there is none. */
     uint64_t round_trip_us;      /* The link's round-trip time as measured by TCP; 0 if not known yet. */
     struct frame_mac *macs;      /* The MAC state for outgoing frames. It is owned by the link. */
-    uint8_t key[PEER_KEY_BYTES]; /* The public key with which the peer last authenticated. */
+    uint8_t key[PEER_KEY_BYTES]; /* The public key with which the peer last authenticated, or all zeros. */
     bool hello_seen;
     /* `uuid` identifies the peer's data directory, `incarnation` is the highest number of starts seen for that
      * directory, and `boot_id` is the random ID of the process of that start. They are stored on disk

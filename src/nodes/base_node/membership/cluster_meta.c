@@ -22,6 +22,25 @@
 enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, META_FORMAT_SINGLE = 3, META_FORMAT_RESTORED = 4 };
 enum { RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2, FLAG_DIVERGED = 64 };
 
+/* Appends the key with which each peer last authenticated, if any did. The list follows the peers, and begins with the
+ * node number 0, which no peer has. Releases before FEATURE_ENGINE cannot read it. */
+static void encode_peer_keys(const struct node *n, struct buf *out)
+{
+    static const uint8_t no_key[PEER_KEY_BYTES];
+    size_t start = out->len;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct node_peer *p = &n->peers[i];
+        if (p->member.id == 0 || memcmp(p->key, no_key, sizeof no_key) == 0) {
+            continue;
+        }
+        if (out->len == start) {
+            buf_put_u32(out, 0);
+        }
+        buf_put_u32(out, p->member.id);
+        buf_put_bytes(out, slice_of(p->key, sizeof p->key));
+    }
+}
+
 static void encode(struct node *n, struct buf *out)
 {
     struct buf members = {0};
@@ -61,6 +80,9 @@ static void encode(struct node *n, struct buf *out)
             p->log_blocks_persisted = p->log_blocks;
         }
     }
+    if (n->cluster_version >= FEATURE_ENGINE) {
+        encode_peer_keys(n, out);
+    }
     buf_fini(&members);
 }
 
@@ -77,10 +99,35 @@ static void decode_initial_members(struct node *n, struct reader *r, bool typed)
     }
 }
 
+/* Consumes the number that begins the list of encode_peer_keys, and returns true, if it comes next. */
+static bool begins_peer_keys(struct reader *r)
+{
+    struct reader ahead = *r;
+    bool begins = reader_u32(&ahead) == 0 && ahead.ok;
+    *r = begins ? ahead : *r;
+    return begins;
+}
+
+static void decode_peer_keys(struct node *n, struct reader *r)
+{
+    while (r->ok && reader_left(r) > 0) {
+        struct node_peer *p = node_peer_of(n, reader_u32(r));
+        slice_t key = reader_bytes(r);
+        r->ok = r->ok && key.len == PEER_KEY_BYTES;
+        if (r->ok && p != NULL) {
+            memcpy(p->key, key.ptr, key.len);
+        }
+    }
+}
+
 static void decode_peers(struct node *n, struct reader *r)
 {
     struct node_member m;
-    while (r->ok && reader_left(r) > 0 && member_decode(r, &m)) {
+    while (r->ok && reader_left(r) > 0 && !begins_peer_keys(r)) {
+        if (!member_decode(r, &m)) {
+            r->ok = false;
+            return;
+        }
         uint64_t uuid = reader_u64(r), incarnation = reader_u64(r), boot_id = reader_u64(r), blocks = reader_u64(r);
         if (node_peer_of(n, m.id) == NULL) {
             links_add_peer(n, &m);
@@ -124,6 +171,7 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
         placement_compute(n);
     }
     decode_peers(n, &r);
+    decode_peer_keys(n, &r);
     return reader_done(&r);
 }
 

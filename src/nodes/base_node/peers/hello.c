@@ -6,6 +6,7 @@
  * between two nodes cannot make either believe that the other is older. */
 #include "nodes/base_node/peers/hello.h"
 
+#include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/membership/creation_settings.h"
 #include "nodes/base_node/members.h"
 #include "nodes/node_state.h"
@@ -201,7 +202,7 @@ static void macs_begin(const struct node *n, struct link *l, const struct peer_h
 }
 
 /* Authenticates the peer by its signature. An older key of the peer is accepted only until its newest key has opened a
- * link, because the older key may have been stolen. */
+ * link, because the older key may have been stolen. The cluster metadata preserves that fact across restarts. */
 static const char *authenticate_by_key(struct node *n, struct link *l, const struct peer_hello *h)
 {
     const struct peer_public_keys *public_keys = peer_keys_of(n->opt.keys, h->node);
@@ -221,7 +222,10 @@ static const char *authenticate_by_key(struct node *n, struct link *l, const str
     if (signing_key != public_keys->keys[0] && memcmp(p->key, public_keys->keys[0], PEER_KEY_BYTES) == 0) {
         return "it uses an old key although it has already used a newer one: give it its newest key";
     }
-    memcpy(p->key, signing_key, PEER_KEY_BYTES);
+    if (memcmp(p->key, signing_key, PEER_KEY_BYTES) != 0) {
+        memcpy(p->key, signing_key, PEER_KEY_BYTES);
+        cluster_meta_mark_dirty(n);
+    }
     macs_begin(n, l, h, slice_of(shared, sizeof shared));
     return NULL;
 }
