@@ -25,7 +25,8 @@ x-settings: &settings
   SYNAXIS_GROUPS: "" # PBFT has one
   SYNAXIS_REQUIREPASS: ${SYNAXIS_REQUIREPASS}
   SYNAXIS_STATE_STORE: ${SYNAXIS_STATE_STORE:-redis}
-  SYNAXIS_REDIS_URL: ${SYNAXIS_REDIS_URL:-redis://redis:6379}?prefix=pbft
+  # Compose cannot tell whether the URL already has a query. If it has, set the suffix to &prefix=pbft.
+  SYNAXIS_REDIS_URL: ${SYNAXIS_REDIS_URL:-redis://redis:6379}${SYNAXIS_PBFT_REDIS_SUFFIX:-?prefix=pbft}
   SYNAXIS_CONSENSUS_TYPE: pbft
   SYNAXIS_PEER_KEYS: /pbft/keys
   SYNAXIS_PEER_SECRET: "" # with it a node could speak for any other

@@ -6,6 +6,8 @@ owner=$(stat -c %u:%g /var/lib/synaxis) # the user and group that the image runs
 for cluster in /nodes/*; do
     lost='' known=''
     for node in "$cluster"/*; do
+        # With STATE_STORE=redis, a node keeps its witness file in DATA_DIR, but does not create that directory.
+        [ -d "$node/data" ] || install -d -m 700 -o "${owner%:*}" -g "${owner#*:}" "$node/data"
         if [ -d "$node/keys" ]; then known=$node/keys; else lost="$lost ${node##*/}"; fi
     done
     [ -n "$lost" ] || continue

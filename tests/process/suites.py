@@ -52,6 +52,8 @@ FULL_ONLY = [
     'test_install.test_a_clone_is_installed_and_works_without_its_sources',
     'test_run_script.test_a_build_needs_no_libraries_of_the_tests',
     'test_monitoring.test_dashboards_have_grafanas_types',
+    'test_manifests.test_compose_pbft_gives_every_node_the_password_file',
+    'test_manifests.test_compose_pbft_takes_a_redis_url_with_a_query',
     'test_monitoring_failures',
     'test_scale_out',
     'test_queue_watches.test_a_publish_wakes_the_consumer_after_a_node_has_died',

@@ -13,7 +13,7 @@ import tempfile
 from harness import BINARY, ROOT, SLOW, Skip
 
 HERE = os.path.join(ROOT, 'tests', 'process', 'manifests')
-COMPOSE = [os.path.join(ROOT, 'docker', name) for name in ('compose.yml', 'compose.pbft.yml', 'compose.secrets.yml')]
+COMPOSE = [os.path.join(ROOT, 'docker', name) for name in ('compose.yml', 'compose.pbft.yml', 'compose.secrets.yml', 'compose.pbft-secrets.yml')]
 TYPES = {'StatefulSet': 'apps/v1', 'Service': 'core/v1', 'PodDisruptionBudget': 'policy/v1', 'NetworkPolicy': 'networking/v1',
          'ServiceAccount': 'core/v1', 'Role': 'rbac/v1', 'RoleBinding': 'rbac/v1'}
 
@@ -187,3 +187,46 @@ def test_each_variable_of_compose_is_ours():
         with open(path, encoding='utf-8') as stream:
             used = set(re.findall(r'\$\{(\w+)', stream.read()))
         assert used and all(name.startswith('SYNAXIS_') for name in used), used
+
+
+def pbft_nodes(*more_files, **variables):
+    """Returns the services of the twelve PBFT nodes, as Compose merges them with these further files and variables."""
+    if not shutil.which('docker-compose'):
+        raise Skip('docker-compose is not installed')
+    files = [word for name in ('compose.yml', 'compose.pbft.yml', *more_files) for word in ('-f', name)]
+    done = subprocess.run(['docker-compose', '--env-file', '.env.example', *files, 'config'], cwd=os.path.join(ROOT, 'docker'),
+                          env={'PATH': os.environ['PATH'], **variables}, capture_output=True, text=True, timeout=60 * SLOW, check=False)
+    assert done.returncode == 0, done.stderr
+    with tempfile.NamedTemporaryFile('w', suffix='.yml') as merged:
+        merged.write(done.stdout)
+        merged.flush()
+        services = read(merged.name)[0]['services']
+    return [services[f'{cluster}-{number}'] for cluster in ('lock', 'queue', 'cache') for number in range(1, 5)]
+
+
+def test_compose_pbft_takes_a_redis_url_with_a_query():
+    def urls(**variables):
+        return {service['environment']['SYNAXIS_REDIS_URL'] for service in pbft_nodes(**variables)}
+    assert urls() == {'redis://redis:6379?prefix=pbft'}
+    assert urls(SYNAXIS_REDIS_URL='redis://redis?db=2', SYNAXIS_PBFT_REDIS_SUFFIX='&prefix=pbft') == {'redis://redis?db=2&prefix=pbft'}
+
+
+def test_compose_pbft_gives_every_node_the_password_file():
+    for service in pbft_nodes('compose.pbft-secrets.yml'):
+        env = service['environment']
+        assert [secret['source'] for secret in service['secrets']] == ['requirepass'], service
+        assert env['SYNAXIS_REQUIREPASS_FILE'] == '/run/secrets/requirepass' and env['SYNAXIS_REQUIREPASS'] == env['SYNAXIS_PEER_SECRET'] == ''
+
+
+def test_compose_pbft_gives_every_node_a_directory_for_its_witness_file():
+    """Runs keys.sh on new volumes, and again on volumes that have keys but no such directory."""
+    with tempfile.TemporaryDirectory() as base:
+        script = pathlib.Path(ROOT, 'docker', 'keys.sh').read_text(encoding='utf-8').replace('/nodes/', f'{base}/').replace('/var/lib/synaxis', base)
+        volumes = [pathlib.Path(base, 'lock', f'lock-{number}') for number in range(1, 5)]
+        for volume in volumes:
+            volume.mkdir(parents=True)
+        for _ in range(2):
+            subprocess.run(['sh', '-c', f'synaxis() {{ "$0" "$@"; }}\n{script}', BINARY], capture_output=True, timeout=30 * SLOW, check=True)
+            for volume in volumes:
+                assert (volume / 'keys' / f'{volume.name}.key').is_file() and (volume / 'data').is_dir()
+                (volume / 'data').rmdir()
