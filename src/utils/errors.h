@@ -80,8 +80,8 @@
     X(NOKEY, 404, "The key does not exist, or it has expired.", "Read the value from its source, and set the key.")    \
     X(NOTOPIC, 404, "The topic does not exist.", "Create the topic, or publish to it, which creates it.")              \
     X(TOPICEXISTS, 409,                                                                                                \
-      "A topic with this name already exists, and has different options.",                                             \
-      "Inspect it with QUEUE.INFO, or change it with QUEUE.ALTER.")                                                    \
+      "A topic with this name already exists and has different options, or a stream has this name.",                   \
+      "Inspect it with QUEUE.INFO. Change a topic with QUEUE.ALTER, or choose another name.")                          \
     X(NOGROUP, 404,                                                                                                    \
       "The consumer group or the stream does not exist.",                                                              \
       "XGROUP CREATE stream group $ MKSTREAM creates both. QUEUE.CONSUME creates its consumer group automatically.")   \

@@ -72,7 +72,7 @@ def test_queue_commands_take_streams():
         wait_raised(cluster)
         one, two = speaker(cluster.nodes[0]), speaker(cluster.nodes[1])
         one('XGROUP', 'CREATE', '{s}', 'g', '0', 'MKSTREAM')
-        expect_error('TOPICEXISTS', two, 'QUEUE.CREATE', '{s}')
+        assert 'a stream has this name' in expect_error('TOPICEXISTS', two, 'QUEUE.CREATE', '{s}')
         one('WATCH', '{s}')
         assert two('QUEUE.PUBLISH', '{s}', 'first') == '{s}:0:0'
         one('MULTI')

@@ -135,7 +135,7 @@ static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
 {
     m->sum += part == queue_group_of(m->n, buf_slice(&m->name));
     if (part == PART_OF_KEYS && reply.ptr[0] == TOPIC_DONE) {
-        refused_by_group_0(m, slice_of(&(uint8_t){TOPIC_EXISTS}, 1));
+        multi_fail(m, SLICE_LIT("-TOPICEXISTS a stream has this name: choose another name for the topic, or delete the stream with DEL\r\n"));
     } else if (part == PART_OF_KEYS) {
         m->sees_missing = false;
         send_change(m, TOPIC_OP_CREATE);
