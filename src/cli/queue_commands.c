@@ -1,6 +1,6 @@
-/* synaxis queue create, alter, delete, purge, groups, lag, info, peek, seek, dlq, redrive, forget: one question each.
+/* synaxis queue create, alter, delete, purge, lag, info, peek, seek, dlq, redrive, forget: one question each.
  *
- * Not here: list (queue_list.c), publish (queue_publish.c), consume (queue_consume.c), tail (queue_tail.c). Each of these may be asked again without harm, so
+ * Not here: groups (queue_groups.c), list (queue_list.c), publish (queue_publish.c), consume (queue_consume.c), tail (queue_tail.c). Each of these may be asked again without harm, so
  * none carries an id of its own: a topic made twice with the same settings is one topic, a position is set, not moved. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
@@ -104,11 +104,6 @@ int cmd_queue_purge(struct cli *c)
         words_add(&w, "0");
     }
     return cli_ask_and_show(c, &w, 0);
-}
-
-int cmd_queue_groups(struct cli *c)
-{
-    return one_word(c, "QUEUE.GROUPS");
 }
 
 int cmd_queue_info(struct cli *c)

@@ -47,6 +47,17 @@ def test_options_may_precede_the_command():
         assert subprocess.check_output(['bash', '-c', output(cluster, 'completion', 'bash') + typed], text=True).split() == ['password']
 
 
+def test_queue_groups_shows_a_group_that_was_only_created_by_a_seek():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        retry(client.cmd, 'QUEUE.CREATE', 'orders', 'PARTITIONS', 3)
+        client.cmd('QUEUE.JOIN', 'orders', 'GROUP', 'workers', 'CONSUMER', 'c', 'TTL', 600000)
+        client.cmd('QUEUE.SEEK', 'orders', 'GROUP', 'workers', 'BEGIN')
+        client.cmd('QUEUE.SEEK', 'orders', 'GROUP', 'audit', 'BEGIN')
+        client.cmd('QUEUE.SEEK', 'orders', 'GROUP', 'replay', 'BEGIN', 'PARTITION', 2)
+        rows = json.loads(output(cluster, 'queue', 'groups', 'orders', '--json'))
+        assert [(row['group'], row['members']) for row in rows] == [('workers', 1), ('audit', 0), ('replay', 0)]
+
+
 def test_queues_are_listed_and_purged():
     needs_one_program('it has no QUEUE.PURGE')
     with Cluster(3, env=CALM) as cluster, cluster.nodes[1].client(timeout=30) as client:
