@@ -84,7 +84,7 @@ export function cache({ cache: view }) {
       : [
           empty('No node has a copy of a key', 'Write a key on one node and read it on another: the reader keeps a copy, until somebody writes.', ['SET price 10', 'GET price'], [
             ['Set a key here', 'recipe', 'set'],
-            ['Show copies come and go', 'scene', 'copies'],
+            ['Show an invalidation', 'scene', 'copies'],
           ]),
         ]),
     h('h2', null, 'Copies on each node'),
@@ -99,7 +99,7 @@ export function cache({ cache: view }) {
       ),
     ),
     h('ul', { class: 'key' }, Object.entries(STATES).map(([state, text]) => h('li', null, h('i', { class: `state ${state}` }, state), ` ${text}`))),
-    h('h2', null, 'Lately'),
+    h('h2', null, 'Recent activity'),
     chartsOf('cache', ['Reads', 'Asked of the homes of keys', 'Copies that others took away']),
   ];
 }

@@ -193,7 +193,7 @@ const groupsTable = (view) =>
           h(
             'tr',
             { 'data-key': group.group },
-            h('td', null, h('button', { type: 'button', class: 'small', 'aria-pressed': String(chosen === group.group), 'aria-label': `Show group ${group.group} alone`, ...act('group', group.group) }, group.group)),
+            h('td', null, h('button', { type: 'button', class: 'small', 'aria-pressed': String(chosen === group.group), 'aria-label': `Show only group ${group.group}`, ...act('group', group.group) }, group.group)),
             groupCells(view, group),
           ),
         ),
@@ -239,7 +239,7 @@ export function cluster({ cluster: view, locks, cache }, width) {
     h('div', { class: 'split' }, ring(view, width < WIDE ? width : (width - GAP) / 2), groupsTable(view)),
     h('h2', null, 'Nodes'),
     nodeTable(view),
-    h('h2', null, 'Lately'),
+    h('h2', null, 'Recent activity'),
     chartsOf('consensus', ['Entries proposed', 'Disk: time of an fdatasync', 'Round trip between nodes']),
   ];
 }

@@ -45,9 +45,9 @@ on('close-letters', forgetLetters);
 on('redrive', async (topic, group) => {
   const [from, to] = /** @type {[Name, Name]} */ ([topic, group]);
   const sure = await confirmAction({
-    title: 'Send the dead letters again?',
+    title: 'Redrive the dead letters?',
     text: [h('span', null, 'All dead letters of ', nameOf(to), ' in ', nameOf(from), ' go to its consumers once more, the oldest first. If what made them fail is still there, they come back.')],
-    button: 'Send them again',
+    button: 'Redrive',
   });
   if (sure !== null) {
     await sendAndNotify({ method: 'POST', path: '/redrive', body: { topic: from, consumer_group: to } }, ({ redriven }) => `${plural(Number(redriven), 'message')} sent again.`);
@@ -76,6 +76,6 @@ export const deadLetters = (topic, group, counted) =>
   h(
     'div',
     { class: 'letters', 'data-key': 'letters' },
-    h('p', { class: 'buttons' }, counted && h('button', { type: 'button', class: 'danger', ...act('redrive', topic, group) }, 'Send them again…'), h('button', { type: 'button', ...act('close-letters') }, 'Close')),
+    h('p', { class: 'buttons' }, counted && h('button', { type: 'button', class: 'danger', ...act('redrive', topic, group) }, 'Redrive…'), h('button', { type: 'button', ...act('close-letters') }, 'Close')),
     h('ul', null, open.letters.map(row)),
   );

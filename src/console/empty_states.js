@@ -67,8 +67,8 @@ export function absent(view, what) {
     return h(
       'section',
       { class: 'empty' },
-      h('h2', null, 'Your user may not see this cluster'),
-      h('p', null, 'Who administers it can give rights with ACL SETUSER. Log out to try another user.'),
+      h('h2', null, 'No permission to view this cluster'),
+      h('p', null, 'An administrator can grant permission with ACL SETUSER. Log out to try another user.'),
     );
   }
   if (link.now === 'locked') {
@@ -78,7 +78,7 @@ export function absent(view, what) {
     return h('section', { class: 'empty' }, h('h2', null, `The state of ${what} is unknown`), h('p', null, 'The console is not connected to any node. It keeps trying.'));
   }
   return reason
-    ? h('section', { class: 'empty' }, h('h2', null, `Your user may not see ${what}`), h('p', null, `The node says: ${reason}. Who administers the cluster can change that with ACL SETUSER.`))
+    ? h('section', { class: 'empty' }, h('h2', null, `No permission to view ${what}`), h('p', null, `The node says: ${reason}. An administrator can grant permission with ACL SETUSER.`))
     : h('p', { class: 'hint' }, `Waiting for ${what}.`);
 }
 

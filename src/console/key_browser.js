@@ -150,7 +150,7 @@ function selectedKey() {
   const content = value.page?.content;
   selectedType = content ? String(content.facts.type) : selectedType;
   const kind = KEY_TYPES[selectedType];
-  const nothing = value.positions.length > 1 ? 'There is nothing further.' : position.filter ? 'Nothing matches.' : 'The value is empty.';
+  const nothing = value.positions.length > 1 ? 'There are no more elements.' : position.filter ? 'Nothing matches.' : 'The value is empty.';
   return h(
     'section',
     { class: 'card selected', 'aria-label': 'Selected key', 'data-key': JSON.stringify(position.key) },

@@ -50,12 +50,12 @@ export function noteDeadlock(event) {
 on('force', async (resource) => {
   const name = /** @type {import('./types').Name} */ (resource);
   const reason = await confirmAction({
-    title: 'Take this lock away?',
+    title: 'Force the release of this lock?',
     text: [
       h('span', null, 'Every holder of ', nameOf(name), ' loses it at once, and the next in the queue gets it. The holders are not stopped: only what checks fencing tokens refuses them from then on.'),
       'Who did it, and why, is written to the log.',
     ],
-    button: 'Take it away',
+    button: 'Release lock',
     field: { label: 'Reason', value: '' },
   });
   if (reason !== null) {
@@ -73,7 +73,7 @@ const row = (lock) =>
     h('td', { class: 'n', 'data-of': 'Token' }, lock.token),
     h('td', { 'data-of': 'Held by' }, h('ul', null, lock.holders.map(({ owner, ttl_ms: ttl, further }) => h('li', null, nameOf(owner), ' ', h('small', null, ttl ? `${duration(ttl)} left` : further ? `and ${count(further)} more` : ''))))),
     h('td', { 'data-of': 'Waiting' }, lock.waiting ? count(lock.waiting) : lock.waiters.length > 0 && h('ol', null, lock.waiters.map(({ owner, mode, waited_ms: waited }) => h('li', null, nameOf(owner), ' ', h('small', null, `${mode.toLowerCase()}, for ${duration(waited)}`))))),
-    h('td', { class: 'n' }, lock.holders.length > 0 && h('button', { type: 'button', class: 'small danger', 'aria-label': `Take away ${textOf(lock.resource)}`, ...act('force', lock.resource) }, 'Take away…')),
+    h('td', { class: 'n' }, lock.holders.length > 0 && h('button', { type: 'button', class: 'small danger', 'aria-label': `Force release ${textOf(lock.resource)}`, ...act('force', lock.resource) }, 'Force release…')),
   );
 
 /** @param {import('./types').Resource[]} resources */
@@ -149,7 +149,7 @@ export function locks({ locks: view }, width) {
     searchField('a lock or an owner', view.resources.length),
     table(wantedOf(view)),
     view.more > 0 && h('p', { class: 'hint' }, `${count(view.more)} more are held. The field above finds them by their names; GET /locks lists all.`),
-    h('h2', null, 'Lately'),
+    h('h2', null, 'Recent activity'),
     chartsOf('locks', ['How long callers wait', 'Granted and released', 'Locks lost']),
   ].filter((part) => part instanceof Node);
 }

@@ -122,7 +122,7 @@ export class Pager {
    */
   body(what, render) {
     if (this.error) {
-      const title = this.error.code === 'NOPERM' ? `Your user may not read ${what}.` : `Cannot read ${what}${this.error.temporary ? ' now. The page keeps trying' : ''}.`;
+      const title = this.error.code === 'NOPERM' ? `No permission to read ${what}.` : `Cannot read ${what}${this.error.temporary ? ' now. The page keeps trying' : ''}.`;
       return h('div', { class: 'problem', role: 'alert', 'data-key': 'problem' }, h('p', { class: 'warn' }, title), h('p', { class: 'hint' }, this.error.message));
     }
     return this.page ? h('div', { 'data-key': 'page' }, render(this.page.content)) : h('p', { class: 'hint', 'data-key': 'loading' }, `Reading ${what}…`);

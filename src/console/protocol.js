@@ -30,11 +30,11 @@ on('kind', (kind) => toggle(String(kind)));
 const controls = () =>
   h(
     'div',
-    { class: 'bar', role: 'toolbar', 'aria-label': 'How fast it is shown' },
-    h('button', { type: 'button', class: 'play', ...act('pause') }, player.paused ? 'Go on' : 'Pause'),
+    { class: 'bar', role: 'toolbar', 'aria-label': 'Playback' },
+    h('button', { type: 'button', class: 'play', ...act('pause') }, player.paused ? 'Resume' : 'Pause'),
     h('button', { type: 'button', disabled: player.paused && !player.waiting.length, ...act('step') }, 'Step'),
     h('div', { class: 'choice', role: 'group', 'aria-label': 'Speed' }, SPEEDS.map(({ name }, speed) => h('button', { type: 'button', 'aria-pressed': String(speed === player.speed && !player.paused), ...act('speed', speed) }, name))),
-    h('div', { class: 'choice', role: 'group', 'aria-label': 'What is shown' }, Object.entries(KINDS).map(([kind, name]) => h('button', { type: 'button', 'aria-pressed': String(!player.hidden.has(kind)), ...act('kind', kind) }, name))),
+    h('div', { class: 'choice', role: 'group', 'aria-label': 'Event types' }, Object.entries(KINDS).map(([kind, name]) => h('button', { type: 'button', 'aria-pressed': String(!player.hidden.has(kind)), ...act('kind', kind) }, name))),
     h('span', { class: 'hint', id: 'to-come' }, player.waiting.length ? `${count(player.waiting.length)} to come` : player.paused ? 'paused' : '', player.lost ? ` ${count(player.lost)} left out` : ''),
   );
 

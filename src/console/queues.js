@@ -32,7 +32,7 @@ on('delete-topic', async (topic) => {
   const sure = await confirmAction({
     title: 'Delete this topic?',
     text: [h('span', null, nameOf(name), ' goes with all its messages, its consumer groups and their dead letters. Nothing brings them back.')],
-    button: 'Delete it',
+    button: 'Delete topic',
   });
   if (sure !== null) {
     forgetLetters();
@@ -93,7 +93,7 @@ function consumers(topic, { group, lag, in_flight: flying, dead, members }) {
     { 'data-key': textOf(group) },
     h('div', { class: 'group' }, h('strong', null, nameOf(group)), h('span', null, 'lag ', h('b', null, partialCount(lag, complete))), h('span', null, 'in flight ', h('b', null, partialCount(flying, complete))), h('span', null, 'dead ', h('b', { class: dead ? 'bad' : '' }, partialCount(dead, complete))),
       dead > 0 && h('button', { type: 'button', class: 'small', ...act('letters', topic.topic, group) }, 'Read dead letters')),
-    h('p', { class: 'hint' }, members.length ? ['Consumers: ', members.map((member, place) => [place > 0 && ', ', nameOf(member)])] : complete ? 'No consumer is there.' : ['Consumers: ', unknown()]),
+    h('p', { class: 'hint' }, members.length ? ['Consumers: ', members.map((member, place) => [place > 0 && ', ', nameOf(member)])] : complete ? 'No consumers.' : ['Consumers: ', unknown()]),
     deadLetters(topic.topic, group, complete),
   );
 }
@@ -144,7 +144,7 @@ export function queues({ queues: view }) {
     ...[searchField('a topic or a consumer group', view.topics.length)].filter((field) => field instanceof Node),
     h('div', { class: 'cards' }, view.topics.filter(({ topic, groups: readers }) => isWanted([topic, ...readers.map(({ group }) => group)].map(textOf))).map(card)),
     ...(view.more ? [h('p', { class: 'hint' }, `${count(view.more)} more topics, with fewer messages: GET /topics lists all.`)] : []),
-    h('h2', null, 'Lately'),
+    h('h2', null, 'Recent activity'),
     chartsOf('queues', ['Published, delivered, acknowledged', 'How far consumer groups are behind', 'Delivered again, refused, dead']),
   ];
 }

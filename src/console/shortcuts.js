@@ -25,8 +25,8 @@ function help() {
       'dialog',
       { class: 'ask help', 'aria-labelledby': 'help-title' },
       h('h2', { id: 'help-title' }, 'Keyboard'),
-      h('dl', null, shortcuts.map(({ keys, text }) => h('div', null, h('dt', null, keys.map((key) => h('kbd', null, key === ' ' ? 'Space' : key))), h('dd', null, text))), h('div', null, h('dt', null, h('kbd', null, '←'), h('kbd', null, '→')), h('dd', null, 'the tab beside, while a tab has the focus'))),
-      h('label', { class: 'check' }, box, 'Single keys work'),
+      h('dl', null, shortcuts.map(({ keys, text }) => h('div', null, h('dt', null, keys.map((key) => h('kbd', null, key === ' ' ? 'Space' : key))), h('dd', null, text))), h('div', null, h('dt', null, h('kbd', null, '←'), h('kbd', null, '→')), h('dd', null, 'previous or next tab, while a tab has the focus'))),
+      h('label', { class: 'check' }, box, 'Enable keyboard shortcuts'),
       h('form', { method: 'dialog' }, h('menu', null, h('button', { autofocus: true }, 'Close'))),
     )
   );
@@ -45,9 +45,9 @@ addShortcuts([
   { keys: ['?'], text: 'this list', run: () => run('help') },
   { keys: ['/'], text: 'find a name, a key or a connection', run: () => run('search') },
   { keys: ['t'], text: 'open or close the try-it box', run: () => run('try') },
-  { keys: ['d'], text: 'light, dark, or as the system has it', run: () => run('theme') },
-  { keys: [' '], text: 'Protocol: pause, go on', tab: 'protocol', run: () => run('pause') },
-  { keys: ['.'], text: 'Protocol: the next event alone', tab: 'protocol', run: () => run('step') },
+  { keys: ['d'], text: 'switch between the light, dark and system themes', run: () => run('theme') },
+  { keys: [' '], text: 'Protocol: pause or resume', tab: 'protocol', run: () => run('pause') },
+  { keys: ['.'], text: 'Protocol: step to the next event', tab: 'protocol', run: () => run('step') },
   { keys: ['+', '-'], text: 'Protocol: faster, slower', tab: 'protocol', run: () => {} },
 ]);
 

@@ -24,16 +24,16 @@ function disconnected() {
 export function status() {
   const { cluster } = views;
   if (link.now === 'locked') {
-    return [h('p', { class: 'sentence warn' }, 'This cluster wants a password.')];
+    return [h('p', { class: 'sentence warn' }, 'This cluster requires a password.')];
   }
   if (link.now === 'refused') {
-    return [h('p', { class: 'sentence warn' }, 'Your user has no right to look.')];
+    return [h('p', { class: 'sentence warn' }, 'Your user does not have permission to view this cluster.')];
   }
   if (link.now === 'stale') {
     return disconnected();
   }
   if (!cluster && refusals.cluster) {
-    return [h('p', { class: 'sentence' }, 'Connected. Your user may not see how the cluster is.')];
+    return [h('p', { class: 'sentence' }, 'Connected. Your user does not have permission to view the cluster status.')];
   }
   if (!cluster || link.now === 'connecting') {
     return [h('p', { class: 'sentence' }, 'Connecting…')];

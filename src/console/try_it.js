@@ -77,17 +77,17 @@ export function tryIt() {
     h(
       'form',
       { id: 'recipe' },
-      choice('what', 'What', Object.entries(recipes).map(([name, { title }]) => [name, title]), chosen),
+      choice('what', 'Action', Object.entries(recipes).map(([name, { title }]) => [name, title]), chosen),
       recipe.fields.map(input),
       nodes(),
       h('p', { class: 'hint' }, recipe.text),
       here ? h('button', { class: 'main', 'data-key': 'do' }, recipe.title) : h('a', { class: 'button', href: `${origin}/#try`, 'data-key': 'go' }, `Open the console of ${node.name}`),
     ),
     h('div', { 'aria-live': 'polite', class: 'answer' }, answer && h('pre', { class: answer.good ? 'good' : 'bad', tabindex: 0, 'aria-label': 'Answer' }, answer.text)),
-    h('h3', null, 'The same with redis-cli'),
+    h('h3', null, 'Equivalent redis-cli command'),
     commandLine([redisCli(node), ...recipe.redis(values()).map(quote)].join(' '), 'Copy the command for redis-cli'),
-    h('h3', null, 'The same with curl'),
-    commandLine(curl(curlCommand(), recipe.request(values()), origin), 'Copy the call of curl'),
+    h('h3', null, 'Equivalent curl command'),
+    commandLine(curl(curlCommand(), recipe.request(values()), origin), 'Copy the command for curl'),
   ]);
 }
 

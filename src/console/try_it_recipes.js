@@ -28,7 +28,7 @@ export const recipes = {
   lock: {
     title: 'Take a lock',
     text: 'Held until it is released, or its time is over.',
-    fields: [['resource', 'Lock', 'report'], ['owner', 'Owner', 'alice'], ['mode', 'Mode', 'exclusive', ['exclusive', 'shared']], ['ttl', 'Held for, seconds', '60'], ['wait', 'Wait for it, seconds', '0']],
+    fields: [['resource', 'Lock', 'report'], ['owner', 'Owner', 'alice'], ['mode', 'Mode', 'exclusive', ['exclusive', 'shared']], ['ttl', 'TTL (seconds)', '60'], ['wait', 'Wait (seconds)', '0']],
     request: ({ resource, owner, mode, ttl, wait }) => ({ method: 'POST', path: '/lock/acquire', body: { resource_id: resource, lock_type: mode, client_id: owner, ttl: Number(ttl), timeout: Number(wait) } }),
     redis: ({ resource, owner, mode, ttl, wait }) => ['LOCK.ACQUIRE', resource, mode.toUpperCase(), 'OWNER', owner, 'TTL', ms(ttl), 'WAIT', ms(wait)],
   },
@@ -63,7 +63,7 @@ export const recipes = {
   set: {
     title: 'Set a key',
     text: 'Once it is acknowledged, no node answers with the value before.',
-    fields: [['key', 'Key', 'price'], ['value', 'Value', '10'], ['ttl', 'Lives for, seconds', '']],
+    fields: [['key', 'Key', 'price'], ['value', 'Value', '10'], ['ttl', 'TTL (seconds)', '']],
     request: ({ key, value, ttl }) => ({ method: 'POST', path: '/cache', body: filled({ key, value, ttl: ttl && Number(ttl) }) }),
     redis: ({ key, value, ttl }) => ['SET', key, value, ...(ttl ? ['PX', ms(ttl)] : [])],
   },

@@ -12,7 +12,7 @@ const dialog = page.locator('dialog[open]');
 
 async function force() {
   await redis(two, 'LOCK.ACQUIRE', 'report', 'EXCLUSIVE', 'OWNER', 'alice', 'TTL', '600000');
-  const button = panel.getByRole('button', { name: 'Take away report' });
+  const button = panel.getByRole('button', { name: 'Force release report' });
   await button.click();
   assert.match(await dialog.innerText(), /Every holder of report loses it at once/);
   await page.keyboard.press('Escape');
@@ -20,7 +20,7 @@ async function force() {
   await dialog.getByRole('button', { name: 'Cancel' }).click();
   assert.match(await redis(one, 'LOCK.INFO', 'report'), /alice/);
   await button.click();
-  await dialog.getByRole('button', { name: 'Take it away' }).click();
+  await dialog.getByRole('button', { name: 'Release lock' }).click();
   assert(await dialog.isVisible(), 'a reason is needed');
   await dialog.getByLabel('Reason').fill('alice left');
   await page.keyboard.press('Enter');
@@ -36,12 +36,12 @@ async function redrive() {
   await page.getByRole('tab', { name: 'Queues' }).click();
   await panel.getByRole('button', { name: 'Read dead letters' }).click();
   await panel.getByText('no such address').waitFor();
-  await panel.getByRole('button', { name: 'Send them again' }).click();
+  await panel.getByRole('button', { name: 'Redrive' }).click();
   assert.match(await dialog.innerText(), /All dead letters of senders in mail go to its consumers once more/);
   await dialog.getByRole('button', { name: 'Cancel' }).click();
   assert.match(await redis(one, 'QUEUE.DLQ', 'mail', 'GROUP', 'senders'), /no such address/);
-  await panel.getByRole('button', { name: 'Send them again' }).click();
-  await dialog.getByRole('button', { name: 'Send them again' }).click();
+  await panel.getByRole('button', { name: 'Redrive' }).click();
+  await dialog.getByRole('button', { name: 'Redrive' }).click();
   await page.getByText('1 message sent again.').waitFor();
   assert.match(await redis(one, 'QUEUE.CONSUME', 'mail', 'GROUP', 'senders', 'CONSUMER', 's1', 'BLOCK', '5000'), /to nowhere/);
 }
@@ -52,7 +52,7 @@ async function remove() {
   await dialog.getByRole('button', { name: 'Cancel' }).click();
   assert.match(await redis(one, 'QUEUE.LIST'), /mail/);
   await panel.getByRole('button', { name: 'Delete mail' }).click();
-  await dialog.getByRole('button', { name: 'Delete it' }).click();
+  await dialog.getByRole('button', { name: 'Delete topic' }).click();
   await panel.getByText('There is no topic').waitFor();
   assert.doesNotMatch(await redis(one, 'QUEUE.LIST'), /mail/);
 }
@@ -61,7 +61,7 @@ async function remove() {
 async function tryIt() {
   await page.getByRole('button', { name: 'Try it' }).click();
   const box = page.locator('#try');
-  await box.getByLabel('What', { exact: true }).selectOption('Set a key');
+  await box.getByLabel('Action', { exact: true }).selectOption('Set a key');
   await box.getByLabel('Key', { exact: true }).fill('price');
   await box.getByLabel('Value').fill("it's 10");
   await box.getByRole('button', { name: 'Set a key' }).click();

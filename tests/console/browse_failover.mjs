@@ -16,7 +16,7 @@ await test(async () => {
   await logIn(page, 'ann', 'pw');
   await expectRows(page, 'Keys', [['mine:large', 'string'], ['other', 'no permission']], (rows) => rows.map((row) => row.slice(0, 2)));
   await press(page, 'other');
-  await page.getByText('Your user may not read the value.').waitFor();
+  await page.getByText('No permission to read the value.').waitFor();
 
   await page.getByRole('tab', { name: 'Connections' }).click();
   await page.getByRole('button', { name: 'All nodes' }).waitFor();

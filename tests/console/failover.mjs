@@ -21,13 +21,13 @@ async function switchedFrom(left) {
 async function publishAndDelete() {
   const box = page.locator('#try');
   await page.getByRole('button', { name: 'Try it' }).click();
-  await box.getByLabel('What', { exact: true }).selectOption('Publish a message');
+  await box.getByLabel('Action', { exact: true }).selectOption('Publish a message');
   await box.getByRole('button', { name: 'Publish a message' }).click();
   await box.getByText('"message_id"').waitFor();
   await page.keyboard.press('Escape');
   await page.locator('#tab-queues').click();
   await page.getByRole('button', { name: 'Delete mail' }).click();
-  await page.getByRole('button', { name: 'Delete it' }).click();
+  await page.getByRole('button', { name: 'Delete topic' }).click();
   await page.getByText('There is no topic').waitFor();
 }
 

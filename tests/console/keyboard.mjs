@@ -39,13 +39,13 @@ async function tabs() {
 async function help() {
   await press('?');
   const list = page.getByRole('dialog', { name: 'Keyboard' });
-  for (const text of ['open or close the try-it box', 'Protocol: pause, go on', 'Charts']) {
+  for (const text of ['open or close the try-it box', 'Protocol: pause or resume', 'Charts']) {
     await list.getByText(text).waitFor();
   }
   await press('3', 'Escape'); // Page shortcuts are disabled while a dialog is open.
   await shown('protocol');
   await press('Space');
-  await page.getByRole('button', { name: 'Go on' }).waitFor();
+  await page.getByRole('button', { name: 'Resume' }).waitFor();
   await press('Space');
   await page.getByRole('button', { name: 'Pause' }).waitFor();
 }
@@ -61,8 +61,8 @@ async function work() {
   await until('the lock', async () => /alice/.test(await redis(one, 'LOCK.INFO', '1?t')));
   await press('Escape');
   assert.equal(await focused(), 'Try it');
-  await page.getByRole('button', { name: /^Take away/ }).waitFor(); // The page shows the new lock within a second.
-  await goTo('Take away');
+  await page.getByRole('button', { name: /^Force release/ }).waitFor(); // The page shows the new lock within a second.
+  await goTo('Force release');
   await press('Enter');
   await page.keyboard.type('by hand');
   await press('Enter');
@@ -90,7 +90,7 @@ async function searchFurther() {
   const listed = await page.locator('tbody bdi').allInnerTexts();
   const absent = names.find((name) => !listed.includes(name));
   await page.keyboard.type(absent);
-  await page.getByRole('button', { name: `Take away ${absent}`, exact: true }).waitFor();
+  await page.getByRole('button', { name: `Force release ${absent}`, exact: true }).waitFor();
   await press('Tab');
 }
 

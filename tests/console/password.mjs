@@ -13,7 +13,7 @@ async function rights() {
   await logIn(page, 'bob', 'his');
   await page.getByText('3 of 3 nodes up').waitFor();
   await page.getByRole('tab', { name: 'Queues' }).click();
-  await page.getByRole('heading', { name: 'Your user may not see the queues' }).waitFor();
+  await page.getByRole('heading', { name: 'No permission to view the queues' }).waitFor();
   await page.getByText('it needs permission to run QUEUE.LIST').waitFor();
   await page.getByRole('tab', { name: 'Locks' }).click();
   await page.getByText('report').first().waitFor();
@@ -22,10 +22,10 @@ async function rights() {
 
 await test(async () => {
   const stranger = await open(one, { sentence: '.sentence.warn' });
-  await stranger.page.getByText('This cluster wants a password.').waitFor();
+  await stranger.page.getByText('This cluster requires a password.').waitFor();
   await logIn(stranger.page, 'default', 'wrong');
   await stranger.page.getByText('The login failed: user and password do not match.').waitFor();
-  await stranger.page.getByText('This cluster wants a password.').waitFor();
+  await stranger.page.getByText('This cluster requires a password.').waitFor();
   const friend = await open(one, { sentence: '.sentence.warn' });
   await logIn(friend.page, '', 'secret');
   await friend.page.getByText('3 of 3 nodes up').waitFor();
@@ -34,9 +34,9 @@ await test(async () => {
   await friend.page.getByRole('tab', { name: 'Locks' }).click();
   await friend.page.getByText('redis-cli --askpass').first().waitFor();
   await redis(two, 'LOCK.ACQUIRE', 'report', 'EXCLUSIVE', 'OWNER', 'alice', 'TTL', '600000');
-  await friend.page.getByRole('button', { name: 'Take away report' }).waitFor();
+  await friend.page.getByRole('button', { name: 'Force release report' }).waitFor();
   await friend.page.getByRole('button', { name: 'Log out' }).click();
-  await friend.page.getByText('This cluster wants a password.').waitFor();
+  await friend.page.getByText('This cluster requires a password.').waitFor();
   assert.deepEqual([stranger.errors, friend.errors], [[], []]);
   await rights();
 });
