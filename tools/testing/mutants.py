@@ -5,21 +5,22 @@
   tools/testing/mutants.sh --part K/N                every Nth of them, starting at the Kth; the last part includes the canary
 
 A mutant is a MUTANT("name") in the source: false in every ordinary build, true in a -Dmutants=true build when the environment
-says SYN_MUTANT=name. The tests of the mutant's own room run first, then all others, then the simulator, until one fails.
+says SYN_MUTANT=name. The unit tests and simulator seeds that reach it run, fastest first, until one fails.
 Exit code 1 when a mutant survived, or when a test fails with no mutant planted.
 """
 import argparse
+import concurrent.futures
 import glob
-import json
 import os
 import re
 import subprocess
 import sys
 import time
 
+import mutant_search
+
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = 'build-mutants'
-TIMEOUT_S = 900
 
 # What each one breaks. S1-S66 are scenarios in which other systems failed; I, K, N, R and W are rows and invariants of docs/.
 WHAT = {
@@ -155,6 +156,11 @@ WHAT = {
     'A7': 'PBFT: a NEW-VIEW needs no quorum',
     'N4': 'PBFT: a replica votes for each proposal',
     'N9': "PBFT: one replica's word decides",
+    'N10': 'PBFT: unverified votes form a certificate',
+    'N10b': 'PBFT: a certificate keeps votes whose signatures are invalid',
+    'N10c': "PBFT: an unverified logged vote validates a peer's certificate",
+    'N10d': 'PBFT: a vote that another replica relayed is not verified',
+    'N11': 'PBFT: f votes are enough to skip verifying a proposal',
     'T1': 'PBFT: log time goes on between two primaries',
     'T2': 'PBFT: any time is voted for',
     'B4': 'PBFT: signatures in certificates are not checked',
@@ -200,62 +206,10 @@ def build():
     subprocess.run(['ninja', '-C', BUILD], cwd=ROOT, check=True)
 
 
-def suites():
-    listing = subprocess.run(['meson', 'introspect', BUILD, '--tests'], cwd=ROOT, check=True, capture_output=True, text=True).stdout
-    return sorted({suite.split(':')[-1] for test in json.loads(listing) for suite in test['suite']} - {'fuzz', 'slow'})
-
-
-def failing_test(mutant, suite):
-    """The first test of the suite that fails with the mutant planted, or None."""
-    env = dict(os.environ, SYN_MUTANT=mutant)
-    try:
-        done = subprocess.run(['meson', 'test', '-C', BUILD, '--no-rebuild', '--num-processes', '2', '--maxfail', '1', '--suite', suite,
-                               '--timeout-multiplier', '4'],  # A test that is only slow must not count as a kill.
-                              cwd=ROOT, env=env, capture_output=True, text=True, errors='replace', timeout=TIMEOUT_S, check=False)
-    except subprocess.TimeoutExpired:
-        return f'{suite} (no end)'
-    match = re.search(r'^\s*\d+/\d+\s+(?:\S+ / )?(.+?)\s+(?:FAIL|TIMEOUT|ERROR)\b', done.stdout, re.M)
-    return None if done.returncode == 0 else f'{suite} / {match[1]}' if match else suite
-
-
-def failing_seed(mutant, seeds):
-    """'simulator' when a simulator seed catches the mutant, or None."""
-    found = [p for p in glob.glob(os.path.join(ROOT, BUILD, '**', 'synaxis-sim'), recursive=True) if os.access(p, os.X_OK)]
-    if not found:
-        return None
-    env = dict(os.environ, SYN_MUTANT=mutant)
-    once_failed = os.path.join(ROOT, 'tests/sim/seeds/regression.txt')
-    portion = f'1..{max(seeds // 5, 1)}'
-    for words in (['--replay', once_failed], ['--work', 'cache', '--seeds', portion], ['--consensus', 'pbft', '--on', 'op_snapshot', '--seeds', portion],
-                  ['--work', 'transactions', '--seeds', portion], ['--work', 'keyspace', '--seeds', portion],
-                  ['--work', 'collections', '--seeds', portion], ['--work', 'collections', '--only', 'client_dies', '--operators', 'none', '--seeds', '1..3'],
-                  ['--seeds', f'1..{seeds}']):
-        try:
-            done = subprocess.run([found[0], *words, '--quiet'], cwd=ROOT, env=env, capture_output=True, text=True, errors='replace',
-                                  timeout=TIMEOUT_S, check=False)
-        except subprocess.TimeoutExpired:
-            return 'simulator (no end)'
-        if done.returncode != 0:
-            match = re.search(r'SEED (\d+)', done.stdout + done.stderr)
-            return f'simulator, seed {match[1]}' if match else 'simulator'
-    return None
-
-
 def canary(seeds):
     found = [p for p in glob.glob(os.path.join(ROOT, BUILD, '**', 'synaxis-sim'), recursive=True) if os.access(p, os.X_OK)]
     done = subprocess.run([found[0], '--canary', 'sync-lie', '--seeds', f'1..{seeds}', '--quiet'], cwd=ROOT, capture_output=True, check=False)
     return done.returncode == 1
-
-
-def killer(mutant, place, every_suite, seeds):
-    room = place.split('/')[1] if place.startswith('src/') else 'sim'
-    part = place.split('/')[2] if place.count('/') > 2 else room
-    order = sorted(every_suite, key=lambda suite: (suite not in (room, part), suite))
-    for suite in order:
-        test = failing_test(mutant, suite)
-        if test:
-            return test
-    return failing_seed(mutant, seeds)
 
 
 def parse_part(text: str) -> tuple[int, int]:
@@ -284,18 +238,21 @@ def main():
     if not selected:
         parser.error(f'part {part}/{parts} contains no mutant: use fewer parts')
     build()
-    every_suite = suites()
-    healthy = killer('', 'src/none/none.c', every_suite, options.seeds)
-    if healthy:
-        print(f'without any mutant {healthy} fails: repair that first')
-        return 1
-    survived = []
-    for name in selected:
+    tests = mutant_search.simulator_runs(BUILD, options.seeds) + mutant_search.unit_tests(BUILD)
+
+    def search(name):
         begun = time.monotonic()
-        by = killer(name, mutants[name], every_suite, options.seeds)
-        survived += [] if by else [name]
+        by = mutant_search.killer(name, tests)
         verdict = f'killed by {by}' if by else 'SURVIVED'
-        print(f'{name:12} {WHAT.get(name, mutants[name]):72} {verdict} ({time.monotonic() - begun:.0f} s)', flush=True)
+        print(f'{name:12} {WHAT.get(name, mutants[name]):72} {verdict} ({time.monotonic() - begun:.0f} s)\n', end='', flush=True)
+        return by
+
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        unhealthy = [failure for failure in pool.map(mutant_search.Candidate.survey, tests) if failure]
+        if unhealthy:
+            print(f"without any mutant {', '.join(unhealthy)} fails: repair that first")
+            return 1
+        survived = [name for name, by in zip(selected, pool.map(search, selected)) if not by]
     total = len(selected)
     if not options.names and part == parts:
         caught = canary(options.seeds)

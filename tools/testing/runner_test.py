@@ -10,6 +10,7 @@ import unittest
 from unittest import mock
 
 import builds
+import mutants
 import run_tests
 import steps
 import tiers
@@ -72,6 +73,9 @@ class Selection(unittest.TestCase):
         parts = tiers.long_steps('fuzz')
         self.assertEqual(sorted(target for step in parts for target in step.tests()), steps.Fuzzers('all', 1).tests())
         self.assertLessEqual(max(len(step.tests()) * step.seconds for step in parts), 40 * 60)
+
+    def test_every_mutant_in_the_source_has_a_description(self):
+        self.assertEqual(set(mutants.list_mutants()), set(mutants.WHAT))
 
     def test_a_filter_that_matches_nothing_is_an_error(self):
         code, lines = run_main([script('good', 'true')], '--filter', 'absent')
