@@ -52,6 +52,7 @@ forged_batches_lib = static_library('forged_batches', files('forged_batches.c'),
 forged_batches_dep = declare_dependency(link_with : [forged_batches_lib, one_node_lib], include_directories : '.', dependencies : [nodes_dep, storage_dep])
 test('forged_batches', executable('test_forged_batches', 'test_forged_batches.c', link_with : four_nodes_lib, dependencies : [forged_batches_dep, cmocka_dep]), suite : 'nodes', timeout : 120, env : unfilled)
 test('tracking_order', executable('test_tracking_order', 'test_tracking_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('tracking_pipeline', executable('test_tracking_pipeline', 'test_tracking_pipeline.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('mixed_versions', executable('test_mixed_versions', 'test_mixed_versions.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('blocked_read', executable('test_blocked_read', 'test_blocked_read.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('pop_confirmation', executable('test_pop_confirmation', 'test_pop_confirmation.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

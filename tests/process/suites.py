@@ -35,6 +35,7 @@ BY_TLS = """
 FULL_ONLY = [
     'test_cache_track.test_a_read_that_overlaps_a_write_is_invalidated_in_time',
     'test_cache_track.test_a_write_between_the_batches_of_an_mget_is_invalidated',
+    'test_cache_track.test_an_invalidation_follows_a_reply_that_waited_behind_a_large_value',
     'test_exposure.test_a_peer_that_has_no_secret_is_named_whichever_node_dials',
     'test_growth.test_clients_are_told_that_a_new_cluster_waits_for_a_member',
     'test_node_types.test_info_keyspace_says_when_the_node_has_no_replica_of_the_keys',

@@ -128,6 +128,33 @@ def test_a_write_between_the_batches_of_an_mget_is_invalidated():
             assert value == 'new' or ['invalidate', ['k']] in reader.pushes, (value, reader.pushes)
 
 
+def test_an_invalidation_follows_a_reply_that_waited_behind_a_large_value():
+    """The reader does not read, so the replies from the leader wait at its node while their key is written."""
+    needs_one_program('the reads need the command engine')
+    reads = [[('HSTRLEN', 'h', 'f')], [('MULTI',), ('HSTRLEN', 'h', 'f'), ('HLEN', 'h'), ('EXEC',)],
+             [('EVAL', "return redis.call('HSTRLEN', KEYS[1], 'f')", 1, 'h')]]
+    with Cluster(1, env={**LONG, 'GROUPS': '1'}) as cluster, cluster.nodes[0].client() as writer:
+        wait_raised(cluster)
+        writer.cmd('SET', 'large', 'x' * 12000000, timeout=30 * SLOW)
+        for options in ((), ('BCAST', 'PREFIX', 'h')):
+            for read in reads:
+                writer.cmd('HSET', 'h', 'f', 'old')
+                writer.cmd('DEL', 'done')
+                with cluster.nodes[0].client(proto=3) as reader:
+                    reader.cmd('CLIENT', 'TRACKING', 'ON', *options)
+                    reader.cmd('HSTRLEN', 'h', 'f')
+                    # Unlike GET, GETEX goes to the leader, so the commands after it need not wait.
+                    commands = [('GETEX', 'large'), *read, ('SET', 'done', 1)]
+                    reader.send(b''.join(encode(*command) for command in commands))
+                    wait_for(f'{read} to be executed', lambda: writer.cmd('EXISTS', 'done') == 1)
+                    writer.cmd('HSET', 'h', 'f', 'newer')
+                    replies = [reader.cmd_reply(30 * SLOW) for _ in commands[:-1]]
+                    assert replies[-1] in (3, [3, 1]) and ['invalidate', ['h']] in reader.pushes, read
+                    reader.pushes.clear()
+                    assert reader.cmd_reply() == 'OK' and reader.cmd('PING') == 'PONG'
+                    assert ['invalidate', ['h']] in reader.pushes, (options, read, reader.pushes)
+
+
 def test_what_takes_a_copy_tells_of_it():
     """An own write, DEL, MGET's keys, the end of a time to live, and FLUSHALL."""
     with Cluster(3, env=LONG) as cluster, cluster.nodes[2].client(proto=3) as reader:

@@ -20,4 +20,4 @@ service_files += files('cache_reply_format.c', 'command_writes.c', 'cache_servic
         'doors/back_pressure.c', 'doors/cache_api.c', 'doors/cache_defer.c', 'doors/cache_door.c', 'doors/cache_metrics.c', 'doors/cache_console.c', 'doors/fill_right.c', 'doors/large_upload.c', 'doors/large_download.c',
         'doors/fill_right_reply.c', 'doors/cache_many.c', 'doors/cache_poll.c', 'doors/cmd_cache.c', '../legacy/cmd_cache_flushdb.c', '../legacy/cmd_cache_fence.c', 'doors/cmd_cache_flush.c',
         '../legacy/cmd_cache_keys.c', 'doors/cmd_cache_lease.c', '../legacy/cmd_cache_look.c', 'doors/cmd_cache_watch.c', '../legacy/cmd_cache_expiretime.c', '../legacy/cmd_script.c', 'doors/known_scripts.c', '../legacy/script_pipeline.c', '../legacy/other_keys.c',
-        'doors/cmd_tracking.c', 'doors/http_cache.c', 'doors/track.c', 'doors/track_bcast.c', 'doors/track_txn.c')
+        'doors/cmd_tracking.c', 'doors/http_cache.c', 'doors/track.c', 'doors/track_bcast.c', 'doors/track_order.c', 'doors/track_txn.c')

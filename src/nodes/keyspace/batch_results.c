@@ -83,7 +83,7 @@ static void fail_unit(struct node *n, const struct open_batch *b, struct pending
 
 /* Tracks the keys that a unit has read. The units of an MGET are tracked after the last one, so that an invalidation
  * does not precede their common reply. Each keeps its own index, because a large MGET is read in several batches. */
-static void track_unit(struct node *n, const struct pending_unit *u, slice_t keys, uint64_t index)
+static void track_unit(struct node *n, const struct pending_unit *u, slice_t keys, uint64_t index, uint64_t slot)
 {
     struct client_queue *q = u->queue;
     struct conn *c = conn_find(n, q->conn);
@@ -95,14 +95,29 @@ static void track_unit(struct node *n, const struct pending_unit *u, slice_t key
     bool fetched_first = has_ask(&u->route) && u->route.reads_only && !n->opt.cache_back;
     for (struct reader r = reader_of(buf_slice(&q->keys_read)); c != NULL && reader_left(&r) > 0;) {
         uint64_t read_at = reader_u64(&r);
-        (fetched_first ? track_copied_keys : track_keys_read)(n, c, reader_bytes(&r), read_at);
+        slice_t read = reader_bytes(&r);
+        track_unsent_keys(n, c, slot, read);
+        (fetched_first ? track_copied_keys : track_keys_read)(n, c, read, read_at);
     }
     buf_fini(&q->keys_read);
+}
+
+/* Returns the last reply slot that the unit fills, or 0 if no client waits for it. */
+static uint64_t last_slot_of(struct node *n, const struct pending_unit *u)
+{
+    const struct transaction *t = u->route.transaction;
+    if (t != NULL) {
+        return t->first + t->commands - 1;
+    }
+    const struct cache_ask *ask = has_ask(&u->route) ? cache_ask_find(cache_doors(n), u->route.cookie) : NULL;
+    return ask != NULL ? ask->slot : 0;
 }
 
 static void deliver_result(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index)
 {
     struct client_queue *q = u->queue;
+    bool tracks = result->keys_read.len > 0 || q->keys_read.len > 0;
+    uint64_t slot = tracks ? last_slot_of(n, u) : 0;
     q->progress_ms = n->now_ms;
     if (result->status == UNIT_REFUSED) {
         send_error(n, u, (struct reply){REPLY_REFUSED, result->body});
@@ -113,8 +128,8 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
     } else {
         doors_cache_reply(n, u->route.cookie, result->body);
     }
-    if (result->keys_read.len > 0 || q->keys_read.len > 0) {
-        track_unit(n, u, result->keys_read, index);
+    if (tracks) {
+        track_unit(n, u, result->keys_read, index, slot);
     }
 }
 

@@ -91,6 +91,17 @@ static uint8_t client_flags(const struct conn *c)
     return (c->proto == 3 ? UNIT_RESP3 : 0) | (track_wants(c) ? UNIT_TRACKED : 0);
 }
 
+/* Records the keys of a read or script of a BCAST client, whose invalidations may arrive at any time from here on. */
+static void record_broadcast_read(struct call *c, const struct engine_call *e)
+{
+    if (cache_conn(c->conn)->track_bcast && (e->cmd->flags & CMD_READ || e->cmd->traits & TRAIT_RUNS_SCRIPT)) {
+        struct buf keys = {0};
+        find_keys(c->n, e, &keys);
+        track_unsent_keys(c->n, c->conn, c->slot, buf_slice(&keys));
+        buf_fini(&keys);
+    }
+}
+
 /* --- Transactions */
 
 struct group_span engine_groups_of(const struct call *c)
@@ -115,6 +126,7 @@ bool engine_fits_transaction(struct call *c, const char *word)
 static void add_to_transaction(struct call *c, const struct engine_call *e, const struct command_keys *keys)
 {
     struct transaction *t = c->transaction;
+    record_broadcast_read(c, e);
     declare_keys(c->n, e, keys, &t->keys);
     buf_append_slice(&t->script_info, e->script_info);
     buf_append_slice(&t->omitted_scripts, e->omitted_scripts);
@@ -348,6 +360,7 @@ static void start(struct call *c, const struct engine_call *e, const struct comm
     ask->operation = (uint8_t)command_operation(e->cmd);
     ask->audit = e->cmd->flags & CMD_AUDITED ? audit_begin(c) : NULL;
     c->later = true;
+    record_broadcast_read(c, e);
     slice_t step = encode_step(n, e, c->long_at);
     if (c->long_at > 0) {
         large_upload_sent(c->conn);

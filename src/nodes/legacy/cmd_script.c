@@ -83,6 +83,9 @@ static void run(struct call *c, slice_t text, const struct script_args *w, slice
         return;
     }
     uint32_t group = cache_group(c->n, w->n_keys > 0 ? w->keys[0] : prefix);
+    for (uint32_t i = 0; i < w->n_keys && cache_conn(c->conn)->track_bcast; i++) {
+        track_unsent_read(c->n, c->conn, c->slot, &w->keys[i]);
+    }
     if (c->transaction == NULL) {
         script_pipeline(c, group, &script);
         return;

@@ -105,6 +105,9 @@ void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct ca
     }
     bool is_object = cache_op_is_object(argv[0]);
     slice_t key = argv[is_object ? 2 : 1];
+    if (access == CACHE_READS && cache_conn(c->conn)->track_bcast) {
+        track_unsent_read(c->n, c->conn, c->slot, &key);
+    }
     if (c->transaction != NULL) {
         join_transaction(c, key, join, part);
         return;

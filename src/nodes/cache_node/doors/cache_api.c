@@ -70,9 +70,15 @@ static void turn(struct node *n)
     key_asks_turn(n);
 }
 
+static void flush(struct node *n)
+{
+    back_pressure_turn(n);
+    track_repeat_overtaking(n);
+}
+
 static bool has_pending_work(const struct node *n)
 {
-    return cache_many_can_resume(n) || key_asks_wait(n);
+    return cache_many_can_resume(n) || key_asks_wait(n) || cache_doors(n)->redirected_repeats.len > 0;
 }
 
 static bool unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
@@ -103,7 +109,7 @@ const struct service_api cache_api = {
     .conn_closed = conn_closed,
     .timers = cache_doors_timers,
     .has_pending_work = has_pending_work,
-    .flush = back_pressure_turn,
+    .flush = flush,
     .read_ahead = read_ahead,
     .long_args = &large_upload_ops,
     .turn = turn,

@@ -18,11 +18,12 @@ void cache_doors_open(struct node *n)
 {
     struct cache_doors *d = cache_doors(n);
     d->free_ask = NO_ASK;
-    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->no_room, &d->bcast, &d->bcast_waits, &d->uploads, &d->downloads};
+    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->unsent_reads, &d->no_room, &d->bcast, &d->bcast_waits, &d->uploads, &d->downloads};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
     map_init(&d->tracked);
+    map_init(&d->unsent_keys);
     script_table_init(&d->scripts, &d->no_snapshots, 0);
     legacy_doors_open(d);
     right_init(d);
@@ -39,6 +40,8 @@ void cache_doors_free(struct cache_doors *d)
         free(d->asks[i].used ? d->asks[i].args : NULL);
     }
     map_fini(&d->tracked);
+    map_fini(&d->unsent_keys);
+    buf_fini(&d->redirected_repeats);
     script_table_fini(&d->scripts);
     right_fini(d);
     free(d->asks);
@@ -240,7 +243,9 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
     }
     struct conn *conn = a.key != NULL ? conn_find(n, a.conn) : NULL;
     if (conn != NULL && cache_conn(conn)->tracking && !(resp.len > 0 && resp.ptr[0] == '-')) {
-        track_read(n, conn, slice_of(a.key, a.key_len));
+        const slice_t key = slice_of(a.key, a.key_len);
+        track_unsent_read(n, conn, a.slot, &key);
+        track_read(n, conn, key);
     }
     free(a.key);
     buf_fini(&error);

@@ -93,6 +93,9 @@ struct cache_doors {
     uint64_t downloads_begun;
     struct map tracked;         /* track.c */
     struct list tracked_all;    /* oldest first */
+    struct map unsent_keys;     /* The keys of tracked replies that have not been sent (track_order.c). */
+    struct list unsent_reads;   /* One item for each connection that has such replies. */
+    struct buf redirected_repeats; /* Invalidations that are repeated at the next flush. */
     struct list no_room;        /* back_pressure.c */
     struct list bcast;          /* struct cache_conn.of_bcast: those that hear of every write */
     struct list bcast_waits;    /* struct bcast_wait */
@@ -118,6 +121,7 @@ struct cache_conn {
     struct list no_room;        /* cache_doors.no_room while its last command waits for room in the cache, ... */
     uint64_t no_room_since_ms;  /* ... and since when; 0: it does not */
     struct list tracked;        /* struct tracker.of_conn (track.c) */
+    struct unsent_reads *unsent; /* Its tracked replies that have not been sent (track_order.c), or NULL. */
     bool tracking, track_optin, track_optout, track_noloop;
     bool track_bcast, bcast_ready; /* track_bcast.c */
     bool track_broken;          /* whom it redirects to is gone */
@@ -212,10 +216,29 @@ bool cache_many_can_resume(const struct node *n);                           /* c
 
 /* track.c */
 void track_push(struct node *n, struct conn *c, const slice_t *key);  /* NULL: everything may be old */
+/* Writes an invalidation like track_push(), but does not make it leave before the turn's other output. Returns the
+ * connection that receives it, or NULL if there is none. */
+struct conn *track_send(struct node *n, struct conn *c, const slice_t *key);
+/* Tracks a key that the call has read from a valid line. The connection must have tracking on. */
+void track_hit(struct call *c, slice_t key);
 uint8_t track_caching(const struct cache_conn *k);
 bool track_wants(const struct conn *c);                               /* of the command that is executed now */
 void track_read(struct node *n, struct conn *c, slice_t key);         /* its value was just sent */
 void track_forget(struct node *n, struct conn *c);                    /* the keys it has read; it does not track any more */
+
+/* track_order.c */
+/* Records that the reply in `slot` depends on a key, or on any key if `name` is NULL. If the key is invalidated before
+ * that reply is sent, the invalidation is repeated after it. Call this before the key is tracked, and with BCAST before
+ * an invalidation that is newer than the read can arrive. */
+void track_unsent_read(struct node *n, struct conn *c, uint64_t slot, const slice_t *name);
+/* Does the same for each of the length-prefixed `keys`. A malformed list stands for all keys. */
+void track_unsent_keys(struct node *n, struct conn *c, uint64_t slot, slice_t keys);
+/* Notes that the client is being sent an invalidation of this key, or of all keys if `name` is NULL. */
+void track_count_push(struct node *n, struct conn *c, const slice_t *name);
+/* Repeats the invalidations that overtook replies which have since been written. Call it before output is flushed. */
+void track_repeat_overtaking(struct node *n);
+/* Frees the connection's records without sending anything. */
+void track_forget_unsent(struct node *n, struct conn *c);
 
 /* track_txn.c */
 void track_logged_read(struct node *n, struct conn *c, slice_t key, uint64_t index); /* the client read it in that entry */

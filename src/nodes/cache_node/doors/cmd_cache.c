@@ -26,8 +26,8 @@ bool cache_get_hit(struct call *c)
     } else {
         resp_null(c->reply);
     }
-    if (track_wants(c->conn)) {
-        track_read(c->n, c->conn, c->argv[1]);
+    if (cache_conn(c->conn)->tracking) {
+        track_hit(c, c->argv[1]);
     }
     return true;
 }

@@ -77,8 +77,8 @@ static bool answered_here(struct call *c, slice_t key)
     resp_bulk(&value, item.value);
     right_put_hit(c->n, c->reply, at.group, key, buf_slice(&value));
     buf_fini(&value);
-    if (track_wants(c->conn)) {
-        track_read(c->n, c->conn, key);
+    if (cache_conn(c->conn)->tracking) {
+        track_hit(c, key);
     }
     return true;
 }

@@ -369,6 +369,9 @@ void right_join(struct call *c, const struct right_words *o)
     l->fill_ms = o->fill_ms;
     l->fresh = !parks;
     l->tracks = track_wants(c->conn);
+    if (cache_conn(c->conn)->track_bcast) {
+        track_unsent_read(c->n, c->conn, c->slot, &c->argv[1]);
+    }
     if (first) {
         round_begin(c->n, w);
     } else if (parks) {

@@ -39,9 +39,12 @@ void right_answer_hit(struct node *n, struct right_wait *w, slice_t reply)
         if (l->fresh) {
             continue;
         }
+        const uint64_t slot = l->call.slot;
         parked_call_reply(n, &l->call, reply);
         if (reader != NULL && cache_conn(reader)->tracking) {
-            track_read(n, reader, right_key(w));
+            const slice_t key = right_key(w);
+            track_unsent_read(n, reader, slot, &key);
+            track_read(n, reader, key);
         }
     }
 }

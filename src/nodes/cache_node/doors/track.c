@@ -66,16 +66,16 @@ static void redirect_broken(struct node *n, struct conn *c)
 }
 
 /* As a push, or to a connection of RESP2 that waits for it as a message of a channel. */
-void track_push(struct node *n, struct conn *c, const slice_t *key)
+struct conn *track_send(struct node *n, struct conn *c, const slice_t *key)
 {
     struct conn *to = cache_conn(c)->track_redirect != 0 ? conn_find(n, cache_conn(c)->track_redirect) : c;
     struct buf b = {0};
     if (to == NULL) {
         redirect_broken(n, c);
-        return;
+        return NULL;
     }
     if (to->proto < 3 && !(to != c && subscriptions_include(n, to, SLICE_LIT(TRACK_CHANNEL)))) {
-        return;
+        return NULL;
     }
     if (to->proto < 3) {
         resp_array(&b, 3);
@@ -93,7 +93,14 @@ void track_push(struct node *n, struct conn *c, const slice_t *key)
     }
     conn_notify(n, to, buf_slice(&b));
     buf_fini(&b);
-    if (!to->closing && !MUTANT("C9")) {
+    return to;
+}
+
+void track_push(struct node *n, struct conn *c, const slice_t *key)
+{
+    struct conn *to = track_send(n, c, key);
+    track_count_push(n, c, key);
+    if (to != NULL && !to->closing && !MUTANT("C9")) {
         list_remove(&to->dirty);
         list_push_front(&n->doors->dirty, &to->dirty);
         cache_doors(n)->told = true;
@@ -191,10 +198,22 @@ void track_read(struct node *n, struct conn *c, slice_t key)
     list_push_back(&cache_conn(c)->tracked, &r->of_conn);
 }
 
+void track_hit(struct call *c, slice_t key)
+{
+    bool wants = track_wants(c->conn);
+    if (wants || cache_conn(c->conn)->track_bcast) {
+        track_unsent_read(c->n, c->conn, c->slot, &key);
+    }
+    if (wants) {
+        track_read(c->n, c->conn, key);
+    }
+}
+
 void track_forget(struct node *n, struct conn *c)
 {
     struct cache_conn *k = cache_conn(c);
     k->tracking = false;
+    track_forget_unsent(n, c);
     while (!list_empty(&k->tracked)) {
         struct tracker *r = CONTAINER_OF(k->tracked.next, struct tracker, of_conn);
         struct tracked_key *t = r->key;
