@@ -22,7 +22,7 @@ import sys
 import tempfile
 import time
 
-from resp import Client, RespError, as_map
+from resp import TLS_BY_PORT, Client, RespError, as_map
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.environ.get('SYNAXIS', os.path.join(ROOT, 'build', 'synaxis'))
@@ -89,10 +89,12 @@ def pbft_settings(base, names):
     return settings
 
 
-def tls_settings(base, names):
-    """The settings of each node for TLS, whose authority is base/tls/ca.crt."""
+def tls_settings(base, names, host=None):
+    """Issues certificates, which are also valid for `host`, and returns each node's TLS settings. The CA is base/tls/ca.crt."""
     made = os.path.join(base, 'tls')
-    subprocess.run([BINARY, 'keygen', '--tls', *names, '--out', made], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=True)
+    words = [f'{name}@{host}' if host else name for name in names]
+    words += ['--rotate'] if any(os.path.exists(f'{made}/{name}.crt') for name in names) else []
+    subprocess.run([BINARY, 'keygen', '--tls', *words, '--out', made], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=True)
     return {name: {'TLS_CERT': f'{made}/{name}.crt', 'TLS_KEY': f'{made}/{name}.key', 'TLS_CA': f'{made}/ca.crt'} for name in names}
 
 
@@ -246,8 +248,18 @@ class Node:
         self.env = {'DATA_DIR': self.data, **env}
         self.proc = None
         self.program = BINARY
+        self.certified_host = None
+
+    def _use_tls(self):
+        """Gives the node a certificate for its current address, and makes every resp.Client of its port use TLS."""
+        if self.certified_host != self.host:
+            self.env.update(tls_settings(os.path.dirname(self.log_path), [self.name], self.host)[self.name])
+            self.certified_host = self.host
+        TLS_BY_PORT[self.resp] = self.tls
 
     def start(self, binary=None):
+        if BY_TLS:
+            self._use_tls()
         env = {k: v for k, v in os.environ.items() if k in ('PATH', 'HOME', 'LD_LIBRARY_PATH') or k.endswith('SAN_OPTIONS')}
         env.update(self.env)
         with open(self.log_path, 'ab') as log:
@@ -288,6 +300,15 @@ class Node:
             return None
         return ssl.create_default_context(cafile=self.env['TLS_CA'])
 
+    def tls_options(self):
+        """Returns the options that synaxis, redis-cli and redis-benchmark need to connect to this node."""
+        return ['--tls', '--cacert', self.env['TLS_CA']] if self.tls() else []
+
+    def http_connection(self, timeout=10.0):
+        if tls := self.tls():
+            return http.client.HTTPSConnection(self.host, self.http, timeout=timeout * SLOW, context=tls)
+        return http.client.HTTPConnection(self.host, self.http, timeout=timeout * SLOW)
+
     def metric(self, name):
         """The sum over all labels of what /metrics says of a name, or of names that begin with it."""
         lines = self.request('GET', '/metrics')[1].splitlines()
@@ -295,9 +316,7 @@ class Node:
 
     def request(self, method, path, body=None, headers=None, timeout=10.0):
         """One HTTP request; (status, parsed JSON or text)."""
-        tls = self.tls()
-        door = http.client.HTTPSConnection(self.host, self.http, timeout=timeout * SLOW, context=tls) if tls else \
-            http.client.HTTPConnection(self.host, self.http, timeout=timeout * SLOW)
+        door = self.http_connection(timeout)
         try:
             raw = json.dumps(body) if isinstance(body, (dict, list)) else body
             sent = dict(headers or {})
@@ -343,7 +362,7 @@ class Cluster:
             count = next(n for n in (4, 7, 10) if n >= count)
         ids = names or [f'n{i + 1}' for i in range(count)]
         proven = pbft_settings(self.base, ids) if pbft else {}
-        if BY_TLS or options.get('tls'):
+        if options.get('tls'):
             for name, settings in tls_settings(self.base, ids).items():
                 proven.setdefault(name, {}).update(settings)
         self.redis = None

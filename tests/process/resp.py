@@ -2,6 +2,9 @@
 import socket
 import time
 
+# Under run.py --tls, this maps each node's port to a function that returns the TLS context for its clients.
+TLS_BY_PORT = {}
+
 
 class RespError(Exception):
     """An error reply. `word` is the first word (LOCKED, ERR, ...), `text` the whole line."""
@@ -46,6 +49,8 @@ class Client:
     def __init__(self, port, host='127.0.0.1', proto=2, timeout=10.0, password=None, tls=None):
         self.sock = socket.create_connection((host, port), timeout=timeout)
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if not tls and port in TLS_BY_PORT:
+            tls = TLS_BY_PORT[port]()
         if tls:
             self.sock = tls.wrap_socket(self.sock, server_hostname=host)
         self.buffer = b''

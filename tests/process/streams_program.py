@@ -1,4 +1,4 @@
-"""streams_program.py PORT: orders pass through a stream as with any Redis server: redis-py's own calls, two workers, one that dies, one that takes over.
+"""streams_program.py PORT [CA]: orders pass through a stream as with any Redis server: redis-py's own calls, two workers, one that dies, one that takes over.
 
 It knows nothing of Synaxis; test_streams.py runs it against Redis and against a cluster and compares what it prints."""
 import json
@@ -8,11 +8,12 @@ import threading
 import redis
 
 ORDERS, STREAM, GROUP = 200, 'orders', 'billing'
+TLS = {'ssl': True, 'ssl_ca_certs': sys.argv[2]} if sys.argv[2:] else {}
 
 
 def worker(port, name, handled, until):
     """Reads new orders and acknowledges each, until all are handled by anybody."""
-    r = redis.Redis(port=port, decode_responses=True)
+    r = redis.Redis(port=port, decode_responses=True, **TLS)
     while not until.is_set():
         for _, entries in r.xreadgroup(GROUP, name, {STREAM: '>'}, count=7, block=200) or []:
             for entry, fields in entries:
@@ -23,7 +24,7 @@ def worker(port, name, handled, until):
 
 
 def main(port):
-    r = redis.Redis(port=port, decode_responses=True)
+    r = redis.Redis(port=port, decode_responses=True, **TLS)
     said = {}
     assert r.xgroup_create(STREAM, GROUP, id='0', mkstream=True) is True
     try:
@@ -89,7 +90,7 @@ def look_and_tidy(r, port, ids, said):
     said['consumers'] = sorted(c['name'] for c in r.xinfo_consumers(STREAM, GROUP))
 
     def write():
-        redis.Redis(port=port).xadd(STREAM, {'number': ORDERS, 'item': 'cake'})
+        redis.Redis(port=port, **TLS).xadd(STREAM, {'number': ORDERS, 'item': 'cake'})
     later = threading.Timer(0.2, write)
     later.start()
     [[name, entries]] = r.xread({STREAM: ids[-1]}, block=10_000)

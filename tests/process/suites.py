@@ -21,13 +21,19 @@ ON_PBFT = """
 
 # These run under --store redis. They do not depend on a data directory.
 IN_REDIS = """
-    test_cache test_crash test_growth test_locks test_members test_queue test_queue_crash test_queue_fence test_streams
+    test_blocking_pops test_cache test_cache_scripts test_crash test_eval test_growth test_hashes_zsets test_keyspace_events
+    test_lists_and_sets test_locks test_members test_pubsub test_pubsub_faults test_queue test_queue_crash test_queue_fence
+    test_script_calls test_script_table test_stream_transactions test_streams test_transactions
+    test_collection_storage.test_collections_survive_a_backup
 """.split()
 
-# These run under --tls. They connect only through Node.client() and Node.request().
+# These run under --tls. They connect through resp.Client or Node.http_connection(), and pass Node.tls_options() to programs.
 BY_TLS = """
-    test_cache test_cache_coherence test_crash test_deadlocks test_lock_owners test_locks test_members test_partition test_pbft
-    test_queue test_queue_crash test_queue_fence test_queue_http test_streams test_suspend
+    test_blocking_pops test_cache test_cache_coherence test_cache_scripts test_client_unblock test_collection_storage test_crash
+    test_deadlocks test_eval test_growth test_hashes_zsets test_keyspace_events test_lists_and_sets test_lock_owners test_locks
+    test_members test_partition test_pbft test_pubsub test_pubsub_faults test_queue test_queue_crash test_queue_fence test_queue_http
+    test_script_calls test_script_limits test_script_table test_stream_transactions test_streams test_suspend test_transactions
+    test_transactions_drivers
 """.split()
 
 # The default tier leaves these out. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and another test in the

@@ -20,7 +20,8 @@ def tool(*words, code=0, env=None, wrapper=()):
 
 
 def back_up(cluster, path, code=0):
-    return tool('backup', path, '--nodes', ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes), code=code)
+    addresses = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
+    return tool('backup', path, '--nodes', addresses, *cluster.nodes[0].tls_options(), code=code)
 
 
 def restore(path, cluster, code=0):

@@ -9,8 +9,9 @@ from test_drivers import run
 
 PYTHON_LOCK = '''
 import redis, sys
-r = redis.Redis(port=int(sys.argv[1]))
-other = redis.Redis(port=int(sys.argv[2]))
+tls = {"ssl": True, "ssl_ca_certs": sys.argv[3]} if sys.argv[3] else {}
+r = redis.Redis(port=int(sys.argv[1]), **tls)
+other = redis.Redis(port=int(sys.argv[2]), **tls)
 lock = r.lock("lock:py", timeout=20)
 assert lock.acquire(blocking=False)
 assert not other.lock("lock:py", timeout=20).acquire(blocking=False)
@@ -91,7 +92,7 @@ def test_redis_py_locks_run_unchanged():
     if run('/usr/bin/python3', '-c', 'import redis').returncode:
         raise Skip('python3-redis is not installed')
     with Cluster(3) as cluster:
-        done = run('/usr/bin/python3', '-c', PYTHON_LOCK, cluster.nodes[0].resp, cluster.nodes[1].resp)
+        done = run('/usr/bin/python3', '-c', PYTHON_LOCK, cluster.nodes[0].resp, cluster.nodes[1].resp, cluster.nodes[0].env.get('TLS_CA', ''))
         assert done.returncode == 0 and 'ok' in done.stdout, done.stderr[-800:]
 
 

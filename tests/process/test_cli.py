@@ -5,7 +5,7 @@ import re
 import signal
 import subprocess
 
-from harness import BINARY, CALM, SLOW, Cluster, acquire, wait_for, wait_raised
+from harness import BINARY, BY_TLS, CALM, SLOW, Cluster, acquire, wait_for, wait_raised
 from resp import as_map
 from test_cache_coherence import LONG
 
@@ -14,6 +14,7 @@ def environment(cluster, node=0):
     """The command line finds a cluster by the same settings as a server: host and ports of one node, or flags."""
     one = cluster.nodes[node]
     return {'PATH': os.environ['PATH'], 'RESP_PORT': str(one.resp), 'NODE_PORT': str(one.http), 'HOME': cluster.base,
+            **({'SYNAXIS_TLS_CA': one.env['TLS_CA']} if BY_TLS else {}),
             **{k: v for k, v in os.environ.items() if k.endswith('SAN_OPTIONS')}}
 
 

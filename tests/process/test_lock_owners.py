@@ -18,8 +18,8 @@ def test_once_refuses_an_owner_that_has_the_lock():
         body = {'resource_id': 'job', 'client_id': 'worker', 'once': True}
         assert node.request('POST', '/lock/acquire', body)[0] == 409
         assert node.request('POST', '/lock/acquire', {**body, 'once': 'yes'})[0] == 400
-        done = subprocess.run([BINARY, 'lock', 'acquire', 'job', '--owner', 'worker', '--once', '--nodes', f'{node.host}:{node.resp}'],
-                              capture_output=True, text=True, timeout=30 * SLOW, check=False)
+        done = subprocess.run([BINARY, 'lock', 'acquire', 'job', '--owner', 'worker', '--once', '--nodes', f'{node.host}:{node.resp}',
+                               *node.tls_options()], capture_output=True, text=True, timeout=30 * SLOW, check=False)
         assert done.returncode == 4 and 'ONCE' in done.stderr, done
         assert acquire(two, 'job', 'OWNER', 'worker')['lock_id'] == held['lock_id'], 'without ONCE locks are re-entrant'
         one.cmd('LOCK.RELEASE', 'job', held['lock_id'])
@@ -49,7 +49,7 @@ def test_a_lock_with_a_key_is_its_holders_alone():
         token = str(as_map(one.cmd('LOCK.INFO', 'vault'))['token'])
         for words, code in ((('release', 'vault', token), 1), (('release', 'vault', token, '--lock-key', key[1]), 0),
                             (('run', 'vault', '--ttl', '1s', '--lock-key', key[1], '--', 'sleep', '2'), 0)):
-            command = [BINARY, 'lock', words[0], '--nodes', f'{node.host}:{node.resp}', *words[1:]]
+            command = [BINARY, 'lock', words[0], '--nodes', f'{node.host}:{node.resp}', *node.tls_options(), *words[1:]]
             done = subprocess.run(command, capture_output=True, text=True, timeout=30 * SLOW, check=False)
             assert done.returncode == code, done
         assert free(one, 'vault')

@@ -11,8 +11,7 @@ from resp import as_map, encode
 def redis_cli(node, *args, proto=2):
     if not shutil.which('redis-cli'):
         raise Skip('redis-cli is not installed')
-    tls = ['--tls', '--cacert', node.env['TLS_CA']] if node.tls() else []
-    done = subprocess.run(['redis-cli', '-h', node.host, '-p', str(node.resp)] + tls + (['-3'] if proto == 3 else []) + [str(a) for a in args],
+    done = subprocess.run(['redis-cli', '-h', node.host, '-p', str(node.resp)] + node.tls_options() + (['-3'] if proto == 3 else []) + [str(a) for a in args],
                           capture_output=True, text=True, timeout=20 * SLOW, check=False)
     return done.stdout.strip()
 

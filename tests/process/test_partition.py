@@ -121,7 +121,7 @@ def test_flipped_bits_are_refused_and_counted():
         wait_for('bits to be flipped', lambda: cluster.proxy.harmed() >= 10, 40)
         goes_on(load, 'the flips', 20)
         finish(cluster, load)
-        assert sum(n.refused('peer') for n in cluster.nodes) > 0
+        assert sum(n.refused('tls' if n.tls() else 'peer') for n in cluster.nodes) > 0
 
 
 def test_frames_cut_short():
@@ -157,7 +157,7 @@ def test_garbage_on_the_peer_port():
                 door.settimeout(10)
                 while door.recv(4096):
                     pass
-        wait_for('the refusals to be counted', lambda: node.refused('peer') >= 5)
+        wait_for('the refusals to be counted', lambda: node.refused('tls_or_plain' if node.tls() else 'peer') >= 5)
         acquire(node.client(), 'alive', 'OWNER', 'a')
         assert cluster.leader().raft()['term'] < term + 5  # leadership may have gone to its place on the ring meanwhile
 

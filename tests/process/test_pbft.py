@@ -248,7 +248,7 @@ def test_a_replica_left_alone_by_the_released_program_is_reported_and_rejoins():
         alone, *others = [node for node in cluster.all if node is not first]
 
         def status(*options):
-            return subprocess.run([BINARY, 'status', '--nodes', f'127.0.0.1:{first.resp}', *options],
+            return subprocess.run([BINARY, 'status', '--nodes', f'127.0.0.1:{first.resp}', *first.tls_options(), *options],
                                   capture_output=True, text=True, check=False)
 
         for node in (first, *others):

@@ -1,6 +1,5 @@
 """Pub/sub across nodes: replies, order, counts, access rules and limits."""
 import contextlib
-import socket
 
 from harness import CALM, SLOW, Cluster, expect_error, needs_raft, retry, wait_for
 from pubsub_help import payloads_until, receive, subscribe, transaction
@@ -19,13 +18,19 @@ a RESET 1 | b PUBLISH one 8th 0 | a PING 1
 """
 
 
+def next_type(client):
+    """Returns the type byte of the next value without consuming it."""
+    client.buffer = client.buffer or client.sock.recv(65536)
+    return client.buffer[:1]
+
+
 def run_dialogue(port, proto):
     with Client(port, proto=proto, timeout=10 * SLOW) as a, Client(port, proto=proto, timeout=10 * SLOW) as b:
         for line in DIALOGUE.strip().replace('\n', '|').split('|'):
             who, *words, count = line.split()
             (a if who == 'a' else b).send(encode(*words))
             reply = receive(b) if who == 'b' else None
-            yield words, reply, [(a.buffer[:1] or a.sock.recv(1, socket.MSG_PEEK), receive(a)) for _ in range(int(count))]
+            yield words, reply, [(next_type(a), receive(a)) for _ in range(int(count))]
 
 
 def test_replies_and_messages_are_those_of_redis():

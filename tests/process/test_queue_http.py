@@ -1,6 +1,5 @@
 """Queues over HTTP, and every answer held to share/openapi.json."""
 import base64
-import http.client
 import json
 import threading
 import time
@@ -160,7 +159,7 @@ def test_a_first_request_for_a_topic_waits_in_its_turn_of_a_pipeline():
         node = cluster.nodes[1]
         body = json.dumps({'topic': 'p', 'payload': 'x'})
         raw = ''.join(f'POST /publish HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}GET /livez HTTP/1.1\r\nHost: x\r\n\r\n' for _ in range(8))
-        door = http.client.HTTPConnection(node.host, node.http, timeout=10 * SLOW)
+        door = node.http_connection()
         door.connect()
         door.sock.sendall(raw.encode())
         data = b''
@@ -191,7 +190,7 @@ def test_a_long_poll_by_json_wakes_and_a_client_that_hangs_up_gives_back():
         b.request('POST', '/ack', {'topic': 'w', 'consumer_group': 'g', 'receipt': got[0]['receipt']})
         begun = time.monotonic()
         assert http_consume(b, 'w', wait_ms=500) == [] and time.monotonic() - begun > 0.4
-        door = http.client.HTTPConnection(cluster.nodes[1].host, cluster.nodes[1].http, timeout=5)
+        door = cluster.nodes[1].http_connection(5)
         door.request('POST', '/consume', json.dumps({'topic': 'w', 'consumer_group': 'g', 'consumer_id': 'c', 'wait_ms': 60000}))
         wait_for('it to wait', lambda: blocked(cluster.nodes[1]) > 0)
         door.close()

@@ -299,12 +299,14 @@ def test_a_reader_makes_nothing_of_what_is_not_there():
 
 
 def both_run(*program, **options):
-    """Runs one program against Redis and against a cluster of three; it must print the same of both."""
+    """Runs one program against Redis and against a cluster of three; it must print the same of both.
+    Its last arguments are the port and, if the server uses TLS, the file of the CA."""
     printed = []
     with Redis() as redis, Cluster(3) as cluster:
         wait_raised(cluster)
-        for port in (redis.port, cluster.nodes[1].resp):
-            done = run(*program, port, **options)
+        node = cluster.nodes[1]
+        for server in ([redis.port], [node.resp, node.env['TLS_CA']] if node.tls() else [node.resp]):
+            done = run(*program, *server, **options)
             assert done.returncode == 0, done.stdout[-300:] + done.stderr[-1500:]
             printed.append(json.loads(done.stdout))
     redis_said, ours = printed
@@ -341,8 +343,8 @@ def test_streams_by_a_node_program():
 def test_streams_by_redis_benchmark():
     """redis-benchmark -t xadd fills a stream whole."""
     with Cluster(3) as cluster:
-        port = cluster.nodes[2].resp
-        done = run('redis-benchmark', '-p', port, '-q', '-c', 20, '-P', 8, '-n', 20_000, 'XADD', 'bench', '*', 'field', '__rand_int__')
+        server = ['-p', cluster.nodes[2].resp, *cluster.nodes[2].tls_options()]
+        done = run('redis-benchmark', *server, '-q', '-c', 20, '-P', 8, '-n', 20_000, 'XADD', 'bench', '*', 'field', '__rand_int__')
         assert done.returncode == 0 and 'requests per second' in done.stdout, done.stdout[-300:] + done.stderr[-300:]
         with cluster.nodes[0].client() as client:
             assert client.cmd('XLEN', 'bench') == 20_000

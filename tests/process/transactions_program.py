@@ -8,8 +8,9 @@ import sys
 
 import redis
 
-r = redis.Redis(port=int(sys.argv[1]), decode_responses=True)
-other = redis.Redis(port=int(sys.argv[1]), decode_responses=True)
+TLS = {'ssl': True, 'ssl_ca_certs': sys.argv[2]} if sys.argv[2:] else {}
+r = redis.Redis(port=int(sys.argv[1]), decode_responses=True, **TLS)
+other = redis.Redis(port=int(sys.argv[1]), decode_responses=True, **TLS)
 said = {'pipeline': r.pipeline().set('{a}x', 1).incr('{a}x').get('{a}x').mget('{a}x', '{a}none').expire('{a}x', 100).ttl('{a}x').execute()}
 with r.pipeline() as pipe:
     for i in range(500):

@@ -1,8 +1,10 @@
-// node streams.mjs PORT: a stream with a consumer group, written for any Redis server with ioredis' own calls; prints what it saw as JSON.
+// node streams.mjs PORT [CA]: a stream with a consumer group, written for any Redis server with ioredis' own calls; prints what it saw as JSON.
 // It knows nothing of Synaxis; test_streams.py runs it against Redis and against a cluster and compares what it prints.
+import { readFileSync } from 'node:fs';
 import Redis from 'ioredis';
 
-const open = () => new Redis({ port: Number(process.argv[2]), host: '127.0.0.1' });
+const tls = process.argv[3] && { ca: readFileSync(process.argv[3]) };
+const open = () => new Redis({ port: Number(process.argv[2]), host: '127.0.0.1', tls });
 const redis = open();
 const [stream, group, jobs] = ['jobs', 'resize', 120];
 const said = {};

@@ -1,12 +1,15 @@
-// Usage: node transactions.mjs DRIVER PORT
+// Usage: node transactions.mjs DRIVER PORT [CA]
 // Runs transactions through ioredis or node-redis, and prints the results as JSON. The program is not specific to
 // Synaxis. test_transactions_drivers.py runs it against Redis and a cluster, and compares the output.
+import { readFileSync } from 'node:fs';
+
 const [driver, port] = [process.argv[2], Number(process.argv[3])];
+const tls = process.argv[4] && { ca: readFileSync(process.argv[4]) };
 const said = {};
 
 async function withIoredis() {
   const { default: Redis } = await import(driver);
-  const redis = new Redis({ port, host: '127.0.0.1' });
+  const redis = new Redis({ port, host: '127.0.0.1', tls });
   said.multi = await redis.multi().set('{a}x', 1).incr('{a}x').get('{a}x').exec();
   said.errors = (await redis.multi().set('{a}w', 'x').incr('{a}w').get('{a}w').exec()).map(([error, reply]) => [error && error.message, reply]);
   said.apart = [await redis.multi({ pipeline: false }), await redis.set('{a}y', 2), await redis.get('{a}y'), await redis.exec()];
@@ -19,7 +22,7 @@ async function withIoredis() {
 
 async function withNodeRedis() {
   const { createClient } = await import(driver);
-  const redis = await createClient({ socket: { port, host: '127.0.0.1' } }).connect();
+  const redis = await createClient({ socket: { port, host: '127.0.0.1', tls: Boolean(tls), ...tls } }).connect();
   const other = await redis.duplicate().connect();
   said.multi = await redis.multi().set('{a}x', '1').incr('{a}x').get('{a}x').mGet(['{a}x', '{a}none']).exec();
   said.errors = await redis.multi().set('{a}w', 'x').incr('{a}w').exec().catch((error) => [error.constructor.name, error.errorIndexes]);
