@@ -82,6 +82,9 @@ static int files_open(void *ctx, const char *path, bool create)
         redis_command_add(&c, buf_slice(&id));
         err = run(f, &c, NULL);
     }
+    if (err == 0 && id.len >= ID_BYTES) {
+        err = redis_session_bad_reply(&f->session);
+    }
     int fd = err == 0 ? new_handle(f, buf_slice(&id)) : err;
     buf_fini(&id);
     return fd;
@@ -210,7 +213,7 @@ static int64_t files_size(void *ctx, int fd)
     redis_command_begin(&c, false, "size");
     redis_command_add(&c, slice_str(handle_of(f, fd)->id));
     int err = run(f, &c, &text);
-    if (err == 0 && !parse_number(buf_slice(&text), &size)) {
+    if (err == 0 && (!parse_number(buf_slice(&text), &size) || size > INT64_MAX)) {
         err = redis_session_bad_reply(&f->session);
     }
     buf_fini(&text);
