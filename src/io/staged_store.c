@@ -58,6 +58,10 @@ static int staged_uncache(void *ctx, int fd)
 {
     return backend_files(ctx)->uncache(backend_files(ctx)->ctx, fd);
 }
+static void staged_direct(void *ctx, int fd)
+{
+    backend_files(ctx)->direct(backend_files(ctx)->ctx, fd);
+}
 static int64_t staged_size(void *ctx, int fd)
 {
     return backend_files(ctx)->size(backend_files(ctx)->ctx, fd);
@@ -177,6 +181,7 @@ enum store_status staged_store_create(struct staged_store *p, struct config *c, 
     p->files.list = staged_list;
     p->files.room = staged_room;
     p->files.why = backend_files(p)->why != NULL ? staged_why : NULL;
+    p->files.direct = backend_files(p)->direct != NULL ? staged_direct : NULL;
     p->location = (struct store_location){p->backend.location.table, &p->files};
     int err = backend_files(p)->list(backend_files(p)->ctx, find_data, &data);
     if (err < 0 || data) {
