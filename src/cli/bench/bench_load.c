@@ -97,7 +97,9 @@ static void on_granted(struct load *l, uint32_t number, slice_t id, uint64_t now
         next_pair(l, number, now_us);
         return;
     }
-    memcpy(lane->id, id.ptr, id.len);
+    if (id.len > 0) { /* A lock in Redis has no ID. */
+        memcpy(lane->id, id.ptr, id.len);
+    }
     lane->id_len = (uint8_t)id.len;
     lane->releasing = true;
     issue(l, number, now_us);
