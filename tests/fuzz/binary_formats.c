@@ -1,5 +1,6 @@
-/* Fuzzes the parsers of stored data that lie behind a checksum, and the decoders that scripts can call. The first byte
- * selects the parser (CASES). The target adds the checksums itself, because the fuzzer could not guess them. */
+/* Fuzzes the parsers of stored data that lie behind a checksum, the inspection of TLS certificates, and the decoders
+ * that scripts can call. The first byte selects the parser (CASES). The target adds the checksums itself, because the
+ * fuzzer could not guess them. */
 #include "fuzz_input.h"
 #include "fuzz_node.h"
 
@@ -14,7 +15,10 @@
 #include "storage/embedded/cluster_meta_file.h"
 #include "storage/embedded/files_mem.h"
 #include "storage/embedded/identity.h"
+#include "tls/tls_context.h"
 #include "utils/crc32c.h"
+
+#include <openssl/pem.h>
 
 static void append_checksum(struct buf *b)
 {
@@ -166,6 +170,61 @@ static void check_group_records(slice_t input)
     buf_fini(&again);
 }
 
+/* Converts DER records into a PEM file in memory. Returns its descriptor, as memory_file does. */
+static int pem_file(const char *label, slice_t records, char path[MEMORY_FILE_PATH_BYTES])
+{
+    BIO *pem = BIO_new(BIO_s_mem());
+    char *text = NULL;
+    for (struct reader r = reader_of(records); reader_left(&r) > 2;) {
+        slice_t der = take_record(&r);
+        PEM_write_bio(pem, label, "", der.ptr, (long)der.len);
+    }
+    size_t len = (size_t)BIO_get_mem_data(pem, &text);
+    int fd = memory_file(slice_of(text, len), path);
+    BIO_free(pem);
+    return fd;
+}
+
+static void check_printable(slice_t text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        syn_assert(text.ptr[i] >= ' ' && text.ptr[i] <= '~');
+    }
+}
+
+/* The input has three records for TLS_KEY, TLS_CERT and TLS_CA, each a sequence of DER records. A refusal must have a
+ * reason, and the names that are read from the certificates must be safe to log. */
+static void check_tls_files(slice_t input)
+{
+    static const char *const LABELS[] = {"PRIVATE KEY", "CERTIFICATE", "CERTIFICATE"};
+    char paths[COUNT(LABELS)][MEMORY_FILE_PATH_BYTES];
+    int fds[COUNT(LABELS)];
+    struct reader r = reader_of(input);
+    for (size_t i = 0; i < COUNT(LABELS); i++) {
+        fds[i] = pem_file(LABELS[i], take_record(&r), paths[i]);
+    }
+    struct buf error = {0}, names = {0};
+    struct tls_files files = {.key = paths[0], .cert = paths[1], .ca = paths[2]};
+    struct tls_context *x = tls_context_new(TLS_ROLE_PEERS, &files, &error);
+    syn_assert((x != NULL) == (error.len == 0));
+    if (x != NULL) {
+        tls_context_own_names(x, &names);
+        for (size_t i = 0; i < TLS_PARTS; i++) {
+            buf_append_str(&names, tls_context_chain(x)->parts[i].subject);
+            tls_put_time(&names, tls_context_chain(x)->parts[i].not_after_s);
+        }
+        syn_assert(tls_context_verify_own_cert(x, &error) == (error.len == 0));
+        check_printable(buf_slice(&names));
+        check_printable(buf_slice(&error));
+    }
+    tls_context_release(x);
+    for (size_t i = 0; i < COUNT(fds); i++) {
+        close(fds[i]);
+    }
+    buf_fini(&error);
+    buf_fini(&names);
+}
+
 /* Runs a script with two arguments. It must give one whole reply, which is not 0, the sign of a failed round trip. */
 static void run_script(const char *text, slice_t first, slice_t second)
 {
@@ -206,9 +265,9 @@ static void check_struct(slice_t input)
 }
 
 static const struct fuzz_case CASES[] = {
-    {'b', check_backup},   {'f', check_small_files}, {'m', check_cluster_meta},
-    {'s', check_snapshot}, {'c', check_chunk},       {'g', check_group_records},
-    {'p', check_msgpack},  {'j', check_json},        {'t', check_struct},
+    {'b', check_backup}, {'f', check_small_files},   {'m', check_cluster_meta}, {'s', check_snapshot},
+    {'c', check_chunk},  {'g', check_group_records}, {'p', check_msgpack},      {'j', check_json},
+    {'t', check_struct}, {'x', check_tls_files},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

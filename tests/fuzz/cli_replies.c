@@ -1,11 +1,11 @@
-/* Fuzzes how the command line, including `import` and `backup`, reads the replies of servers. A command must end with a
- * documented exit code, explain a failure, and print only JSON if it was given --json.
+/* Fuzzes how the command line, including `import`, `backup` and `bench`, reads the replies of servers. A command must
+ * end with a documented exit code, explain a failure, and print only JSON if it was given --json.
  *
  * The first byte selects the command, and the second whether it gets --json. The other bytes are the replies, which are
  * handed out one at a time to whichever connection reads next.
  *
- * Replies can name addresses, so the target must never open a connection. The linker replaces the channel, the clock
- * and threads with the __wrap_ functions below (meson.build). */
+ * Replies can name addresses, so the target must never open a connection. The linker replaces the channel, the clock,
+ * threads and fork() with the __wrap_ functions below (meson.build). */
 #include "fuzz_input.h"
 
 #include "cli/channel.h"
@@ -18,12 +18,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <jansson.h>
+#include <netinet/in.h>
 #include <pthread.h>
+#include <setjmp.h>
 #include <signal.h>
+#include <sys/epoll.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { WORDS_MAX = 16, NS_PER_SECOND = 1000000000, READ_CLOCK_NS = 100000 };
+enum { WORDS_MAX = 24, FDS_MAX = 1024, NODES = 4, NS_PER_SECOND = 1000000000, READ_CLOCK_NS = 100000 };
 
 /* The corpus refers to these by position, so add new ones at the end. FILE stands for a temporary file. */
 static const char *const COMMANDS[] = {
@@ -69,11 +72,39 @@ static const char *const COMMANDS[] = {
     "backup FILE",
     "import redis://127.0.0.1:2 --yes --delete",
     "import redis://127.0.0.1:2 --check",
+    "healthcheck --http 127.0.0.1:1",
+    "bench lock -c 1 -s 1 --warmup 0",
+    "bench lock -c 1 -s 1 --warmup 0 --target redis",
+    "bench cache mixed -c 1 -s 1 --warmup 0",
+    "bench queue latency -c 1 -s 1 --warmup 0 --consumers 1",
+    "lock run l --ttl 60s --wait 1s",
+    "lock run l --ttl 60s --wait 1s --verify",
+    "lock acquire l --ttl 60s --verify",
+    "cache get k --verify",
+    "backup FILE --verify",
 };
 
 static slice_t replies;
 static uint64_t now_ns;
 static struct sigaction interrupt_before;
+
+/* The fake connections, by file descriptor. */
+static struct connection {
+    uint16_t port;
+    bool polled, awaits_reply;
+    epoll_data_t poll_data;
+} connections[FDS_MAX];
+static int fds_used;
+
+/* With --verify there is a thread for each node (cli/quorum.c). Real threads would read the replies in an unpredictable
+ * order, so they run in turn on the main thread whenever that waits. A turn ends when the thread waits too. */
+static struct threads {
+    bool allowed, in_turn;
+    void *(*run)(void *);
+    void *args[NODES];
+    uint32_t count, turns;
+    jmp_buf end_of_turn;
+} threads;
 
 /* This is false in libFuzzer's own threads, and between inputs. */
 static _Thread_local bool in_command;
@@ -88,12 +119,18 @@ __typeof__(clock_nanosleep) __wrap_clock_nanosleep;
 __typeof__(nanosleep) __wrap_nanosleep, __real_nanosleep;
 __typeof__(usleep) __wrap_usleep;
 __typeof__(pthread_create) __wrap_pthread_create, __real_pthread_create;
+__typeof__(pthread_join) __wrap_pthread_join, __real_pthread_join;
+__typeof__(pthread_cond_wait) __wrap_pthread_cond_wait, __real_pthread_cond_wait;
+__typeof__(fork) __wrap_fork, __real_fork;
+__typeof__(epoll_ctl) __wrap_epoll_ctl;
+__typeof__(epoll_pwait2) __wrap_epoll_pwait2;
+int __wrap_getpeername(int fd, struct sockaddr_in *address, socklen_t *size);
 
 /* Once the replies are used up, the server is gone, and a command that runs until Ctrl-C is interrupted. */
 bool __wrap_channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
 {
     struct sigaction interrupt;
-    (void)e, (void)deadline_ms;
+    (void)deadline_ms;
     *c = (struct channel){.fd = replies.len > 0 ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1};
     if (c->fd < 0) {
         snprintf(why, why_size, "%s", strerror(ECONNREFUSED));
@@ -101,19 +138,23 @@ bool __wrap_channel_open(struct channel *c, const struct endpoint *e, uint64_t d
         if (interrupt.sa_handler != interrupt_before.sa_handler) {
             interrupt.sa_handler(SIGINT);
         }
+    } else {
+        syn_assert(c->fd < FDS_MAX);
+        connections[c->fd] = (struct connection){.port = e->port};
+        fds_used = c->fd < fds_used ? fds_used : c->fd + 1;
     }
     return c->fd >= 0;
 }
 
 ssize_t __wrap_channel_send(struct channel *c, slice_t bytes)
 {
-    (void)c;
+    connections[c->fd].awaits_reply = true;
     return (ssize_t)bytes.len;
 }
 
 ssize_t __wrap_channel_recv(struct channel *c, struct buf *in)
 {
-    (void)c;
+    connections[c->fd].awaits_reply = false;
     size_t len = resp_reply_size(replies);
     len = len == 0 || len == SIZE_MAX ? replies.len : len;
     buf_append(in, replies.ptr, len);
@@ -156,10 +197,79 @@ int __wrap_usleep(useconds_t us)
     return __wrap_nanosleep(&(struct timespec){.tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000L}, NULL);
 }
 
-/* Without threads, the commands query the nodes one after another. */
+int __wrap_getpeername(int fd, struct sockaddr_in *address, socklen_t *size)
+{
+    *address = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(connections[fd].port)};
+    *size = sizeof *address;
+    return 0;
+}
+
+int __wrap_epoll_ctl(int epoll, int operation, int fd, struct epoll_event *event)
+{
+    (void)epoll;
+    syn_assert(operation == EPOLL_CTL_ADD);
+    connections[fd].polled = true;
+    connections[fd].poll_data = event->data;
+    return 0;
+}
+
+int __wrap_epoll_pwait2(int epoll, struct epoll_event *events, int max, const struct timespec *t, const sigset_t *mask)
+{
+    int n = 0;
+    (void)epoll, (void)mask;
+    for (int fd = 0; fd < fds_used && n < max; fd++) {
+        if (connections[fd].polled && connections[fd].awaits_reply) {
+            connections[fd].awaits_reply = false;
+            events[n++] = (struct epoll_event){.events = EPOLLIN, .data = connections[fd].poll_data};
+        }
+    }
+    /* Once the replies are used up, the rest of the benchmark passes in a few steps. */
+    now_ns += replies.len == 0 ? NS_PER_SECOND / 2 : 0;
+    return n > 0 ? n : __wrap_nanosleep(t, NULL);
+}
+
+/* `lock run` acquires its lock, fails to start the command, and releases the lock. */
+pid_t __wrap_fork(void)
+{
+    errno = EAGAIN;
+    return in_command ? -1 : __real_fork();
+}
+
+/* The other commands that are refused a thread query the nodes one after another. */
 int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*run)(void *), void *arg)
 {
-    return in_command ? EAGAIN : __real_pthread_create(thread, attributes, run, arg);
+    if (!in_command) {
+        return __real_pthread_create(thread, attributes, run, arg);
+    }
+    if (!threads.allowed || threads.count == NODES) {
+        return EAGAIN;
+    }
+    threads.run = run;
+    threads.args[threads.count++] = arg;
+    return 0;
+}
+
+int __wrap_pthread_join(pthread_t thread, void **result)
+{
+    return in_command ? 0 : __real_pthread_join(thread, result);
+}
+
+int __wrap_pthread_cond_wait(pthread_cond_t *condition, pthread_mutex_t *mutex)
+{
+    if (!in_command) {
+        return __real_pthread_cond_wait(condition, mutex);
+    }
+    if (threads.in_turn) {
+        longjmp(threads.end_of_turn, 1); /* The main thread takes over the mutex. */
+    }
+    threads.in_turn = true;
+    pthread_mutex_unlock(mutex);
+    if (setjmp(threads.end_of_turn) == 0) {
+        threads.run(threads.args[threads.turns++ % threads.count]);
+        SYN_UNREACHABLE();
+    }
+    threads.in_turn = false;
+    return 0;
 }
 // NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp)
 
@@ -181,7 +291,12 @@ static int run_command(struct cli *c, const char *command, bool json)
     char directory[] = "/tmp/synaxis-fuzz-XXXXXX", file[sizeof directory + 2] = "", line[256];
     char *words[WORDS_MAX + 1] = {0}, *rest = NULL;
     int n = 0;
-    snprintf(line, sizeof line, "%s --nodes 127.0.0.1:1 --timeout 1s %s", command, json ? "--json" : "");
+    sigset_t mask;
+    threads = (struct threads){.allowed = strstr(command, "--verify") != NULL};
+    memset(connections, 0, sizeof connections);
+    snprintf(line, sizeof line, "%s --nodes 127.0.0.1:1%s --timeout 1s %s %s", command,
+             threads.allowed ? ",127.0.0.1:2,127.0.0.1:3,127.0.0.1:4" : "", json ? "--json" : "",
+             strstr(command, "lock run") != NULL ? "-- true" : "");
     for (char *word = strtok_r(line, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest)) {
         if (strcmp(word, "FILE") == 0) {
             syn_assert(mkdtemp(directory) != NULL);
@@ -193,9 +308,11 @@ static int run_command(struct cli *c, const char *command, bool json)
     cli_options_init(&c->opt);
     sigaction(SIGINT, NULL, &interrupt_before);
     now_ns = 1000 * (uint64_t)NS_PER_SECOND;
+    sigprocmask(SIG_SETMASK, NULL, &mask);
     in_command = true;
     int code = cli_dispatch(c, n, words);
     in_command = false;
+    sigprocmask(SIG_SETMASK, &mask, NULL);
     if (file[0] != '\0') {
         syn_assert((unlink(file) == 0) == (code == CLI_OK));
         syn_assert(rmdir(directory) == 0);
@@ -209,7 +326,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     const char *command = COMMANDS[data[0]];
-    bool json = data[1] % 2 != 0 && strstr(command, "--dot") == NULL && strstr(command, "status --check") == NULL;
+    bool json = data[1] % 2 != 0 && strstr(command, "--dot") == NULL && strstr(command, "status --check") == NULL &&
+                strstr(command, "healthcheck") == NULL;
     char *out, *err;
     size_t out_len, err_len;
     struct cli c = {.offline = &(struct cli_offline){.newest_cluster_version = 8},

@@ -5,7 +5,11 @@
 #include "utils/alloc.h"
 #include "utils/buf.h"
 
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -53,6 +57,26 @@ static inline slice_t take_record(struct reader *r)
 {
     size_t len = reader_u16(r);
     return reader_take(r, len < reader_left(r) ? len : reader_left(r));
+}
+
+enum { MEMORY_FILE_PATH_BYTES = 32 };
+
+/* Creates a file in memory, and stores a path to it in `path`. The caller closes the returned descriptor. */
+static inline int memory_file(slice_t contents, char path[MEMORY_FILE_PATH_BYTES])
+{
+    int fd = memfd_create("fuzz", MFD_CLOEXEC);
+    syn_assert(fd >= 0 && (contents.len == 0 || write(fd, contents.ptr, contents.len) == (ssize_t)contents.len));
+    snprintf(path, MEMORY_FILE_PATH_BYTES, "/proc/self/fd/%d", fd);
+    return fd;
+}
+
+/* Creates the file `name` in `directory`. */
+static inline void write_file(const char *directory, const char *name, slice_t contents)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/%s", directory, name);
+    FILE *f = fopen(path, "wbe");
+    syn_assert(f != NULL && (contents.len == 0 || fwrite(contents.ptr, contents.len, 1, f) == 1) && fclose(f) == 0);
 }
 
 #endif

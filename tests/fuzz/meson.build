@@ -1,17 +1,31 @@
 # libFuzzer targets; tools/testing/fuzz.sh builds and runs them.
-fuzz_node_lib = static_library('fuzz_node', 'fuzz_node.c', include_directories : '../nodes', dependencies : [nodes_dep, storage_dep])
-fuzz_node_dep = declare_dependency(link_with : [fuzz_node_lib, one_node_lib], include_directories : '../nodes', dependencies : [nodes_dep, storage_dep])
-# cli_replies.c replaces these functions, so that it opens no connection and never waits.
-wrapped = []
-foreach f : ['channel_open', 'channel_send', 'channel_recv', 'endpoint_connect', 'clock_gettime', 'clock_nanosleep', 'nanosleep', 'usleep', 'pthread_create']
-  wrapped += '-Wl,--wrap=' + f
+# The targets replace these functions with their own __wrap_ versions. The comment at the top of each file says why.
+wrapped = {
+  'backup_restore' : ['server_settings', 'store_backend_open', 'store_backend_close', 'data_owner_assign', 'reseed_wall_ms', 'getrandom'],
+  'cli_replies' : ['channel_open', 'channel_send', 'channel_recv', 'endpoint_connect', 'getpeername', 'epoll_ctl', 'epoll_pwait2', 'clock_gettime',
+    'clock_nanosleep', 'nanosleep', 'usleep', 'fork', 'pthread_create', 'pthread_join', 'pthread_cond_wait'],
+  'fast_start' : ['access_catalogue_new', 'legacy_command'],
+}
+wraps = {}
+foreach file, functions : wrapped
+  args = []
+  foreach f : functions
+    args += '-Wl,--wrap=' + f
+  endforeach
+  wraps += {file : declare_dependency(link_args : args)}
 endforeach
+fast_start_lib = static_library('fast_start', 'fast_start.c', dependencies : nodes_dep)
+fast_start_dep = declare_dependency(link_whole : fast_start_lib, dependencies : wraps['fast_start'])
+fuzz_node_lib = static_library('fuzz_node', 'fuzz_node.c', include_directories : '../nodes', dependencies : [nodes_dep, storage_dep])
+fuzz_node_dep = declare_dependency(link_with : [fuzz_node_lib, one_node_lib], include_directories : '../nodes',
+  dependencies : [nodes_dep, storage_dep, fast_start_dep])
 fuzz_targets = {
-  'binary_formats' : [fuzz_node_dep, fake_host_dep],
+  'backup_restore' : [io_dep, fast_start_dep, wraps['backup_restore']],
+  'binary_formats' : [fuzz_node_dep, fake_host_dep, tls_dep],
   'cache_memory' : [cache_dep, cache_ops_dep],
   'cache_msgs' : [cache_dep, cache_ops_dep],
   'cache_ops' : [cache_ops_dep],
-  'cli_replies' : [cli_dep, jansson_dep, declare_dependency(link_args : wrapped)],
+  'cli_replies' : [cli_dep, jansson_dep, wraps['cli_replies']],
   'client_commands' : [fuzz_node_dep],
   'engine_batches' : [forged_batches_dep],
   'http_requests' : [communication_dep, utils_dep],
@@ -21,12 +35,15 @@ fuzz_targets = {
   'pbft_messages' : [pbft_dep, utils_dep],
   'peer_frames' : [communication_dep, consensus_dep, utils_dep],
   'peer_messages' : [fuzz_node_dep],
+  'raft_messages' : [consensus_dep],
+  'redis_replies' : [io_store_dep],
   'resp_commands' : [communication_dep, utils_dep],
   'resp_replies' : [communication_dep, utils_dep, jansson_dep],
   'scripts' : [fake_host_dep],
   'service_requests' : [fuzz_node_dep],
   'snapshot_load' : [storage_dep],
-  'text_formats' : [cli_dep, nodes_dep, io_store_dep, jansson_dep],
+  'state_transfer' : [fuzz_node_dep],
+  'text_formats' : [cli_dep, io_dep, jansson_dep],
 }
 foreach f, deps : fuzz_targets
   if get_option('fuzz')

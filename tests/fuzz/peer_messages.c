@@ -1,6 +1,6 @@
 /* Fuzzes the payloads of the messages that a node receives from a linked peer: replies to forwarded requests, pub/sub,
  * blocked pops, placements, parts of the console, and administrative requests. The node's invariants must hold, and its
- * client must receive only whole RESP values. Consensus messages are left out, because Raft trusts their contents.
+ * client must receive only whole RESP values. raft_messages.c and pbft_messages.c fuzz consensus messages.
  *
  * The first byte chooses the kind of node (fuzz_node.h). Each step after it is a u8 enum peer_kind, a u8 argument and a
  * record (fuzz_input.h). The kind CLIENT_SENDS passes the record to a RESP or an HTTP connection instead. */

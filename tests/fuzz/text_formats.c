@@ -1,5 +1,5 @@
 /* Fuzzes the parsers of text that people write: settings, command lines, URLs, ACL files, key files, patterns and
- * numbers. The first byte selects the parser (CASES). */
+ * numbers, and the kernel's cgroup files. The first byte selects the parser (CASES). */
 #include "fuzz_input.h"
 
 #include "cli/commands.h"
@@ -7,6 +7,7 @@
 #include "communication/cert_name_match.h"
 #include "communication/json_merge.h"
 #include "communication/peer_keys.h"
+#include "io/machine_memory.h"
 #include "io/redis_url.h"
 #include "nodes/access/access_change.h"
 #include "nodes/access/access_user.h"
@@ -300,10 +301,30 @@ static void check_console_parts(slice_t input)
     buf_fini(&page);
 }
 
+/* The input is a line with the memory limit of the root cgroup, and the contents of /proc/self/cgroup. */
+static void check_cgroup_files(slice_t input)
+{
+    if (memmem(input.ptr, input.len, "..", 2) != NULL) {
+        return; /* The path would lead out of the temporary directory. */
+    }
+    char mount[] = "/tmp/synaxis-fuzz-XXXXXX", path[64];
+    char *limit = copy_text(take_until(&input, '\n'));
+    syn_assert(mkdtemp(mount) != NULL);
+    write_file(mount, "memory.max", slice_str(limit));
+    int fd = memory_file(input, path);
+    uint64_t bytes = cgroup_memory_bytes(path, mount);
+    syn_assert(bytes == UINT64_MAX || bytes == strtoull(limit, NULL, 10));
+    close(fd);
+    snprintf(path, sizeof path, "%s/memory.max", mount);
+    syn_assert(unlink(path) == 0 && rmdir(mount) == 0);
+    free(limit);
+}
+
 static const struct fuzz_case CASES[] = {
-    {'s', check_settings},  {'c', check_command_line},   {'u', check_addresses},  {'a', check_acl_file},
-    {'r', check_acl_rules}, {'k', check_key_file},       {'g', check_patterns},   {'n', check_numbers},
-    {'e', check_encodings}, {'v', check_setting_values}, {'i', check_redis_info}, {'j', check_console_parts},
+    {'s', check_settings},     {'c', check_command_line},   {'u', check_addresses},  {'a', check_acl_file},
+    {'r', check_acl_rules},    {'k', check_key_file},       {'g', check_patterns},   {'n', check_numbers},
+    {'e', check_encodings},    {'v', check_setting_values}, {'i', check_redis_info}, {'j', check_console_parts},
+    {'m', check_cgroup_files},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

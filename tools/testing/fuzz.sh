@@ -30,7 +30,8 @@ for target in "${targets[@]}"; do
     mkdir -p "build-fuzz/corpus/$target" build-fuzz/crashes
     log=build-fuzz/corpus/$target.log
     # The longest that one input may take is part of the promise: 5 s under sanitizers, 1 GiB of memory.
-    if build-fuzz/tests/fuzz/fuzz_"$target" -max_total_time="$seconds" -timeout=5 -rss_limit_mb=1024 -max_len=65536 -print_final_stats=1 \
+    # The entropic schedule is off because its bookkeeping takes most of the time when one input covers a whole node.
+    if build-fuzz/tests/fuzz/fuzz_"$target" -entropic=0 -max_total_time="$seconds" -timeout=5 -rss_limit_mb=1024 -max_len=65536 -print_final_stats=1 \
         -artifact_prefix="build-fuzz/crashes/$target-" "build-fuzz/corpus/$target" "tests/fuzz/corpus/$target" >"$log" 2>&1; then
         echo "$target: nothing found in $(sed -n 's/^stat::number_of_executed_units: *//p' "$log") inputs"
     else

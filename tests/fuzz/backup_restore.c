@@ -1,0 +1,162 @@
+/* Fuzzes `synaxis restore`: the order and contents of a backup's records, and the parts of a PBFT backup. A restore
+ * must end with a documented exit code. If it fails it must give a reason and leave no file behind, and if it succeeds
+ * `synaxis inspect` must accept the backup too.
+ *
+ * The first byte is odd for a PBFT cluster. Each record after it is a u8 enum backup_type and a record (fuzz_input.h).
+ * The target adds the checksums and digests itself, because the fuzzer could not guess them.
+ *
+ * The linker replaces the data directory, the environment, the clock and random numbers with the __wrap_ functions
+ * below (meson.build). */
+#include "fuzz_input.h"
+
+#include "communication/backup_codec.h"
+#include "io/data_owner.h"
+#include "io/reseed_common.h"
+#include "io/restore_backup.h"
+#include "io/server.h"
+#include "io/store_backend.h"
+#include "storage/embedded/embedded.h"
+#include "storage/embedded/files_mem.h"
+#include "utils/config.h"
+#include "utils/crc32c.h"
+#include "utils/prng.h"
+
+#include <sys/random.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+/* The time of the restore, in Unix seconds. It is later than the backups in the corpus. */
+enum { NOW_S = 1830000000 };
+enum { EXIT_USAGE = 2, DIGEST_BYTES = crypto_hash_sha256_BYTES };
+
+static struct files_mem *directory;
+static struct prng random_numbers;
+
+// NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): The linker's --wrap prescribes these names.
+__typeof__(server_settings) __wrap_server_settings;
+__typeof__(store_backend_open) __wrap_store_backend_open;
+__typeof__(store_backend_close) __wrap_store_backend_close;
+__typeof__(data_owner_assign) __wrap_data_owner_assign;
+__typeof__(reseed_wall_ms) __wrap_reseed_wall_ms;
+__typeof__(getrandom) __wrap_getrandom;
+
+bool __wrap_server_settings(int argc, char *const *argv, struct config *c, struct buf *error)
+{
+    struct config_input in = {.argc = argc, .argv = argv, .env = (char *[]){NULL}, .host_name = "db1"};
+    syn_assert(config_load(c, &in, error));
+    return true;
+}
+
+enum store_status __wrap_store_backend_open(struct config *c, uint64_t token, enum store_backend_phase phase,
+                                            struct store_backend *out, struct buf *error)
+{
+    (void)c, (void)token, (void)error;
+    *out = (struct store_backend){.phase = phase, .files = files_mem_table(directory)};
+    out->location = embedded_location(&out->files);
+    return STORE_OK;
+}
+
+void __wrap_store_backend_close(struct store_backend *p)
+{
+    (void)p;
+}
+
+void __wrap_data_owner_assign(const struct config *c, const char *old, int n, char *const *settings)
+{
+    (void)c, (void)old, (void)n, (void)settings;
+}
+
+uint64_t __wrap_reseed_wall_ms(void)
+{
+    return NOW_S * UINT64_C(1000);
+}
+
+ssize_t __wrap_getrandom(void *out, size_t len, unsigned flags)
+{
+    (void)flags;
+    for (size_t i = 0; i < len; i++) {
+        ((uint8_t *)out)[i] = (uint8_t)prng_u64(&random_numbers);
+    }
+    return (ssize_t)len;
+}
+// NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp)
+
+/* In a PBFT backup a group's first data record is its manifest. This stores the digests of the following ones in it. */
+static void fill_manifests(struct buf *records)
+{
+    struct reader manifest = reader_of(SLICE_LIT(""));
+    bool is_manifest = false;
+    for (struct reader r = reader_of(buf_slice(records)); r.ok && reader_left(&r) > 0;) {
+        uint8_t type = reader_u8(&r);
+        slice_t payload = take_record(&r);
+        if (type == BACKUP_DATA && is_manifest) {
+            manifest = reader_of(payload);
+            reader_take(&manifest, DIGEST_BYTES);
+        } else if (type == BACKUP_DATA && payload.len > 0 && manifest.ok && reader_left(&manifest) >= DIGEST_BYTES) {
+            size_t at = (size_t)(reader_take(&manifest, DIGEST_BYTES).ptr - records->ptr);
+            crypto_hash_sha256(records->ptr + at, payload.ptr, payload.len);
+        }
+        is_manifest = type == BACKUP_GROUP;
+    }
+}
+
+static void encode_backup(slice_t records, struct buf *out)
+{
+    struct backup_digest digest;
+    backup_digest_begin(&digest);
+    for (struct reader r = reader_of(records); r.ok && reader_left(&r) > 0;) {
+        uint8_t type = reader_u8(&r);
+        slice_t payload = take_record(&r);
+        if (type == BACKUP_END) {
+            struct reader fields = reader_of(payload);
+            backup_put(out, &(struct backup_record){.type = BACKUP_END, .wall_ms = reader_u64(&fields)}, &digest);
+            continue;
+        }
+        size_t at = out->len;
+        buf_put_u8(out, type);
+        buf_put_bytes(out, payload);
+        buf_put_u32(out, crc32c(0, out->ptr + at, out->len - at));
+        crypto_hash_sha256_update(&digest.state, out->ptr + at, out->len - at);
+    }
+}
+
+static void restore(const char *path, bool is_pbft)
+{
+    char *settings[] = {"--node-id", "n1", "--cluster-nodes",
+                        "n1@127.0.0.1:1,n2@127.0.0.1:2,n3@127.0.0.1:3,n4@127.0.0.1:4"};
+    struct buf report = {0}, error = {0};
+    directory = files_mem_new();
+    prng_init(&random_numbers, 1);
+    int code = restore_backup(path, is_pbft ? NOW_S : 0, COUNT(settings), settings, &report, &error);
+    if (code == 0) {
+        syn_assert(files_mem_size(directory, "IDENTITY") > 0 && files_mem_all_durable(directory));
+        syn_assert(inspect_backup(path, &report, &error) == 0);
+    } else {
+        syn_assert(code == EXIT_USAGE || code == EX_DATAERR || code == EX_IOERR);
+        syn_assert(error.len > 0 && files_mem_name(directory, 0) == NULL);
+    }
+    files_mem_free(directory);
+    buf_fini(&report);
+    buf_fini(&error);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (size < 2) {
+        return 0;
+    }
+    bool is_pbft = data[0] % 2 == 1;
+    struct buf records = {0}, file = {0};
+    char path[MEMORY_FILE_PATH_BYTES];
+    buf_append(&records, data + 1, size - 1);
+    if (is_pbft) {
+        fill_manifests(&records);
+    }
+    encode_backup(buf_slice(&records), &file);
+    int fd = memory_file(buf_slice(&file), path);
+    restore(path, is_pbft);
+    close(fd);
+    buf_fini(&records);
+    buf_fini(&file);
+    return 0;
+}
