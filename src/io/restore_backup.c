@@ -311,6 +311,11 @@ static int check_pbft(struct restore_state *s)
 
 static int prepare_options(struct restore_state *s)
 {
+    bool pbft = consensus_is_bft(consensus_protocol(config_text(&s->config, SETTING_CONSENSUS_TYPE)));
+    if (config_number(&s->config, SETTING_GROUPS) != s->groups || (pbft && s->groups != 1)) {
+        s->at = 0;
+        return damaged(s, "the number of groups contradicts the cluster's settings");
+    }
     server_node_options(&s->config, &s->options);
     node_reseed_options(&s->options, buf_slice(&s->creation_settings));
     if (!is_pbft(s) && s->cluster_time != 0) {
