@@ -82,7 +82,7 @@ static int files_open(void *ctx, const char *path, bool create)
         redis_command_add(&c, buf_slice(&id));
         err = run(f, &c, NULL);
     }
-    if (err == 0 && id.len >= ID_BYTES) {
+    if (err == 0 && (id.len == 0 || id.len >= ID_BYTES)) {
         err = redis_session_bad_reply(&f->session);
     }
     int fd = err == 0 ? new_handle(f, buf_slice(&id)) : err;
