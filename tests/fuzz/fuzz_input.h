@@ -76,7 +76,9 @@ static inline void write_file(const char *directory, const char *name, slice_t c
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/%s", directory, name);
     FILE *f = fopen(path, "wbe");
-    syn_assert(f != NULL && (contents.len == 0 || fwrite(contents.ptr, contents.len, 1, f) == 1) && fclose(f) == 0);
+    syn_assert(f != NULL && (contents.len == 0 || fwrite(contents.ptr, contents.len, 1, f) == 1));
+    int closed = fclose(f);
+    syn_assert(closed == 0);
 }
 
 #endif
