@@ -74,6 +74,7 @@ def test_an_older_node_follows_rules_that_name_absent_commands():
         for node in cluster.nodes:
             node.start(released('a027c02'))
         cluster.wait_ready()
+        wait_raised(cluster)
         newer.terminate()
         cluster.start()
         with newer.client() as writer, older.client() as reader:

@@ -119,6 +119,7 @@ def test_an_older_release_is_backed_up_with_a_warning():
     with Cluster(1, start=False) as cluster:
         cluster.nodes[0].start(released('a027c02'))
         cluster.wait_ready()
+        wait_raised(cluster)
         folder = os.path.join(cluster.base, 'backups')
         for _ in range(2):
             assert 'a release before 0.6.0' in back_up_into(folder, cluster, '--keep', '1')

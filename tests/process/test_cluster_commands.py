@@ -162,6 +162,7 @@ def test_against_an_older_release():
         for node in cluster.all:
             node.start(released('a027c02'))
         cluster.wait_ready()
+        wait_raised(cluster)
         fails(cluster.all, 1, 'needs release 0.6.0', 'add', 'n5@127.0.0.1:1', '--wait')
         assert result(cluster.all, 'remove', 'n4', '--wait')['done']
         assert all('n4' not in group for group in replicas_by_leaders(cluster.all))

@@ -296,6 +296,7 @@ def test_nothing_is_evicted_beside_an_older_node():
         for node in cluster.nodes:
             node.start(released('a027c02'))
         cluster.wait_ready()
+        wait_raised(cluster)
         cluster.nodes[0].terminate()
         cluster.start()
         with cluster.nodes[0].client() as client:

@@ -101,6 +101,7 @@ def test_a_retry_across_the_upgrade_is_recognised():
     with Cluster(1, env=CALM, start=False) as cluster:
         node = cluster.nodes[0].start(old)
         cluster.wait_ready()
+        wait_raised(cluster)
         add_users(cluster)
         with login(node, 'ann') as ann:
             held = acquire(ann, 'l', 'TTL', 600000, 'IDEM', 'before')

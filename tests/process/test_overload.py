@@ -148,6 +148,7 @@ def test_a_full_cache_of_a_release_survives_the_new_accounting():
     with Cluster(1, env={**CALM, 'CACHE_MEMORY': '4mb', 'GROUPS': '1'}, start=False) as cluster:
         node = cluster.nodes[0].start(released('a027c02'))
         cluster.wait_ready()
+        wait_raised(cluster)
         with node.client(timeout=60) as client:
             count = fill(client)
             keys = client.cmd('DBSIZE')

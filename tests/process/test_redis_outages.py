@@ -5,7 +5,7 @@ import os
 import signal
 import tempfile
 
-from harness import RETRY_WORDS, Cluster, acquire, released, retry, wait_for
+from harness import RETRY_WORDS, Cluster, acquire, released, retry, wait_for, wait_raised
 from redis_relay import RedisRelay
 from redis_state import RedisState
 from resp import Client
@@ -225,6 +225,7 @@ def test_what_the_released_program_stored_opens():
         os.mkdir(node.data)
         node.start(earlier)
         cluster.wait_ready()
+        wait_raised(cluster)
         large = 'x' * 700_000  # The value spans several storage pages.
         write(node, 'large', large)
         with node.client() as client:

@@ -132,6 +132,7 @@ def test_streams_are_adopted_while_clients_write():
         for node in cluster.nodes:
             node.start(old)
         cluster.wait_ready()
+        wait_raised(cluster)
         client = cluster.nodes[0].client()
         retry(client.cmd, 'XADD', 'mortal', '*', 'f', 'v')
         retry(client.cmd, 'EXPIRE', 'mortal', 10000)
