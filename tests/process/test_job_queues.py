@@ -60,7 +60,8 @@ def server_port():
         with Redis() as redis:
             yield redis.port
         return
-    with Cluster(3) as cluster:
+    # On a busy machine, a script that handles 10,000 jobs can take longer than the default timeout.
+    with Cluster(3, env={'REQUEST_TIMEOUT': '60000'}) as cluster:
         wait_raised(cluster)
         leader = leader_of_database_0(cluster)
         yield next(node.resp for node in cluster.nodes if node is not leader)
