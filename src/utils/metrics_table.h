@@ -247,7 +247,7 @@
     X(CROSS_PROTOCOL, "cross_protocol", "HTTP on the RESP or peer port.")                                                 \
     X(CROSS_SITE, "cross_site", "An HTTP request that a browser sent for a page of another site.")                        \
     X(CONNECTIONS, "connections", "A connection beyond the limit.")                                                       \
-    X(TLS, "tls", "A TLS handshake that failed, or took too long.")                                                       \
+    X(TLS, "tls", "A TLS handshake failed or timed out, or a record was damaged.")                                           \
     X(TLS_OR_PLAIN, "tls_or_plain", "TLS on a plain port, or plain text on a TLS port.")                               \
     X(OUTPUT, "output", "A connection that was closed because its client did not read.")                               \
     X(SESSION, "session", "A connection that may have lost its CONNECTION locks.")                                     \
