@@ -328,6 +328,19 @@ def test_streams_read_only_greater_ids():
             assert reader.cmd('XREAD', 'BLOCK', 10, 'STREAMS', 's', greatest) is None
 
 
+def test_streams_do_not_wake_a_reader_with_an_empty_list():
+    """An XADD that trims its own entry leaves the reader blocked. Redis 7.0 wakes it (the difference "empty")."""
+    needs_one_program('test_old_version.py pins its replies')
+    with Cluster(1) as cluster, cluster.nodes[0].client() as reader, cluster.nodes[0].client() as writer:
+        wait_raised(cluster)
+        writer.cmd('XADD', 's', '1-1', 'f', 'v')
+        reader.send(encode('XREAD', 'BLOCK', 0, 'STREAMS', 's', '1-1'))
+        wait_for('the reader to block', lambda: blocked(cluster.nodes[0]) > 0)
+        assert writer.cmd('XADD', 's', 'MINID', '3', '2-1', 'f', 'v') == '2-1'
+        writer.cmd('XADD', 's', '3-1', 'f', 'v')
+        assert reader.cmd_reply(timeout=20 * SLOW) == [['s', [['3-1', ['f', 'v']]]]]
+
+
 def test_streams_by_a_python_program():
     """redis-py, as any Streams tutorial uses it."""
     if run('/usr/bin/python3', '-c', 'import redis').returncode:

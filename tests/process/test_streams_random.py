@@ -9,6 +9,7 @@ cluster.
 """
 import os
 import random
+import re
 import select
 
 from harness import SLOW, Cluster, needs_raft, wait_for, wait_raised
@@ -139,6 +140,12 @@ def streams_of(line):
     return words[:len(words) // 2]
 
 
+def may_trim_its_own_entry(line):
+    """Returns whether an XADD may remove the entry that it adds. Redis 7.0 then wakes readers with an empty list."""
+    found = re.match(r'XADD \S+ MINID (\d+)\S* (\d+)', line)
+    return bool(found) and int(found[1]) >= int(found[2])
+
+
 class Compared:
     """Runs commands on both servers, compares the replies, and tracks which clients are blocked."""
 
@@ -214,7 +221,7 @@ class Compared:
             return
         line = ' '.join(self.words.command())
         # Avoid the known differences from Redis that test_streams.py labels "woken" and "empty".
-        if line.startswith(('XGROUP SETID ', 'XSETID ')) and self.waits:
+        if (line.startswith(('XGROUP SETID ', 'XSETID ')) or may_trim_its_own_entry(line)) and self.waits:
             line = 'XINFO GROUPS a'
         # Redis 7.0 has errors of its own for readers whose stream is replaced while they wait.
         if line.startswith(('RENAME ', 'SET ')) and self.waits:
