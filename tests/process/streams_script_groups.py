@@ -130,6 +130,9 @@ SCENARIOS = {
         XREADGROUP GROUP g c BLOCK 10 STREAMS a b > >
         XREADGROUP GROUP g c STREAMS a none > >
         XREADGROUP GROUP h c STREAMS a b > >
+        XREADGROUP GROUP g c STREAMS a none 9 0
+        XREADGROUP GROUP g c STREAMS none a > 9
+        XREADGROUP GROUP g c STREAMS a b 9 9
         XADD a 2-1 n 2
         XADD b 2-1 m 3
         XREADGROUP GROUP g c NOACK STREAMS a b > >

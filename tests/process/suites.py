@@ -98,6 +98,7 @@ FULL_ONLY = [
     'test_sentinel.test_drivers_leave_a_node_that_is_cut_off',
     # These make many certificates, or wait for a timeout.
     'test_host_names',
+    'test_stream_keys.test_xreadgroup_that_cannot_block_waits_for_a_slow_stream',
     'test_tls_chains',
     # These use large sizes or long random runs.
     'test_backup_pbft.test_a_restored_cluster_survives_restarts_and_fills_an_empty_node',

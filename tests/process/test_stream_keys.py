@@ -1,10 +1,11 @@
 """Streams as keys: generic key commands compared with Redis, consistency across nodes, and multi-stream XREADGROUP."""
 import random
+import signal
 import threading
 import time
 
-from harness import SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
-from resp import Client, RespError, encode
+from harness import CALM, SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies
 
 # Both servers run these in database 1, where all keys share a group. Unordered replies are sorted for comparison.
@@ -461,6 +462,40 @@ def test_xreadgroup_waits_for_all_of_its_streams():
         assert nodes[0].cmd('XPENDING', 'a', 'g')[0] == 2
         start = time.monotonic()
         assert read_several(nodes[1], 'BLOCK', 200) == {} and time.monotonic() - start >= 0.19
+
+
+def keys_with_different_leaders(cluster, client):
+    """Returns two (key, leader) pairs, or None while one node leads all groups."""
+    homes = {as_map(client.cmd('CACHE.STATE', key))['home']: key for key in (f's{i}' for i in range(30))}
+    pairs = [(homes[node.name], node) for node in cluster.nodes if node.name in homes]
+    return pairs[:2] if len(pairs) > 1 else None
+
+
+def test_xreadgroup_that_cannot_block_waits_for_a_slow_stream():
+    """The leader of one stream is suspended for longer than a blocking read would wait for it."""
+    needs_raft('it has one group')
+    needs_one_program('it leaves a slow stream out')
+    with Cluster(3, env={**CALM, 'REQUEST_TIMEOUT': '60000'}, sharded=True) as cluster:
+        wait_raised(cluster)
+        writer = clients(cluster)[0]
+        (fast, node), (slow, suspended) = wait_for('two leaders', lambda: keys_with_different_leaders(cluster, writer))
+        reads = {  # Each read has a consumer group of its own: its options, its IDs, and the entries that it gets from `fast`.
+            'new': ((), '>>', 1), 'pending': ((), '00', 1), 'mixed': (('BLOCK', 0), '0>', 0)}
+        for key in (fast, slow):
+            writer.cmd('XADD', key, '1-1', 'n', 1)
+            for group in reads:
+                writer.cmd('XGROUP', 'CREATE', key, group, '0')
+        readers = {group: node.client() for group in reads}
+        readers['pending'].cmd('XREADGROUP', 'GROUP', 'pending', 'c', 'STREAMS', fast, slow, '>', '>')
+        suspended.signal(signal.SIGSTOP)
+        try:
+            for group, (options, ids, _) in reads.items():
+                readers[group].send(encode('XREADGROUP', 'GROUP', group, 'c', *options, 'STREAMS', fast, slow, *ids))
+            assert node.client(timeout=60).cmd('XREAD', 'BLOCK', 400, 'STREAMS', fast, '1-1') is None
+        finally:
+            suspended.signal(signal.SIGCONT)
+        got = {group: [(key, len(entries)) for key, entries in readers[group].cmd_reply(60)] for group in reads}
+        assert got == {group: [(fast, count), (slow, 1)] for group, (_, _, count) in reads.items()}, got
 
 
 def waits(node, number):

@@ -2,9 +2,11 @@
  *
  * In the first round no subcommand blocks. If all streams are empty and BLOCK was given, all block in a second round,
  * and the first that receives entries ends the others. Entries that a stream has delivered are returned even if other
- * streams fail, because they are already pending for the consumer or, with NOACK, will not be delivered again. Streams
- * that are slow or have no leader are left out LATE_MS after the first entries arrive. Entries that they deliver later
- * are marked as undelivered again, so that the next command can read them. */
+ * streams fail, because they are already pending for the consumer or, with NOACK, will not be delivered again.
+ *
+ * A command that may block leaves out streams that are slow or have no leader, LATE_MS after the first entries arrive.
+ * Entries that they deliver later are marked as undelivered again, so that the next command can read them. Any other
+ * command waits for all streams, because its client takes a missing stream to mean that there is nothing to read. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -23,16 +25,18 @@ struct multi_read {
     uint64_t until_ms; /* when BLOCK times out; UINT64_MAX for never */
     uint64_t late_ms;  /* when to stop waiting for slow streams; 0 until some stream has entries */
     bool waits;        /* true in the second round, in which the subcommands block */
+    bool may_block;    /* true if BLOCK was given and every ID is ">" */
     /* `stopping` rules out a further round. `unblocked` means that CLIENT UNBLOCK ... ERROR ended the wait. */
     bool stopping, unblocked;
-    /* The number of streams that have returned entries. */
+    /* The number of streams in the reply. A stream whose pending entries were requested is listed even without any. */
     uint32_t found;
+    bool has_entries;
     /* Of the streams that failed, the error and the index of the one that comes first in the command. The error is the
      * reply if no stream has entries. */
     struct buf error;
     uint32_t error_stream;
     uint64_t *slots;     /* owned; the slot reserved for each subcommand's reply, or 0 once it has replied */
-    struct buf *replies; /* owned; the reply of each stream that has entries */
+    struct buf *replies; /* owned; the reply of each stream that `found` counts */
 };
 
 static void multi_read_fini(struct gather *g)
@@ -109,6 +113,17 @@ static bool stop_waiting(struct node *n, struct multi_read *x)
     return all;
 }
 
+/* Returns true if the successful reply for one stream contains an entry. */
+static bool contains_entry(slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    struct resp_value v;
+    /* The name of the stream is the first bulk string, and the array of entries follows it. */
+    while (resp_next(&r, &v) && v.type != RT_BULK) {
+    }
+    return resp_next(&r, &v) && v.count > 0;
+}
+
 static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, slice_t reply)
 {
     struct multi_read *x = (struct multi_read *)g;
@@ -122,8 +137,9 @@ static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, sl
     } else if (reply.len > 0 && ((reply.ptr[0] == '*' && reply.ptr[1] != '-') || reply.ptr[0] == '%')) {
         buf_append_slice(&x->replies[i], reply);
         x->found++;
+        x->has_entries = x->has_entries || contains_entry(reply);
     }
-    if (x->found > 0 && x->late_ms == 0) {
+    if (x->may_block && x->has_entries && x->late_ms == 0) {
         x->late_ms = n->now_ms + LATE_MS;
         doors_wake(n, x->late_ms);
     }
@@ -153,11 +169,11 @@ static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
 {
     struct multi_read *x = (struct multi_read *)g;
     struct conn *conn = conn_find(n, g->conn);
-    if (x->found > 0) {
+    if (x->has_entries || (x->found > 0 && x->error.len == 0)) {
         put_all(n, x, reply);
     } else if (x->error.len > 0) {
         buf_append_slice(reply, buf_slice(&x->error));
-    } else if (x->o.block && !x->stopping && conn != NULL && n->now_ms < x->until_ms) {
+    } else if (x->may_block && !x->stopping && conn != NULL && n->now_ms < x->until_ms) {
         x->waits = true;
         read_all(n, x, conn);
     } else if (x->unblocked) {
@@ -182,6 +198,10 @@ void multi_read_begin(struct call *c, const struct read_options *o)
     x->o = *o;
     x->o.group = x->call->call.argv[group];
     x->o.consumer = x->call->call.argv[consumer];
+    x->may_block = o->block;
+    for (uint32_t i = 0; i < o->n_keys; i++) {
+        x->may_block = x->may_block && slice_eq(c->argv[o->keys_at + o->n_keys + i], SLICE_LIT(">"));
+    }
     x->until_ms = o->block && o->block_ms > 0 ? x->g.began_ms + o->block_ms : UINT64_MAX;
     x->slots = xcalloc(o->n_keys, sizeof *x->slots);
     x->replies = xcalloc(o->n_keys, sizeof *x->replies);
