@@ -341,6 +341,26 @@ def test_streams_do_not_wake_a_reader_with_an_empty_list():
         assert reader.cmd_reply(timeout=20 * SLOW) == [['s', [['3-1', ['f', 'v']]]]]
 
 
+def test_streams_named_twice_are_listed_once_after_a_wait():
+    """The reply is that of Redis 7.0, whether the stream exists all along, is created, or is deleted and created again."""
+    needs_one_program('test_old_version.py pins its replies')
+    with Cluster(1) as cluster, cluster.nodes[0].client() as reader, cluster.nodes[0].client() as writer:
+        wait_raised(cluster)
+        reader_id = reader.cmd('CLIENT', 'ID')
+        for key, exists, deleted in (('kept', True, False), ('created', False, False), ('replaced', True, True)):
+            if exists:
+                writer.cmd('XADD', key, '1-1', 'f', 'v')
+            reader.send(encode('XREAD', 'BLOCK', 0, 'STREAMS', key, key, '1-1', '1-1'))
+            wait_for('the reader to block', lambda: waits(writer, reader_id) and blocked(cluster.nodes[0]) == 2)
+            if deleted:
+                writer.cmd('DEL', key)
+            writer.cmd('XADD', key, '2-1', 'f', 'v')
+            row = [key, [['2-1', ['f', 'v']]]]
+            assert reader.cmd_reply(timeout=20 * SLOW) == [row]
+            assert reader.cmd('XREAD', 'BLOCK', 0, 'STREAMS', key, key, '1-1', '1-1') == [row, row]
+            wait_for('its requests to end', lambda: blocked(cluster.nodes[0]) == 0)
+
+
 def test_streams_by_a_python_program():
     """redis-py, as any Streams tutorial uses it."""
     if run('/usr/bin/python3', '-c', 'import redis').returncode:

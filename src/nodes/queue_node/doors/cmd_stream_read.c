@@ -191,6 +191,18 @@ static void read_anew(struct multi *m)
     }
 }
 
+/* Returns true if a reader that was blocked already has entries of stream `i`, which it named twice. Redis 7.0 lists
+ * such a stream once. */
+static bool is_repeated_after_wait(struct multi *m, uint32_t i)
+{
+    for (uint32_t k = 0; m->deferred->topic_gone && k < m->n_order; k++) {
+        if (keys_of(m)[m->order[k].key].topic == keys_of(m)[i].topic) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void take_xread(struct multi *m, uint32_t part, slice_t reply)
 {
     struct reader r = reader_of(reply);
@@ -199,8 +211,9 @@ static void take_xread(struct multi *m, uint32_t part, slice_t reply)
     uint8_t code = reader_u8(&r);
     uint32_t n = reader_u32(&r);
     if (code == QUEUE_NO_TOPIC) {
+        m->deferred->topic_gone |= step == STEP_WAIT;
         read_anew(m);
-    } else if (code == QUEUE_DONE && n > 0) {
+    } else if (code == QUEUE_DONE && n > 0 && !is_repeated_after_wait(m, i)) {
         put_entries(m, i, &r, n);
         if (step == STEP_WAIT) {
             reply_now(m);
