@@ -361,6 +361,17 @@ def test_streams_named_twice_are_listed_once_after_a_wait():
             wait_for('its requests to end', lambda: blocked(cluster.nodes[0]) == 0)
 
 
+def test_streams_named_twice_wake_a_reader_after_either_id():
+    """Redis 7.0 ignores the second ID, and leaves the reader blocked."""
+    with Cluster(1) as cluster, cluster.nodes[0].client() as reader, cluster.nodes[0].client() as writer:
+        wait_raised(cluster)
+        writer.cmd('XADD', 's', '1-1', 'f', 'v')
+        reader.send(encode('XREAD', 'BLOCK', 0, 'STREAMS', 's', 's', '9-1', '1-1'))
+        wait_for('the reader to block', lambda: blocked(cluster.nodes[0]) == 2)
+        writer.cmd('XADD', 's', '2-1', 'f', 'v')
+        assert reader.cmd_reply(timeout=20 * SLOW) == [['s', [['2-1', ['f', 'v']]]]]
+
+
 def test_streams_by_a_python_program():
     """redis-py, as any Streams tutorial uses it."""
     if run('/usr/bin/python3', '-c', 'import redis').returncode:

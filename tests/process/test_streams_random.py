@@ -226,6 +226,8 @@ class Compared:
         # Redis 7.0 has errors of its own for readers whose stream is replaced while they wait.
         if line.startswith(('RENAME ', 'SET ')) and self.waits:
             line = 'XLEN a'
+        # A blocked XREAD of Redis 7.0 ignores the second ID of a stream that is named twice.
+        line = re.sub(r'^(XREAD BLOCK .* STREAMS (\S+) \2 (\S+)) \S+$', r'\1 \3', line)
         free = [str(i) for i in range(1, CLIENTS) if str(i) not in self.waits]
         if len(free) == 1:  # Keep one client unblocked, to send commands.
             line = line.replace('BLOCK 0 ', '')
