@@ -9,6 +9,7 @@ from compat_data import speaker
 from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
 from resp import RespError
 from test_cache_coherence import BACK
+from test_large_values import PATIENT
 
 HOUR = 3600
 
@@ -99,7 +100,7 @@ def expire_many_fields(say, kept):
 
 def test_random_fields_exclude_expired_ones_that_are_not_yet_removed():
     sample = "if redis.call('HLEN', 'h') == 1000 then return redis.call('HRANDFIELD', 'h', 999) end"
-    with cluster_with_engine(1) as cluster:
+    with cluster_with_engine(1, env=PATIENT) as cluster:
         say = speaker(cluster.nodes[0])
         expire_many_fields(say, kept=1000)
         fields = wait_for('the fields to expire', lambda: say('EVAL', sample, 0))
@@ -109,7 +110,8 @@ def test_random_fields_exclude_expired_ones_that_are_not_yet_removed():
 def test_a_hash_is_absent_as_soon_as_its_last_field_expires():
     look = """if redis.call('HLEN', 'h') == 0 then
         return {redis.call('EXISTS', 'h'), redis.call('TYPE', 'h'), redis.call('TTL', 'h'), redis.call('ZADD', 'h', 1, 'm')} end"""
-    with cluster_with_engine(1) as cluster:
+    # The script succeeds only once, so its reply must not be lost to a request timeout.
+    with cluster_with_engine(1, env=PATIENT) as cluster:
         say = speaker(cluster.nodes[0])
         expire_many_fields(say, kept=0)
         assert wait_for('the fields to expire', lambda: say('EVAL', look, 0)) == [0, 'none', -2, 1]
