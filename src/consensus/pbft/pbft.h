@@ -209,6 +209,7 @@ struct pbft_slot {
     uint64_t resent_ms[PBFT_MEMBERS_MAX];
     /* The local wall clock minus the batch's time, if the difference was too large to vote. Otherwise 0. */
     int64_t clock_skew_ms;
+    uint64_t clock_skew_view; /* The view of that batch. */
 };
 
 /* An encoded run that waits to be executed. */
@@ -425,8 +426,11 @@ struct pbft {
     struct pbft_equivocation equivocation;
     uint32_t equivocations, view_changes;
     /* How far the local wall clock is ahead of the time in the latest prepared batch, if the difference was too large
-     * to vote for it. It is negative if the clock is behind, and 0 if the clock is acceptable. */
+     * to vote for it. It is negative if the clock is behind, and 0 unless the clock seems wrong (pbft.md, T4). */
     int64_t clock_off_ms;
+    /* The monotonic time from which a batch that seems too old sets clock_off_ms. It is 0 if none has been prepared
+     * since the last batch that arrived in time. */
+    uint64_t clock_report_ms;
 };
 
 /* ---- Interface for the node ---- */

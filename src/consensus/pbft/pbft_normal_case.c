@@ -2,6 +2,9 @@
  * (docs/internals/pbft.md, rules N2 to N9). */
 #include "consensus/pbft/pbft_internal.h"
 
+/* How long all batches must have seemed too old before the local clock is reported to be ahead. */
+enum { CLOCK_AHEAD_MS = 10000 };
+
 /* Returns true if the slot has been assigned a digest in the current, active view. */
 static bool in_view(const struct pbft *r, const struct pbft_slot *s)
 {
@@ -110,6 +113,24 @@ static uint32_t certificate_signers(const struct pbft *r, const struct pbft_slot
     return signers;
 }
 
+static void clear_clock_report(struct pbft *r)
+{
+    r->clock_off_ms = 0;
+    r->clock_report_ms = 0;
+}
+
+/* Reports the local clock if a quorum has voted for a batch whose time this replica refused. A batch that was delayed
+ * looks the same as a clock that is ahead, so that case is reported only if it persists (pbft.md, T4). */
+static void check_clock(struct pbft *r, const struct pbft_slot *s)
+{
+    if (pbft_is_primary(r)) {
+        clear_clock_report(r);
+    } else if (s->clock_skew_ms != 0 && s->clock_skew_view == r->view) {
+        r->clock_report_ms = r->clock_report_ms != 0 ? r->clock_report_ms : r->now_ms + CLOCK_AHEAD_MS;
+        r->clock_off_ms = s->clock_skew_ms < 0 || r->now_ms >= r->clock_report_ms ? s->clock_skew_ms : 0;
+    }
+}
+
 /* Makes the slot prepared once it has a quorum of votes and the batch. The certificate and the batch are written to
  * disk before the COMMIT is sent (pbft.md, N6). */
 static void check_prepared(struct pbft *r, struct pbft_slot *s)
@@ -134,7 +155,7 @@ static void check_prepared(struct pbft *r, struct pbft_slot *s)
         }
     }
     pbft_body_set(&s->prepared_body, pbft_body_find(s, &s->digest));
-    r->clock_off_ms = s->clock_skew_ms;
+    check_clock(r, s);
     s->prepared_write_no = pbft_write_cert(r, s);
     if (pbft_may_vote(r)) {
         struct buf b = {0};
@@ -335,11 +356,15 @@ const char *pbft_on_pre_prepare(struct pbft *r, uint32_t from, const struct pbft
     }
     pbft_batch_get(m->batch, &batch); /* pbft_msg_invalid has validated the encoding. */
     bool in_time = time_is_acceptable(r, batch.time_ms);
+    s->clock_skew_ms = in_time ? 0 : (int64_t)(r->wall_ms - batch.time_ms);
+    s->clock_skew_view = r->view;
+    if (in_time) {
+        clear_clock_report(r);
+    }
     if (!pbft_has_body(s, &d)) {
         if (r->lazy_verification && in_time && batch.batch_view == r->view) {
             pbft_body_set(&s->proposal, pbft_body_of(m->batch, &d));
             s->proposal_view = r->view;
-            s->clock_skew_ms = 0;
             pbft_slot_advance(r, s);
             return NULL;
         }
@@ -348,7 +373,6 @@ const char *pbft_on_pre_prepare(struct pbft *r, uint32_t from, const struct pbft
         }
         pbft_body_set(&s->fetched, pbft_body_of(m->batch, &d));
     }
-    s->clock_skew_ms = in_time ? 0 : (int64_t)(r->wall_ms - batch.time_ms);
     pbft_accept_pre_prepare(r, s, &d, in_time);
     return in_time ? NULL : "time";
 }

@@ -251,7 +251,7 @@ static void notice_clock(struct node *n, struct node_group *g, int64_t off_ms)
     g->clock_warned_ms = n->now_ms + CLOCK_SAY_MS;
     node_log(n, LOG_ERROR, ABOUT(CLOCK), "this node's clock is %lld ms %s of what the other nodes agree on, and CLOCK_SLACK allows %u: it cannot vote; set the clock, by NTP say%s",
              (long long)(off_ms < 0 ? -off_ms : off_ms), off_ms < 0 ? "behind" : "ahead", n->opt.clock_slack_ms,
-             off_ms < 0 ? "" : "; if it is right, a disk or the network has held a batch up for that long");
+             off_ms < 0 ? "" : "; if it is right, batches keep reaching this node that late: check its load, disk and network");
 }
 
 static void trace_election(struct node *n, const struct node_group *g, uint64_t term, const char *what)

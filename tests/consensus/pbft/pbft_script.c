@@ -24,6 +24,7 @@
  * - leave ID: makes a replica send VIEW-CHANGE for the next view without a reason.
  * - quiet on|off: suppresses or resumes the output of events.
  * - verifications: prints how many signatures each replica has verified since the last such command.
+ * - clocks: prints the error that each replica would report for its wall clock.
  * - print: prints the state of every replica. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -182,6 +183,15 @@ static void print_verifications(struct script *s)
     }
 }
 
+static void print_clocks(struct script *s)
+{
+    buf_append_str(&s->trace, " ");
+    for (uint32_t i = 0; i < s->k.n; i++) {
+        buf_printf(&s->trace, " %lld", (long long)s->k.nodes[i].r->clock_off_ms);
+    }
+    buf_append_str(&s->trace, "\n");
+}
+
 static void begin(struct script *s)
 {
     if (s->open) {
@@ -249,6 +259,8 @@ static void command(struct script *s)
         s->k.nodes[id_at(s, 1)].lies = (uint32_t)number(s, 2, 0);
     } else if (is(s, 0, "clock")) {
         s->k.nodes[id_at(s, 1)].clock_off_ms = strtoll(s->args[2], NULL, 10);
+    } else if (is(s, 0, "clocks")) {
+        print_clocks(s);
     } else if (is(s, 0, "due")) {
         for (int i = 1; i < s->n; i++) {
             s->k.nodes[id_at(s, i)].due = s->k.nodes[id_at(s, i)].r->exec.seq + 1;
