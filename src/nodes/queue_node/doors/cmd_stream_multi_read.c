@@ -169,7 +169,8 @@ static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
 {
     struct multi_read *x = (struct multi_read *)g;
     struct conn *conn = conn_find(n, g->conn);
-    if (x->has_entries || (x->found > 0 && x->error.len == 0)) {
+    /* Below cluster version 8, an empty list of pending entries also hides the error of another stream. */
+    if (x->has_entries || (x->found > 0 && (x->error.len == 0 || !n->doors->use_engine))) {
         put_all(n, x, reply);
     } else if (x->error.len > 0) {
         buf_append_slice(reply, buf_slice(&x->error));
