@@ -142,6 +142,19 @@ static void streams(void **state)
     assert_agreement_and_stop(f);
 }
 
+/* Node 3 has not applied the XADD yet when its client reads. */
+static void a_lagging_node_does_not_report_an_empty_stream(void **state)
+{
+    struct four *f = *state = four_start();
+    has(four_ask(f, 0, 0, "XGROUP CREATE s g $ MKSTREAM"), "+OK");
+    assert_string_equal(four_ask(f, 3, 0, "XREADGROUP GROUP g c STREAMS s >"), "*-1\r\n");
+    four_cut(f, 3, true);
+    has(four_ask(f, 0, 0, "XADD s 1-1 k acknowledged"), "1-1");
+    four_cut(f, 3, false);
+    has(four_ask(f, 3, 0, "XREADGROUP GROUP g c STREAMS s >"), "acknowledged");
+    assert_agreement_and_stop(f);
+}
+
 /* --- Deadlines */
 
 struct seen {
@@ -329,6 +342,7 @@ int main(void)
         cmocka_unit_test(the_chunk_limit_refuses_publishes),
         cmocka_unit_test(blocked_consumers_are_woken),
         cmocka_unit_test(streams),
+        cmocka_unit_test(a_lagging_node_does_not_report_an_empty_stream),
         cmocka_unit_test(deadlines_are_processed),
         cmocka_unit_test(members_that_die),
         cmocka_unit_test(restart),

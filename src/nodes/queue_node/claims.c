@@ -325,7 +325,10 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     struct parked *p = parked_new(group_queue(g), from, seq, payload.ptr[1], op);
     syn_assert(p != NULL);
     const struct queue_sm *sm = queue_machine(g)->sm;
-    if (queue_sm_answered(sm, p->req) || (queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p))) {
+    /* Under PBFT this replica may lag behind a publish that another node has acknowledged. A claim that does not wait is
+     * therefore ordered like any read, even if nothing is available here. */
+    bool must_order = consensus_is_bft(n->opt.protocol) && !p->wait && !p->watch;
+    if (must_order || queue_sm_answered(sm, p->req) || (queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p))) {
         switch (parked_propose(n, g, p)) {
         case PROPOSE_OK: break;
         case PROPOSE_BUSY: parked_free(group_queue(g), p); return FORWARD_BUSY;
