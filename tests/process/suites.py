@@ -247,7 +247,7 @@ START_FIRST = [
 ]
 
 # These need more than a minute of CPU time, so they get a longer time limit.
-LONG = ['test_combined', 'test_kubernetes', 'test_redis_benchmark.test_without_arguments']
+LONG = ['test_combined', 'test_kubernetes', 'test_redis_benchmark.test_without_arguments', 'test_streams_random']
 
 # These test the storage layer, so under Raft their data is on the real disk. Other tests keep their data in memory if there is room.
 ON_DISK = """

@@ -244,11 +244,20 @@ class Compared:
             server.__exit__()
 
 
-def test_streams_random_commands():
+def compare(seeds):
     needs_raft('those who wait at different nodes are not served in turn')
     with Redis() as redis, Cluster(3) as cluster:
         wait_raised(cluster)
-        for seed in range(SEED, SEED + SEEDS):
+        for seed in seeds:
             with Compared(redis, cluster, seed) as compared:
                 for _ in range(COMMANDS):
                     compared.step()
+
+
+def test_streams_random_commands():
+    compare(range(SEED, SEED + SEEDS, 2))
+
+
+def test_streams_random_commands_with_further_seeds():
+    """The seeds are divided between two tests, because each command waits for the disk."""
+    compare(range(SEED + 1, SEED + SEEDS, 2))
