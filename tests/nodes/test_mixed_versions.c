@@ -36,8 +36,28 @@ static void test_forwarded_writes_succeed_in_term_45(void **state)
     four_stop(f);
 }
 
+/* A node that has missed a peer's version report takes the peer for a version 1 program, and never asks for its wall
+ * clock. It must replace that link, because a new leader serves nothing until it knows another clock. */
+static void test_link_without_a_version_report_is_replaced(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft();
+    four_run(f, 1000);
+    struct node *n = four_node(f, 0);
+    struct node_peer *peer = node_peer_of(n, 2);
+    assert_int_equal(n->cluster_version, CLUSTER_VERSION_NEWEST);
+    peer->version_max = CLUSTER_VERSION_FIRST;
+    four_run(f, 2000);
+    assert_true(peer_linked(peer));
+    assert_int_equal(peer->version_max, CLUSTER_VERSION_NEWEST);
+    four_stop(f);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_forwarded_writes_succeed_in_term_45)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_forwarded_writes_succeed_in_term_45),
+        cmocka_unit_test(test_link_without_a_version_report_is_replaced),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -379,14 +379,15 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
         link_refuse(n, l, l->keyspace_differs ? KEYSPACE_DIFFERS : "it spoke before its HELLO was accepted");
         return;
     }
-    if (!l->first_message_seen && !says_rules(m)) {
+    /* The peer has not reported its version: it runs the first release, or its report was lost or overtaken. A new link
+     * repeats the report. */
+    if (p->version_max == CLUSTER_VERSION_FIRST && !says_rules(m)) {
         const char *why = cluster_version_refusal(n, p);
         if (why != NULL) {
             link_refuse(n, l, why);
             return;
         }
     }
-    l->first_message_seen = true;
     if (l->ignored || (p->keyspace.single != n->keyspace_layout.single && !is_negotiation(m))) {
         return;
     }

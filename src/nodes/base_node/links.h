@@ -82,8 +82,7 @@ struct link {
     bool authenticated;
     /* The peer's creation settings differ only in how the groups are divided among the services. */
     bool layout_differs;
-    bool keyspace_differs;   /* The peer's creation settings differ only in KEYSPACE (membership/keyspace_layout.c). */
-    bool first_message_seen; /* The first message after HELLO, which reports the peer's cluster version, has arrived. */
+    bool keyspace_differs; /* The peer's creation settings differ only in KEYSPACE (membership/keyspace_layout.c). */
     /* The peer runs on an outdated copy of its data directory and has been notified. Its messages are dropped. */
     bool ignored;
     bool uses_old_secret;     /* This node authenticates with PEER_SECRET_OLD on this link. */
