@@ -94,6 +94,23 @@ static void test_i09_a_wait_is_no_half_command(void **state)
     assert_begins(one_take(o, 2), "-TIMEOUT ");
 }
 
+/* A complete command waits behind a delayed reply while the process is suspended. The step that resumes the connection
+ * also checks its timers, before the command is offered again. */
+static void test_i09_a_resumed_connection_gets_new_time(void **state)
+{
+    struct one_node *o = *state;
+    one_open(o, 1, DOOR_RESP);
+    for (int i = 0; i < LIMIT_FREE_LOGIN_FAILURES; i++) {
+        assert_begins(one_ask(o, 1, "AUTH nobody wrong"), "-WRONGPASS ");
+    }
+    one_send(o, 1, "AUTH nobody wrong\r\nPING\r\n");
+    assert_true(o->conns[1].paused);
+    o->now_ms += 2 * LIMIT_RESP_STALL_MS;
+    one_run(o, 1000);
+    assert_non_null(strstr(one_take(o, 1), "+PONG\r\n"));
+    assert_true(o->conns[1].open);
+}
+
 static void test_i09_strangers_have_five_seconds(void **state)
 {
     struct one_node *o = *state;
@@ -268,6 +285,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_i09_half_a_command, begin, end),
         cmocka_unit_test_setup_teardown(test_i09_a_wait_is_no_half_command, begin, end),
+        cmocka_unit_test_setup_teardown(test_i09_a_resumed_connection_gets_new_time, begin, end),
         cmocka_unit_test_setup_teardown(test_i09_strangers_have_five_seconds, begin_guarded, end),
         cmocka_unit_test_setup_teardown(test_i14_guessing_is_slow_and_locks_nobody_out, begin_guarded, end),
         cmocka_unit_test_setup_teardown(test_i14_guessing_over_http, begin_guarded, end),

@@ -240,6 +240,8 @@ void conn_resume(struct node *n, struct conn *c)
     }
     if (c->paused && !c->closing && !c->retry && !c->long_waits && !waits_alone(c) && c->login_answer_ms == 0 && c->next_slot - c->first_slot < most && conn_has_room(c)) {
         c->paused = c->reads_while_paused = false;
+        c->last_ms = n->now_ms; /* The time in which the node did not read is not the client's silence. */
+        conn_clock_data(n, c);
         effects_add(n->fx, EF_RESUME_CONN)->conn = c->id;
     }
 }
