@@ -63,8 +63,10 @@ void clock_check_turn(struct sim *s, const struct sim_node *n)
         }
         old->term = now.term;
         /* Sample the clocks only while the leader is up to date with the periodic log entries that record them. If such
-         * an entry is stuck on a disk or in the network, the leader counts as having failed at the previous sample. */
-        if (now.recorded) {
+         * an entry is stuck on a disk or in the network, the leader counts as having failed at the previous sample.
+         * The same holds if a correction of the origin is due but has not been proposed yet. */
+        bool correction_due = now.precise && !now.in_step;
+        if (now.recorded && !correction_due) {
             *old = (struct clock_sample){now.term,
                                          s->now_us,
                                          now.log_ms,
