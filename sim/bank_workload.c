@@ -265,9 +265,7 @@ void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t r
 void bank_on_error(struct sim *s, struct sim_op *o, slice_t text)
 {
     enum error_word w;
-    bool slept = s->slept_us > 0 && text.len > 50 &&
-                 memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
-    if (!error_find(text, &w) || (w == ERROR_ERR && !slept)) {
+    if (!error_find(text, &w) || (w == ERROR_ERR && !client_was_cut_short(s, text))) {
         sim_fail(s, "a transaction of form %u got an unexpected error: %.*s", o->mode,
                  (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
     } else if (w == ERROR_UNCERTAIN) {

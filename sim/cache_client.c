@@ -286,7 +286,7 @@ void cache_on_error(struct sim *s, struct sim_op *o, slice_t text)
         e->result = 0;
     } else if (known && w == ERROR_ERR && a->form == CSIM_FORM_RENAME) {
         o->status = OP_OK; /* there is no such key */
-    } else if (s->slept_us > 0 && text.len > 50 && memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0) {
+    } else if (client_was_cut_short(s, text)) {
         o->status = OP_NOT_DONE; /* the machine slept before the rest came */
     } else if (!known || w == ERROR_ERR) {
         surprise(s, o, text);

@@ -105,6 +105,13 @@ void op_send(struct sim *s, struct sim_client *c, uint64_t op)
     buf_fini(&out);
 }
 
+bool client_was_cut_short(const struct sim *s, slice_t text)
+{
+    slice_t stalled = SLICE_LIT("ERR Protocol error: the command was not complete");
+    return s->slept_us > 0 && s->r->fired[FAULT_CLIENT_SPLIT] > 0 && text.len >= stalled.len &&
+           memcmp(text.ptr, stalled.ptr, stalled.len) == 0;
+}
+
 uint64_t op_new(struct sim *s, struct sim_client *c, enum op_kind kind, uint32_t resource)
 {
     if (s->n_ops == s->cap_ops) {

@@ -237,8 +237,7 @@ static void on_error(struct sim *s, struct sim_op *o, slice_t reply, slice_t tex
         streams_on_error(s, o, text);
         return;
     }
-    bool slept = s->slept_us > 0 && text.len > 50 && memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
-    if (!error_find(text, &w) || w == ERROR_NOPERM || (w == ERROR_ERR && o->kind != OP_ADMIN && !slept)) {
+    if (!error_find(text, &w) || w == ERROR_NOPERM || (w == ERROR_ERR && o->kind != OP_ADMIN && !client_was_cut_short(s, text))) {
         surprise(s, o, reply);
         return;
     }

@@ -302,13 +302,12 @@ static void on_result(struct sim *s, struct keyspace_request *q, slice_t reply)
 
 void keyspace_on_reply(struct sim *s, struct sim_op *o, slice_t reply)
 {
-    static const char TIMED_OUT[] = "-ERR Protocol error: the command was not complete";
     struct keyspace_request *q = request_of(s, o);
     bool blocks = verb_blocks(q->commands[0].verb), executed = q->position != 0 && !blocks;
     enum error_word word = ERROR_ERR;
     bool is_error = reply.ptr[0] == '-', known = is_error && error_find(reply, &word);
-    bool slept = s->slept_us > 0 && memmem(reply.ptr, reply.len, TIMED_OUT, sizeof TIMED_OUT - 1) != NULL;
-    bool lacks_key = q->form == REQUEST_SINGLE && q->commands[0].verb == VERB_RENAME && word == ERROR_ERR && !slept;
+    bool cut_short = is_error && client_was_cut_short(s, slice_of(reply.ptr + 1, reply.len - 1));
+    bool lacks_key = q->form == REQUEST_SINGLE && q->commands[0].verb == VERB_RENAME && word == ERROR_ERR && !cut_short;
     s->keys->is_full |= word == ERROR_OOM && s->healed && o->client == FEEDER;
     bool lacks_memory = word == ERROR_OOM && executed && q->form == REQUEST_SINGLE;
     if (!is_error || word == ERROR_WRONGTYPE || lacks_key || lacks_memory) {
@@ -317,7 +316,7 @@ void keyspace_on_reply(struct sim *s, struct sim_op *o, slice_t reply)
     } else if (word == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;
         o->status = OP_UNKNOWN;
-    } else if (!known || (word == ERROR_ERR && !slept) || executed) {
+    } else if (!known || (word == ERROR_ERR && !cut_short) || executed) {
         sim_fail(s, "%s: op %llu got %.*s", executed ? "KS-once: an executed write was refused" : "unexpected error",
                  (unsigned long long)q->op, (int)(reply.len < 160 ? reply.len : 160), (const char *)reply.ptr);
     } else {

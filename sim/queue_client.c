@@ -283,10 +283,7 @@ void queue_on_error(struct sim *s, struct sim_op *o, slice_t text)
     const struct queue_ask *a = queue_ask_of(s, o);
     enum error_word w = ERROR_ERR;
     bool known = error_find(text, &w);
-    /* The machines may have been suspended between the two pieces of a split request. */
-    bool cut_short = s->slept_us > 0 && s->r->fired[FAULT_CLIENT_SPLIT] > 0 && text.len > 50 &&
-                     memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
-    if (!known || (w == ERROR_ERR && !cut_short) || (w == ERROR_TOPICEXISTS && a->topic != QSIM_SCRATCH)) {
+    if (!known || (w == ERROR_ERR && !client_was_cut_short(s, text)) || (w == ERROR_TOPICEXISTS && a->topic != QSIM_SCRATCH)) {
         surprise(s, a, text);
     } else if (w == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;

@@ -450,6 +450,9 @@ void client_wake(struct sim *s, struct sim_client *c, uint64_t after_us);
 uint64_t op_new(struct sim *s, struct sim_client *c, enum op_kind kind, uint32_t resource);
 void op_send(struct sim *s, struct sim_client *c, uint64_t op);
 void op_write(struct sim *s, uint64_t op, struct buf *out);
+/* Returns true if the error `text` refuses an incomplete command, and the run can explain that: the machines may have
+ * been suspended between the two pieces of a split request. `text` has no leading '-'. */
+bool client_was_cut_short(const struct sim *s, slice_t text);
 bool client_connect(struct sim *s, struct sim_client *c, uint32_t node);
 void client_close(struct sim *s, struct sim_client *c);
 void client_lost(struct sim *s, struct sim_client *c);

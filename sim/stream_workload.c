@@ -295,12 +295,10 @@ void streams_on_error(struct sim *s, struct sim_op *o, slice_t text)
 {
     enum error_word w = ERROR_ERR;
     bool known = error_find(text, &w);
-    bool slept = s->slept_us > 0 && text.len > 50 &&
-                 memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
     if (o->mode == FORM_RENAME && slice_eq(text, SLICE_LIT("ERR no such key"))) {
         o->status = OP_OK;
         o->token = 0;
-    } else if (!known || (w == ERROR_ERR && !slept)) {
+    } else if (!known || (w == ERROR_ERR && !client_was_cut_short(s, text))) {
         sim_fail(s, "a stream command of form %u got an unexpected error: %.*s", o->mode,
                  (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
         /* A FLUSHALL that fails may have been applied in part. */
