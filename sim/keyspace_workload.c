@@ -166,11 +166,15 @@ static void feed_waiters(struct sim *s, struct sim_client *feeder)
     }
 }
 
+/* Deletes every key. A bare DEL could be mistaken for another client's that has yet to appear in the log, so each one
+ * is followed by a read of an empty range at the request's number, which no random request contains. */
 static void free_memory(struct sim *s, struct sim_client *feeder)
 {
     for (uint32_t key = 0; key < MODEL_KEYS; key++) {
-        struct model_command del = {.verb = VERB_DEL, .key = key};
-        send_request(s, feeder, (struct keyspace_request){.form = REQUEST_TRANSACTION, .n = 1, .commands = {del}});
+        struct keyspace_request q = {.form = REQUEST_TRANSACTION, .n = 2};
+        q.commands[0] = (struct model_command){.verb = VERB_DEL, .key = key};
+        q.commands[1] = (struct model_command){.verb = VERB_LRANGE, .key = key, .arg = s->keys->n_requests};
+        send_request(s, feeder, q);
     }
     s->keys->is_full = false;
 }
