@@ -176,7 +176,7 @@ struct sim_result {
 };
 
 void sim_run(const struct sim_options *o, struct sim_result *out);
-/* The faults that a run with these options never has, a bit each: those left out, and those that its protocol knows nothing of. */
+/* The faults that a run with these options never has, a bit each: those left out, and those that its protocol or workload lacks. */
 uint64_t sim_faults_off(const struct sim_options *o);
 
 /* Prints the costs per operation of each load, as a table or as a member of a JSON object that follows another member. */

@@ -120,12 +120,26 @@ static uint64_t draw_first_term(uint64_t seed)
     }
 }
 
+/* Returns the client faults that a workload's clients do not implement (simulator.md, "Faults"). */
+static uint64_t client_faults_lacking(uint32_t work)
+{
+    uint64_t retry_and_pause = 1ull << FAULT_CLIENT_RETRY | 1ull << FAULT_CLIENT_PAUSE, flood = 1ull << FAULT_CLIENT_FLOOD;
+    switch (work) {
+    case SIM_WORK_QUEUES: return flood;
+    case SIM_WORK_TRANSACTIONS:
+    case SIM_WORK_STREAMS: return retry_and_pause | flood;
+    case SIM_WORK_KEYSPACE:
+    case SIM_WORK_COLLECTIONS: return retry_and_pause;
+    default: return 0;
+    }
+}
+
 uint64_t sim_faults_off(const struct sim_options *o)
 {
     uint64_t members = 1ull << FAULT_OP_TRANSFER | 1ull << FAULT_OP_REMOVE;
     uint64_t older = o->work >= SIM_WORK_KEYSPACE ? 1ull << FAULT_OP_UPGRADE : 0; /* They need the command engine. */
     older |= o->keyspace == SIM_KEYSPACE_SINGLE ? 1ull << FAULT_OP_UPGRADE : 0; /* Older programs are always sharded. */
-    return o->faults_off | older | (consensus_is_bft(o->protocol) ? members : 0);
+    return o->faults_off | older | client_faults_lacking(o->work) | (consensus_is_bft(o->protocol) ? members : 0);
 }
 
 /* Where replicas may lie there is one group, on members that never change. */
