@@ -84,6 +84,22 @@ static void test_full_disk_accepts_deletions_beside_writes(void **state)
     assert_string_equal(strchr(replies, '\n') + 1, "$1\r\nv\r\n:1\r\n:1\r\n$-1\r\n");
 }
 
+/* Each group returns its deletion, the later one first. The queue must not wait for that one's turn to reply. */
+static void test_units_returned_by_two_groups_reach_a_client_at_its_output_limit(void **state)
+{
+    struct one_node *o = *state;
+    assert_int_not_equal(cache_group(o->node, SLICE_LIT("a")), cache_group(o->node, SLICE_LIT("b")));
+    one_ask(o, 1, "SET a v");
+    one_disk_says(o, 1);
+    conn_find(o->node, 1)->output_max = 1;
+    const char *replies = one_ask(o, 1, "SET a w\r\nSET b w\r\nDEL b\r\nDEL a\r\n");
+    for (int i = 0; i < 2; i++) {
+        assert_memory_equal(replies, "-FULL ", strlen("-FULL "));
+        replies = strchr(replies, '\n') + 1;
+    }
+    assert_string_equal(replies, ":0\r\n:1\r\n");
+}
+
 /* While a write waits for the disk, the pacer collects the pop and the transaction for one entry. */
 static void test_aborted_transaction_keeps_events_of_earlier_pop(void **state)
 {
@@ -184,6 +200,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_an_idle_node_frees_an_abandoned_long_reply, begin, end),
         cmocka_unit_test_setup_teardown(test_barrier, begin, end),
         cmocka_unit_test_setup_teardown(test_full_disk_accepts_deletions_beside_writes, begin, end),
+        cmocka_unit_test_setup_teardown(test_units_returned_by_two_groups_reach_a_client_at_its_output_limit, begin,
+                                        end),
         cmocka_unit_test_setup_teardown(test_aborted_transaction_keeps_events_of_earlier_pop, begin, end),
         cmocka_unit_test_setup_teardown(test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly, begin,
                                         end),

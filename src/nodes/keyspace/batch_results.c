@@ -144,6 +144,7 @@ static struct pending_unit *add_scripts(struct pending_unit *take_u, slice_t tex
     unit.script_info = buf_slice(&info);
     route.omitted_scripts = SLICE_NONE;
     struct pending_unit *u = pending_unit_new(take_u->queue, &unit, &route);
+    u->number = take_u->number;
     buf_fini(&info);
     pending_unit_free(take_u);
     return u;

@@ -116,6 +116,7 @@ void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, c
 {
     struct client_queue *q = queue_of(n, conn);
     struct pending_unit *u = pending_unit_new(q, unit, route);
+    u->number = q->added++;
     q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;
     list_push_back(&q->waiting, &u->link);
     change_work(q, (int64_t)unit_work(u));
@@ -186,12 +187,22 @@ static void stall_if_full(struct client_queue *q)
     }
 }
 
+static bool added_before(const struct list *a, const struct list *b)
+{
+    return CONTAINER_OF(a, struct pending_unit, link)->number < CONTAINER_OF(b, struct pending_unit, link)->number;
+}
+
 void client_queue_unit_landed(struct client_queue *q)
 {
     if (--q->in_flight > 0) {
         return;
     }
     pacer_on_done(&engine_node(q->n)->pacer, q->wave, 1);
+    /* Groups return their units in any order. If the queue stalled for a later reply, it would never send the unit
+     * of an earlier one, which that reply has to follow. */
+    if (!list_empty(&q->returned)) {
+        list_sort(&q->returned, added_before);
+    }
     while (!list_empty(&q->returned)) {
         struct list *last = q->returned.prev;
         list_remove(last);

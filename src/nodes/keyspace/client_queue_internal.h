@@ -9,6 +9,7 @@ struct pending_unit {
     struct list link; /* in a list of its queue, or in its batch */
     struct client_queue *queue;
     struct unit_route route;
+    uint64_t number; /* its position among all units that were added to its queue */
     size_t len;
     uint8_t bytes[]; /* the encoded unit, whose first byte holds its flags; then route.omitted_scripts */
 };
@@ -21,6 +22,7 @@ struct client_queue {
     struct list returned; /* the units that were sent and not executed, which go before `waiting` */
     struct list fetching; /* the units in flight whose replies stream_fetch.c is completing */
     uint32_t in_flight;
+    uint64_t added;       /* the number of units that were ever added */
     uint64_t wave;        /* the pacer's number for the requests in flight */
     uint64_t progress_ms; /* when the queue was last empty or had a unit answered */
     uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
