@@ -134,6 +134,17 @@ static void test_a_lease_gets_a_new_number_when_an_invalidation_was_lost(void **
     assert_true(grant.low > number);
 }
 
+/* The extended lease has expired again when the cacher repeats its request, as it does after a slow round. */
+static void test_the_wait_for_a_lost_acknowledgement_ends_after_a_slow_round(void **state)
+{
+    (void)state;
+    uint64_t number = miss_an_invalidation();
+    now_ms += SHORT_MS;
+    say(ONE, (struct cache_msg){.kind = CACHE_MSG_LEASE, .txn = now_ms, .version = SHORT_MS});
+    assert_int_equal(n_grants, 2);
+    assert_true(grant.low > number);
+}
+
 static void test_no_lease_is_longer_than_the_recorded_limit(void **state)
 {
     (void)state;
@@ -185,6 +196,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_lease_resumes_when_the_missed_invalidations_are_acknowledged, begin,
                                         end),
         cmocka_unit_test_setup_teardown(test_a_lease_gets_a_new_number_when_an_invalidation_was_lost, begin, end),
+        cmocka_unit_test_setup_teardown(test_the_wait_for_a_lost_acknowledgement_ends_after_a_slow_round, begin, end),
         cmocka_unit_test_setup_teardown(test_no_lease_is_longer_than_the_recorded_limit, begin, end),
         cmocka_unit_test_setup_teardown(test_a_new_home_waits_for_the_longest_limit_of_the_silent_holders, begin, end),
     };

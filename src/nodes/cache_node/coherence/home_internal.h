@@ -21,7 +21,7 @@ struct holder {
     uint64_t asked_lease_ms; /* The length that it asked for (CACHE_MSG_LEASE). */
     uint64_t limit_ms;       /* The longest lease that it may get, which is how long the next home would wait for it. */
     struct buf missed;       /* The seqs (u64) of the snoops that it has not acknowledged and that are no longer waited for. */
-    uint64_t resume_by_ms;   /* It gets a new lease number unless it has acknowledged them by this time. */
+    uint64_t resume_by_ms;   /* It gets a new lease number unless it has acknowledged them by this time; 0: no grant waits. */
     uint64_t until_ms;       /* its lease ends, by our clock; 0: none was granted in this epoch */
     uint64_t lease_no;       /* of that lease; one that goes on keeps its number */
     uint64_t tell_ms;        /* EPOCH is sent again */

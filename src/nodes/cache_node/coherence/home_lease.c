@@ -61,12 +61,13 @@ void holder_on_late_ack(struct holder *o, uint64_t seq)
 }
 
 /* An expired lease keeps its number if the holder acknowledges the snoops that it missed. The lease is extended first,
- * so that it misses no further ones, and the grant waits for those acknowledgements. */
+ * so that it misses no further ones, and the grant waits for those acknowledgements. That wait begins once for each
+ * grant, because a lease that dates from a slow round may expire again before the wait ends. */
 static void grant_lease(struct home *h, struct holder *o, uint64_t lease_ms)
 {
     uint64_t until = h->vouched_ms + lease_ms;
     if (o->until_ms <= h->now_ms) {
-        o->resume_by_ms = h->now_ms + lease_ms / 4;
+        o->resume_by_ms = o->resume_by_ms != 0 ? o->resume_by_ms : h->now_ms + lease_ms / 4;
         if (o->until_ms == 0 || o->asked_lease_ms == 0 || (o->listen_seq & 1) != 0) {
             renumber_lease(h, o);
         }
@@ -79,6 +80,7 @@ static void grant_lease(struct home *h, struct holder *o, uint64_t lease_ms)
         renumber_lease(h, o);
     }
     o->waits = false;
+    o->resume_by_ms = 0;
     h->stats.leases++;
     struct cache_msg m = {.kind = CACHE_MSG_GRANT, .group = h->o.group, .epoch = h->o.epoch, .txn = o->asked_txn, .seq = o->listen_seq,
                           .version = until > h->now_ms ? until - h->now_ms : 0, .dirty = true, .low = o->lease_no};
