@@ -180,8 +180,10 @@ struct txn_ops {
     struct reply_format (*reply_format)(bool query, slice_t request);
 };
 
-/* The result of service.query. After QUERY_LATER, the service sends the reply itself with reads_answer. */
-enum query_result { QUERY_DONE, QUERY_LATER, QUERY_UNKNOWN };
+/* The result of service.query. After QUERY_LATER, the service sends the reply itself with reads_answer. After
+ * QUERY_REPEAT, the reply is discarded, and the read is executed again once the entries that are in the log have been
+ * applied. That result requires reads_may_repeat. */
+enum query_result { QUERY_DONE, QUERY_LATER, QUERY_REPEAT, QUERY_UNKNOWN };
 /* How a write affects disk space. SPACE_NONE means that the request is not written to the log. */
 enum space_need { SPACE_CONSUMES, SPACE_FREES, SPACE_NONE };
 

@@ -304,6 +304,62 @@ static void a_distant_queue_deadline_costs_one_entry_a_minute(void **state)
     assert_in_range(entries_while_idle(f, 65000), 1, 2);
 }
 
+/* `create` and `expire` give something a TTL of 20 ms, `persist` removes it, and `read` replies with `found` while it
+ * exists. */
+struct expiry_race {
+    const char *create, *expire, *persist, *read, *found;
+};
+
+/* Sends `persist` to the leader and `read` to node `reader`, each the given time after `expire`. Returns true if the
+ * TTL was removed in time, in which case the read must not have seen it expire. */
+static bool run_expiry_race(struct four *f, const struct expiry_race *race, int reader, int persist_ms, int read_ms)
+{
+    int leader = leader_of(f);
+    assert_int_not_equal(four_ask(f, leader, 0, race->create)[0], '-');
+    assert_non_null(strstr(four_ask(f, leader, 0, race->expire), ":1"));
+    for (int ms = 0; ms < 35; ms++) {
+        if (ms == persist_ms) {
+            four_send(f, leader, 0, race->persist);
+        }
+        if (ms == read_ms) {
+            four_send(f, reader, 1, race->read);
+        }
+        four_run(f, 1);
+    }
+    bool persisted = strstr(four_take(f, leader, 0), ":1") != NULL;
+    const char *reply = four_take(f, reader, 1);
+    assert_true(reply[0] != '\0' && reply[0] != '-');
+    if (persisted && strstr(reply, race->found) == NULL) {
+        fail_msg("%s at %d ms replied %s, but %s at %d ms succeeded", race->read, read_ms, reply, race->persist,
+                 persist_ms);
+    }
+    assert_int_equal(four_ask(f, leader, 0, "DEL key")[0], ':');
+    return persisted;
+}
+
+static void a_read_sees_no_expiry_that_a_write_in_flight_prevents(void **state)
+{
+    static const struct expiry_race races[] = {
+        {"SET key value", "PEXPIRE key 20", "PERSIST key", "GET key", "value"},
+        {"XADD key 1-1 a b", "PEXPIRE key 20", "PERSIST key", "XLEN key", ":1"},
+        {"HSET key a value b 2", "HPEXPIRE key 20 FIELDS 1 a", "HPERSIST key FIELDS 1 a", "HGET key a", "value"},
+        {"SET key value", "PEXPIRE key 20", "PERSIST key", "KEYS *", "key"},
+        {"SET key value", "PEXPIRE key 20", "PERSIST key", "SCAN 0 COUNT 1000", "key"},
+    };
+    struct four *f = *state;
+    for (size_t i = 0; i < sizeof races / sizeof *races; i++) {
+        bool in_time = false, too_late = false;
+        for (int persist_ms = 15; persist_ms < 20; persist_ms++) {
+            for (int read_ms = 13; read_ms < 20; read_ms++) {
+                bool persisted = run_expiry_race(f, &races[i], (leader_of(f) + 1) % FOUR, persist_ms, read_ms);
+                in_time |= persisted;
+                too_late |= !persisted;
+            }
+        }
+        assert_true(in_time && too_late);
+    }
+}
+
 /* clang-format off */
 #define ON(setup, test) {#test " " #setup, test, setup, stop, NULL}
 /* clang-format on */
@@ -322,6 +378,7 @@ int main(void)
         ON_BOTH(downtime_counts_for_keys_only),
         ON_BOTH(repeated_downtime_deletes_no_message),
         ON_BOTH(idle_keys_cost_nothing_and_a_lock_one_entry_a_second),
+        ON(on_raft, a_read_sees_no_expiry_that_a_write_in_flight_prevents),
         ON(on_raft, one_wrong_clock_changes_no_ttl),
         ON(on_raft, late_clock_replies_keep_the_agreed_time_precise),
         ON(on_raft, setting_all_clocks_is_not_downtime),

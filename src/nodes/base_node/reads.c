@@ -102,8 +102,25 @@ void reads_retry_later(struct node *n, const struct pending_read *rd)
     }
 }
 
-/* False: the answer comes later. */
-static bool read_execute(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum reply_kind *kind)
+uint64_t reads_unapplied_index(const struct node_group *g)
+{
+    struct consensus_status st;
+    consensus_status(g->consensus, &st);
+    return !g->may.keeps_proposals && st.last > g->applied ? st.last : 0;
+}
+
+uint64_t reads_time_ms(const struct node *n, const struct node_group *g, const struct pending_read *rd)
+{
+    return rd->time_ms == 0 ? group_log_now(n, g) : rd->time_ms > g->applied_time ? rd->time_ms : g->applied_time;
+}
+
+bool reads_may_repeat(const struct node_group *g, const struct pending_read *rd)
+{
+    return rd->time_ms == 0 && reads_unapplied_index(g) != 0;
+}
+
+/* Never returns QUERY_UNKNOWN, because it replies to such a read with an error. */
+static enum query_result read_execute(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum reply_kind *kind)
 {
     const struct service *s = rd->query.len > 1 ? service_by_id(rd->query.ptr[0]) : NULL;
     *kind = REPLY_RESULT;
@@ -120,7 +137,7 @@ static bool read_execute(struct node *n, struct node_group *g, const struct pend
         *kind = REPLY_REFUSED;
         resp_error(reply, "LIMIT", "the answer would have more than %d MiB: ask for less at a time", LIMIT_FRAME_BYTES >> 20);
     }
-    return r != QUERY_LATER;
+    return r == QUERY_UNKNOWN ? QUERY_DONE : r;
 }
 
 /* Returns the entry that must be settled before the answer leaves. A service that takes no part in transactions shares
@@ -148,7 +165,14 @@ void reads_serve(struct node *n, struct node_group *g)
         }
         buf_clear(&reply);
         enum reply_kind kind;
-        if (read_execute(n, g, rd, &reply, &kind)) {
+        enum query_result result = read_execute(n, g, rd, &reply, &kind);
+        if (result == QUERY_REPEAT) {
+            rd->index = reads_unapplied_index(g);
+            rd->time_ms = group_log_now(n, g);
+            syn_assert(rd->index != 0);
+            continue;
+        }
+        if (result == QUERY_DONE) {
             settled_reply_read(n, g, read_reveals(g, rd), rd->req, rd->from, (struct reply){kind, buf_slice(&reply)});
         }
         read_free(rd);

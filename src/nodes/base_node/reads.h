@@ -19,6 +19,8 @@ struct pending_read {
     bool confirmed;
     /* Once the read is confirmed, the index that must be applied before it is served. */
     uint64_t index;
+    /* The log time at which the read returned QUERY_REPEAT, or 0 if it has not. */
+    uint64_t time_ms;
     uint64_t req;     /* The request's sequence number on the requesting node. */
     node_id_t from;   /* The requesting node; 0 for this node. */
     struct buf query; /* The service ID, followed by the query. */
@@ -49,6 +51,19 @@ void reads_forget(struct node *n, node_id_t from);
 
 /* Discards the group's reads after a leadership change, and makes their requesters retry them. */
 void reads_drop(struct node *n, struct node_group *g);
+
+/* Returns the index of a Raft replica's last entry if that entry has not been applied, and otherwise 0. Until it is
+ * applied, an expiry after g->applied_time is not final, because an entry with an earlier time may still prevent it.
+ * Always returns 0 under PBFT. */
+uint64_t reads_unapplied_index(const struct node_group *g);
+
+/* Returns the log time at which the read is executed. A repeated read keeps the time of its first execution, unless
+ * later entries have been applied, so no unapplied entry is older than it. */
+uint64_t reads_time_ms(const struct node *n, const struct node_group *g, const struct pending_read *rd);
+
+/* Returns true if unapplied entries may be older than reads_time_ms. A read whose result depends on an expiry after
+ * g->applied_time must then return QUERY_REPEAT. This happens at most once for each read. */
+bool reads_may_repeat(const struct node_group *g, const struct pending_read *rd);
 
 /* Executes and frees every confirmed read whose index has been applied. */
 void reads_serve(struct node *n, struct node_group *g);

@@ -209,6 +209,12 @@ void cache_home_moved(struct node *n, struct node_group *g)
 
 static void propose_due(struct node *n, struct node_group *g)
 {
+    struct home *h = group_cache(g)->home;
+    if (h != NULL) {
+        /* A read of an expired key may wait for an entry of any service (home_io.expiry_awaits). */
+        home_clock(h, n->now_ms);
+        home_entry_applied(h, g->applied);
+    }
     script_budget_refill(n, g);
     cache_propose_due(n, g);
 }
@@ -290,7 +296,13 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }
-    return cache_query_execute(n, g, operation(buf_slice(&rd->query)), reply, kind) ? QUERY_DONE : QUERY_LATER;
+    uint64_t now = reads_time_ms(n, g, rd);
+    bool shows_expiry =
+        rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_EXPIRETIME);
+    if (shows_expiry && cache_sm_next_due_ms(cache_machine(g)) <= now && reads_may_repeat(g, rd)) {
+        return QUERY_REPEAT;
+    }
+    return cache_query_execute(n, g, now, operation(buf_slice(&rd->query)), reply, kind) ? QUERY_DONE : QUERY_LATER;
 }
 
 uint64_t cache_settled_index(const struct node_group *g)

@@ -98,7 +98,7 @@ void cache_home_timers(struct node *n, struct node_group *g);
 void cache_housekeeping(struct node *n, struct node_group *g);
 void cache_vouched(struct node *n, struct node_group *g, slice_t query);
 /* False: nobody waits for it. *kind is left alone but for an error. */
-bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, struct buf *reply, enum reply_kind *kind);
+bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, slice_t query, struct buf *reply, enum reply_kind *kind);
 
 /* cache_node/counts.c */
 void cache_counts(const struct node *n, struct cache_counts *out);

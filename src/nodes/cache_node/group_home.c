@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/base_node/links.h"
 
 #include "utils/hash.h"
@@ -177,6 +178,15 @@ static void home_settled(void *arg)
     q->n->parked_retry_ms = 0;
 }
 
+static uint64_t home_expiry_awaits(void *arg, slice_t key)
+{
+    struct group_cache *q = arg;
+    struct node_group *g = cache_group_of(q);
+    uint64_t now = group_log_now(q->n, g);
+    bool expired = cache_sm_next_due_ms(cache_machine(g)) <= now && cache_sm_expires_between(cache_machine(g), key, g->applied_time, now);
+    return expired ? reads_unapplied_index(g) : 0;
+}
+
 struct home_io cache_home_asks(struct group_cache *q)
 {
     struct home_io io = {.arg = q, .send = home_send, .lookup = home_lookup, .flush = home_flush, .fence = home_fence, .hold = home_hold, .vouch = home_vouch};
@@ -184,6 +194,8 @@ struct home_io cache_home_asks(struct group_cache *q)
         io.filling = home_filling;
         io.unfill = home_unfill;
         io.settled = home_settled;
+    } else {
+        io.expiry_awaits = home_expiry_awaits; /* With write-back, a read waits for every proposed write of its key. */
     }
     return io;
 }

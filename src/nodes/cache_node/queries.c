@@ -83,10 +83,9 @@ static void answer_part(struct node *n, struct node_group *g, struct reader *r, 
     }
 }
 
-bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, struct buf *reply, enum reply_kind *kind)
+bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, slice_t query, struct buf *reply, enum reply_kind *kind)
 {
     struct reader r = reader_of(query);
-    uint64_t now = group_log_now(n, g);
     buf_put_u8(reply, 1);
     switch (reader_u8(&r)) {
     case CACHE_QUERY_VOUCH: cache_vouched(n, g, query); return false;

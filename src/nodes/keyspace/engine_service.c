@@ -235,10 +235,15 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         return QUERY_LATER;
     }
     bool is_bft = consensus_is_bft(n->opt.protocol);
-    struct execution x = {.n = n,
-                          .g = g,
-                          .now_ms = is_bft ? g->applied_time : group_log_now(n, g),
-                          .wall_ms = is_bft && g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms};
+    struct execution x = {.n = n, .g = g};
+    if (is_bft) {
+        x.now_ms = g->applied_time;
+        x.wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms;
+    } else {
+        x.now_ms = reads_time_ms(n, g, rd);
+        x.wall_ms = n->wall_ms - (group_log_now(n, g) - x.now_ms);
+        x.checks_expiry = cache_sm_next_due_ms(cache_machine(g)) <= x.now_ms && reads_may_repeat(g, rd);
+    }
     buf_put_u64(reply, g->applied);
     buf_put_u32(reply, 0);
     size_t start = reply->len;
@@ -246,7 +251,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
     costly_add_work(n, work + reply->len / 4);
     execution_fini(&x);
-    return QUERY_DONE;
+    return x.saw_expiry ? QUERY_REPEAT : QUERY_DONE;
 }
 
 /* --- Admission at the leader */

@@ -64,6 +64,9 @@ struct execution {
     /* The entry that is being applied. It is NULL for a read outside the log, and on a cached copy. */
     const struct applied_op *entry;
     uint64_t now_ms, wall_ms;
+    /* `checks_expiry` is set for a read outside the log while unapplied entries could prevent an expiry up to `now_ms`.
+     * `saw_expiry` then records that the result may depend on such an expiry (reads_may_repeat). */
+    bool checks_expiry, saw_expiry;
 
     /* If `line` is set, the command's only key is this cached copy, and a change is described in `line_change`. */
     const struct cache_item *line;

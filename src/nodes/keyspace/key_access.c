@@ -105,6 +105,7 @@ bool command_scan(struct command_context *c, struct store_scan *scan)
         return false;
     }
     cache_sm_scan(cache_machine(c->run->g), c->now_ms, scan);
+    c->run->saw_expiry |= c->run->checks_expiry;
     uint64_t work = scan->steps * SCAN_STEP_WORK + (scan->keys->len - before) * LISTED_BYTE_WORK;
     if (command_charge(c, work)) {
         return true;
@@ -136,6 +137,9 @@ static bool read_item(struct command_context *c, struct key *key, struct cache_i
     struct execution *x = c->run;
     if (x->line == NULL) {
         cache_sm_read(cache_machine(x->g), key->name, c->now_ms, item, &key->position);
+        if (x->checks_expiry) {
+            x->saw_expiry |= cache_sm_expires_between(cache_machine(x->g), key->name, x->g->applied_time, c->now_ms);
+        }
         if (x->current.unit != NULL && x->current.unit->flags & UNIT_LINE) {
             x->current.version = cache_sm_version(cache_machine(x->g), key->name, &key->position);
         }

@@ -93,7 +93,7 @@ void legacy_answer_expiretime(struct node *n, struct node_group *g, uint64_t now
     struct cache_item item;
     uint64_t version;
     cache_sm_get(cache_machine(g), reader_bytes(r), now, &item, &version);
-    uint64_t at_ms = item.exists && item.expire_ms != 0 ? item.expire_ms - now + n->wall_ms : 0;
+    uint64_t at_ms = item.exists && item.expire_ms != 0 ? item.expire_ms - group_log_now(n, g) + n->wall_ms : 0;
     buf_put_u8(reply, item.exists);
     buf_put_u64(reply,
                 at_ms < INT64_MAX ? at_ms : INT64_MAX); /* clocks may have gone on by a millisecond since it was set */

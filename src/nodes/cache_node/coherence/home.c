@@ -263,7 +263,7 @@ static bool must_wait(const struct home *h, const struct home_key *k)
 
 static void request(struct home *h, struct home_key *k, uint8_t slot, uint8_t kind, uint64_t txn)
 {
-    if (must_wait(h, k)) {
+    if (must_wait(h, k) || reservation_for_expiry(h, k)) {
         wait_here(k, slot, kind, txn);
         return;
     }

@@ -42,6 +42,8 @@ struct home_io {
     /* back; may be NULL. True: somebody has the right to fill the key, which a write in an owner's memory would not end. unfill proposes an UNFILL entry. */
     bool (*filling)(void *arg, slice_t key);
     void (*unfill)(void *arg, slice_t key);
+    /* through; may be NULL. If the key has expired, but unapplied entries could still prevent that, returns the index of the last one. Otherwise returns 0. */
+    uint64_t (*expiry_awaits)(void *arg, slice_t key);
     void (*settled)(void *arg);        /* back; may be NULL. A key that is reserved has no owner any more: who waits for it may ask again */
 };
 

@@ -77,6 +77,7 @@ struct home {
     uint32_t n_listeners;    /* holders that listen, whether their leases live or not */
     struct list snooping;
     struct list reserved;    /* struct reservation, in the order of their ends */
+    uint64_t entry_applied;  /* The index of the last call of home_entry_applied. */
     struct list order;       /* all keys, from who is next to lose its copies to the newest */
     struct home_stats stats;
 };
@@ -91,6 +92,8 @@ void home_key_take_back(struct home *h, struct home_key *k);        /* its owner
 void home_key_go_on(struct home *h, struct home_key *k);            /* serves who waits, if nothing is in the way; the key may be gone afterwards */
 /* home_reserve.c */
 void reservation_for_entry(struct home *h, struct home_key *k, uint64_t index); /* see home_delay_reads */
+/* Reserves a key that has no reservation and returns true, if its expiry is not final yet (home_io.expiry_awaits). */
+bool reservation_for_expiry(struct home *h, struct home_key *k);
 void reservation_end(struct home_key *k);
 void reservations_timers(struct home *h);
 uint64_t reservations_deadline(const struct home *h);

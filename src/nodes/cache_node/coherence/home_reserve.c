@@ -64,6 +64,16 @@ void reservation_for_entry(struct home *h, struct home_key *k, uint64_t index)
     }
 }
 
+bool reservation_for_expiry(struct home *h, struct home_key *k)
+{
+    uint64_t index = h->io.expiry_awaits != NULL ? h->io.expiry_awaits(h->io.arg, slice_of(k->key, k->key_len)) : 0;
+    if (index <= h->entry_applied) {
+        return false;
+    }
+    reservation_begin(h, k, index);
+    return true;
+}
+
 void home_delay_reads(struct home *h, slice_t key, uint64_t index)
 {
     reservation_for_entry(h, home_key_find(h, key), index);
@@ -71,6 +81,7 @@ void home_delay_reads(struct home *h, slice_t key, uint64_t index)
 
 void home_entry_applied(struct home *h, uint64_t index)
 {
+    h->entry_applied = index;
     while (!list_empty(&h->reserved) && CONTAINER_OF(h->reserved.next, struct reservation, link)->index <= index) {
         unreserve(h, CONTAINER_OF(h->reserved.next, struct reservation, link)->key);
     }

@@ -314,6 +314,12 @@ bool sm_all_fields_expired(const struct cache_sm *m, const struct cell *c, uint6
     return s != NULL && indexed_rank(s->data, now_ms + 1, SLICE_NONE) == s->data->elements.count;
 }
 
+bool sm_field_expires_between(const struct cache_sm *m, const struct cell *c, uint64_t from_ms, uint64_t to_ms)
+{
+    const struct stored_collection *s = sm_fields_due_ms(m) <= to_ms ? hash_of(m, c) : NULL;
+    return s != NULL && indexed_rank(s->data, to_ms + 1, SLICE_NONE) > indexed_rank(s->data, from_ms + 1, SLICE_NONE);
+}
+
 /* The key keeps its version, as an expired key does. */
 void sm_fields_due(struct cache_sm *m, uint64_t until_ms)
 {

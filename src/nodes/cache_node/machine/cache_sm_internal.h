@@ -384,6 +384,8 @@ void sm_fields_due(struct cache_sm *m, uint64_t until_ms);           /* Removes 
 bool sm_fields_expired_after(const struct cache_sm *m, const struct cell *c, uint64_t index, uint64_t now_ms);
 /* Returns true if the cell holds a hash that has no live field, and therefore counts as absent. */
 bool sm_all_fields_expired(const struct cache_sm *m, const struct cell *c, uint64_t now_ms);
+/* Returns true if the cell is a hash with a field that expires after `from_ms` and no later than `to_ms`, in key time. */
+bool sm_field_expires_between(const struct cache_sm *m, const struct cell *c, uint64_t from_ms, uint64_t to_ms);
 void sm_collections_snapshot_begin(struct cache_sm *m);
 void sm_collections_snapshot_end(struct cache_sm *m);
 bool sm_collections_write(struct cache_sm *m, size_t max);           /* Returns true when all are written. */

@@ -52,6 +52,15 @@ void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struc
     read_cell(m, cell_at(m, key, position), now_ms, item);
 }
 
+bool cache_sm_expires_between(struct cache_sm *m, slice_t key, uint64_t from_ms, uint64_t to_ms)
+{
+    const struct cell *c = sm_cell(m, key);
+    from_ms += m->downtime_ms;
+    to_ms += m->downtime_ms;
+    return is_present(m, c, from_ms) &&
+           (!cell_lives(c, to_ms) || (c->type != 0 && sm_field_expires_between(m, c, from_ms, to_ms)));
+}
+
 void cache_sm_prefetch(const struct cache_sm *m, const slice_t *keys, uint32_t n)
 {
     uint64_t hashes[STORE_PREFETCH_KEYS] = {0};

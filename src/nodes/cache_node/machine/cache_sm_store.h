@@ -19,6 +19,9 @@ void cache_sm_end(struct cache_sm *m);
 void cache_sm_read(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                    struct store_position *position);
 
+/* Returns true if the key exists at the log time `from_ms`, and it or one of its fields has expired by `to_ms`. */
+bool cache_sm_expires_between(struct cache_sm *m, slice_t key, uint64_t from_ms, uint64_t to_ms);
+
 /* Like cache_sm_read(), for a key that was read before. It saves the lookup if `position` is still valid. */
 void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                          const struct store_position *position);
