@@ -38,9 +38,8 @@ class Candidate:
 
     def failure(self, env: Mapping[str, str], timeout_s: float) -> str | None:
         """Runs the test with these additional variables, and describes its failure. Returns None if it passed."""
-        with self.running, subprocess.Popen(self.command, cwd=self.folder, env={**os.environ, 'MALLOC_PERTURB_': '165', **self.env, **env},
-                                            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                                            errors='replace', process_group=0) as child:
+        with self.running, subprocess.Popen(self.command, cwd=self.folder, env={**os.environ, **self.env, **env}, stdin=subprocess.DEVNULL,
+                                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors='replace', process_group=0) as child:
             try:
                 output = child.communicate(timeout=timeout_s)[0]
             except subprocess.TimeoutExpired:
