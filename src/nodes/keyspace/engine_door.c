@@ -496,10 +496,10 @@ void engine_handle_keys(struct call *c)
     } else if (!has_whole_pairs(c, &e) || !cache_key_ok(c, keys.too_long) ||
                (c->transaction == NULL && !tracked_copies_are_here(c, &e))) {
         return;
+    } else if (reads_at_once && !lines_are_done(c)) {
+        return; /* Even if its own keys are cached, it must not overtake a read that waits for a copy. */
     } else if (reads_at_once && !all_keys_are_cached(c)) {
-        if (lines_are_done(c)) {
-            read_at_leader(c, gets);
-        }
+        read_at_leader(c, gets);
     } else if (engine_may_split(c)) {
         cache_each_key(c,
                        gets     ? JOIN_ARRAY
