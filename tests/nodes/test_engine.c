@@ -11,6 +11,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <cmocka.h>
 
 static int begin(void **state)
@@ -40,6 +41,25 @@ static void test_an_idle_node_frees_an_abandoned_long_reply(void **state)
     one_run(o, o->options.request_timeout_ms);
     assert_null(engine_node(o->node)->long_replies.first);
     buf_fini(&reply);
+}
+
+/* The field's removal waits for the disk, so the read is executed, discarded and repeated. */
+static void test_a_repeated_read_leaves_no_long_reply_behind(void **state)
+{
+    struct one_node *o = *state;
+    char hset[1100];
+    snprintf(hset, sizeof hset, "HSET h long %01000d brief v", 0);
+    assert_string_equal(one_ask(o, 1, hset), ":2\r\n");
+    assert_string_equal(one_ask(o, 1, "HPEXPIRE h 5000 FIELDS 1 brief"), "*1\r\n:1\r\n");
+    o->slow_disk = true;
+    one_run(o, 5100);
+    one_send(o, 1, "HRANDFIELD h -4000 WITHVALUES\r\n");
+    one_run(o, 10);
+    assert_string_equal(one_take(o, 1), "");
+    one_disk_catches_up(o);
+    one_run(o, 10);
+    assert_memory_equal(one_take(o, 1), "*8000\r\n", strlen("*8000\r\n"));
+    assert_int_equal(engine_node(o->node)->long_replies.bytes, 0);
 }
 
 static uint64_t sum_of_barriers(const struct node *n)
@@ -198,6 +218,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_an_idle_node_frees_an_abandoned_long_reply, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_repeated_read_leaves_no_long_reply_behind, begin, end),
         cmocka_unit_test_setup_teardown(test_barrier, begin, end),
         cmocka_unit_test_setup_teardown(test_full_disk_accepts_deletions_beside_writes, begin, end),
         cmocka_unit_test_setup_teardown(test_units_returned_by_two_groups_reach_a_client_at_its_output_limit, begin,

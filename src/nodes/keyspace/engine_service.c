@@ -247,7 +247,11 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     buf_put_u64(reply, g->applied);
     buf_put_u32(reply, 0);
     size_t start = reply->len;
+    const struct long_reply *newest_long_reply = engine_node(n)->long_replies.first;
     execute_batch(&x, &b, reply, &work);
+    if (x.saw_expiry) {
+        long_replies_drop_after(n, newest_long_reply); /* Their placeholders are discarded with the reply. */
+    }
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
     costly_add_work(n, work + reply->len / 4);
     execution_fini(&x);

@@ -47,6 +47,13 @@ void long_replies_expire(struct node *n, bool all)
     }
 }
 
+void long_replies_drop_after(struct node *n, const struct long_reply *newest)
+{
+    while (kept_by(n)->first != newest) {
+        drop(n, &kept_by(n)->first);
+    }
+}
+
 bool long_replies_have_room(const struct node *n)
 {
     return kept_by(n)->bytes < KEPT_BYTES_MAX;

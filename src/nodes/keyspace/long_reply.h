@@ -21,6 +21,9 @@ bool long_replies_have_room(const struct node *n);
 /* Keeps the reply that begins at `start` in `out`, and replaces it there with a placeholder. */
 void long_reply_keep(struct node *n, struct buf *out, size_t start);
 
+/* Frees the replies that were kept after `newest`, which is an earlier value of long_replies.first. */
+void long_replies_drop_after(struct node *n, const struct long_reply *newest);
+
 /* Answers a query for a piece. Returns false if the query is malformed. */
 bool long_reply_query(struct node *n, slice_t query, struct buf *piece);
 
