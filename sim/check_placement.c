@@ -59,6 +59,25 @@ static bool follows(const struct node *n, const struct node *leader, bool all_up
     return true;
 }
 
+uint32_t placement_stalled_learners(const struct sim *s, const struct node *leader, uint32_t group)
+{
+    const struct node_group *g = &leader->groups[group];
+    const struct consensus_config *c = consensus_config_applied(g->consensus);
+    uint32_t stalled = 0;
+    for (uint32_t i = 0; i < g->placement.count; i++) {
+        node_id_t id = g->placement.members[i].id;
+        int at = config_find(c, id);
+        if (at >= 0 && c->members[at].voter) {
+            continue;
+        }
+        if (at < 0 || id > s->n_nodes || !s->nodes[id - 1].dead_for_good || s->nodes[id - 1].off) {
+            return 0;
+        }
+        stalled++;
+    }
+    return stalled;
+}
+
 bool placement_settled(struct sim *s, char *why, size_t size)
 {
     struct consensus_status st;

@@ -9,6 +9,7 @@
  * in progress, no other node loses its disk. */
 #include "operators.h"
 
+#include "check_placement.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
@@ -142,7 +143,10 @@ static bool group_is_placed(struct sim *s, uint32_t g, char *why, size_t size)
     for (uint32_t i = 0; i < c->count; i++) {
         voters += c->members[i].voter && c->members[i].id <= s->n_nodes && s->nodes[c->members[i].id - 1].member;
     }
-    if (voters != c->count || (voters != replicas_wanted(s, g) && all_report_settings(s))) {
+    /* An upgrade can move a replica to a node that has just failed. The old voters then stay until it returns. */
+    uint32_t stalled = placement_stalled_learners(s, l->node, g);
+    bool has_wanted = stalled > 0 ? voters >= replicas_wanted(s, g) : voters == replicas_wanted(s, g);
+    if (voters + stalled != c->count || (!has_wanted && all_report_settings(s))) {
         snprintf(why, size, "group %u has %u replicas, %u of them voters of the cluster; expected %u", g, c->count,
                  voters, replicas_wanted(s, g));
         return false;
