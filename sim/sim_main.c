@@ -1,6 +1,6 @@
 /* The command line of the simulator: which seeds, how long, on how many processes, and what to print (docs/internals/simulator.md).
  *
- * Each process runs its share of the seeds and passes its totals through a pipe. A seed that fails is run again with a trace, and
+ * Each process runs its share of the seeds and keeps its totals in shared memory. A seed that fails is run again with a trace, and
  * printed with the line that replays it. An assertion of the node's own ends the process: the signal handler says which seed it was. */
 #include "sim.h"
 
@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -328,15 +329,13 @@ static double seconds_now(void)
     return (double)ts.tv_sec + (double)ts.tv_nsec / 1e9;
 }
 
-/* The seeds of one process: every jobs-th. */
-static void run_share(const struct command *c, uint32_t job, struct totals *t)
+/* Runs every jobs-th seed, starting at `*seed`, which always holds the seed that is running. */
+static void run_share(const struct command *c, uint64_t *seed, double began, struct totals *t)
 {
-    double end = seconds_now() + c->minutes * 60;
-    for (uint64_t seed = c->from + job; c->minutes > 0 ? seconds_now() < end : seed <= c->to; seed += c->jobs) {
-        run_seed(c, seed, t);
-        if (t->failed > 0 && (c->mutant != NULL || c->o.canary != CANARY_NONE || t->failed >= 10)) {
-            return;
-        }
+    uint64_t failures_max = c->mutant != NULL || c->o.canary != CANARY_NONE ? 1 : 10;
+    double end = began + c->minutes * 60;
+    for (; t->failed < failures_max && (c->minutes > 0 ? seconds_now() < end : *seed <= c->to); *seed += c->jobs) {
+        run_seed(c, *seed, t);
     }
 }
 
@@ -380,38 +379,58 @@ static void add_totals(struct totals *sum, const struct totals *t)
     add_counters(&sum->sum, &t->sum);
 }
 
-/* More than one process: totals come back through pipes; one that died counts as a failure. */
-static bool run_jobs(const struct command *c, struct totals *sum)
+/* The progress of one process, in memory that it shares with its parent. */
+struct job {
+    pid_t pid;
+    uint64_t seed;
+    struct totals totals;
+};
+
+static bool start_job(const struct command *c, struct job *job, double began)
 {
-    int fds[JOBS_MAX][2];
-    pid_t pids[JOBS_MAX];
-    bool good = true;
     fflush(NULL);
+    pid_t pid = fork();
+    if (pid == 0) {
+        run_share(c, &job->seed, began, &job->totals);
+        fflush(NULL);
+        _exit(0);
+    }
+    if (pid < 0) {
+        perror("synaxis sim");
+    }
+    job->pid = pid;
+    return pid > 0;
+}
+
+/* Runs the seeds in several processes. If one dies, its seed counts as failed, and a new process runs the rest. */
+static bool run_jobs(const struct command *c, double began, struct totals *sum)
+{
+    size_t bytes = c->jobs * sizeof(struct job);
+    struct job *jobs = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (jobs == MAP_FAILED) {
+        perror("synaxis sim");
+        return false;
+    }
+    bool good = true;
     for (uint32_t i = 0; i < c->jobs; i++) {
-        if (pipe(fds[i]) != 0 || (pids[i] = fork()) < 0) {
-            perror("synaxis sim");
-            return false;
+        jobs[i].seed = c->from + i;
+        good = start_job(c, &jobs[i], began) && good;
+    }
+    int status = 0;
+    for (pid_t pid; (pid = wait(&status)) > 0;) {
+        for (struct job *job = jobs; job < jobs + c->jobs; job++) {
+            if (job->pid == pid && status != 0) {
+                add_totals(&job->totals, &(struct totals){.seeds = 1, .failed = 1, .first_failed = job->seed});
+                printf("the process that ran seed %llu died\n", (unsigned long long)job->seed);
+                job->seed += c->jobs;
+                good = start_job(c, job, began) && good;
+            }
         }
-        if (pids[i] == 0) {
-            struct totals t = {0};
-            run_share(c, i, &t);
-            fflush(NULL);
-            _exit(write(fds[i][1], &t, sizeof t) == sizeof t ? 0 : 1);
-        }
-        close(fds[i][1]);
     }
     for (uint32_t i = 0; i < c->jobs; i++) {
-        struct totals t;
-        int status = 0;
-        bool got = read(fds[i][0], &t, sizeof t) == sizeof t;
-        waitpid(pids[i], &status, 0);
-        close(fds[i][0]);
-        if (got && status == 0) {
-            add_totals(sum, &t);
-        } else {
-            good = false;
-        }
+        add_totals(sum, &jobs[i].totals);
     }
+    munmap(jobs, bytes);
     return good;
 }
 
@@ -545,9 +564,10 @@ int sim_main(int argc, char **argv)
     if (c.replay != NULL) {
         run_file(&c, &t);
     } else if (c.jobs > 1) {
-        good = run_jobs(&c, &t);
+        good = run_jobs(&c, began, &t);
     } else {
-        run_share(&c, 0, &t);
+        uint64_t seed = c.from;
+        run_share(&c, &seed, began, &t);
     }
     double took = seconds_now() - began;
     if (c.json) {

@@ -215,8 +215,8 @@ class Simulator(Step):
             rerun = f'ninja -C {self.path()} {SIMULATOR} && {shlex.join([self.path(SIMULATOR), *self.options_of(replay[1])])}'
             result.failures.append(self.failure(output[start:replay.start()], f'seed {replay[1]}', rerun))
             start = replay.end()
-        if ran < expected and not result.failures:
-            result.failures.append(self.failure(f'{output}{expected - ran} seeds did not run'))
+        if ran < expected:
+            result.failures.append(self.failure(f'{output[start:]}{expected - ran} seeds did not run'))
         return self.conclude(result, code, output)
 
 
