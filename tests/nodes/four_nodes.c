@@ -193,9 +193,12 @@ static void settle(struct four *f, int n)
         uint64_t done = f->nodes[n].log_seq;
         send_event(f, n, &(struct event){.type = EV_TURN_END});
         if (f->nodes[n].log_seq != done) {
-            send_event(
-                f, n,
-                &(struct event){.type = EV_LOG_DONE, .seq = f->nodes[n].log_seq, .value = 100, .index = UINT64_MAX});
+            send_event(f, n,
+                       &(struct event){.type = EV_LOG_DONE,
+                                       .seq = f->nodes[n].log_seq,
+                                       .value = 100,
+                                       .index = UINT64_MAX,
+                                       .blocks = store_handoff(f->nodes[n].store, STORE_BOTH)->blocks});
         } else if (node_deadline_ms(f->nodes[n].node) > f->now_ms) {
             return;
         }
@@ -446,6 +449,20 @@ void four_kill(struct four *f, int n)
 void four_restart(struct four *f, int n)
 {
     begin(f, n);
+}
+
+struct files_mem *four_copy_disk(struct four *f, int n)
+{
+    return files_mem_clone(f->nodes[n].mem);
+}
+
+void four_replace_disk(struct four *f, int n, struct files_mem *disk)
+{
+    struct four_node *x = &f->nodes[n];
+    syn_assert(!x->up);
+    files_mem_free(x->mem);
+    x->mem = disk;
+    x->files = files_mem_table(disk);
 }
 
 void four_forge(struct four *f, int n, slice_t payload)

@@ -69,6 +69,12 @@ void four_kill(struct four *f, int n);
 /* Restarts node n from its disk after four_kill, with new client connections. */
 void four_restart(struct four *f, int n);
 
+/* Returns a copy of node n's disk, which the caller passes to four_replace_disk. */
+struct files_mem *four_copy_disk(struct four *f, int n);
+
+/* Replaces the disk of node n, which must be down. The cluster takes ownership of `disk`. */
+void four_replace_disk(struct four *f, int n, struct files_mem *disk);
+
 /* Makes node n propose an arbitrary operation, as a Byzantine node could. `payload` begins with the service's ID
  * byte. */
 void four_forge(struct four *f, int n, slice_t payload);
