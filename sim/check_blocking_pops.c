@@ -59,10 +59,11 @@ static void pop_executed(struct sim *s, const struct executed_unit *x, struct re
     }
 }
 
-/* Returns true if some node may have died, frozen or been cut off. */
-static bool may_have_been_disturbed(const struct sim *s)
+/* Returns true if a node may have died, frozen or been cut off in a way that excuses the outcome of this pop. Even in a
+ * calm run the heal may stop a minority of the nodes, which excuses only the pops that were sent to those nodes. */
+static bool may_have_been_disturbed(const struct sim *s, const struct keyspace_request *q)
 {
-    bool disturbed = s->byzantine_node != 0;
+    bool disturbed = s->byzantine_node != 0 || s->nodes[s->ops[q->op].node].dead_for_good;
     for (uint32_t f = 0; f < FAULT_COUNT; f++) {
         bool is_harmless = (f >= FAULT_CLIENT_DIES && f <= FAULT_CLIENT_SPLIT) || f == FAULT_OP_SNAPSHOT;
         disturbed |= s->r->fired[f] > 0 && !is_harmless;
@@ -81,7 +82,7 @@ static const char *check_end(const struct sim *s, const struct model_handover *h
     if (action == HANDOVER_CONFIRM) {
         return written ? NULL : "BP-lost: a pop was confirmed, but its reply was never written";
     }
-    if (written && (action == HANDOVER_RETURN || (q->was_connected && !may_have_been_disturbed(s)))) {
+    if (written && (action == HANDOVER_RETURN || (q->was_connected && !may_have_been_disturbed(s, q)))) {
         return "BP-twice: a pop whose reply was written was not confirmed";
     }
     return NULL;
@@ -90,7 +91,7 @@ static const char *check_end(const struct sim *s, const struct model_handover *h
 /* A moved element stays in its destination if its handover expires. Only then may the client not learn of it. */
 static void check_move(struct sim *s, const struct keyspace_request *q)
 {
-    if (q->moves_left > !q->reported_no_pop && !may_have_been_disturbed(s)) {
+    if (q->moves_left > !q->reported_no_pop && !may_have_been_disturbed(s, q)) {
         sim_fail(s, "BP-once: op %llu moved an element that its client was not told of", (unsigned long long)q->op);
     }
 }
