@@ -46,7 +46,7 @@ bool raft_wakes(const struct replica *c, const struct raft_msg *m)
         return !accepts(c, m);
     }
     bool content = m->type == MSG_HEARTBEAT_REPLY && m->term == c->term && m->commit == c->commit && m->hint == c->commit;
-    return !content;
+    return !content || m->amnesiac; /* An amnesiac reply, even a delayed one, resets the peer's progress. */
 }
 
 void raft_sleep(struct replica *c, const struct raft_msg *m)
