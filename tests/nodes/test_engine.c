@@ -62,6 +62,49 @@ static void test_a_repeated_read_leaves_no_long_reply_behind(void **state)
     assert_int_equal(engine_node(o->node)->long_replies.bytes, 0);
 }
 
+enum { LARGE_BYTES = 1100 * 1000 };
+
+static void leave_room_for_one_large_value(struct node_options *options)
+{
+    options->cache_memory_bytes = LARGE_BYTES + 100 * 1000;
+}
+
+static int begin_with_little_memory(void **state)
+{
+    one_options = leave_room_for_one_large_value;
+    begin(state);
+    one_options = NULL;
+    one_open(*state, 2, DOOR_RESP);
+    one_run(*state, 5000);
+    return 0;
+}
+
+/* A second client's write needs the memory of the large value, which is dropped before the reply can begin. */
+static void expect_uncertain(struct one_node *o, const char *command)
+{
+    struct buf text = {0};
+    buf_printf(&text, "*3\r\n$3\r\nSET\r\n$4\r\n{a}k\r\n$%d\r\n%0*d", LARGE_BYTES, LARGE_BYTES, 0);
+    buf_put_u8(&text, 0);
+    assert_string_equal(one_ask(o, 1, (const char *)text.ptr), "+OK\r\n");
+    o->slow_disk = true;
+    assert_string_equal(one_ask(o, 1, command), "");
+    assert_string_equal(one_ask(o, 2, "SETRANGE {a}other 200000 x"), "");
+    one_disk_catches_up(o);
+    one_run(o, 20);
+    assert_string_equal(one_take(o, 2), ":200001\r\n");
+    assert_memory_equal(one_take(o, 1), "-UNCERTAIN ", strlen("-UNCERTAIN "));
+    one_ask(o, 1, "DEL {a}k {a}other");
+    buf_fini(&text);
+}
+
+/* BUSY would tell the client that its command was not executed. */
+static void test_a_write_whose_large_reply_is_lost_is_uncertain(void **state)
+{
+    expect_uncertain(*state, "GETDEL {a}k");
+    expect_uncertain(*state, "GETSET {a}k v");
+    expect_uncertain(*state, "SET {a}k v GET");
+}
+
 static uint64_t sum_of_barriers(const struct node *n)
 {
     uint64_t sum = 0;
@@ -219,6 +262,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_an_idle_node_frees_an_abandoned_long_reply, begin, end),
         cmocka_unit_test_setup_teardown(test_a_repeated_read_leaves_no_long_reply_behind, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_write_whose_large_reply_is_lost_is_uncertain, begin_with_little_memory,
+                                        end),
         cmocka_unit_test_setup_teardown(test_barrier, begin, end),
         cmocka_unit_test_setup_teardown(test_full_disk_accepts_deletions_beside_writes, begin, end),
         cmocka_unit_test_setup_teardown(test_units_returned_by_two_groups_reach_a_client_at_its_output_limit, begin,

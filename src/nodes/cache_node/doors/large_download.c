@@ -8,6 +8,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/doors/command_stats.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -104,12 +105,19 @@ static void write_bytes(struct node *n, struct conn *c, struct large_download *o
     download_free(n, o);
 }
 
+/* Returns true unless the slot's command is known to be a read. door_slot.writes cannot tell, because it is set only
+ * for the writes that later commands of the pipeline must be compared with. */
+static bool may_have_written(const struct doors *d, const struct door_slot *s)
+{
+    return s->stats == NULL || d->table[s->stats - d->stats]->flags & CMD_WRITE;
+}
+
 /* Abandons the reply, and frees `o` and the downloads after it. If output has begun, the connection is closed.
- * Otherwise the client gets `error`, or UNCERTAIN if the command (GETDEL, SET ... GET) has already changed the key. */
+ * Otherwise the client gets `error`, or UNCERTAIN if the command is a write, such as GETDEL or SET ... GET. */
 static void fail(struct node *n, struct conn *c, struct large_download *o, slice_t error)
 {
     if (!o->begun) {
-        bool done = conn_slot(c, o->slot)->writes;
+        bool done = may_have_written(n->doors, conn_slot(c, o->slot));
         conn_reply(n, c, o->slot,
                    done ? SLICE_LIT("-UNCERTAIN the command was executed, but its reply, the previous value, can no "
                                     "longer be read\r\n")
