@@ -118,6 +118,23 @@ static void test_a_resent_removal_is_not_reported_as_refused(void **state)
     assert_non_null(strstr(forward_removal("CLUSTER.REMOVE n3\r\n", 1), "-ERR no such member"));
 }
 
+/* A node trusts its own wall clock only if it is the only member. A removal in group 0 can therefore make a clock
+ * correction due in a group that is otherwise idle. */
+static void test_the_last_member_corrects_the_clock_of_an_idle_group_at_once(void **state)
+{
+    (void)state;
+    one_run(&o, 1000);
+    assert_string_equal(add(2), "+OK\r\n");
+    struct group_clock *clock = &o.node->groups[1].clock;
+    int64_t wrong_origin_ms = clock->origin_ms + 3600000;
+    clock->origin_ms = wrong_origin_ms; /* This has the effect of setting the wall clock back by an hour. */
+    one_run(&o, 1020);
+    assert_int_equal(clock->origin_ms, wrong_origin_ms);
+    assert_string_equal(drop(2), "+OK\r\n");
+    one_run(&o, 5);
+    assert_true(clock->origin_ms < wrong_origin_ms);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -125,6 +142,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_all_members_fit_into_the_cluster_metadata, begin, end),
         cmocka_unit_test_setup_teardown(test_the_65th_member_is_refused, begin, end),
         cmocka_unit_test_setup_teardown(test_a_resent_removal_is_not_reported_as_refused, begin, end),
+        cmocka_unit_test_setup_teardown(test_the_last_member_corrects_the_clock_of_an_idle_group_at_once, begin, end),
     };
     return cmocka_run_group_tests_name("members", tests, NULL, NULL);
 }

@@ -105,6 +105,7 @@ static void members_changed(struct node *n)
         links_add_peer(n, &n->opt.members[i]);
     }
     placement_compute(n);
+    schedule_mark_all(n); /* The number of members affects when the groups correct their clocks. */
     n->members_meta_seq = cluster_meta_mark_dirty(n);
 }
 
