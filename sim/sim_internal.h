@@ -127,6 +127,7 @@ struct sim_node {
     uint64_t last_now_ms, last_turn_ms;
     uint64_t busy_until_us, turn_at_us, timer_at_us, slow_cpu_us;
     uint64_t read_us;          /* while it is behind: what came later waits for it */
+    uint64_t reported_read_ms; /* The latest time on its clock up to which an event declared its links read. */
     bool turn_pending, resume_pending, removed;
     struct sim_event *inbox;
     uint32_t inbox_count, inbox_cap, inbox_at;

@@ -226,12 +226,21 @@ static uint64_t unread_ms(const struct sim *s, const struct sim_node *n)
     return is_behind(s, n) ? (s->now_us - n->read_us) / 1000 : 0;
 }
 
+/* Returns the time on the node's clock up to which it may consider its links read. unread_ms counts virtual time, so
+ * the difference below falls during a pause if the node's clock is slow. What was read before the pause stays read. */
+static uint64_t read_until_ms(const struct sim *s, const struct sim_node *n)
+{
+    uint64_t now = sim_node_mono_ms(s, n), unread = unread_ms(s, n);
+    return now > unread + n->reported_read_ms ? now - unread : n->reported_read_ms;
+}
+
 void sim_node_give(struct sim *s, struct sim_node *n, struct event *ev)
 {
     syn_assert(n->up);
     ev->now_ms = sim_node_mono_ms(s, n);
     ev->wall_ms = (uint64_t)((int64_t)(WALL_BASE_S * 1000ull + s->now_us / 1000) + n->wall_offset_ms);
     ev->unread_ms = unread_ms(s, n);
+    n->reported_read_ms = read_until_ms(s, n);
     n->last_now_ms = ev->now_ms;
     s->r->steps++;
     s->applying = n;
@@ -340,7 +349,7 @@ static struct consensus_status status_of(const struct sim_node *n, uint32_t g)
 static bool timers_first(struct sim *s, struct sim_node *n)
 {
     uint64_t life = n->life;
-    uint64_t read_ms = sim_node_mono_ms(s, n) - unread_ms(s, n);
+    uint64_t read_ms = read_until_ms(s, n);
     bool waits[SIM_GROUPS_MAX]; /* for a leader that it may still hear */
     for (uint32_t g = 0; g < s->n_groups; g++) {
         waits[g] = status_of(n, g).leader != 0 && consensus_deadline_ms(node_consensus(n->node, g)) > read_ms;
@@ -502,6 +511,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     n->opt.fresh = n->recovered.fresh;
     n->opt.sim_checks = prng_chance(&s->prng, 300000) && !s->o.costs;
     n->last_now_ms = n->mono_base_ms;
+    n->reported_read_ms = 0;
     n->node = node_new(&n->opt, &n->recovered, n->mono_base_ms, WALL_BASE_S * 1000ull);
     n->up = true;
     n->space_low = 0;
