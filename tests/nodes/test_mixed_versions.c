@@ -5,6 +5,7 @@
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/door.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -53,11 +54,52 @@ static void test_link_without_a_version_report_is_replaced(void **state)
     four_stop(f);
 }
 
+static void use_write_back(int n, struct node_options *options)
+{
+    (void)n;
+    options->cache_back = true;
+}
+
+/* Sends `command` to a follower that learns of the upgrade to the engine only a little later. */
+static const char *ask_before_upgrade_is_known(struct four *f, const char *command)
+{
+    int follower = (int)four_node(f, 0)->groups[0].leader % FOUR;
+    struct node *n = four_node(f, follower);
+    n->cluster_version = FEATURE_ENGINE - 1;
+    commands_choose(n, n->doors);
+    four_send(f, follower, 0, command);
+    four_run(f, 100);
+    cluster_version_raise(n, CLUSTER_VERSION_NEWEST);
+    four_run(f, 200);
+    return four_take(f, follower, 0);
+}
+
+static void test_node_that_missed_the_upgrade_finds_streams(void **state)
+{
+    (void)state;
+    for (int write_back = 0; write_back < 2; write_back++) {
+        struct four *f = write_back ? four_start_raft_with(use_write_back) : four_start_raft();
+        four_run(f, 10000); /* The first leader hands over to the preferred one. */
+        assert_string_equal(four_ask(f, 0, 0, "XADD s 1-1 f v"), "$3\r\n1-1\r\n");
+        assert_string_equal(four_ask(f, 0, 0, "EXPIRE s 1000"), ":1\r\n");
+        assert_string_equal(ask_before_upgrade_is_known(f, "EXISTS s"), ":1\r\n");
+        assert_string_equal(ask_before_upgrade_is_known(f, "TYPE s"), "+stream\r\n");
+        assert_string_equal(ask_before_upgrade_is_known(f, "XLEN s"), ":1\r\n");
+        assert_string_equal(ask_before_upgrade_is_known(f, "XADD s 2-1 f v"), "$3\r\n2-1\r\n");
+        if (write_back) { /* With write-through, the leader refuses it with BUSY. */
+            assert_string_equal(ask_before_upgrade_is_known(f, "PERSIST s"), ":1\r\n");
+        }
+        assert_string_equal(ask_before_upgrade_is_known(f, "DEL s"), ":1\r\n");
+        four_stop(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_forwarded_writes_succeed_in_term_45),
         cmocka_unit_test(test_link_without_a_version_report_is_replaced),
+        cmocka_unit_test(test_node_that_missed_the_upgrade_finds_streams),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -192,7 +192,10 @@ static void look_again(struct node *n, struct key_call *call)
     k->until_ms = k->until_ms != 0 ? k->until_ms : n->now_ms + n->opt.request_timeout_ms;
     if (n->now_ms >= k->until_ms) {
         answer(n, k,
-               SLICE_LIT("-BUSY another client is renaming or deleting this key, and its group has not been notified: "
+               call->awaits_upgrade
+                   ? SLICE_LIT(TYPED_KEY_REPLY)
+                   : SLICE_LIT(
+                         "-BUSY another client is renaming or deleting this key, and its group has not been notified: "
                          "nothing was done, retry\r\n"));
         return;
     }
@@ -237,11 +240,13 @@ static void string_known(struct node *n, struct request *r, struct reply a)
     bool there = reader_u8(&in) != 0;
     if (a.kind != REPLY_RESULT) {
         answer(n, k, a.bytes);
-    } else if (there && !only_new(k) && !cluster_uses_engine(n)) {
-        /* A string refused the command. After an upgrade the key could be a stream instead, so the engine decides. */
+    } else if (there && !only_new(k) && !cluster_uses_engine(n) && !n->opt.cache_back) {
+        /* A string refused the command. After an upgrade the key could be a stream instead, so the engine decides.
+         * With write-back, the command ran on a cached copy, so only the lookup can reveal an upgrade. */
         answer_absent(n, k);
     } else {
-        k->call.new_is_string = there;
+        k->call.new_is_string = there && only_new(k);
+        k->call.key_is_string = there && !only_new(k);
         ask_next(n, k);
     }
 }

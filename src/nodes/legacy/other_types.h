@@ -17,13 +17,15 @@ struct key_call {
     uint32_t argc;
     slice_t key;
     const struct key_command *command;
-    bool new_is_string; /* for RENAMENX and MOVE: a string already has the new name */
-    uint64_t priv[5];   /* private to the service; initially 0 */
+    bool new_is_string;  /* for RENAMENX and MOVE: a string already has the new name */
+    bool key_is_string;  /* a string has the key's name, and hides a key of the service */
+    bool awaits_upgrade; /* the key belongs to the engine, but this node has not learned of the upgrade yet */
+    uint64_t priv[5];    /* private to the service; initially 0 */
     /* Completes the call, and returns ownership of `k` to the caller. Called once. `reply` is RESP, or empty if the key
      * does not exist. */
     void (*done)(struct node *n, struct key_call *k, slice_t reply);
-    /* Called instead of `done` if another client has just deleted or renamed the key, so that nothing was done. The
-     * caller looks the key up again shortly, because the reply must be consistent with later commands. */
+    /* Called instead of `done` if another client has just deleted or renamed the key, or with `awaits_upgrade`. Nothing
+     * was done. The caller looks the key up again shortly, because the reply must be consistent with later commands. */
     void (*retry)(struct node *n, struct key_call *k);
 };
 /* A generic key command, such as DEL or EXPIRE, as a service implements it for its own type of key. */

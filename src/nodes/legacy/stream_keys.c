@@ -6,6 +6,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/legacy/legacy.h"
 #include "nodes/legacy/other_types.h"
 #include "nodes/legacy/queue_keys.h"
 #include "nodes/legacy/stream_queries.h"
@@ -421,10 +422,13 @@ static void found(struct node *n, struct request *r, struct reply a)
     }
     struct reader in = reader_of(a.bytes);
     reader_u8(&in);
-    bool there = reader_u8(&in) == NAMED_STREAM;
+    enum named is = reader_u8(&in);
     k->priv[TOPIC] = reader_u64(&in);
     k->priv[BYTES] = reader_u64(&in);
-    if (there) {
+    k->awaits_upgrade = is == NAMED_ENGINE_KEY && !cluster_uses_engine(n);
+    if (k->awaits_upgrade) {
+        k->retry(n, k);
+    } else if (is == NAMED_STREAM && !k->key_is_string) {
         k->command->run(n, k);
     } else {
         k->done(n, k, SLICE_NONE);

@@ -2,6 +2,7 @@
  */
 #include "nodes/legacy/stream_queries.h"
 
+#include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/legacy/other_types.h"
 #include "nodes/legacy/queue_keys.h"
@@ -22,7 +23,20 @@ static void put_key(void *arg, const struct stream_key *k)
     page->count++;
 }
 
-void legacy_keys_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
+static enum named find_in_key_table(const struct node *n, const struct node_group *g, slice_t name)
+{
+    bool is_string = cache_has_string(g, name);
+    if (!cluster_uses_engine(n) || cache_machine(g) == NULL) {
+        return is_string ? NAMED_STRING : NAMED_NONE;
+    }
+    struct cache_item item;
+    uint64_t version;
+    cache_sm_get(cache_machine(g), name, g->applied_time, &item, &version);
+    return item.exists || item.other ? NAMED_ENGINE_KEY : NAMED_NONE;
+}
+
+void legacy_keys_query(const struct node *n, struct node_group *g, const struct queue_query *q, uint64_t now,
+                       struct buf *reply)
 {
     struct queue_machine *m = queue_machine(g);
     struct stream_key key = {0};
@@ -30,7 +44,7 @@ void legacy_keys_query(struct node_group *g, const struct queue_query *q, uint64
     buf_put_u8(reply, QUEUE_DONE);
     if (q->kind == QQ_KEY) {
         bool stream = queue_sm_key(m->sm, q->name, &key);
-        buf_put_u8(reply, stream ? NAMED_STREAM : cache_has_string(g, q->name) ? NAMED_STRING : NAMED_NONE);
+        buf_put_u8(reply, (uint8_t)(stream ? NAMED_STREAM : find_in_key_table(n, g, q->name)));
         buf_put_u64(reply, key.id);
         buf_put_u64(reply, key.bytes);
     } else if (q->kind == QQ_KEY_COUNT) {
@@ -92,7 +106,7 @@ static void name_known(struct node *n, struct request *r, struct reply a)
     bool makes = r->arg2 != 0;
     if (t->state != TOPIC_ASKED) { /* The row has arrived meanwhile. */
         parked_calls_run(n, &t->put_off);
-    } else if (cluster_uses_engine(n)) { /* The cluster was upgraded meanwhile. */
+    } else if (cluster_uses_engine(n) || is == NAMED_ENGINE_KEY) { /* The cluster was upgraded meanwhile. */
         t->state = TOPIC_NOT_ASKED;
         put_off_all(n, t);
     } else if (makes && a.kind == REPLY_RESULT && is != NAMED_STRING) {

@@ -11,9 +11,17 @@ struct topic_ref;
  *   KEY_COUNT  u64
  *   KEYS       u64 the next cursor or 0, u32 n, then a name and a u64 ID for each key
  *   EXPIRY     u8 enum expiry, u64 milliseconds left, u64 Unix time in milliseconds; answered by the directory */
-enum named { NAMED_NONE, NAMED_STREAM /* there is such a key */, NAMED_STRING };
+enum named {
+    NAMED_NONE,
+    NAMED_STREAM, /* there is such a key */
+    NAMED_STRING,
+    /* The cluster uses the engine, and the name is a key of any type. A node that has not learned of the upgrade yet
+     * must wait until it has, because only the engine can handle that key. */
+    NAMED_ENGINE_KEY,
+};
 enum expiry { EXPIRY_NEVER = 0, EXPIRY_SET, EXPIRY_NO_STREAM };
-void legacy_keys_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply);
+void legacy_keys_query(const struct node *n, struct node_group *g, const struct queue_query *q, uint64_t now,
+                       struct buf *reply);
 
 /* Continues the reply to QQ_RESOLVE, whose u32 count is at offset `count_at`. `end` is the end of the partition.
  * Returns false if it must be called again once a chunk has been loaded. */

@@ -344,7 +344,7 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_KEY:
     case QQ_KEYS:
     case QQ_KEY_COUNT:
-    case QQ_EXPIRY: legacy_keys_query(g, q, now, reply); return true;
+    case QQ_EXPIRY: legacy_keys_query(n, g, q, now, reply); return true;
     case QQ_HELD: held_query(g, q, now, reply); return true;
     case QQ_STREAM: stream_query(g, q->name, reply); return true;
     case QQ_STREAMS: streams_query(g, q, reply); return true;
