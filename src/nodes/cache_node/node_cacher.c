@@ -231,7 +231,7 @@ void cacher_open(struct node *n)
     struct cacher_options co = {.groups = o->groups, .hash_key = n->hash_key, .back = o->cache_back, .entries_max = o->cache_entries,
                                 .bytes_max = o->cache_bytes, .policy = o->cache_s3fifo ? LINES_S3FIFO : LINES_LRU, .lease_ms = o->cache_lease_ms,
                                 .short_lease_ms = o->cache_short_lease_ms,
-                                .flush_ms = o->cache_flush_ms, .large_bytes = bound_of(o->bounds, BOUND_LARGE_BYTES), .first_txn = o->incarnation << TXN_SHIFT};
+                                .flush_ms = o->cache_flush_ms, .first_txn = o->incarnation << TXN_SHIFT};
     struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run};
     legacy_writes_open(n);
     cache_out_init(&cache_here(n)->out);

@@ -13,7 +13,8 @@
  * stalls, its limit is raised to OWED_TIMES its unread bytes, repeatedly, until it reads.
  *
  * A deferred read returns the value at the time when the reply is built, which is still between request and reply. It
- * must not see a later write to its key from the same pipeline, so a read that such a write follows is not deferred. */
+ * must not see a later write to its key from the same pipeline, so a read that such a write follows is not deferred.
+ * Later reads of its key are deferred with it (cache_node/doors/cache_defer.c). */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"

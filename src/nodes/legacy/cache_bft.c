@@ -67,8 +67,7 @@ static void read_from_replica(struct node *n, struct node_group *g, uint64_t coo
     struct cache_item item;
     uint64_t version;
     cache_sm_get(cache_machine(g), key, g->applied_time, &item, &version);
-    if (item.value.len < bound_of(n->opt.bounds, BOUND_LARGE_BYTES) ||
-        doors_cache_can_reply(n, cookie, g->id, key, op, item.value.len)) {
+    if (doors_cache_can_reply(n, cookie, g->id, key, op, item.value.len)) {
         buf_clear(&c->reply);
         cache_op_run(op, &item, (struct cache_clock){g->applied_time, n->wall_ms}, &c->change, &c->reply);
         doors_cache_reply(n, cookie, buf_slice(&c->reply));

@@ -160,7 +160,7 @@ static void run(struct cacher *c, struct line *l, slice_t op, uint64_t cookie)
 
 static bool is_taken(struct cacher *c, const struct line *l, slice_t op, uint64_t cookie, size_t bytes)
 {
-    return bytes < c->o.large_bytes || c->io.can_reply == NULL || c->io.can_reply(c->io.arg, cookie, l->group, line_key(l), op, bytes);
+    return c->io.can_reply == NULL || c->io.can_reply(c->io.arg, cookie, l->group, line_key(l), op, bytes);
 }
 
 /* What the op changed, into the line. True: it changed something. */

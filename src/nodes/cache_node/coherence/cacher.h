@@ -18,7 +18,6 @@ struct cacher_options {
     uint64_t lease_ms;       /* CACHE_LEASE */
     uint64_t short_lease_ms; /* The lease to ask for where a short one is enough; 0: always ask for lease_ms. Must be 0 with `back`. */
     uint64_t flush_ms;       /* CACHE_FLUSH_INTERVAL */
-    uint64_t large_bytes;    /* from this length on cacher_io.takes is asked */
     uint64_t first_txn;      /* above all that an earlier life of this node used */
 };
 
@@ -35,7 +34,7 @@ struct cacher_io {
     void (*told)(void *arg, uint32_t group, slice_t key, bool all);
     /* While it is watched: a line went from one of the states I, S, E, M to another. bus: the transaction that did it, NULL: none. May be NULL. */
     void (*moved)(void *arg, uint32_t group, slice_t key, enum mesi_state from, enum mesi_state to, const char *bus, const char *why);
-    /* Before a value of large_bytes or more answers a read. False: it is not answered now, and asked again with the same cookie. May be NULL. */
+    /* Before a value of `bytes` answers a read. False: it is not answered now, and asked again with the same cookie. May be NULL. */
     bool (*can_reply)(void *arg, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
     /* Runs an op that begins with CACHER_COMMAND on a line, as cache_op_run runs the others. */
     void (*run_command)(void *arg, uint32_t group, slice_t op, const struct cache_item *line, struct cache_clock clock, struct cache_change *change, struct buf *reply);

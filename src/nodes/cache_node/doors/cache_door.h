@@ -117,6 +117,9 @@ struct cache_conn {
     struct client_queue *queue;  /* its commands for the leaders (keyspace/client_queue.h); NULL: it has sent none */
     uint64_t stalled_bytes;      /* what those count against CLIENT_MEMORY while the client does not read */
     uint64_t lines_end;          /* the slot after its newest command that waits for a line */
+    uint64_t single_reads_end;   /* The same, but only for reads that may be deferred and are not split into parts. */
+    uint64_t deferred_end;       /* The slot after its newest deferred read (cache_defer.c). */
+    uint64_t deferred_keys;      /* A Bloom filter of the keys of the deferred reads before deferred_end. */
     struct large_upload *upload;    /* a value in parts; NULL: none is */
     struct list no_room;        /* cache_doors.no_room while its last command waits for room in the cache, ... */
     uint64_t no_room_since_ms;  /* ... and since when; 0: it does not */
