@@ -174,6 +174,7 @@ struct node {
     /* Each keepalive tells the peers of one group that this node leads, in round-robin order. This is the current
      * one. */
     uint32_t gossip_at;
+    uint32_t announce_at; /* The slot in `peers` that members_announce_next served last. */
     struct buf scratch;
 
     struct trace trace;

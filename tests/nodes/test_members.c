@@ -1,5 +1,6 @@
 /* Tests the member table over many membership changes. Former members are eventually forgotten, and a new member is
- * refused when the table is full. */
+ * refused when the table is full. A node that has missed an announcement catches up. */
+#include "four_nodes.h"
 #include "one_node.h"
 
 #include "nodes/base_node/members.h"
@@ -135,6 +136,29 @@ static void test_the_last_member_corrects_the_clock_of_an_idle_group_at_once(voi
     assert_true(clock->origin_ms < wrong_origin_ms);
 }
 
+/* Each follower is put into the state of a node that has received no announcement, while its links stay up. */
+static void test_a_missed_announcement_is_repeated(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft();
+    four_run(f, 10000);
+    uint64_t cluster_id = four_node(f, 0)->cluster_id, record = four_node(f, 0)->placement.version;
+    assert_true(cluster_id != 0 && record != 0);
+    for (int i = 0; i < FOUR; i++) {
+        struct node *n = four_node(f, i);
+        if (!group_leads(&n->groups[0])) {
+            n->cluster_id = 0;
+            n->placement.version = 0;
+        }
+    }
+    four_run(f, FOUR * four_node(f, 0)->opt.election_ms_max);
+    for (int i = 0; i < FOUR; i++) {
+        assert_int_equal(four_node(f, i)->cluster_id, cluster_id);
+        assert_int_equal(four_node(f, i)->placement.version, record);
+    }
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -143,6 +167,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_the_65th_member_is_refused, begin, end),
         cmocka_unit_test_setup_teardown(test_a_resent_removal_is_not_reported_as_refused, begin, end),
         cmocka_unit_test_setup_teardown(test_the_last_member_corrects_the_clock_of_an_idle_group_at_once, begin, end),
+        cmocka_unit_test(test_a_missed_announcement_is_repeated),
     };
     return cmocka_run_group_tests_name("members", tests, NULL, NULL);
 }

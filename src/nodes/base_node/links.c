@@ -562,6 +562,7 @@ void links_timers(struct node *n)
         n->keepalive_ms = n->now_ms + n->opt.election_ms_max;
         links_drop_mute(n);
         members_keepalive_next(n);
+        members_announce_next(n);
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];

@@ -316,6 +316,20 @@ void members_announce(struct node *n, struct node_peer *to)
     buf_fini(&op);
 }
 
+void members_announce_next(struct node *n)
+{
+    if (consensus_is_bft(n->opt.protocol) || !group_leads(&n->groups[0])) {
+        return;
+    }
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        n->announce_at = (n->announce_at + 1) % n->n_peers;
+        if (peer_linked(&n->peers[n->announce_at])) {
+            members_announce(n, &n->peers[n->announce_at]);
+            return;
+        }
+    }
+}
+
 static void tell_leader(struct node *n, struct node_peer *to, const struct node_group *g)
 {
     struct buf config = {0};

@@ -52,6 +52,11 @@ bool members_restore(struct node *n, struct reader *r);
 /* Sends the cluster ID and the member list to a linked peer, unless this node knows neither yet. */
 void members_announce(struct node *n, struct node_peer *to);
 
+/* On the leader of group 0, repeats that announcement to the next linked peer in turn. A node without a replica of
+ * group 0 depends on announcements, and misses one if it is lost or if the leader fails before sending it. Call this
+ * once per round of keepalives. */
+void members_announce_next(struct node *n);
+
 /* Selects which group the next keepalives report on. A keepalive names the leader of only one group, so this rotates
  * through the groups that this node leads. Call it once per round of keepalives, so that every peer learns about all of
  * them. */
