@@ -89,10 +89,10 @@ static void accept_quorum_digest(struct pbft *r, struct pbft_slot *s)
 }
 
 /* Returns the replicas among `voters` whose signatures have been verified. */
-static uint32_t verified_votes(const struct pbft *r, const struct pbft_slot *s, uint32_t voters)
+static uint32_t verified_votes(const struct pbft_slot *s, uint32_t voters)
 {
     uint32_t verified = 0;
-    for (uint32_t i = 0; i < r->o.n; i++) {
+    for (uint32_t i = 0; i < PBFT_MEMBERS_MAX; i++) {
         verified |= (uint32_t)s->prepares[i].verified << i;
     }
     return voters & verified;
@@ -103,7 +103,7 @@ static uint32_t verified_votes(const struct pbft *r, const struct pbft_slot *s, 
  * N10). */
 static uint32_t certificate_signers(const struct pbft *r, const struct pbft_slot *s, uint32_t voters)
 {
-    uint32_t signers = MUTANT("N10") ? voters : verified_votes(r, s, voters);
+    uint32_t signers = MUTANT("N10") ? voters : verified_votes(s, voters);
     if (!is_quorum(r, signers)) {
         return r->lazy_verification && voters == pbft_all_mask(r) ? voters : 0;
     }
@@ -270,7 +270,7 @@ static void verify_proposal(struct pbft *r, struct pbft_slot *s)
 static void verify_votes(struct pbft *r, struct pbft_slot *s)
 {
     uint32_t voters = in_view(r, s) ? matching_votes(r, s->prepares, r->view, &s->digest) : 0;
-    for (uint32_t i = 0; i < r->o.n && !is_quorum(r, verified_votes(r, s, voters)); i++) {
+    for (uint32_t i = 0; i < r->o.n && !is_quorum(r, verified_votes(s, voters)); i++) {
         if ((voters >> i & 1) != 0) {
             pbft_logged_vote_valid(r, s, i);
         }
