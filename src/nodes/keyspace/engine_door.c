@@ -321,11 +321,6 @@ static bool tracked_copies_are_here(struct call *c, const struct engine_call *e)
 
 bool engine_may_split(struct call *c)
 {
-    /* An earlier read that waits for a copy may be deferred until its client has room (cache_defer.c). The parts of a
-     * command cannot be deferred for that long, so they could overtake it. */
-    if (cache_conn(c->conn)->single_reads_end > c->conn->first_slot && !call_alone(c)) {
-        return false;
-    }
     return c->transaction != NULL ||
            may_begin(c, c->n->opt.cache_back || (!(c->cmd->flags & CMD_WRITE) && !client_queue_is_busy(c->conn)));
 }
@@ -374,6 +369,7 @@ static void start(struct call *c, const struct engine_call *e, const struct comm
         enqueue(n, e, keys, step, cookie, client_flags(c->conn));
         return;
     }
+    ask->key_hash = at.hash;
     if (writes) {
         conn_writes(c->conn, c->slot, at.hash);
         cache_ask_set_work(n, ask, 1 + (uint32_t)(step.len / WORK_UNIT_BYTES));
@@ -389,9 +385,6 @@ static void start(struct call *c, const struct engine_call *e, const struct comm
     cache_doors(n)->writer = c->conn->id;
     run_on_line(n, e->cmd, at, keys->first, step, cookie);
     cache_doors(n)->writer = 0;
-    if (!writes && e->join == NULL && (ask = cache_ask_find(cache_doors(n), cookie)) != NULL && ask->large) {
-        cache_conn(c->conn)->single_reads_end = c->slot + 1;
-    }
 }
 
 void engine_submit(struct call *c, const struct engine_call *e)

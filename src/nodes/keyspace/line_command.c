@@ -100,6 +100,7 @@ bool line_command_redirect(struct node *n, uint64_t cookie, slice_t reply)
     struct cache_ask *ask = cache_ask_find(cache_doors(n), cookie);
     uint8_t flags = ask->key != NULL ? UNIT_TRACKED : 0;
     cache_ask_drop_key(ask);
+    cache_ask_redirected(n, ask);
     enqueue(n, reply, cookie, flags);
     return true;
 }

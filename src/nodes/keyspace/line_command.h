@@ -23,8 +23,8 @@ void line_command_run(void *node, uint32_t group, slice_t op, const struct cache
 /* Queues a write that the cacher has passed on. The line waits until line_write_done() or line_write_failed(). */
 void line_command_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64_t cookie);
 
-/* Returns false if `reply` is the command's real reply. Otherwise the command could not run on its line, because the
- * key is not a string, and this function has queued it for the leader. */
+/* Returns false if `reply` is the command's real reply. Otherwise it is the operation of a command that cannot run on
+ * its line, for example because the key is not a string, and this function has queued it for the leader. */
 bool line_command_redirect(struct node *n, uint64_t cookie, slice_t reply);
 
 /* Tells the clients that use CLIENT TRACKING BCAST about a UNIT_LINE. `cookie` names its sender, or is 0. */

@@ -78,6 +78,16 @@ static void conn_reads(struct conn *c, uint64_t slot, uint32_t hash)
     }
 }
 
+static void note_read(struct call *c, struct cache_ask *ask)
+{
+    ask->large = c->cmd->flags & (CMD_BIG_REPLY | CMD_DEFERS_REPLY);
+    /* The parts of split commands keep their order among themselves, so cache_may_read_parts() need not wait for them.
+     */
+    if (ask->join == NULL) {
+        cache_conn(c->conn)->lines_end = c->slot + 1;
+    }
+}
+
 void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cache_join *join, uint32_t part)
 {
     struct cache_doors *d = cache_doors(c->n);
@@ -131,7 +141,7 @@ void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct ca
         conn_writes(c->conn, c->slot, at.hash);
         cache_ask_set_work(c->n, &d->asks[(uint32_t)cookie], 1 + (uint32_t)(d->legacy->op.len / WORK_UNIT_BYTES));
     } else {
-        d->asks[(uint32_t)cookie].large = c->cmd->flags & (CMD_BIG_REPLY | CMD_DEFERS_REPLY);
+        note_read(c, &d->asks[(uint32_t)cookie]);
     }
     bool any_key = c->cmd->flags & CMD_ANY_TYPE && c->conn->kind == DOOR_RESP && keys_beside_strings(c->n, 0) != NULL;
     if (any_key) {

@@ -418,6 +418,9 @@ static void op_on_line(struct cacher *c, struct line *l, slice_t op, enum cache_
         return;
     }
     if (act & ACT_DO) {
+        if (!is_taken(c, l, op, cookie, 0)) {
+            return;
+        }
         run(c, l, op, cookie);
         if (take_change(c, l)) {
             if (l->state != cell->next) { /* else it is dirty already */

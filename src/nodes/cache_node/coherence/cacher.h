@@ -34,7 +34,7 @@ struct cacher_io {
     void (*told)(void *arg, uint32_t group, slice_t key, bool all);
     /* While it is watched: a line went from one of the states I, S, E, M to another. bus: the transaction that did it, NULL: none. May be NULL. */
     void (*moved)(void *arg, uint32_t group, slice_t key, enum mesi_state from, enum mesi_state to, const char *bus, const char *why);
-    /* Before a value of `bytes` answers a read. False: it is not answered now, and asked again with the same cookie. May be NULL. */
+    /* Called before an operation runs on a line. `bytes` is the size of the value for a read, and 0 for a write. If it returns false, the operation is dropped, and the callee must complete it. May be NULL. */
     bool (*can_reply)(void *arg, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
     /* Runs an op that begins with CACHER_COMMAND on a line, as cache_op_run runs the others. */
     void (*run_command)(void *arg, uint32_t group, slice_t op, const struct cache_item *line, struct cache_clock clock, struct cache_change *change, struct buf *reply);

@@ -52,6 +52,7 @@ struct cache_ask {
     uint64_t since;             /* it has no reply place: its key was read before, when the group had applied this entry (track_txn.c); 0: it has */
     uint8_t *key;               /* of a read that is tracked, else NULL; owned */
     uint32_t key_len;
+    uint32_t key_hash;          /* Set for a client's command of the engine that runs on a cached copy. */
     uint32_t work;              /* its share of node.pending_work */
 };
 
@@ -111,15 +112,20 @@ struct cache_doors {
 };
 static inline struct cache_doors *cache_doors(const struct node *n) { return n->doors->priv[SERVICE_CACHE]; }
 
+/* The keys of some commands of a connection. The filter counts as empty once these commands have been answered. */
+struct key_filter {
+    uint64_t end;  /* The slot after the newest of the commands. */
+    uint64_t bits; /* A Bloom filter of the keys. */
+};
+
 /* What is kept of a connection. */
 struct cache_conn {
     struct conn *conn;
     struct client_queue *queue;  /* its commands for the leaders (keyspace/client_queue.h); NULL: it has sent none */
     uint64_t stalled_bytes;      /* what those count against CLIENT_MEMORY while the client does not read */
     uint64_t lines_end;          /* the slot after its newest command that waits for a line */
-    uint64_t single_reads_end;   /* The same, but only for reads that may be deferred and are not split into parts. */
-    uint64_t deferred_end;       /* The slot after its newest deferred read (cache_defer.c). */
-    uint64_t deferred_keys;      /* A Bloom filter of the keys of the deferred reads before deferred_end. */
+    struct key_filter deferred;   /* The keys of its deferred reads (cache_defer.c). */
+    struct key_filter redirected; /* The keys of its commands that a cached copy has redirected to the leader. */
     struct large_upload *upload;    /* a value in parts; NULL: none is */
     struct list no_room;        /* cache_doors.no_room while its last command waits for room in the cache, ... */
     uint64_t no_room_since_ms;  /* ... and since when; 0: it does not */
@@ -167,6 +173,10 @@ void cache_fetch(struct node *n, const char *command, slice_t key); /* runs a re
 conn_id_t cache_asker(struct cache_doors *d, uint64_t cookie); /* whose command it is; 0: nobody's any more */
 struct cache_ask *cache_ask_find(struct cache_doors *d, uint64_t cookie); /* NULL: it is answered */
 void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op); /* a deferred read */
+/* Records that the command goes to the leader, so that the connection's later commands on its key follow it there. */
+void cache_ask_redirected(struct node *n, const struct cache_ask *a);
+/* Returns true if a read that is split into parts, one for each of the `n` keys, may begin. Otherwise it sets c->again. */
+bool cache_may_read_parts(struct call *c, const slice_t *keys, uint32_t n);
 void cache_ask_set_work(struct node *n, struct cache_ask *a, uint32_t work); /* changes its share of pending work */
 void cache_ask_forget(struct node *n, uint64_t cookie);              /* nobody waits for it any more */
 void cache_reply_to(struct node *n, conn_id_t id, uint64_t slot, slice_t reply); /* if it is still there */

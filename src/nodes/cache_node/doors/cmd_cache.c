@@ -35,7 +35,7 @@ bool cache_get_hit(struct call *c)
 void cache_each_key(struct call *c, enum cache_join_kind kind, const char *each)
 {
     uint32_t step = kind == JOIN_OK ? 2 : 1;
-    if (cache_many(c, kind, each, step == 2)) {
+    if (cache_many(c, kind, each, step == 2) || (!(c->cmd->flags & CMD_WRITE) && !cache_may_read_parts(c, c->argv + 1, c->argc - 1))) {
         return;
     }
     struct cache_join *j = cache_join_new(c, kind, (c->argc - 1) / step);
@@ -48,7 +48,8 @@ void cache_each_key(struct call *c, enum cache_join_kind kind, const char *each)
 void cache_join_lcs(struct call *c)
 {
     struct lcs_options o;
-    if (!cache_key_ok(c, c->argv[1]) || !cache_key_ok(c, c->argv[2]) || !lcs_options_of(c->argv + 3, c->argc - 3, &o, c->reply)) {
+    if (!cache_key_ok(c, c->argv[1]) || !cache_key_ok(c, c->argv[2]) || !lcs_options_of(c->argv + 3, c->argc - 3, &o, c->reply) ||
+        !cache_may_read_parts(c, c->argv + 1, 2)) {
         return;
     }
     struct cache_join *j = cache_join_new(c, JOIN_LCS, 2);
@@ -63,7 +64,7 @@ void cache_join_lcs(struct call *c)
 
 static void handle_cache_look(struct call *c)
 {
-    if (cache_key_ok(c, c->argv[1])) {
+    if (cache_key_ok(c, c->argv[1]) && cache_may_read_parts(c, c->argv + 1, 1)) {
         struct cache_join *j = cache_join_new(c, JOIN_ENTRY, 1);
         const slice_t argv[] = {SLICE_LIT("GET"), c->argv[1]};
         buf_append_slice(&j->key, c->argv[1]);
