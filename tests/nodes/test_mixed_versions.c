@@ -11,6 +11,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -94,12 +95,133 @@ static void test_node_that_missed_the_upgrade_finds_streams(void **state)
     }
 }
 
+static void test_node_that_missed_the_upgrade_scans_by_type(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft();
+    four_run(f, 10000);
+    assert_string_equal(four_ask(f, 0, 0, "XADD s 1-1 f v"), "$3\r\n1-1\r\n");
+    assert_string_equal(ask_before_upgrade_is_known(f, "SCAN 0 TYPE stream"), "*2\r\n$1\r\n0\r\n*1\r\n$1\r\ns\r\n");
+    assert_string_equal(ask_before_upgrade_is_known(f, "SCAN 0 TYPE string"), "*2\r\n$1\r\n0\r\n*0\r\n");
+    four_stop(f);
+}
+
+static void stay_below_engine(int n, struct node_options *options)
+{
+    (void)n;
+    options->version_max = FEATURE_ENGINE - 1;
+}
+
+/* Starts a cluster that has the stream `s`, and is ready for the upgrade to the engine. */
+static struct four *start_before_upgrade(void)
+{
+    struct four *f = four_start_raft_with(stay_below_engine);
+    four_run(f, 10000);
+    assert_string_equal(four_ask(f, 0, 0, "XADD s 1-1 f v"), "$3\r\n1-1\r\n");
+    for (int i = 0; i < FOUR; i++) {
+        struct node *n = four_node(f, i);
+        n->opt.version_max = FEATURE_ENGINE;
+        for (uint32_t k = 0; k < n->n_peers; k++) {
+            n->peers[k].version_max = FEATURE_ENGINE;
+        }
+    }
+    return f;
+}
+
+/* Upgrades the cluster, and sends each command on a connection of its own at a follower, whose number it returns. The
+ * commands are sent `lead_ms` before the upgrade, which may be negative. If the follower `lags`, it learns of the
+ * upgrade only after they have been answered. */
+static int race_with_upgrade(struct four *f, const char *const *commands, int lead_ms, bool lags)
+{
+    int leader = (int)four_node(f, 0)->groups[0].leader - 1, follower = (leader + 1) % FOUR;
+    struct node *n = four_node(f, follower);
+    for (int ms = -10; ms < 100; ms++) {
+        for (int i = 0; ms == -lead_ms && commands[i] != NULL; i++) {
+            four_send(f, follower, i, commands[i]);
+        }
+        if (ms == 0) {
+            four_send(f, leader, 1, "CLUSTER.UPGRADE");
+        }
+        four_run(f, 1);
+        if (lags) {
+            n->cluster_version = FEATURE_ENGINE - 1;
+            commands_choose(n, n->doors);
+        }
+    }
+    cluster_version_raise(n, FEATURE_ENGINE);
+    four_run(f, 100);
+    assert_int_equal(four_node(f, leader)->cluster_version, FEATURE_ENGINE);
+    return follower;
+}
+
+/* The older commands ask for strings first and for streams afterwards. A stream may become a key in between. */
+static void test_listings_see_a_stream_once_during_the_upgrade(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 12; i++) {
+        struct four *f = start_before_upgrade();
+        assert_string_equal(four_ask(f, 0, 0, "SET k v"), "+OK\r\n");
+        int follower = race_with_upgrade(f, (const char *[]){"DBSIZE", "KEYS s", "KEYS k", NULL}, i / 2 - 3, i % 2);
+        assert_string_equal(four_take(f, follower, 0), ":2\r\n");
+        assert_string_equal(four_take(f, follower, 1), "*1\r\n$1\r\ns\r\n");
+        assert_string_equal(four_take(f, follower, 2), "*1\r\n$1\r\nk\r\n");
+        four_stop(f);
+    }
+}
+
+static void test_flushall_during_the_upgrade_succeeds_only_if_no_key_is_left(void **state)
+{
+    (void)state;
+    for (int lead_ms = -3; lead_ms < 3; lead_ms++) {
+        struct four *f = start_before_upgrade();
+        int follower = race_with_upgrade(f, (const char *[]){"FLUSHALL", NULL}, lead_ms, true);
+        const char *reply = four_take(f, follower, 0);
+        if (strcmp(reply, "+OK\r\n") == 0) {
+            assert_string_equal(four_ask(f, follower, 0, "EXISTS s"), ":0\r\n");
+        } else {
+            assert_memory_equal(reply, "-UNCERTAIN", strlen("-UNCERTAIN"));
+        }
+        four_stop(f);
+    }
+}
+
+/* The second page of the older SCAN is the one with the streams. */
+static void test_scan_that_has_reached_the_streams_finds_them_after_the_upgrade(void **state)
+{
+    (void)state;
+    struct four *f = start_before_upgrade();
+    assert_string_equal(four_ask(f, 0, 0, "SCAN 0"), "*2\r\n$13\r\n1099511627776\r\n*0\r\n");
+    race_with_upgrade(f, (const char *[]){NULL}, 0, false);
+    assert_string_equal(four_ask(f, 0, 0, "SCAN 1099511627776"), "*2\r\n$1\r\n0\r\n*1\r\n$1\r\ns\r\n");
+    four_stop(f);
+}
+
+/* With several groups, a client's node may learn of the upgrade before the leader of one of them. */
+static void test_listing_waits_for_a_leader_that_missed_the_upgrade(void **state)
+{
+    (void)state;
+    struct four *f = start_before_upgrade();
+    int follower = (int)four_node(f, 0)->groups[0].leader % FOUR;
+    struct node *n = four_node(f, follower);
+    n->cluster_version = FEATURE_ENGINE;
+    commands_choose(n, n->doors);
+    four_send(f, follower, 0, "DBSIZE");
+    race_with_upgrade(f, (const char *[]){NULL}, 0, false);
+    assert_string_equal(four_take(f, follower, 0), ":1\r\n");
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_forwarded_writes_succeed_in_term_45),
         cmocka_unit_test(test_link_without_a_version_report_is_replaced),
         cmocka_unit_test(test_node_that_missed_the_upgrade_finds_streams),
+        cmocka_unit_test(test_node_that_missed_the_upgrade_scans_by_type),
+        cmocka_unit_test(test_listings_see_a_stream_once_during_the_upgrade),
+        cmocka_unit_test(test_flushall_during_the_upgrade_succeeds_only_if_no_key_is_left),
+        cmocka_unit_test(test_scan_that_has_reached_the_streams_finds_them_after_the_upgrade),
+        cmocka_unit_test(test_listing_waits_for_a_leader_that_missed_the_upgrade),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -291,8 +291,9 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
 {
     bool lists_keys =
         rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_COUNT);
-    if (must_settle(n, g, operation(buf_slice(&rd->query))) ||
-        (lists_keys && cluster_uses_engine(n) && streams_await_adoption(g))) {
+    /* The client's node may have learned of the upgrade before this one. */
+    bool upgraded = cluster_uses_engine(n) || cache_query_is_engine_listing(operation(buf_slice(&rd->query)));
+    if (must_settle(n, g, operation(buf_slice(&rd->query))) || (lists_keys && upgraded && streams_await_adoption(g))) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }

@@ -126,6 +126,12 @@ uint64_t cache_deadline(const struct node *n);
 /* The state of this node's line, and the version of the value that was just read here. */
 enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version);
 
+/* The first byte of the reply to a query. CACHE_REPLY_UPGRADED says that a SCAN or COUNT query has the format of older
+ * cluster versions, although the cluster uses the engine. The rest of the reply is the same. */
+enum { CACHE_REPLY_DONE = 1, CACHE_REPLY_UPGRADED };
+/* Returns true for a SCAN or COUNT query that ends with the types, which only the engine's listings send. */
+bool cache_query_is_engine_listing(slice_t query);
+
 /* Queries, after the service byte: u8 kind, ... Replies are RESP3, but for SCAN: u64 next cursor, u32 n, keys. */
 enum cache_query_kind {
     CACHE_QUERY_VOUCH = 1,      /* the home's own: u64 when it was begun */

@@ -4,6 +4,7 @@
 
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/legacy/cache_writes.h"
+#include "nodes/legacy/legacy.h"
 
 #include "communication/resp.h"
 #include "utils/database.h"
@@ -83,11 +84,21 @@ static void answer_part(struct node *n, struct node_group *g, struct reader *r, 
     }
 }
 
+bool cache_query_is_engine_listing(slice_t query)
+{
+    struct reader r = reader_of(query);
+    uint8_t kind = reader_u8(&r);
+    reader_take(&r, kind == CACHE_QUERY_SCAN ? sizeof(uint64_t) + sizeof(uint32_t) : 0);
+    return (kind == CACHE_QUERY_SCAN || kind == CACHE_QUERY_COUNT) && r.ok && reader_left(&r) > 1;
+}
+
 bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, slice_t query, struct buf *reply, enum reply_kind *kind)
 {
     struct reader r = reader_of(query);
-    buf_put_u8(reply, 1);
-    switch (reader_u8(&r)) {
+    uint8_t asked = reader_u8(&r);
+    bool is_old_listing = (asked == CACHE_QUERY_SCAN || asked == CACHE_QUERY_COUNT) && !cache_query_is_engine_listing(query);
+    buf_put_u8(reply, is_old_listing && cluster_uses_engine(n) ? CACHE_REPLY_UPGRADED : CACHE_REPLY_DONE);
+    switch (asked) {
     case CACHE_QUERY_VOUCH: cache_vouched(n, g, query); return false;
     case CACHE_QUERY_SCAN: answer_scan(g, now, &r, reply); return true;
     case CACHE_QUERY_STATE: answer_state(g, now, &r, reply); return true;

@@ -85,6 +85,9 @@ static const char *parse_scan(const slice_t *argv, uint32_t argc, uint32_t n_gro
             return "syntax error";
         }
     }
+    /* Older cluster versions list the streams last, and mark their cursors with the next higher bit. Those streams have
+     * since become keys, which may be anywhere, so the iteration starts over. */
+    cursor = cursor / n_groups >> STORE_CURSOR_BITS == 1 ? 0 : cursor;
     uint32_t skipped = (uint32_t)(cursor % n_groups) - l->groups.first;
     skipped = skipped < l->groups.count ? skipped : 0;
     l->group += skipped;

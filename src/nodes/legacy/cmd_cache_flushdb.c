@@ -49,8 +49,7 @@ static void clear_end(struct node *n, struct gather *g, struct buf *reply)
     struct clear *x = (struct clear *)g;
     struct conn *c = conn_find(n, g->conn);
     if (cluster_uses_engine(n)) {
-        /* Streams that have become keys in the meantime may have been missed by both kinds of request. */
-        resp_error(reply, "UNCERTAIN", "the cluster was upgraded during the command, so some keys may be left: retry");
+        buf_append_str(reply, UPGRADED_DURING_FLUSH_REPLY);
     } else if (x->shared.len == 0) {
         resp_simple(reply, "OK");
     } else if (c != NULL) {

@@ -3,8 +3,11 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/gather.h"
+#include "nodes/keyspace/execution.h"
 #include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/legacy.h"
 #include "nodes/legacy/other_types.h"
+#include "nodes/queue_node/group_queue.h"
 
 #include "utils/database.h"
 #include "utils/glob.h"
@@ -34,6 +37,7 @@ struct keys_walk {
     uint64_t found;
     uint32_t pick;              /* RANDOMKEY: which of those that lie together */
     struct buf out;
+    struct parked_call *call;   /* A copy of the command, or NULL once it has been passed to the engine. */
 };
 
 static void walk_fini(struct gather *g)
@@ -41,6 +45,9 @@ static void walk_fini(struct gather *g)
     struct keys_walk *w = (struct keys_walk *)g;
     buf_fini(&w->match);
     buf_fini(&w->out);
+    if (w->call != NULL) {
+        parked_call_free(w->call);
+    }
 }
 
 static void walk_end(struct node *n, struct gather *g, struct buf *out)
@@ -160,11 +167,28 @@ static void walk_ask(struct node *n, struct keys_walk *w)
     request_submit(n, r);
 }
 
+static void run_in_engine(struct call *c, struct parked_call *p)
+{
+    (void)p;
+    c->cmd = engine_find_command(c->n, c->argv[0]);
+    c->cmd->fn(c);
+}
+
+static const struct parked_kind RESTART = {.size = sizeof(struct parked_call), .run = run_in_engine};
+
 static void walk_take(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     (void)number;
     struct keys_walk *w = (struct keys_walk *)g;
     struct reader r = reader_of(slice_of(result.ptr + 1, result.len - 1));
+    /* Streams become keys during an upgrade, so this walk could miss them or count them twice. The engine starts over. */
+    if (cluster_uses_engine(n) || result.ptr[0] != (w->keys != NULL ? QUEUE_DONE : CACHE_REPLY_DONE)) {
+        struct parked_call *call = w->call;
+        w->call = NULL;
+        gather_leave(g);
+        parked_call_run(n, call);
+        return;
+    }
     bool over = take(n, w, &r);
     if (w->out.len > LIMIT_REPLY_BYTES) {
         gather_fail(g, slice_str("-LIMIT the reply would be too large: use SCAN\r\n"));
@@ -178,6 +202,7 @@ static const struct gather_kind KEYS_WALK = {.size = sizeof(struct keys_walk), .
 static struct keys_walk *walk_new(struct call *c, enum keys_kind kind)
 {
     struct keys_walk *w = gather_new(c->n, &KEYS_WALK, c);
+    w->call = parked_call_new(c, &RESTART);
     w->kind = kind;
     w->db = c->conn->db;
     w->left = services_with_keys(c->n);

@@ -28,6 +28,9 @@ struct key_call {
      * was done. The caller looks the key up again shortly, because the reply must be consistent with later commands. */
     void (*retry)(struct node *n, struct key_call *k);
 };
+/* The reply to FLUSHALL or FLUSHDB if streams may have become keys meanwhile, so that its requests have missed them. */
+#define UPGRADED_DURING_FLUSH_REPLY                                                                                    \
+    "-UNCERTAIN the cluster was upgraded during the command, so some keys may be left: retry\r\n"
 /* A generic key command, such as DEL or EXPIRE, as a service implements it for its own type of key. */
 struct key_command {
     const char *name; /* in upper case; NULL ends the table */

@@ -8,6 +8,7 @@
 #include "nodes/legacy/queue_keys.h"
 #include "nodes/legacy/topics_keys.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 #include "utils/database.h"
 
 struct key_page {
@@ -41,7 +42,8 @@ void legacy_keys_query(const struct node *n, struct node_group *g, const struct 
     struct queue_machine *m = queue_machine(g);
     struct stream_key key = {0};
     uint64_t left = 0, unix_ms = 0;
-    buf_put_u8(reply, QUEUE_DONE);
+    bool lists_keys = q->kind == QQ_KEYS || q->kind == QQ_KEY_COUNT;
+    buf_put_u8(reply, lists_keys && queue_sm_has_key_streams(m->sm) ? QUEUE_NO_TOPIC : QUEUE_DONE);
     if (q->kind == QQ_KEY) {
         bool stream = queue_sm_key(m->sm, q->name, &key);
         buf_put_u8(reply, (uint8_t)(stream ? NAMED_STREAM : find_in_key_table(n, g, q->name)));

@@ -10,7 +10,8 @@ struct topic_ref;
  *   KEY        u8 enum named, u64 the stream's ID (also if it is no key yet), u64 its bytes
  *   KEY_COUNT  u64
  *   KEYS       u64 the next cursor or 0, u32 n, then a name and a u64 ID for each key
- *   EXPIRY     u8 enum expiry, u64 milliseconds left, u64 Unix time in milliseconds; answered by the directory */
+ *   EXPIRY     u8 enum expiry, u64 milliseconds left, u64 Unix time in milliseconds; answered by the directory
+ * Once a group's streams may have become keys, KEY_COUNT and KEYS are incomplete and begin with QUEUE_NO_TOPIC. */
 enum named {
     NAMED_NONE,
     NAMED_STREAM, /* there is such a key */

@@ -2,6 +2,7 @@
  * that do not count as keys, because each has an entry in the topic directory and no other key command can find it. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "nodes/legacy/other_types.h"
 #include "utils/database.h"
 
 enum { KNOWN, ENDED, DROPPED /* answers to what is asked of a group, in this order */, PAGE = 1000 };
@@ -73,26 +74,28 @@ static void ended(struct node *n, struct clear *x, struct reader *r)
     request_submit(n, d);
 }
 
-static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
-{
-    struct clear *x = (struct clear *)g;
-    struct reader r = reader_of(result);
-    reader_u8(&r);
-    if (number == KNOWN) {
-        known(n, x, &r);
-    } else if (number == ENDED) {
-        ended(n, x, &r);
-    } else {
-        next(n, x);
-    }
-}
-
 static void refused(struct node *n, struct gather *g, uint32_t number, slice_t error)
 {
     const struct clear *x = (struct clear *)g;
     (void)number;
     gather_fail(g, error);
     gather_answer(n, x->of, x->number, error);
+}
+
+static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
+{
+    struct clear *x = (struct clear *)g;
+    struct reader r = reader_of(result);
+    uint8_t code = reader_u8(&r);
+    if (number == KNOWN && code != QUEUE_DONE) {
+        refused(n, g, number, SLICE_LIT(UPGRADED_DURING_FLUSH_REPLY));
+    } else if (number == KNOWN) {
+        known(n, x, &r);
+    } else if (number == ENDED) {
+        ended(n, x, &r);
+    } else {
+        next(n, x);
+    }
 }
 
 static void end(struct node *n, struct gather *g, struct buf *reply)
