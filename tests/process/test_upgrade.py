@@ -7,7 +7,13 @@ guarantees.
 import shutil
 
 from all_clients import Clients
-from harness import BINARY, Cluster, released, retry, wait_for, wait_raised
+from harness import BINARY, RETRY_WORDS, Cluster, released, retry, wait_for, wait_raised
+
+
+def wait_applied(cluster):
+    """Waits until each node has applied as many entries as the first one has now."""
+    applied = cluster.nodes[0].metric('synaxis_consensus_applied_index')
+    wait_for('all nodes to catch up', lambda: all(node.metric('synaxis_consensus_applied_index') >= applied for node in cluster.nodes), 60)
 
 
 def fill_logs(cluster):
@@ -20,7 +26,8 @@ def fill_logs(cluster):
         turn = 0
         while any(count < before[name] + groups for name, count in made().items()):
             for tag in range(4 * groups):
-                retry(client.cmd, 'SET', f'{{fill{tag}}}', b'%d' % turn * 400000)
+                retry(client.cmd, 'SET', f'{{fill{tag}}}', b'%d' % turn * 400000, words=(*RETRY_WORDS, 'UNCERTAIN'))
+                wait_applied(cluster)  # A node that falls behind receives snapshots instead of taking them.
             retry(client.cmd, 'CACHE.FLUSH')
             turn += 1
             assert turn < 40, f'no snapshots: {before}, then {made()}'
