@@ -34,6 +34,22 @@ static void inherit_owner(int dir, int fd)
     }
 }
 
+#ifdef __SANITIZE_THREAD__
+#include <sanitizer/linux_syscall_hooks.h>
+
+void AnnotateIgnoreWritesBegin(const char *file, int line);
+void AnnotateIgnoreWritesEnd(const char *file, int line);
+
+/* ThreadSanitizer sees neither openat() nor the system call by which libuv closes a socket, so it would take a file for
+ * the socket that last had its number, and report a race. This clears its record of the number and closes nothing. */
+static void forget_earlier_use(int fd)
+{
+    AnnotateIgnoreWritesBegin(__FILE__, __LINE__);
+    __sanitizer_syscall_pre_close(fd);
+    AnnotateIgnoreWritesEnd(__FILE__, __LINE__);
+}
+#endif
+
 static int posix_open(void *ctx, const char *path, bool create)
 {
     const struct files_posix *p = ctx;
@@ -41,6 +57,9 @@ static int posix_open(void *ctx, const char *path, bool create)
     do {
         fd = openat(p->dir, path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | (create ? O_CREAT : 0), 0600);
     } while (fd < 0 && errno == EINTR);
+#ifdef __SANITIZE_THREAD__
+    forget_earlier_use(fd);
+#endif
     if (fd >= 0 && create) {
         inherit_owner(p->dir, fd);
     }

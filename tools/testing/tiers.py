@@ -1,10 +1,8 @@
 """The steps of each tier of ./test. steps.py implements the kinds of step."""
-import os
 from dataclasses import replace
 
 from builds import ASAN, RELEASE, TSAN, Build
-from shell import ROOT
-from steps import (Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, Step, Structure,
+from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, Step, Structure,
                    ToolTest, Unit)
 
 # With all kinds of fault at once, a cluster of this size would hardly get to serve a request.
@@ -37,7 +35,8 @@ FUZZ_SECONDS, FUZZ_PARTS = 600, 6
 
 LARGEST_SIZES = {'SYN_FULL': '1'}
 SANITIZER_OPTIONS = {'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0', 'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}
-TSAN_OPTIONS = {'TSAN_OPTIONS': f"suppressions={os.path.join(ROOT, 'tests', 'process', 'tsan.supp')}"}
+# A sanitized node needs several times the CPU, so fewer tests than usual keep the cores busy. More would starve the nodes.
+SANITIZED_PROCESSES = f'--tier full --jobs {min(2 * int(JOBS), 16)}'
 
 
 def seeds(column: str, build: Build = RELEASE, part: int = 1, parts: int = 1) -> list[Step]:
@@ -98,8 +97,8 @@ FULL: list[Step] = [
 ]
 
 ASAN_IN_PROCESS: list[Step] = [Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN), *simulator('asan', ASAN)]
-ASAN_PROCESSES: list[Step] = [Processes('process', '--tier full', slow=4, build=ASAN)]
-TSAN_PROCESSES: list[Step] = [Processes('process', '--tier full', slow=4, env=TSAN_OPTIONS, build=TSAN)]
+ASAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, build=ASAN)]
+TSAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, build=TSAN)]
 
 # The tiers, by the option of ./test that selects them.
 TIERS: dict[str, list[Step]] = {
