@@ -35,8 +35,8 @@ static void inherit_owner(int dir, int fd)
 }
 
 #ifdef __SANITIZE_THREAD__
-#include <sanitizer/linux_syscall_hooks.h>
-
+/* The runtime exports these, but GCC installs no header for them. */
+void __sanitizer_syscall_pre_impl_close(long fd);
 void AnnotateIgnoreWritesBegin(const char *file, int line);
 void AnnotateIgnoreWritesEnd(const char *file, int line);
 
@@ -45,7 +45,7 @@ void AnnotateIgnoreWritesEnd(const char *file, int line);
 static void forget_earlier_use(int fd)
 {
     AnnotateIgnoreWritesBegin(__FILE__, __LINE__);
-    __sanitizer_syscall_pre_close(fd);
+    __sanitizer_syscall_pre_impl_close(fd);
     AnnotateIgnoreWritesEnd(__FILE__, __LINE__);
 }
 #endif
