@@ -358,7 +358,7 @@ void route_no_leader(const struct node *n, struct buf *b)
     if (up < need) {
         resp_error(b, "NOQUORUM", "this node reaches %u of %u members and needs %u: nothing was done, retry or ask another node", up, all, need);
     } else {
-        resp_error(b, "LOADING", "no leader yet: nothing was done, retry; synaxis status says what is missing");
+        resp_error(b, "LOADING", "no leader yet, or it did not answer in time: nothing was done, retry; synaxis status says what is missing");
     }
 }
 
