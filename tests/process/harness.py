@@ -38,16 +38,22 @@ BY_TLS = os.environ.get('SYNAXIS_TLS') == '1'
 SLOW = float(os.environ.get('SYN_TEST_SLOW', '1'))
 
 
-def _is_sanitized():
+def _sanitizer():
     with contextlib.suppress(OSError), open(BINARY, 'rb') as stream:
-        return re.search(rb'lib[at]san', stream.read()) is not None
-    return False
+        if found := re.search(rb'lib([at]san)', stream.read()):
+            return found[1].decode()
+    return None
 
 
-# Sanitizers put shadow and red zones around everything: bounds on memory are that much wider there.
-MEMORY_SLACK = 5 if _is_sanitized() else 1
+SANITIZER = _sanitizer()  # 'asan', 'tsan' or None
+# Sanitizers add shadow memory and red zones, so bounds on memory are wider by this factor.
+# ThreadSanitizer also writes the shadow of memory that the program allocates but never touches.
+MEMORY_SLACK = {None: 1, 'asan': 5, 'tsan': 12}[SANITIZER]
 # For tests of what happens while no leader changes: a busy machine holds a process up for longer than the default of 150 ms.
 CALM = {'ELECTION_TIMEOUT_MIN': str(int(1000 * SLOW)), 'ELECTION_TIMEOUT_MAX': str(int(2000 * SLOW))}
+# Settings for tests that move many megabytes or run long commands, and that expect no timeout. Under a sanitizer,
+# one such step can outlast the server's own timeouts. Other builds must manage with the defaults.
+HEAVY = {**CALM, 'REQUEST_TIMEOUT': '60s', 'CLOCK_SLACK': '30s', 'TCP_USER_TIMEOUT': '10m'} if SANITIZER else {}
 BAD_LOG_WORDS = ('AddressSanitizer', 'ThreadSanitizer', 'runtime error:', 'LeakSanitizer', 'invariant broken')
 RETRY_WORDS = ('LOADING', 'NOQUORUM', 'TRYAGAIN', 'CLUSTERDOWN', 'BUSY')
 
@@ -377,7 +383,8 @@ class Cluster:
         members = ','.join(listed(name, port) for name, port in zip(ids, peers))
         self.all = []
         for name, peer in zip(ids, peers):
-            settings = {**(self.redis.of_node(name) if self.redis else {}), 'NODE_ID': name, 'CLUSTER_NODES': members, 'RESP_PORT': str(free_port()), 'PEER_PORT': str(peer),
+            settings = {**(self.redis.of_node(name) if self.redis else {}), 'NODE_ID': name, 'CLUSTER_NODES': members,
+                        'RESP_PORT': str(free_port()), 'PEER_PORT': str(peer),
                         'NODE_PORT': str(free_port()), **env, **proven.get(name, {}), **((per_node or {}).get(name, {}))}
             self.all.append(Node(name, self.base, settings, wrapper=options.get('wrapper', ())))
         self.nodes = self.all[:wanted] if pbft and names is None else self.all

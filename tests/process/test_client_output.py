@@ -6,11 +6,11 @@ import contextlib
 import re
 import socket
 
-from harness import CALM, MEMORY_SLACK, SLOW, Cluster, needs_one_program, retry, wait_for
+from harness import CALM, HEAVY, MEMORY_SLACK, SLOW, Cluster, needs_one_program, retry, wait_for
 from resp import RespError, encode
 
 MIB = 1024 * 1024
-BIG = {**CALM, 'CACHE_LEASE': '60000'}
+BIG = {**CALM, **HEAVY, 'CACHE_LEASE': '60000'}
 
 
 def rss(node):
@@ -31,7 +31,10 @@ def connect(node, raw):
 def read_replies(node, raw, count):
     with node.client(timeout=60) as client:
         client.send(raw)
-        return [client.read(60 * SLOW) for _ in range(count)]
+        replies = [client.read(60 * SLOW) for _ in range(count)]
+    errors = [reply for reply in replies if isinstance(reply, RespError)]
+    assert not errors, f'{len(errors)} of {count} replies are errors, and the first is {errors[0]}'
+    return replies
 
 
 def test_answers_of_many_megabytes():

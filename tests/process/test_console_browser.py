@@ -6,7 +6,7 @@ import signal
 import socket
 import struct
 
-from harness import Cluster, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import HEAVY, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
 from openapi import Checked
 from test_console import browse
 
@@ -27,7 +27,7 @@ def test_a_restricted_user_whose_node_dies():
 
 def test_a_million_keys_and_elements():
     needs_raft('the pages are read in the same way, and loading the data takes long')
-    browse('browse_large.mjs', env={'CACHE_MEMORY': '1gb'})
+    browse('browse_large.mjs', env={**HEAVY, 'CACHE_MEMORY': '1gb'})
 
 
 @contextlib.contextmanager

@@ -2,7 +2,7 @@
 import hashlib
 import threading
 
-from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, Skip, acquire, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import HEAVY, MEMORY_SLACK, PBFT, SLOW, Cluster, Skip, acquire, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
 from streams_compare import Redis
 from test_cache import VALUE_BYTES_MAX, Bytes
@@ -183,7 +183,7 @@ def test_errors_of_script_commands():
 
 
 def test_what_a_script_may_not_do():
-    with Cluster(3, sharded=True) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, HEAVY, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', 'k', 1)
         if not PBFT:  # PBFT has only one group.

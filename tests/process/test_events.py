@@ -4,7 +4,7 @@ import socket
 import time
 
 from events import Events
-from harness import PBFT, Cluster, acquire, needs_one_program, needs_raft, released, wait_for
+from harness import MEMORY_SLACK, PBFT, Cluster, acquire, needs_one_program, needs_raft, released, wait_for
 from openapi import Checked
 from resp import as_map, encode
 
@@ -199,7 +199,7 @@ def test_a_reader_that_stops_reading():
                         client.cmd_reply()
             client.cmd('LOCK.ACQUIRE', 'last', 'EXCLUSIVE')
             wait_for('the last event, or its loss', lambda: seen.lost or any(event.get('resource') == 'last' for event in seen.events))
-            assert node.memory_kib() - before < 120 * 1024, node.memory_kib() - before
+            assert node.memory_kib() - before < 120 * 1024 * MEMORY_SLACK, node.memory_kib() - before
             held = node.metric('synaxis_client_bytes')
             assert held < 10 * 1024 * 1024, held
         for door in stuck:

@@ -4,7 +4,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, SANITIZER, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import encode, text
 
 MIB = 1 << 20
@@ -84,7 +84,7 @@ def test_long_replies_are_repeated_after_a_leader_change():
         done = threading.Event()
         readers = [pool.submit(read_all, node) for node in cluster.nodes * 2]
         try:
-            for node in cluster.nodes * 10:
+            for node in cluster.nodes * (2 if SANITIZER else 10):  # A sanitized round takes up to a minute.
                 retry(client.cmd, 'CLUSTER.TRANSFER', 0, node.name)
                 assert len(retry(client.cmd, 'LRANGE', 'long', 0, -1)) == 24
         finally:
@@ -110,7 +110,7 @@ def test_a_short_read_overtakes_long_reads_that_wait_for_room():
 
 def test_a_million_elements_are_changed_copied_restarted_and_deleted():
     count, step = 1000000, 20000
-    with Cluster(env=CALM) as cluster:
+    with Cluster(env={**CALM, **HEAVY}) as cluster:
         prepare(cluster)
         with cluster.nodes[0].client(timeout=120) as client:
             retry(client.cmd, 'DEL', 'set')

@@ -8,7 +8,7 @@ import threading
 import time
 
 from faults import Faults
-from harness import BINARY, CALM, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, HEAVY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, released, retry, wait_for, wait_raised
 from resp import as_map
 
 LIAR = os.path.join(os.path.dirname(BINARY), 'tests', 'liar', 'synaxis-liar')
@@ -100,7 +100,7 @@ def test_a_lost_disk_is_filled_again_and_votes_later():
 
 def test_a_lost_disk_is_filled_again_while_clients_write():
     """The snapshot transfer takes longer than the other replicas normally keep that checkpoint's manifest."""
-    with Cluster(4, pbft=True) as cluster:
+    with Cluster(4, HEAVY, pbft=True) as cluster:
         lost, written, stop = cluster.all[3], 'x' * 200000, threading.Event()
         again = RETRY_WORDS + ('UNCERTAIN',)
         with cluster.all[0].client(timeout=30) as client:

@@ -102,7 +102,7 @@ def test_a_node_that_falls_behind_the_backlog_closes_its_subscribers():
             client.cmd('PUBLISH', 'c', 'after the gap')
             node.signal(signal.SIGCONT)
             assert subscriber.closed_by_server(20 * SLOW) and subscriber.buffer == b''
-        assert 'too far behind' in node.log()
+        wait_for('the reason to be logged', lambda: 'too far behind' in node.log())
 
 
 def test_a_message_waits_until_older_cached_copies_are_gone():

@@ -4,7 +4,7 @@ They are dropped if they no longer belong to the consumer.
 """
 import time
 
-from harness import SLOW, Cluster, blocked, expect_error, retry, wait_for, wait_raised
+from harness import HEAVY, SLOW, Cluster, blocked, expect_error, retry, wait_for, wait_raised
 from queue_help import ack, consume, message, publish, take
 from resp import encode
 
@@ -76,7 +76,7 @@ def test_what_a_seek_has_passed_is_not_delivered_any_more():
 
 
 def test_an_answer_of_several_groups_is_no_larger_than_that_of_one():
-    with Cluster(3) as cluster:
+    with Cluster(3, HEAVY) as cluster:
         publisher, consumer = begin(cluster)
         got = first_of_many(cluster, publisher, consumer, payload='m' * 100000)
         ack(consumer, 't', got)
