@@ -177,6 +177,9 @@ def test_i29_expect_upgrade_connect_trace():
         assert status(answer) == 200, answer[:120]
         for method in ('CONNECT', 'TRACE', 'PROPFIND'):
             refused(node, f'{method} /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n', (405,))
+        for method, name in (('OPTIONS', 'OPTIONS'), ('PATCH', 'PATCH'), ('PROPFIND', 'this method')):
+            code, body = node.request(method, '/livez')
+            assert (code, body['error']) == (405, f'this path takes GET, HEAD, not {name}'), body
         refused(node, 'BREW /livez HTTP/1.1\r\nHost: x\r\n\r\n')
 
 

@@ -20,8 +20,17 @@ static bool route_matches(const struct route *r, slice_t path, slice_t *rest)
 
 static const char *method_name(enum http_method m)
 {
-    static const char *const names[] = {"", "GET", "HEAD", "POST", "PUT", "DELETE"};
-    return names[m];
+    switch (m) {
+    case METHOD_GET: return "GET";
+    case METHOD_HEAD: return "HEAD";
+    case METHOD_POST: return "POST";
+    case METHOD_PUT: return "PUT";
+    case METHOD_DELETE: return "DELETE";
+    case METHOD_OPTIONS: return "OPTIONS";
+    case METHOD_PATCH: return "PATCH";
+    case METHOD_OTHER: break;
+    }
+    return "this method";
 }
 
 /* What a request may say to a path, where its method is not taken. */
