@@ -383,7 +383,9 @@ void shell_fini(struct shell *s)
     peers_close_all(s);
     probes_close_all(s);
     uv_walk(&s->loop, close_handle, NULL);
-    uv_run(&s->loop, UV_RUN_DEFAULT);
+    while (uv_run(&s->loop, UV_RUN_DEFAULT) != 0) {
+        /* A log write that fails during the shutdown calls uv_stop(), which ends one run before the handles are closed. */
+    }
     uv_loop_close(&s->loop);
     listeners_close(s);
     map_fini(&s->clients);
