@@ -76,7 +76,9 @@ static bool read_private(struct config *c, struct node_keys *k, uint8_t public_k
                    path);
     }
     explicit_bzero(seed, sizeof seed);
-    explicit_bzero(text.ptr, text.cap);
+    if (text.ptr != NULL) {
+        explicit_bzero(text.ptr, text.cap);
+    }
     buf_fini(&text);
     buf_fini(&why);
     return ok;

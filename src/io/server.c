@@ -618,7 +618,9 @@ int server_main(int argc, char **argv)
         config_print(&sv->config, &text);
         fwrite(text.ptr, 1, text.len, stdout);
     } else if ((code = server_check(sv, loaded, &text)) == 0 && sv->config.action == CONFIG_CHECK) {
-        fwrite(sv->config.warnings.ptr, 1, sv->config.warnings.len, stderr);
+        if (sv->config.warnings.len > 0) {
+            fwrite(sv->config.warnings.ptr, 1, sv->config.warnings.len, stderr);
+        }
         puts("the settings are good");
     } else if (code == 0) {
         code = server_start(sv);

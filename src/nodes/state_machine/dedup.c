@@ -209,7 +209,9 @@ void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8
     *x = (struct idem){.time_ms = now_ms, .code = code, .id_len = (uint16_t)id.len, .reply_len = (uint32_t)reply.len};
     x->scope = key.scope;
     memcpy(x->bytes, id.ptr, id.len);
-    memcpy(x->bytes + id.len, reply.ptr, reply.len);
+    if (reply.len > 0) {
+        memcpy(x->bytes + id.len, reply.ptr, reply.len);
+    }
     map_insert(&d->idems, &x->by_id, hash_bytes(d->hash_key, id));
     snap_add(d->snap_writer, &d->idems_all, &x->in_age);
     d->n_idems++;
