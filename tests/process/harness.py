@@ -54,6 +54,10 @@ CALM = {'ELECTION_TIMEOUT_MIN': str(int(1000 * SLOW)), 'ELECTION_TIMEOUT_MAX': s
 # Settings for tests that move many megabytes or run long commands, and that expect no timeout. Under a sanitizer,
 # one such step can outlast the server's own timeouts. Other builds must manage with the defaults.
 HEAVY = {**CALM, 'REQUEST_TIMEOUT': '60s', 'CLOCK_SLACK': '30s', 'TCP_USER_TIMEOUT': '10m'} if SANITIZER else {}
+# Settings for tests that bound resident memory while a node allocates and frees much of it. By default, AddressSanitizer
+# keeps 256 MB of freed blocks in quarantine. Other tests keep that default, because it detects more uses after free.
+SMALL_QUARANTINE = {'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':quarantine_size_mb=4'} if SANITIZER == 'asan' else {}
+REPORT_LINES_MAX = 60
 BAD_LOG_WORDS = ('AddressSanitizer', 'ThreadSanitizer', 'runtime error:', 'LeakSanitizer', 'invariant broken')
 RETRY_WORDS = ('LOADING', 'NOQUORUM', 'TRYAGAIN', 'CLUSTERDOWN', 'BUSY')
 
@@ -297,6 +301,14 @@ class Node:
         with open(self.log_path, encoding='utf-8', errors='replace') as stream:
             return stream.read()
 
+    def fault_report(self):
+        """Returns the start of the first sanitizer report or failed assertion in the log, or '' if there is none."""
+        lines = self.log().splitlines() if os.path.exists(self.log_path) else []
+        for i, line in enumerate(lines):
+            if any(word in line for word in BAD_LOG_WORDS):
+                return '\n'.join(lines[i:i + REPORT_LINES_MAX])
+        return ''
+
     def client(self, proto=2, timeout=10.0):
         return Client(self.resp, host=self.host, proto=proto, timeout=timeout * SLOW, password=self.env.get('REQUIREPASS'), tls=self.tls())
 
@@ -411,6 +423,10 @@ class Cluster:
                 if os.path.exists(node.log_path):
                     print(f'--- {node.name} log ({node.log_path}), last lines')
                     print('\n'.join(node.log().splitlines()[-15:]))
+            # The runner shows only the end of a long output, so the reports come last.
+            for node in self.all:
+                if report := node.fault_report():
+                    print(f'--- {node.name} reported a fault\n{report}')
         elif kind is Skip:
             shutil.rmtree(self.base, ignore_errors=True)
         if kind is None:
@@ -421,11 +437,11 @@ class Cluster:
     def check_logs(self):
         """A failed assertion or a sanitizer's report in any log fails the test even when clients saw nothing."""
         for node in self.all:
+            assert not node.fault_report(), f'{node.name}: {node.fault_report()}'
             if os.path.exists(node.log_path):
                 lines = node.log().splitlines()
                 for i, line in enumerate(lines):
                     report = '\n'.join(lines[i:i + 30])
-                    assert not any(word in line for word in BAD_LOG_WORDS), f'{node.name}: {report}'
                     assert self.may_diverge or not re.search(r"state differs|states differ", line), f'{node.name}: {report}'
 
     def start(self):

@@ -6,7 +6,7 @@ import contextlib
 import re
 import socket
 
-from harness import CALM, HEAVY, MEMORY_SLACK, SLOW, Cluster, needs_one_program, retry, wait_for
+from harness import CALM, HEAVY, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, needs_one_program, retry, wait_for
 from resp import RespError, encode
 
 MIB = 1024 * 1024
@@ -86,7 +86,7 @@ def test_a_client_that_reads_nothing_holds_little():
 
 def test_answers_that_waited_leave_no_memory_behind():
     """Each large reply waits for an earlier write, and uses a different reply slot than the previous one."""
-    with Cluster(1, env=BIG) as cluster, contextlib.ExitStack() as opened:
+    with Cluster(1, env={**BIG, **SMALL_QUARANTINE}) as cluster, contextlib.ExitStack() as opened:
         node = cluster.nodes[0]
         clients = [opened.enter_context(node.client(timeout=60)) for _ in range(5)]
         retry(clients[0].cmd, 'SET', 'v', b'v' * 100_000)

@@ -1,7 +1,7 @@
 """Idle lock waiters cause no traffic, and deadlocks across groups are found however many other clients wait."""
 import time
 
-from harness import Cluster, acquire, needs_one_program, wait_for
+from harness import SMALL_QUARANTINE, Cluster, acquire, needs_one_program, wait_for
 from resp import RespError, as_map, encode
 
 READERS, WRITERS, STEPS = 1000, 64, 24
@@ -33,7 +33,7 @@ def quiet(cluster):
 
 def test_idle_waiters_cause_no_traffic_and_block_no_other_lock():
     needs_one_program('it looks for deadlocks along every path')
-    with Cluster(3) as cluster:
+    with Cluster(3, env=SMALL_QUARANTINE) as cluster:
         nodes, client = cluster.nodes, cluster.nodes[0].client()
         memory = [node.memory_kib() for node in nodes]
         hold(client, 'read', [f'r{i}' for i in range(READERS)])

@@ -4,7 +4,7 @@ import socket
 import time
 
 from events import Events
-from harness import MEMORY_SLACK, PBFT, Cluster, acquire, needs_one_program, needs_raft, released, wait_for
+from harness import MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, acquire, needs_one_program, needs_raft, released, wait_for
 from openapi import Checked
 from resp import as_map, encode
 
@@ -185,7 +185,7 @@ def raw(node, request):
 def test_a_reader_that_stops_reading():
     """Clients that stop reading the stream use bounded memory, and do not hold up other readers."""
     needs_one_program('it has no events')
-    with Cluster(1) as cluster:
+    with Cluster(1, env=SMALL_QUARANTINE) as cluster:
         node = cluster.nodes[0]
         stuck = [raw(node, b'GET /events HTTP/1.1\r\nHost: x\r\n\r\n') for _ in range(10)]
         for door in stuck:

@@ -9,7 +9,7 @@ import tempfile
 import threading
 import time
 
-from harness import CALM, PBFT, SLOW, Cluster, Skip, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, PBFT, SLOW, Cluster, Skip, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from test_backup import back_up, restore
 from test_cache_coherence import clients_of, settled
@@ -285,7 +285,7 @@ def test_large_values_are_in_a_backup():
 def test_large_value_outlives_its_leader():
     """The leader dies in mid-upload, and the client's node continues with the next leader. Then all nodes restart."""
     needs_raft('a primary that is gone is another test')
-    with Cluster(3, env={**CALM, 'GROUPS': '1'}) as cluster:
+    with Cluster(3, env={**CALM, **HEAVY, 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         value = value_of(24 * MB)
         leader = cluster.leader()

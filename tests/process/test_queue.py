@@ -2,7 +2,7 @@
 import threading
 import time
 
-from harness import MEMORY_SLACK, SLOW, Cluster, blocked, expect_error, in_time, retry, wait_for, wait_raised
+from harness import MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, blocked, expect_error, in_time, retry, wait_for, wait_raised
 from queue_help import ack, consume, dead, lag, members, message, nothing, position_of, publish, take
 from resp import as_map, encode
 
@@ -469,7 +469,7 @@ def test_altered_options_are_seen_by_every_node_and_add_up():
 
 
 def test_names_that_no_topic_has_cost_no_memory():
-    with Cluster(1) as cluster:
+    with Cluster(1, env=SMALL_QUARANTINE) as cluster:
         node = cluster.nodes[0]
         client = node.client(timeout=60)
         client.cmd('QUEUE.CREATE', 'there')

@@ -97,7 +97,7 @@ FULL: list[Step] = [
 ]
 
 ASAN_IN_PROCESS: list[Step] = [Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN), *simulator('asan', ASAN)]
-ASAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, build=ASAN)]
+ASAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, env=SANITIZER_OPTIONS, build=ASAN)]
 TSAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, build=TSAN)]
 
 # The tiers, by the option of ./test that selects them.
