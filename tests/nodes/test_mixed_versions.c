@@ -4,6 +4,7 @@
  * reply that begins with '-' (45) as a RESP error and passes it to the client, so the leader must avoid that byte. */
 #include "four_nodes.h"
 
+#include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/door.h"
 #include "nodes/node_state.h"
@@ -211,6 +212,40 @@ static void test_listing_waits_for_a_leader_that_missed_the_upgrade(void **state
     four_stop(f);
 }
 
+static void note_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+{
+    (void)group, (void)term, (void)payload, (void)digest;
+    *(uint64_t *)arg = index;
+}
+
+/* Node 0 reports the newer version but does not support it, like a node that is rolled back after its report. */
+static void test_pbft_node_stops_before_the_entry_that_raises_the_version_too_far(void **state)
+{
+    (void)state;
+    struct four *f = four_start_with(stay_below_engine);
+    struct node *old = four_node(f, 0);
+    uint64_t observed = 0;
+    four_run(f, 200);
+    node_observe(old, &(struct node_observer){.arg = &observed, .applied = note_applied});
+    uint64_t before_last_report = 0;
+    for (int i = 0; i < FOUR; i++) {
+        const uint8_t report[] = {SERVICE_META, META_VERSION_MAX, FEATURE_ENGINE, 0, 0, 0};
+        four_node(f, i)->opt.version_max = i == 0 ? FEATURE_ENGINE - 1 : FEATURE_ENGINE;
+        before_last_report = old->groups[0].applied;
+        four_forge(f, i, slice_of(report, sizeof report));
+        for (int ms = 0; ms < 200 && !old->version_too_old; ms++) {
+            four_run(f, 1);
+        }
+    }
+    assert_true(old->version_too_old);
+    assert_int_equal(old->groups[0].applied, before_last_report);
+    assert_int_equal(observed, before_last_report);
+    four_kill(f, 0);
+    assert_string_equal(four_ask(f, 1, 0, "SET k v"), "+OK\r\n");
+    assert_int_equal(four_node(f, 1)->cluster_version, FEATURE_ENGINE);
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -222,6 +257,7 @@ int main(void)
         cmocka_unit_test(test_flushall_during_the_upgrade_succeeds_only_if_no_key_is_left),
         cmocka_unit_test(test_scan_that_has_reached_the_streams_finds_them_after_the_upgrade),
         cmocka_unit_test(test_listing_waits_for_a_leader_that_missed_the_upgrade),
+        cmocka_unit_test(test_pbft_node_stops_before_the_entry_that_raises_the_version_too_far),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

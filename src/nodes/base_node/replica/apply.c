@@ -144,6 +144,9 @@ static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
     if (is_operation(e)) {
         apply_operation(n, g, e, &op);
     }
+    if (n->version_too_old) {
+        return false; /* Under PBFT the operation itself raises the version, if it is the last member's report. */
+    }
     g->applied = e->index;
     g->applied_term = e->term;
     space_applied(n, g);
