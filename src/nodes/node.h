@@ -147,7 +147,7 @@ struct effects {
 void effects_init(struct effects *fx);
 void effects_clear(struct effects *fx); /* keeps the memory of items and of their buffers */
 void effects_fini(struct effects *fx);
-/* A new, zeroed effect at the end (its data buffer empty but perhaps with capacity). */
+/* A new, zeroed effect at the end (its data buffer empty but perhaps with capacity). The pointer is valid only until the next effect is added. */
 struct effect *effects_add(struct effects *fx, enum effect_type type);
 void effects_move(struct effects *fx, struct effect *e); /* at the end, too; e's data becomes empty, its `what` NULL */
 

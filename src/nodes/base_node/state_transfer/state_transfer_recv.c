@@ -216,17 +216,17 @@ static void on_chunk(struct node *n, struct node_group *g, slice_t chunk)
 static void attach(struct node *n, struct node_group *g)
 {
     struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, g->checkpoints->receiver.index);
-    struct effect *e = effects_add(n->fx, EF_SNAP_ATTACH);
-    e->group = g->id;
-    e->index = s->index;
+    g->snap = (struct group_snapshot){
+        .making = true, .all_written = true, .attempt = g->snap.attempt + 1, .index = s->index, .term = s->term};
     services_each (of) {
         const struct machine_chunks *c = (*of)->machine->chunks;
         if (c != NULL) {
-            c->get_locations(g->install.machine[(*of)->id], &s->locations[(*of)->id], &e->data);
+            /* This adds effects that write the remaining chunks, so it cannot fill an effect's buffer directly. */
+            c->get_locations(g->install.machine[(*of)->id], &s->locations[(*of)->id], &g->snap.files);
         }
     }
-    g->snap = (struct group_snapshot){
-        .making = true, .all_written = true, .attempt = g->snap.attempt + 1, .index = s->index, .term = s->term};
+    snapshot_put_files(n, g);
+    buf_fini(&g->snap.files);
 }
 
 static void write_piece(struct node *n, struct node_group *g, bool last)
