@@ -41,14 +41,42 @@ struct totals {
     struct sim_result sum; /* its counters only */
 };
 
-/* What the handler of SIGABRT prints; the one process-wide variable here, because a signal handler has no other way. */
+/* These variables are process-wide, because a signal handler has no other way to reach them. */
 static char replay_line[OPTIONS_BYTES + 256];
+static struct sigaction previous_actions[NSIG];
 
-static void on_abort(int signum)
+/* Prints the replay line, and leaves the signal to its previous action, which is the default or a sanitizer's handler. */
+static void on_crash(int signum, siginfo_t *info, void *context)
 {
-    (void)signum;
+    (void)context;
     ssize_t n = write(STDERR_FILENO, replay_line, strlen(replay_line));
     (void)n;
+    sigaction(signum, &previous_actions[signum], NULL);
+    /* A faulting instruction runs again after the return, so a sanitizer sees the original address and stack. A signal
+     * that a process sent does not repeat by itself. */
+    if (info->si_code <= 0) {
+        raise(signum);
+    }
+}
+
+static void catch_crashes(void)
+{
+#ifdef __SANITIZE_THREAD__
+    static const int signals[] = {SIGABRT}; /* ThreadSanitizer hides its handlers from sigaction, so they cannot be restored. */
+#else
+    static const int signals[] = {SIGABRT, SIGSEGV, SIGBUS, SIGFPE};
+#endif
+    /* After a stack overflow, the handler needs a stack of its own. A sanitizer may have set one already. */
+    static char handler_stack[64 * 1024];
+    stack_t current;
+    if (sigaltstack(NULL, &current) == 0 && (current.ss_flags & SS_DISABLE)) {
+        sigaltstack(&(stack_t){.ss_sp = handler_stack, .ss_size = sizeof handler_stack}, NULL);
+    }
+    struct sigaction action = {.sa_sigaction = on_crash, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+    sigemptyset(&action.sa_mask);
+    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++) {
+        sigaction(signals[i], &action, &previous_actions[signals[i]]);
+    }
 }
 
 /* Keeps an option for the replay line, unless it only selects seeds or changes the output. `value` may be NULL. */
@@ -558,7 +586,7 @@ int sim_main(int argc, char **argv)
     if (c.mutant != NULL && !select_mutant(c.mutant)) {
         return usage("--mutant needs a build with -Dmutants=true");
     }
-    signal(SIGABRT, on_abort);
+    catch_crashes();
     double began = seconds_now();
     bool good = true;
     if (c.replay != NULL) {
