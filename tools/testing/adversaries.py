@@ -10,12 +10,14 @@ stopped (tests/consensus/pbft/).
 The last rows run whole nodes in the simulator, with the lock, queue and key checkers enabled. In every second seed, one
 node forges operations and sends conflicting messages to different nodes.
 
-The exit code is 1 if a seed failed. The line printed for that seed shows how to reproduce it.
+The exit code is 1 if a seed failed. Each failed process is printed with its failed seeds, its exit status and its command.
 """
 import argparse
 import concurrent.futures
 import os
 import re
+import shlex
+import signal
 import subprocess
 import sys
 
@@ -30,9 +32,18 @@ WORKS = ['locks', 'queues', 'cache', 'transactions']
 PORTION = 250  # seeds per process
 
 
-def run(command: list[str]) -> tuple[bool, str]:
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    return done.returncode == 0, done.stdout + done.stderr
+def run(command: list[str]) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, capture_output=True, text=True, errors='replace', check=False)
+
+
+def describe_failure(done: subprocess.CompletedProcess[str]) -> str:
+    """Returns the lines of a failed portion that name its failed seeds, followed by its exit status and its command."""
+    output = done.stdout + done.stderr
+    lines = re.findall(r'^(?:seed|SEED) .*$', output, re.M) or output.strip().splitlines()[-1:]
+    lines += [line for line in re.findall(r'^replay: .*$', output, re.M) if line not in lines]
+    code = done.returncode
+    status = f'exit status {code}' if code > 0 else f'killed by signal {-code} ({signal.strsignal(-code)})'
+    return '\n'.join([*lines, f'{status}: {shlex.join(done.args)}'])
 
 
 def portions(build: str, name: str, seeds: range) -> list[list[str]]:
@@ -60,12 +71,11 @@ def main() -> int:
     print(f'| what the liars do | seeds | failed |\n| {"-" * 50} | ----- | ------ |', flush=True)
     with concurrent.futures.ThreadPoolExecutor(chosen.jobs) as pool:
         for name in rows:
-            bad = [output for good, output in pool.map(run, portions(chosen.build, name, seeds)) if not good]
+            bad = [done for done in pool.map(run, portions(chosen.build, name, seeds)) if done.returncode != 0]
             failed += len(bad)
             print(f'| {name:50} | {chosen.seeds:5} | {len(bad):6} |', flush=True)
-            for output in bad:
-                lines = re.findall(r'^(?:seed|SEED) .*$', output, re.M) or output.strip().splitlines()[-1:]
-                print('\n'.join(lines), file=sys.stderr)
+            for done in bad:
+                print(describe_failure(done), file=sys.stderr)
     return 1 if failed else 0
 
 
