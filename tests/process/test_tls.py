@@ -140,7 +140,7 @@ def test_a_cluster_changes_to_tls_and_back_while_it_serves():
                     cluster.wait_ready()
                     count = len(taken)
                     wait_for('locks to go on', lambda count=count: len(taken) > count + 5)
-                    assert all(n.metric('synaxis_peer_links') == 2 for n in cluster.nodes)
+                    wait_for('all links', lambda: all(n.metric('synaxis_peer_links') == 2 for n in cluster.nodes))
                 assert more is not both or 'once all of them have certificates' in node.log()
                 if more is alone:
                     assert plain(node.resp, b'PING\r\n').startswith('-ERR this port speaks TLS')
