@@ -95,8 +95,8 @@ static bool entries_need_write(const struct replica *r)
 }
 
 /* Proposes pending reads again if the core has changed its epoch (the upper half of its request numbers), because
- * requests of the abandoned epoch are never executed. The core does that on finding that an earlier process used a
- * higher epoch (see raise_epoch in pbft_requests.c). */
+ * requests of the abandoned epoch are never executed. The core does that on finding that an earlier process used the
+ * same epoch or a higher one (see replace_unusable_epoch in pbft_requests.c). */
 static void repropose_reads(struct replica *r)
 {
     for (uint32_t i = 0; i < r->n_reads; i++) {

@@ -9,6 +9,9 @@
 
 #include <stdlib.h>
 
+/* The largest random step by which replace_unusable_epoch raises the epoch. Epochs are seconds, so this is 12 days. */
+enum { EPOCH_JUMP_MAX = 1 << 20 };
+
 static void queue_pop(struct pbft_queue *q)
 {
     struct pbft_queued_run *e = q->head;
@@ -78,6 +81,15 @@ void pbft_requests_executed(struct pbft *r, uint32_t origin)
     }
 }
 
+/* Numbers this replica's next requests in `epoch`. They are sent once the epoch is durable, so that no later process on
+ * this disk uses it again. */
+static void start_epoch(struct pbft *r, uint64_t epoch)
+{
+    r->epoch = (uint32_t)epoch;
+    r->next_number = epoch << 32 | 1;
+    r->epoch_write_no = pbft_write_epoch(r);
+}
+
 /* Returns true if a request number is available. The upper half of a number is its epoch, so an epoch has about 4
  * billion numbers. When they run out, the next epoch starts only once no request is outstanding, because a request is
  * never executed after one of a later epoch. */
@@ -89,7 +101,7 @@ static bool ensure_request_number(struct pbft *r)
     if (r->n_open_run > 0 || r->queues[r->o.self].head != NULL) {
         return false;
     }
-    r->next_number = (pbft_epoch(r->next_number) + 1) << 32 | 1;
+    start_epoch(r, pbft_epoch(r->next_number) + 1);
     return true;
 }
 
@@ -312,25 +324,39 @@ static bool propose_batch(struct pbft *r)
     return wanted;
 }
 
-/* Moves to a higher epoch (the upper half of request numbers) if an earlier process of this replica used a higher one
- * than this process, because none of its requests could be executed otherwise. Epochs come from the wall clock, so that
- * happens if the disk is lost and the clock is set back. */
-static void raise_epoch(struct pbft *r)
+/* Moves to a higher epoch if this replica's next request can never be executed, because an earlier process used the
+ * same epoch or a higher one. Epochs come from the wall clock, so that can happen after a disk loss (pbft.md, Q1). The
+ * outstanding requests are abandoned.
+ *
+ * The step is random because the earlier process may have used epochs that this replica has not executed yet. With a
+ * fixed step it would often choose one of those, and mistake that process's requests for its own. */
+static void replace_unusable_epoch(struct pbft *r)
 {
-    uint64_t done = pbft_epoch(r->exec.last_request[r->o.self]);
-    if (done > pbft_epoch(r->next_number) && r->n_open_run == 0) {
-        r->epoch = (uint32_t)done + 1;
-        r->next_number = (uint64_t)r->epoch << 32 | 1;
-        r->epoch_write_no = pbft_write_epoch(r);
+    struct pbft_queue *q = &r->queues[r->o.self];
+    uint64_t done = r->exec.last_request[r->o.self];
+    /* Within a batch, the queue still holds runs that have been executed. */
+    if (r->cursor.in_batch || pbft_request_follows(done, q->head != NULL ? q->head->first : r->next_number)) {
+        return;
     }
+    uint64_t epoch = pbft_epoch(done > r->next_number ? done : r->next_number) + PBFT_LOST_EPOCHS +
+                     prng_below(&r->prng, EPOCH_JUMP_MAX);
+    if (epoch > UINT32_MAX) {
+        return;
+    }
+    while (q->head != NULL) {
+        queue_pop(q);
+    }
+    r->n_open_run = 0;
+    buf_clear(&r->open_run);
+    start_epoch(r, epoch);
 }
 
 void pbft_requests_turn(struct pbft *r)
 {
+    replace_unusable_epoch(r);
     if (r->n_open_run > 0 && (r->queues[r->o.self].head == NULL || r->open_run.len >= r->o.linger_bytes)) {
         close_run(r);
     }
-    raise_epoch(r);
     for (uint32_t i = 0; i < r->o.n; i++) {
         for (struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
             if (r->now_ms >= e->resend_at_ms) {

@@ -218,6 +218,59 @@ static void test_a_lost_disk_starts_a_new_epoch(void **state)
     net_fini(&k);
 }
 
+/* Restarts replica 3 with an empty disk, and makes it number its requests in `epoch`, as a wrong clock would. */
+static struct pbft *lose_disk(struct net *k, uint32_t epoch)
+{
+    net_crash(k, 3, 0);
+    net_start(k, 3, true);
+    struct pbft *r = k->nodes[3].r;
+    r->epoch = epoch;
+    r->next_number = (uint64_t)epoch << 32 | 1;
+    return r;
+}
+
+/* Proposes a request at replica 3, checks that it is executed, and returns its epoch. */
+static uint32_t execute_request(struct net *k)
+{
+    uint64_t number, before = k->n_ops;
+    assert_true(net_propose(k, 3, &number));
+    net_pump(k, 3);
+    net_run(k, 500);
+    assert_int_equal(k->n_ops, before + 1);
+    return (uint32_t)pbft_epoch(number);
+}
+
+/* A replica that finds requests of an earlier process in its own epoch moves to another epoch. */
+static void test_an_epoch_that_was_used_is_replaced(void **state)
+{
+    struct net k;
+    (void)state;
+    start(&k);
+    uint32_t used = execute_request(&k);
+    lose_disk(&k, used);
+    net_run(&k, 500);
+    assert_true(execute_request(&k) > used);
+    net_fini(&k);
+}
+
+/* Two processes that start with too low an epoch, and then see the same executed request, choose different epochs. */
+static void test_a_raised_epoch_is_not_chosen_twice(void **state)
+{
+    struct net k;
+    uint32_t chosen[2];
+    (void)state;
+    start(&k);
+    uint32_t used = execute_request(&k);
+    for (int i = 0; i < 2; i++) {
+        const struct pbft *r = lose_disk(&k, used - 1);
+        net_run(&k, 500);
+        chosen[i] = r->epoch;
+        assert_true(chosen[i] > used);
+    }
+    assert_int_not_equal(chosen[0], chosen[1]);
+    net_fini(&k);
+}
+
 /* When the request numbers of an epoch run out, the next epoch begins only after all of them have been executed. */
 static void test_request_numbers_run_out(void **state)
 {
@@ -240,6 +293,10 @@ static void test_request_numbers_run_out(void **state)
     net_pump(&k, 1);
     net_run(&k, 1000);
     assert_int_equal(k.n_ops, 2);
+    /* The new epoch is on disk, so a restart does not use it again. */
+    net_crash(&k, 1, 0);
+    net_start(&k, 1, false);
+    assert_int_equal(pbft_epoch(k.nodes[1].r->next_number), 3);
     net_fini(&k);
 }
 
@@ -294,6 +351,8 @@ int main(void)
         cmocka_unit_test(test_flood),
         cmocka_unit_test(test_parts_are_served_fairly),
         cmocka_unit_test(test_a_lost_disk_starts_a_new_epoch),
+        cmocka_unit_test(test_an_epoch_that_was_used_is_replaced),
+        cmocka_unit_test(test_a_raised_epoch_is_not_chosen_twice),
         cmocka_unit_test(test_request_numbers_run_out),
         cmocka_unit_test(test_sodium),
     };
