@@ -12,7 +12,7 @@
 
 #include <stdlib.h>
 
-enum { FRAME_BYTES_MAX = 8 * 1024 * 1024, DIAL_TIMEOUT_US = 1000000, SLOW_BYTES_PER_S = 4096 };
+enum { FRAME_BYTES_MAX = 8 * 1024 * 1024, DIAL_TIMEOUT_US = 1000000, SLOW_BYTES_PER_S = 4096, SLOW_AFTER_HEAL_US = 10000000 };
 
 uint64_t net_latency(struct sim *s)
 {
@@ -155,6 +155,9 @@ static uint64_t arrival(struct sim *s, struct sim_link *l, uint32_t end, size_t 
     if (s->slow_until[from][to] > s->now_us) {
         fire(s, FAULT_NET_SLOW);
         at = (l->last_at[end] > at ? l->last_at[end] : at) + (uint64_t)bytes * 1000000 / SLOW_BYTES_PER_S;
+        /* The backlog of a slow link can take minutes. The heal must end it, or the link stays unusable throughout phase two. */
+        uint64_t drained_us = s->o.seconds * 1000000ull + s->slept_us + SLOW_AFTER_HEAL_US;
+        at = at < drained_us ? at : drained_us;
     }
     if (chance(s, FAULT_NET_TAIL)) {
         fire(s, FAULT_NET_TAIL);
