@@ -34,9 +34,10 @@ set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 
 # Debian 12 has llhttp only as C sources, in node-llhttp. Later releases have a library instead.
+# They also ship promtool and Docker's command line as packages of their own.
 case "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null)" in
-bookworm) llhttp_package=node-llhttp ;;
-*) llhttp_package=libllhttp-dev ;;
+bookworm) llhttp_package=node-llhttp promtool_package='' docker_cli_package='' ;;
+*) llhttp_package=libllhttp-dev promtool_package=promtool docker_cli_package=docker-cli ;;
 esac
 run_packages="gcc libc6-dev meson ninja-build pkg-config python3 libuv1-dev libjansson-dev libmpack-dev libzstd-dev
 libssl-dev libsodium-dev libhiredis-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev $llhttp_package redis-tools curl ca-certificates"
@@ -126,9 +127,11 @@ unpack_prometheus() {
     say "unpacking prometheus and promtool into .run/tools (19 MB, for tests of metrics, alerts and dashboards)"
     scratch=$(mktemp -d)
     mkdir -p "$root/.run/tools"
-    if download "$scratch" prometheus; then
-        dpkg-deb --fsys-tarfile "$scratch"/prometheus_*.deb | tar -x -C "$scratch" ./usr/bin/promtool ./usr/bin/prometheus
-        mv "$scratch"/usr/bin/* "$root/.run/tools/"
+    if download "$scratch" prometheus $promtool_package; then
+        for package in "$scratch"/*.deb; do
+            dpkg-deb -x "$package" "$scratch/files"
+        done
+        mv "$scratch/files/usr/bin/promtool" "$scratch/files/usr/bin/prometheus" "$root/.run/tools/"
     else
         say "prometheus cannot be downloaded: the tests that need it will be skipped"
     fi
@@ -139,7 +142,7 @@ unpack_engine() {
     [ ! -d "$root/.run/tools/engine" ] || return 0
     say "unpacking Docker's engine into .run/tools (60 MB)"
     scratch=$(mktemp -d)
-    download "$scratch" docker.io containerd runc || { say "docker.io cannot be downloaded"; exit 1; }
+    download "$scratch" docker.io $docker_cli_package containerd runc || { say "docker.io cannot be downloaded"; exit 1; }
     for package in "$scratch"/*.deb; do
         dpkg-deb -x "$package" "$scratch/engine"
     done
