@@ -80,7 +80,7 @@ redisReply *redis_tls_command(redisContext *c, struct tls *t, int n, const char 
     char *command = NULL;
     struct buf plain = {0}, out = {0};
     void *reply = NULL;
-    int len = redisFormatCommandArgv(&command, n, argv, (size_t *)lens);
+    long long len = redisFormatCommandArgv(&command, n, argv, (size_t *)lens);
     bool ok = len > 0;
     if (ok) {
         tls_encrypt(t, slice_of(command, (size_t)len), &out);

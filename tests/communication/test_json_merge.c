@@ -10,7 +10,7 @@ static void assert_merged(struct json_merge *j, const char *wanted)
     struct buf out = {0};
     json_merge_finish(j, &out);
     buf_put_u8(&out, 0);
-    assert_string_equal(out.ptr, wanted);
+    assert_string_equal((const char *)out.ptr, wanted);
     buf_fini(&out);
 }
 

@@ -50,7 +50,7 @@ static void service_names_match_the_setting(void **state)
     struct buf names = {0};
     layout_service_names(layout_all_services(), '|', &names);
     buf_put_u8(&names, 0);
-    assert_string_equal(names.ptr, setting_table[SETTING_NODE_TYPE].choices);
+    assert_string_equal((const char *)names.ptr, setting_table[SETTING_NODE_TYPE].choices);
     assert_int_equal(layout_all_services(), ALL);
     buf_fini(&names);
 }

@@ -82,11 +82,11 @@ static void test_replies_are_equal_in_every_term(void **state)
     play(1, &first);
     for (uint64_t term = 2; term <= 256; term++) {
         play(term, &now);
-        assert_string_equal(now.ptr, first.ptr);
+        assert_string_equal((const char *)now.ptr, (const char *)first.ptr);
     }
     for (size_t i = 0; i < sizeof later / sizeof later[0]; i++) {
         play(later[i], &now);
-        assert_string_equal(now.ptr, first.ptr);
+        assert_string_equal((const char *)now.ptr, (const char *)first.ptr);
     }
     buf_fini(&first);
     buf_fini(&now);

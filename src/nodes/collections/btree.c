@@ -143,8 +143,9 @@ static struct child describe(const struct btree *t, struct btree_node *node)
 
 static void add_child(const struct btree *t, struct btree_node **parent, uint32_t index, struct btree_node *node)
 {
+    struct child child = describe(t, node);
     node_make_room(parent, index * (uint32_t)sizeof(struct child), 0, sizeof(struct child));
-    children(*parent)[index] = describe(t, node);
+    children(*parent)[index] = child;
     (*parent)->n++;
 }
 
