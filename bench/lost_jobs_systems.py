@@ -4,7 +4,7 @@ import os
 import subprocess
 from typing import Any
 
-import redis  # type: ignore[import]
+import redis
 
 MACHINES = (1, 2, 3)
 PASSWORD = 'benchmark'

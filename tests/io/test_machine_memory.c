@@ -42,7 +42,8 @@ static const char *make(const char *name, const char *text)
     FILE *f = fopen(path, "w");
     assert_non_null(f);
     fputs(text, f);
-    assert_int_equal(fclose(f), 0);
+    int closed = fclose(f);
+    assert_int_equal(closed, 0);
     return path;
 }
 

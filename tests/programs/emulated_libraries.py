@@ -96,7 +96,7 @@ def walrus_consumer_group(*streams):
 def jedis(name):
     """Emulates Jedis' Pipeline and Transaction, which send all commands before they read any reply."""
     order, visits = f'order:{name}', f'visits:{name}'
-    connection = r.connection_pool.get_connection('PING')
+    connection = redis.Connection(**r.connection_pool.connection_kwargs)
     try:
         commands = [('SET', order, 'new'), ('INCR', visits), ('MULTI',), ('SET', order, 'paid'), ('INCR', visits), ('GET', order), ('EXEC',), ('GET', visits)]
         connection.send_packed_command(connection.pack_commands(commands))
@@ -104,7 +104,6 @@ def jedis(name):
         assert answers == ['OK', 1, 'OK', 'QUEUED', 'QUEUED', 'QUEUED', ['OK', 2, 'paid'], '2'], answers
     finally:
         connection.disconnect()
-        r.connection_pool.release(connection)
 
 
 def job(name):

@@ -15,6 +15,7 @@ skips the C files that were clean last time, unless they or their headers have c
 Exit codes: 0 if clean, 1 if there are findings, 2 if an argument is wrong or a linter is missing.
 """
 import argparse
+import functools
 import os
 import pathlib
 import re
@@ -84,10 +85,23 @@ def clang_tidy(root: str, build: str, names: list[str]) -> list[str]:
     return ['clang-tidy', '--quiet', f'--config-file={ROOT}/.clang-tidy', '-p', build, '--extra-arg=-w', *names]
 
 
+@functools.cache
+def cppcheck_suppressions() -> list[str]:
+    """Returns the options that turn off what cppcheck 2.17 (Debian 13) reports wrongly and 2.10 (Debian 12) does not."""
+    version = subprocess.run(['cppcheck', '--version'], check=True, capture_output=True, text=True).stdout
+    if [int(part) for part in re.findall(r'\d+', version)[:2]] <= [2, 10]:
+        return []
+    checks = ('normalCheckLevelMaxBranches',  # This is a remark on the depth of the analysis, and not a finding.
+              'uninitvar',  # It takes the buffer in slice_of(text, print(text)) for uninitialised. GCC has its own check.
+              'nullPointerOutOfMemory:tests/*', 'ctunullpointer:tests/*')  # A test may crash if it runs out of memory.
+    return [f'--suppress={check}' for check in checks]
+
+
 def cppcheck(root: str, build: str, names: list[str]) -> list[str]:
     # cppcheck always treats SEEK_END as the macro of stdio.h, and fails on code that defines its own SEEK_END.
     return ['cppcheck', '--quiet', '--language=c', '--std=c11', '--enable=warning,performance,portability', '--inline-suppr',
-            '-D_GNU_SOURCE', '-DCPPCHECK', '-USEEK_END', '-Isrc', '-Isim', '-Itests', '--template={file}:{line}: {message} [{id}]', *names]
+            '-D_GNU_SOURCE', '-DCPPCHECK', '-USEEK_END', '-Isrc', '-Isim', '-Itests', '--template={file}:{line}: {message} [{id}]',
+            *cppcheck_suppressions(), *names]
 
 
 def shellcheck(root: str, build: str, names: list[str]) -> list[str]:

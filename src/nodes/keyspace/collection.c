@@ -461,7 +461,8 @@ uint64_t command_random(struct command_context *c, uint64_t bound)
     if (x->entry == NULL || MUTANT("COLLECTION_RANDOM")) {
         return prng_u64(&x->n->prng) % bound;
     }
-    return hash_u64(hash_u64(cache_sm_secret(store_of(c)) ^ hash_u64(x->entry->index)) ^ ++x->serial) % bound;
+    x->serial++;
+    return hash_u64(hash_u64(cache_sm_secret(store_of(c)) ^ hash_u64(x->entry->index)) ^ x->serial) % bound;
 }
 
 /* --- What the generic commands need */

@@ -461,11 +461,12 @@ static void read_at_leader(struct call *c, bool gets)
     e.skip_line = e.together = true;
     if (gets) {
         e.cmd = engine_find_command(c->n, SLICE_LIT("GET"));
+        slice_t argv[2] = {SLICE_LIT("GET")};
+        e.argv = argv;
         e.argc = 2;
         e.join = cache_join_new(c, JOIN_ARRAY, c->argc - 1);
         for (; e.part < c->argc - 1; e.part++) {
-            const slice_t argv[] = {SLICE_LIT("GET"), c->argv[e.part + 1]};
-            e.argv = argv;
+            argv[1] = c->argv[e.part + 1];
             engine_submit(c, &e);
         }
     } else {

@@ -193,7 +193,8 @@ static void list_command(struct command_context *c)
     bool ok = (error == NULL || command_error(c, "ERR", "%s", error)) && command_has_database(c, c->db);
     l.page.keys = &page;
     if (l.kind == LIST_RANDOM) {
-        start_at_random(&l, hash_u64(hash_u64(x->entry != NULL ? x->entry->index : c->now_ms) ^ ++x->serial));
+        x->serial++;
+        start_at_random(&l, hash_u64(hash_u64(x->entry != NULL ? x->entry->index : c->now_ms) ^ x->serial));
     } else if (l.kind == LIST_COUNT) {
         l.found = cache_sm_database(cache_machine(x->g), c->db).keys;
         l.groups_left = 0;

@@ -184,6 +184,7 @@ void legacy_write_applied(struct node *n, struct group_cache *q, uint64_t index,
     each_key(&keys, tell_applied, q->home, h->writer, index);
     buf_fini(&keys);
     home_close(q->home, index);
+    /* cppcheck-suppress memleak ; the list of held replies owns h */
 }
 
 static void tell_dropped(struct home *h, node_id_t writer, slice_t key, uint64_t arg)

@@ -186,7 +186,8 @@ static void search_begin(struct node *n)
 {
     struct deadlocks *d = &locks_of_node(n)->deadlocks;
     struct deadlock_search *s = d->search = gather_new(n, &SEARCH, NULL);
-    s->key = hash_u64(n->hash_key ^ ++d->search_no);
+    d->search_no++;
+    s->key = hash_u64(n->hash_key ^ d->search_no);
     s->graph = deadlock_graph_new();
     d->since_ms = 0;
     d->again = false;
