@@ -26,7 +26,7 @@
       "queue on the same nodes. The message names the missing NODE_TYPE.",                                             \
       "Send the command to a cluster that has such nodes.")                                                            \
     X(LOADING, 503,                                                                                                    \
-      "There is no leader yet, or the node is still recovering. The command was not executed.",                        \
+      "There is no leader yet, it did not answer in time, or the node is recovering. The command was not executed.",   \
       "Retry; this is safe.")                                                                                          \
     X(UNCERTAIN, 504,                                                                                                  \
       "The leader did not reply in time. The command may or may not have been executed.",                              \
