@@ -19,9 +19,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#ifndef SIM_COMMIT
-#define SIM_COMMIT "unknown"
-#endif
+/* The build generates the definition from commit.c.in. */
+extern const char sim_commit[];
 
 enum { JOBS_MAX = 16, TRACE_TAIL_BYTES = 6000, ENOUGH_SEEDS = 500, OPTIONS_BYTES = 4096 };
 
@@ -329,7 +328,7 @@ static void run_seed(const struct command *c, uint64_t seed, struct totals *t)
     struct sim_result r;
     o.seed = seed;
     snprintf(replay_line, sizeof replay_line, "replay: synaxis sim --seed %llu%s --trace   (commit %s)\n",
-             (unsigned long long)seed, c->run_options, SIM_COMMIT);
+             (unsigned long long)seed, c->run_options, sim_commit);
     sim_run(&o, &r);
     t->seeds++;
     add_counters(&t->sum, &r);
@@ -532,7 +531,7 @@ static void print_json(const struct command *c, const struct totals *t, double t
     const struct sim_result *s = &t->sum;
     printf("{\"commit\":\"%s\",\"seeds\":%llu,\"failed\":%llu,\"seconds\":%.1f,\"virtual_ms\":%llu,\"events\":%llu,\"steps\":%llu,"
            "\"entries\":%llu,\"requests\":%llu,\"grants\":%llu,\"unknown\":%llu,\"faults\":{",
-           SIM_COMMIT, (unsigned long long)t->seeds, (unsigned long long)t->failed, took, (unsigned long long)s->virtual_ms,
+           sim_commit, (unsigned long long)t->seeds, (unsigned long long)t->failed, took, (unsigned long long)s->virtual_ms,
            (unsigned long long)s->events, (unsigned long long)s->steps, (unsigned long long)s->entries, (unsigned long long)s->ops,
            (unsigned long long)s->grants, (unsigned long long)s->unknown);
     for (uint32_t f = 0; f < FAULT_COUNT; f++) {
