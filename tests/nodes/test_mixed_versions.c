@@ -39,6 +39,13 @@ static void test_forwarded_writes_succeed_in_term_45(void **state)
     four_stop(f);
 }
 
+static void record_log(void *arg, int n, const struct effect *effect)
+{
+    if (n == 0 && effect->type == EF_LOGLINE) {
+        buf_printf(arg, "%.*s\n", (int)effect->data.len, (const char *)effect->data.ptr);
+    }
+}
+
 /* A node that has missed a peer's version report takes the peer for a version 1 program, and never asks for its wall
  * clock. It must replace that link, because a new leader serves nothing until it knows another clock. */
 static void test_link_without_a_version_report_is_replaced(void **state)
@@ -49,11 +56,16 @@ static void test_link_without_a_version_report_is_replaced(void **state)
     struct node *n = four_node(f, 0);
     struct node_peer *peer = node_peer_of(n, 2);
     assert_int_equal(n->cluster_version, CLUSTER_VERSION_NEWEST);
+    struct buf log = {0};
+    four_observe(f, record_log, &log);
     peer->version_max = CLUSTER_VERSION_FIRST;
     four_run(f, 2000);
     assert_true(peer_linked(peer));
     assert_int_equal(peer->version_max, CLUSTER_VERSION_NEWEST);
+    buf_put_u8(&log, 0);
+    assert_non_null(strstr((const char *)log.ptr, "no valid version report has arrived"));
     four_stop(f);
+    buf_fini(&log);
 }
 
 static void use_write_back(int n, struct node_options *options)

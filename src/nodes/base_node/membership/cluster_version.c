@@ -188,7 +188,11 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
 
 const char *cluster_version_refusal(const struct node *n, const struct node_peer *p)
 {
-    return p->version_max < n->cluster_version ? "its release is too old for the cluster version: upgrade it" : NULL;
+    if (p->version_max >= n->cluster_version) {
+        return NULL;
+    }
+    return "no valid version report has arrived from it: if it runs release 0.3, upgrade it; otherwise the next link "
+           "repeats the report";
 }
 
 /* Returns the name of the first member that is not linked or does not support `version`, or NULL if there is none.

@@ -100,7 +100,8 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
  * control. */
 void cluster_version_note_acl(struct node *n, uint64_t acl_version);
 
-/* Returns the reason to refuse a peer whose program is older than the cluster version, or NULL if it is new enough. */
+/* Returns the reason to close the link to a peer that has not reported its version, or NULL if the cluster version
+ * needs no report. The peer may run release 0.3, which sends none, or its report was lost, overtaken or malformed. */
 const char *cluster_version_refusal(const struct node *n, const struct node_peer *p);
 
 /* Called on the first leader of a new cluster. If all members support this program's highest version, proposes that
