@@ -2,7 +2,6 @@
 """The mutant table: plants each known fault, one at a time, and shows which test kills it.
 
   tools/testing/mutants.sh [--seeds N] [NAME ...]    all mutants found in src/ and sim/, or those named
-  tools/testing/mutants.sh --part K/N                every Nth of them, starting at the Kth; the last part includes the canary
 
 A mutant is a MUTANT("name") in the source: false in every ordinary build, true in a -Dmutants=true build when the environment
 says SYN_MUTANT=name. The unit tests and simulator seeds that reach it run, fastest first, until one fails.
@@ -212,18 +211,9 @@ def canary(seeds):
     return done.returncode == 1
 
 
-def parse_part(text: str) -> tuple[int, int]:
-    """Parses 'K/N' into (K, N), where 1 <= K <= N."""
-    match = re.fullmatch(r'([0-9]+)/([0-9]+)', text)
-    if not match or not 1 <= int(match[1]) <= int(match[2]):
-        raise argparse.ArgumentTypeError(f'expected K/N with 1 <= K <= N, such as 2/4, but got {text!r}')
-    return int(match[1]), int(match[2])
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--seeds', type=int, default=1000)
-    parser.add_argument('--part', type=parse_part, default=(1, 1), metavar='K/N')
     parser.add_argument('names', nargs='*')
     options = parser.parse_args()
     mutants = list_mutants()
@@ -233,10 +223,7 @@ def main():
     unknown = set(options.names) - set(mutants)
     if unknown:
         parser.error('no such mutant: ' + ', '.join(sorted(unknown)))
-    part, parts = options.part
-    selected = list(options.names or mutants)[part - 1::parts]
-    if not selected:
-        parser.error(f'part {part}/{parts} contains no mutant: use fewer parts')
+    selected = list(options.names or mutants)
     build()
     tests = mutant_search.simulator_runs(BUILD, options.seeds) + mutant_search.unit_tests(BUILD)
 
@@ -254,7 +241,7 @@ def main():
             return 1
         survived = [name for name, by in zip(selected, pool.map(search, selected)) if not by]
     total = len(selected)
-    if not options.names and part == parts:
+    if not options.names:
         caught = canary(options.seeds)
         total += 1
         survived += [] if caught else ['canary']

@@ -358,16 +358,14 @@ class Fuzzers(Step):
 
 @dataclass(frozen=True)
 class Mutants(Step):
-    """Plants each known fault of part `part` out of `parts`, and expects a test to fail. The script installs and builds what it needs."""
-    part: int = 1
-    parts: int = 1
+    """Plants each known fault, and expects a test to fail. The script installs and builds what it needs."""
     build: Build | None = field(default=None, kw_only=True)
 
     def tests(self) -> list[str]:
-        return list(self.only) or list(mutants.list_mutants())[self.part - 1::self.parts]
+        return list(self.only or mutants.list_mutants())
 
     def run(self, shell: Shell) -> Result:
-        code, output = shell.run(['tools/testing/mutants.sh', *(self.only or ['--part', f'{self.part}/{self.parts}'])], show=every_line)
+        code, output = shell.run(['tools/testing/mutants.sh', *self.only], show=every_line)
         survivors = re.findall(r'^((\S+) .* SURVIVED\b.*)', output, re.M)
         failures = [self.failure(line, name, "./test --filter '^simulator-canary$'" if name == 'canary' else '') for line, name in survivors]
         return self.conclude(Result(len(re.findall(r'\bkilled by\b', output)), failures), code, output)

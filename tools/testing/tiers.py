@@ -29,7 +29,7 @@ SEEDS = {
 }
 ADVERSARY_SEEDS = 10000
 # Long runs are split into this many parts, so that each takes less than an hour on two cores.
-SEED_PARTS, ADVERSARY_PARTS, MUTANT_PARTS = 10, 4, 4
+SEED_PARTS, ADVERSARY_PARTS = 10, 4
 # A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
 FUZZ_SECONDS, FUZZ_PARTS = 600, 6
 
@@ -127,8 +127,7 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'tsan': ('process tests under ThreadSanitizer', TSAN_PROCESSES),
     **{f'fuzz-{part}': ('ten minutes of libFuzzer for each target', [Fuzzers('fuzz', FUZZ_SECONDS, part, FUZZ_PARTS)])
        for part in range(1, FUZZ_PARTS + 1)},
-    **{f'mutants-{part}': ('known faults, planted one at a time; a test must catch each', [Mutants('mutants', part, MUTANT_PARTS)])
-       for part in range(1, MUTANT_PARTS + 1)},
+    'mutants': ('known faults, planted one at a time; a test must catch each', [Mutants('mutants')]),
     'debian-12': ('./run demo and the package on a bare Debian 12, with gcc and with clang (needs root)', bare_debian('bookworm')),
     'debian-13': ('the same on Debian 13', bare_debian('trixie')),
 }
