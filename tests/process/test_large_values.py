@@ -285,7 +285,8 @@ def test_large_values_are_in_a_backup():
 def test_large_value_outlives_its_leader():
     """The leader dies in mid-upload, and the client's node continues with the next leader. Then all nodes restart."""
     needs_raft('a primary that is gone is another test')
-    with Cluster(3, env={**CALM, **HEAVY, 'GROUPS': '1'}) as cluster:
+    # The parts in flight wait for the election. After a split vote, that takes longer than the default REQUEST_TIMEOUT.
+    with Cluster(3, env={**HEAVY, **PATIENT, 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         value = value_of(24 * MB)
         leader = cluster.leader()
@@ -296,7 +297,7 @@ def test_large_value_outlives_its_leader():
             client.send(command[:len(command) // 2])
             leader.kill()
             client.send(command[len(command) // 2:])
-            assert client.cmd_reply(60) == 'OK'
+            assert client.cmd_reply(60 * SLOW) == 'OK'
             assert get(client, 'GET', 'k') == value
         leader.start()
         cluster.wait_ready()
