@@ -5,6 +5,8 @@
 #include "communication/peer_codec.h"
 #include "consensus/pbft/pbft_crypto.h"
 #include "consensus/protocol.h"
+#include "nodes/base_node/recovery/node_restore.h"
+#include "nodes/disk_job.h"
 #include "nodes/node_state.h"
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/files_mem.h"
@@ -24,6 +26,7 @@ struct four_conn {
 
 struct four_node {
     bool up, cut;
+    enum four_disk disk;
     int64_t wall_ahead_ms;
     struct node *node;
     struct files_mem *mem;
@@ -120,6 +123,24 @@ static void read_log(struct four *f, int n, const struct effect *e)
     buf_fini(&run);
 }
 
+/* Carries out an effect on a snapshot or a backlog file. */
+static void run_disk_job(struct four *f, int n, struct effect *e)
+{
+    struct store_job job;
+    struct event ev;
+    bool fails = f->nodes[n].disk == FOUR_DISK_FAILS_SNAPSHOTS && e->type == EF_SNAP_WRITE;
+    disk_job_of(e, &job);
+    if (fails) {
+        job.status = STORE_FULL;
+    } else {
+        store_job_run(f->nodes[n].store, &job);
+    }
+    if (disk_job_event(&job, &ev)) {
+        send_event(f, n, &ev);
+    }
+    buf_fini(&job.data);
+}
+
 static void carry_out(struct four *f, int n, struct effect *e)
 {
     struct four_node *x = &f->nodes[n];
@@ -154,6 +175,15 @@ static void carry_out(struct four *f, int n, struct effect *e)
         break;
     case EF_LOG_READ:
         read_log(f, n, e);
+        break;
+    case EF_SNAP_ATTACH:
+    case EF_SNAP_WRITE:
+    case EF_SNAP_READ:
+    case EF_BACKLOG_WRITE:
+    case EF_BACKLOG_READ:
+        if (x->disk != FOUR_DISK_LOG_ONLY) {
+            run_disk_job(f, n, e);
+        }
         break;
     case EF_CLUSTER_META:
         syn_assert(store_cluster_meta_write(x->store, buf_slice(&e->data), e->last) == STORE_OK);
@@ -263,6 +293,9 @@ static void begin(struct four *f, int n)
     x->options.log_blocks = x->recovered.blocks;
     x->log_seq = 0;
     x->node = node_new(&x->options, &x->recovered, f->now_ms, WALL_MS * UINT64_C(1000) + f->now_ms);
+    if (x->disk != FOUR_DISK_LOG_ONLY) {
+        syn_assert(node_restore(x->node, x->store, &x->recovered, &error) == STORE_OK);
+    }
     x->up = true;
     for (int i = 0; i < CONNS; i++) {
         x->conns[i].id = ++f->last_conn;
@@ -430,6 +463,11 @@ void four_cut(struct four *f, int n, bool off)
 {
     f->nodes[n].cut = off;
     end_links(f, n);
+}
+
+void four_set_disk(struct four *f, int n, enum four_disk disk)
+{
+    f->nodes[n].disk = disk;
 }
 
 void four_kill(struct four *f, int n)

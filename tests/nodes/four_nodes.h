@@ -63,6 +63,12 @@ void four_half_close(struct four *f, int n, int conn);
 /* Isolates node n from the other nodes if `off` is true, and ends the isolation otherwise. Both close its links. */
 void four_cut(struct four *f, int n, bool off);
 
+/* What a node's disk does with snapshots and backlog files. By default it never completes their reads and writes. */
+enum four_disk { FOUR_DISK_LOG_ONLY, FOUR_DISK_WORKS, FOUR_DISK_FAILS_SNAPSHOTS };
+
+/* Sets the behaviour of node n's disk. Unless it is FOUR_DISK_LOG_ONLY, a restart also restores the snapshot. */
+void four_set_disk(struct four *f, int n, enum four_disk disk);
+
 /* Crashes node n, which must be up. Its disk is kept. */
 void four_kill(struct four *f, int n);
 

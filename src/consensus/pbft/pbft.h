@@ -344,6 +344,11 @@ struct pbft {
     bool checkpoint_at_start;
     /* The latest stable checkpoint that this replica has not reached. There is none if `signers` is 0. */
     struct pbft_cert target;
+    /* The latest checkpoint whose manifest this replica has fetched, and the write that records it (pbft.md, C5). There
+     * is none if `signers` is 0. */
+    struct pbft_cert fetched;
+    uint64_t fetched_write_no;
+    bool stores_fetched;  /* True once `fetched` has been written, so that it must be part of every rewrite. */
     uint64_t progress_ms; /* When exec.seq last advanced. */
 
     /* The epoch stored on disk, and the write that stores it. No run is sent before that write is durable. */

@@ -180,6 +180,7 @@ uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const st
 uint64_t pbft_write_lost(struct pbft *r);
 /* Writes the epoch. */
 uint64_t pbft_write_epoch(struct pbft *r);
+uint64_t pbft_write_fetched(struct pbft *r);
 /* Rebuilds the replica's state from its records. Returns false if a record is malformed or fails verification. */
 bool pbft_restore(struct pbft *r, slice_t records);
 

@@ -2,7 +2,7 @@
  * (docs/internals/pbft.md, "Disk"). A record consists of a u32 length, a u8 type and the fields of that type. */
 #include "consensus/pbft/pbft_internal.h"
 
-enum record { RECORD_VIEW = 1, RECORD_CERT, RECORD_STABLE, RECORD_LOST, RECORD_EPOCH };
+enum record { RECORD_VIEW = 1, RECORD_CERT, RECORD_STABLE, RECORD_LOST, RECORD_EPOCH, RECORD_FETCHED };
 
 /* Returns the number of the write that will contain the records being collected. */
 static uint64_t next_write_no(const struct pbft *r)
@@ -64,6 +64,13 @@ uint64_t pbft_write_epoch(struct pbft *r)
     return end_record(r, at);
 }
 
+uint64_t pbft_write_fetched(struct pbft *r)
+{
+    size_t at = begin_record(r, RECORD_FETCHED);
+    pbft_cert_put(&r->records, &r->fetched);
+    return end_record(r, at);
+}
+
 uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const struct pbft_exec_state *base)
 {
     buf_clear(&r->records);
@@ -76,6 +83,9 @@ uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const st
         pbft_cert_put(&r->records, stable);
         pbft_exec_state_put(r, base, &r->records);
         end_record(r, at);
+    }
+    if (r->stores_fetched && r->fetched.seq > stable->seq) {
+        pbft_write_fetched(r);
     }
     for (uint64_t i = 0; i < r->window; i++) {
         if (r->slots[i].seq > stable->seq && r->slots[i].prepared.signers != 0) {
@@ -121,6 +131,13 @@ static bool restore_stable(struct pbft *r, struct reader *in)
     return true;
 }
 
+static bool restore_fetched(struct pbft *r, struct reader *in)
+{
+    r->stores_fetched = true;
+    return pbft_cert_get(in, &r->fetched) && r->fetched.seq % r->o.interval == 0 &&
+           pbft_cert_valid(r, PBFT_SIGN_CHECKPOINT, &r->fetched);
+}
+
 /* Restores the view together with the digests that its NEW-VIEW carried over from earlier views. After a restart the
  * replica must still accept no other batch at those sequence numbers. */
 static bool restore_view(struct pbft *r, struct reader *in)
@@ -154,6 +171,8 @@ static bool restore_record(struct pbft *r, slice_t record)
         return restore_cert(r, &in);
     case RECORD_STABLE:
         return restore_stable(r, &in) && reader_done(&in);
+    case RECORD_FETCHED:
+        return restore_fetched(r, &in) && reader_done(&in);
     case RECORD_LOST:
         r->lost = reader_u8(&in) != 0;
         r->lost_until = reader_u64(&in);

@@ -148,14 +148,25 @@ static bool is_recent(const struct pbft *r, const struct pbft_slot *s, uint32_t 
     return r->now_ms < last + (wait < max_wait ? wait : max_wait);
 }
 
-/* Sends the stable checkpoint and this replica's later CHECKPOINTs, as far as they are above a peer's low watermark
- * `h`. */
-static void resend_checkpoints(struct pbft *r, uint64_t h, uint32_t to)
+static void send_stable(struct pbft *r, const struct pbft_cert *c, uint32_t to)
 {
+    struct buf b = {0};
+    pbft_cert_put(&b, c);
+    pbft_send(r, to, PBFT_STABLE, &b, 0);
+}
+
+/* Sends the stable checkpoint, the one being fetched, and this replica's later CHECKPOINTs, as far as they are above a
+ * peer's low watermark. */
+static void resend_checkpoints(struct pbft *r, const struct pbft_status_msg *peer, uint32_t to)
+{
+    uint64_t h = peer->low_watermark;
     if (h < r->low_watermark && r->stable.signers != 0) {
-        struct buf b = {0};
-        pbft_cert_put(&b, &r->stable);
-        pbft_send(r, to, PBFT_STABLE, &b, 0);
+        send_stable(r, &r->stable, to);
+    }
+    /* No other correct replica may have this certificate (pbft.md, C5). A peer that has not reached the checkpoint does
+     * not get it, because it would stop fetching an earlier one that is easier to obtain. */
+    if (r->fetched.seq > r->low_watermark && r->fetched.seq > h && r->fetched.seq <= peer->executed) {
+        send_stable(r, &r->fetched, to);
     }
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
         const struct pbft_checkpoint_vote *v = &r->peers[r->o.self].checkpoints[i];
@@ -207,7 +218,7 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
     if (m->nonce != 0) {
         send_status(r, to, m->nonce);
     }
-    resend_checkpoints(r, m->low_watermark, to);
+    resend_checkpoints(r, m, to);
     if (r->view_write_no > r->written_no) {
         /* The view is not durable yet. Its messages are still queued, so there is nothing to retransmit. */
         return NULL;

@@ -113,6 +113,21 @@ void pbft_part(struct pbft *r, uint32_t to, uint64_t seq, uint32_t part, slice_t
     pbft_send(r, 1u << to, PBFT_STATE, &b, 0);
 }
 
+/* Keeps the certificate of the checkpoint being fetched. The node may replace its snapshot with that checkpoint's, and
+ * can use no earlier checkpoint after that, so the certificate must survive a crash (pbft.md, C5). */
+static void record_fetched(struct pbft *r)
+{
+    if (r->transfer.cert.seq <= r->fetched.seq) {
+        return;
+    }
+    r->fetched = r->transfer.cert;
+    /* The releases without lazy verification cannot read the record. */
+    r->stores_fetched = r->stores_fetched || r->lazy_verification;
+    if (r->stores_fetched) {
+        r->fetched_write_no = pbft_write_fetched(r);
+    }
+}
+
 static const char *on_manifest(struct pbft *r, slice_t bytes)
 {
     struct pbft_digest d;
@@ -134,6 +149,7 @@ static const char *on_manifest(struct pbft *r, slice_t bytes)
     buf_clear(&r->transfer.digests);
     buf_append(&r->transfer.digests, in.p, reader_left(&in));
     r->transfer.installing = r->transfer.deliver = true;
+    record_fetched(r);
     return NULL;
 }
 
@@ -194,7 +210,7 @@ void pbft_request_parts(struct pbft *r, const uint8_t *want, uint32_t n)
 
 bool pbft_take_install(struct pbft *r, struct pbft_install *out)
 {
-    if (!r->transfer.deliver) {
+    if (!r->transfer.deliver || r->fetched_write_no > r->written_no) {
         return false;
     }
     r->transfer.deliver = false;

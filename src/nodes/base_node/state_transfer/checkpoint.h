@@ -107,6 +107,10 @@ struct group_checkpoints {
     uint32_t n_marks; /* The number of marks ever stored. `marks` is a ring buffer. */
     /* The next snapshot is due but the previous one is not written yet, so no entries are applied. */
     bool apply_paused;
+    /* True from the start of fetching a snapshot until one is installed, even if transfers fail in between. The old
+     * state cannot be continued, because its own snapshot was abandoned, and taking a snapshot determines where chunks
+     * end. Its later snapshots would differ from those of the other replicas. */
+    bool needs_snapshot;
     uint64_t voted_index; /* The index of the last snapshot that this process has voted for. */
     bool version_sent; /* This process has proposed the entry that reports the highest cluster version it supports. */
     uint64_t next_request_ms; /* The earliest time at which this node may request a snapshot again. */
@@ -119,12 +123,10 @@ struct group_checkpoints {
 };
 
 /* Returns true if entries may be applied. Applying stops while a snapshot is due but the previous one is unfinished. It
- * also stops while a snapshot is being fetched, because the replica could otherwise reach that snapshot's index and
- * start to write the same snapshot itself. */
+ * also stops until a fetched snapshot has replaced the state. */
 static inline bool checkpoint_can_apply(const struct group_checkpoints *p)
 {
-    return !p->apply_paused && p->receiver.phase != TRANSFER_CHUNKS && p->receiver.phase != TRANSFER_PIECES &&
-           p->receiver.phase != TRANSFER_WRITING;
+    return !p->apply_paused && !p->needs_snapshot;
 }
 
 /* --- Marks and votes (checkpoint.c) */

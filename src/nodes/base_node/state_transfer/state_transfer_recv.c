@@ -20,8 +20,7 @@
 
 enum { PIECES_IN_FLIGHT_MAX = 4, CHUNKS_BYTES_MAX = 8 << 20, ENTRIES_BYTES_MAX = 8 << 20, READ_BYTES = 64 * 1024 };
 
-/* Resets the receiver and discards a partly fetched snapshot. Entries that were already fetched stay, and are
- * applied. */
+/* Resets the receiver and discards a partly fetched snapshot. Entries that were already fetched stay. */
 static void reset_receiver(struct node *n, struct node_group *g)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
@@ -95,6 +94,7 @@ static void install(struct node *n, struct node_group *g)
         fail(n, g, "its history is malformed");
         return;
     }
+    g->checkpoints->needs_snapshot = false;
     checkpoint_accept_first_snapshot(n, g);
     /* cluster_version_advance cannot be used, because it never lowers the version, and the replaced state may have had
      * a higher one. */
@@ -128,6 +128,7 @@ static void fetch_snapshot(struct node *n, struct node_group *g, const struct ch
     slice_t digests = slice_of(manifest.ptr + CONSENSUS_DIGEST_BYTES,
                                (size_t)(header->chunks + header->pieces) * CONSENSUS_DIGEST_BYTES);
     abort_own_snapshot(g);
+    g->checkpoints->needs_snapshot = true;
     snapshot_install_begin(n, g, header->index, header->term);
     uint8_t *present = xcalloc(header->chunks + 1, 1);
     reuse_chunks(g, slice_of(digests.ptr, (size_t)header->chunks * CONSENSUS_DIGEST_BYTES), present);
@@ -167,7 +168,7 @@ static void start_transfer(struct node *n, struct node_group *g, const struct ch
     t->term = header->term;
     t->chunks = header->chunks;
     t->pieces = header->pieces;
-    bool has_prefix = is_prefix(g, header, manifest, &known);
+    bool has_prefix = !g->checkpoints->needs_snapshot && is_prefix(g, header, manifest, &known);
     uint32_t from = has_prefix ? snapshot + known : 1;
     memset(want + from, 1, count - from);
     node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id),
@@ -187,6 +188,11 @@ static void on_manifest(struct node *n, struct node_group *g, slice_t manifest)
     uint8_t *want = xcalloc(count + 1, 1);
     if (!checkpoint_manifest_decode(manifest, &header)) {
         fail(n, g, "its manifest is malformed");
+    } else if (header.index < g->snapshot_index) {
+        /* After a crash during a transfer, the stored snapshot can be newer than the stable checkpoint. The store
+         * cannot return to an older snapshot, so the replica must learn of a later checkpoint (pbft.md, C5). */
+        t->index = header.index;
+        fail(n, g, "this node already has a newer snapshot, and waits for a later checkpoint");
     } else if (can_resume(g, &header, manifest)) {
         memset(want + t->part, 1, count - t->part);
         for (uint32_t i = t->part; i < t->wanted.len; i++) {
