@@ -58,7 +58,7 @@ static void compute_bft_layout(struct node *n)
     syn_assert(fits);
 }
 
-bool node_types_init(struct node *n, slice_t stored_settings)
+static bool load_layout(struct node *n, slice_t stored_settings)
 {
     slice_t line = layout_find_line(stored_settings);
     if (layout_find_line(slice_str(n->opt.creation_settings)).len == 0 && !append_setting(n, line)) {
@@ -71,6 +71,15 @@ bool node_types_init(struct node *n, slice_t stored_settings)
     line = layout_find_line(slice_str(n->opt.creation_settings));
     n->opt.cluster_key = layout_cluster_key(n->opt.cluster_key, line);
     return layout_parse(line, n->opt.groups, &n->layout);
+}
+
+bool node_types_init(struct node *n, slice_t stored_settings)
+{
+    bool ok = load_layout(n, stored_settings);
+    if (!ok) { /* The node will refuse to run, but it is constructed first, and every service needs groups for that. */
+        layout_parse(SLICE_NONE, n->opt.groups, &n->layout);
+    }
+    return ok;
 }
 
 bool node_types_compatible(slice_t settings, uint32_t services, struct buf *why)

@@ -9,7 +9,8 @@ bool backup_parts_begin(struct node *n, slice_t manifest)
 {
     struct node_group *g = &n->groups[0];
     struct checkpoint_manifest header;
-    if (!checkpoint_manifest_decode(manifest, &header) || header.pieces == 0 || header.index >= n->meta.first_index) {
+    if (n->version_too_old || !checkpoint_manifest_decode(manifest, &header) || header.pieces == 0 ||
+        header.index >= n->meta.first_index) {
         return false;
     }
     group_host_machines(n, g);
