@@ -136,17 +136,29 @@ bool tls_generate_cert(const struct tls_pem_pair *authority, const char *common_
     put_extension(x, issuer, NID_basic_constraints, "critical,CA:FALSE");
     put_extension(x, issuer, NID_key_usage, "critical,digitalSignature");
     put_extension(x, issuer, NID_ext_key_usage, names != NULL ? "serverAuth,clientAuth" : "clientAuth");
-    put_extension(x, issuer, NID_authority_key_identifier, "keyid");
+    /* A CA that was created by another program may have no key identifier to refer to. */
+    const ASN1_OCTET_STRING *key_id = X509_get0_subject_key_id(issuer);
+    if (key_id != NULL && ASN1_STRING_length(key_id) > 0) {
+        put_extension(x, issuer, NID_authority_key_identifier, "keyid");
+    }
     if (names != NULL) {
         put_extension(x, issuer, NID_subject_alt_name, (const char *)alternatives.ptr);
     }
-    int signed_bytes = X509_sign(x, issuer_key, EVP_sha256());
-    syn_assert(signed_bytes > 0);
-    write_pem_pair(x, key, out);
+    /* EdDSA has its own digest, and refuses to be given one. */
+    bool is_eddsa = EVP_PKEY_id(issuer_key) == EVP_PKEY_ED25519 || EVP_PKEY_id(issuer_key) == EVP_PKEY_ED448;
+    bool ok = X509_sign(x, issuer_key, is_eddsa ? NULL : EVP_sha256()) > 0;
+    if (ok) {
+        write_pem_pair(x, key, out);
+    } else {
+        buf_printf(why, "the existing certificate authority cannot be used: its key cannot sign (%s)",
+                   tls_library_reason());
+        X509_free(x);
+        EVP_PKEY_free(key);
+    }
     X509_free(issuer);
     EVP_PKEY_free(issuer_key);
     buf_fini(&alternatives);
-    return true;
+    return ok;
 }
 
 void tls_pem_pair_wipe(struct tls_pem_pair *m)
