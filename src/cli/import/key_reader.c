@@ -253,7 +253,7 @@ static void parse_length(struct key_reader *r, struct reader *in)
 static void parse_memory_usage(struct key_reader *r, struct reader *in)
 {
     struct resp_value v;
-    if (resp_next(in, &v) && v.type == RT_INT) {
+    if (resp_next(in, &v) && v.type == RT_INT && v.num >= 0) {
         size_pages(r, (uint64_t)v.num, r->length);
         r->step = STEP_PAGE;
     } else {
