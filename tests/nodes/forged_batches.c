@@ -229,8 +229,7 @@ static void forge_unit(struct reader *choices, struct buf *units, uint8_t *batch
         forge_step(choices, &steps, &flags, batch_flags);
     }
     for (uint32_t n = flags & UNIT_LINE ? 1 : choose(choices, 3); n > 0; n--) {
-        buf_put_bytes(&keys,
-                      rarely(choices) ? some_argument(choices) : slice_of("abs" + (size_t)choose(choices, 3), 1));
+        buf_put_bytes(&keys, rarely(choices) ? some_argument(choices) : slice_of(&"abs"[choose(choices, 3)], 1));
     }
     if (flags & UNIT_SCRIPTS) {
         buf_put_u8(&info, reader_u8(choices));
