@@ -1,6 +1,6 @@
-/* Fuzzes the parsers of stored data that lie behind a checksum, the inspection of TLS certificates, and the decoders
- * that scripts can call. The first byte selects the parser (CASES). The target adds the checksums itself, because the
- * fuzzer could not guess them. */
+/* Fuzzes the parsers of stored data that lie behind a checksum, our handling of TLS certificates and handshakes, and
+ * the decoders that scripts can call. The first byte selects the parser (CASES). The target adds the checksums itself,
+ * because the fuzzer could not guess them. */
 #include "fuzz_input.h"
 #include "fuzz_node.h"
 
@@ -15,6 +15,8 @@
 #include "storage/embedded/cluster_meta_file.h"
 #include "storage/embedded/files_mem.h"
 #include "storage/embedded/identity.h"
+#include "tls/cert_generate.h"
+#include "tls/tls.h"
 #include "tls/tls_context.h"
 #include "utils/crc32c.h"
 
@@ -170,8 +172,8 @@ static void check_group_records(slice_t input)
     buf_fini(&again);
 }
 
-/* Converts DER records into a PEM file in memory. Returns its descriptor, as memory_file does. */
-static int pem_file(const char *label, slice_t records, char path[MEMORY_FILE_PATH_BYTES])
+/* Converts DER records into PEM. */
+static void put_pem(struct buf *out, const char *label, slice_t records)
 {
     BIO *pem = BIO_new(BIO_s_mem());
     char *text = NULL;
@@ -180,9 +182,8 @@ static int pem_file(const char *label, slice_t records, char path[MEMORY_FILE_PA
         PEM_write_bio(pem, label, "", der.ptr, (long)der.len);
     }
     size_t len = (size_t)BIO_get_mem_data(pem, &text);
-    int fd = memory_file(slice_of(text, len), path);
+    buf_append(out, text, len);
     BIO_free(pem);
-    return fd;
 }
 
 static void check_printable(slice_t text)
@@ -201,7 +202,10 @@ static void check_tls_files(slice_t input)
     int fds[COUNT(LABELS)];
     struct reader r = reader_of(input);
     for (size_t i = 0; i < COUNT(LABELS); i++) {
-        fds[i] = pem_file(LABELS[i], take_record(&r), paths[i]);
+        struct buf pem = {0};
+        put_pem(&pem, LABELS[i], take_record(&r));
+        fds[i] = memory_file(buf_slice(&pem), paths[i]);
+        buf_fini(&pem);
     }
     struct buf error = {0}, names = {0};
     struct tls_files files = {.key = paths[0], .cert = paths[1], .ca = paths[2]};
@@ -223,6 +227,59 @@ static void check_tls_files(slice_t input)
     }
     buf_fini(&error);
     buf_fini(&names);
+}
+
+/* The input has the key and the certificate of the CA that `keygen --tls` finds, as the first two records above. */
+static void check_authority(slice_t input)
+{
+    struct tls_pem_pair authority = {0}, issued = {0};
+    struct buf why = {0};
+    struct reader r = reader_of(input);
+    put_pem(&authority.key, "PRIVATE KEY", take_record(&r));
+    put_pem(&authority.cert, "CERTIFICATE", take_record(&r));
+    bool ok = tls_generate_cert(&authority, "n1", "localhost", 1, &issued, &why);
+    syn_assert(ok == (why.len == 0) && ok == (issued.cert.len > 0));
+    tls_pem_pair_wipe(&authority);
+    tls_pem_pair_wipe(&issued);
+    buf_fini(&why);
+}
+
+/* Returns a context with a self-signed certificate, which all inputs share. */
+static struct tls_context *handshake_context(void)
+{
+    static struct tls_context *context;
+    if (context == NULL) {
+        struct tls_pem_pair pair = {0};
+        struct buf error = {0};
+        char key[MEMORY_FILE_PATH_BYTES], cert[MEMORY_FILE_PATH_BYTES];
+        tls_generate_ca(1, &pair);
+        int key_fd = memory_file(buf_slice(&pair.key), key), cert_fd = memory_file(buf_slice(&pair.cert), cert);
+        context = tls_context_new(TLS_ROLE_PEERS, &(struct tls_files){.key = key, .cert = cert, .ca = cert}, &error);
+        syn_assert(context != NULL);
+        close(key_fd);
+        close(cert_fd);
+        tls_pem_pair_wipe(&pair);
+    }
+    return context;
+}
+
+/* The first byte is odd for a connection that the node has opened. The records after it are what the other side sends.
+ * It has no trusted key, so the handshake must not succeed, and the reason for a failure must be safe to log. */
+static void check_handshake(slice_t input)
+{
+    struct reader r = reader_of(input);
+    struct buf plain = {0}, out = {0};
+    struct tls *t = reader_u8(&r) % 2 == 1 ? tls_dial(handshake_context(), NULL) : tls_accept(handshake_context());
+    while (reader_left(&r) > 2 && tls_state(t) == TLS_HANDSHAKING) {
+        slice_t piece = take_record(&r);
+        syn_assert(tls_detect(piece) != TLS_DETECT_NEED_MORE || piece.len < 3);
+        syn_assert(tls_decrypt(t, piece, &plain, &out) != TLS_OPEN && plain.len == 0);
+    }
+    syn_assert(tls_state(t) != TLS_FAILED || tls_why(t)[0] != '\0');
+    check_printable(slice_str(tls_why(t)));
+    tls_free(t);
+    buf_fini(&plain);
+    buf_fini(&out);
 }
 
 /* Runs a script with two arguments. It must give one whole reply, which is not 0, the sign of a failed round trip. */
@@ -267,7 +324,7 @@ static void check_struct(slice_t input)
 static const struct fuzz_case CASES[] = {
     {'b', check_backup}, {'f', check_small_files},   {'m', check_cluster_meta}, {'s', check_snapshot},
     {'c', check_chunk},  {'g', check_group_records}, {'p', check_msgpack},      {'j', check_json},
-    {'t', check_struct}, {'x', check_tls_files},
+    {'t', check_struct}, {'x', check_tls_files},     {'a', check_authority},    {'h', check_handshake},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -1,8 +1,10 @@
-/* Fuzzes how the command line, including `import`, `backup` and `bench`, reads the replies of servers. A command must
- * end with a documented exit code, explain a failure, and print only JSON if it was given --json.
+/* Fuzzes how the command line, including `import`, `backup` and `bench`, reads the replies of servers, and the operands
+ * and files that single commands parse themselves, such as the URL of `import`. A command must end with a documented
+ * exit code, explain a failure, and print only JSON if it was given --json.
  *
- * The first byte selects the command, and the second whether it gets --json. The other bytes are the replies, which are
- * handed out one at a time to whichever connection reads next.
+ * The first byte selects the command, and the second whether it gets --json. If the command has the placeholder TEXT or
+ * INPUT, a record (fuzz_input.h) for it follows. The other bytes are the replies, which are handed out one at a time to
+ * whichever connection reads next.
  *
  * Replies can name addresses, so the target must never open a connection. The linker replaces the channel, the clock,
  * threads and fork() with the __wrap_ functions below (meson.build). */
@@ -28,7 +30,12 @@
 
 enum { WORDS_MAX = 24, FDS_MAX = 1024, NODES = 4, NS_PER_SECOND = 1000000000, READ_CLOCK_NS = 100000 };
 
-/* The corpus refers to these by position, so add new ones at the end. FILE stands for a temporary file. */
+/* No message may repeat the password in a URL. */
+#define URL_PASSWORD "hunter2"
+
+/* The corpus refers to these by position, so add new ones at the end. FILE stands for a new temporary file, DIR for
+ * an empty directory, and INPUT for a file that contains the record. TEXT is replaced by the record itself. It never
+ * begins a word, so that the input cannot add an option, and it is never a path. */
 static const char *const COMMANDS[] = {
     "status",
     "status --check",
@@ -82,6 +89,17 @@ static const char *const COMMANDS[] = {
     "lock acquire l --ttl 60s --verify",
     "cache get k --verify",
     "backup FILE --verify",
+    "import redisTEXT",
+    "import redis://user:" URL_PASSWORD "@TEXT --check",
+    "queue publish t --file INPUT",
+    "queue publish t --file INPUT --key-sep ,",
+    "queue publish t hello --header=TEXT",
+    "user add u --role app --new-password-file INPUT",
+    "user add u --new-password-file INPUT --rules=TEXT",
+    "cluster transfer 0TEXT n1",
+    "bench cache get -c 1 -s 1 --warmup 0 --keys 10 --zipf=TEXT",
+    "bench lock --server-pids=TEXT,0", /* The last ID is invalid, so no process is examined. */
+    "keygen --tls --out DIR nTEXT",
 };
 
 static slice_t replies;
@@ -286,9 +304,60 @@ static void check_json_lines(slice_t output)
     }
 }
 
-static int run_command(struct cli *c, const char *command, bool json)
+/* What the placeholders of a command stand for. */
+struct placeholders {
+    slice_t record;
+    char directory[sizeof "/tmp/synaxis-fuzz-XXXXXX"], file[64], input[MEMORY_FILE_PATH_BYTES];
+    int input_fd;
+    struct buf text;
+};
+
+/* Returns the word with its placeholder replaced. A command has each placeholder at most once. */
+static char *expand(struct placeholders *p, char *word)
 {
-    char directory[] = "/tmp/synaxis-fuzz-XXXXXX", file[sizeof directory + 2] = "", line[256];
+    const char *text = strstr(word, "TEXT");
+    if (text != NULL) {
+        char *record = copy_text(p->record);
+        buf_printf(&p->text, "%.*s%s%s", (int)(text - word), word, record, text + strlen("TEXT"));
+        buf_put_u8(&p->text, 0);
+        free(record);
+        return (char *)p->text.ptr;
+    }
+    if (strcmp(word, "INPUT") == 0) {
+        p->input_fd = memory_file(p->record, p->input);
+        return p->input;
+    }
+    if (strcmp(word, "FILE") != 0 && strcmp(word, "DIR") != 0) {
+        return word;
+    }
+    snprintf(p->directory, sizeof p->directory, "/tmp/synaxis-fuzz-XXXXXX");
+    syn_assert(mkdtemp(p->directory) != NULL);
+    if (strcmp(word, "DIR") == 0) {
+        return p->directory;
+    }
+    snprintf(p->file, sizeof p->file, "%s/b", p->directory);
+    return p->file;
+}
+
+/* A command must leave its FILE if it succeeded, and nothing otherwise. */
+static void release_placeholders(struct placeholders *p, int code)
+{
+    if (p->file[0] != '\0') {
+        syn_assert((unlink(p->file) == 0) == (code == CLI_OK));
+        syn_assert(rmdir(p->directory) == 0);
+    } else if (p->directory[0] != '\0') {
+        remove_directory(p->directory);
+    }
+    if (p->input[0] != '\0') {
+        close(p->input_fd);
+    }
+    buf_fini(&p->text);
+}
+
+static int run_command(struct cli *c, const char *command, slice_t record, bool json)
+{
+    struct placeholders placeholders = {.record = record};
+    char line[256];
     char *words[WORDS_MAX + 1] = {0}, *rest = NULL;
     int n = 0;
     sigset_t mask;
@@ -298,12 +367,7 @@ static int run_command(struct cli *c, const char *command, bool json)
              threads.allowed ? ",127.0.0.1:2,127.0.0.1:3,127.0.0.1:4" : "", json ? "--json" : "",
              strstr(command, "lock run") != NULL ? "-- true" : "");
     for (char *word = strtok_r(line, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest)) {
-        if (strcmp(word, "FILE") == 0) {
-            syn_assert(mkdtemp(directory) != NULL);
-            snprintf(file, sizeof file, "%s/b", directory);
-            word = file;
-        }
-        words[n++] = word;
+        words[n++] = expand(&placeholders, word);
     }
     cli_options_init(&c->opt);
     sigaction(SIGINT, NULL, &interrupt_before);
@@ -313,10 +377,7 @@ static int run_command(struct cli *c, const char *command, bool json)
     int code = cli_dispatch(c, n, words);
     in_command = false;
     sigprocmask(SIG_SETMASK, &mask, NULL);
-    if (file[0] != '\0') {
-        syn_assert((unlink(file) == 0) == (code == CLI_OK));
-        syn_assert(rmdir(directory) == 0);
-    }
+    release_placeholders(&placeholders, code);
     return code;
 }
 
@@ -333,12 +394,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct cli c = {.offline = &(struct cli_offline){.newest_cluster_version = 8},
                     .out = open_memstream(&out, &out_len),
                     .err = open_memstream(&err, &err_len)};
-    replies = slice_of(data + 2, size - 2);
-    int code = run_command(&c, command, json);
+    struct reader r = reader_of(slice_of(data + 2, size - 2));
+    bool has_record = strstr(command, "TEXT") != NULL || strstr(command, "INPUT") != NULL;
+    slice_t record = has_record ? take_record(&r) : SLICE_NONE;
+    replies = slice_of(r.p, reader_left(&r));
+    setenv("SSL_CERT_FILE", "/dev/null", 0); /* Loading the system's CAs for rediss:// would take most of the time. */
+    int code = run_command(&c, command, record, json);
     fclose(c.out);
     fclose(c.err);
     syn_assert((code >= CLI_OK && code <= CLI_NO_KEY) || code == CLI_DATA || code == CLI_IO || code == CLI_TIMEOUT);
     syn_assert(code == CLI_OK || code == CLI_NO_KEY || out_len + err_len > 0);
+    syn_assert(memmem(data, size, URL_PASSWORD, strlen(URL_PASSWORD)) != NULL ||
+               (strstr(out, URL_PASSWORD) == NULL && strstr(err, URL_PASSWORD) == NULL));
     if (json) {
         check_json_lines(slice_of(out, out_len));
     }

@@ -5,6 +5,7 @@
 #include "utils/alloc.h"
 #include "utils/buf.h"
 
+#include <dirent.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -59,6 +60,15 @@ static inline slice_t take_record(struct reader *r)
     return reader_take(r, len < reader_left(r) ? len : reader_left(r));
 }
 
+enum { NUMBER_SMALL_MAX = 0xef };
+
+/* A number takes one byte, so that terms and indexes often match. A byte above NUMBER_SMALL_MAX announces a u64. */
+static inline uint64_t take_number(struct reader *r)
+{
+    uint8_t first = reader_u8(r);
+    return first <= NUMBER_SMALL_MAX ? first : reader_u64(r);
+}
+
 enum { MEMORY_FILE_PATH_BYTES = 32 };
 
 /* Creates a file in memory, and stores a path to it in `path`. The caller closes the returned descriptor. */
@@ -79,6 +89,19 @@ static inline void write_file(const char *directory, const char *name, slice_t c
     syn_assert(f != NULL && (contents.len == 0 || fwrite(contents.ptr, contents.len, 1, f) == 1));
     int closed = fclose(f);
     syn_assert(closed == 0);
+}
+
+/* Removes a directory that contains only files. */
+static inline void remove_directory(const char *path)
+{
+    DIR *directory = opendir(path);
+    syn_assert(directory != NULL);
+    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+        unlinkat(dirfd(directory), entry->d_name, 0);
+    }
+    closedir(directory);
+    int removed = rmdir(path);
+    syn_assert(removed == 0);
 }
 
 #endif

@@ -2,15 +2,27 @@
 #include "fuzz_node.h"
 
 #include "communication/resp.h"
+#include "consensus/pbft/pbft_crypto.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
+
+#include <sodium.h>
 
 enum { KEY_MEMORY_BYTES = 256 * 1024, PIECE_BYTES = 61, SNAPSHOT_INDEX = 1 << 20, SNAPSHOT_MS = 1000 };
 
 static uint32_t version;
 
+static void sha256(void *ctx, slice_t bytes, struct pbft_digest *out)
+{
+    (void)ctx;
+    crypto_hash_sha256(out->b, bytes.len > 0 ? bytes.ptr : (const uint8_t *)"", bytes.len);
+}
+
 static void configure(struct node_options *options)
 {
+    /* A PBFT node compares its peers' reports about the bootstrap by their digests. */
+    static const struct pbft_crypto crypto = {.hash = sha256};
+    options->crypto = consensus_is_bft(options->protocol) ? &crypto : NULL;
     options->groups = 1;
     options->version_max = version;
     options->cache_memory_bytes = KEY_MEMORY_BYTES;

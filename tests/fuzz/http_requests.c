@@ -28,11 +28,23 @@ static void log_request(struct buf *log, const struct http_request *r)
         buf_put_bytes(log, r->params[i].value);
     }
     buf_put_u8(log, r->keep_alive);
+    buf_put_u64(log, r->long_bytes);
+    struct buf scratch = {0};
+    slice_t user, password;
+    if (http_credentials(r->authorization, &scratch, &user, &password)) {
+        syn_assert(user.len + password.len < r->authorization.len);
+        buf_put_bytes(log, user);
+        buf_put_bytes(log, password);
+    }
+    buf_fini(&scratch);
 }
 
-static void run(slice_t in, size_t first, struct buf *log)
+static void run(slice_t in, size_t first, bool accepts_long, bool peeks, struct buf *log)
 {
     struct http_parser *p = http_parser_new();
+    if (accepts_long) {
+        http_parser_accept_long(p);
+    }
     size_t done = 0, there = first;
     for (;;) {
         uint8_t *copy = malloc(there - done + 1);
@@ -53,6 +65,10 @@ static void run(slice_t in, size_t first, struct buf *log)
             buf_printf(log, "%d", st == HTTP_BAD ? status : 0);
             break;
         } else {
+            http_parser_wants_continue(p);
+            if (peeks && http_parser_body_beyond(p, 1, &r)) {
+                http_parser_body_again(p);
+            }
             there = there + 5 < in.len ? there + 5 : in.len;
         }
     }
@@ -66,9 +82,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     slice_t in = slice_of(data + 1, size - 1);
     struct buf whole = {0}, cut = {0};
-    run(in, in.len, &whole);
-    run(in, in.len ? data[0] % (in.len + 1) : 0, &cut);
+    for (int accepts_long = 0; accepts_long <= 1; accepts_long++) {
+        run(in, in.len, accepts_long, false, &whole);
+        run(in, in.len ? data[0] % (in.len + 1) : 0, accepts_long, false, &cut);
+    }
     syn_assert(slice_eq(buf_slice(&whole), buf_slice(&cut)));
+    /* The node also reads the head of an incomplete request. That may refuse it earlier, so the result is not compared. */
+    run(in, 0, true, true, &cut);
     buf_fini(&whole);
     buf_fini(&cut);
     return 0;

@@ -137,6 +137,21 @@ static bool same(const struct store_recovery *a, const struct store_recovery *b)
     return true;
 }
 
+/* A leader reads entries back from the log for a follower. It may fail, but must not get others than recovery did. */
+static void read_back(struct store *s, const struct store_recovery *r)
+{
+    for (uint32_t g = 0; g < GROUPS; g++) {
+        const struct store_group *x = &r->groups[g];
+        uint64_t last = x->first_index + x->n_entries - 1, upto = x->commit < last ? x->commit : last;
+        struct buf run = {0};
+        uint32_t n;
+        if (x->n_entries > 0 && x->first_index <= upto && store_log_read(s, g, x->first_index, upto, &run, &n) == STORE_OK) {
+            syn_assert(n > 0 && run.len <= x->run.len && memcmp(run.ptr, x->run.ptr, run.len) == 0);
+        }
+        buf_fini(&run);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct files_mem *base;
@@ -152,6 +167,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         store_abandon(s);
         syn_assert(open_store(m, &s, &second) == STORE_OK);
         syn_assert(same(&first, &second));
+        read_back(s, &second);
         store_abandon(s);
     }
     store_recovered_free(&first);

@@ -5,6 +5,7 @@ wrapped = {
   'cli_replies' : ['channel_open', 'channel_send', 'channel_recv', 'endpoint_connect', 'getpeername', 'epoll_ctl', 'epoll_pwait2', 'clock_gettime',
     'clock_nanosleep', 'nanosleep', 'usleep', 'fork', 'pthread_create', 'pthread_join', 'pthread_cond_wait'],
   'fast_start' : ['access_catalogue_new', 'legacy_command'],
+  'redis_replies' : ['redisConnectUnixWithTimeout', 'redisSetTimeout', 'redisCommandArgv', 'redisFree', 'nanosleep'],
 }
 wraps = {}
 foreach file, functions : wrapped
@@ -36,7 +37,7 @@ fuzz_targets = {
   'peer_frames' : [communication_dep, consensus_dep, utils_dep],
   'peer_messages' : [fuzz_node_dep],
   'raft_messages' : [consensus_dep],
-  'redis_replies' : [io_store_dep],
+  'redis_replies' : [io_store_dep, wraps['redis_replies']],
   'resp_commands' : [communication_dep, utils_dep],
   'resp_replies' : [communication_dep, utils_dep, jansson_dep],
   'scripts' : [fake_host_dep],

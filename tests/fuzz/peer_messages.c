@@ -1,9 +1,17 @@
-/* Fuzzes the payloads of the messages that a node receives from a linked peer: replies to forwarded requests, pub/sub,
- * blocked pops, placements, parts of the console, and administrative requests. The node's invariants must hold, and its
- * client must receive only whole RESP values. raft_messages.c and pbft_messages.c fuzz consensus messages.
+/* Fuzzes the messages that a whole node receives from a peer: HELLO, Raft messages with their entries and snapshots,
+ * replies to forwarded requests, pub/sub, blocked pops, placements, parts of the console, and administrative requests.
+ * The node's invariants must hold, and its client must receive only whole RESP values.
  *
  * The first byte chooses the kind of node (fuzz_node.h). Each step after it is a u8 enum peer_kind, a u8 argument and a
- * record (fuzz_input.h). The kind CLIENT_SENDS passes the record to a RESP or an HTTP connection instead. */
+ * record (fuzz_input.h), which is usually the payload. These kinds are different:
+ *
+ *   CLIENT_SENDS     The record goes to a RESP or an HTTP connection.
+ *   PEER_HELLO       The record is the body of a frame. The argument has the flags NEW_LINK and NEEDS_SECRET.
+ *   PEER_CONSENSUS   The argument has the type and flags of a Raft message, and the record six numbers and the data.
+ *   TIME_PASSES      The argument is a number of milliseconds.
+ *
+ * The PBFT node of these targets only imitates the protocol (one_node.h), so it gets no frames or consensus messages.
+ */
 #include "fuzz_input.h"
 #include "fuzz_node.h"
 
@@ -11,8 +19,10 @@
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/node_state.h"
 
-enum { CLIENT_SENDS = 0, STEPS_MAX = 64, PEER = 2, RESP_CONN = 1, HTTP_CONN = 2 };
+enum { CLIENT_SENDS = 0, TIME_PASSES = 0xff, STEPS_MAX = 64, PEER = 2, RESP_CONN = 1, HTTP_CONN = 2 };
 enum { SHORT_FIELD_BYTES = 255, VIEW_NAME_BYTES = 63 };
+enum { NEW_LINK = 1, NEEDS_SECRET = 2 };
+enum { ARGUMENT_TYPE = 0x0f, ARGUMENT_REJECT = 0x10, ARGUMENT_FLAG = 0x20 };
 
 static struct one_node o;
 
@@ -74,6 +84,53 @@ static slice_t cut(slice_t field, size_t bytes_max)
     return slice_of(field.ptr, field.len < bytes_max ? field.len : bytes_max);
 }
 
+/* Encodes the entries that `r` describes, each as a number for its term, a u8 type and a record with its payload. */
+static uint32_t encode_entries(struct reader r, struct buf *out)
+{
+    uint32_t n = 0;
+    for (; r.ok && reader_left(&r) > 0; n++) {
+        uint64_t term = take_number(&r);
+        enum entry_type type = reader_u8(&r);
+        entry_encode(out, term, type, take_record(&r));
+    }
+    return n;
+}
+
+/* Whenever the node loads a snapshot that it has received, it reads the data of the latest snapshot message. */
+static void say_raft(uint8_t argument, struct reader r)
+{
+    struct raft_msg m = {.type = argument & ARGUMENT_TYPE,
+                         .from = PEER,
+                         .reject = argument & ARGUMENT_REJECT,
+                         .last = argument & ARGUMENT_FLAG};
+    uint64_t *numbers[] = {&m.term, &m.index, &m.log_term, &m.commit, &m.ctx, &m.hint};
+    for (size_t i = 0; i < COUNT(numbers); i++) {
+        *numbers[i] = take_number(&r);
+    }
+    struct buf entries = {0};
+    if (m.type == MSG_APPEND) {
+        m.n_entries = encode_entries(r, &entries);
+        m.data = buf_slice(&entries);
+    } else if (m.type == MSG_SNAPSHOT) {
+        m.data = o.received = reader_take(&r, reader_left(&r));
+    }
+    one_leader_says(&o, m);
+    buf_fini(&entries);
+}
+
+static void say_frame(uint8_t flags, slice_t body)
+{
+    bool on_new_link = flags & NEW_LINK;
+    snprintf(o.node->opt.peer_secret, sizeof o.node->opt.peer_secret, "%s", flags & NEEDS_SECRET ? "secret" : "");
+    if (on_new_link) {
+        one_peer_opens(&o);
+    }
+    link_id_t link = o.peer_link;
+    one_peer_frame(&o, body);
+    /* An accepted HELLO closes the previous link, which one_node does not tell from the new one. */
+    o.peer_link = on_new_link ? link : o.peer_link;
+}
+
 static void say(uint8_t kind, uint8_t argument, slice_t payload)
 {
     struct peer_msg m = {.kind = kind};
@@ -105,6 +162,9 @@ static void say(uint8_t kind, uint8_t argument, slice_t payload)
         m.u.view.view = cut(take_until(&payload, ' '), VIEW_NAME_BYTES);
         m.u.view.part = payload;
         break;
+    case PEER_BLOCKS:
+        m.u.blocks.durable = argument;
+        break;
     case PEER_SETTLED:
         m.u.settled.index = argument;
         break;
@@ -124,6 +184,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader r = reader_of(slice_of(data, size));
     fuzz_node_start(&o, 2, reader_u8(&r));
+    bool is_raft = !consensus_is_bft(o.options.protocol);
     link_peer();
     one_open(&o, RESP_CONN, DOOR_RESP);
     one_open(&o, HTTP_CONN, DOOR_HTTP);
@@ -134,6 +195,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             conn_id_t conn = argument % 2 == 0 ? RESP_CONN : HTTP_CONN;
             buf_append_slice(&o.conns[conn].in, payload);
             one_send(&o, conn, "");
+        } else if (kind == TIME_PASSES) {
+            one_run(&o, argument);
+        } else if (kind == PEER_HELLO && is_raft) {
+            say_frame(argument, payload);
+        } else if (kind == PEER_CONSENSUS && is_raft) {
+            say_raft(argument, reader_of(payload));
         } else {
             say(kind, argument, payload);
         }

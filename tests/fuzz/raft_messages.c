@@ -8,7 +8,7 @@
 
 #include "consensus/raft/raft_msg.h"
 
-enum { SELF = 1, NODES = 4, STEPS_MAX = 256, NUMBER_SMALL_MAX = 0xef, TICK_MS = 4, CHUNK_BYTES = 4 };
+enum { SELF = 1, NODES = 4, STEPS_MAX = 256, TICK_MS = 4, CHUNK_BYTES = 4 };
 /* The low two bits of a message's argument choose its sender. */
 enum { ARGUMENT_REJECT = 4, ARGUMENT_FLAG = 8 };
 
@@ -48,13 +48,6 @@ static struct consensus_config config_of(uint8_t bits)
         }
     }
     return config;
-}
-
-/* A number takes one byte, so that terms and indexes often match. A byte above NUMBER_SMALL_MAX announces a u64. */
-static uint64_t take_number(struct reader *r)
-{
-    uint8_t first = reader_u8(r);
-    return first <= NUMBER_SMALL_MAX ? first : reader_u64(r);
 }
 
 /* Encodes the entries that `r` describes, each as a number for its term, a u8 type and a u8 for config_of. */

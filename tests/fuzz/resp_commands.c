@@ -10,6 +10,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const struct resp_limits OPEN = {1024, LIMIT_VALUE_BYTES, LIMIT_INLINE_BYTES, LIMIT_COMMAND_BYTES, 0};
 static const struct resp_limits SKIPS = {1024, 20, LIMIT_INLINE_BYTES, 400, 1000};
+static const struct resp_limits LONG_ARGUMENTS = {1024, 20, LIMIT_INLINE_BYTES, 400, 1000};
 static const struct resp_limits STRANGER = {LIMIT_PREAUTH_ARGS, 64, 128, 512, 0};
 
 /* The bytes are copied for each call: an argument that outlived its input is then a use after free. */
@@ -17,6 +18,7 @@ static void run(const struct resp_limits *limits, slice_t in, size_t first, stru
 {
     struct resp_parser p;
     resp_parser_init(&p, limits);
+    p.accepts_long = limits == &LONG_ARGUMENTS;
     size_t done = 0, there = first;
     for (;;) {
         uint8_t *copy = malloc(there - done + 1);
@@ -33,9 +35,22 @@ static void run(const struct resp_limits *limits, slice_t in, size_t first, stru
         if (st == RESP_OK) {
             syn_assert(used > 0 && used <= there - done && p.argc <= limits->args_max);
             buf_put_u8(log, ';');
+            resp_long_end(&p);
             done += used;
+        } else if (st == RESP_LONG) {
+            /* The node declines some long arguments, which the parser then skips. */
+            if (p.long_left % 2 == 1) {
+                resp_long_skip(&p);
+            }
+            done += used;
+        } else if (st == RESP_PART) {
+            size_t bytes = resp_long_bytes(&p, slice_of(in.ptr + done, there - done));
+            buf_append(log, in.ptr + done, bytes);
+            resp_long_consumed(&p, bytes);
+            done += bytes;
         } else if (st == RESP_SKIPPED) {
             buf_append_str(log, reason);
+            resp_long_end(&p);
             done += used;
         } else if (st == RESP_BAD || there == in.len) {
             buf_append_str(log, st == RESP_BAD ? reason : "more");
@@ -72,7 +87,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size < 2) {
         return 0;
     }
-    const struct resp_limits *limits = data[0] & 1 ? &STRANGER : data[0] & 2 ? &SKIPS : &OPEN;
+    const struct resp_limits *limits = data[0] & 1 ? &STRANGER : data[0] & 2 ? &SKIPS : data[0] & 4 ? &LONG_ARGUMENTS : &OPEN;
     slice_t in = slice_of(data + 2, size - 2);
     struct buf whole = {0}, cut = {0};
     run(limits, in, in.len, &whole);

@@ -4,6 +4,7 @@
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/files_mem.h"
 #include "storage/embedded/snapshot_file.h"
+#include "storage/snapshot_verify.h"
 #include "utils/assert.h"
 #include "utils/crc32c.h"
 
@@ -115,6 +116,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     enum store_status loaded = store_snapshot_load(s, 0, INDEX, count, &bytes);
     syn_assert(loaded == (st == STORE_OK ? STORE_OK : STORE_CORRUPT));
     syn_assert(loaded == STORE_OK || files_mem_name(m, 2) == NULL);
+    struct buf part = {0}, damage = {0};
+    if (loaded == STORE_OK) {
+        store_snapshot_read(s, 0, INDEX, bytes / 2, (uint32_t)(bytes - bytes / 2), &part);
+        syn_assert(store_verify_snapshot(s, 0, INDEX, NULL, &damage) && part.len <= bytes - bytes / 2);
+    }
+    buf_fini(&part);
+    buf_fini(&damage);
     buf_fini(&file);
     store_abandon(s);
     files_mem_free(m);

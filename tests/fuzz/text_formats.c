@@ -1,18 +1,24 @@
 /* Fuzzes the parsers of text that people write: settings, command lines, URLs, ACL files, key files, patterns and
- * numbers, and the kernel's cgroup files. The first byte selects the parser (CASES). */
+ * numbers, the names of files, systemd's variables, and the kernel's cgroup files. The first byte selects the parser
+ * (CASES). */
 #include "fuzz_input.h"
 
+#include "cli/backup_directory.h"
+#include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/resp_client.h"
+#include "communication/backup_codec.h"
 #include "communication/cert_name_match.h"
 #include "communication/json_merge.h"
 #include "communication/peer_keys.h"
 #include "io/machine_memory.h"
 #include "io/redis_url.h"
+#include "io/systemd_notify.h"
 #include "nodes/access/access_change.h"
 #include "nodes/access/access_user.h"
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/cache_node/ops/cache_real.h"
+#include "storage/embedded/embedded_private.h"
 #include "storage/redis/server_check.h"
 #include "utils/config.h"
 #include "utils/decimal.h"
@@ -102,6 +108,26 @@ static void check_command_line(slice_t input)
         free(message);
         free_words(words);
     }
+}
+
+/* The input is a whole command line. It is dispatched only if it names no command, so that no command is run. */
+static void check_command_search(slice_t input)
+{
+    char json[] = "--json", *words[WORDS_MAX + 1], *argv[WORDS_MAX + 3] = {NULL, json}, *message;
+    size_t message_len;
+    int n = split_words(input, words);
+    memcpy(argv + 2, words, ((size_t)n + 1) * sizeof *words);
+    cli_reorder(n + 2, argv);
+    if (argv[1] == json) {
+        FILE *output = open_memstream(&message, &message_len);
+        struct cli c = {.out = output, .err = output};
+        cli_options_init(&c.opt);
+        cli_dispatch(&c, n + 1, argv + 1);
+        fclose(output);
+        syn_assert(c.command == NULL && message_len > 0);
+        free(message);
+    }
+    free_words(words);
 }
 
 static void check_addresses(slice_t input)
@@ -320,11 +346,75 @@ static void check_cgroup_files(slice_t input)
     free(limit);
 }
 
+/* A name in the data directory is accepted only if the store would write it in the same way. */
+static void check_data_file_name(slice_t input)
+{
+    char *name = copy_text(input), again[FILE_NAME_BYTES] = "";
+    uint32_t group;
+    uint64_t number;
+    if (segment_number(name, &number)) {
+        segment_name(again, number);
+    } else if (snapshot_name_parse(name, &group, &number)) {
+        snapshot_name(again, group, number);
+    } else if (backlog_name_parse(name, &group, &number)) {
+        backlog_name(again, group, number);
+    }
+    syn_assert(again[0] == '\0' || strcmp(again, name) == 0);
+    free(name);
+}
+
+/* The input is a line with a cluster's ID, a line with the name of a file in a directory of backups, and its contents.
+ * A file that is counted as an old backup must have a backup's name and header. */
+static void check_backup_directory(slice_t input)
+{
+    static struct backup_directory d;
+    char path[] = "/tmp/synaxis-fuzz-XXXXXX";
+    slice_t cluster_id = take_until(&input, '\n');
+    char *name = copy_text(take_until(&input, '\n'));
+    if (name[0] != '\0' && name[0] != '.' && strchr(name, '/') == NULL && strlen(name) <= NAME_MAX) {
+        syn_assert(mkdtemp(path) != NULL);
+        syn_assert(backup_directory_open(&d, path, cluster_id));
+        write_file(path, name, input);
+        syn_assert(backup_directory_prune(&d, 1));
+        syn_assert(d.deleted == 0 || (fnmatch("synaxis-*T*Z*.backup", name, 0) == 0 &&
+                                      memmem(input.ptr, input.len, BACKUP_MAGIC, strlen(BACKUP_MAGIC)) != NULL));
+        remove_directory(path);
+    }
+    free(name);
+}
+
+/* The input has a line for each of systemd's variables. An empty line leaves one unset. Nothing is sent. */
+static void check_systemd_variables(slice_t input)
+{
+    static const char *const NAMES[] = {"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"};
+    struct buf assignments[COUNT(NAMES)] = {0};
+    struct notify notify;
+    for (size_t i = 0; i < COUNT(NAMES); i++) {
+        slice_t value = take_until(&input, '\n');
+        buf_printf(&assignments[i], "%s=", NAMES[i]);
+        buf_append_slice(&assignments[i], value);
+        buf_put_u8(&assignments[i], 0);
+        unsetenv(NAMES[i]);
+        if (value.len > 0) {
+            putenv((char *)assignments[i].ptr); /* setenv() would keep a copy of every value. */
+        }
+    }
+    notify_open(&notify);
+    syn_assert(notify.to_bytes <= sizeof notify.to && (notify.fd >= 0 || notify.watchdog_ms == 0));
+    notify_close(&notify);
+    for (size_t i = 0; i < COUNT(NAMES); i++) {
+        unsetenv(NAMES[i]);
+        buf_fini(&assignments[i]);
+    }
+}
+
 static const struct fuzz_case CASES[] = {
-    {'s', check_settings},     {'c', check_command_line},   {'u', check_addresses},  {'a', check_acl_file},
-    {'r', check_acl_rules},    {'k', check_key_file},       {'g', check_patterns},   {'n', check_numbers},
-    {'e', check_encodings},    {'v', check_setting_values}, {'i', check_redis_info}, {'j', check_console_parts},
-    {'m', check_cgroup_files},
+    {'s', check_settings},         {'c', check_command_line},      {'u', check_addresses},
+    {'a', check_acl_file},         {'r', check_acl_rules},         {'k', check_key_file},
+    {'g', check_patterns},         {'n', check_numbers},           {'e', check_encodings},
+    {'v', check_setting_values},   {'i', check_redis_info},        {'j', check_console_parts},
+    {'m', check_cgroup_files},     {'w', check_command_search},    {'f', check_data_file_name},
+    {'b', check_backup_directory}, {'d', check_systemd_variables},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
