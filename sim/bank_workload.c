@@ -203,7 +203,7 @@ void bank_next(struct sim *s, struct sim_client *c)
     uint32_t from = (uint32_t)prng_below(&c->prng, ACCOUNTS),
              to = (from + 1 + (uint32_t)prng_below(&c->prng, ACCOUNTS - 1)) % ACCOUNTS;
     enum form form = r < 20 ? FORM_MOVE : r < 35 ? FORM_SCRIPT : r < 60 ? FORM_WATCH : r < 70 ? FORM_NOISE : FORM_AUDIT;
-    send_request(s, c, form, from * ACCOUNTS + to, prng_range(&c->prng, 1, 20));
+    send_request(s, c, (uint8_t)form, from * ACCOUNTS + to, prng_range(&c->prng, 1, 20));
 }
 
 /* Reads a balance or a counter from a reply. A key that has never been written counts as 0. */

@@ -16,12 +16,12 @@
 
 enum { CHURN_EVERY = 32, LATE_FLUSH_US = 5000000, FLUSH_SLACK_MS = 60 };
 
-static bool is_alone(uint8_t state)
+static bool is_alone(enum mesi_state state)
 {
     return state == MESI_E || state == MESI_M || state == MESI_MF;
 }
 
-static bool is_shared(uint8_t state)
+static bool is_shared(enum mesi_state state)
 {
     return state == MESI_S || state == MESI_MS;
 }

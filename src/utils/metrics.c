@@ -192,7 +192,7 @@ static uint32_t status_of(slice_t reply)
 void metrics_request(struct metrics *m, enum metric_request_type type, enum metric_operation operation, slice_t reply, uint64_t latency_ms)
 {
     syn_assert(type < METRIC_REQUEST_COUNT && operation < METRIC_OPERATION_COUNT);
-    metrics_add_at(m, METRIC_REQUESTS_TOTAL, (operation * METRIC_REQUEST_COUNT + type) * METRIC_STATUS_COUNT + status_of(reply), 1);
+    metrics_add_at(m, METRIC_REQUESTS_TOTAL, ((uint32_t)operation * METRIC_REQUEST_COUNT + type) * METRIC_STATUS_COUNT + status_of(reply), 1);
     observe(m, METRIC_REQUEST_LATENCY_SECONDS, type, latency_ms * 1000);
     observe(m, METRIC_OPERATION_LATENCY_SECONDS, operation, latency_ms * 1000);
 }

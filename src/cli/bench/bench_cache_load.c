@@ -148,7 +148,7 @@ static void show(void *load, uint64_t now)
     uint64_t percent = loading ? l->res->preloaded * 100 / l->plan->keys : (now - l->loop.start_us) * 100 / (all > 0 ? all : 1);
     percent = percent > 100 ? 100 : percent;
     fprintf(l->plan->run.bar, "\r\033[K[%.*s%*s] %3u%% %s: %.0f operations/s ", (int)(percent / 4), "#########################", (int)(25 - percent / 4), "",
-            (unsigned)percent, names[l->loop.phase], (double)(l->done - l->bar_count) * 1e6 / BENCH_BAR_US);
+            (unsigned)percent, names[l->loop.phase], (double)(l->done - l->bar_count) * 1e6 / (double)BENCH_BAR_US);
     l->bar_count = l->done;
 }
 

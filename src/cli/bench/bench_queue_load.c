@@ -306,7 +306,7 @@ static void show(void *load, uint64_t now)
     struct load *l = load;
     (void)now;
     uint64_t count = l->plan->mode == QUEUE_CONSUME && l->loop.phase != BENCH_FILLING ? l->acked : l->published;
-    fprintf(l->plan->run.bar, "\r\033[K%s: %" PRIu64 " messages, %.0f/s ", names[l->loop.phase], count, (double)(count - l->bar_count) * 1e6 / BENCH_BAR_US);
+    fprintf(l->plan->run.bar, "\r\033[K%s: %" PRIu64 " messages, %.0f/s ", names[l->loop.phase], count, (double)(count - l->bar_count) * 1e6 / (double)BENCH_BAR_US);
     l->bar_count = count;
 }
 

@@ -171,7 +171,7 @@ bool key_usage_find(const struct key_usage *u, uint64_t hash, uint64_t now_ms, s
 void key_usage_put_report(const struct key_usage *u, uint64_t hash, struct buf *out)
 {
     const struct slot *s = find(bucket_of(u, hash), hash);
-    buf_put_u8(out, (hash >> TAG_BITS) % SEGMENTS);
+    buf_put_u8(out, (uint8_t)((hash >> TAG_BITS) % SEGMENTS));
     buf_put_u32(out, (uint32_t)s->count << TAG_BITS | s->tag);
 }
 

@@ -110,7 +110,7 @@ static void propose(struct node *n, struct node_group *g, enum step step, slice_
 {
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_QUEUE);
-    buf_put_u8(&op, step);
+    buf_put_u8(&op, (uint8_t)step);
     buf_append_slice(&op, body);
     leader_entry_propose(n, g, &group_queue(g)->adoption, buf_slice(&op));
     buf_fini(&op);
