@@ -2,7 +2,8 @@
  * Every signature whose first byte is not 0 is accepted, and digests collide easily. The replica may halt or execute
  * nonsense, but must not fail an assertion.
  *
- * The input is a sequence of records: u8 type, u8 sender, u16 length and the message. Type 0 advances the time. */
+ * The input is a sequence of records: u8 type, u8 sender, u16 length and the message. Type 0 advances the time, and
+ * has the bits of enum local_event in place of a sender. An input of odd size enables lazy verification. */
 #include "consensus/pbft/pbft.h"
 
 #include <stdlib.h>
@@ -10,6 +11,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { SELF = 1, N = 4, TICK_MS = 40 };
+enum local_event { LOCAL_PROPOSE = 1, LOCAL_ENABLE_PRE_VOTE = 2 };
 
 static void weak_hash(void *ctx, slice_t bytes, struct pbft_digest *out)
 {
@@ -100,9 +102,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         slice_t bytes = reader_take(&in, reader_u16(&in));
         now += type == 0 ? TICK_MS : 0;
         pbft_clock(r, now, 999 + now);
+        r->pre_vote |= type == 0 && (from & LOCAL_ENABLE_PRE_VOTE) != 0;
         if (type != 0) {
             pbft_step(r, from, type, bytes);
-        } else if (from % 2 == 1) {
+        } else if ((from & LOCAL_PROPOSE) != 0) {
             pbft_propose(r, bytes, &number);
         }
         turn(r);
