@@ -463,10 +463,15 @@ bool sm_part_restore(struct cache_sm *m, struct reader *r)
 
 bool sm_larges_restored(const struct cache_sm *m)
 {
-    list_each (it, &m->larges.lists[REFERENCED]) {
-        const struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
-        if (l->keys == 0 || !is_complete(l)) {
-            return false;
+    for (enum where w = REFERENCED; w <= UNREFERENCED; w++) {
+        uint64_t due_ms = 0;
+        list_each (it, &m->larges.lists[w]) {
+            const struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
+            /* Expiry checks only the first value of a list, so each list must be sorted by due_ms. */
+            if (l->due_ms < due_ms || (w == REFERENCED && (l->keys == 0 || !is_complete(l)))) {
+                return false;
+            }
+            due_ms = l->due_ms;
         }
     }
     return true;
