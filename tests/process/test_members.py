@@ -72,6 +72,25 @@ def test_who_had_replicas_that_moved_away_is_ready_and_counts_them_no_more():
         assert all(retry(client_of.cmd, 'LOCK.INFO', 'lock{7}') for client_of in [n.client() for n in cluster.nodes])
 
 
+def test_a_removed_leader_gives_way_to_a_new_node_that_does_not_know_it():
+    """The new node starts after the removal and lists only the current members, so it refuses the removed node."""
+    needs_one_program('its removed leaders wait for every learner')
+    with Cluster(3, env={'GROUPS': '3'}, sharded=True) as cluster:
+        first, _, removed = cluster.nodes
+        fourth = joining(cluster, 'n4', {'GROUPS': '3'})
+        listed = fourth.env['CLUSTER_NODES'].split(',')
+        fourth.env['CLUSTER_NODES'] = ','.join(m for m in listed if not m.startswith('n3@'))
+
+        def roles():
+            return {group['role'] for group in removed.raft()['groups']}
+        wait_for('n3 to lead a group', lambda: 'LEADER' in roles())
+        retry(first.client().cmd, 'CLUSTER.ADD', f'n4@127.0.0.1:{fourth.peer}')
+        retry(first.client().cmd, 'CLUSTER.REMOVE', 'n3')
+        fourth.start()
+        cluster.wait_ready([fourth])
+        wait_for('n3 to have no replicas left', lambda: roles() == {'NONE'})
+
+
 def test_a_leadership_is_handed_over_by_command():
     with Cluster(3) as cluster, Load(cluster.nodes, workers=8) as load:
         goes_on(load, 'the start')

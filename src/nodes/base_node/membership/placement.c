@@ -6,6 +6,7 @@
  * surplus replicas (docs/internals/raft.md, "Membership"). */
 #include "nodes/base_node/membership/placement.h"
 
+#include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_table.h"
@@ -174,6 +175,35 @@ static void config_drop(struct consensus_config *c, int at)
     c->count--;
 }
 
+static bool is_linked(struct node *n, node_id_t id)
+{
+    const struct node_peer *p = node_peer_of(n, id);
+    return p != NULL && peer_linked(p);
+}
+
+/* Transfers leadership to a voter that is a member of the cluster and has caught up. Returns false if there is none, or
+ * if the last attempt was less than STABLE_MS ago. */
+static bool transfer_to_member(struct node *n, struct node_group *g)
+{
+    if (n->now_ms < g->transfer_retry_ms) {
+        return false;
+    }
+    const struct consensus_config *c = consensus_config_now(g->consensus);
+    for (uint32_t i = 0; i < c->count; i++) {
+        node_id_t id = c->members[i].id;
+        if (c->members[i].voter && node_is_member(n, id) && is_linked(n, id) && caught_up(g, id) &&
+            group_transfer(n, g, id)) {
+            g->transfer_retry_ms = n->now_ms + STABLE_MS;
+            node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, id),
+                     "group %u: handing leadership to %s, because this node was removed from the cluster", g->id,
+                     node_name_of(n, id));
+            group_touch(n, g);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Makes one change from the current configuration towards `target`. Additions come before removals. */
 static void step_towards(struct node *n, struct node_group *g, const struct consensus_config *target)
 {
@@ -192,6 +222,11 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
             if (at >= 0 && caught_up(g, id)) {
                 next.members[at].voter = true;
                 replicas_change(n, g, &next, "promoting", id);
+                return;
+            }
+            /* A node that started with an empty disk after this one was removed does not know this one, and refuses its
+             * links. Only another leader can bring that learner up to date. */
+            if (!node_is_member(n, n->opt.self) && !is_linked(n, id) && transfer_to_member(n, g)) {
                 return;
             }
         }
