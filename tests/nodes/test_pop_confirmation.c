@@ -1,5 +1,6 @@
 /* Tests when a node confirms that a blocking pop was delivered, by cutting it off afterwards. The element goes back to
- * its list unless the pop was confirmed. It also goes back if its client must not get it any more. */
+ * its list unless the pop was confirmed. It also goes back if its client must not get it any more.
+ * Also tests when a pop that times out may reply. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/groups.h"
@@ -10,16 +11,22 @@
 
 #include <cmocka.h>
 
+static int find_leader(struct four *f)
+{
+    int leader = 0;
+    while (!group_leads(&four_node(f, leader)->groups[0])) {
+        leader++;
+    }
+    return leader;
+}
+
 /* A worker at the leader pops an element and then sends `next_command`, if it is not NULL. After `wait_ms` the leader
  * is cut off for `cut_ms`. Checks the reply of LLEN at another node when everything has settled. */
 static void check_length(const char *next_command, uint64_t wait_ms, uint64_t cut_ms, const char *length)
 {
     struct four *f = four_start_raft();
     four_run(f, 10000); /* The first leader hands over to the preferred one. */
-    int leader = 0;
-    while (!group_leads(&four_node(f, leader)->groups[0])) {
-        leader++;
-    }
+    int leader = find_leader(f);
     int other = (leader + 1) % FOUR;
     assert_string_equal(four_ask(f, other, 0, "LPUSH jobs a"), ":1\r\n");
     assert_string_equal(four_ask(f, leader, 1, "BRPOP jobs 0"), "*2\r\n$4\r\njobs\r\n$1\r\na\r\n");
@@ -106,6 +113,32 @@ static void test_rights_are_checked_again_before_delivery(void **state)
     check_rights("BRPOPLPUSH jobs doing 0", "ACL SETUSER worker resetkeys ~jobs", "-NOPERM ", ":1\r\n");
 }
 
+/* One command deletes the list and a key of which an unreachable node has a copy. A client that gets nil has seen
+ * that command, so the nil must wait until the copy's lease has expired. */
+static void test_a_timeout_waits_for_stale_copies(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft();
+    four_run(f, 10000);
+    int leader = find_leader(f), reader = (leader + 1) % FOUR, worker = (leader + 2) % FOUR;
+    assert_string_equal(four_ask(f, leader, 0, "LPUSH jobs a"), ":1\r\n");
+    assert_string_equal(four_ask(f, leader, 0, "SET key old"), "+OK\r\n");
+    assert_string_equal(four_ask(f, reader, 0, "GET key"), "$3\r\nold\r\n");
+    four_cut(f, reader, true);
+    four_send(f, leader, 0, "DEL jobs key");
+    four_run(f, 20);
+    four_send(f, worker, 0, "BRPOP jobs 0.01");
+    four_run(f, 60);
+    assert_string_equal(four_take(f, worker, 0), "");
+    four_send(f, reader, 0, "GET key");
+    four_run(f, 1);
+    assert_string_equal(four_take(f, reader, 0), "$3\r\nold\r\n");
+    four_run(f, 5000);
+    assert_string_equal(four_take(f, leader, 0), ":2\r\n");
+    assert_string_equal(four_take(f, worker, 0), "*-1\r\n");
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -115,6 +148,7 @@ int main(void)
         cmocka_unit_test(test_a_short_outage_repeats_nothing),
         cmocka_unit_test(test_a_client_that_has_closed_its_side_gets_nil),
         cmocka_unit_test(test_rights_are_checked_again_before_delivery),
+        cmocka_unit_test(test_a_timeout_waits_for_stale_copies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

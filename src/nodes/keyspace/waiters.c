@@ -525,6 +525,15 @@ enum forward_status waiters_admit(struct node *n, struct node_group *g, const st
     return status;
 }
 
+/* Gives a waiter its nil reply, unless it has been served since its keys were found empty. */
+static void withdraw_waiter(struct node *n, uint64_t origin, slice_t seq)
+{
+    struct waiter *w = find_waiter(n, (struct request_id){origin, le64_get(seq.ptr)});
+    if (w != NULL && !w->serving) {
+        finish_waiter(n, w, &(struct pop_result){.outcome = POP_WITHDRAWN});
+    }
+}
+
 void waiters_end(struct node *n, struct request_id id, bool client_gone)
 {
     struct waiter *w = find_waiter(n, id);
@@ -536,7 +545,16 @@ void waiters_end(struct node *n, struct request_id id, bool client_gone)
             return;
         }
     }
-    finish_waiter(n, w, &(struct pop_result){.outcome = POP_WITHDRAWN});
+    /* A nil reply reveals the entries that emptied the keys, so they must be settled first. The waiter stays until
+     * then, because a WAIT that is repeated meanwhile must not leave a second waiter behind. */
+    struct node_group *g = &n->groups[w->group];
+    uint8_t seq[sizeof id.seq];
+    le64_put(seq, id.seq);
+    if (client_gone || settled_covers(n, g, g->applied)) {
+        withdraw_waiter(n, id.origin, slice_of(seq, sizeof seq));
+    } else {
+        settled_hold(g, g->applied, withdraw_waiter, id.origin, slice_of(seq, sizeof seq));
+    }
 }
 
 void waiters_on_peer(struct node *n, node_id_t from, slice_t payload)
