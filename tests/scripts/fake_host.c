@@ -85,7 +85,7 @@ void fake_host_call(void *arg, const slice_t *argv, uint32_t argc, struct buf *r
         resp_simple(reply, "PONG");
     } else if (slice_ieq(argv[0], "echo") && argc == 2) {
         resp_bulk(reply, argv[1]);
-    } else if (slice_ieq(argv[0], "resp") && argc == 2 && resp_reply_size(argv[1]) == argv[1].len) {
+    } else if (slice_ieq(argv[0], "resp") && argc == 2 && argv[1].len > 0 && resp_reply_size(argv[1]) == argv[1].len) {
         buf_append_slice(reply, argv[1]);
     } else {
         resp_error(reply, "ERR", "Unknown Redis command called from script");
