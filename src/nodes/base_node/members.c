@@ -98,6 +98,18 @@ bool member_decode(struct reader *r, struct node_member *m)
     return true;
 }
 
+bool member_list_decode(struct reader *r, struct node_member *list, uint32_t count)
+{
+    bool ok = true;
+    for (uint32_t i = 0; i < count && ok; i++) {
+        ok = member_decode(r, &list[i]);
+        for (uint32_t j = 0; j < i && ok; j++) {
+            ok = list[j].id != list[i].id;
+        }
+    }
+    return ok;
+}
+
 /* The member list changed: links, placements. Who is no member any more stays a peer as long as a group needs it (peer_table.c). */
 static void members_changed(struct node *n)
 {
@@ -167,10 +179,7 @@ bool members_restore(struct node *n, struct reader *r)
         return false;
     }
     struct node_member *list = xcalloc(count, sizeof *list);
-    bool ok = true;
-    for (uint32_t i = 0; i < count && ok; i++) {
-        ok = member_decode(r, &list[i]);
-    }
+    bool ok = member_list_decode(r, list, count);
     for (uint32_t i = 0, typed = reader_left(r) > 0; i < count && ok && typed; i++) {
         list[i].services = reader_u32(r);
         ok = r->ok;

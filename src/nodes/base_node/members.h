@@ -42,6 +42,9 @@ void member_encode(const struct node_member *m, struct buf *out);
 /* Reads what member_encode wrote. Returns false if the bytes are malformed. */
 bool member_decode(struct reader *r, struct node_member *m);
 
+/* Reads `count` members into `list`. Returns false if the bytes are malformed or two members have the same ID. */
+bool member_list_decode(struct reader *r, struct node_member *list, uint32_t count);
+
 /* Appends the cluster ID and the member list, with its version, to `out`. The recorded placement follows, if any. */
 void members_snapshot(const struct node *n, struct buf *out);
 

@@ -469,7 +469,8 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
     }
     bool restored = code == BOOTSTRAP_RESTORED && consensus_is_bft(n->opt.protocol) && key != 0 && set != 0;
     if (!valid || !reader_done(r) ||
-        (count > 0 && (replicas == 0 || replicas > count || !node_types_can_bootstrap(n, initial_members, count))) ||
+        (count > 0 && (!placement_initial_is_valid(initial_members, count, replicas) ||
+                       !node_types_can_bootstrap(n, initial_members, count))) ||
         (code != BOOTSTRAP_PROPOSE && code != BOOTSTRAP_DONE && !restored)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;

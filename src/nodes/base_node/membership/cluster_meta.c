@@ -91,12 +91,13 @@ static void decode_initial_members(struct node *n, struct reader *r, bool typed)
     n->meta.replicas = reader_u32(r);
     uint32_t count = reader_u32(r);
     r->ok = r->ok && count <= NODE_MEMBERS_MAX && n->meta.replicas <= CONSENSUS_MEMBERS_MAX;
-    n->meta.n_initial_members = r->ok ? count : 0;
-    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+    for (uint32_t i = 0; r->ok && i < count; i++) {
         n->meta.initial_members[i].node = reader_u32(r);
         n->meta.initial_members[i].disk = reader_u64(r);
         n->meta.initial_members[i].services = typed ? reader_u32(r) : layout_all_services();
     }
+    r->ok = r->ok && (count == 0 || placement_initial_is_valid(n->meta.initial_members, count, n->meta.replicas));
+    n->meta.n_initial_members = r->ok ? count : 0;
 }
 
 /* Consumes the number that begins the list of encode_peer_keys, and returns true, if it comes next. */
@@ -198,10 +199,7 @@ bool cluster_meta_members(slice_t meta, struct node_options *o)
     reader_pass(&list, 8 + 8); /* Skip the cluster's ID and the version of the list. */
     uint32_t count = reader_u32(&list);
     struct node_member members[NODE_MEMBERS_MAX];
-    bool ok = r.ok && list.ok && count > 0 && count <= NODE_MEMBERS_MAX;
-    for (uint32_t i = 0; ok && i < count; i++) {
-        ok = member_decode(&list, &members[i]);
-    }
+    bool ok = r.ok && list.ok && count > 0 && count <= NODE_MEMBERS_MAX && member_list_decode(&list, members, count);
     if (ok) {
         memcpy(o->members, members, count * sizeof *members);
         o->n_members = count;

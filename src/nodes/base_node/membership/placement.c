@@ -99,6 +99,18 @@ void placement_initial(const struct node *n, struct consensus_config *out)
     free(t.rows);
 }
 
+bool placement_initial_is_valid(const struct initial_member *members, uint32_t count, uint32_t replicas)
+{
+    bool valid = replicas > 0 && replicas <= count && replicas <= CONSENSUS_MEMBERS_MAX;
+    for (uint32_t i = 0; i < count && valid; i++) {
+        valid = members[i].node != 0;
+        for (uint32_t j = 0; j < i && valid; j++) {
+            valid = members[j].node != members[i].node;
+        }
+    }
+    return valid;
+}
+
 int config_find(const struct consensus_config *c, node_id_t id)
 {
     for (uint32_t i = 0; i < c->count; i++) {

@@ -7,6 +7,7 @@
 #include "utils/buf.h"
 
 struct node;
+struct initial_member;
 struct node_group;
 
 /* Recomputes every group's placement from the recorded placement, the member list, the replication factor and the
@@ -19,6 +20,10 @@ void placement_compute_by_ring(struct node *n);
 /* Computes every group's initial configuration from the stored set of initial members. The current member list cannot
  * be used, because it may have changed since the other nodes bootstrapped. */
 void placement_initial(const struct node *n, struct consensus_config *out);
+
+/* Returns true if placement_initial can place `replicas` replicas of each group on these initial members: their IDs are
+ * distinct and nonzero, and `replicas` is at least 1 and exceeds neither `count` nor CONSENSUS_MEMBERS_MAX. */
+bool placement_initial_is_valid(const struct initial_member *members, uint32_t count, uint32_t replicas);
 
 /* On a leader, makes one configuration change that brings the group's replicas closer to the nodes that should host
  * them. If they are already there, transfers leadership to the first of those nodes, the preferred leader. */
