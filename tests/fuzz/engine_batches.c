@@ -12,6 +12,12 @@ enum { ROUNDS_MAX = 24 };
 
 static struct one_node nodes[2];
 
+/* A check after every event would take much of the time, so the nodes are checked after each round instead. */
+static void configure(struct node_options *options)
+{
+    options->sim_checks = false;
+}
+
 static void apply_batches(struct reader *choices)
 {
     struct buf batch = {0};
@@ -29,6 +35,7 @@ static void apply_batches(struct reader *choices)
             syn_assert(group_propose(nodes[i].node, &nodes[i].node->groups[0], buf_slice(&batch), &index) ==
                        PROPOSE_OK);
             one_run(&nodes[i], 1);
+            node_check(nodes[i].node);
         }
         syn_assert(node_digest(nodes[0].node, 0) == node_digest(nodes[1].node, 0));
     }
@@ -41,6 +48,7 @@ static void apply_batches(struct reader *choices)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader choices = reader_of(slice_of(data, size));
+    one_options = configure;
     if (reader_u8(&choices) % 2 == 0) {
         apply_batches(&choices);
         return 0;
@@ -48,6 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     one_start(&nodes[0], 2);
     for (conn_id_t conn = 1; conn <= ROUNDS_MAX && reader_left(&choices) > 0; conn++) {
         forged_leader_serve(&nodes[0], conn, &choices);
+        node_check(nodes[0].node);
     }
     one_stop(&nodes[0]);
     return 0;

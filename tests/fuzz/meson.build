@@ -28,7 +28,7 @@ fuzz_targets = {
   'cache_ops' : [cache_ops_dep],
   'cli_replies' : [cli_dep, jansson_dep, wraps['cli_replies']],
   'client_commands' : [fuzz_node_dep],
-  'engine_batches' : [forged_batches_dep],
+  'engine_batches' : [forged_batches_dep, fast_start_dep],
   'http_requests' : [communication_dep, utils_dep],
   'json_bodies' : [communication_dep, utils_dep, jansson_dep],
   'lock_ops' : [locks_dep],
