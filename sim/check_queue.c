@@ -117,6 +117,14 @@ static void on_appended(struct entry_of *e, const struct queue_appended *a, cons
           (unsigned long long)op);
 }
 
+/* A small stream that outgrows its limit passes its earlier messages to the message store, ahead of the new one at
+ * `offset`. The model's topics are never small streams. */
+static bool is_spilled(struct sim *s, const struct queue_appended *a, uint64_t offset)
+{
+    uint32_t number;
+    return a->offset < offset && model_topic_of(s, a->topic, &number) == NULL;
+}
+
 static void on_publish(struct entry_of *e, struct reader *r, struct reader *reply, const struct queue_out *out)
 {
     uint32_t n = reader_u32(r), said = reader_u32(reply), k = 0;
@@ -124,7 +132,11 @@ static void on_publish(struct entry_of *e, struct reader *r, struct reader *repl
         struct publish_item it;
         queue_get_item(r, &it);
         uint8_t st = reader_u8(reply);
-        reader_take(reply, 24);
+        uint64_t offset = reader_u64(reply);
+        reader_take(reply, 16);
+        while (st == PUBLISH_OK && k < out->n_appended && is_spilled(e->s, &out->appended[k], offset)) {
+            k++;
+        }
         if (st == PUBLISH_OK && k < out->n_appended) {
             on_appended(e, &out->appended[k++], &it);
         }
