@@ -176,6 +176,44 @@ static void adopted_stream_takes_the_name_of_its_row(void **state)
     assert_true(queue_sm_stream_is_used(w.sm, topic_renamed(WORLD_TOPIC)));
 }
 
+/* Opens an unattached stream as a request in the older format does, and renames another stream to its name. Returns the
+ * status of a message that is then sent to the ID of the unattached one. */
+static enum publish_status publish_after_rename_over_unattached(bool used)
+{
+    struct topic_config config = {.partitions = 1, .stream = 1};
+    slice_t name;
+    world_open(&w, 1, &config, 1);
+    assert_true(queue_sm_topic(w.sm, WORLD_TOPIC, NULL, &name, NULL));
+    struct buf own_name = {0};
+    buf_append_slice(&own_name, name);
+    if (used) {
+        append(WORLD_TOPIC, 1, UINT64_MAX);
+    }
+    uint64_t id = create();
+    begin();
+    queue_sm_rename_stream(w.sm, id, buf_slice(&own_name));
+    queue_sm_end(w.sm);
+    buf_fini(&own_name);
+    queue_sm_check(w.sm);
+    assert_int_equal(queue_sm_topic_now(w.sm, id), topic_renamed(id));
+    append(WORLD_TOPIC, 2, UINT64_MAX);
+    return w.status[0];
+}
+
+static void rename_replaces_an_unused_unattached_stream(void **state)
+{
+    (void)state;
+    assert_int_equal(publish_after_rename_over_unattached(false), PUBLISH_NO_TOPIC);
+    assert_int_equal(queue_sm_stream_count(w.sm), 1);
+}
+
+static void rename_keeps_the_messages_of_an_unattached_stream(void **state)
+{
+    (void)state;
+    publish_after_rename_over_unattached(true);
+    assert_int_equal(small_fill(WORLD_TOPIC, 0), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -184,6 +222,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(snapshot_shows_the_streams_of_its_beginning, setup, teardown),
         cmocka_unit_test_setup_teardown(flush_hides_all_streams_and_frees_them_in_steps, setup, teardown),
         cmocka_unit_test_setup_teardown(adopted_stream_takes_the_name_of_its_row, setup, teardown),
+        cmocka_unit_test_setup_teardown(rename_replaces_an_unused_unattached_stream, setup, teardown),
+        cmocka_unit_test_setup_teardown(rename_keeps_the_messages_of_an_unattached_stream, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -221,11 +221,22 @@ void stream_set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slic
     queue_names_add(sm, t);
 }
 
+/* An unused, unattached stream must not outlive the arrival of another stream under its name. A request that still
+ * carries its ID would succeed there, and its message would stay hidden until the name is free again. */
+static void drop_unused_stream(struct queue_sm *sm, slice_t name)
+{
+    const struct topic *t = queue_newest_named(sm, name);
+    if (t != NULL && t->version == STREAM_UNATTACHED && !stream_is_used(t)) {
+        queue_sm_drop_stream(sm, t->id);
+    }
+}
+
 void queue_sm_rename_stream(struct queue_sm *sm, uint64_t root, slice_t name)
 {
     struct topic *t = topic_find_root(sm, root);
     if (t != NULL) {
         stream_set_identity(sm, t, topic_renamed(t->id), name, STREAM_ATTACHED);
+        drop_unused_stream(sm, name);
     }
 }
 
