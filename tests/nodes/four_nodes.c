@@ -25,7 +25,7 @@ struct four_conn {
 };
 
 struct four_node {
-    bool up, cut;
+    bool up, cut, log_stalled;
     enum four_disk disk;
     int64_t wall_ahead_ms;
     struct node *node;
@@ -36,7 +36,7 @@ struct four_node {
     struct node_options options;
     struct pbft_keys keys;
     struct pbft_crypto crypto;
-    uint64_t log_seq;
+    uint64_t log_seq, log_seq_done;
     struct four_conn conns[CONNS];
 };
 
@@ -220,9 +220,9 @@ static void send_event(struct four *f, int n, struct event *ev)
 static void settle(struct four *f, int n)
 {
     for (int i = 0; i < TURNS_MAX && f->nodes[n].up; i++) {
-        uint64_t done = f->nodes[n].log_seq;
         send_event(f, n, &(struct event){.type = EV_TURN_END});
-        if (f->nodes[n].log_seq != done) {
+        if (f->nodes[n].log_seq != f->nodes[n].log_seq_done && !f->nodes[n].log_stalled) {
+            f->nodes[n].log_seq_done = f->nodes[n].log_seq;
             send_event(f, n,
                        &(struct event){.type = EV_LOG_DONE,
                                        .seq = f->nodes[n].log_seq,
@@ -291,7 +291,7 @@ static void begin(struct four *f, int n)
     x->options.incarnation = x->recovered.incarnation;
     x->options.fresh = x->recovered.fresh;
     x->options.log_blocks = x->recovered.blocks;
-    x->log_seq = 0;
+    x->log_seq = x->log_seq_done = 0;
     x->node = node_new(&x->options, &x->recovered, f->now_ms, WALL_MS * UINT64_C(1000) + f->now_ms);
     if (x->disk != FOUR_DISK_LOG_ONLY) {
         syn_assert(node_restore(x->node, x->store, &x->recovered, &error) == STORE_OK);
@@ -468,6 +468,11 @@ void four_cut(struct four *f, int n, bool off)
 void four_set_disk(struct four *f, int n, enum four_disk disk)
 {
     f->nodes[n].disk = disk;
+}
+
+void four_stall_log(struct four *f, int n, bool stalled)
+{
+    f->nodes[n].log_stalled = stalled;
 }
 
 void four_kill(struct four *f, int n)

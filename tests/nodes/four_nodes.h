@@ -69,6 +69,9 @@ enum four_disk { FOUR_DISK_LOG_ONLY, FOUR_DISK_WORKS, FOUR_DISK_FAILS_SNAPSHOTS 
 /* Sets the behaviour of node n's disk. Unless it is FOUR_DISK_LOG_ONLY, a restart also restores the snapshot. */
 void four_set_disk(struct four *f, int n, enum four_disk disk);
 
+/* While `stalled` is true, node n is not notified that its log writes are durable, as if its disk were slow. */
+void four_stall_log(struct four *f, int n, bool stalled);
+
 /* Crashes node n, which must be up. Its disk is kept. */
 void four_kill(struct four *f, int n);
 

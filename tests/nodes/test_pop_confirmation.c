@@ -139,6 +139,52 @@ static void test_a_timeout_waits_for_stale_copies(void **state)
     four_stop(f);
 }
 
+static void stall_logs(struct four *f, bool stalled)
+{
+    for (int i = 0; i < FOUR; i++) {
+        four_stall_log(f, i, stalled);
+    }
+}
+
+/* `create` makes a key, which gets a TTL of 20 ms. `write` is proposed before the key expires, but is committed only
+ * after a later pop has timed out. Checks that `write` replies with 1, and that the pop's reply begins with `reply`. */
+static void check_expiry_race(const char *create, const char *write, const char *reply)
+{
+    struct four *f = four_start_raft();
+    four_run(f, 10000);
+    int leader = find_leader(f), worker = (leader + 1) % FOUR;
+    assert_int_not_equal(four_ask(f, leader, 0, create)[0], '-');
+    assert_string_equal(four_ask(f, leader, 0, "PEXPIRE jobs 20"), ":1\r\n");
+    stall_logs(f, true);
+    four_send(f, leader, 0, write);
+    four_run(f, 30);
+    four_send(f, worker, 0, "BLPOP jobs 0.001");
+    four_run(f, 30);
+    assert_string_equal(four_take(f, leader, 0), "");
+    stall_logs(f, false);
+    four_run(f, 100);
+    assert_string_equal(four_take(f, leader, 0), ":1\r\n");
+    const char *actual = four_take(f, worker, 0);
+    if (strncmp(actual, reply, strlen(reply)) != 0) {
+        fail_msg("after %s and %s, the pop replied %s", create, write, actual);
+    }
+    four_stop(f);
+}
+
+static void test_a_pop_sees_no_expiry_that_a_write_in_flight_prevents(void **state)
+{
+    (void)state;
+    check_expiry_race("LPUSH jobs a", "PEXPIRE jobs 60000", "*2\r\n$4\r\njobs\r\n$1\r\na\r\n");
+    check_expiry_race("HSET jobs a 1", "PERSIST jobs", "-WRONGTYPE ");
+}
+
+static void test_a_pop_times_out_if_the_write_in_flight_prevents_no_expiry(void **state)
+{
+    (void)state;
+    check_expiry_race("LPUSH jobs a", "LPUSH other a", "*-1\r\n");
+    check_expiry_race("HSET jobs a 1", "LPUSH other a", "*-1\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -149,6 +195,8 @@ int main(void)
         cmocka_unit_test(test_a_client_that_has_closed_its_side_gets_nil),
         cmocka_unit_test(test_rights_are_checked_again_before_delivery),
         cmocka_unit_test(test_a_timeout_waits_for_stale_copies),
+        cmocka_unit_test(test_a_pop_sees_no_expiry_that_a_write_in_flight_prevents),
+        cmocka_unit_test(test_a_pop_times_out_if_the_write_in_flight_prevents_no_expiry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -153,7 +153,10 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
     struct node_group *g = &n->groups[key->group];
     struct cache_item item;
     struct store_position position;
-    uint64_t now_ms = consensus_is_bft(n->opt.protocol) ? g->applied_time : group_log_now(n, g);
+    /* An unapplied entry may still prevent an expiry after the last applied one. Such a key counts as present, and the
+     * pop's own entry decides whether it has expired. */
+    bool expiry_is_final = !consensus_is_bft(n->opt.protocol) && reads_unapplied_index(g) == 0;
+    uint64_t now_ms = expiry_is_final ? group_log_now(n, g) : g->applied_time;
     cache_sm_read(cache_machine(g), name_of(key), now_ms, &item, &position);
     struct contents contents = {item.exists ? KEY_STRING + item.type : KEY_ABSENT, 0};
     if (contents.type == KEY_LIST || contents.type == KEY_ZSET) {
