@@ -92,6 +92,8 @@ static void check_resource(struct sim *s, uint32_t resource, struct history *h)
     s->r->checked_ops += h->n;
     if (v == WGL_UNKNOWN) {
         s->r->unknown++;
+        sim_fail(s, "the history of %s is undecided: the search ran out of steps with %zu of %zu operations placed",
+                 s->resources[resource].name, deepest, h->n);
     } else if (v == WGL_VIOLATION) {
         const struct sim_op *o = &s->ops[h->numbers[blocked]];
         sim_fail(s, "history of %s is not linearizable: %zu of %zu placed, stuck at operation %llu (kind %u, client %u, called %llu us)",

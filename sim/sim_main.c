@@ -603,5 +603,5 @@ int sim_main(int argc, char **argv)
         print_text(&c, &t, took);
     }
     bool silent = t.seeds >= ENOUGH_SEEDS && c.o.faults_on == 0 && silent_faults(&c, &t, false) > 0;
-    return good && t.failed == 0 && t.sum.unknown == 0 && !silent ? 0 : 1;
+    return good && t.failed == 0 && !silent ? 0 : 1;
 }
