@@ -149,7 +149,7 @@ static bool model_step(struct wgl_state *st, const struct wgl_op *op)
 
 /* A loss, an overwriting and an end of a time to live can be needed together; increments are alike. Of a pipeline whose answers were lost each
  * command may need the one before it. */
-static const struct wgl_model model = {model_init, model_step, 6};
+static const struct wgl_model model = {model_init, model_step, 6, 0};
 
 struct history {
     struct wgl_op *ops;

@@ -411,7 +411,7 @@ static bool model_step(struct wgl_state *st, const struct wgl_op *op)
     }
 }
 
-static const struct wgl_model model = {model_init, model_step, 6};
+static const struct wgl_model model = {model_init, model_step, 6, 0};
 
 static uint64_t earliest_expiry_us(const struct sim_op *o)
 {

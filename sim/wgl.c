@@ -164,6 +164,12 @@ static bool is_open(const struct entry *call)
     return call->match->at == WGL_NEVER;
 }
 
+static bool is_read(const struct search *s, const struct entry *call)
+{
+    uint32_t kind = s->ops[call->op].kind;
+    return kind < 32 && (s->m->read_kinds >> kind & 1) != 0;
+}
+
 static bool are_alike(const struct wgl_op *a, const struct wgl_op *b)
 {
     return a->kind == b->kind && a->result == b->result && memcmp(a->arg, b->arg, sizeof a->arg) == 0;
@@ -264,6 +270,11 @@ static enum wgl_verdict search_run(struct search *s, uint64_t budget, size_t *de
             *deepest = s->depth;
             *blocked = e->op;
         }
+        /* A read that could be placed can be moved to the front of any linearization of the rest. If there is none
+         * after it, there is none with the read in a later position either. */
+        while (s->depth > 0 && is_read(s, s->stack[s->depth - 1].call)) {
+            take_back(s);
+        }
         if (s->depth == 0) {
             return WGL_VIOLATION;
         }
@@ -317,7 +328,7 @@ static bool register_step(struct wgl_state *s, const struct wgl_op *op)
     }
 }
 
-const struct wgl_model wgl_register = {zero_init, register_step, 0};
+const struct wgl_model wgl_register = {zero_init, register_step, 0, 1u << REG_READ};
 
 /* w[0] newest token, w[1] mode, w[2] number of holders, w[3..] holders in ascending order. */
 enum { LOCK_HOLDERS_AT = 3, LOCK_HOLDERS_MAX = WGL_STATE_WORDS - LOCK_HOLDERS_AT };
@@ -385,4 +396,5 @@ static bool lock_step(struct wgl_state *s, const struct wgl_op *op)
     }
 }
 
-const struct wgl_model wgl_lock = {zero_init, lock_step, 0};
+const struct wgl_model wgl_lock = {zero_init, lock_step, 0,
+                                   1u << WLOCK_REFUSED | 1u << WLOCK_STALE | 1u << WLOCK_RENEW | 1u << WLOCK_CHECK};

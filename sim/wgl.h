@@ -31,6 +31,8 @@ struct wgl_model {
     bool (*step)(struct wgl_state *s, const struct wgl_op *op);
     /* So many operations that never returned, one after the other, explain whatever such can explain; those that are alike count once. 0: no such bound. */
     uint32_t open_run_max;
+    /* A bit for each kind of operation that never changes the state. Listing them is optional, and shortens the search. */
+    uint32_t read_kinds;
 };
 
 enum wgl_verdict { WGL_OK, WGL_VIOLATION, WGL_UNKNOWN };
