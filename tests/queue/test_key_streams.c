@@ -176,9 +176,10 @@ static void adopted_stream_takes_the_name_of_its_row(void **state)
     assert_true(queue_sm_stream_is_used(w.sm, topic_renamed(WORLD_TOPIC)));
 }
 
-/* Opens an unattached stream as a request in the older format does, and renames another stream to its name. Returns the
- * status of a message that is then sent to the ID of the unattached one. */
-static enum publish_status publish_after_rename_over_unattached(bool used)
+/* Opens an unattached stream as a request in the older format does, and gives its name to another stream, which is
+ * either renamed or, as for COPY, created. Returns the status of a message that is then sent to the ID of the
+ * unattached one. */
+static enum publish_status publish_after_name_is_taken(bool used, bool renames)
 {
     struct topic_config config = {.partitions = 1, .stream = 1};
     slice_t name;
@@ -189,13 +190,19 @@ static enum publish_status publish_after_rename_over_unattached(bool used)
     if (used) {
         append(WORLD_TOPIC, 1, UINT64_MAX);
     }
-    uint64_t id = create();
+    uint64_t id = renames ? create() : queue_sm_next_stream_id(w.sm);
     begin();
-    queue_sm_rename_stream(w.sm, id, buf_slice(&own_name));
+    if (renames) {
+        queue_sm_rename_stream(w.sm, id, buf_slice(&own_name));
+    } else {
+        queue_sm_create_stream(w.sm, id, buf_slice(&own_name));
+    }
     queue_sm_end(w.sm);
-    buf_fini(&own_name);
     queue_sm_check(w.sm);
-    assert_int_equal(queue_sm_topic_now(w.sm, id), topic_renamed(id));
+    assert_int_equal(queue_sm_topic_without_key(w.sm, buf_slice(&own_name), &config),
+                     queue_sm_topic_now(w.sm, WORLD_TOPIC));
+    buf_fini(&own_name);
+    assert_int_equal(queue_sm_topic_now(w.sm, id), renames ? topic_renamed(id) : id);
     append(WORLD_TOPIC, 2, UINT64_MAX);
     return w.status[0];
 }
@@ -203,14 +210,21 @@ static enum publish_status publish_after_rename_over_unattached(bool used)
 static void rename_replaces_an_unused_unattached_stream(void **state)
 {
     (void)state;
-    assert_int_equal(publish_after_rename_over_unattached(false), PUBLISH_NO_TOPIC);
+    assert_int_equal(publish_after_name_is_taken(false, true), PUBLISH_NO_TOPIC);
     assert_int_equal(queue_sm_stream_count(w.sm), 1);
 }
 
 static void rename_keeps_the_messages_of_an_unattached_stream(void **state)
 {
     (void)state;
-    publish_after_rename_over_unattached(true);
+    assert_int_equal(publish_after_name_is_taken(true, true), PUBLISH_NO_TOPIC);
+    assert_int_equal(small_fill(WORLD_TOPIC, 0), 1);
+}
+
+static void copy_keeps_the_messages_of_an_unattached_stream(void **state)
+{
+    (void)state;
+    assert_int_equal(publish_after_name_is_taken(true, false), PUBLISH_NO_TOPIC);
     assert_int_equal(small_fill(WORLD_TOPIC, 0), 1);
 }
 
@@ -224,6 +238,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(adopted_stream_takes_the_name_of_its_row, setup, teardown),
         cmocka_unit_test_setup_teardown(rename_replaces_an_unused_unattached_stream, setup, teardown),
         cmocka_unit_test_setup_teardown(rename_keeps_the_messages_of_an_unattached_stream, setup, teardown),
+        cmocka_unit_test_setup_teardown(copy_keeps_the_messages_of_an_unattached_stream, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

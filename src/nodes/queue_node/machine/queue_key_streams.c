@@ -119,9 +119,27 @@ void stream_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version
     queue_emit_woken(sm, p); /* A blocking XREAD may be waiting for the name. */
 }
 
+/* Invalidates the ID of an unattached stream whose name another stream has taken. A request that still carries that ID
+ * would otherwise succeed, and its message would stay hidden until the name is free again. A stream that was used keeps
+ * its contents under a new ID. */
+static void displace_unattached(struct queue_sm *sm, slice_t name)
+{
+    const struct topic *named = queue_newest_named(sm, name);
+    if (named == NULL || named->version != STREAM_UNATTACHED) {
+        return;
+    }
+    struct topic *t = topic_find_root(sm, named->id);
+    if (stream_is_used(t)) {
+        stream_set_identity(sm, t, topic_renamed(t->id), name, STREAM_UNATTACHED);
+    } else {
+        topic_destroy(sm, t);
+    }
+}
+
 void queue_sm_create_stream(struct queue_sm *sm, uint64_t id, slice_t name)
 {
     stream_new(sm, id, name, STREAM_ATTACHED);
+    displace_unattached(sm, name);
 }
 
 static void copy_vec(struct vec *to, const struct vec *from, size_t width)
@@ -221,22 +239,12 @@ void stream_set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slic
     queue_names_add(sm, t);
 }
 
-/* An unused, unattached stream must not outlive the arrival of another stream under its name. A request that still
- * carries its ID would succeed there, and its message would stay hidden until the name is free again. */
-static void drop_unused_stream(struct queue_sm *sm, slice_t name)
-{
-    const struct topic *t = queue_newest_named(sm, name);
-    if (t != NULL && t->version == STREAM_UNATTACHED && !stream_is_used(t)) {
-        queue_sm_drop_stream(sm, t->id);
-    }
-}
-
 void queue_sm_rename_stream(struct queue_sm *sm, uint64_t root, slice_t name)
 {
     struct topic *t = topic_find_root(sm, root);
     if (t != NULL) {
         stream_set_identity(sm, t, topic_renamed(t->id), name, STREAM_ATTACHED);
-        drop_unused_stream(sm, name);
+        displace_unattached(sm, name);
     }
 }
 
