@@ -317,6 +317,8 @@ static void batch_answers(struct node *n, struct publish_batch *b, struct reader
         buf_clear(&out);
         if (st == PUBLISH_OK || st == PUBLISH_DUPLICATE) {
             put_id(&out, t, offset, id);
+        } else if (st == PUBLISH_NO_TOPIC) {
+            resp_error(&out, "LOADING", "the topic or stream was being created or replaced, and was not ready in time: nothing was done, retry");
         } else {
             put_refusal(&out, st, topic_name(t->topic), offset, items);
         }
