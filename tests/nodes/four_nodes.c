@@ -25,7 +25,7 @@ struct four_conn {
 };
 
 struct four_node {
-    bool up, cut, log_stalled;
+    bool up, cut, paused, log_stalled;
     enum four_disk disk;
     int64_t wall_ahead_ms;
     struct node *node;
@@ -219,7 +219,7 @@ static void send_event(struct four *f, int n, struct event *ev)
 
 static void settle(struct four *f, int n)
 {
-    for (int i = 0; i < TURNS_MAX && f->nodes[n].up; i++) {
+    for (int i = 0; i < TURNS_MAX && f->nodes[n].up && !f->nodes[n].paused; i++) {
         send_event(f, n, &(struct event){.type = EV_TURN_END});
         if (f->nodes[n].log_seq != f->nodes[n].log_seq_done && !f->nodes[n].log_stalled) {
             f->nodes[n].log_seq_done = f->nodes[n].log_seq;
@@ -237,6 +237,9 @@ static void settle(struct four *f, int n)
 
 static void deliver(struct four *f, struct four_link *l, int end)
 {
+    if (f->nodes[l->node[!end]].paused) {
+        return;
+    }
     struct buf all = l->sent[end];
     size_t at = 0, used;
     slice_t body;
@@ -463,6 +466,11 @@ void four_cut(struct four *f, int n, bool off)
 {
     f->nodes[n].cut = off;
     end_links(f, n);
+}
+
+void four_pause(struct four *f, int n, bool paused)
+{
+    f->nodes[n].paused = paused;
 }
 
 void four_set_disk(struct four *f, int n, enum four_disk disk)

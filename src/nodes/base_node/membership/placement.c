@@ -18,7 +18,8 @@
 
 #include <stdlib.h>
 
-enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000 };
+/* AWAKE_FOR_CHANGE_MS spans several runs of placement_duty. */
+enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000, AWAKE_FOR_CHANGE_MS = 1000 };
 
 static void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out)
 {
@@ -134,12 +135,21 @@ bool replica_status(const struct node_group *g, node_id_t id, struct consensus_p
     return false;
 }
 
-static bool caught_up(const struct node_group *g, node_id_t id)
+/* A leader that is quiesced, or has just woken, presumes that its followers are active. A replica therefore counts as
+ * reachable only if its node has also been heard from. While the group is awake, heartbeat replies ensure that. */
+static bool is_reachable(struct node *n, const struct consensus_peer_status *ps)
+{
+    const struct node_peer *p = node_peer_of(n, ps->id);
+    return ps->active && p != NULL && n->now_ms - p->heard_ms <= n->opt.election_ms_max;
+}
+
+static bool caught_up(struct node *n, const struct node_group *g, node_id_t id)
 {
     struct consensus_status st;
     struct consensus_peer_status ps;
     consensus_status(g->consensus, &st);
-    return replica_status(g, id, &ps) && ps.active && ps.match > 0 && ps.match + CAUGHT_UP_ENTRIES >= st.last;
+    return replica_status(g, id, &ps) && is_reachable(n, &ps) && ps.match > 0 &&
+           ps.match + CAUGHT_UP_ENTRIES >= st.last;
 }
 
 bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *action,
@@ -157,15 +167,16 @@ bool replicas_change(struct node *n, struct node_group *g, const struct consensu
 
 /* Leaders check this before a change, because a configuration whose majority depends on a node that is down, or has
  * lost its disk, would halt the group. */
-bool replicas_have_quorum(const struct node *n, const struct node_group *g, const struct consensus_config *c)
+bool replicas_have_quorum(struct node *n, const struct node_group *g, const struct consensus_config *c)
 {
     uint32_t voters = 0, n_available = 0;
     for (uint32_t i = 0; i < c->count; i++) {
         struct consensus_peer_status ps;
         node_id_t id = c->members[i].id;
         voters += c->members[i].voter;
-        n_available += c->members[i].voter &&
-                       (id == n->opt.self || (replica_status(g, id, &ps) && ps.active && ps.match > 0 && !ps.amnesiac));
+        n_available +=
+            c->members[i].voter &&
+            (id == n->opt.self || (replica_status(g, id, &ps) && is_reachable(n, &ps) && ps.match > 0 && !ps.amnesiac));
     }
     return n_available > voters / 2;
 }
@@ -203,7 +214,7 @@ static bool transfer_to_member(struct node *n, struct node_group *g)
     const struct consensus_config *c = consensus_config_now(g->consensus);
     for (uint32_t i = 0; i < c->count; i++) {
         node_id_t id = c->members[i].id;
-        if (c->members[i].voter && node_is_member(n, id) && is_linked(n, id) && caught_up(g, id) &&
+        if (c->members[i].voter && node_is_member(n, id) && is_linked(n, id) && caught_up(n, g, id) &&
             group_transfer(n, g, id)) {
             g->transfer_retry_ms = n->now_ms + STABLE_MS;
             node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, id),
@@ -231,7 +242,7 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
         }
         if (at < 0 || !next.members[at].voter) {
             growing = true;
-            if (at >= 0 && caught_up(g, id)) {
+            if (at >= 0 && caught_up(n, g, id)) {
                 next.members[at].voter = true;
                 replicas_change(n, g, &next, "promoting", id);
                 return;
@@ -304,9 +315,24 @@ bool placement_is_reached(const struct node_group *g)
     return config_matches(consensus_config_applied(g->consensus), &g->placement);
 }
 
+/* Keeps the group awake while a replica is only presumed to be active. If its node is up, it then answers a heartbeat,
+ * and the next step does not have to wait for a keepalive. */
+static void probe_silent_replicas(struct node *n, struct node_group *g)
+{
+    struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
+    uint32_t count = consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        if (ps[i].active && !is_reachable(n, &ps[i])) {
+            g->awake_until_ms = n->now_ms + AWAKE_FOR_CHANGE_MS;
+            group_touch(n, g);
+        }
+    }
+}
+
 void placement_duty(struct node *n, struct node_group *g)
 {
     if (!config_matches(consensus_config_now(g->consensus), &g->placement)) {
+        probe_silent_replicas(n, g);
         step_towards(n, g, &g->placement);
     } else {
         transfer_to_preferred(n, g);

@@ -43,8 +43,9 @@ bool placement_is_reached(const struct node_group *g);
  * the leader. */
 bool replica_status(const struct node_group *g, node_id_t id, struct consensus_peer_status *out);
 
-/* Returns true if a majority of the voters in `c` is responsive and able to vote. Called on the leader. */
-bool replicas_have_quorum(const struct node *n, const struct node_group *g, const struct consensus_config *c);
+/* Returns true if a majority of the voters in `c` is responsive and able to vote. Called on the leader. A quiesced
+ * group may not have heard from its voters recently enough, so a caller that waits for true must keep it awake. */
+bool replicas_have_quorum(struct node *n, const struct node_group *g, const struct consensus_config *c);
 
 /* Proposes the configuration `next`, and logs `action` with the name of `node`. Returns false if consensus
  * refuses the change, for example because another one is in progress. */
