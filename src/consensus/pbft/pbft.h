@@ -369,11 +369,9 @@ struct pbft {
     /* A moving average of the time from queueing a run to executing it, over all origins. It lengthens retransmission
      * timeouts (see pbft_resend_timeout_ms). */
     uint64_t avg_latency_ms;
-    /* True while the node needs a batch to advance log time (see pbft_set_batch_due). */
-    bool due;
-    /* The time at which `due` became true, and the earliest time of the next empty batch. The primary proposes those to
-     * advance the watermarks, so that a replica that lost its disk can vote again. */
-    uint64_t due_since_ms, empty_at_ms;
+    /* The earliest time of the next empty batch. The primary proposes those to advance the watermarks, so that a
+     * replica that lost its disk can vote again. */
+    uint64_t empty_at_ms;
 
     /* After a restart, the replica does not vote in views up to no_vote_view for sequence numbers up to no_vote_seq
      * (pbft.md, D1). no_vote_seq is 0 if there is no such limit. */
@@ -455,9 +453,6 @@ const char *pbft_step(struct pbft *r, uint32_t from, uint32_t type, slice_t byte
  * Sets *number, which pbft_take_committed returns with the request when it is executed. Returns false if too many
  * requests are waiting or the replica has halted. */
 bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number);
-/* Sets whether the node has a pending deadline. Log time advances only with batches, so while `due` is true the primary
- * proposes a batch even without requests, and backups suspect a primary that does not. */
-void pbft_set_batch_due(struct pbft *r, bool due);
 /* Starts a change to the next view if this replica is the primary of its view. Otherwise does nothing. */
 void pbft_resign(struct pbft *r);
 /* Handles timeouts, proposes batches, verifies deferred signatures and retransmits. Call it at the end of each turn and

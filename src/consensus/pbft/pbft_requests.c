@@ -250,8 +250,7 @@ static bool any_disk_lost(const struct pbft *r)
 
 static bool needs_empty_batch(const struct pbft *r)
 {
-    return pads_to_checkpoint(r) || (r->due && r->next_seq == r->exec.seq + 1) ||
-           (r->now_ms >= r->empty_at_ms && any_disk_lost(r));
+    return pads_to_checkpoint(r) || (r->now_ms >= r->empty_at_ms && any_disk_lost(r));
 }
 
 /* Returns a bit mask of the origins with runs that are in no batch yet. Sets *bytes to the size of those runs and
@@ -374,7 +373,7 @@ void pbft_requests_turn(struct pbft *r)
 
 uint64_t pbft_waiting_since_ms(const struct pbft *r)
 {
-    uint64_t since = !r->due ? UINT64_MAX : r->due_since_ms > r->progress_ms ? r->due_since_ms : r->progress_ms;
+    uint64_t since = UINT64_MAX;
     for (uint32_t i = 0; i < r->o.n; i++) {
         const struct pbft_queue *q = &r->queues[i];
         uint64_t own = q->head == NULL                    ? UINT64_MAX
@@ -383,10 +382,4 @@ uint64_t pbft_waiting_since_ms(const struct pbft *r)
         since = own < since ? own : since;
     }
     return since;
-}
-
-void pbft_set_batch_due(struct pbft *r, bool due)
-{
-    r->due_since_ms = due && !r->due ? r->now_ms : r->due_since_ms;
-    r->due = due;
 }

@@ -430,10 +430,6 @@ void net_pump(struct net *k, uint32_t id)
         }
         pbft_turn(d->r);
         show_view(k, d, id);
-        if (d->due != 0 && d->r->exec.seq >= d->due) {
-            d->due = 0;
-            pbft_set_batch_due(d->r, false);
-        }
     } while (run_effects(k, id));
     pbft_check(d->r);
     oracle_replica(k, id);

@@ -97,8 +97,6 @@ struct net_node {
     bool trace_active;
     /* True if the replica has received messages and has not ended its turn since. */
     bool in_turn;
-    /* The replica asks for batches, even empty ones, until it has executed this sequence number. 0 means none. */
-    uint64_t due;
     /* The number of times that the node has been started. */
     uint64_t starts;
 };

@@ -16,7 +16,6 @@
  * - heal: reconnects all replicas.
  * - lie ID LIES: makes a replica Byzantine. LIES is a set of bits of enum lie.
  * - clock ID MS: sets the error of a replica's wall clock.
- * - due ID...: makes these replicas wait for one more batch, as they do when a deadline has passed.
  * - resign ID: makes the primary give up its view.
  * - pre-vote: makes all replicas send SUSPECT before they leave a view, as they do from cluster version 7 on.
  * - lazy: makes all replicas verify signatures lazily, as they do from cluster version 8 on. A replica then receives
@@ -261,12 +260,6 @@ static void command(struct script *s)
         s->k.nodes[id_at(s, 1)].clock_off_ms = strtoll(s->args[2], NULL, 10);
     } else if (is(s, 0, "clocks")) {
         print_clocks(s);
-    } else if (is(s, 0, "due")) {
-        for (int i = 1; i < s->n; i++) {
-            s->k.nodes[id_at(s, i)].due = s->k.nodes[id_at(s, i)].r->exec.seq + 1;
-            pbft_set_batch_due(s->k.nodes[id_at(s, i)].r, true);
-            net_pump(&s->k, id_at(s, i));
-        }
     } else if (is(s, 0, "resign")) {
         pbft_resign(s->k.nodes[id_at(s, 1)].r);
         net_pump(&s->k, id_at(s, 1));
