@@ -16,7 +16,7 @@ static struct cacher *cacher;
 static struct home *home;
 static uint64_t now_ms, tickets, writes, last_txn;
 static struct buf written; /* key number each */
-static bool answered[COOKIES];
+static bool answered[COOKIES], write_back;
 
 static slice_t key_of(uint8_t i)
 {
@@ -74,6 +74,11 @@ static void vouch(void *arg) { (void)arg; }
 static void release(void *arg, uint64_t ticket) { (void)arg; syn_assert(ticket <= tickets); }
 static void on_written(void *arg, uint64_t ticket, struct home_written *w) { (void)arg, (void)ticket; *w = (struct home_written){.writer = 1}; }
 
+/* For a quarter of the time, every key has a fill lease under write-back, and awaits its expiry under write-through. */
+static bool filling(void *arg, slice_t key) { (void)arg, (void)key; return now_ms / 20 % 4 == 3; }
+static void unfill(void *arg, slice_t key) { (void)arg, (void)key; }
+static uint64_t expiry_awaits(void *arg, slice_t key) { return filling(arg, key) ? tickets + 1 : 0; }
+
 static void begin(bool back)
 {
     static const node_id_t holders[] = {1, 2};
@@ -81,6 +86,10 @@ static void begin(bool back)
     struct cacher_io ci = {.send = cacher_send, .reply = on_reply, .write = on_write};
     struct home_options ho = {.epoch = EPOCH, .lease_ms = 1000, .back = back, .keys_max = 3};
     struct home_io hi = {.send = home_send, .lookup = lookup, .flush = flush, .fence = fence, .hold = hold, .vouch = vouch, .release = release, .written = on_written};
+    hi.filling = back ? filling : NULL;
+    hi.unfill = back ? unfill : NULL;
+    hi.expiry_awaits = back ? NULL : expiry_awaits;
+    write_back = back;
     now_ms = 1000;
     tickets = writes = last_txn = 0;
     buf_clear(&written);
@@ -93,7 +102,8 @@ static void begin(bool back)
 static void command(struct reader *r, uint64_t cookie)
 {
     static const char *const names[] = {"GET", "INCR", "DEL", "PERSIST"};
-    slice_t argv[] = {slice_str(names[reader_u8(r) % 4]), key_of(reader_u8(r))};
+    slice_t name = slice_str(names[reader_u8(r) % 4]);
+    slice_t argv[] = {name, key_of(reader_u8(r))};
     struct buf op = {0}, error = {0};
     enum cache_access access;
     if (cache_op_encode(argv, 2, &op, &access, &error)) {
@@ -145,11 +155,19 @@ static bool any_message(struct reader *r, struct cache_msg *m)
     return ok && r->ok;
 }
 
-static void write_at_home(uint8_t node, uint8_t key)
+/* Under write-back, a leader proposes a write only after the key is settled. */
+static void write_at_home(struct reader *r)
 {
+    uint8_t node = reader_u8(r), key = reader_u8(r);
+    if (write_back && !home_settle(home, key_of(key))) {
+        return;
+    }
     uint64_t seq, ticket = ++tickets;
     home_proposed(home, node % (NODES + 1), key_of(key), node & 128);
     home_applied(home, key_of(key), ticket);
+    if (!write_back) {
+        home_entry_applied(home, ticket);
+    }
     home_close(home, ticket);
     home_owned(home, node % (NODES + 1), key_of(key), ticket, &seq);
 }
@@ -168,7 +186,7 @@ static void step(struct reader *r, uint64_t *cookie)
         cacher_timers(cacher);
         home_timers(home);
         break;
-    case 3: write_at_home(reader_u8(r), reader_u8(r)); break;
+    case 3: write_at_home(r); break;
     case 4: home_vouched(home, now_ms); home_held(home, 1 + what / 8 % NODES, 0); break;
     case 5:
         if (any_message(r, &m)) {

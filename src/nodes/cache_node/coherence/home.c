@@ -491,7 +491,10 @@ bool home_on(struct home *h, node_id_t from, const struct cache_msg *m)
 void home_proposed(struct home *h, node_id_t writer, slice_t key, bool again)
 {
     struct home_key *k = home_key_make(h, key);
-    uint8_t slot = writer != 0 && !again ? home_holder(h, writer) : NO_SLOT;
+    /* The table expects a shared key to have a sharer besides the writer. A second reader that must wait, for an expiry or a fill lease, leaves only one.
+     * The writer's copy is then invalidated like any other. */
+    bool is_only_sharer = k->state == HOME_S && k->sharers == bit(home_holder(h, writer));
+    uint8_t slot = writer != 0 && !again && !is_only_sharer ? home_holder(h, writer) : NO_SLOT;
     k->writes++;
     h->stats.writes++;
     bool others = (copies(k) & ~bit(slot)) != 0, had = (copies(k) & bit(slot)) != 0;
