@@ -127,6 +127,10 @@ struct machine_ops {
     bool (*restore_piece)(void *m, uint8_t id, slice_t bytes);
     /* Finishes a restore. Returns false if the snapshot was incomplete. */
     bool (*restore_end)(void *m);
+    /* Returns true if the machine records an entry with an index above `index` or a log time after `log_ms`. The
+     * group's next entry could not be applied to it. `downtime_ms` is as in set_downtime, which may not have been
+     * called yet. NULL if the machine records neither. */
+    bool (*is_ahead)(const void *m, uint64_t index, uint64_t log_ms, uint64_t downtime_ms);
     const struct machine_chunks *chunks; /* NULL if the machine keeps no files of its own */
 };
 

@@ -1,6 +1,7 @@
 /* Tests that a follower installs a snapshot of half a million sessions and a million dead letters without stalling. It
  * restores one piece per turn beside its old state, and frees the old state outside the event loop. The test prints the
- * longest step. It also tests that a snapshot of a newer cluster version is not mistaken for a damaged one. */
+ * longest step. It also tests that a snapshot is refused if its state is ahead of its own index or time, and that one
+ * of a newer cluster version is not mistaken for a damaged one. */
 #include "../queue/queue_full.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "communication/peer_codec.h"
@@ -24,7 +25,9 @@ enum {
     SESSIONS = 500 * 1000,
     BATCH = 1000,
     PARTS = 3,
-    MACHINES = 5 /* Locks, queues, the cache, users and transactions. */
+    HEAD_TIME_AT = 8,          /* The offset of the group's log time in a snapshot. */
+    LOG_TIME_MS = 3600 * 1000, /* This is later than the last operation of any state machine. */
+    MACHINES = 5               /* Locks, queues, the cache, users and transactions. */
 };
 
 static void put_piece(struct buf *out, uint8_t service, struct buf *records)
@@ -94,6 +97,7 @@ static void put_content(struct buf *out)
         at += 4 + le32_get(old.ptr + at);
     }
     buf_append(out, old.ptr, at);
+    le64_put(out->ptr + HEAD_TIME_AT, LOG_TIME_MS);
     put_sessions(out);
     put_dead_letters(out);
     while (old.ptr[at] != SERVICE_CACHE) {
@@ -157,9 +161,9 @@ static void test_no_step_restores_or_frees_much(void **state)
     put_content(&content);
     uint32_t group = begin(&o);
     o.received = buf_slice(&content);
-    send_snapshot(&o, group, 1000);
+    send_snapshot(&o, group, SESSIONS);
     uint32_t before = o.discards;
-    send_snapshot(&o, group, 2000);
+    send_snapshot(&o, group, SESSIONS + 1000);
     assert_int_equal(o.discards - before, MACHINES);
     one_stop(&o);
     buf_fini(&content);
@@ -171,6 +175,43 @@ static void start_with_snapshot(struct one_node *o)
     one_open(o, 1, DOOR_RESP);
     assert_true(one_make_snapshot(o));
     one_close(o, 1);
+}
+
+static void test_a_stored_snapshot_with_state_from_later_entries_is_refused(void **state)
+{
+    (void)state;
+    static struct one_node o;
+    one_start(&o, 1);
+    one_open(&o, 1, DOOR_RESP);
+    assert_string_equal(one_ask(&o, 1, "SET a 1"), "+OK\r\n");
+    assert_true(one_make_snapshot(&o));
+    one_close(&o, 1);
+    uint64_t index = o.snapshot_index;
+    o.snapshot_index = 1;
+    assert_false(one_restart(&o));
+    o.snapshot_index = index;
+    uint64_t log_ms = le64_get(o.snapshot.ptr + HEAD_TIME_AT);
+    le64_put(o.snapshot.ptr + HEAD_TIME_AT, 0);
+    assert_false(one_restart(&o));
+    le64_put(o.snapshot.ptr + HEAD_TIME_AT, log_ms);
+    assert_true(one_restart(&o));
+    one_stop(&o);
+}
+
+static void test_a_received_snapshot_with_state_from_later_entries_is_refused(void **state)
+{
+    (void)state;
+    static struct one_node o;
+    struct buf content = {0};
+    put_content(&content);
+    uint32_t group = begin(&o);
+    o.received = buf_slice(&content);
+    offer_snapshot(&o, group, SESSIONS - 1);
+    assert_int_equal(o.node->groups[group].applied, 0);
+    buf_put_u8(&o.log, 0);
+    assert_non_null(strstr((const char *)o.log.ptr, "inconsistent"));
+    one_stop(&o);
+    buf_fini(&content);
 }
 
 static void test_a_stored_snapshot_of_a_newer_version_is_not_reported_as_damaged(void **state)
@@ -210,6 +251,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_step_restores_or_frees_much),
+        cmocka_unit_test(test_a_stored_snapshot_with_state_from_later_entries_is_refused),
+        cmocka_unit_test(test_a_received_snapshot_with_state_from_later_entries_is_refused),
         cmocka_unit_test(test_a_stored_snapshot_of_a_newer_version_is_not_reported_as_damaged),
         cmocka_unit_test(test_a_received_snapshot_of_a_newer_version_stops_the_node),
     };

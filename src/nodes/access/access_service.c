@@ -75,6 +75,12 @@ static bool restore_end(void *m)
     return access_machine_restore_end(m);
 }
 
+static bool is_ahead(const void *m, uint64_t index, uint64_t log_ms, uint64_t downtime_ms)
+{
+    (void)log_ms, (void)downtime_ms;
+    return ((const struct access_machine *)m)->table.version > index;
+}
+
 static const struct machine_ops MACHINE = {
     .create = create,
     .free = destroy,
@@ -86,6 +92,7 @@ static const struct machine_ops MACHINE = {
     .snapshot_abort = abort_snapshot,
     .restore_piece = restore_piece,
     .restore_end = restore_end,
+    .is_ahead = is_ahead,
 };
 
 /* --- Entries and queries */

@@ -180,6 +180,17 @@ void group_set_version(void *const *machines, uint32_t cluster_version, uint64_t
     }
 }
 
+bool group_machines_are_ahead(void *const *machines, uint64_t index, uint64_t log_ms, uint64_t downtime_ms)
+{
+    services_each(s) {
+        const struct machine_ops *ops = (*s)->machine;
+        if (ops->is_ahead != NULL && ops->is_ahead(machines[(*s)->id], index, log_ms, downtime_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Log time stands still until a new leader can be asked: nobody's time to live runs while nobody can renew. */
 uint64_t group_log_now(const struct node *n, const struct node_group *g)
 {

@@ -231,4 +231,8 @@ uint64_t group_digest(const struct node_group *g);
  * own machines or those into which a snapshot is being restored. */
 void group_set_version(void *const *machines, uint32_t cluster_version, uint64_t log_ms);
 
+/* Returns true if one of the state machines, indexed by service ID, is ahead of a group that has this applied index,
+ * log time and downtime (machine_ops.is_ahead). Only malformed data can cause that. */
+bool group_machines_are_ahead(void *const *machines, uint64_t index, uint64_t log_ms, uint64_t downtime_ms);
+
 #endif

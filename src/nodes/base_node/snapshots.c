@@ -511,7 +511,8 @@ bool snapshot_install_complete(struct node_group *g)
     services_each(s) {
         ok = ok && (*s)->machine->restore_end(restored(g)[(*s)->id]);
     }
-    return ok;
+    uint64_t index = in->loading ? in->index : g->recover.snapshot_index;
+    return ok && !group_machines_are_ahead(restored(g), index, in->time_ms, in->clock.downtime_ms);
 }
 
 /* What was received takes the place of the replica's machines. */
@@ -545,7 +546,7 @@ void snapshot_piece(struct node *n, struct node_group *g, const struct event *ev
         return;
     }
     if (!snapshot_install_complete(g)) {
-        install_failed(n, g, "its content is incomplete");
+        install_failed(n, g, "its content is incomplete or inconsistent");
         return;
     }
     snapshot_installed(n, g);

@@ -124,6 +124,11 @@ static bool restore_end(void *sm)
     return cache_sm_restore_end(sm);
 }
 
+static bool is_ahead(const void *sm, uint64_t index, uint64_t log_ms, uint64_t downtime_ms)
+{
+    return cache_sm_is_ahead(sm, index, log_ms + downtime_ms);
+}
+
 static const struct machine_ops MACHINE = {
     .create = create,
     .free = destroy,
@@ -137,6 +142,7 @@ static const struct machine_ops MACHINE = {
     .snapshot_abort = abort_snapshot,
     .restore_piece = restore_piece,
     .restore_end = restore_end,
+    .is_ahead = is_ahead,
 };
 
 /* --- Node */

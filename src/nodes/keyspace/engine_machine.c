@@ -156,6 +156,12 @@ static bool restore_end(void *machine)
     return m->head == m->end && record_reader_done(&m->in);
 }
 
+static bool is_ahead(const void *m, uint64_t index, uint64_t log_ms, uint64_t downtime_ms)
+{
+    (void)index, (void)downtime_ms;
+    return ((const struct engine_machine *)m)->now_ms > log_ms;
+}
+
 const struct machine_ops ENGINE_MACHINE = {
     .create = create,
     .free = destroy,
@@ -168,4 +174,5 @@ const struct machine_ops ENGINE_MACHINE = {
     .snapshot_abort = abort_snapshot,
     .restore_piece = restore_piece,
     .restore_end = restore_end,
+    .is_ahead = is_ahead,
 };

@@ -225,6 +225,13 @@ static bool restore_end(void *machine)
     return (m->topics == NULL || topics_restore_end(m->topics)) && queue_sm_restore_end(m->sm) && chunks_restored(m);
 }
 
+static bool is_ahead(const void *machine, uint64_t index, uint64_t log_ms, uint64_t downtime_ms)
+{
+    const struct queue_machine *m = machine;
+    (void)downtime_ms;
+    return queue_sm_is_ahead(m->sm, index, log_ms) || (m->topics != NULL && topics_is_ahead(m->topics, index, log_ms));
+}
+
 const struct machine_ops QUEUE_MACHINE = {
     .create = create,
     .free = destroy,
@@ -241,5 +248,6 @@ const struct machine_ops QUEUE_MACHINE = {
     .restore_head = restore_head,
     .restore_piece = restore_piece,
     .restore_end = restore_end,
+    .is_ahead = is_ahead,
     .chunks = &QUEUE_CHUNKS,
 };

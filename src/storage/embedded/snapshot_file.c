@@ -107,6 +107,9 @@ static const char *header_bad(const uint8_t h[SNAPSHOT_HEADER_BYTES], uint32_t g
     if (le16_get(h + 4) != SNAPSHOT_FORMAT || le32_get(h + 12) != SNAPSHOT_CHUNK_MAX) {
         return "it has a format that this version does not know";
     }
+    if (le64_get(h + 16) >= UINT64_MAX / 2) {
+        return "its index is higher than the log can record";
+    }
     return le32_get(h + 8) == group && le64_get(h + 16) == index ? NULL : "it is the snapshot of something else";
 }
 

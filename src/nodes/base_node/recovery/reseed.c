@@ -21,6 +21,8 @@
 #include <stdio.h>
 
 enum { PIECE_BYTES = 1024 * 1024, PAIR_BYTES = 16 };
+/* No cluster reaches this log time. Below it, adding the downtime or a TTL cannot overflow. */
+static const uint64_t LOG_TIME_LIMIT_MS = UINT64_C(1) << 61;
 
 struct reseeding {
     struct node *n;
@@ -186,6 +188,17 @@ static void anchor_clock(struct node_group *g, uint64_t backup_time_ms)
     }
 }
 
+/* Fails unless the reconciled group can continue at `index`. Its snapshot was checked when it was loaded, but
+ * reconciling uses further indexes, and a rebuilt topic directory takes its index from the other groups' topics. */
+static void check_can_continue(struct reseeding *r, const struct node_group *g, uint64_t index)
+{
+    if (r->st == STORE_OK && (g->applied_time >= LOG_TIME_LIMIT_MS ||
+                              group_machines_are_ahead(g->machine, index, g->applied_time, g->clock.downtime_ms))) {
+        r->st = STORE_CORRUPT;
+        buf_printf(r->error, "the data of group %u is malformed: its log index or log time is too high", g->id);
+    }
+}
+
 /* Writes a snapshot of the group at `index`, with this node as its only voter, and appends the group's hard state to
  * `records`. The other nodes are added after the cluster has started. */
 static void reseed_group(struct reseeding *r, struct node_group *g, uint64_t index, struct buf *records)
@@ -256,15 +269,19 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
         anchor_clock(&n->groups[i], reseed->backup_time_ms);
     }
     /* Group 0 comes first, because the other groups are reconciled with it. */
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
+    for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         services_call(reseed, n, &n->groups[i], reseed);
         run_effects(&r);
+        check_can_continue(&r, &n->groups[i], reseed->index);
     }
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         if (consensus_is_bft(n->opt.protocol)) {
             reseed_pbft_group(&r, &n->groups[i], reseed->index, &records);
         } else {
             reseed_group(&r, &n->groups[i], reseed->index, &records);
+        }
+        if (r.st == STORE_OK) { /* Only the message files that the new snapshot names are needed, and durable. */
+            record_failure(&r, store_backlog_keep(to, i, NULL, 0), to);
         }
     }
     if (r.st == STORE_OK) {

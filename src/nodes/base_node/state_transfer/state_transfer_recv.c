@@ -310,7 +310,7 @@ static void restore_step(struct node *n, struct node_group *g)
             t->phase = TRANSFER_WRITING;
             write_piece(n, g, true);
         } else {
-            fail(n, g, "it is incomplete");
+            fail(n, g, "it is incomplete or inconsistent");
         }
     }
     group_touch(n, g);

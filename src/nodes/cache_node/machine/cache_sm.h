@@ -121,6 +121,8 @@ bool cache_sm_snapshot_step(struct cache_sm *m, size_t bytes, struct buf *out); 
 void cache_sm_snapshot_abort(struct cache_sm *m);
 bool cache_sm_restore_piece(struct cache_sm *m, slice_t piece);
 bool cache_sm_restore_end(const struct cache_sm *m);
+/* Returns true if the last applied operation had an index above `index` or a key time after `key_ms`. */
+bool cache_sm_is_ahead(const struct cache_sm *m, uint64_t index, uint64_t key_ms);
 uint64_t cache_sm_digest(const struct cache_sm *m);                 /* equal on replicas with equal histories; O(1) */
 void cache_sm_reset_digest(struct cache_sm *m);                     /* from now on it covers the state and later entries */
 void cache_sm_check(const struct cache_sm *m);                      /* asserts every invariant; O(everything) */

@@ -312,3 +312,8 @@ bool cache_sm_restore_end(const struct cache_sm *m)
 {
     return m->restore.done && record_reader_done(&m->restore.in);
 }
+
+bool cache_sm_is_ahead(const struct cache_sm *m, uint64_t index, uint64_t key_ms)
+{
+    return m->index > index || m->now_ms > key_ms;
+}

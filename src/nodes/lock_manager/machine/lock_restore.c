@@ -20,6 +20,9 @@ struct lock_restore {
     bool done;
 };
 
+/* Fencing tokens are RESP integers. A higher one could wrap around at a later grant. */
+static const uint64_t TOKEN_MAX = INT64_MAX;
+
 static bool load_head(struct lock_sm *sm, struct reader *r)
 {
     sm->index = reader_u64(r);
@@ -34,7 +37,7 @@ static bool load_head(struct lock_sm *sm, struct reader *r)
         *counts[i] = reader_u64(r);
     }
     sm->lead_ms = reader_left(r) > 0 ? reader_u64(r) : 0; /* rules 1 have none */
-    return reader_done(r);
+    return reader_done(r) && sm->floor <= TOKEN_MAX;
 }
 
 static bool load_session(struct lock_sm *sm, struct reader *r)
@@ -202,7 +205,7 @@ struct resource *lock_load_name(struct lock_sm *sm, struct reader *r)
 {
     slice_t name = reader_bytes(r);
     uint64_t token = reader_u64(r);
-    if (!r->ok || name.len == 0 || name.len > LIMIT_KEY_BYTES || resource_find(sm, name) != NULL) {
+    if (!r->ok || name.len == 0 || name.len > LIMIT_KEY_BYTES || token > TOKEN_MAX || resource_find(sm, name) != NULL) {
         return NULL;
     }
     struct resource *res = resource_get(sm, name);
@@ -334,4 +337,9 @@ bool lock_sm_restore_end(struct lock_sm *sm)
     bool ok = re != NULL && re->done && record_reader_done(&re->in);
     lock_restore_drop(sm);
     return ok;
+}
+
+bool lock_sm_is_ahead(const struct lock_sm *sm, uint64_t index, uint64_t log_ms)
+{
+    return sm->index > index || sm->time_ms > log_ms;
 }

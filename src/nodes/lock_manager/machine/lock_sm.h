@@ -236,6 +236,8 @@ void lock_sm_snapshot_abort(struct lock_sm *sm);
 /* Restores from pieces (cut anywhere) into a new, empty state machine. False: malformed. end checks completeness. */
 bool lock_sm_restore_piece(struct lock_sm *sm, slice_t piece);
 bool lock_sm_restore_end(struct lock_sm *sm);
+/* Returns true if the last applied operation had an index above `index` or a log time after `log_ms`. */
+bool lock_sm_is_ahead(const struct lock_sm *sm, uint64_t index, uint64_t log_ms);
 
 /* Equal on replicas with equal applied histories, snapshot or not (R5, W10): a running digest over applied operations and
  * their results, O(1); and an O(n) hash of the whole state, independent of order, for tests. */

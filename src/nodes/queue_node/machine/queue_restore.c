@@ -160,3 +160,8 @@ bool queue_sm_restore_end(struct queue_sm *sm)
     queue_restore_drop(sm);
     return ok;
 }
+
+bool queue_sm_is_ahead(const struct queue_sm *sm, uint64_t index, uint64_t log_ms)
+{
+    return sm->index > index || sm->time_ms > log_ms;
+}

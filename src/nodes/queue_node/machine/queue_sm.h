@@ -400,6 +400,8 @@ bool queue_sm_snapshot_step(struct queue_sm *sm, size_t max_bytes, struct buf *o
 void queue_sm_snapshot_abort(struct queue_sm *sm);
 bool queue_sm_restore_piece(struct queue_sm *sm, slice_t piece);
 bool queue_sm_restore_end(struct queue_sm *sm);
+/* Returns true if the last applied operation had an index above `index` or a log time after `log_ms`. */
+bool queue_sm_is_ahead(const struct queue_sm *sm, uint64_t index, uint64_t log_ms);
 
 uint64_t queue_sm_digest(const struct queue_sm *sm);     /* running, O(1) */
 void queue_sm_reset_digest(struct queue_sm *sm);         /* from now on it covers only later operations */

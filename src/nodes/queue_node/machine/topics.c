@@ -463,9 +463,21 @@ uint64_t topics_digest(const struct topics *t)
     return t->digest;
 }
 
+/* Returns true if CREATE could have made such a topic. The queue's state machine does not check that. */
+static bool is_adoptable(uint64_t id, slice_t name, const struct topic_config *config)
+{
+    struct buf encoded = {0};
+    struct topic_config decoded;
+    topic_put_config(&encoded, config);
+    struct reader r = reader_of(buf_slice(&encoded));
+    bool valid = topic_get_config(&r, &decoded) && topic_root(id) != 0 && name.len > 0 && name.len <= LIMIT_KEY_BYTES;
+    buf_fini(&encoded);
+    return valid;
+}
+
 void topics_adopt(struct topics *t, uint64_t id, slice_t name, const struct topic_config *config)
 {
-    if (topic_named_in(t, name) == NULL && topic_find_any(t, id) == NULL) {
+    if (is_adoptable(id, name, config) && topic_named_in(t, name) == NULL && topic_find_any(t, id) == NULL) {
         topics_new_row(t, id, name, config);
         t->index = topic_root(id) > t->index ? topic_root(id) : t->index;
     }

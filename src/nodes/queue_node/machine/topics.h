@@ -122,7 +122,8 @@ void topics_members(const struct topics *t, uint64_t topic, slice_t group, void 
 void topics_unconfirmed(const struct topics *t, uint32_t max, void (*fn)(void *arg, const struct topic_row *row, uint32_t group, bool open), void *arg);
 /* Between entries, where there is one group alone and it has done what topics_unconfirmed says: as a CONFIRM. */
 void topics_confirmed(struct topics *t, const struct topic_confirm *o);
-/* Between entries, of a directory that was lost: a topic that a group has partitions of. In the order of ids; known ones stay as they are. */
+/* Between entries, of a directory that was lost: a topic that a group has partitions of. In the order of ids; known ones stay as they are.
+ * A topic whose ID, name or settings the directory could not have issued is ignored. */
 void topics_adopt(struct topics *t, uint64_t id, slice_t name, const struct topic_config *config);
 /* Has this consumer the partition, since that generation? *since: when whoever has it got it; 0: nobody ever did. */
 bool topics_assigned(const struct topics *t, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation, uint64_t *since);
@@ -136,6 +137,8 @@ bool topics_snapshot_step(struct topics *t, size_t max_bytes, struct buf *out); 
 void topics_snapshot_abort(struct topics *t);
 bool topics_restore_piece(struct topics *t, slice_t piece);
 bool topics_restore_end(struct topics *t);            /* false: not complete, or not what topics_check asserts */
+/* Returns true if the last applied operation had an index above `index` or a log time after `log_ms`. */
+bool topics_is_ahead(const struct topics *t, uint64_t index, uint64_t log_ms);
 uint64_t topics_digest(const struct topics *t);
 void topics_reset_digest(struct topics *t); /* from now on it covers only later operations */
 uint64_t topics_state_hash(const struct topics *t);

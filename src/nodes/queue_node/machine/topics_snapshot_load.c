@@ -139,3 +139,8 @@ bool topics_restore_end(struct topics *t)
     topics_load_drop(t);
     return ok;
 }
+
+bool topics_is_ahead(const struct topics *t, uint64_t index, uint64_t log_ms)
+{
+    return t->index > index || t->time_ms > log_ms;
+}
