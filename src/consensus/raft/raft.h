@@ -272,6 +272,9 @@ bool raft_wants_chunk(struct replica *c, node_id_t *to, uint64_t *snapshot_index
 uint64_t raft_chunk_asked_ms(const struct replica *c);
 void raft_chunk(struct replica *c, node_id_t to, uint64_t snapshot_index, uint64_t offset, slice_t data, bool last);
 bool raft_take_install(struct replica *c, struct consensus_install *out);
+/* Returns true while the node restores a snapshot whose last entry the log lacks. Such a log cannot win an election or commit that index unless a
+ * peer sends false messages. */
+bool raft_log_is_being_replaced(const struct replica *c);
 void raft_install_progress(struct replica *c, uint64_t index, uint64_t received);
 void raft_installed(struct replica *c, uint64_t index, uint64_t term, const struct consensus_config *config);
 void raft_install_failed(struct replica *c, uint64_t index);

@@ -24,6 +24,9 @@ struct consensus_capabilities raft_capabilities(const struct replica *c)
 void raft_commit_to(struct replica *c, uint64_t index)
 {
     syn_assert(index <= entry_log_last(&c->log));
+    if (raft_log_is_being_replaced(c) && index >= c->install.index) {
+        return;
+    }
     if (index <= c->commit && !MUTANT("R8")) {
         return;
     }

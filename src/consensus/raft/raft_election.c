@@ -236,7 +236,7 @@ static void tally(struct replica *c)
     if (ready && is_majority(c, count_votes(c, ANSWER_YES) + c->self_voter)) {
         if (c->role == ROLE_PRE_CANDIDATE) {
             raft_become_candidate(c, false);
-        } else {
+        } else if (!raft_log_is_being_replaced(c)) {
             become_leader(c);
         }
     } else if (count_votes(c, ANSWER_NO) + c->n_voters / 2 + 1 > c->n_voters) {

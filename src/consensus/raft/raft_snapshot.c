@@ -203,7 +203,7 @@ bool raft_take_install(struct replica *c, struct consensus_install *out)
     if (!in->pending || in->taken) {
         return false;
     }
-    if (in->index <= c->commit) { /* entries overtook the snapshot */
+    if (in->index <= c->commit || c->role == ROLE_LEADER) { /* Entries or an election overtook the snapshot. */
         install_reset(in);
         return false;
     }
@@ -212,6 +212,11 @@ bool raft_take_install(struct replica *c, struct consensus_install *out)
     *out = (struct consensus_install){.index = in->index, .term = in->term, .offset = in->received,
                                       .data = buf_slice(&in->chunk), .last = in->last};
     return true;
+}
+
+bool raft_log_is_being_replaced(const struct replica *c)
+{
+    return c->install.restoring && entry_log_term(&c->log, c->install.index) != c->install.term;
 }
 
 void raft_install_progress(struct replica *c, uint64_t index, uint64_t received)
