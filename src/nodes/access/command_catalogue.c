@@ -173,13 +173,8 @@ static bool next_item(const char **list, slice_t *item)
     return n > 0;
 }
 
-static uint32_t categories_of(const struct command *cmd)
+static uint32_t default_categories(const struct command *cmd)
 {
-    for (size_t i = 0; i < sizeof OVERRIDES / sizeof OVERRIDES[0]; i++) {
-        if (strcmp(cmd->name, OVERRIDES[i].name) == 0) {
-            return OVERRIDES[i].categories;
-        }
-    }
     uint32_t c = cmd->flags & CMD_FAST ? C(FAST) : C(SLOW);
     c |= cmd->flags & CMD_READ ? C(READ) : 0;
     c |= cmd->flags & CMD_WRITE ? C(WRITE) : 0;
@@ -189,20 +184,6 @@ static uint32_t categories_of(const struct command *cmd)
         c |= strcmp(cmd->group, GROUPS[i].group) == 0 ? GROUPS[i].categories : 0;
     }
     return c;
-}
-
-static void set_needs(struct access_entry *e)
-{
-    e->first_need = e->rest_need = e->cmd->flags & CMD_WRITE ? W : R;
-    for (size_t i = 0; i < sizeof NEEDS / sizeof NEEDS[0]; i++) {
-        const char *names = NEEDS[i].names;
-        for (slice_t name; next_item(&names, &name);) {
-            if (slice_eq(name, slice_str(e->cmd->name))) {
-                e->first_need = NEEDS[i].first;
-                e->rest_need = NEEDS[i].rest;
-            }
-        }
-    }
 }
 
 static uint64_t hash_name(slice_t name)
@@ -224,31 +205,64 @@ static void index_name(struct access_catalogue *c, uint32_t number)
     c->by_name[at] = (uint16_t)(number + 1);
 }
 
-static struct access_entry *add(struct access_catalogue *c, const struct command *cmd, uint32_t categories)
+static void set_categories(struct access_entry *e, uint32_t categories)
 {
-    syn_assert(c->n < ACCESS_COMMANDS_MAX);
-    struct access_entry *e = &c->entries[c->n++];
-    *e = (struct access_entry){.cmd = cmd, .categories = categories, .denied_by = categories};
+    e->categories = e->denied_by = categories;
     /* Synaxis' own administrative commands, which have a dot in their names, are granted only by the categories @admin
      * and @dangerous. denied_by keeps all categories, so -@write still denies CLUSTER.REMOVE. The commands of Redis
      * keep the categories that Redis gives them. */
-    if (categories & C(ADMIN) && strchr(cmd->name, '.') != NULL) {
+    if (categories & C(ADMIN) && strchr(e->cmd->name, '.') != NULL) {
         e->categories = C(ADMIN) | C(DANGEROUS);
     }
-    set_needs(e);
-    return e;
 }
 
-static void add_subs(struct access_catalogue *c, uint32_t parent)
+static void add(struct access_catalogue *c, struct access_entry entry, uint32_t categories)
 {
-    c->entries[parent].first_sub = (uint16_t)c->n;
-    for (size_t i = 0; i < sizeof SUBS / sizeof SUBS[0]; i++) {
-        const char *list = strcmp(SUBS[i].command, c->entries[parent].cmd->name) == 0 ? SUBS[i].list : "";
-        for (slice_t item; next_item(&list, &item);) {
-            add(c, c->entries[parent].cmd, SUBS[i].categories)->sub = item;
+    syn_assert(c->n < ACCESS_COMMANDS_MAX);
+    struct access_entry *e = &c->entries[c->n++];
+    *e = entry;
+    set_categories(e, categories);
+}
+
+/* Returns the entry of a command that a table in this file names. */
+static struct access_entry *entry_named(struct access_catalogue *c, slice_t name)
+{
+    uint32_t id = access_command_id(c, name);
+    syn_assert(id != UINT32_MAX);
+    return &c->entries[id];
+}
+
+static void apply_exceptions(struct access_catalogue *c)
+{
+    for (size_t i = 0; i < sizeof OVERRIDES / sizeof OVERRIDES[0]; i++) {
+        set_categories(entry_named(c, slice_str(OVERRIDES[i].name)), OVERRIDES[i].categories);
+    }
+    for (size_t i = 0; i < sizeof NEEDS / sizeof NEEDS[0]; i++) {
+        const char *names = NEEDS[i].names;
+        for (slice_t name; next_item(&names, &name);) {
+            struct access_entry *e = entry_named(c, name);
+            e->first_need = NEEDS[i].first;
+            e->rest_need = NEEDS[i].rest;
         }
     }
-    c->entries[parent].subs = (uint16_t)(c->n - c->entries[parent].first_sub);
+}
+
+static void add_subs(struct access_catalogue *c)
+{
+    enum { ROWS = sizeof SUBS / sizeof SUBS[0] };
+    const struct access_entry *parents[ROWS];
+    for (size_t i = 0; i < ROWS; i++) {
+        parents[i] = entry_named(c, slice_str(SUBS[i].command));
+    }
+    for (struct access_entry *e = c->entries, *end = e + c->n; e < end; e++) {
+        struct access_entry sub = {.cmd = e->cmd, .first_need = e->first_need, .rest_need = e->rest_need};
+        e->first_sub = (uint16_t)c->n;
+        for (size_t i = 0; i < ROWS; i++) {
+            for (const char *list = SUBS[i].list; parents[i] == e && next_item(&list, &sub.sub); e->subs++) {
+                add(c, sub, SUBS[i].categories);
+            }
+        }
+    }
 }
 
 struct access_catalogue *access_catalogue_new(void)
@@ -256,12 +270,13 @@ struct access_catalogue *access_catalogue_new(void)
     struct access_catalogue *c = xcalloc(1, sizeof *c);
     uint32_t commands = command_count();
     for (uint32_t i = 0; i < commands; i++) {
-        add(c, command_at(i), categories_of(command_at(i)));
+        const struct command *cmd = command_at(i);
+        uint8_t need = cmd->flags & CMD_WRITE ? W : R;
+        add(c, (struct access_entry){.cmd = cmd, .first_need = need, .rest_need = need}, default_categories(cmd));
         index_name(c, i);
     }
-    for (uint32_t i = 0; i < commands; i++) {
-        add_subs(c, i);
-    }
+    apply_exceptions(c);
+    add_subs(c);
     return c;
 }
 
