@@ -266,9 +266,21 @@ void agreement_check_records(struct sim *s, struct sim_node *n, slice_t records)
     model_records(s, n, n->tail, records);
 }
 
+/* A candidate that loses its disk can no longer win. It may rejoin in an earlier term, and then vote for another node
+ * in the term of its candidacy. Its votes for others still count, because those nodes may still use them. */
+static void forget_candidacies(const struct sim_node *n, struct canon_group *c)
+{
+    for (struct term_facts *t = c->terms; t != NULL && t < c->terms + c->terms_cap; t++) {
+        if (t->votes[n->index] == n->index + 1 && t->leader != n->index + 1) {
+            t->votes[n->index] = 0;
+        }
+    }
+}
+
 void agreement_check_forget(struct sim_node *n)
 {
     for (uint32_t g = 0; g < SIM_GROUPS_MAX; g++) {
+        forget_candidacies(n, &n->sim->canon[g]);
         struct durable_group *both[] = {&n->durable[g], &n->tail[g]};
         for (int i = 0; i < 2; i++) {
             both[i]->term = both[i]->snapshot_index = 0;
