@@ -471,6 +471,11 @@ void four_cut(struct four *f, int n, bool off)
 void four_pause(struct four *f, int n, bool paused)
 {
     f->nodes[n].paused = paused;
+    for (struct four_link *l = f->links; !paused && l < f->links + f->n_links; l++) {
+        if (l->node[0] == n || l->node[1] == n) {
+            deliver(f, l, l->node[0] == n);
+        }
+    }
 }
 
 void four_set_disk(struct four *f, int n, enum four_disk disk)

@@ -63,7 +63,8 @@ void four_half_close(struct four *f, int n, int conn);
 /* Isolates node n from the other nodes if `off` is true, and ends the isolation otherwise. Both close its links. */
 void four_cut(struct four *f, int n, bool off);
 
-/* While `paused` is true, node n runs no turns and reads no frames, but its links stay open. */
+/* While `paused` is true, node n runs no turns and reads no frames, but its links stay open. When it resumes, it
+ * first reads the frames that have arrived. */
 void four_pause(struct four *f, int n, bool paused);
 
 /* What a node's disk does with snapshots and backlog files. By default it never completes their reads and writes. */

@@ -417,11 +417,24 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
     }
 }
 
+static uint64_t silence_limit_ms(const struct node *n)
+{
+    return costly_grace_ms(n) + SILENT_ELECTIONS * (uint64_t)n->opt.election_ms_max;
+}
+
+/* A node that was paused reads its links before it judges their silence. After a long pause, such as a suspension, it must not: a resent request may
+ * have waited there until the reply to its first copy has been forgotten, and would be executed twice. */
+static bool is_stale(const struct node *n, const struct link *l, const struct node_peer *p)
+{
+    uint64_t unread_ms = n->now_ms - (p != NULL && l->hello_seen ? p->heard_ms : l->opened_ms);
+    return unread_ms > LIMIT_IDEM_MS / 2 && unread_ms > silence_limit_ms(n);
+}
+
 void links_partial_frame(struct node *n, link_id_t id)
 {
     struct link *l = link_find(n, id);
     struct node_peer *p = l != NULL ? node_peer_of(n, l->peer) : NULL;
-    if (p != NULL && p->link == id && l->hello_seen) {
+    if (p != NULL && p->link == id && l->hello_seen && !is_stale(n, l, p)) {
         p->heard_ms = n->now_ms;
     }
 }
@@ -446,6 +459,10 @@ bool links_frame(struct node *n, link_id_t id, slice_t body)
     metrics_add(&n->metrics, METRIC_PEER_FRAMES_IN_TOTAL, 1);
     metrics_add(&n->metrics, METRIC_PEER_BYTES_IN_TOTAL, body.len);
     struct node_peer *p = node_peer_of(n, l->peer);
+    if (is_stale(n, l, p)) {
+        link_close(n, l, "its messages may be too old, because this node has not read it for a minute or more");
+        return false;
+    }
     if (p != NULL && l->hello_seen) {
         p->heard_ms = n->now_ms;
     }
@@ -533,7 +550,7 @@ static void link_timers(struct node *n, struct node_peer *p)
         e->peer = p->member.id;
         buf_printf(&e->data, "%s:%u", p->member.host, p->member.peer_port);
     }
-    if (peer_linked(p) && n->read_ms > p->heard_ms + costly_grace_ms(n) + SILENT_ELECTIONS * (uint64_t)n->opt.election_ms_max) {
+    if (peer_linked(p) && n->read_ms > p->heard_ms + silence_limit_ms(n)) {
         link_close(n, link_find(n, p->link), "silent for too long");
     }
     if (p->link == 0 && p->origin != 0 && !p->gone_told && n->now_ms - p->heard_ms > ORIGIN_GONE_MS) {

@@ -1,0 +1,61 @@
+/* Tests that a node does not execute a request that has waited on a link for so long that the reply to an earlier copy
+ * of it may have been forgotten (links.c). */
+#include "four_nodes.h"
+
+#include "nodes/node_state.h"
+#include "utils/limits.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <cmocka.h>
+
+enum { SETTLE_MS = 10000 };
+
+/* Suspends all nodes for `ms` while a write is on its way to the leader. Returns true if the leader then logs it. */
+static bool is_logged_after_suspension(uint64_t ms)
+{
+    struct four *f = four_start_raft();
+    four_run(f, SETTLE_MS);
+    int leader = (int)four_node(f, 0)->groups[0].leader - 1, follower = (leader + 1) % FOUR;
+    assert_string_equal(four_ask(f, follower, 0, "SET k old"), "+OK\r\n");
+    four_pause(f, leader, true);
+    four_send(f, follower, 0, "SET k delayed");
+    four_run(f, 5);
+    for (int n = 0; n < FOUR; n++) {
+        four_pause(f, n, true);
+    }
+    four_run(f, ms);
+    four_pause(f, leader, false);
+    four_run(f, 1);
+
+    const struct consensus *replica = four_node(f, leader)->groups[0].consensus;
+    struct consensus_status status;
+    consensus_status(replica, &status);
+    bool logged = false;
+    for (struct entry e; consensus_entry_at(replica, status.last, &e); status.last--) {
+        logged = logged || (e.payload.len > 0 && memmem(e.payload.ptr, e.payload.len, "delayed", 7) != NULL);
+    }
+    four_stop(f);
+    return logged;
+}
+
+static void test_a_request_survives_a_short_suspension(void **state)
+{
+    (void)state;
+    assert_true(is_logged_after_suspension(LIMIT_IDEM_MS / 4));
+}
+
+static void test_a_request_is_discarded_after_a_long_suspension(void **state)
+{
+    (void)state;
+    assert_false(is_logged_after_suspension(LIMIT_IDEM_MS));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_request_survives_a_short_suspension),
+        cmocka_unit_test(test_a_request_is_discarded_after_a_long_suspension),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
