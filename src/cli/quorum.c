@@ -51,10 +51,7 @@ static void member_call(struct member *m)
     for (struct reader r = reader_of(buf_slice(&command)); reader_left(&r) > 0;) {
         argv[argc++] = reader_bytes(&r);
     }
-    struct sockaddr_storage address = {0};
-    socklen_t size = sizeof address;
-    bool replied = resp_call(&m->client, deadline_ms, argv, argc, &reply) == CALL_OK &&
-                   getpeername(m->client.wire.fd, (struct sockaddr *)&address, &size) == 0;
+    bool replied = resp_call(&m->client, deadline_ms, argv, argc, &reply) == CALL_OK;
     buf_fini(&command);
 
     pthread_mutex_lock(&q->mutex);
@@ -63,14 +60,9 @@ static void member_call(struct member *m)
         buf_append_slice(&m->reply, replied ? reply : SLICE_NONE);
         buf_clear(&m->failure);
         buf_append(&m->failure, m->client.why, replied ? 0 : strlen(m->client.why) + 1);
-        memcpy(&m->address, &address, sizeof address);
+        memcpy(&m->address, &m->client.peer, sizeof m->address);
         m->state = replied ? MEMBER_REPLIED : MEMBER_FAILED;
         pthread_cond_broadcast(&q->changed);
-    }
-    if (replied && resp_error_word(reply).len > 0) {
-        /* The error may come from the login or SELECT that sets up the connection. Closing it makes the next call
-         * repeat those. */
-        resp_client_close(&m->client);
     }
 }
 

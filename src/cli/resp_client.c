@@ -354,6 +354,11 @@ static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms
     if (!channel_open(&c->wire, &c->endpoints[c->at], limit < deadline_ms ? limit : deadline_ms, c->why, sizeof c->why)) {
         return CALL_UNREACHABLE;
     }
+    c->peer = (struct sockaddr_storage){0};
+    if (getpeername(c->wire.fd, (struct sockaddr *)&c->peer, &(socklen_t){sizeof c->peer}) != 0) {
+        fail(c, "the connection was closed");
+        return CALL_UNREACHABLE;
+    }
     enum call_status s = greet(c, deadline_ms, reply);
     if (s == CALL_OK && resp_error_word(*reply).len == 0) {
         *reply = SLICE_NONE;

@@ -6,6 +6,7 @@
 #include "cli/channel.h"
 
 #include <signal.h>
+#include <sys/socket.h>
 
 enum { ENDPOINTS_MAX = 64, ENDPOINT_HOST_BYTES = 256 };
 
@@ -47,6 +48,7 @@ struct resp_client {
     uint32_t n_endpoints, at;
     struct resp_login login;
     struct channel wire;
+    struct sockaddr_storage peer; /* The address of the last connection. It remains valid after that is closed. */
     struct buf in;
     size_t reply_len; /* of the reply at the front of in that the last call returned */
     char why[512];    /* of the last failure, naming the address */

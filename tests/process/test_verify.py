@@ -98,6 +98,16 @@ def test_invented_grants_and_values_are_not_believed():
         nodes[0].signal(signal.SIGCONT)
 
 
+def test_a_refused_login_is_reported_as_without_verify():
+    needs_one_program('LOCK.VERIFY needs cluster version 7')
+    with Cluster(4, pbft=True, env={**CALM, 'REQUIREPASS': 'a password that the command lacks'}) as cluster:
+        for words in (('cache', 'get', 'price'), ('lock', 'acquire', 'job'), ('backup', f'{cluster.base}/backup')):
+            addresses = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.all)
+            plain, verified = (subprocess.run([BINARY, *words, '--nodes', addresses, *option], capture_output=True, text=True,
+                                              timeout=120 * SLOW, check=False) for option in ((), ('--verify',)))
+            assert 'NOAUTH' in verified.stderr and verified.returncode == plain.returncode != 0, (plain, verified)
+
+
 def test_lock_run_sees_through_invented_renewals():
     """The liar is listed first. It grants the lock honestly, then answers every renewal with 1 and renews nothing."""
     with with_a_liar('LOCK.RENEW LOCK.VERIFY') as (nodes, client):
