@@ -34,6 +34,7 @@ static void add_acquire(struct history *h, const struct sim_op *o, uint64_t numb
     } else if (o->status == OP_REFUSED && o->wait_ms == 0) {
         w.kind = WLOCK_REFUSED;
         add(h, w, number);
+        return; /* The history has no grant that could end. */
     } else if (o->granted) {
         w.kind = WLOCK_ACQUIRE;
         w.arg[2] = o->grant_token;

@@ -386,10 +386,10 @@ static bool lock_step(struct wgl_state *s, const struct wgl_op *op)
     case WLOCK_REFUSED: return s->w[2] > 0;
     case WLOCK_STALE: return !mine;
     case WLOCK_RENEW: return mine;
+    case WLOCK_END:
     case WLOCK_RELEASE:
         lock_drop(s, op->arg[0]);
         return mine;
-    case WLOCK_END:
     case WLOCK_MAYBE: lock_drop(s, op->arg[0]); return true;
     case WLOCK_CHECK: return op->arg[1] != 0 ? s->w[0] <= op->arg[2] : op->result == s->w[0];
     default: return false;

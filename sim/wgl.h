@@ -53,7 +53,7 @@ enum {
     WLOCK_RELEASE,   /* arg[0] held it */
     WLOCK_STALE,     /* arg[0] did not hold it */
     WLOCK_RENEW,     /* arg[0] held it */
-    WLOCK_END,       /* it was taken from arg[0], if it had it: expiry, end of a session */
+    WLOCK_END,       /* arg[0] held it, and it was taken away: expiry, end of a session */
     WLOCK_CHECK,     /* arg[1] set: no token newer than arg[2] was given; else: result is the newest one */
     WLOCK_MAYBE,     /* release with unknown outcome: does nothing when arg[0] does not hold it */
 };

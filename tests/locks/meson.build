@@ -18,3 +18,4 @@ test('lock_pack', executable('test_lock_pack', 'test_lock_pack.c', dependencies 
 test('lock_txn', executable('test_lock_txn', 'test_lock_txn.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks', timeout : 120)
 test('lock_origin_timeout', executable('test_lock_origin_timeout', 'test_lock_origin_timeout.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_holder_index', executable('test_lock_holder_index', 'test_lock_holder_index.c', dependencies : [locks_dep, cmocka_dep]), suite : 'locks')
+test('lock_history', executable('test_lock_history', 'test_lock_history.c', dependencies : [sim_dep, cmocka_dep]), suite : 'locks')
