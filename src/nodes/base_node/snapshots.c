@@ -75,8 +75,12 @@ static bool wait_for_transfer(const struct node *n, const struct node_group *g)
 
 void snapshot_request(struct node *n, struct node_group *g)
 {
-    if (g->snap.making || g->install.loading || g->applied == g->snapshot_index) {
+    if (g->snap.making || g->install.writing || g->install.loading || g->applied == g->snapshot_index) {
         return; /* two of one index could be mixed on their way to a follower */
+    }
+    if (g->install.index != 0) { /* The store discards a partly received snapshot when it begins another. */
+        consensus_install_failed(g->consensus, g->install.index);
+        snapshot_install_reset(n, g);
     }
     g->snap = (struct group_snapshot){.making = true, .attempt = g->snap.attempt + 1, .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time,
                                       .cluster_version = g->cluster_version, .clock = g->clock, .next_step_ms = n->now_ms};
@@ -300,6 +304,10 @@ void snapshot_raw(struct node *n, struct node_group *g, const struct event *ev)
 
 void snapshot_take_install(struct node *n, struct node_group *g)
 {
+    /* A snapshot that cannot be postponed would begin again after each chunk, and neither would ever be finished. */
+    if (g->snap.making && !space_can_defer_snapshot(n, g)) {
+        return;
+    }
     struct consensus_install in;
     while (consensus_take_install(g->consensus, &in)) {
         if (!g->snap.all_written) {
@@ -308,6 +316,7 @@ void snapshot_take_install(struct node *n, struct node_group *g)
         g->install.index = in.index;
         g->install.term = in.term;
         g->install.piece_ms = n->now_ms;
+        g->install.writing = true;
         struct effect *e = effects_add(n->fx, EF_SNAP_WRITE_RAW);
         e->group = g->id;
         e->index = in.index;
@@ -367,6 +376,7 @@ void snapshot_raw_written(struct node *n, struct node_group *g, const struct eve
     if (ev->index != g->install.index) {
         return;
     }
+    g->install.writing = false;
     if (!ev->ok) {
         if (ev->value != 0) {
             tell_damaged(n, g);

@@ -31,6 +31,7 @@ struct group_snapshot {        /* being made */
 
 struct group_install {         /* being received */
     uint64_t piece_ms;         /* when its newest piece came from the leader; 0: none has */
+    bool writing;              /* True while the disk writes a chunk. */
     bool loading;
     uint64_t index, term;
     void *machine[SERVICE_IDS]; /* being restored; NULL: the group's own is */
