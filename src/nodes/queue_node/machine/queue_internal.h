@@ -476,6 +476,7 @@ void stream_add(struct queue_sm *sm, struct topic *t);         /* any stream, on
 void stream_remove(struct queue_sm *sm, struct topic *t);      /* before its partition is freed */
 void stream_set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slice_t name, uint64_t version);
 uint64_t stream_counted_bytes(const struct topic *t);          /* against the memory limit */
+bool stream_bytes_are_correct(const struct queue_sm *sm);      /* Compares sm.stream_bytes with the sum over all streams. */
 bool stream_is_used(const struct topic *t);
 uint64_t stream_cursor(const struct topic *t);
 const struct list *streams_after(const struct queue_sm *sm, uint64_t cursor); /* in sm.streams */

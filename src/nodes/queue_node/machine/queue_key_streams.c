@@ -82,16 +82,24 @@ void stream_remove(struct queue_sm *sm, struct topic *t)
     queue_keys_unname(sm, t);
 }
 
-void queue_key_streams_check(const struct queue_sm *sm)
+bool stream_bytes_are_correct(const struct queue_sm *sm)
 {
-    uint64_t bytes = 0, all = 0, keyed = 0;
+    uint64_t bytes = 0;
     list_each (it, (struct list *)&sm->streams) {
         const struct topic *t = CONTAINER_OF(it, struct topic, of_streams);
         bytes += topic_is_keyed(t) && !topic_is_flushed(sm, t) ? stream_counted_bytes(t) : 0;
-        keyed += topic_is_keyed(t);
+    }
+    return bytes == sm->stream_bytes;
+}
+
+void queue_key_streams_check(const struct queue_sm *sm)
+{
+    uint64_t all = 0, keyed = 0;
+    list_each (it, (struct list *)&sm->streams) {
+        keyed += topic_is_keyed(CONTAINER_OF(it, struct topic, of_streams));
         all++;
     }
-    syn_assert(bytes == sm->stream_bytes && all == sm->n_streams && keyed == queue_sm_stream_count(sm));
+    syn_assert(stream_bytes_are_correct(sm) && all == sm->n_streams && keyed == queue_sm_stream_count(sm));
 }
 
 /* --- Creating */
