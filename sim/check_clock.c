@@ -9,6 +9,7 @@
 #include "sim_internal.h"
 
 #include "nodes/base_node/clocks/group_clock.h"
+#include "nodes/node_state.h"
 
 enum {
     LOST_MS_MAX = 1000,
@@ -45,12 +46,21 @@ static void compare(struct sim *s, uint32_t group, const struct clock_sample *ol
     }
 }
 
+/* Returns true if the node is a new leader that has measured the downtime while the wall time is uncertain. It counts
+ * only the time that has certainly passed, and its entry may be committed even if it never becomes ready. */
+static bool resumes_imprecisely(const struct node *n, uint32_t group)
+{
+    const struct node_group *g = &n->groups[group];
+    return g->leads && !g->ready && g->clock_duty.resumed && !wall_clock_is_precise(n);
+}
+
 void clock_check_turn(struct sim *s, const struct sim_node *n)
 {
     for (uint32_t group = 0; group < s->n_groups && !s->failed; group++) {
         struct clock_sample *old = &s->clock_samples[group];
         struct clock_view now;
         if (!group_clock_inspect(n->node, group, &now)) {
+            old->precise = old->precise && !resumes_imprecisely(n->node, group);
             continue;
         }
         s->led_by_one_clock |= now.alone;
