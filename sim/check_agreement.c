@@ -481,8 +481,11 @@ void agreement_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t
         c->entries = realloc(c->entries, c->cap * sizeof *c->entries);
         syn_assert(c->entries != NULL);
     }
-    struct consensus_status st;
-    consensus_status(node_consensus(n->node, group), &st);
+    /* A node that crashed after it logged the commit index applies the entry while it replays its log, without a replica yet. */
+    struct consensus_status st = {.term = n->durable[group].term};
+    if (node_consensus(n->node, group) != NULL) {
+        consensus_status(node_consensus(n->node, group), &st);
+    }
     now.commit_term = st.term;
     c->entries[c->count++] = now;
     sim_mix(s, now.hash ^ index);
