@@ -240,6 +240,7 @@ void conn_resume(struct node *n, struct conn *c)
     }
     if (c->paused && !c->closing && !c->retry && !c->long_waits && !waits_alone(c) && c->login_answer_ms == 0 && c->next_slot - c->first_slot < most && conn_has_room(c)) {
         c->paused = c->reads_while_paused = false;
+        c->input_unparsed = c->seen_bytes > 0;
         c->last_ms = n->now_ms; /* The time in which the node did not read is not the client's silence. */
         conn_clock_data(n, c);
         effects_add(n->fx, EF_RESUME_CONN)->conn = c->id;
@@ -409,6 +410,7 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
         return data.len;
     }
     c->last_ms = n->now_ms;
+    c->input_unparsed = false;
     metrics_add(&n->metrics, METRIC_BYTES_IN_TOTAL, data.len > c->seen_bytes ? data.len - c->seen_bytes : 0);
     throttle_input_begins(c, data.len);
     size_t used = c->kind == DOOR_RESP ? resp_door_data(n, c, data) : http_door_data(n, c, data);

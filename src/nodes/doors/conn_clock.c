@@ -42,7 +42,7 @@ static uint64_t overdue_ms(const struct conn *c)
         return c->unauthenticated_since_ms + LIMIT_PREAUTH_MS;
     }
     bool begun = c->seen_bytes > 0 || !resp_parser_is_idle(&c->resp); /* of what is skipped nothing is kept */
-    return begun && !c->paused ? c->last_ms + LIMIT_RESP_STALL_MS : UINT64_MAX;
+    return begun && !c->paused && !c->input_unparsed ? c->last_ms + LIMIT_RESP_STALL_MS : UINT64_MAX;
 }
 
 void conn_clock_data(struct node *n, struct conn *c)
