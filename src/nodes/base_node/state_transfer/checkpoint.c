@@ -99,7 +99,7 @@ bool checkpoint_manifest_decode(slice_t manifest, struct checkpoint_manifest *ou
                                         .pieces = reader_u32(&r)};
     return r.ok && (uint64_t)out->chunks + out->pieces <= reader_left(&r) / CONSENSUS_DIGEST_BYTES &&
            (out->index != 0) == (out->pieces != 0) && (out->index != 0) == (out->term != 0) &&
-           out->upto >= out->index && out->upto < UINT64_MAX / 2;
+           (out->index != 0 || out->chunks == 0) && out->upto >= out->index && out->upto < UINT64_MAX / 2;
 }
 
 const struct checkpoint_mark *checkpoint_find_mark(const struct group_checkpoints *p, uint64_t seq)
