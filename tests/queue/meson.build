@@ -23,7 +23,7 @@ test('queue_chaos_erased_after_a_gap', queue_chaos_test, args : ['98'], suite : 
 test('queue_chaos_due_timer_cancelled', queue_chaos_test, args : ['22'], suite : 'queue', timeout : 300)
 test('queue_chaos_queue_renamed', queue_chaos_test, args : ['112'], suite : 'queue', timeout : 300)
 queue_full_dep = declare_dependency(link_with : static_library('queue_full', 'queue_full.c', dependencies : [queue_dep]), dependencies : [queue_dep])
-test('queue_snapshot', executable('test_queue_snapshot', 'test_queue_snapshot.c', dependencies : [queue_full_dep, cmocka_dep]), suite : ['queue', 'slow'], timeout : 180)
+test('queue_snapshot', executable('test_queue_snapshot', 'test_queue_snapshot.c', dependencies : [queue_full_dep, queue_world_dep, cmocka_dep]), suite : ['queue', 'slow'], timeout : 180)
 topic_world = static_library('topic_world', 'topic_world.c', dependencies : [queue_dep])
 topic_world_dep = declare_dependency(link_with : topic_world, dependencies : [queue_dep])
 test('dedup', executable('test_dedup', 'test_dedup.c', dependencies : [dedup_dep, cmocka_dep]), suite : 'queue')

@@ -1,8 +1,10 @@
 /* Tests snapshots of the queue state machine with its tables at their limits: no step does much of the work, and the
- * restored state is equal. test_queue_chaos.c checks that concurrent operations do not change a snapshot. */
-#include "nodes/queue_node/machine/queue_internal.h" /* before stdio.h, which has a SEEK_END of its own */
+ * restored state is equal. test_queue_chaos.c checks that concurrent operations do not change a snapshot.
+ * It also tests that the loaders refuse inconsistent streams, and accept unusual ones. */
+#include "nodes/queue_node/machine/queue_snapshot.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "queue_full.h"
+#include "queue_world.h"
 
 #include "../state_machine/full.h"
 
@@ -132,12 +134,99 @@ static void a_step_may_end_between_partitions(void **state)
     buf_fini(&snapshot);
 }
 
+/* Creates a stream with two messages, and returns its partition. */
+static struct partition *stream_of(struct queue_world *w, struct stream_id first, struct stream_id second)
+{
+    world_init(w);
+    world_open(w, 1, &(struct topic_config){.stream = 1}, 1);
+    for (int i = 0; i < 2; i++) {
+        struct publish_item it = {.flags = MESSAGE_ID, .id = i == 0 ? first : second, .body = SLICE_LIT("m")};
+        assert_int_equal(world_publish(w, &it), PUBLISH_OK);
+    }
+    return topic_find(w->sm, WORLD_TOPIC)->parts[0];
+}
+
+/* Asserts whether the state machine's snapshot is accepted, in both formats. */
+static void assert_accepted(struct queue_sm *sm, bool expected)
+{
+    for (uint32_t version = 1; version <= 2; version++) {
+        struct buf snapshot = {0};
+        struct queue_sm *copy = queue_full_machine(&BOUNDS_DEFAULT);
+        queue_sm_snapshot_begin(sm, version);
+        while (!queue_sm_snapshot_step(sm, STEP_BYTES, &snapshot)) {
+        }
+        assert_int_equal(queue_sm_restore_piece(copy, buf_slice(&snapshot)) && queue_sm_restore_end(copy), expected);
+        queue_sm_free(copy);
+        buf_fini(&snapshot);
+    }
+}
+
+static void inconsistent_streams_are_refused(void **state)
+{
+    enum { ABOVE_LAST_ID, ZERO_ID, REPEATED_ID, START_BELOW_FLOOR, IDS_BEYOND_END, OFFSET_OVERFLOW, FAULTS };
+    (void)state;
+    for (int fault = 0; fault < FAULTS; fault++) {
+        struct queue_world w;
+        struct partition *p = stream_of(&w, (struct stream_id){0, 1}, (struct stream_id){0, fault == ZERO_ID ? 2 : 5});
+        struct id_block *b = *(struct id_block **)vec_last(&p->ids.blocks, sizeof b);
+        assert_accepted(w.sm, true);
+        if (fault == ABOVE_LAST_ID) {
+            p->last_id.seq--;
+        } else if (fault == ZERO_ID) {
+            b->base.seq = b->run.seq = 0;
+        } else if (fault == REPEATED_ID) {
+            b->run = b->base;
+        } else if (fault == START_BELOW_FLOOR) {
+            p->floor++;
+        } else {
+            p->end = p->marks.len = 0;
+            b->first = fault == OFFSET_OVERFLOW ? UINT64_MAX - 1 : 0;
+            b->run_first = b->first + 1;
+        }
+        assert_accepted(w.sm, false);
+        world_fini(&w);
+    }
+}
+
+static void the_highest_sequence_number_is_accepted(void **state)
+{
+    (void)state;
+    struct queue_world w;
+    stream_of(&w, (struct stream_id){1, UINT64_MAX}, (struct stream_id){UINT64_MAX, UINT64_MAX});
+    assert_accepted(w.sm, true);
+    world_restore(&w, STEP_BYTES);
+    world_fini(&w);
+}
+
+/* Deletes the last message, then both, and each time sets the lowest ID that XSETID allows. */
+static void a_lowered_last_id_is_accepted(void **state)
+{
+    (void)state;
+    struct queue_world w;
+    struct partition *p = stream_of(&w, (struct stream_id){1, 0}, (struct stream_id){2, 0});
+    for (uint64_t offset = 2; offset-- > 0;) {
+        uint8_t bytes[sizeof offset];
+        le64_put(bytes, offset);
+        world_begin(&w, QUEUE_OP_ERASE);
+        queue_put_erase(&w.op,
+                        &(struct queue_erase){.topic = WORLD_TOPIC, .n = 1, .offsets = slice_of(bytes, sizeof bytes)});
+        world_apply(&w);
+        world_begin(&w, QUEUE_OP_SET_ID);
+        queue_put_set_id(&w.op,
+                         &(struct queue_set_id){.topic = WORLD_TOPIC, .id = part_lowest_last_id(p), .may_lower = true});
+        world_apply(&w);
+        assert_int_equal(p->last_id.ms, offset > 0 ? 2 : 0);
+        assert_accepted(w.sm, true);
+    }
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_step_may_end_between_partitions),
-        cmocka_unit_test(full_tables_are_read_back),
-        cmocka_unit_test(no_step_is_long_at_the_limits),
+        cmocka_unit_test(inconsistent_streams_are_refused), cmocka_unit_test(the_highest_sequence_number_is_accepted),
+        cmocka_unit_test(a_lowered_last_id_is_accepted),    cmocka_unit_test(a_step_may_end_between_partitions),
+        cmocka_unit_test(full_tables_are_read_back),        cmocka_unit_test(no_step_is_long_at_the_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

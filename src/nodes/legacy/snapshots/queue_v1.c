@@ -91,7 +91,8 @@ static bool load_partition(struct queue_sm *sm, struct reader *r)
     p->max_deleted_id = stream_id_read(r);
     uint64_t age_at = reader_u64(r);
     bool ok = r->ok && p->start <= p->floor && p->floor <= p->end && load_marks(p, r) && load_keys(p, r) &&
-              load_erased(p, r) && load_delayed(sm, p, r) && load_ids(&p->ids, p->floor, p->end, r);
+              load_erased(p, r) && load_delayed(sm, p, r) && load_ids(&p->ids, p->floor, p->end, r) &&
+              part_is_consistent(p);
     if (age_at != UINT64_MAX) {
         wheel_set(&sm->wheel, &p->age.timer, age_at);
     }

@@ -230,7 +230,7 @@ void ids_save_block(const struct id_block *b, struct buf *out)
     buf_put_bytes(out, slice_of(b->bytes, b->used));
 }
 
-/* A block from a snapshot: its runs must lead to its last one, ids ascending. */
+/* Returns true if the runs of a block from a snapshot use all its bytes and lead to its last run, their IDs strictly ascend, and nothing overflows. */
 static bool block_sound(const struct id_block *b)
 {
     struct id_cursor c;
@@ -239,13 +239,13 @@ static bool block_sound(const struct id_block *b)
     uint64_t before = 0;
     for (bool first = true; first || c.run_first != b->run_first; first = false) {
         before = c.run_first + c.run_n;
-        if (before > b->run_first || !cursor_next(&c) || c.run_n == 0 || c.run_n > UINT32_MAX || c.run.seq > UINT64_MAX - c.run_n ||
-            stream_id_cmp(c.run, after) < 0 || (first && stream_id_cmp(c.run, b->base) != 0)) {
+        if (before > b->run_first || (before == b->run_first && c.at != b->used) || !cursor_next(&c) || c.run_n == 0 || c.run_n > UINT32_MAX ||
+            c.run.seq > UINT64_MAX - (c.run_n - 1) || (first ? stream_id_cmp(c.run, b->base) != 0 : stream_id_cmp(c.run, after) <= 0)) {
             return false;
         }
         after = (struct stream_id){c.run.ms, c.run.seq + (c.run_n - 1)};
     }
-    return c.at == b->used;
+    return b->run_first <= UINT64_MAX - b->run_n;
 }
 
 /* It goes on where the one before it ends, or behind a gap. */
@@ -268,7 +268,7 @@ bool ids_load_block(struct id_index *ix, struct reader *r)
         memcpy(b->bytes, bytes.ptr, bytes.len);
     }
     struct stream_id last = before != NULL ? (struct stream_id){before->run.ms, before->run.seq + (before->run_n - 1)} : (struct stream_id){0, 0};
-    return (before == NULL || (first >= before->run_first + before->run_n && stream_id_cmp(base, last) > 0)) && block_sound(b);
+    return (before == NULL || first >= before->run_first + before->run_n) && stream_id_cmp(base, last) > 0 && block_sound(b);
 }
 
 bool ids_gap(const struct id_index *ix, size_t block, struct gap *out)

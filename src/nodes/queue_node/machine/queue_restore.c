@@ -61,6 +61,13 @@ bool marks_whole(const struct partition *p)
     return (p->marks.len > 0) == (p->end > p->floor);
 }
 
+bool part_is_consistent(const struct partition *p)
+{
+    uint64_t first, end = ids_covered(&p->ids, &first);
+    bool ids_fit = end == 0 || (end <= p->end && stream_id_cmp(ids_get(&p->ids, &(struct id_cursor){0}, end - 1), p->last_id) <= 0);
+    return ids_fit && (!p->topic->config.stream || p->start == p->floor);
+}
+
 /* A key's pends: all but the one that is not BLOCKED wait for that one. */
 static bool load_key(struct queue_sm *sm, struct pend *r, uint8_t state)
 {
@@ -129,7 +136,7 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case QREC_END: return load_end(sm, &r);
     case QREC_PARTITION:
     case QREC_POSITION:
-    case QREC_FENCES: return queue_v1_load_record(sm, kind, &r);
+    case QREC_FENCES: return queue_load_complete(sm) && queue_v1_load_record(sm, kind, &r);
     default: return kind > QREC_FENCES ? queue_load_record(sm, kind, &r) : dedup_restore(&sm->dedup, (uint8_t)(kind - QREC_ORIGIN), body, sm->time_ms);
     }
 }

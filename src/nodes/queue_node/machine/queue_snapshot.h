@@ -29,6 +29,8 @@ bool queue_load_complete(struct queue_sm *sm);                  /* before a reco
 bool load_state(struct queue_sm *sm, struct pend *r, uint8_t state, struct consumer *c, struct reader *in);
 bool load_mark(struct partition *p, struct reader *r);
 bool marks_whole(const struct partition *p);
+/* Returns true if no ID of a loaded partition lies beyond its end or its last ID, and if a stream starts at its floor. */
+bool part_is_consistent(const struct partition *p);
 
 /* The counters that are replicated; gauges are counted anew. */
 static inline void queue_counters(struct queue_sm_stats *s, uint64_t *out[QUEUE_COUNTERS])

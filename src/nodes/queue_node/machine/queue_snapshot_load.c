@@ -38,7 +38,7 @@ static bool position_complete(struct queue_restore *re)
 /* Validates a partition's arrays after the last of their records has been read, and reconstructs its offset gaps. */
 static bool arrays_complete(struct partition *p)
 {
-    return marks_whole(p) && part_find_gaps(p) && small_is_complete(p) &&
+    return marks_whole(p) && part_is_consistent(p) && part_find_gaps(p) && small_is_complete(p) &&
            p->keys.len == (p->topic->config.ordered ? p->end - p->floor - part_gaps(p, p->floor, p->end) : 0);
 }
 
@@ -92,6 +92,8 @@ static bool load_key(struct partition *p, struct reader *r)
     return true;
 }
 
+/* An erased message at the floor is accepted, because cluster versions below FEATURE_GAP_ERASED leave one there when
+ * the floor jumps over a gap. */
 static bool load_erased(struct partition *p, struct reader *r)
 {
     uint64_t offset = reader_u64(r),
