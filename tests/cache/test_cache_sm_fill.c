@@ -1,10 +1,11 @@
 /* Rights to fill and last values in the cache's memory (cache_sm_fill.c), on two replicas whose tables differ; with a naive model of rights. */
 #include "memory_world.h"
+#include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "nodes/legacy/cache_entries.h"
 
 #include <stdlib.h>
 
-enum { KEYS = 12, FILL_MS = 100, STEPS = 40000, LONG = 1 << 30 };
+enum { KEYS = 12, FILL_MS = 100, STEPS = 40000, LONG = 1 << 30, END_RECORD_BYTES = 13 };
 
 struct lease { uint8_t kind; uint64_t token, left_ms; bool has_stale; uint64_t age_ms, version; slice_t value; };
 
@@ -386,6 +387,31 @@ static void test_damaged_snapshot(void **state)
     buf_fini(&saved);
 }
 
+/* A last value whose record follows a value of the same key is refused (F4). */
+static void test_stale_of_existing_key(void **state)
+{
+    (void)state;
+    struct buf saved = {0};
+    assert_true(fill(mem_key(1), right(mem_key(1), FILL_MS)));
+    for (uint32_t k = 1; k <= 2; k++) {
+        struct cache_sm *m = mem_new(3, 0);
+        buf_clear(&saved);
+        cache_sm_snapshot_begin(mem.sm[0], 2);
+        while (!cache_sm_snapshot_step(mem.sm[0], 1000, &saved)) {
+        }
+        size_t end = saved.len - END_RECORD_BYTES, total = saved.len, at = record_begin(&saved, REC_STALE);
+        buf_put_u64(&saved, 0);
+        buf_put_u64(&saved, 0);
+        buf_put_bytes(&saved, mem_key(k));
+        buf_put_bytes(&saved, SLICE_LIT("old"));
+        record_end(&saved, at);
+        assert_true(cache_sm_restore_piece(m, slice_of(saved.ptr, end)));
+        assert_int_equal(cache_sm_restore_piece(m, slice_of(saved.ptr + total, saved.len - total)), k != 1);
+        cache_sm_free(m);
+    }
+    buf_fini(&saved);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -397,6 +423,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_stale, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_bounds, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_damaged_snapshot, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(test_stale_of_existing_key, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_model, mem_begin, mem_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -351,11 +351,16 @@ bool sm_fill_restore(struct cache_sm *m, struct reader *r)
     return true;
 }
 
+/* The total size is not checked, because release 0.3 counted fewer bytes for each last value and may have kept more of them. */
 bool sm_stale_restore(struct cache_sm *m, struct reader *r)
 {
     uint64_t version = reader_u64(r), gone_ms = reader_u64(r);
     slice_t key = reader_bytes(r), value = reader_bytes(r);
     if (!r->ok || key.len > LIMIT_KEY_BYTES || value.len > LIMIT_COMMAND_BYTES || version > m->index || gone_ms > m->now_ms || stale_find(m, key) != NULL) {
+        return false;
+    }
+    const struct cell *c = sm_cell(m, key);
+    if (c != NULL && c->key_bits & CELL_EXISTS) { /* F4 */
         return false;
     }
     stale_add(m, key, value, version, gone_ms);

@@ -68,6 +68,9 @@ bool sm_votes_restore(struct cache_sm *m, struct reader *r)
     if (m->opt.members == 0) {
         return false; /* votes exist only under PBFT */
     }
+    if (m->stales.n > 0) {
+        return false; /* Votes are written before last values. A new limit would now evict what is being restored. */
+    }
     for (uint32_t i = 0; i < m->opt.members; i++) {
         m->votes[i] = reader_u64(r);
     }

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 enum { WALKS_PER_STEP = 1024, COPIES_BYTES = 64 * 1024 * 1024, LAST_VERSION_WHOLE = 1 /* the last that has GRAVES and FILLS whole */ };
+enum { CELL_VALUE_BYTES_MAX = (1 << 28) - 1 /* the most that cell.value_len can hold */ };
 
 static void forget_mark(void *arg, struct cell *c)
 {
@@ -247,7 +248,7 @@ static bool load_cell(struct cache_sm *m, struct reader *r, bool filled, uint8_t
         (!item.exists && (filled || item.expire_ms != 0)) || sm_cell(m, key) != NULL) {
         return false;
     }
-    if (type > CACHE_TYPE_MAX || (type != 0 && (!item.exists || item.large)) ||
+    if (item.value.len > CELL_VALUE_BYTES_MAX || type > CACHE_TYPE_MAX || (type != 0 && (!item.exists || item.large)) ||
         (type >= CACHE_TYPE_LIST && !sm_collection_value_restore(m, type, item.value))) {
         return false;
     }

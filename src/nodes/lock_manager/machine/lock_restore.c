@@ -175,6 +175,9 @@ static bool load_place(struct lock_sm *sm, struct resource *res, struct reader *
     if (!r->ok || w == NULL || which >= w->n || w->places[which].resource != NULL) {
         return false;
     }
+    if (ahead && res->n_places > 0 && !CONTAINER_OF(res->places.prev, struct place, in_resource)->ahead) {
+        return false; /* Waiters whose owners already hold the resource come first. */
+    }
     w->places[which].resource = res;
     w->places[which].ahead = ahead;
     list_push_back(&res->places, &w->places[which].in_resource);
