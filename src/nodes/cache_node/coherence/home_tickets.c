@@ -40,11 +40,9 @@ void tickets_free(struct home *h)
     list_each_safe(it, &h->notices) {
         notice_free(h, CONTAINER_OF(it, struct notice, link));
     }
-    struct map_node *n = map_first(&h->tickets);
-    while (n != NULL) {
-        struct ticket *t = CONTAINER_OF(n, struct ticket, by_no);
-        n = map_next(&h->tickets, n);
-        free(t);
+    size_t at = 0;
+    for (struct map_node *n; (n = map_take(&h->tickets, &at)) != NULL;) {
+        free(CONTAINER_OF(n, struct ticket, by_no));
     }
     map_fini(&h->tickets);
     map_fini(&h->notices_by_seq);
