@@ -79,6 +79,36 @@ static void a_publish_to_a_stale_id_that_runs_out_of_time_can_be_retried(void **
     assert_non_null(strstr(one_take(o, 1), "\r\ns:"));
 }
 
+static void a_transaction_with_a_stale_id_that_runs_out_of_time_can_be_retried(void **state)
+{
+    static const char transaction[] = "MULTI\r\nQUEUE.PUBLISH s second\r\nEXEC\r\n";
+    struct one_node *o = *state;
+    one_ask(o, 1, "XADD s 1-1 f v");
+    assert_non_null(strstr(one_ask(o, 1, "QUEUE.PUBLISH s first"), "s:0:")); /* The node caches the stream's ID. */
+    assert_string_equal(one_ask(o, 2, "DEL s"), ":1\r\n");
+    one_ask(o, 2, "XADD s 1-1 f v");
+
+    /* Two attempts each find that their stream is gone. Only together do they exceed the request timeout. */
+    uint64_t attempt_ms = o->options.request_timeout_ms / 2 + 1;
+    o->slow_disk = true;
+    one_send(o, 1, transaction);
+    one_run(o, attempt_ms);
+    one_disk_catches_up(o);
+    o->slow_disk = true;
+    one_send(o, 2, "DEL s\r\n");
+    one_run(o, attempt_ms);
+    one_disk_catches_up(o);
+    assert_string_equal(one_take(o, 2), ":1\r\n");
+    const char *reply = one_take(o, 1);
+    if (strstr(reply, "+QUEUED\r\n-LOADING ") == NULL) {
+        fail_msg("the publisher was told: %s", reply);
+    }
+    assert_string_equal(one_ask(o, 2, "EXISTS s"), ":0\r\n");
+    one_send(o, 1, transaction);
+    one_run(o, o->options.request_timeout_ms);
+    assert_non_null(strstr(one_take(o, 1), "\r\ns:"));
+}
+
 static void a_pipeline_is_carried_out_in_its_order(void **state)
 {
     struct one_node *o = *state;
@@ -154,6 +184,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_reader_misses_nothing_while_streams_are_made_for_it, begin, end),
         cmocka_unit_test_setup_teardown(a_write_creates_a_stream_that_a_read_just_missed, begin, end),
         cmocka_unit_test_setup_teardown(a_publish_to_a_stale_id_that_runs_out_of_time_can_be_retried, begin, end),
+        cmocka_unit_test_setup_teardown(a_transaction_with_a_stale_id_that_runs_out_of_time_can_be_retried, begin, end),
         cmocka_unit_test_setup_teardown(a_pipeline_is_carried_out_in_its_order, begin, end),
         cmocka_unit_test_setup_teardown(reads_create_no_stream, begin, end),
         cmocka_unit_test_setup_teardown(flushall_removes_an_empty_stream, begin, end),

@@ -5,6 +5,7 @@
  * replies can be sent before that header, so they can be discarded if the transaction does not commit. */
 #include "nodes/doors/transaction.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/gather.h"
@@ -192,13 +193,17 @@ static bool results_are_valid(const struct transaction *t, slice_t results)
     return reader_done(&r);
 }
 
-/* Returns true if the transaction was refused with NOTOPIC and there is still time to retry it. One of its topics was
- * deleted, recreated or is still being created. That is not the client's fault, and nothing was applied. */
-static bool should_retry(const struct transaction *t, struct reply a)
+/* Returns true if the transaction was refused with NOTOPIC. One of its topics was deleted, recreated or is still being
+ * created. That is not the client's fault, and nothing was applied. */
+static bool target_is_missing(struct reply a)
 {
     enum error_word w;
-    return a.kind == REPLY_REFUSED && t->multi_state.n > 0 && t->n->now_ms < t->multi_state.until_ms &&
-           error_find(a.bytes, &w) && w == ERROR_NOTOPIC;
+    return a.kind == REPLY_REFUSED && error_find(a.bytes, &w) && w == ERROR_NOTOPIC;
+}
+
+static bool should_retry(const struct transaction *t, struct reply a)
+{
+    return target_is_missing(a) && t->multi_state.n > 0 && t->n->now_ms < t->multi_state.until_ms;
 }
 
 static void retry(struct node *n, struct conn *c, struct transaction *t)
@@ -241,6 +246,10 @@ void transaction_finish(struct transaction *take_t, struct reply a, bool watch_f
             retry(n, c, t);
         } else if (c != NULL && watch_failed) {
             reply_header(n, c, t, c->proto == 3 ? SLICE_LIT("_\r\n") : SLICE_LIT("*-1\r\n"));
+        } else if (c != NULL && target_is_missing(a) && n->cluster_version >= FEATURE_ENGINE) {
+            conn_reply(n, c, t->slot,
+                       SLICE_LIT("-LOADING a topic or stream was being created or replaced, and was not ready in time: "
+                                 "nothing of the transaction was done, retry\r\n"));
         } else if (c != NULL) {
             conn_reply(n, c, t->slot, a.bytes);
         }
