@@ -480,9 +480,8 @@ void queue_claims_drop(struct node_group *g, node_id_t from)
 }
 
 /* Sent or not, it does not wait any more: whoever leads answers at once what it finds. */
-void claim_withdraw(struct node *n, uint64_t seq)
+void claim_expire(struct node *n, uint64_t seq)
 {
-    static const uint8_t nothing[5] = {QUEUE_DONE};
     struct request *r = request_find(n, seq);
     if (r == NULL) {
         return;
@@ -492,9 +491,7 @@ void claim_withdraw(struct node *n, uint64_t seq)
     if (!timer_armed(&r->timer)) {
         wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms);
     }
-    if (r->state == REQUEST_PARKED && r->uncertain == 0) {
-        request_answer(n, seq, reply_result(slice_of(nothing, sizeof nothing)));
-    } else if (r->state == REQUEST_PROPOSED) {
+    if (r->state == REQUEST_PROPOSED) {
         queue_claim_cancel(n, &n->groups[r->group], 0, seq);
     } else if (r->state == REQUEST_SENT && r->waits) {
         struct node_peer *p = node_peer_of(n, r->sent_to);
@@ -507,5 +504,16 @@ void claim_withdraw(struct node *n, uint64_t seq)
             m.u.forward.payload = slice_of(payload, sizeof payload);
             links_send(n, p, &m);
         }
+    }
+}
+
+void claim_withdraw(struct node *n, uint64_t seq)
+{
+    static const uint8_t nothing[5] = {QUEUE_DONE};
+    const struct request *r = request_find(n, seq);
+    if (r != NULL && r->state == REQUEST_PARKED && r->uncertain == 0) {
+        request_answer(n, seq, reply_result(slice_of(nothing, sizeof nothing)));
+    } else {
+        claim_expire(n, seq);
     }
 }

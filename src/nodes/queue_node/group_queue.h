@@ -135,6 +135,8 @@ uint64_t queue_next_due_ms(const struct node_group *g);     /* log time */
 enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_id_t from, uint64_t seq, slice_t payload);
 /* Sent or not, a claim of this node does not wait any more: it is answered soon, empty unless it was granted. */
 void claim_withdraw(struct node *n, uint64_t seq);
+/* Ends a claim's wait like claim_withdraw, but only a leader may answer it. It fails if none does in time. */
+void claim_expire(struct node *n, uint64_t seq);
 void queue_claim_cancel(struct node *n, struct node_group *g, node_id_t from, uint64_t seq);
 /* A claim of req was applied. True: it is parked again or was somebody's who is gone, there is nothing to answer. */
 bool queue_claim_applied(struct node *n, struct node_group *g, const struct queue_result *r);

@@ -291,6 +291,7 @@ void consume_timers(struct node *n)
     while (!list_empty(&due)) {
         struct consume *x = CONTAINER_OF(due.next, struct consume, timer.link);
         list_remove(due.next);
+        x->timed_out = n->now_ms >= x->until_ms;
         consume_due(n, x);
     }
 }

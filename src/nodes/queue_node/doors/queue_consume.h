@@ -37,6 +37,7 @@ struct consume {
     uint32_t n_checks;           /* ... on their way */
     bool over;                /* its time is up ... */
     bool unblocked;           /* ... since CLIENT UNBLOCK said ERROR: it hears that when there is nothing */
+    bool timed_out;           /* BLOCK has expired, as opposed to a wait that was interrupted */
     bool withdrawn;           /* X3: its claims were asked to come back */
     uint32_t busy;            /* inside its own code: answers that come at once must not free it */
     struct claim_sent *sent;  /* owned */

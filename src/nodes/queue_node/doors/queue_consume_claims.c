@@ -1,11 +1,14 @@
 /* The claims of a consume: which groups it asks, and what their answers mean for it (docs/internals/queue.md, "Claims"). The invariants are queue_consume.c's.
  *
  * Not here: its beginning, its end and its time (queue_consume.c), what a message looks like (queue_view.c). */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_consume.h"
 #include "utils/array.h"
 
 void consume_withdraw(struct node *n, struct consume *x)
 {
+    /* An empty reply to a timeout tells the client that there are no messages, which only a leader can know. */
+    bool needs_leader = x->timed_out && x->state != CONSUME_ENDED && n->cluster_version >= FEATURE_ENGINE;
     uint32_t count = 0;
     uint64_t *seqs = xmalloc((x->n_sent + 1) * sizeof *seqs);
     for (uint32_t i = 0; i < x->n_sent; i++) {
@@ -14,7 +17,11 @@ void consume_withdraw(struct node *n, struct consume *x)
         }
     }
     for (uint32_t i = 0; i < count; i++) {
-        claim_withdraw(n, seqs[i]);
+        if (needs_leader) {
+            claim_expire(n, seqs[i]);
+        } else {
+            claim_withdraw(n, seqs[i]);
+        }
     }
     free(seqs);
 }
