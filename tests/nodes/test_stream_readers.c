@@ -2,6 +2,8 @@
  * up. */
 #include "one_node.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
+
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -109,6 +111,46 @@ static void a_transaction_with_a_stale_id_that_runs_out_of_time_can_be_retried(v
     assert_non_null(strstr(one_take(o, 1), "\r\ns:"));
 }
 
+static void stay_below_the_engine(struct node_options *options)
+{
+    options->version_max = FEATURE_ENGINE - 1;
+    options->groups = 1; /* RENAMENX, COPY and MOVE need both names in one group. */
+}
+
+/* A stream that shared its name with a string at the upgrade has no key, even after the string has been deleted. */
+static void a_stream_without_a_key_keeps_its_name_unless_it_is_replaced(void **state)
+{
+    static struct one_node node;
+    struct one_node *o = *state = &node;
+    one_options = stay_below_the_engine;
+    one_start(o, 1);
+    one_options = NULL;
+    one_open(o, 1, DOOR_RESP);
+    one_run(o, 1000);
+    assert_string_equal(one_ask(o, 1, "XADD s 1-1 f old"), "$3\r\n1-1\r\n");
+    assert_string_equal(one_ask(o, 1, "SET s text"), "+OK\r\n");
+    o->options.version_max = CLUSTER_VERSION_NEWEST;
+    one_begin_again(o);
+    one_open(o, 3, DOOR_RESP);
+    one_send(o, 3, "CLUSTER.UPGRADE\r\n");
+    one_run(o, 5000);
+    one_open(o, 2, DOOR_RESP);
+    assert_non_null(strstr(one_ask(o, 2, "XLEN s"), "-WRONGTYPE"));
+    assert_string_equal(one_ask(o, 2, "DEL s"), ":1\r\n");
+
+    one_ask(o, 2, "XADD other 2-1 f new");
+    assert_string_equal(one_ask(o, 2, "RENAMENX other s"), ":0\r\n");
+    assert_string_equal(one_ask(o, 2, "COPY other s"), ":0\r\n");
+    one_ask(o, 2, "SELECT 2");
+    one_ask(o, 2, "XADD s 2-1 f new");
+    assert_string_equal(one_ask(o, 2, "MOVE s 0"), ":0\r\n");
+    one_ask(o, 2, "SELECT 0");
+    assert_non_null(strstr(one_ask(o, 2, "XRANGE s - +"), "old"));
+
+    assert_string_equal(one_ask(o, 2, "COPY other s REPLACE"), ":1\r\n");
+    assert_non_null(strstr(one_ask(o, 2, "XRANGE s - +"), "new"));
+}
+
 static void a_pipeline_is_carried_out_in_its_order(void **state)
 {
     struct one_node *o = *state;
@@ -185,6 +227,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_write_creates_a_stream_that_a_read_just_missed, begin, end),
         cmocka_unit_test_setup_teardown(a_publish_to_a_stale_id_that_runs_out_of_time_can_be_retried, begin, end),
         cmocka_unit_test_setup_teardown(a_transaction_with_a_stale_id_that_runs_out_of_time_can_be_retried, begin, end),
+        cmocka_unit_test_teardown(a_stream_without_a_key_keeps_its_name_unless_it_is_replaced, end),
         cmocka_unit_test_setup_teardown(a_pipeline_is_carried_out_in_its_order, begin, end),
         cmocka_unit_test_setup_teardown(reads_create_no_stream, begin, end),
         cmocka_unit_test_setup_teardown(flushall_removes_an_empty_stream, begin, end),

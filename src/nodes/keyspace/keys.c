@@ -53,6 +53,12 @@ static void take_value(struct key *to, const struct key *from)
     to->expire_ms = from->expire_ms;
 }
 
+/* Returns true if `from` can get the name of `to` without replacing anything. */
+static bool name_is_free(struct command_context *c, const struct key *from, const struct key *to)
+{
+    return to->type == KEY_ABSENT && !(from->type == KEY_STREAM && stream_exists_without_key(c, to->name));
+}
+
 /* Moves an existing key to a new name. Returns false with an error in the reply. Otherwise *moved says whether the key
  * has the new name now, which with `only_new` it does not if that name was taken. */
 static bool move_key(struct command_context *c, struct key *from, slice_t name, bool only_new, bool *moved)
@@ -61,7 +67,7 @@ static bool move_key(struct command_context *c, struct key *from, slice_t name, 
     if (!key_open_write(c, name, KEY_ANY, &to)) {
         return false;
     }
-    *moved = !only_new || to.type == KEY_ABSENT;
+    *moved = !only_new || name_is_free(c, from, &to);
     if (!*moved || slice_eq(from->name, name)) {
         return true;
     }
@@ -175,7 +181,7 @@ static void copy_command(struct command_context *c)
     struct destination d;
     struct key from, to = {0};
     if (open_source(c, &d, &from) && (from.type == KEY_ABSENT || key_open_write(c, buf_slice(&d.name), KEY_ANY, &to))) {
-        bool copies = from.type != KEY_ABSENT && (d.replace || to.type == KEY_ABSENT);
+        bool copies = from.type != KEY_ABSENT && (d.replace || name_is_free(c, &from, &to));
         if (!copies) {
             resp_int(c->reply, 0);
         } else if (copy_value(c, &from, &to)) {

@@ -31,6 +31,14 @@ static uint64_t topic_version(const struct queue_sm *sm, uint64_t topic)
     return version;
 }
 
+/* Returns the ID of the name's unattached stream, or 0 if it has none that was used. */
+static uint64_t used_unattached(const struct queue_sm *sm, slice_t name)
+{
+    struct topic_config config;
+    uint64_t id = queue_sm_topic_without_key(sm, name, &config);
+    return topic_version(sm, id) == STREAM_UNATTACHED && queue_sm_stream_is_used(sm, id) ? id : 0;
+}
+
 /* --- Opening */
 
 static bool find_stream(struct command_context *c, struct stream *s)
@@ -72,6 +80,11 @@ bool stream_may_take_name(struct command_context *c, slice_t name)
            command_error(c, "ERR",
                          "the new name belongs to a topic, which a stream cannot replace: nothing was done. Delete the "
                          "topic with QUEUE.DELETE first");
+}
+
+bool stream_exists_without_key(struct command_context *c, slice_t name)
+{
+    return used_unattached(sm_of(c->run->g), name) != 0;
 }
 
 /* --- Changing */
@@ -259,12 +272,10 @@ void stream_key_update(struct node *n, struct node_group *g, const struct applie
     struct queue_sm *sm = sm_of(g);
     struct cache_item item;
     struct store_position position;
-    struct topic_config config;
     uint8_t handle[HANDLE_BYTES];
     cache_sm_read(cache_machine(g), name, e->time_ms, &item, &position);
-    uint64_t root = root_in(&item), unattached = item.exists ? 0 : queue_sm_topic_without_key(sm, name, &config);
-    bool attaches = topic_version(sm, unattached) == STREAM_UNATTACHED && queue_sm_stream_is_used(sm, unattached);
-    if (attaches) {
+    uint64_t root = root_in(&item), unattached = item.exists ? 0 : used_unattached(sm, name);
+    if (unattached != 0) {
         queue_sm_attach_stream(sm, unattached);
         root = topic_root(unattached);
         item.type = KEY_STREAM - KEY_STRING;

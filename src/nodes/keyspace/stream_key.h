@@ -52,6 +52,10 @@ bool stream_message_at(struct command_context *c, const struct stream *s, uint64
 /* Returns true if RENAME, MOVE or COPY may give a stream this name. Otherwise the reply has an error. */
 bool stream_may_take_name(struct command_context *c, slice_t name);
 
+/* Returns true if the name has an unattached stream that was used. Stream commands reach it while the name has no key,
+ * so RENAMENX, MOVE and COPY must not give the name to another stream unless they may replace it. */
+bool stream_exists_without_key(struct command_context *c, slice_t name);
+
 /* The callbacks key_stream and has_room of struct queue_sm_options. `group` is a struct node_group. */
 uint64_t stream_key_root(void *group, slice_t name);
 bool stream_has_room(void *group, uint64_t bytes);
