@@ -14,6 +14,7 @@ test('lock_authorize', executable('test_lock_authorize', 'test_lock_authorize.c'
 test('lock_key', executable('test_lock_key', 'test_lock_key.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_batch', executable('test_lock_batch', 'test_lock_batch.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_idem', executable('test_lock_idem', 'test_lock_idem.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
+test('lock_token_bound', executable('test_lock_token_bound', 'test_lock_token_bound.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_pack', executable('test_lock_pack', 'test_lock_pack.c', dependencies : [lock_world_dep, cmocka_dep]), suite : ['locks', 'slow'])
 test('lock_txn', executable('test_lock_txn', 'test_lock_txn.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks', timeout : 120)
 test('lock_origin_timeout', executable('test_lock_origin_timeout', 'test_lock_origin_timeout.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
