@@ -2,6 +2,7 @@
  * of it may have been forgotten (links.c). */
 #include "four_nodes.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "utils/limits.h"
 
@@ -9,13 +10,23 @@
 #include <stdarg.h>
 #include <cmocka.h>
 
-enum { SETTLE_MS = 10000 };
+enum { SETTLE_MS = 10000, USUAL_ELECTION_MS = 300, LONGEST_ELECTION_MS = 120000 };
+
+/* Starts a cluster whose links use this ELECTION_TIMEOUT_MAX. Raft keeps the usual one, to elect a leader quickly. */
+static struct four *start(uint32_t election_ms_max, void (*configure)(int n, struct node_options *options))
+{
+    struct four *f = four_start_raft_with(configure);
+    for (int n = 0; n < FOUR; n++) {
+        four_node(f, n)->opt.election_ms_max = election_ms_max;
+    }
+    four_run(f, SETTLE_MS);
+    return f;
+}
 
 /* Suspends all nodes for `ms` while a write is on its way to the leader. Returns true if the leader then logs it. */
-static bool is_logged_after_suspension(uint64_t ms)
+static bool is_logged_after_suspension(uint64_t ms, uint32_t election_ms_max)
 {
-    struct four *f = four_start_raft();
-    four_run(f, SETTLE_MS);
+    struct four *f = start(election_ms_max, NULL);
     int leader = (int)four_node(f, 0)->groups[0].leader - 1, follower = (leader + 1) % FOUR;
     assert_string_equal(four_ask(f, follower, 0, "SET k old"), "+OK\r\n");
     four_pause(f, leader, true);
@@ -42,13 +53,36 @@ static bool is_logged_after_suspension(uint64_t ms)
 static void test_a_request_survives_a_short_suspension(void **state)
 {
     (void)state;
-    assert_true(is_logged_after_suspension(LIMIT_IDEM_MS / 4));
+    assert_true(is_logged_after_suspension(LIMIT_IDEM_MS / 4, USUAL_ELECTION_MS));
 }
 
 static void test_a_request_is_discarded_after_a_long_suspension(void **state)
 {
     (void)state;
-    assert_false(is_logged_after_suspension(LIMIT_IDEM_MS));
+    assert_false(is_logged_after_suspension(LIMIT_IDEM_MS, USUAL_ELECTION_MS));
+    assert_false(is_logged_after_suspension(LIMIT_IDEM_MS, LONGEST_ELECTION_MS));
+}
+
+/* Without clock polls, as under PBFT, only keepalives cross an idle link. */
+static void disable_clock_polls(int n, struct node_options *options)
+{
+    (void)n;
+    options->version_max = FEATURE_CLOCK - 1;
+}
+
+static void fail_on_close(void *arg, int n, const struct effect *effect)
+{
+    (void)arg, (void)n;
+    assert_int_not_equal(effect->type, EF_LINK_CLOSE);
+}
+
+static void test_idle_links_stay_open_with_the_longest_election_timeout(void **state)
+{
+    (void)state;
+    struct four *f = start(LONGEST_ELECTION_MS, disable_clock_polls);
+    four_observe(f, fail_on_close, NULL);
+    four_run(f, 2 * LONGEST_ELECTION_MS);
+    four_stop(f);
 }
 
 int main(void)
@@ -56,6 +90,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_request_survives_a_short_suspension),
         cmocka_unit_test(test_a_request_is_discarded_after_a_long_suspension),
+        cmocka_unit_test(test_idle_links_stay_open_with_the_longest_election_timeout),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -28,6 +28,8 @@
 #include <stdio.h>
 
 enum { DIAL_FIRST_MS = 20, DIAL_MS_MAX = 250, SILENT_ELECTIONS = 3 };
+/* A link that has not been read for STALE_MS is closed. Keepalives must be more frequent, so that an idle link stays open. */
+enum { STALE_MS = LIMIT_IDEM_MS / 2, KEEPALIVE_MS_MAX = STALE_MS / 3 };
 
 #define KEYSPACE_DIFFERS "its KEYSPACE differs: unset it or make it equal on all nodes, and upgrade releases before 0.6.0, which are always sharded"
 
@@ -427,7 +429,7 @@ static uint64_t silence_limit_ms(const struct node *n)
 static bool is_stale(const struct node *n, const struct link *l, const struct node_peer *p)
 {
     uint64_t unread_ms = n->now_ms - (p != NULL && l->hello_seen ? p->heard_ms : l->opened_ms);
-    return unread_ms > LIMIT_IDEM_MS / 2 && unread_ms > silence_limit_ms(n);
+    return unread_ms > STALE_MS;
 }
 
 void links_partial_frame(struct node *n, link_id_t id)
@@ -576,7 +578,7 @@ void links_timers(struct node *n)
 {
     bool keepalive = n->now_ms >= n->keepalive_ms;
     if (keepalive) {
-        n->keepalive_ms = n->now_ms + n->opt.election_ms_max;
+        n->keepalive_ms = n->now_ms + (n->opt.election_ms_max < KEEPALIVE_MS_MAX ? n->opt.election_ms_max : KEEPALIVE_MS_MAX);
         links_drop_mute(n);
         members_keepalive_next(n);
         members_announce_next(n);
