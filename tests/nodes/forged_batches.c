@@ -425,6 +425,18 @@ static uint32_t reply_to_batches(struct one_node *o, struct reader *choices)
     return replies;
 }
 
+static bool replies_are_complete(slice_t out)
+{
+    for (size_t at = 0, len; at < out.len; at += len) {
+        len = resp_reply_size(slice_of(out.ptr + at, out.len - at));
+        syn_assert(len != SIZE_MAX);
+        if (len == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 uint32_t forged_leader_serve(struct one_node *o, conn_id_t conn, struct reader *choices)
 {
     uint32_t replies = 0;
@@ -437,10 +449,10 @@ uint32_t forged_leader_serve(struct one_node *o, conn_id_t conn, struct reader *
         replies += reply_to_batches(o, choices);
         one_run(o, 1);
     }
-    const struct buf *out = &o->conns[conn].out;
-    for (size_t at = 0, len; at < out->len; at += len) {
-        len = resp_reply_size(slice_of(out->ptr + at, out->len - at));
-        syn_assert(len != 0 && len != SIZE_MAX);
+    /* A transaction's reply begins before all of its commands have theirs, and the rest must follow by the timeout. */
+    if (!replies_are_complete(buf_slice(&o->conns[conn].out))) {
+        one_run(o, 2 * o->node->opt.request_timeout_ms);
+        syn_assert(replies_are_complete(buf_slice(&o->conns[conn].out)));
     }
     one_close(o, conn);
     return replies;
