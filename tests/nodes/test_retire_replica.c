@@ -20,6 +20,8 @@
 
 enum { PEER = 2, TERM = 5, QUERY_MS = 1500, INCARNATION = 77 };
 
+enum { TRANSFER = 1 }; /* RAFT_VOTE_TRANSFER, whose header cannot be included beside the peer messages. */
+
 static struct one_node o;
 static uint32_t group;
 static uint64_t number; /* The sequence number of the peer's last message. */
@@ -165,6 +167,22 @@ static void test_a_former_leaders_reply_is_ignored(void **state)
     assert_true(is_hosted());
 }
 
+/* The leader no longer talks to the replica, so it never learns of the term that the failed election began. */
+static void test_a_failed_election_does_not_keep_the_replica(void **state)
+{
+    (void)state;
+    uint64_t req = await_membership_query();
+    struct raft_msg vote = {.type = MSG_VOTE, .group = group, .from = PEER, .term = TERM + 1, .ctx = TRANSFER};
+    one_leader_says(&o, vote);
+    one_run(&o, 1);
+    struct consensus_status st;
+    consensus_status(node_consensus(o.node, group), &st);
+    assert_int_equal(st.term, TERM + 1);
+    reply_with_term(req, TERM);
+    one_run(&o, 200);
+    assert_false(is_hosted());
+}
+
 /* A message from the leader means that the replica may be a member again, and that its log may count towards a
  * quorum. */
 static void test_a_replica_contacted_since_its_query_stays(void **state)
@@ -305,6 +323,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_member_stays, begin, end),
         cmocka_unit_test_setup_teardown(test_a_former_leaders_reply_is_ignored, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_failed_election_does_not_keep_the_replica, begin, end),
         cmocka_unit_test_setup_teardown(test_a_replica_contacted_since_its_query_stays, begin, end),
         cmocka_unit_test_setup_teardown(test_the_next_replica_waits_until_nothing_is_left_of_the_last, begin, end),
         cmocka_unit_test_setup_teardown(test_pending_requests_are_forwarded_again, begin, end),

@@ -2,8 +2,8 @@
  *
  * A removed replica never receives the entry that removes it, because the leader stops replicating to it as soon as
  * that entry is appended. The replica therefore queries the leader once the group is placed on other nodes. It
- * trusts the reply if the leader's term is not lower than its own and no leader has contacted it since the query. A
- * leader that had added it again, and counted on its log, would have contacted it.
+ * trusts the reply if it knows of no leader with a later term and no leader has contacted it since the query. A leader
+ * that had added it again, and counted on its log, would have contacted it.
  *
  * Everything but the term is then discarded: first the retirement is logged durably, then the files are deleted, and
  * only then may the group have a replica here again. That replica may not vote until its leader has admitted it
@@ -124,13 +124,13 @@ static void retire_replica(struct node *n, struct node_group *g, uint64_t term)
     route_leader_changed(n, g); /* Resend the requests that waited for this replica (E3 above). */
 }
 
-/* Returns true if the leader's confirmation of the removal is still valid: it is not from an older term, and no leader
- * has contacted this replica since the query (E1 above). Retirement also waits while a snapshot is being loaded,
+/* Returns true if the leader's confirmation of the removal is still valid: it is not from a former leader, and no
+ * leader has contacted this replica since the query (E1 above). Retirement also waits while a snapshot is being loaded,
  * because late disk reads could be mistaken for those of the next replica. */
-static bool may_retire(const struct node_group *g, uint64_t term)
+static bool may_retire(const struct node_group *g)
 {
-    return g->retirement.removed_term >= term && g->retirement.leader_msgs_at_query == g->leader_msgs &&
-           !g->install.loading;
+    return g->retirement.removed_term >= g->retirement.leader_term &&
+           g->retirement.leader_msgs_at_query == g->leader_msgs && !g->install.loading;
 }
 
 void retire_duty(struct node *n, struct node_group *g)
@@ -150,7 +150,13 @@ void retire_duty(struct node *n, struct node_group *g)
     }
     struct consensus_status st;
     consensus_status(g->consensus, &st);
-    if (g->retirement.removed_term != 0 && may_retire(g, st.term) && !MUTANT("E4")) {
+    /* A failed election can raise the replica's own term above the leader's, and the leader never learns that term
+     * from a replica that it has removed. Only terms that are known to have had a leader therefore count. */
+    uint64_t leader_term = st.leader != 0 ? st.term : st.last_term;
+    if (leader_term > g->retirement.leader_term) {
+        g->retirement.leader_term = leader_term;
+    }
+    if (g->retirement.removed_term != 0 && may_retire(g) && !MUTANT("E4")) {
         retire_replica(n, g, st.term);
     } else if (n->now_ms >= g->retirement.next_query_ms) {
         g->retirement.removed_term = 0;

@@ -21,6 +21,7 @@ struct replica_retirement {
     /* The number of messages received from leaders (node_group.leader_msgs) when the query was sent. If a leader has
      * sent another since, it may have added this replica again, so the reply no longer counts. */
     uint64_t leader_msgs_at_query;
+    uint64_t leader_term;  /* The latest term that this replica knows to have had a leader. */
     uint64_t removed_term; /* The term of the leader that confirmed the removal; 0 if none has. */
     uint32_t leader;       /* The leader that confirmed the removal. */
 };
