@@ -121,6 +121,7 @@ void services_peer_disconnected(struct node *n, node_id_t peer)
 
 void services_peer_restarted(struct node *n, node_id_t peer)
 {
+    cache_peer_restarted(n, peer);
     queue_peer_restarted(n, peer);
     waiters_forget_peer(n, peer);
     access_forget_peer(n, peer);

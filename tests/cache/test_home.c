@@ -276,6 +276,21 @@ static void test_an_older_number_changes_nothing(void **state)
     assert_false(home_is_listened(home));
 }
 
+static void test_a_node_with_a_new_disk_can_listen(void **state)
+{
+    (void)state;
+    lease(ONE, 900);
+    home_holder_restarted(home, ONE);
+    lease(ONE, 5);
+    write_by(TWO, "k", 9);
+    assert_int_equal(released, 0);
+    assert_string_equal(last(ONE, CACHE_MSG_NOTE)->key, "k");
+    home_holder_restarted(home, ONE);
+    assert_true(home_is_listened(home));
+    lease(ONE, 2);
+    assert_false(home_is_listened(home));
+}
+
 static void test_everything_is_one_note(void **state)
 {
     (void)state;
@@ -632,6 +647,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_copies_go_before_anybody_is_told, begin, end),
         cmocka_unit_test_setup_teardown(test_a_note_that_is_lost_is_sent_again_until_the_lease_is_over, begin, end),
         cmocka_unit_test_setup_teardown(test_an_older_number_changes_nothing, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_node_with_a_new_disk_can_listen, begin, end),
         cmocka_unit_test_setup_teardown(test_everything_is_one_note, begin, end),
         cmocka_unit_test_setup_teardown(test_a_lease_that_ended_has_another_number_than_the_next, begin, end),
         cmocka_unit_test_setup_teardown(test_a_member_that_left_is_a_holder_until_its_lease_is_over, begin, end),

@@ -213,6 +213,16 @@ void cache_home_moved(struct node *n, struct node_group *g)
     cacher_home_changed(cache_here(n)->cacher, g->id);
 }
 
+void cache_peer_restarted(struct node *n, node_id_t peer)
+{
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        const struct group_cache *q = group_cache(&n->groups[i]);
+        if (q != NULL && q->home != NULL) {
+            home_holder_restarted(q->home, peer);
+        }
+    }
+}
+
 static void propose_due(struct node *n, struct node_group *g)
 {
     struct home *h = group_cache(g)->home;

@@ -30,6 +30,9 @@ void cache_check_invariants(const struct node *n, const struct node_group *g);
  * leader). Called when the leader may have changed. */
 void cache_home_moved(struct node *n, struct node_group *g);
 
+/* Tells the homes at this node that a peer has connected with a new process. */
+void cache_peer_restarted(struct node *n, node_id_t peer);
+
 /* On the leader, returns the log index up to which all cached copies of overwritten values have been invalidated, or 0
  * if that is not known yet. */
 uint64_t cache_settled_index(const struct node_group *g);

@@ -18,7 +18,7 @@ struct cacher_options {
     uint64_t lease_ms;       /* CACHE_LEASE */
     uint64_t short_lease_ms; /* The lease to ask for where a short one is enough; 0: always ask for lease_ms. Must be 0 with `back`. */
     uint64_t flush_ms;       /* CACHE_FLUSH_INTERVAL */
-    uint64_t first_txn;      /* above all that an earlier life of this node used */
+    uint64_t first_txn;      /* above all that an earlier process used with this data directory */
 };
 
 struct cacher_io {

@@ -58,6 +58,8 @@ void home_vouched(struct home *h, uint64_t begun_ms);
 void home_held(struct home *h, node_id_t node, uint32_t lease_ms);
 /* Proposes lease_ms as the limit of every holder that has a higher one and no lease, so that the next home waits less for idle nodes. */
 void home_limit_idle_holders(struct home *h, uint64_t lease_ms);
+/* Forgets the numbers that the node's previous process used. If its disk was replaced, the new process starts with lower ones. */
+void home_holder_restarted(struct home *h, node_id_t node);
 void home_left(struct home *h, node_id_t node);       /* no member any more: it gets no lease, and is forgotten when those that it had are over */
 /* Who may be forgotten: an UNHOLD is to be proposed, now or, when that fails, when it is named again. 0: nobody. With back, also who has not reported in time: its
  * dirty lines may not come to memory any more, as what others are granted from now on could be read already. */

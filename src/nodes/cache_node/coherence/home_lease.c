@@ -201,6 +201,15 @@ void home_limit_idle_holders(struct home *h, uint64_t lease_ms)
     }
 }
 
+void home_holder_restarted(struct home *h, node_id_t node)
+{
+    uint8_t slot = home_holder(h, node);
+    if (slot != NO_SLOT) {
+        h->holders[slot].refused_txn = 0;
+        h->holders[slot].listen_seq &= 1; /* A listener remains one until its next LEASE says otherwise. */
+    }
+}
+
 void home_left(struct home *h, node_id_t node)
 {
     uint8_t slot = home_holder(h, node);
