@@ -164,6 +164,19 @@ static bool use_connection_session(struct call *c, struct acquire_options *o)
     return true;
 }
 
+/* Appends 12 hexadecimal digits that distinguish this process from the node's earlier ones, whose locks may still be held. Request and
+ * connection numbers begin again at each start, and so does the count of starts after a lost disk or a restore. */
+static void append_process_id(const struct node *n, struct buf *text)
+{
+    enum { DIGITS = 12 };
+    uint64_t origin = node_origin(n->opt.node_uuid, n->opt.incarnation);
+    uint8_t *digits = buf_reserve(text, DIGITS);
+    for (int i = 0; i < DIGITS; i++) {
+        digits[i] = (uint8_t)"0123456789abcdef"[origin >> (60 - 4 * i) & 15];
+    }
+    text->len += DIGITS;
+}
+
 /* May lie in `text`. */
 static slice_t default_owner(struct call *c, const struct acquire_options *o, uint64_t seq, struct buf *text)
 {
@@ -179,11 +192,9 @@ static slice_t default_owner(struct call *c, const struct acquire_options *o, ui
     buf_append_str(text, o->connection ? "connection:" : "request:");
     buf_append_str(text, node_name_of(c->n, c->n->opt.self));
     buf_put_u8(text, '/');
-    number_append(text, o->connection ? c->conn->id : c->n->opt.incarnation);
-    if (!o->connection) {
-        buf_put_u8(text, '/');
-        number_append(text, seq);
-    }
+    append_process_id(c->n, text);
+    buf_put_u8(text, '/');
+    number_append(text, o->connection ? c->conn->id : seq);
     return buf_slice(text);
 }
 
