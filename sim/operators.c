@@ -211,14 +211,27 @@ static void list_members(const struct sim *s, const struct sim_node *self, struc
     }
 }
 
+/* Returns true if the member list of `self` names another node that is still a member. */
+static bool lists_other_member(const struct sim *s, const struct sim_node *self)
+{
+    for (uint32_t i = 0; i < self->opt.n_members; i++) {
+        uint32_t index = self->opt.members[i].id - 1;
+        if (index != self->index && s->nodes[index].member) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void operators_options(struct sim *s, struct sim_node *n)
 {
     const struct operator_settings *x = &n->settings;
     struct node_options *o = &n->opt;
     uint32_t listed = o->n_members;
     /* With SIM_ACT_OLD_LISTS a restarted node keeps its outdated member list. The exception is a node with an empty
-     * disk that lists only itself, because it would bootstrap a new cluster, as scaling.md warns. */
-    bool alone = listed == 1 && sim_storage_is_empty(n->disk);
+     * disk that lists no other current member. It could not find the cluster, or would bootstrap a new one, which is
+     * why scaling.md requires the current list for an empty node. */
+    bool alone = sim_storage_is_empty(n->disk) && !lists_other_member(s, n);
     if (n->life == 0 || alone || !s->operators->on[SIM_ACT_OLD_LISTS]) {
         list_members(s, n, o);
     } else if (listed != operators_members(s)) {
