@@ -125,6 +125,7 @@ struct consensus_status {
     bool quiesced;
     bool ready;            /* leader, and an entry of its own term is committed (reads and grants may be served) */
     node_id_t transferring_to;
+    uint64_t read_round;   /* Under Raft, the newest heartbeat round that consensus_read has started. */
     uint32_t elections;    /* campaigns started since start */
     bool lost;             /* likewise: its disk was, and it counts for nothing yet */
     int64_t clock_off_ms;  /* where replicas may lie: others go on with times that this clock refuses; it is so far ahead of them. 0: it is right */
@@ -138,6 +139,7 @@ struct consensus_status {
 
 struct consensus_peer_status { node_id_t id; bool voter; bool active; bool amnesiac;
                                bool lost_acked_entries; /* lacks entries that it had acknowledged to this leader */
+                               uint64_t read_round; /* The newest round that it has answered in this term. */
                                uint64_t match; uint64_t next; const char *state; };
 
 struct consensus_options {

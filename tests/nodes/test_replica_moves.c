@@ -111,6 +111,27 @@ static void test_a_removal_waits_for_a_silent_voter(void **state)
     assert_true(placement_is_reached(group));
 }
 
+/* The voter fails just before the removal becomes due, so the leader has heard from it within an election timeout. */
+static void test_a_removal_waits_for_a_voter_that_has_just_failed(void **state)
+{
+    (void)state;
+    add_surplus_voter();
+    const struct node_peer *p = node_peer_of(leader, staying);
+    uint64_t heard_ms = p->heard_ms;
+    for (int i = 0; i < SETTLE_MS && p->heard_ms == heard_ms; i++) {
+        four_run(f, 1);
+    }
+    four_pause(f, (int)staying - 1, true);
+    resume_duty();
+    assert_int_equal(config()->count, 3);
+
+    four_pause(f, (int)staying - 1, false);
+    four_run(f, STEP_MS);
+    assert_true(placement_is_reached(group));
+    four_run(f, SETTLE_MS);
+    assert_true(is_quiesced());
+}
+
 static void test_a_removal_does_not_wait_for_a_keepalive(void **state)
 {
     (void)state;
@@ -144,6 +165,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_removal_waits_for_a_silent_voter, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_removal_waits_for_a_voter_that_has_just_failed, begin, end),
         cmocka_unit_test_setup_teardown(test_a_removal_does_not_wait_for_a_keepalive, begin, end),
         cmocka_unit_test_setup_teardown(test_a_silent_learner_is_not_promoted, begin, end),
     };

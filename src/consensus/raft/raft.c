@@ -443,7 +443,7 @@ void raft_status(const struct replica *c, struct consensus_status *out)
         .term = c->term, .leader = c->leader, .commit = c->commit, .applied = c->applied,
         .first = c->log.prev_index + 1, .last = entry_log_last(&c->log), .last_term = entry_log_last_term(&c->log),
         .snapshot = c->snap_index, .durable = c->durable, .quiesced = c->quiesced, .ready = raft_ready(c),
-        .transferring_to = c->transfer_to, .elections = c->elections, .why_no_leader = why_no_leader(c)};
+        .transferring_to = c->transfer_to, .read_round = c->read_round, .elections = c->elections, .why_no_leader = why_no_leader(c)};
 }
 
 uint32_t raft_peers(const struct replica *c, struct consensus_peer_status *out, uint32_t max)
@@ -453,7 +453,7 @@ uint32_t raft_peers(const struct replica *c, struct consensus_peer_status *out, 
     for (uint32_t i = 0; i < n; i++) {
         const struct raft_peer *p = &c->peers[i];
         bool active = p->active && c->now_ms - p->heard_ms <= c->o.election_ms_max;
-        out[i] = (struct consensus_peer_status){.id = p->id, .voter = p->voter, .active = active || c->quiesced,
+        out[i] = (struct consensus_peer_status){.id = p->id, .voter = p->voter, .active = active || c->quiesced, .read_round = p->read_round,
                                                 .amnesiac = p->amnesiac, .lost_acked_entries = p->lost_acked_entries, .match = p->match, .next = p->next, .state = names[p->state]};
     }
     return n;

@@ -116,6 +116,9 @@ struct node_group {
     uint64_t snapshot_index;
     uint64_t backup_ms;        /* When a backup last requested or read this group's snapshot; 0 if never. */
     uint64_t members_retry_ms; /* When the leader next compares the configuration with the placement. */
+    /* The heartbeat round that the remaining voters must answer before the leader removes a voter. It is valid only in
+     * `removal_term`, which is 0 if no round has been started for the next removal. */
+    uint64_t removal_round, removal_term;
     /* When an amnesiac replica may next ask its leader to admit it. */
     uint64_t rejoin_retry_ms;
     /* No transfer to the preferred leader starts before this time. During shutdown, it ends the wait for a transfer. */

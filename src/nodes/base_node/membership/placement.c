@@ -64,6 +64,7 @@ static void place_on_members(struct node *n, enum place_rule rule)
     struct replica_table t = place(n, nodes, n->opt.n_members, replication_factor_of(n), rule);
     for (uint32_t g = 0; g < t.groups; g++) {
         config_from_row(&t.rows[(size_t)g * t.width], t.width, &n->groups[g].placement);
+        n->groups[g].removal_term = 0;
     }
     free(t.rows);
 }
@@ -159,15 +160,16 @@ bool replicas_change(struct node *n, struct node_group *g, const struct consensu
     if (consensus_change_config(g->consensus, next, n->now_ms, &index) != PROPOSE_OK) {
         return false;
     }
+    g->removal_term = 0;
     node_log(n, LOG_INFO, ABOUT_GROUP_PEER(REPLICA, g->id, node), "group %u: %s %s", g->id, action,
              node_name_of(n, node));
     group_touch(n, g);
     return true;
 }
 
-/* Leaders check this before a change, because a configuration whose majority depends on a node that is down, or has
- * lost its disk, would halt the group. */
-bool replicas_have_quorum(struct node *n, const struct node_group *g, const struct consensus_config *c)
+/* Returns true if a majority of the voters in `c` is available and has answered heartbeat round `round`. */
+static bool has_quorum_since(struct node *n, const struct node_group *g, const struct consensus_config *c,
+                             uint64_t round)
 {
     uint32_t voters = 0, n_available = 0;
     for (uint32_t i = 0; i < c->count; i++) {
@@ -175,10 +177,38 @@ bool replicas_have_quorum(struct node *n, const struct node_group *g, const stru
         node_id_t id = c->members[i].id;
         voters += c->members[i].voter;
         n_available +=
-            c->members[i].voter &&
-            (id == n->opt.self || (replica_status(g, id, &ps) && is_reachable(n, &ps) && ps.match > 0 && !ps.amnesiac));
+            c->members[i].voter && (id == n->opt.self || (replica_status(g, id, &ps) && is_reachable(n, &ps) &&
+                                                          ps.match > 0 && !ps.amnesiac && ps.read_round >= round));
     }
     return n_available > voters / 2;
+}
+
+/* Leaders check this before a change, because a configuration whose majority depends on a node that is down, or has
+ * lost its disk, would halt the group. */
+bool replicas_have_quorum(struct node *n, const struct node_group *g, const struct consensus_config *c)
+{
+    return has_quorum_since(n, g, c, 0);
+}
+
+/* Returns true once a majority of the voters in `next` has answered a heartbeat that was sent after the removal became
+ * due. Having heard from a node recently is not enough, because it may have failed since, and its last messages may
+ * have been delayed. The first call starts the round, as a read whose result nobody waits for. */
+static bool confirm_removal(struct node *n, struct node_group *g, const struct consensus_config *next)
+{
+    struct consensus_status st;
+    consensus_status(g->consensus, &st);
+    if (g->removal_term != st.term) {
+        if (!consensus_read(g->consensus, n->read_ctx_next++, n->now_ms)) {
+            return false;
+        }
+        consensus_status(g->consensus, &st);
+        g->removal_round = st.read_round;
+        g->removal_term = st.term;
+    }
+    /* Every heartbeat repeats the round, so a group that stays awake makes up for lost messages. */
+    g->awake_until_ms = n->now_ms + AWAKE_FOR_CHANGE_MS;
+    group_touch(n, g);
+    return has_quorum_since(n, g, next, g->removal_round);
 }
 
 static bool config_add(struct consensus_config *c, node_id_t id, uint64_t disk)
@@ -269,8 +299,9 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
             }
             continue;
         }
+        bool voter = next.members[i].voter;
         config_drop(&next, (int)i);
-        if (!replicas_have_quorum(n, g, &next)) {
+        if (voter ? !confirm_removal(n, g, &next) : !replicas_have_quorum(n, g, &next)) {
             return;
         }
         replicas_change(n, g, &next, "removing", id);
