@@ -5,7 +5,7 @@ import shutil
 
 from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_for
 from compat_data import data_sets, open_stored, speaker
-from test_backup import fill, tool
+from test_backup import consume_all, fill, tool
 from test_inspect import files_of, flip
 import test_node_types
 
@@ -98,6 +98,28 @@ def test_a_survivor_that_had_not_every_group():
             assert say('GET', key) == (f'value{key[3:]}' if survivor.name in placed[group] else None), (key, group)
         assert 'jobs' in str(say('QUEUE.LIST'))
         assert say('QUEUE.PUBLISH', 'jobs', 'goes on', 'KEY', 'k1')
+
+
+def test_consumers_continue_after_the_topic_directory_was_lost():
+    """The partitions remember generations of the consumer group that the rebuilt directory has never issued."""
+    needs_raft('one node alone proves nothing')
+    with Cluster(5, sharded=True) as old, Cluster(1, start=False) as new:
+        placed = old.wait_placed()
+        say = speaker(old.nodes[0])
+        say('QUEUE.CREATE', 'jobs', 'PARTITIONS', len(placed))
+        for consumer in 'abc':
+            say('QUEUE.CONSUME', 'jobs', 'GROUP', 'billing', 'CONSUMER', consumer)
+            say('QUEUE.LEAVE', 'jobs', 'GROUP', 'billing', 'CONSUMER', consumer)
+        survivor = next(node for node in old.nodes if node.name not in placed[0])
+        wait_caught_up(old, survivor)
+        for node in old.nodes:
+            node.terminate()
+        assert 'all of group 0' in rescue(survivor.data, new, '--yes')
+        new.start()
+        say = speaker(new.nodes[0])
+        for i in range(100):
+            say('QUEUE.PUBLISH', 'jobs', f'job{i}', 'KEY', f'k{i}')
+        assert len(consume_all(say, 'jobs', 'billing')) == 100
 
 
 def test_a_survivor_that_served_the_queue_alone():

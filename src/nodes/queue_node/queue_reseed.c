@@ -103,6 +103,30 @@ static bool remove_topic_members(void *arg, const struct topic_row *row)
     return true;
 }
 
+struct generation_search {
+    const struct node *n;
+    struct topics *topics;
+    uint64_t topic;
+};
+
+static void raise_generation(void *arg, const struct group_info *position)
+{
+    const struct generation_search *s = arg;
+    topics_raise_generation(s->topics, s->topic, position->name, position->generation);
+}
+
+/* A rescued directory may have been rebuilt, or may lag behind the partitions. It must not issue their generations
+ * again, because they would refuse the claims of the new members. */
+static bool raise_topic_generations(void *arg, const struct topic_row *row)
+{
+    struct generation_search *s = arg;
+    s->topic = row->id;
+    for (uint32_t p = 0; p < row->config.partitions; p++) {
+        queue_sm_groups(queue_machine(&s->n->groups[row->groups[p]])->sm, row->id, p, raise_generation, s);
+    }
+    return true;
+}
+
 struct found_topic {
     uint64_t topic;
     const struct queue_sm *sm;
@@ -193,6 +217,7 @@ void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
     if (m->topics != NULL) {
         topics_list(r.topics, 0, remove_topic_members, &r);
         apply_all(&r, SERVICE_TOPICS);
+        topics_list(r.topics, 0, raise_topic_generations, &(struct generation_search){.n = n, .topics = m->topics});
     }
     topics_list(r.topics, 0, reopen_topic, &r);
     /* Apply the OPEN operations before dropping the topics that the directory lacks. RENAME changes a stream's ID, and

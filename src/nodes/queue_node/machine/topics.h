@@ -125,6 +125,9 @@ void topics_confirmed(struct topics *t, const struct topic_confirm *o);
 /* Between entries, of a directory that was lost: a topic that a group has partitions of. In the order of ids; known ones stay as they are.
  * A topic whose ID, name or settings the directory could not have issued is ignored. */
 void topics_adopt(struct topics *t, uint64_t id, slice_t name, const struct topic_config *config);
+/* Makes a consumer group's future generations exceed `generation`, even if the directory does not know the group yet.
+ * Call it between entries, while the group has no members. An unknown topic is ignored. */
+void topics_raise_generation(struct topics *t, uint64_t topic, slice_t group, uint64_t generation);
 /* Has this consumer the partition, since that generation? *since: when whoever has it got it; 0: nobody ever did. */
 bool topics_assigned(const struct topics *t, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation, uint64_t *since);
 

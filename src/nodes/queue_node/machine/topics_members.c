@@ -374,6 +374,19 @@ void topic_op_forget(struct topics *t, struct reader *r, struct buf *reply)
     consumer_group_free(t, g);
 }
 
+void topics_raise_generation(struct topics *t, uint64_t topic, slice_t group, uint64_t generation)
+{
+    struct topic *x = topic_get(t, topic);
+    struct consumer_group *g = x != NULL ? consumer_group_find(t, x, group) : NULL;
+    if (g != NULL && g->generation < generation) {
+        consumer_group_changes(t, g);
+        g->generation = generation;
+    } else if (g == NULL && x != NULL && x->floor < generation) {
+        topic_changes(t, x);
+        x->floor = generation;
+    }
+}
+
 bool topics_assigned(const struct topics *t, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation, uint64_t *since)
 {
     const struct topic *x = topic_get(t, topic);
