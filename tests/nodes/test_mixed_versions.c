@@ -224,6 +224,42 @@ static void test_listing_waits_for_a_leader_that_missed_the_upgrade(void **state
     four_stop(f);
 }
 
+static void stay_at_first_version(int n, struct node_options *options)
+{
+    (void)n;
+    options->version_max = CLUSTER_VERSION_FIRST;
+}
+
+/* A leader that has missed the upgrade logs a script as an entry of version 1. A replica that was restored from a
+ * snapshot ignores that entry, so one that has run since the group was created must ignore it too. */
+static void test_script_runs_only_once_its_group_has_left_the_first_version(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft_with(stay_at_first_version);
+    four_run(f, 10000);
+    int leader = (int)four_node(f, 0)->groups[0].leader - 1, follower = (leader + 1) % FOUR;
+    for (int i = 0; i < FOUR; i++) {
+        struct node *n = four_node(f, i);
+        n->opt.version_max = FEATURE_SCRIPTS;
+        for (uint32_t k = 0; k < n->n_peers; k++) {
+            n->peers[k].version_max = FEATURE_SCRIPTS;
+        }
+    }
+    struct node *n = four_node(f, follower);
+    n->cluster_version = FEATURE_SCRIPTS;
+    commands_choose(n, n->doors);
+    const char *script = "EVAL \"return redis.call('INCR',KEYS[1])\" 1 k";
+    four_send(f, follower, 0, script);
+    four_run(f, 100);
+    assert_int_equal(n->groups[0].cluster_version, CLUSTER_VERSION_FIRST);
+    assert_string_equal(four_take(f, follower, 0), "");
+    assert_string_equal(four_ask(f, leader, 0, "GET k"), "$-1\r\n");
+
+    assert_string_equal(four_ask(f, leader, 0, "CLUSTER.UPGRADE"), "+OK\r\n");
+    assert_string_equal(four_ask(f, follower, 1, script), ":1\r\n");
+    four_stop(f);
+}
+
 static void note_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)term, (void)payload, (void)digest;
@@ -269,6 +305,7 @@ int main(void)
         cmocka_unit_test(test_flushall_during_the_upgrade_succeeds_only_if_no_key_is_left),
         cmocka_unit_test(test_scan_that_has_reached_the_streams_finds_them_after_the_upgrade),
         cmocka_unit_test(test_listing_waits_for_a_leader_that_missed_the_upgrade),
+        cmocka_unit_test(test_script_runs_only_once_its_group_has_left_the_first_version),
         cmocka_unit_test(test_pbft_node_stops_before_the_entry_that_raises_the_version_too_far),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -50,7 +50,8 @@ void group_host_machines(struct node *n, struct node_group *g)
     services_each(s) {
         if (g->machine[(*s)->id] == NULL) {
             g->machine[(*s)->id] = (*s)->machine->create(n, g->id);
-            if (g->cluster_version > CLUSTER_VERSION_FIRST && (*s)->machine->set_version != NULL) {
+            /* The first version is set too, because a machine that is restored from a snapshot is always told its version. */
+            if ((*s)->machine->set_version != NULL) {
                 (*s)->machine->set_version(g->machine[(*s)->id], g->cluster_version, g->applied_time);
             }
             if ((*s)->open_replica != NULL) {
