@@ -260,6 +260,62 @@ static void test_script_runs_only_once_its_group_has_left_the_first_version(void
     four_stop(f);
 }
 
+/* Runs the paused node n for a millisecond. */
+static void step_paused(struct four *f, int n)
+{
+    four_pause(f, n, false);
+    four_run(f, 1);
+    four_pause(f, n, true);
+}
+
+/* Steps the paused follower until its FLUSHALL has deleted the stream `s`, and then writes that stream again. The
+ * FLUSHALL must keep the new stream and delete all others. */
+static void write_again_during_flushall(struct four *f, int leader, int follower)
+{
+    for (int steps = 0; strcmp(four_ask(f, leader, 0, "EXISTS s"), ":0\r\n") != 0; steps++) {
+        assert_true(steps < 100);
+        step_paused(f, follower);
+    }
+    assert_string_equal(four_ask(f, leader, 0, "XADD s 2-1 f v"), "$3\r\n2-1\r\n");
+    four_pause(f, follower, false);
+    four_run(f, 100);
+    assert_string_equal(four_take(f, follower, 0), "+OK\r\n");
+    assert_string_equal(four_ask(f, leader, 0, "XLEN s"), ":1\r\n");
+    assert_string_equal(four_ask(f, leader, 0, "DBSIZE"), ":1\r\n");
+}
+
+/* Without the engine, FLUSHALL lists the streams again if one was renamed before it could be deleted. */
+static void test_older_flushall_deletes_a_name_once_despite_a_rename(void **state)
+{
+    (void)state;
+    struct four *f = start_before_upgrade();
+    int leader = (int)four_node(f, 0)->groups[0].leader - 1, follower = (leader + 1) % FOUR;
+    assert_string_equal(four_ask(f, leader, 0, "XADD a 1-1 f v"), "$3\r\n1-1\r\n");
+    four_send(f, follower, 0, "FLUSHALL");
+    step_paused(f, follower);
+    four_run(f, 10); /* The leader lists the streams. */
+    assert_string_equal(four_ask(f, leader, 0, "RENAME a b"), "+OK\r\n");
+    write_again_during_flushall(f, leader, follower);
+    four_stop(f);
+}
+
+/* Without the engine, FLUSHALL deletes streams in pages of 1,000, and a new stream is listed in the last one. */
+static void test_older_flushall_deletes_a_name_once_over_several_pages(void **state)
+{
+    (void)state;
+    struct four *f = start_before_upgrade();
+    int leader = (int)four_node(f, 0)->groups[0].leader - 1, follower = (leader + 1) % FOUR;
+    for (int i = 0; i < 1000; i++) {
+        char add[32];
+        snprintf(add, sizeof add, "XADD s%d 1-1 f v", i);
+        assert_string_equal(four_ask(f, leader, 0, add), "$3\r\n1-1\r\n");
+    }
+    four_send(f, follower, 0, "FLUSHALL");
+    step_paused(f, follower);
+    write_again_during_flushall(f, leader, follower);
+    four_stop(f);
+}
+
 static void note_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)term, (void)payload, (void)digest;
@@ -306,6 +362,8 @@ int main(void)
         cmocka_unit_test(test_scan_that_has_reached_the_streams_finds_them_after_the_upgrade),
         cmocka_unit_test(test_listing_waits_for_a_leader_that_missed_the_upgrade),
         cmocka_unit_test(test_script_runs_only_once_its_group_has_left_the_first_version),
+        cmocka_unit_test(test_older_flushall_deletes_a_name_once_despite_a_rename),
+        cmocka_unit_test(test_older_flushall_deletes_a_name_once_over_several_pages),
         cmocka_unit_test(test_pbft_node_stops_before_the_entry_that_raises_the_version_too_far),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

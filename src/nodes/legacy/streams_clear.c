@@ -1,5 +1,8 @@
 /* Deletes streams for FLUSHALL and FLUSHDB, one page at a time and one group after another. It also deletes the streams
- * that do not count as keys, because each has an entry in the topic directory and no other key command can find it. */
+ * that do not count as keys, because each has an entry in the topic directory and no other key command can find it.
+ *
+ * A group is listed to its end before any of its streams is deleted, and streams that are created after that are kept.
+ * Otherwise a client could find a stream deleted, write it again, and lose that write to the same command. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/legacy/other_types.h"
@@ -14,6 +17,8 @@ struct clear {
     uint32_t database;   /* DATABASES: all */
     uint32_t group, end; /* whose turn it is, and the one behind the last */
     uint64_t cursor;
+    bool listed;     /* The group has been listed to its end once, so `newest` is final. */
+    uint64_t newest; /* The highest topic_root() in that listing. A stream that is created later has a higher one. */
     struct buf page; /* u64 each: streams that are to end */
     bool renamed;    /* one of them, or ended, by somebody else: the group is asked again until it has heard of that */
 };
@@ -32,7 +37,11 @@ static void ask(struct node *n, struct clear *x)
 static void next(struct node *n, struct clear *x)
 {
     x->cursor = x->renamed ? 0 : x->cursor;
-    x->group += x->cursor == 0 && !x->renamed;
+    if (x->cursor == 0 && !x->renamed) {
+        x->group++;
+        x->listed = false;
+        x->newest = 0;
+    }
     if (x->group < x->end) {
         ask(n, x);
     }
@@ -40,12 +49,26 @@ static void next(struct node *n, struct clear *x)
 
 static void known(struct node *n, struct clear *x, struct reader *r)
 {
+    bool is_first_page = x->cursor == 0;
     x->cursor = reader_u64(r);
     x->renamed = false;
     buf_clear(&x->page);
     for (uint32_t i = reader_u32(r); i > 0 && r->ok; i--) {
         reader_bytes(r);
-        buf_put_u64(&x->page, reader_u64(r));
+        uint64_t id = reader_u64(r);
+        if (!x->listed && topic_root(id) > x->newest) {
+            x->newest = topic_root(id);
+        }
+        if (topic_root(id) <= x->newest) {
+            buf_put_u64(&x->page, id);
+        }
+    }
+    if (!x->listed) {
+        x->listed = x->cursor == 0;
+        if (!x->listed || !is_first_page) { /* A listing that fits one page need not be repeated. */
+            ask(n, x);
+            return;
+        }
     }
     if (x->page.len == 0) {
         next(n, x);
