@@ -330,8 +330,9 @@ static bool layout_is_durable(const struct node *n)
 
 bool bootstrap_expects(const struct node *n, const struct node_peer *p)
 {
-    return (n->bootstrap.waiting && p->bootstrap.key == bootstrap_key(n)) || n->bootstrap.sealed_seq != 0 ||
-           !layout_is_durable(n);
+    bool answers_proposals = expects_reply(n) || p->version_max > CLUSTER_VERSION_FIRST;
+    return (n->bootstrap.waiting && (answers_proposals || p->bootstrap.key == bootstrap_key(n))) ||
+           n->bootstrap.sealed_seq != 0 || !layout_is_durable(n);
 }
 
 /* Returns true if a linked peer is bootstrapping, or has bootstrapped, the same cluster as this node, and has not
@@ -339,7 +340,8 @@ bool bootstrap_expects(const struct node *n, const struct node_peer *p)
 static bool has_bootstrapping_peer(const struct node *n)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (peer_linked(&n->peers[i]) && bootstrap_expects(n, &n->peers[i])) {
+        const struct node_peer *p = &n->peers[i];
+        if (peer_linked(p) && (p->bootstrap.key == bootstrap_key(n) || !layout_is_durable(n))) {
             return true;
         }
     }

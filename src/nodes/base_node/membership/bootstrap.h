@@ -63,9 +63,10 @@ uint64_t bootstrap_deadline(const struct node *n);
 /* Handles an ADMIN_BOOTSTRAP message from peer `p`. A malformed message is counted and ignored. */
 void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r);
 
-/* Returns true if this node is still bootstrapping the same cluster as the peer, which may be further along. The
- * bootstrap then creates this node's replicas, so a message from one of the peer's leaders must not create them.
- * Also returns true until the node's keyspace layout is durable. */
+/* Returns true if this node may still turn out to be an initial member of the peer's cluster. The bootstrap then
+ * creates all of this node's replicas, so a message from one of the peer's leaders must not create one: after a
+ * crash, that replica would count as proof that the bootstrap had finished. Also returns true until the node's
+ * keyspace layout is durable. */
 bool bootstrap_expects(const struct node *n, const struct node_peer *p);
 
 /* Adopts an existing cluster's division of groups among services (service_layout.h) from that cluster's `settings`, and
