@@ -33,6 +33,7 @@ struct change {
     enum step (*judge)(struct change *change, struct view *view, struct buf *text);
     struct words request;
     bool sent;              /* The request has been sent, and may have taken effect. */
+    bool seen;              /* A survey has shown the node to remove, so its name is not mistyped. */
     const char *node;       /* The node to add, to remove, or to lead the group. */
     char peer_address[320]; /* The address of the node to add. */
     uint64_t group;
@@ -67,6 +68,12 @@ static enum step judge_joining(const struct view *view, const struct member *m, 
     buf_printf(text, "%s is a member", m->id);
     if (m->state != NODE_UP) {
         buf_append_str(text, ", but is not connected (start it with all members in CLUSTER_NODES, or see its log)");
+        append_obstacle(view, m, text);
+        return STEP_ACCEPTED;
+    }
+    /* No replicas start to move until the member list records the node's type. */
+    if (view->typed && m->type[0] == '\0') {
+        buf_append_str(text, ", but serves nothing yet (if that lasts, check its NODE_TYPE and see its log)");
         append_obstacle(view, m, text);
         return STEP_ACCEPTED;
     }
@@ -123,15 +130,36 @@ static enum step judge_add(struct change *change, struct view *view, struct buf 
     return judge_joining(view, added, text);
 }
 
+/* Fails the removal of a node that is not in the view. If no member reports former members, a mistyped name cannot be
+ * told from a node that was removed earlier, and the message says so. */
+static enum step unknown_to_remove(struct view *view, const struct member *unknown, struct buf *text)
+{
+    no_such_member(view, unknown->id, text);
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
+        if (m->groups_moving != VIEW_UNKNOWN) { /* The same section of INFO lists the former members. */
+            return STEP_FAILED;
+        }
+    }
+    size_t len = text->len;
+    bool left = has_left(view, unknown, text);
+    text->len = len;
+    buf_printf(text,
+               ". Telling a mistyped name from a removed node needs release 0.6.0 and a user that may run INFO. If %s "
+               "was removed earlier, %s",
+               unknown->id, left ? "it has no replicas left" : "it may still have replicas: run the command again");
+    return STEP_FAILED;
+}
+
 static enum step judge_remove(struct change *change, struct view *view, struct buf *text)
 {
     /* Releases before 0.6.0 do not report former members, so the node may vanish from the view. */
     struct member forgotten = {.removed = true};
     const struct member *m = view_node(view, change->node);
-    if (m == NULL && !change->sent) {
-        return no_such_member(view, change->node, text);
-    }
     snprintf(forgotten.id, sizeof forgotten.id, "%s", change->node);
+    change->seen |= m != NULL;
+    if (!change->seen) {
+        return unknown_to_remove(view, &forgotten, text);
+    }
     m = m != NULL ? m : &forgotten;
     if (!m->removed) {
         buf_printf(text, "removing %s", m->id);

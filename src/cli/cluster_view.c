@@ -104,14 +104,16 @@ static struct member *intern_node(struct view *view, slice_t name)
 
 static void read_member_list(struct view *view, const struct node_report *r)
 {
-    slice_t row;
+    slice_t row, type;
     for (struct reader rows = rows_of(buf_slice(&r->nodes)); next_row(&rows, &row);) {
         struct member *m = intern_node(view, resp_field_text(row, "id"));
         if (m != NULL) {
             m->removed = false;
             copy_text(resp_field_text(row, "address"), m->peer_address, sizeof m->peer_address);
             copy_text(resp_field_text(row, "node_type"), m->type, sizeof m->type);
-            view->typed |= m->type[0] != '\0' && strcmp(m->type, setting_table[SETTING_NODE_TYPE].fallback) != 0;
+            /* Old releases leave the field out. It is empty for a node whose type is not recorded yet. */
+            view->typed |= resp_map_value(row, "node_type", &type) &&
+                           strcmp(m->type, setting_table[SETTING_NODE_TYPE].fallback) != 0;
         }
     }
     view->n_members = view->n_nodes;
@@ -150,7 +152,7 @@ static void read_links(struct view *view, struct member *from)
         if (m == NULL) {
             continue;
         }
-        members += !m->removed;
+        members += !m->removed && (!view->typed || field_is(row, "node_type", m->type));
         bool up = !field_is(row, "state", "down");
         uint64_t port = field_number(row, "resp_port"), silent_ms = field_number(row, "silent_ms");
         note_link(view, from, m, up, resp_field_text(row, "client_host"), port);

@@ -4,6 +4,7 @@ import subprocess
 
 from harness import CALM, SLOW, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
 from test_growth import groups_of, newcomers
+from test_node_types import typed, types_of
 from test_status import command, fill, run
 
 
@@ -166,3 +167,44 @@ def test_against_an_older_release():
         fails(cluster.all, 1, 'needs release 0.6.0', 'add', 'n5@127.0.0.1:1', '--wait')
         assert result(cluster.all, 'remove', 'n4', '--wait')['done']
         assert all('n4' not in group for group in replicas_by_leaders(cluster.all))
+
+
+def test_add_waits_until_the_node_serves_something():
+    needs_raft('its members are fixed')
+    with typed({'n1': 'lock_manager', 'n2': 'queue_node,cache_node'}) as cluster:
+        first = cluster.all[0]
+        # This type fits no group, so the member list shows it as empty, like a type that is not recorded yet.
+        new, = newcomers(cluster, ['n3'], {'NODE_TYPE': 'queue_node'})
+        with Waiting([first], 'add', f'n3@127.0.0.1:{new.peer}') as adding:
+            adding.reports('is not connected')
+            new.start()
+            adding.reports('serves nothing yet')
+            new.kill()
+            new.env['NODE_TYPE'] = 'queue_node,cache_node'
+            new.start()
+            assert 'n3 is a member, is ready' in adding.result()
+        assert types_of(first)['n3'] == 'queue_node,cache_node'
+        assert {'n2': 'voter', 'n3': 'voter'} in replicas_by_leaders(cluster.all)
+        assert result([first], 'remove', 'n2', '--wait')['done']
+
+
+def test_remove_when_the_members_do_not_report_former_members():
+    needs_raft('its members are fixed')
+    needs_one_program('this test has its own')
+    old = released('a027c02')
+    with Cluster(3, start=False) as cluster:
+        rest = cluster.all[:2]
+        for node in cluster.all:
+            node.start(old)
+        cluster.wait_ready()
+        wait_raised(cluster)
+        # The replicas stay on n3 until n4 starts.
+        new, = newcomers(cluster, ['n4'])
+        assert result(rest, 'add', f'n4@127.0.0.1:{new.peer}')['changed']
+        assert result(rest, 'remove', 'n3')['changed']
+        with Waiting(rest, 'remove', 'n3') as removing:
+            removing.reports('n3 was removed, but still has a replica')
+            fails(rest, 1, 'n33 is not a member', 'remove', 'n33', '--wait')
+            new.start(old)
+            assert 'it can be stopped' in removing.result()
+        fails(rest, 1, 'If n3 was removed earlier, it has no replicas left', 'remove', 'n3', '--wait')
