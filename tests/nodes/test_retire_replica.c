@@ -78,6 +78,7 @@ static void begin_with(uint32_t version)
     number = 0;
     one_peer_link(&o, PEER);
     announce_version(version);
+    o.node->bootstrap.waiting = false; /* As if the peer had answered that its cluster exists already. */
     assert_false(is_hosted());
     send_heartbeat(TERM);
     assert_true(is_hosted());
