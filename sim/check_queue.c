@@ -357,6 +357,21 @@ static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply
     }
 }
 
+static void on_subscribe(struct entry_of *e, struct reader *r, uint8_t code)
+{
+    struct queue_group o;
+    uint32_t number, group;
+    struct model_topic *t = queue_get_group(r, &o) && o.action == GROUP_SUBSCRIBE ? model_topic_of(e->s, o.topic, &number) : NULL;
+    if (t == NULL || (group = group_number(o.group)) == QSIM_NONE || code != QUEUE_DONE) {
+        return;
+    }
+    for (uint32_t k = 0; k < t->config.partitions; k++) {
+        if (t->parts[k].group == e->group && !t->parts[k].positions[group].exists) {
+            model_position_open(t, &t->parts[k], group);
+        }
+    }
+}
+
 static void on_release(struct entry_of *e, struct reader *r)
 {
     struct queue_release o;
@@ -441,6 +456,7 @@ static void check_entry(struct entry_of *e, const struct queue_head *h, struct r
     case QUEUE_OP_PUBLISH: on_publish(e, r, &rd, out); break;
     case QUEUE_OP_CLAIM: on_claim(e, r, &rd, code); break;
     case QUEUE_OP_SETTLE: on_settle(e, r, &rd); break;
+    case QUEUE_OP_GROUP: on_subscribe(e, r, code); break;
     case QUEUE_OP_RELEASE: on_release(e, r); break;
     case QUEUE_OP_REDRIVE: on_redrive(e, r, &rd, code); break;
     default: break;

@@ -1,4 +1,5 @@
 /* QUEUE.* commands on topics, messages and members. Settling and moving are cmd_queue_settle.c's, what only looks is cmd_queue_query.c's. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/access_check.h"
@@ -536,12 +537,34 @@ static void handle_queue_consume(struct call *c)
     }
 }
 
+enum { JOIN_SUBSCRIBE = 1 };
+
+/* Gives the consumer group a position at every partition. As in QUEUE.CONSUME, an unavailable Raft group is skipped. */
+static void subscribe_joined(struct multi *m)
+{
+    const struct topic_ref *t = m->topic;
+    m->keep_errors = true;
+    for (uint32_t g = 0; g < m->n->opt.groups && t->id == m->topic_id; g++) {
+        uint32_t p = topic_first_partition(t, g);
+        if (p < t->config.partitions) {
+            struct request *r = multi_op(m, g, QUEUE_OP_GROUP, JOIN_SUBSCRIBE);
+            queue_put_group(&r->payload, &(struct queue_group){.topic = t->id, .partition = p, .group = buf_slice(&m->name), .action = GROUP_SUBSCRIBE});
+            request_submit(m->n, r);
+        }
+    }
+}
+
 /* JOIN and LEAVE: what the member has, or had. */
 static void joined(struct multi *m, uint32_t part, slice_t reply)
 {
-    (void)part;
     struct reader r = reader_of(reply);
     uint8_t code = reader_u8(&r);
+    if (part == JOIN_SUBSCRIBE) {
+        if (code == QUEUE_NO_TOPIC) {
+            multi_no_topic(m, false);
+        }
+        return;
+    }
     if (code == TOPIC_DONE && m->args[0] == TOPIC_OP_JOIN) {
         reader_u32(&r);
         code = reader_u8(&r);
@@ -561,6 +584,9 @@ static void joined(struct multi *m, uint32_t part, slice_t reply)
         uint64_t since = reader_u64(&r);
         resp_int(&m->out, partition);
         (void)since;
+    }
+    if (m->n->cluster_version >= FEATURE_ENGINE) {
+        subscribe_joined(m);
     }
 }
 
@@ -594,6 +620,7 @@ static void handle_queue_join(struct call *c)
     local_member_join(c->n, member); /* this node keeps it alive from now on */
     struct multi *m = multi_new(c, t, joined, end_joined);
     m->args[0] = TOPIC_OP_JOIN;
+    buf_append_slice(&m->name, o.group);
     struct request *r = multi_topic_op(m, TOPIC_OP_JOIN);
     topic_put_join(&r->payload, 1);
     topic_put_join_item(&r->payload, &(struct topic_join){.topic = t->id, .group = o.group, .consumer = o.consumer, .ttl_ms = member->ttl_ms,
@@ -634,11 +661,7 @@ static void handle_queue_leave(struct call *c)
         request_submit(n, r);
     }
     for (uint32_t g = 0; g < n->opt.groups; g++) {
-        bool has = false;
-        for (uint32_t p = 0; p < t->config.partitions; p++) {
-            has |= t->groups[p] == g;
-        }
-        if (has) {
+        if (topic_has_group(t, g)) {
             struct request *rel = queue_request(n, g, QUEUE_OP_RELEASE, request_done_ignore);
             queue_put_release(&rel->payload, &(struct queue_release){.topic = t->id, .group = o.group, .consumer = o.consumer});
             request_submit(n, rel);

@@ -29,6 +29,8 @@ struct consume {
     uint64_t began_ms, until_ms;
     struct deferred_call *deferred;   /* owned: its topic may have been deleted, and made again */
     bool waited_there;        /* its topic was there after it had begun */
+    uint32_t n_subscribing;   /* The number of unanswered GROUP_SUBSCRIBE operations. */
+    bool subscribe_again;     /* One of them reached a Raft group that did not know the topic. */
     uint32_t tried;
     uint32_t first;            /* of the groups that are asked, in turn */
     bool restart;             /* its member's assignment changed while it waited */

@@ -254,6 +254,63 @@ static void try_next(struct node *n, struct consume *x)
     }
 }
 
+static void claim_no_topic(struct node *n, struct consume *x, bool was_there);
+
+/* A Raft group that is unavailable must not keep the member from its other partitions, so its error is ignored. The
+ * first claim that reaches that group creates the positions instead. */
+static void subscribe_done(struct node *n, struct request *r, struct reply a)
+{
+    struct consume *x = (struct consume *)(uintptr_t)r->arg;
+    consume_on_reply(x, r->seq);
+    x->busy++;
+    x->subscribe_again |= a.kind == REPLY_RESULT && a.bytes.ptr[0] == QUEUE_NO_TOPIC;
+    if (--x->n_subscribing == 0 && x->state == CONSUME_TRYING) {
+        if (x->subscribe_again) {
+            claim_no_topic(n, x, false);
+        } else {
+            x->member->subscribed = true;
+            consume_start(n, x);
+        }
+    }
+    consume_leave(n, x);
+}
+
+/* A single claim that names every partition creates all the positions itself. */
+static bool must_subscribe(const struct node *n, const struct local_member *m)
+{
+    return !m->subscribed && n->cluster_version >= FEATURE_ENGINE && !m->stream &&
+           (m->n_parts < m->topic->config.partitions || member_groups(m) > 1);
+}
+
+/* Gives the consumer group a position at every partition, so that other consumer groups cannot delete its messages. */
+static void subscribe(struct node *n, struct consume *x)
+{
+    const struct topic_ref *t = x->topic;
+    x->state = CONSUME_TRYING;
+    if (x->n_subscribing > 0) {
+        return;
+    }
+    if (t->id != x->topic_id) {
+        claim_no_topic(n, x, false);
+        return;
+    }
+    x->subscribe_again = false;
+    for (uint32_t g = 0; g < n->opt.groups; g++) {
+        x->n_subscribing += topic_has_group(t, g);
+    }
+    for (uint32_t g = 0, left = x->n_subscribing; left > 0; g++) {
+        uint32_t p = topic_first_partition(t, g);
+        if (p < t->config.partitions) {
+            struct request *r = queue_request(n, g, QUEUE_OP_GROUP, subscribe_done);
+            r->arg = (uintptr_t)x;
+            queue_put_group(&r->payload, &(struct queue_group){.topic = t->id, .partition = p, .group = buf_slice(&x->group), .action = GROUP_SUBSCRIBE});
+            consume_sent(x, r, true);
+            left--;
+            request_submit(n, r);
+        }
+    }
+}
+
 void consume_start(struct node *n, struct consume *x)
 {
     struct local_member *m = x->member;
@@ -262,6 +319,10 @@ void consume_start(struct node *n, struct consume *x)
     x->first = m->rotate;
     if (!m->joined || m->rejoin) {
         x->state = CONSUME_JOINING;
+        return;
+    }
+    if (must_subscribe(n, m)) {
+        subscribe(n, x);
         return;
     }
     if (m->n_parts == 0 && x->o.block && !x->over) {

@@ -181,6 +181,7 @@ struct local_member {
     struct topic_ref *topic;
     uint64_t topic_id;
     bool joined, joining, rejoin;
+    bool subscribed;                  /* This node has asked every partition to keep messages for the consumer group. */
     bool force_join;                  /* a client asks for its JOIN: it may have left by another node */
     bool stream;                /* of a bare stream: no assignment, no generations */
     uint64_t generation;
@@ -202,6 +203,15 @@ struct local_member {
 };
 static inline slice_t local_member_group(const struct local_member *m) { return slice_of(m->bytes, m->group_len); }
 static inline slice_t local_member_consumer(const struct local_member *m) { return slice_of(m->bytes + m->group_len, m->consumer_len); }
+/* Returns the first partition of `t` in Raft group `group`, or the number of partitions if that group has none. */
+static inline uint32_t topic_first_partition(const struct topic_ref *t, uint32_t group)
+{
+    uint32_t p = 0;
+    while (p < t->config.partitions && t->groups[p] != group) {
+        p++;
+    }
+    return p;
+}
 struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer);
 struct local_member *local_member_of_stream(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer);
 struct local_member *local_member_find(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer);

@@ -154,12 +154,7 @@ void queue_limit_error(struct buf *b, slice_t which)
 
 bool topic_has_group(const struct topic_ref *t, uint32_t group)
 {
-    for (uint32_t p = 0; p < t->config.partitions; p++) {
-        if (t->groups[p] == group) {
-            return true;
-        }
-    }
-    return false;
+    return topic_first_partition(t, group) < t->config.partitions;
 }
 
 bool groups_need_notify(const struct node *n)

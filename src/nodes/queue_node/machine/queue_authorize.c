@@ -80,13 +80,17 @@ static bool may_settle(const struct queue_sm *sm, struct reader r)
     return ok;
 }
 
-/* Returns true if a QUEUE_OP_GROUP operation, which changes a consumer group, is allowed. GROUP_DESTROY is allowed on
- * any topic, because QUEUE.FORGET sends it. All other actions come from XGROUP, which requires a topic with one
- * partition. */
+/* Returns true if a QUEUE_OP_GROUP operation, which changes a consumer group, is allowed. GROUP_DESTROY and
+ * GROUP_SUBSCRIBE are allowed on any topic, because QUEUE.FORGET and QUEUE.JOIN send them. All other actions come from
+ * XGROUP, which requires a topic with one partition. */
 static bool may_group(const struct queue_sm *sm, struct reader r)
 {
     struct queue_group o;
-    return queue_get_group(&r, &o) && (o.action == GROUP_DESTROY || one_partition(sm, o.topic));
+    if (!queue_get_group(&r, &o)) {
+        return false;
+    }
+    return o.action == GROUP_SUBSCRIBE ? sm->cluster_version >= FEATURE_ENGINE
+                                       : o.action == GROUP_DESTROY || one_partition(sm, o.topic);
 }
 
 static bool may_client(const struct queue_sm *sm, enum queue_op_kind kind, struct reader r)

@@ -278,8 +278,8 @@ bool queue_get_group(struct reader *r, struct queue_group *o)
     o->start = (enum seek_to)start;
     o->offset = reader_u64(r);
     bool start_ok = action == GROUP_CREATE ? start >= SEEK_BEGIN && start <= SEEK_OFFSET : start <= SEEK_OFFSET;
-    bool named = action < GROUP_CREATE_CONSUMER || o->consumer.len > 0;
-    return reader_done(r) && action >= GROUP_CREATE && action <= GROUP_DELETE_CONSUMER && start_ok && named;
+    bool named = action < GROUP_CREATE_CONSUMER || action == GROUP_SUBSCRIBE || o->consumer.len > 0;
+    return reader_done(r) && action >= GROUP_CREATE && action <= GROUP_SUBSCRIBE && start_ok && named;
 }
 
 void queue_put_seek(struct buf *out, const struct queue_seek *o)

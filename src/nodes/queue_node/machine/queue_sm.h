@@ -126,7 +126,8 @@ enum settle_status { SETTLE_OK = 0, SETTLE_STALE, SETTLE_NO_GROUP };
 
 struct claim_part { uint32_t partition; uint64_t generation; };
 #undef SEEK_END /* that of stdio.h, if it came first, has the same value */
-enum group_action { GROUP_CREATE = 1, GROUP_DESTROY, GROUP_CREATE_CONSUMER, GROUP_DELETE_CONSUMER };
+/* GROUP_SUBSCRIBE needs FEATURE_ENGINE. It creates the missing positions at all of the topic's partitions in this Raft group. */
+enum group_action { GROUP_CREATE = 1, GROUP_DESTROY, GROUP_CREATE_CONSUMER, GROUP_DELETE_CONSUMER, GROUP_SUBSCRIBE };
 enum seek_to { SEEK_BEGIN = 1, SEEK_END, SEEK_OFFSET, SEEK_ID /* after an ID; only for SEEK, from FEATURE_ENGINE on */ };
 
 /* Decoded operations; slices point into the entry. Arrays come out of iterators, so that nothing is allocated per message. */
@@ -180,6 +181,7 @@ bool queue_get_settle_item(struct reader *r, struct settle_item *it);
 void queue_put_release(struct buf *out, const struct queue_release *o);
 bool queue_get_release(struct reader *r, struct queue_release *o);
 void queue_put_group(struct buf *out, const struct queue_group *o);
+bool queue_get_group(struct reader *r, struct queue_group *o);
 void queue_put_seek(struct buf *out, const struct queue_seek *o);
 void queue_put_redrive(struct buf *out, const struct queue_redrive *o);
 bool queue_get_redrive(struct reader *r, struct queue_redrive *o);
@@ -196,7 +198,7 @@ bool queue_get_reset_fence(struct reader *r, struct queue_reset_fence *o);
  *   PUBLISH                        u32 n, then per message: u8 publish_status, u64 offset, u64 id.ms, u64 id.seq; FENCED: the newest token for the offset
  *   CLAIM                          u32 n, then n deliveries (struct delivery, queue_put_delivery); n = 0 is not remembered: ask again
  *   SETTLE                         u32 n, then u8 settle_status each
- *   GROUP                          u64: pending messages that went with it, or 1 when it was made
+ *   GROUP                          u64: pending messages that went with it, or 1 when it was made; for GROUP_SUBSCRIBE, the number of new positions
  *   SEEK, TRIM, ERASE, REDRIVE     u64: how many messages (ERASE, TRIM: deleted; REDRIVE: available again; SEEK: the new position)
  *   PURGE                          u64: how many messages were deleted
  *   RESET_FENCE                    u64: 1 if the token was lowered, else 0

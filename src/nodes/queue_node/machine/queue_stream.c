@@ -60,6 +60,21 @@ static void group_create(struct queue_sm *sm, struct partition *p, const struct 
     }
 }
 
+/* A partition that has too many positions is skipped. The consumer's first claim there reports the limit. */
+static void group_subscribe(struct queue_sm *sm, const struct topic *t, slice_t group)
+{
+    uint64_t created = 0;
+    for (uint32_t i = 0; i < t->n_parts && !t->config.stream; i++) {
+        struct partition *p = t->parts[i];
+        if (position_find(sm, p, group) == NULL && !bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
+            queue_snap_touch(sm, p);
+            position_adopt(sm, position_new(sm, p, group));
+            created++;
+        }
+    }
+    queue_reply_u64(sm, QUEUE_DONE, created);
+}
+
 static void group_destroy(struct queue_sm *sm, struct partition *p, struct position *pos)
 {
     uint64_t pending = position_unsettled(pos);
@@ -98,7 +113,7 @@ static void consumer_create(struct queue_sm *sm, struct position *pos, slice_t n
 void queue_op_group(struct queue_sm *sm, struct reader *r)
 {
     struct queue_group o;
-    if (!queue_get_group(r, &o)) {
+    if (!queue_get_group(r, &o) || (o.action == GROUP_SUBSCRIBE && sm->cluster_version < FEATURE_ENGINE)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -109,6 +124,8 @@ void queue_op_group(struct queue_sm *sm, struct reader *r)
     struct position *pos = position_find(sm, p, o.group);
     if (o.action == GROUP_CREATE) {
         group_create(sm, p, &o);
+    } else if (o.action == GROUP_SUBSCRIBE) {
+        group_subscribe(sm, p->topic, o.group);
     } else if (pos == NULL) {
         queue_reply(sm, QUEUE_NO_GROUP);
     } else if (o.action == GROUP_DESTROY) {
