@@ -1,6 +1,8 @@
 """Tests that a consumer group keeps messages at every partition as soon as its first command has been answered."""
 
-from harness import Cluster, retry
+import signal
+
+from harness import RETRY_WORDS, Cluster, needs_one_program, retry, wait_for, wait_raised
 from resp import as_map
 
 PARTITIONS = 6
@@ -23,7 +25,9 @@ def drain(client, group):
 
 
 def assert_keeps_messages_after(command, has_backlog):
+    needs_one_program('subscriptions need cluster version 8')
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', PARTITIONS)
         if has_backlog:
             publish(client, 'old')
@@ -39,3 +43,25 @@ def test_after_a_first_consume_that_returned_a_message():
 
 def test_after_a_join():
     assert_keeps_messages_after('QUEUE.JOIN', has_backlog=False)
+
+
+def test_after_a_member_returns_to_a_forgotten_group():
+    member = ('jobs', 'GROUP', 'slow', 'CONSUMER', 'a')
+    needs_one_program('subscriptions need cluster version 8')
+    with Cluster(3) as cluster, cluster.nodes[0].client() as client, cluster.nodes[1].client() as other:
+        wait_raised(cluster)
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', PARTITIONS)
+        publish(client, 'old')
+        retry(client.cmd, 'QUEUE.JOIN', *member, 'TTL', 2000)
+        retry(client.cmd, 'QUEUE.CONSUME', *member)
+        cluster.nodes[0].signal(signal.SIGSTOP)
+        try:
+            # QUEUE.FORGET replies ERR until the member has expired.
+            retry(other.cmd, 'QUEUE.FORGET', 'jobs', 'GROUP', 'slow', words=(*RETRY_WORDS, 'ERR', 'UNCERTAIN'))
+        finally:
+            cluster.nodes[0].signal(signal.SIGCONT)
+        wait_for('the member to return', lambda: 'slow' in str(retry(other.cmd, 'QUEUE.GROUPS', 'jobs')))
+        retry(client.cmd, 'QUEUE.CONSUME', *member)
+        published = publish(client, 'new')
+        assert published <= drain(client, 'fast')
+        assert published <= drain(client, 'slow')

@@ -11,6 +11,7 @@ queue_sm_test = executable('test_queue_sm', 'test_queue_sm.c', dependencies : [q
 test('queue_sm', queue_sm_test, suite : 'queue')
 test('queue_authorize', executable('test_queue_authorize', 'test_queue_authorize.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_due', executable('test_queue_due', 'test_queue_due.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
+test('queue_subscribe', executable('test_queue_subscribe', 'test_queue_subscribe.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_fence', executable('test_queue_fence', 'test_queue_fence.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_size', executable('test_queue_size', 'test_queue_size.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('key_streams', executable('test_key_streams', 'test_key_streams.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')

@@ -208,6 +208,7 @@ static void join_answer(struct node *n, struct local_member *m, uint8_t code, ui
         buf_fini(&b);
     } else {
         m->joined = true;
+        m->subscribed = m->subscribed && was; /* QUEUE.FORGET may have removed the positions while it was not a member. */
         if (!was || m->generation != before) {
             consumes_of_member(n, m, SLICE_NONE);
         } else {
