@@ -1,8 +1,9 @@
 """Tests that a consumer group keeps messages at every partition as soon as its first command has been answered."""
 
 import signal
+from itertools import combinations
 
-from harness import RETRY_WORDS, Cluster, needs_one_program, retry, wait_for, wait_raised
+from harness import RETRY_WORDS, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import as_map
 
 PARTITIONS = 6
@@ -65,3 +66,27 @@ def test_after_a_member_returns_to_a_forgotten_group():
         published = publish(client, 'new')
         assert published <= drain(client, 'fast')
         assert published <= drain(client, 'slow')
+
+
+def test_a_client_with_a_short_timeout_reads_beside_an_unavailable_partition():
+    needs_one_program('subscriptions need cluster version 8')
+    needs_raft('five nodes do not survive two failures')
+    with Cluster(5) as cluster:
+        wait_raised(cluster)
+        directory, *others = cluster.wait_placed()
+        # These two nodes are the majority of some Raft group, but not of the one that has the topic directory.
+        pairs = (set(pair) for group in others for pair in combinations(sorted(group), 2))
+        victims = next(pair for pair in pairs if not pair <= directory)
+        survivor = next(node for node in cluster.nodes if node.name not in victims)
+        with survivor.client() as client:
+            retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1 + len(others))
+            publish(client, 'job')
+        for node in cluster.nodes:
+            if node.name in victims:
+                node.kill()
+
+        def consume():
+            with survivor.client(timeout=1) as client:
+                return client.cmd('QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'a')
+
+        wait_for('a message from an available partition', consume, 60)

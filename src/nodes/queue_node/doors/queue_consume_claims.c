@@ -256,6 +256,24 @@ static void try_next(struct node *n, struct consume *x)
 
 static void claim_no_topic(struct node *n, struct consume *x, bool was_there);
 
+/* The member counts as subscribed even if its client has disconnected. Otherwise a client with a short timeout would wait
+ * for an unavailable Raft group at every attempt, and never read its other partitions. */
+static void finish_subscribing(struct node *n, struct consume *x)
+{
+    struct local_member *m = x->member;
+    if (m == NULL && x->topic->id == x->topic_id) {
+        m = local_member_find(n, x->topic, buf_slice(&x->group), buf_slice(&x->consumer));
+    }
+    if (m != NULL && !x->subscribe_again) {
+        m->subscribed = true;
+    }
+    if (x->state == CONSUME_TRYING && x->subscribe_again) {
+        claim_no_topic(n, x, false);
+    } else if (x->state == CONSUME_TRYING) {
+        consume_start(n, x);
+    }
+}
+
 /* A Raft group that is unavailable must not keep the member from its other partitions, so its error is ignored. The
  * first claim that reaches that group creates the positions instead. */
 static void subscribe_done(struct node *n, struct request *r, struct reply a)
@@ -264,13 +282,8 @@ static void subscribe_done(struct node *n, struct request *r, struct reply a)
     consume_on_reply(x, r->seq);
     x->busy++;
     x->subscribe_again |= a.kind == REPLY_RESULT && a.bytes.ptr[0] == QUEUE_NO_TOPIC;
-    if (--x->n_subscribing == 0 && x->state == CONSUME_TRYING) {
-        if (x->subscribe_again) {
-            claim_no_topic(n, x, false);
-        } else {
-            x->member->subscribed = true;
-            consume_start(n, x);
-        }
+    if (--x->n_subscribing == 0) {
+        finish_subscribing(n, x);
     }
     consume_leave(n, x);
 }
