@@ -9,6 +9,7 @@
 #include "utils/metrics.h"
 
 #include <dirent.h>
+#include <fcntl.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,14 +26,21 @@ struct metrics_sample {
 
 static uint64_t count_fds(void)
 {
+    /* ThreadSanitizer does not see opendir() create a descriptor, and would take it for an earlier socket. */
+    int fd = open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return 0;
+    }
+    DIR *d = fdopendir(fd);
+    if (d == NULL) {
+        close(fd);
+        return 0;
+    }
     uint64_t n = 0;
-    DIR *d = opendir("/proc/self/fd");
-    while (d != NULL && readdir(d) != NULL) {
+    while (readdir(d) != NULL) {
         n++;
     }
-    if (d != NULL) {
-        closedir(d);
-    }
+    closedir(d);
     return n > 3 ? n - 3 : 0; /* excludes ".", ".." and the descriptor of d */
 }
 

@@ -119,6 +119,18 @@ static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f
     return load_key(ctx, role, f, error);
 }
 
+/* OpenSSL decodes a certificate's extensions at their first use, and publishes them with an atomic flag that
+ * ThreadSanitizer cannot see. Decoding them before any thread shares the context avoids a false report. */
+static void decode_extensions(const SSL_CTX *ctx)
+{
+    STACK_OF(X509) *certs = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(ctx));
+    for (int i = 0; i < sk_X509_num(certs); i++) {
+        X509_check_purpose(sk_X509_value(certs, i), -1, 0);
+    }
+    sk_X509_pop_free(certs, X509_free);
+    ERR_clear_error();
+}
+
 static bool load_authorities(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
 {
     if (!is_set(f->ca)) {
@@ -131,6 +143,7 @@ static bool load_authorities(SSL_CTX *ctx, enum tls_role role, const struct tls_
      * trusted, and neither is anything else that the root has signed. */
     X509_STORE_set_flags(SSL_CTX_get_cert_store(ctx), X509_V_FLAG_PARTIAL_CHAIN);
     if (SSL_CTX_load_verify_file(ctx, f->ca) == 1) {
+        decode_extensions(ctx);
         return true;
     }
     bool none = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_NO_CERTIFICATE_OR_CRL_FOUND;
