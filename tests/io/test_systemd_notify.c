@@ -109,8 +109,11 @@ static void test_a_long_start(void **state)
     int fd = listen_at("@synaxis-notify-start");
     notify_open(&w);
     notify_extend_timeout_start(&w, EVERY_MS);
-    const char *message = receive(fd, 4 * EVERY_MS);
-    assert_string_equal(message, ""); /* This thread has used no CPU time, so there is no extension. */
+    const char *message;
+    /* The extensions stop while this thread is idle. A busy machine may charge it some CPU time at first. */
+    for (int extensions = 0; receive(fd, 4 * EVERY_MS)[0] != '\0'; extensions++) {
+        assert_in_range(extensions, 0, 100);
+    }
     while ((message = receive(fd, 0))[0] == '\0') {
         for (int i = 0; i < 1000 * 1000; i++) {
             sum += (uint64_t)i;

@@ -1,6 +1,6 @@
 """Runs load on every service at once, and checks that each service kept its guarantees."""
 from cache_history import Counters
-from harness import SLOW, Node, retry, wait_for
+from harness import RETRY_WORDS, SLOW, Node, retry, wait_for
 from history import Load
 from queue_help import QueueLoad
 from resp import as_map
@@ -36,7 +36,8 @@ class Clients:
             wait_for(f'{type(load).__name__} to go on after {what}', lambda load=load, count=count: load.count() >= count + by, 60)
         for node in filter(Node.alive, self.nodes):
             with node.client() as client:
-                assert retry(client.cmd, 'SESSION.KEEPALIVE', self.session) == SESSION_MS, what
+                renewed = retry(client.cmd, 'SESSION.KEEPALIVE', self.session, words=(*RETRY_WORDS, 'UNCERTAIN'))
+                assert renewed == SESSION_MS, what
                 assert retry(client.cmd, 'LOCK.CHECK', '{held}lock', self.held['token']) == 1, f'{what}: the session has lost its lock'
 
     def check(self):

@@ -74,7 +74,7 @@ def test_a_wait_ends_at_its_time():
         acquire(cluster.nodes[0].client(), 'busy', 'OWNER', 'a', 'TTL', 60000)
         begun = time.monotonic()
         expect_error('TIMEOUT', cluster.nodes[1].client().cmd, 'LOCK.ACQUIRE', 'busy', 'EXCLUSIVE', 'OWNER', 'b', 'WAIT', 300)
-        assert time.monotonic() - begun >= 0.3
+        assert time.monotonic() - begun >= 0.299  # The server counts whole milliseconds.
 
 
 def test_a_waiter_that_hangs_up_leaves_the_queue():
