@@ -4,7 +4,8 @@ import os
 import shutil
 
 from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_for
-from compat_data import data_sets, open_stored, speaker
+from compat_data import data_sets, open_stored, speaker, tags_of
+from proxy import ProxiedCluster
 from test_backup import consume_all, fill, tool
 from test_inspect import files_of, flip
 import test_node_types
@@ -14,13 +15,21 @@ def rescue(old, cluster, *options, code=0):
     return tool('rescue', old, *options, code=code, env=cluster.nodes[0].env)
 
 
-def wait_caught_up(cluster, survivor):
-    """Waits until the survivor has applied all that is committed in its groups. It need not be in a write's majority."""
+def wait_caught_up(cluster, survivor, cut_off_from=None):
+    """Waits until the survivor has applied all that is committed in its groups. It need not be in a write's majority.
+
+    Groups whose leader is the node `cut_off_from` are left out.
+    """
     views = [speaker(node)('CLUSTER.GROUPS') for node in cluster.nodes]
     committed = [max(group['commit_index'] for group in replicas) for replicas in zip(*views)]
     say = speaker(survivor)
-    wait_for(f'{survivor.name} to catch up', lambda: all(
-        group['role'] == 'NONE' or group['applied_index'] >= index for group, index in zip(say('CLUSTER.GROUPS'), committed)))
+
+    def caught_up():
+        unreachable = speaker(cut_off_from)('CLUSTER.GROUPS') if cut_off_from else []
+        left_out = {group['group'] for group in unreachable if group['role'] == 'LEADER'}
+        return all(group['role'] == 'NONE' or group['group'] in left_out or group['applied_index'] >= index
+                   for group, index in zip(say('CLUSTER.GROUPS'), committed))
+    wait_for(f'{survivor.name} to catch up', caught_up)
 
 
 def test_the_survivor_of_three_begins_a_cluster():
@@ -120,6 +129,36 @@ def test_consumers_continue_after_the_topic_directory_was_lost():
         for i in range(100):
             say('QUEUE.PUBLISH', 'jobs', f'job{i}', 'KEY', f'k{i}')
         assert len(consume_all(say, 'jobs', 'billing')) == 100
+
+
+def test_a_session_ends_with_locks_that_the_survivors_group_0_never_heard_of():
+    """The survivor cannot hear group 0's leader, so it misses the entries that say which groups a session has used."""
+    needs_raft('one node alone proves nothing')
+    with ProxiedCluster(3, sharded=True) as old, Cluster(1, start=False) as new:
+        say = speaker(old.nodes[0])
+        wait_for('every node to lead a group', lambda: {node.name for node in old.nodes} <= {
+            group['leader'] for group in say('CLUSTER.GROUPS')[1:]})
+        resources = [f'{{{tag}}}report' for tag in tags_of(say, len(say('CLUSTER.GROUPS')))]
+        session = say('SESSION.CREATE', 'TTL', 600000)
+        leader = old.leader()
+        survivor, third = (node for node in old.nodes if node is not leader)
+        wait_caught_up(old, survivor)
+        old.proxy.set(leader.name, survivor.name, hold=True)
+        say = speaker(third)
+        for resource in resources:
+            say('LOCK.ACQUIRE', resource, 'EXCLUSIVE', 'SESSION', session)
+        wait_caught_up(old, survivor, cut_off_from=leader)
+        for node in (survivor, leader, third):
+            node.kill()
+        rescue(survivor.data, new, '--yes')
+        new.start()
+        say = speaker(new.nodes[0])
+
+        def held():
+            return [resource for resource in resources if say('LOCK.INFO', resource)['holders']]
+        assert held()
+        say('SESSION.END', session)
+        wait_for("the session's locks to be released", lambda: not held())
 
 
 def test_a_survivor_that_served_the_queue_alone():

@@ -1,6 +1,7 @@
 /* Prepares locks and sessions for a cluster that is restored from a backup. Holders keep their locks, with a full TTL
  * from the start of the new cluster. All waiters are removed, because they were clients of the old cluster. Groups are
- * saved at different moments, so each group also drops the sessions that group 0 no longer has. */
+ * saved at different moments, so each group also drops the sessions that group 0 no longer has. After a rescue, group 0
+ * may be the older one, so it is told again which groups each session has used. */
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/lock_manager/group_locks.h"
@@ -18,6 +19,11 @@ static void collect_origin(void *arg, uint64_t origin, uint64_t heard_ms)
     buf_put_u64(&((struct ids *)arg)->v, origin);
 }
 
+static void collect_session(void *arg, const struct lock_session *s)
+{
+    buf_put_u64(&((struct ids *)arg)->v, s->id);
+}
+
 static void collect_ended(void *arg, const struct lock_session *s)
 {
     struct ids *ids = arg;
@@ -26,19 +32,19 @@ static void collect_ended(void *arg, const struct lock_session *s)
     }
 }
 
-/* Applies one ORIGIN_GONE or SESSION_DROP operation for each collected ID, and empties the list. */
-static void apply_each(struct node *n, struct node_group *g, struct ids *ids, enum lock_op_kind kind)
+/* Applies `op` to the group once for each collected ID, and empties the list. */
+static void apply_each(struct node *n, struct node_group *g, struct ids *ids, struct lock_op op)
 {
-    struct buf op = {0};
+    struct buf bytes = {0};
+    uint64_t *id = op.kind == LOCK_OP_ORIGIN_GONE ? &op.target.origin : &op.session;
     for (size_t at = 0; at < ids->v.len; at += 8) {
-        uint64_t id = le64_get(ids->v.ptr + at);
-        buf_clear(&op);
-        lock_op_encode(&op, kind == LOCK_OP_ORIGIN_GONE ? &(struct lock_op){.kind = kind, .target = {.origin = id}}
-                                                        : &(struct lock_op){.kind = kind, .session = id});
-        reseed_apply(n, g, SERVICE_LOCKS, buf_slice(&op));
+        *id = le64_get(ids->v.ptr + at);
+        buf_clear(&bytes);
+        lock_op_encode(&bytes, &op);
+        reseed_apply(n, g, SERVICE_LOCKS, buf_slice(&bytes));
     }
     buf_clear(&ids->v);
-    buf_fini(&op);
+    buf_fini(&bytes);
 }
 
 void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
@@ -46,10 +52,12 @@ void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
     struct ids ids = {.sessions = lock_machine(&n->groups[0])};
     (void)reseed;
     lock_sm_waiting(lock_machine(g), collect_origin, &ids);
-    apply_each(n, g, &ids, LOCK_OP_ORIGIN_GONE);
+    apply_each(n, g, &ids, (struct lock_op){.kind = LOCK_OP_ORIGIN_GONE});
     if (g->id != 0) {
+        lock_sm_sessions(lock_machine(g), collect_session, &ids);
+        apply_each(n, &n->groups[0], &ids, (struct lock_op){.kind = LOCK_OP_SESSION_ATTACH, .group = g->id});
         lock_sm_sessions(lock_machine(g), collect_ended, &ids);
-        apply_each(n, g, &ids, LOCK_OP_SESSION_DROP);
+        apply_each(n, g, &ids, (struct lock_op){.kind = LOCK_OP_SESSION_DROP});
     }
     buf_fini(&ids.v);
 }
