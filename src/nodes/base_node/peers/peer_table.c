@@ -15,6 +15,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 #include "utils/mutant.h"
 
 /* UNNEEDED_MS is long because a member may have been partitioned from the cluster when it was removed. */
@@ -56,8 +57,11 @@ static bool is_needed(const struct node *n, const struct node_peer *p)
     return needed;
 }
 
-static void forget(struct node_peer *p)
+/* If a node of this name joins later, nothing will show that it is a different process, so the services are told now.
+ */
+static void forget(struct node *n, struct node_peer *p)
 {
+    services_peer_restarted(n, p->member.id);
     buf_fini(&p->out);
     *p = (struct node_peer){.dial_at_ms = UINT64_MAX};
 }
@@ -78,7 +82,7 @@ struct node_peer *peers_alloc_slot(struct node *n)
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         if (p->link == 0 && !p->dialling && !is_needed(n, p)) {
-            forget(p);
+            forget(n, p);
             return p;
         }
     }
@@ -105,7 +109,7 @@ void peers_duty(struct node *n)
             p->unneeded_since_ms = n->now_ms;
         } else if (n->now_ms - p->unneeded_since_ms >= UNNEEDED_MS && !p->dialling) {
             links_drop(n, p, "it is no longer a member");
-            forget(p);
+            forget(n, p);
             cluster_meta_mark_dirty(n);
         }
     }
