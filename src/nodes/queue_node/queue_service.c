@@ -247,15 +247,16 @@ static enum space_need space_needed(slice_t payload)
     case SERVICE_CLAIM:
         return (kind & CLAIM_WATCHES) != 0 ? SPACE_NONE : SPACE_FREES;
     /* OPEN frees nothing, but is accepted on a nearly full disk because the topic directory has already committed the
-     * change that it carries. Without it, a renamed stream would be unreachable. */
+     * change that it carries. Without it, a renamed stream would be unreachable. GROUP carries both the removal of a
+     * consumer group and the subscription that a new consumer needs. */
     case SERVICE_QUEUE:
         frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
                 kind == QUEUE_OP_ERASE || kind == QUEUE_OP_MANAGE_STREAM || kind == QUEUE_OP_OPEN ||
-                kind == QUEUE_OP_PURGE;
+                kind == QUEUE_OP_PURGE || kind == QUEUE_OP_GROUP || kind == QUEUE_OP_SEEK;
         break;
     case SERVICE_TOPICS:
         frees = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_DELETE ||
-                kind == TOPIC_OP_CONFIRM || kind == TOPIC_OP_END || kind == TOPIC_OP_EXPIRE;
+                kind == TOPIC_OP_CONFIRM || kind == TOPIC_OP_END || kind == TOPIC_OP_EXPIRE || kind == TOPIC_OP_FORGET;
         break;
     default:
         break;
