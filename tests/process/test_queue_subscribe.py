@@ -1,10 +1,13 @@
 """Tests that a consumer group keeps messages at every partition as soon as its first command has been answered."""
 
+import contextlib
+import os
 import signal
 from itertools import combinations
 
 from harness import RETRY_WORDS, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
-from resp import as_map
+from resp import RespError, as_map
+from test_disk import small_tmpfs
 
 PARTITIONS = 6
 
@@ -23,6 +26,11 @@ def drain(client, group):
             received.add(message['payload'])
             retry(client.cmd, 'QUEUE.ACK', 'jobs', 'GROUP', group, message['receipt'])
     return received
+
+
+def has_every_position(client, group):
+    partitions = as_map(retry(client.cmd, 'QUEUE.INFO', 'jobs'))['partition_list']
+    return all(group in {as_map(row)['group'] for row in as_map(partition)['groups']} for partition in partitions)
 
 
 def assert_keeps_messages_after(command, has_backlog):
@@ -53,7 +61,7 @@ def test_after_a_member_returns_to_a_forgotten_group():
         wait_raised(cluster)
         retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', PARTITIONS)
         publish(client, 'old')
-        retry(client.cmd, 'QUEUE.JOIN', *member, 'TTL', 2000)
+        retry(client.cmd, 'QUEUE.JOIN', *member, 'TTL', 2000, 'MAXPOLL', 600000)
         retry(client.cmd, 'QUEUE.CONSUME', *member)
         cluster.nodes[0].signal(signal.SIGSTOP)
         try:
@@ -61,14 +69,15 @@ def test_after_a_member_returns_to_a_forgotten_group():
             retry(other.cmd, 'QUEUE.FORGET', 'jobs', 'GROUP', 'slow', words=(*RETRY_WORDS, 'ERR', 'UNCERTAIN'))
         finally:
             cluster.nodes[0].signal(signal.SIGCONT)
-        wait_for('the member to return', lambda: 'slow' in str(retry(other.cmd, 'QUEUE.GROUPS', 'jobs')))
-        retry(client.cmd, 'QUEUE.CONSUME', *member)
+        wait_for('the member to return and subscribe', lambda: has_every_position(other, 'slow'))
         published = publish(client, 'new')
         assert published <= drain(client, 'fast')
         assert published <= drain(client, 'slow')
 
 
-def test_a_client_with_a_short_timeout_reads_beside_an_unavailable_partition():
+@contextlib.contextmanager
+def topic_with_an_unavailable_partition():
+    """Yields a running node, and the two killed nodes without which some partition has no majority."""
     needs_one_program('subscriptions need cluster version 8')
     needs_raft('five nodes do not survive two failures')
     with Cluster(5) as cluster:
@@ -76,17 +85,60 @@ def test_a_client_with_a_short_timeout_reads_beside_an_unavailable_partition():
         directory, *others = cluster.wait_placed()
         # These two nodes are the majority of some Raft group, but not of the one that has the topic directory.
         pairs = (set(pair) for group in others for pair in combinations(sorted(group), 2))
-        victims = next(pair for pair in pairs if not pair <= directory)
-        survivor = next(node for node in cluster.nodes if node.name not in victims)
+        names = next(pair for pair in pairs if not pair <= directory)
+        victims = [node for node in cluster.nodes if node.name in names]
+        survivor = next(node for node in cluster.nodes if node not in victims)
         with survivor.client() as client:
             retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1 + len(others))
             publish(client, 'job')
-        for node in cluster.nodes:
-            if node.name in victims:
-                node.kill()
+        for node in victims:
+            node.kill()
+        yield survivor, victims
 
+
+def test_a_client_with_a_short_timeout_reads_beside_an_unavailable_partition():
+    with topic_with_an_unavailable_partition() as (survivor, _):
         def consume():
             with survivor.client(timeout=1) as client:
                 return client.cmd('QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'a')
 
         wait_for('a message from an available partition', consume, 60)
+
+
+def test_an_idle_member_subscribes_when_a_partition_is_available_again():
+    with topic_with_an_unavailable_partition() as (survivor, victims), survivor.client(timeout=30) as client:
+        retry(client.cmd, 'QUEUE.JOIN', 'jobs', 'GROUP', 'slow', 'CONSUMER', 'a', 'TTL', 3000, 'MAXPOLL', 600000)
+        for node in victims:
+            node.start()
+        wait_for('the member to subscribe', lambda: has_every_position(client, 'slow'), 60)
+
+
+def test_consumer_groups_can_join_seek_and_be_forgotten_on_a_full_disk():
+    needs_one_program('subscriptions need cluster version 8')
+    needs_raft('the test has one node')
+    with small_tmpfs('100m') as place, Cluster(1, start=False, env={'GROUPS': '2'}) as cluster:
+        node = cluster.nodes[0]
+        node.env['DATA_DIR'] = node.data = os.path.join(place, 'data')
+        cluster.start()
+        wait_raised(cluster)
+        client = node.client(timeout=60)
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 2)
+        for command in ('QUEUE.JOIN', 'QUEUE.LEAVE'):
+            retry(client.cmd, command, 'jobs', 'GROUP', 'unused', 'CONSUMER', 'a')
+
+        def is_full():
+            try:
+                for _ in range(100):
+                    client.cmd('QUEUE.PUBLISH', 'jobs', os.urandom(8000).hex())
+            except RespError as error:
+                return error.word == 'FULL'
+            return False
+
+        def succeeds_while_full(*command):
+            wait_for('the disk to be full', is_full, 120)
+            return client.cmd(*command)
+
+        succeeds_while_full('QUEUE.JOIN', 'jobs', 'GROUP', 'new', 'CONSUMER', 'a', 'MAXPOLL', 600000)
+        assert has_every_position(client, 'new')
+        assert succeeds_while_full('QUEUE.SEEK', 'jobs', 'GROUP', 'unused', 'END') == 'OK'
+        assert succeeds_while_full('QUEUE.FORGET', 'jobs', 'GROUP', 'unused') == 1

@@ -21,6 +21,6 @@ service_files += files('claims.c', 'message_replies.c', 'group_log.c', 'group_qu
         'doors/cmd_stream_read.c', 'doors/cmd_stream_multi_read.c', 'doors/http_queue.c', 'doors/http_queue_view.c',
         'doors/queue_deferred_call.c', 'doors/queue_console.c', 'doors/queue_consume.c', 'doors/queue_consume_claims.c', 'doors/queue_api.c', 'doors/queue_metrics.c', 'doors/queue_prefetch.c', 'doors/queue_topic_metrics.c',
         'doors/local_members.c', 'doors/queue_multi.c', 'doors/queue_publish.c', 'doors/queue_topics.c', 'doors/queue_view.c')
-service_files += files('doors/queue_settle_by_id.c', 'doors/queue_watches.c')
+service_files += files('doors/queue_settle_by_id.c', 'doors/queue_subscription.c', 'doors/queue_watches.c')
 service_files += files('../legacy/streams/cmd_stream.c', '../legacy/streams/cmd_stream_claim.c', '../legacy/streams/cmd_stream_group.c',
         '../legacy/streams/cmd_stream_info.c', '../legacy/streams/stream_ids.c', '../legacy/streams/stream_replies.c')

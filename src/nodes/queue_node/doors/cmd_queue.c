@@ -539,16 +539,16 @@ static void handle_queue_consume(struct call *c)
 
 enum { JOIN_SUBSCRIBE = 1 };
 
-/* Gives the consumer group a position at every partition. As in QUEUE.CONSUME, an unavailable Raft group is skipped. */
+/* Gives the consumer group a position at every partition. An unavailable Raft group is skipped, and left to
+ * the member's own subscription. */
 static void subscribe_joined(struct multi *m)
 {
     const struct topic_ref *t = m->topic;
-    m->keep_errors = true;
+    m->skip_outages = m->sees_missing = true;
     for (uint32_t g = 0; g < m->n->opt.groups && t->id == m->topic_id; g++) {
-        uint32_t p = topic_first_partition(t, g);
-        if (p < t->config.partitions) {
+        if (topic_has_group(t, g)) {
             struct request *r = multi_op(m, g, QUEUE_OP_GROUP, JOIN_SUBSCRIBE);
-            queue_put_group(&r->payload, &(struct queue_group){.topic = t->id, .partition = p, .group = buf_slice(&m->name), .action = GROUP_SUBSCRIBE});
+            subscription_put_op(&r->payload, t, g, buf_slice(&m->name));
             request_submit(m->n, r);
         }
     }
@@ -617,6 +617,7 @@ static void handle_queue_join(struct call *c)
     }
     member->conn = c->conn->id;
     member->force_join = true;
+    member->subscription.has_begun = false;
     local_member_join(c->n, member); /* this node keeps it alive from now on */
     struct multi *m = multi_new(c, t, joined, end_joined);
     m->args[0] = TOPIC_OP_JOIN;

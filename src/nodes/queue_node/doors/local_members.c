@@ -72,6 +72,7 @@ static void release(struct queue_doors *d, struct local_member *m)
     topic_release(d, m->topic);
     free(m->parts);
     free(m->watches);
+    free(m->subscription.parts);
     free(m);
 }
 
@@ -79,6 +80,7 @@ static void local_member_free(struct node *n, struct local_member *m)
 {
     prefetch_drop(n, m);
     watches_free(n, m);
+    subscription_abandon(n, m);
     release(queue_doors(n), m);
 }
 
@@ -208,7 +210,8 @@ static void join_answer(struct node *n, struct local_member *m, uint8_t code, ui
         buf_fini(&b);
     } else {
         m->joined = true;
-        m->subscribed = m->subscribed && was; /* QUEUE.FORGET may have removed the positions while it was not a member. */
+        m->subscription.has_begun &= was; /* QUEUE.FORGET may have removed the positions while it was not a member. */
+        subscription_send(n, m);
         if (!was || m->generation != before) {
             consumes_of_member(n, m, SLICE_NONE);
         } else {

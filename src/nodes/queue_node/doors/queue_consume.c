@@ -166,6 +166,21 @@ void consumes_joined(struct node *n, struct local_member *m, slice_t error)
     }
 }
 
+void consumes_subscribed(struct node *n, struct local_member *m)
+{
+    struct list left;
+    list_replace(&m->consumes, &left);
+    for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
+        if (x->state == CONSUME_SUBSCRIBING && subscription_is_awaited(n, m)) {
+            /* The pause grows, so that many members do not add to the load of a leader that replies BUSY. */
+            consume_retry_later(n, x, RETRY_TOPIC_MS + (n->now_ms - m->subscription.began_ms) / 4);
+        } else if (x->state == CONSUME_SUBSCRIBING) {
+            consume_start(n, x);
+        }
+        consume_leave(n, x);
+    }
+}
+
 void consumes_watch_ended(struct node *n, struct local_member *m, uint32_t group, bool deleted)
 {
     struct list left;
@@ -223,7 +238,7 @@ static void consume_due(struct node *n, struct consume *x)
         }
         x->over = late;
         consume_start(n, x);
-    } else if (late && x->n_sent == 0 && x->state == CONSUME_JOINING) {
+    } else if (late && x->n_sent == 0 && (x->state == CONSUME_JOINING || x->state == CONSUME_SUBSCRIBING)) {
         x->over = true; /* it has not looked yet: once, when it is a member */
     } else if (late && x->n_sent == 0) {
         consume_reply_nothing(n, x);

@@ -6,6 +6,7 @@
 
 enum consume_state {
     CONSUME_JOINING, /* its member has no assignment yet, or a new one is on its way */
+    CONSUME_SUBSCRIBING, /* It waits for its member's subscription (queue_subscription.c). */
     CONSUME_TRYING,  /* one group is asked, at once */
     CONSUME_WAITING, /* parked at every group of its partitions, or nothing is assigned */
     CONSUME_RETRY,   /* a group did not know the topic yet */
@@ -29,8 +30,6 @@ struct consume {
     uint64_t began_ms, until_ms;
     struct deferred_call *deferred;   /* owned: its topic may have been deleted, and made again */
     bool waited_there;        /* its topic was there after it had begun */
-    uint32_t n_subscribing;   /* The number of unanswered GROUP_SUBSCRIBE operations. */
-    bool subscribe_again;     /* One of them reached a Raft group that did not know the topic. */
     uint32_t tried;
     uint32_t first;            /* of the groups that are asked, in turn */
     bool restart;             /* its member's assignment changed while it waited */
@@ -53,6 +52,9 @@ void consume_reply(struct node *n, struct consume *x, slice_t reply);  /* X1 */
 void consume_reply_nothing(struct node *n, struct consume *x);
 void consume_topic_gone(struct node *n, struct consume *x);            /* its call is run again instead of a reply */
 
+/* Resumes the commands that wait for the member's subscription, or makes them send it again after a pause. */
+void consumes_subscribed(struct node *n, struct local_member *m);
+
 /* Makes the member's waiting commands send a claim to `group`. `deleted` is true if the topic was deleted meanwhile. */
 void consumes_watch_ended(struct node *n, struct local_member *m, uint32_t group, bool deleted);
 
@@ -67,6 +69,7 @@ void consume_wait_at(struct node *n, struct consume *x, uint32_t group);
  * group has none. The caller checks afterwards whether x has ended or has nothing left to wait for. */
 void consume_ask_watched(struct node *n, struct consume *x);
 void consume_start(struct node *n, struct consume *x);    /* asks the groups of its member's partitions, from the first */
+void consume_retry_later(struct node *n, struct consume *x, uint64_t pause_ms);
 /* Asks for its claims back. Answers may come at once: x may be freed behind the last of them unless it is busy. */
 void consume_withdraw(struct node *n, struct consume *x);
 void consume_sent(struct consume *x, const struct request *r, bool look); /* it ends no sooner than the answer is there */

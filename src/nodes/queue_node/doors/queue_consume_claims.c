@@ -254,74 +254,10 @@ static void try_next(struct node *n, struct consume *x)
     }
 }
 
-static void claim_no_topic(struct node *n, struct consume *x, bool was_there);
-
-/* The member counts as subscribed even if its client has disconnected. Otherwise a client with a short timeout would wait
- * for an unavailable Raft group at every attempt, and never read its other partitions. */
-static void finish_subscribing(struct node *n, struct consume *x)
-{
-    struct local_member *m = x->member;
-    if (m == NULL && x->topic->id == x->topic_id) {
-        m = local_member_find(n, x->topic, buf_slice(&x->group), buf_slice(&x->consumer));
-    }
-    if (m != NULL && !x->subscribe_again) {
-        m->subscribed = true;
-    }
-    if (x->state == CONSUME_TRYING && x->subscribe_again) {
-        claim_no_topic(n, x, false);
-    } else if (x->state == CONSUME_TRYING) {
-        consume_start(n, x);
-    }
-}
-
-/* A Raft group that is unavailable must not keep the member from its other partitions, so its error is ignored. The
- * first claim that reaches that group creates the positions instead. */
-static void subscribe_done(struct node *n, struct request *r, struct reply a)
-{
-    struct consume *x = (struct consume *)(uintptr_t)r->arg;
-    consume_on_reply(x, r->seq);
-    x->busy++;
-    x->subscribe_again |= a.kind == REPLY_RESULT && a.bytes.ptr[0] == QUEUE_NO_TOPIC;
-    if (--x->n_subscribing == 0) {
-        finish_subscribing(n, x);
-    }
-    consume_leave(n, x);
-}
-
 /* A single claim that names every partition creates all the positions itself. */
-static bool must_subscribe(const struct node *n, const struct local_member *m)
+static bool must_await_subscription(const struct node *n, const struct local_member *m)
 {
-    return !m->subscribed && n->cluster_version >= FEATURE_ENGINE && !m->stream &&
-           (m->n_parts < m->topic->config.partitions || member_groups(m) > 1);
-}
-
-/* Gives the consumer group a position at every partition, so that other consumer groups cannot delete its messages. */
-static void subscribe(struct node *n, struct consume *x)
-{
-    const struct topic_ref *t = x->topic;
-    x->state = CONSUME_TRYING;
-    if (x->n_subscribing > 0) {
-        return;
-    }
-    if (t->id != x->topic_id) {
-        claim_no_topic(n, x, false);
-        return;
-    }
-    x->subscribe_again = false;
-    for (uint32_t g = 0; g < n->opt.groups; g++) {
-        x->n_subscribing += topic_has_group(t, g);
-    }
-    for (uint32_t g = 0, left = x->n_subscribing; left > 0; g++) {
-        uint32_t p = topic_first_partition(t, g);
-        if (p < t->config.partitions) {
-            struct request *r = queue_request(n, g, QUEUE_OP_GROUP, subscribe_done);
-            r->arg = (uintptr_t)x;
-            queue_put_group(&r->payload, &(struct queue_group){.topic = t->id, .partition = p, .group = buf_slice(&x->group), .action = GROUP_SUBSCRIBE});
-            consume_sent(x, r, true);
-            left--;
-            request_submit(n, r);
-        }
-    }
+    return subscription_is_awaited(n, m) && (m->n_parts < m->topic->config.partitions || member_groups(m) > 1);
 }
 
 void consume_start(struct node *n, struct consume *x)
@@ -334,15 +270,16 @@ void consume_start(struct node *n, struct consume *x)
         x->state = CONSUME_JOINING;
         return;
     }
-    if (must_subscribe(n, m)) {
-        subscribe(n, x);
+    bool waits = must_await_subscription(n, m);
+    x->state = waits ? CONSUME_SUBSCRIBING : CONSUME_TRYING;
+    subscription_send(n, m);
+    if (waits) {
         return;
     }
     if (m->n_parts == 0 && x->o.block && !x->over) {
         x->state = CONSUME_WAITING; /* until the assignment changes */
         return;
     }
-    x->state = CONSUME_TRYING;
     if (x->n_checks == 0 && prefetch_deliver(n, x)) {
         return;
     }
@@ -353,10 +290,10 @@ void consume_start(struct node *n, struct consume *x)
     }
 }
 
-static void retry_later(struct node *n, struct consume *x)
+void consume_retry_later(struct node *n, struct consume *x, uint64_t pause_ms)
 {
     x->state = CONSUME_RETRY;
-    wheel_set(&queue_doors(n)->consume_wheel, &x->timer, n->now_ms + RETRY_TOPIC_MS);
+    wheel_set(&queue_doors(n)->consume_wheel, &x->timer, n->now_ms + pause_ms);
 }
 
 /* A group that was not told of the topic yet, or a topic that was deleted: its row says which. */
@@ -365,7 +302,7 @@ static void claim_no_topic(struct node *n, struct consume *x, bool was_there)
     x->waited_there |= was_there;
     topic_refresh(n, x->topic);
     if (n->now_ms - x->began_ms < n->opt.request_timeout_ms || x->waited_there) {
-        retry_later(n, x);
+        consume_retry_later(n, x, RETRY_TOPIC_MS);
         return;
     }
     struct buf b = {0};

@@ -175,13 +175,19 @@ void queue_publish_fini(struct queue_doors *d);
 
 /* local_members.c */
 struct local_member_part { uint32_t partition; uint64_t since; uint32_t group; };
+struct subscription {
+    bool has_begun;                  /* Clear this to subscribe again at every Raft group. */
+    uint32_t n_pending;              /* The number of unanswered requests. */
+    uint64_t began_ms;
+    struct subscription_part *parts; /* Owned, and indexed by Raft group. It is NULL once all of them have confirmed. */
+};
 struct local_member {
     struct map_node by_key;
     struct list all;
     struct topic_ref *topic;
     uint64_t topic_id;
     bool joined, joining, rejoin;
-    bool subscribed;                  /* This node has asked every partition to keep messages for the consumer group. */
+    struct subscription subscription;
     bool force_join;                  /* a client asks for its JOIN: it may have left by another node */
     bool stream;                /* of a bare stream: no assignment, no generations */
     uint64_t generation;
@@ -239,6 +245,17 @@ bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unb
 uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
 
+/* queue_subscription.c */
+/* Appends the operation that creates the consumer group's positions at the topic's partitions in one Raft group. */
+void subscription_put_op(struct buf *payload, const struct topic_ref *t, uint32_t raft_group, slice_t consumer_group);
+/* Sends the member's subscription to each Raft group that has not confirmed it. Replies may arrive during the call. */
+void subscription_send(struct node *n, struct local_member *m);
+/* Returns true until every Raft group has confirmed, but for at most REQUEST_TIMEOUT: an unavailable one must not keep
+ * the member from its other partitions. */
+bool subscription_is_awaited(const struct node *n, const struct local_member *m);
+/* Ignores the outstanding replies. Call it before the member is freed. */
+void subscription_abandon(struct node *n, struct local_member *m);
+
 /* queue_watches.c */
 /* Withdraws the member's watches after its partitions have changed. Their replies have the usual effect. */
 void watches_withdraw(struct node *n, struct local_member *m);
@@ -281,6 +298,7 @@ struct multi {
     bool sees_missing;           /* its handler looks for NO_TOPIC itself */
     bool again;                  /* when all answers are in, `kept` is run instead of a reply */
     bool missing, lacking;       /* a group did not know the topic; it cannot be done without that group */
+    bool skip_outages;           /* An error is ignored unless it is FULL or BUSY, which a working Raft group sends. */
     bool keep_errors;            /* an error counts in `stale` and ends nothing */
     multi_part_fn part;
     multi_end_fn end;
