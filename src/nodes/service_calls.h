@@ -69,8 +69,8 @@ void services_on_peer_message(struct node *n, struct node_peer *p, const struct 
 /* Reports that the link to a peer has closed. The peer's process may still be running. */
 void services_peer_disconnected(struct node *n, node_id_t peer);
 
-/* Reports that a peer has connected with a new process, which numbers its requests from the start, or that a removed
- * peer was dropped. */
+/* Reports that a peer will number its requests from the start: it has connected with a new process, or it was removed
+ * and its slot was freed. */
 void services_peer_restarted(struct node *n, node_id_t peer);
 
 /* Reports that a node's process counts as gone, because the node has restarted or has been unreachable for a long time.

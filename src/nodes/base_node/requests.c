@@ -318,11 +318,16 @@ static bool is_too_old_to_resend(const struct node *n, const struct request *r)
     return r->uncertain > 0 && age_ms >= bound_of(n->opt.bounds, BOUND_IDEM_MS) / 2 && (!r->waits || age_ms > r->wait_ms);
 }
 
+void request_expire(struct node *n, struct request *r)
+{
+    r->timeout_extensions = 0;
+    wheel_set(&n->wheel, &r->timer, n->now_ms);
+}
+
 static void route_again(struct node *n, struct request *r)
 {
     if (is_too_old_to_resend(n, r)) { /* It fails in route_timers, because its callback could change a list that the caller walks. */
-        r->timeout_extensions = 0;
-        wheel_set(&n->wheel, &r->timer, n->now_ms);
+        request_expire(n, r);
         return;
     }
     if (r->state == REQUEST_PARKED) {

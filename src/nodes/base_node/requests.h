@@ -104,6 +104,9 @@ void request_finish_detached(struct node *n, struct request *r, struct reply a);
 /* Frees a detached request without calling its callback. */
 void request_free_detached(struct node *n, struct request *r);
 
+/* Makes the request time out when the timers run next. Unlike request_drop, this is safe in any request's callback. */
+void request_expire(struct node *n, struct request *r);
+
 /* Frees request `seq` without calling its callback. Does nothing if the request has finished. */
 void request_drop(struct node *n, uint64_t seq);
 

@@ -247,8 +247,8 @@ static enum space_need space_needed(slice_t payload)
     case SERVICE_CLAIM:
         return (kind & CLAIM_WATCHES) != 0 ? SPACE_NONE : SPACE_FREES;
     /* OPEN frees nothing, but is accepted on a nearly full disk because the topic directory has already committed the
-     * change that it carries. Without it, a renamed stream would be unreachable. GROUP carries both the removal of a
-     * consumer group and the subscription that a new consumer needs. */
+     * change that it carries. Without it, a renamed stream would be unreachable. QUEUE_OP_GROUP is accepted as a whole:
+     * it is small, and is needed to forget a consumer group and to subscribe a new consumer. */
     case SERVICE_QUEUE:
         frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
                 kind == QUEUE_OP_ERASE || kind == QUEUE_OP_MANAGE_STREAM || kind == QUEUE_OP_OPEN ||

@@ -268,12 +268,13 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
         host_empty(n, &n->groups[i]);
         anchor_clock(&n->groups[i], reseed->backup_time_ms);
     }
-    /* Group 0 comes first, because the other groups are reconciled with it. That may also change group 0. */
+    /* Group 0 comes first, because the other groups are reconciled with it. */
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         services_call(reseed, n, &n->groups[i], reseed);
         run_effects(&r);
         check_can_continue(&r, &n->groups[i], reseed->index);
     }
+    /* Reconciling the other groups applies further operations to group 0. */
     check_can_continue(&r, &n->groups[0], reseed->index);
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         if (consensus_is_bft(n->opt.protocol)) {

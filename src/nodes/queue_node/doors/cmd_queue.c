@@ -617,7 +617,7 @@ static void handle_queue_join(struct call *c)
     }
     member->conn = c->conn->id;
     member->force_join = true;
-    member->subscription.has_begun = false;
+    subscription_repeat(c->n, member);
     local_member_join(c->n, member); /* this node keeps it alive from now on */
     struct multi *m = multi_new(c, t, joined, end_joined);
     m->args[0] = TOPIC_OP_JOIN;

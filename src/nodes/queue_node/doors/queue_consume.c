@@ -172,8 +172,7 @@ void consumes_subscribed(struct node *n, struct local_member *m)
     list_replace(&m->consumes, &left);
     for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
         if (x->state == CONSUME_SUBSCRIBING && subscription_is_awaited(n, m)) {
-            /* The pause grows, so that many members do not add to the load of a leader that replies BUSY. */
-            consume_retry_later(n, x, RETRY_TOPIC_MS + (n->now_ms - m->subscription.began_ms) / 4);
+            consume_retry_later(n, x, subscription_pause_ms(n, m));
         } else if (x->state == CONSUME_SUBSCRIBING) {
             consume_start(n, x);
         }

@@ -39,6 +39,7 @@ struct queue_doors {
     struct map members;
     struct list members_all, joins;
     uint64_t members_ms;
+    uint32_t n_subscribing; /* The number of unanswered requests of all members' subscriptions. */
     struct list consumes;
     struct list prefetched;         /* queue_prefetch.c: all that lies there, ... */
     size_t prefetch_bytes;         /* ... and its size */
@@ -176,7 +177,7 @@ void queue_publish_fini(struct queue_doors *d);
 /* local_members.c */
 struct local_member_part { uint32_t partition; uint64_t since; uint32_t group; };
 struct subscription {
-    bool has_begun;                  /* Clear this to subscribe again at every Raft group. */
+    bool has_begun;                  /* Clear this to subscribe again, and to make commands wait for that. */
     uint32_t n_pending;              /* The number of unanswered requests. */
     uint64_t began_ms;
     struct subscription_part *parts; /* Owned, and indexed by Raft group. It is NULL once all of them have confirmed. */
@@ -253,7 +254,11 @@ void subscription_send(struct node *n, struct local_member *m);
 /* Returns true until every Raft group has confirmed, but for at most REQUEST_TIMEOUT: an unavailable one must not keep
  * the member from its other partitions. */
 bool subscription_is_awaited(const struct node *n, const struct local_member *m);
-/* Ignores the outstanding replies. Call it before the member is freed. */
+/* Returns the pause before an awaited subscription is sent again. It grows, to spare a leader that replies BUSY. */
+uint64_t subscription_pause_ms(const struct node *n, const struct local_member *m);
+/* Makes the next subscription_send ask every Raft group again, without extending the time that commands wait. */
+void subscription_repeat(struct node *n, struct local_member *m);
+/* Ends the unanswered requests, which could revive a forgotten consumer group. Call it before the member is freed. */
 void subscription_abandon(struct node *n, struct local_member *m);
 
 /* queue_watches.c */
@@ -298,7 +303,7 @@ struct multi {
     bool sees_missing;           /* its handler looks for NO_TOPIC itself */
     bool again;                  /* when all answers are in, `kept` is run instead of a reply */
     bool missing, lacking;       /* a group did not know the topic; it cannot be done without that group */
-    bool skip_outages;           /* An error is ignored unless it is FULL or BUSY, which a working Raft group sends. */
+    bool skip_outages;           /* Errors other than FULL and BUSY are ignored. */
     bool keep_errors;            /* an error counts in `stale` and ends nothing */
     multi_part_fn part;
     multi_end_fn end;
