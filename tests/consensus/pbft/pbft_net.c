@@ -137,6 +137,7 @@ void net_enable_lazy_verification(struct net *k, uint32_t id)
 
 void net_start(struct net *k, uint32_t id, bool lost)
 {
+    syn_assert(id < PBFT_MEMBERS_MAX);
     struct net_node *d = &k->nodes[id];
     struct pbft_options o = k->options;
     o.self = id;
