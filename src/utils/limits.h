@@ -39,6 +39,12 @@ enum {
     LIMIT_REPLY_BYTES = 64 * 1024 * 1024,         /* one answer, as of MGET or KEYS: it is made as a whole */
     LIMIT_OUTPUT_BYTES = 4 * 1024 * 1024,          /* unread pushes, which no client asks for one by one; beyond it the connection closes */
 
+    /* Redis' commands in the newest cluster version. Code that applies entries reads these from version_limits.h. */
+    LIMIT_NAME_BYTES = 16 * 1024,                  /* names of keys, clients, consumers and channels */
+    LIMIT_ELEMENT_BYTES = 64 * 1024 * 1024,        /* an element, message or stream entry, or a string that is held in one piece */
+    LIMIT_UNIT_BYTES = 256 * 1024 * 1024,          /* a whole command or transaction, and its reply */
+    LIMIT_SCRIPT_TEXT_BYTES = 1024 * 1024,
+
     /* HTTP/1.1. */
     LIMIT_HTTP_LINE_BYTES = 8 * 1024,              /* request line: RFC 9112 section 3 asks for at least 8000 */
     LIMIT_HTTP_HEADERS = 64,                       /* browsers behind proxies send about 30 */

@@ -11,6 +11,7 @@
 #include "nodes/doors/command.h"
 #include "nodes/keyspace/command_tables.h"
 #include "utils/limits.h"
+#include "utils/version_limits.h"
 
 struct execution;
 
@@ -38,6 +39,9 @@ struct command_context {
     enum command_stop stop; /* if set, an error replaces the command's reply */
     struct execution *run;
 };
+
+/* Returns the limits of the cluster version under which the command runs. */
+const struct version_limits *command_limits(const struct command_context *c);
 
 /* The row's handler for a command that the engine runs. It routes the command by its names (engine_door.c). */
 void engine_handle(struct call *c);

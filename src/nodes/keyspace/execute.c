@@ -2,6 +2,7 @@
  * of the whole batch (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
 #include "nodes/keyspace/execution.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/handover.h"
 #include "nodes/keyspace/long_reply.h"
@@ -18,6 +19,30 @@ enum {
     KEPT_STEPS = 8,
     HANDLER_WORK = 3000, /* about the cost of an operation on a lock or a queue */
 };
+
+uint32_t execution_version(const struct execution *x)
+{
+    /* A group learns a new version only with its next entry, for which a read outside the log need not wait. */
+    return x->entry != NULL ? x->g->cluster_version
+           : x->g != NULL   ? cluster_version_of(x->n, x->g)
+                            : x->n->cluster_version;
+}
+
+const struct version_limits *execution_limits(const struct execution *x)
+{
+    return version_limits(execution_version(x));
+}
+
+const struct version_limits *command_limits(const struct command_context *c)
+{
+    return execution_limits(c->run);
+}
+
+const struct command *execution_find_command(const struct execution *x, slice_t name)
+{
+    const struct command *cmd = engine_find_command(x->n, name);
+    return cmd != NULL && cmd->cluster_version > execution_version(x) ? NULL : cmd;
+}
 
 /* Only a single read outside the log can have a long reply. */
 static bool allows_long_reply(const struct execution *x)
@@ -140,7 +165,7 @@ static const struct command *step_command(struct execution *x, const struct step
 {
     slice_t name = s->few[0];
     if (!slice_eq(name, x->last_command_name)) {
-        const struct command *found = engine_find_command(x->n, name);
+        const struct command *found = execution_find_command(x, name);
         x->last_command = found != NULL ? found : eviction_command(name);
         x->last_command_name = name;
     }
@@ -295,7 +320,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
             return refuse_malformed(out);
         }
     }
-    if (!r.ok || commands > LIMIT_TRANSACTION_COMMANDS) {
+    if (!r.ok || commands > execution_limits(x)->unit_commands) {
         return refuse_malformed(out);
     }
     enum unit_status status = check_services(x, services, out);
@@ -483,6 +508,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     size_t start = results->len, client_start = start;
     bool batch_full = streams_await_adoption(x->g), client_waits = false, has_lines = false;
     uint32_t prefetched = prefetch_keys(x, r);
+    int64_t unit_work = execution_limits(x)->unit_work;
     *work = 0;
     for (struct unit u; batch_next_unit(&r, &u);) {
         size_t at = results->len;
@@ -502,7 +528,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
             status = UNIT_AWAITS_BUDGET;
         }
         /* Storing the unit's own arguments is free, because the size of an entry limits them. */
-        x->current = (struct unit_state){.unit = &u, .work_left = LIMIT_UNIT_WORK + (int64_t)u.steps.len / 4};
+        x->current = (struct unit_state){.unit = &u, .work_left = unit_work + (int64_t)u.steps.len / 4};
         status = run_unit(x, b, status, results);
         if (status == UNIT_UNREGISTERED) {
             return false;
@@ -516,7 +542,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         client_waits =
             status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && x->entry != NULL) || x->current.has_long_reply;
         has_lines |= (u.flags & UNIT_LINE) != 0;
-        *work += x->current.work_left < LIMIT_UNIT_WORK ? (uint64_t)(LIMIT_UNIT_WORK - x->current.work_left) : 0;
+        *work += x->current.work_left < unit_work ? (uint64_t)(unit_work - x->current.work_left) : 0;
         *work += x->current.script_command_work;
         if (--prefetched == 0) {
             prefetched = prefetch_keys(x, r);

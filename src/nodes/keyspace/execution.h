@@ -95,6 +95,13 @@ struct execution {
 /* Returns the row of a command that has an `exec` function, or NULL. The result is the same on every replica. */
 const struct command *engine_find_command(struct node *n, slice_t name);
 
+/* Returns the cluster version that decides how the execution behaves, and the limits of that version. */
+uint32_t execution_version(const struct execution *x);
+const struct version_limits *execution_limits(const struct execution *x);
+
+/* Works like engine_find_command(), but returns NULL for a row that is newer than execution_version(). */
+const struct command *execution_find_command(const struct execution *x, slice_t name);
+
 /* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */
 void execute_command(struct command_context *c);
 

@@ -175,7 +175,8 @@ static bool may_call(const struct invocation *v, struct command_context *c)
     const struct command *cmd = c->cmd;
     struct access_refusal refusal;
     if (cmd == NULL || cmd->traits & TRAIT_RUNS_SCRIPT || cmd->flags & CMD_ADMIN || cmd->exec == script_command) {
-        bool exists = access_command_id(access_catalogue_of(c->run->n), c->argv[0]) != UINT32_MAX;
+        bool too_new = cmd == NULL && engine_find_command(c->run->n, c->argv[0]) != NULL;
+        bool exists = !too_new && access_command_id(access_catalogue_of(c->run->n), c->argv[0]) != UINT32_MAX;
         const char *reason = absent_command_reason(c->argv[0]);
         return command_error(c, "ERR", "%s: '%.*s'%s%s",
                              exists ? "This Redis command is not allowed from script"
@@ -252,7 +253,7 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
 {
     struct invocation *v = arg;
     struct execution *x = v->eval->run;
-    struct command_context c = {.cmd = engine_find_command(x->n, argv[0]),
+    struct command_context c = {.cmd = execution_find_command(x, argv[0]),
                                 .argv = argv,
                                 .argc = argc,
                                 .reply = reply,

@@ -67,7 +67,9 @@ enum {
     FEATURE_ENGINE = 8,
     /* A PBFT replica may store the unverified votes of all replicas as a prepared certificate. */
     FEATURE_PBFT_LAZY_VERIFICATION = 8,
-    CLUSTER_VERSION_NEWEST = 8,
+    /* Commands and replies may exceed a frame, and may block a node for seconds (utils/version_limits.h). */
+    FEATURE_LONG_COMMANDS = 9,
+    CLUSTER_VERSION_NEWEST = 9,
 };
 
 /* Returns the cluster version for which a leader on this node writes the group's entries. It is never lower than the

@@ -1,0 +1,32 @@
+/* Defines the limits of each cluster version (version_limits.h). */
+#include "utils/version_limits.h"
+
+#include "utils/limits.h"
+
+enum { KIB = 1024, MIB = 1024 * KIB };
+
+const struct version_limits LIMITS_OF_VERSION_8 = {
+    .runs_to_end = false,
+    .key_bytes = KIB,
+    .consumer_bytes = 128,
+    .channel_bytes = 2 * KIB,
+    .element_bytes = MIB,
+    .unit_bytes = 2 * MIB,
+    .unit_commands = 10 * 1000,
+    .reply_bytes = 3 * MIB,
+    .script_text_bytes = 64 * KIB,
+    .unit_work = 64 * 1000 * 1000,
+};
+
+const struct version_limits LIMITS_OF_VERSION_9 = {
+    .runs_to_end = true,
+    .key_bytes = LIMIT_NAME_BYTES,
+    .consumer_bytes = LIMIT_NAME_BYTES,
+    .channel_bytes = LIMIT_NAME_BYTES,
+    .element_bytes = LIMIT_ELEMENT_BYTES,
+    .unit_bytes = LIMIT_UNIT_BYTES,
+    .unit_commands = UINT32_MAX,
+    .reply_bytes = LIMIT_UNIT_BYTES,
+    .script_text_bytes = LIMIT_SCRIPT_TEXT_BYTES,
+    .unit_work = INT64_C(30) * 1000 * 1000 * 1000,
+};
