@@ -21,7 +21,7 @@ enum {
 
     /* RESP, of an authenticated client. */
     LIMIT_COMMAND_ARGS = 1024,                            /* of commands whose cost is not in their words' bytes, as COMMAND DOCS */
-    LIMIT_KEY_BYTES = 1024,                        /* names of locks, keys, topics: a name is no place for data */
+    LIMIT_KEY_BYTES = 1024,                        /* names of locks and topics, and of keys up to cluster version 8 */
     LIMIT_VALUE_BYTES = 1024 * 1024,               /* one value holds up the loop and the log for under 2 ms */
     LIMIT_LARGE_BYTES = 512 * 1024 * 1024,         /* one value of SET and its like, which travels and lies in parts: Redis' longest */
     LIMIT_COMMAND_BYTES = 2 * 1024 * 1024,         /* one command, all arguments; as an entry it must fit a frame ... */
@@ -41,6 +41,8 @@ enum {
 
     /* Redis' commands in the newest cluster version. Code that applies entries reads these from version_limits.h. */
     LIMIT_NAME_BYTES = 16 * 1024,                  /* names of keys, clients, consumers and channels */
+    LIMIT_STORED_KEY_BYTES = LIMIT_NAME_BYTES + 7, /* a key with the prefix of its database */
+    LIMIT_CHANNEL_BYTES = LIMIT_NAME_BYTES + 1024, /* leaves room for a key in the channel of a keyspace notification */
     LIMIT_ELEMENT_BYTES = 64 * 1024 * 1024,        /* an element, message or stream entry, or a string that is held in one piece */
     LIMIT_UNIT_BYTES = 256 * 1024 * 1024,          /* a whole command or transaction, and its reply */
     LIMIT_SCRIPT_TEXT_BYTES = 1024 * 1024,
@@ -135,6 +137,7 @@ enum {
     LIMIT_EVAL_SCRIPTS = 2000,                     /* stored by EVAL, per Raft group */
     LIMIT_EVAL_SCRIPT_BYTES = 4 * 1024 * 1024,
     LIMIT_SUBSCRIBER_BYTES = 32 * 1024 * 1024,     /* unread messages; Redis has the same hard limit */
+    LIMIT_PATTERN_POSITIONS = 2048,                /* the length of a channel that the cost of a pattern assumes */
     LIMIT_PATTERN_WORK = 32 * 1024 * 1024,         /* of matching a message against all of a node's patterns */
 
     /* What ends by time. Part of what an entry does, the same on every node: another value needs newer rules (nodes/base_node/membership/cluster_version.h). */

@@ -1,7 +1,7 @@
 /* Defines the limits of each cluster version (version_limits.h). */
 #include "utils/version_limits.h"
 
-#include "utils/limits.h"
+#include "utils/database.h"
 
 enum { KIB = 1024, MIB = 1024 * KIB };
 
@@ -22,7 +22,7 @@ const struct version_limits LIMITS_OF_VERSION_9 = {
     .runs_to_end = true,
     .key_bytes = LIMIT_NAME_BYTES,
     .consumer_bytes = LIMIT_NAME_BYTES,
-    .channel_bytes = LIMIT_NAME_BYTES,
+    .channel_bytes = LIMIT_CHANNEL_BYTES,
     .element_bytes = LIMIT_ELEMENT_BYTES,
     .unit_bytes = LIMIT_UNIT_BYTES,
     .unit_commands = UINT32_MAX,
@@ -30,3 +30,11 @@ const struct version_limits LIMITS_OF_VERSION_9 = {
     .script_text_bytes = LIMIT_SCRIPT_TEXT_BYTES,
     .unit_work = INT64_C(30) * 1000 * 1000 * 1000,
 };
+
+_Static_assert(LIMIT_STORED_KEY_BYTES == LIMIT_NAME_BYTES + DATABASE_PREFIX_MAX, "the longest prefix must fit");
+
+size_t stored_key_limit(const struct version_limits *limits, slice_t stored)
+{
+    /* Up to version 8, the prefix counts towards the limit. */
+    return limits->key_bytes + (limits == &LIMITS_OF_VERSION_8 ? 0 : stored.len - database_name(stored).len);
+}

@@ -6,6 +6,9 @@
 #ifndef SYN_UTILS_VERSION_LIMITS_H
 #define SYN_UTILS_VERSION_LIMITS_H
 
+#include "utils/limits.h"
+#include "utils/slice.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -32,5 +35,11 @@ static inline const struct version_limits *version_limits(uint32_t cluster_versi
 {
     return cluster_version >= 9 ? &LIMITS_OF_VERSION_9 : &LIMITS_OF_VERSION_8;
 }
+
+/* Returns how many bytes a key may have, including the database prefix with which `stored` begins. */
+size_t stored_key_limit(const struct version_limits *limits, slice_t stored);
+
+/* Evaluates to true if a key, given with its database prefix, is not too long. Only a long key evaluates `limits`. */
+#define KEY_FITS(limits, stored) ((stored).len <= LIMIT_KEY_BYTES || (stored).len <= stored_key_limit(limits, stored))
 
 #endif

@@ -228,7 +228,7 @@ static void read_and_write(slice_t in)
         if (!cache_msg_get(&r, &m)) {
             break;
         }
-        syn_assert(m.key.len <= LIMIT_KEY_BYTES && m.item.value.len <= LIMIT_VALUE_BYTES && m.item.guard.len <= LIMIT_KEY_BYTES);
+        syn_assert(m.key.len <= LIMIT_STORED_KEY_BYTES && m.item.value.len <= LIMIT_VALUE_BYTES && m.item.guard.len <= LIMIT_KEY_BYTES);
         buf_clear(&b);
         cache_msg_put(&b, &m);
         syn_assert(slice_eq(buf_slice(&b), slice_of(from, (size_t)(r.p - from))));

@@ -106,7 +106,7 @@ def test_lease_words_that_are_wrong_are_refused():
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         for words in (('k', 'WAIT'), ('k', 'WAIT', '-1'), ('k', 'LATER', '1'), ('k', 'ABANDON', '1', 'WAIT', '1'), ('k', 'FILL', '0'), ('k', 'FILL', '600001')):
             expect_error('ERR', client.cmd, 'CACHE.LEASE', *words)
-        expect_error('ERR', client.cmd, 'CACHE.LEASE', 'k' * 1025)
+        expect_error('ERR', client.cmd, 'CACHE.LEASE', 'k' * 16385)
         for words in (('FILL',), ('FILL', 'x'), ('FILL', '1', 'FILL', '2'), ('EX', 'FILL', '1')):
             expect_error('ERR', client.cmd, 'SET', 'k', 'v', *words)
         assert client.cmd('SET', 'k', 'FILL', 'IFNE', 'FILL') == 'OK' and client.cmd('GET', 'k') == 'FILL'

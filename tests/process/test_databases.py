@@ -169,8 +169,8 @@ def test_name_length_errors_exclude_the_database_prefix():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = in_database(cluster.nodes[0], 12)
-        assert client.cmd('SET', 'x' * 1017, 1) == 'OK'
-        assert expect_error('ERR', client.cmd, 'SET', 'x' * 1018, 1) == 'ERR the key has 1018 bytes, the most is 1017'
+        assert client.cmd('SET', 'x' * 16384, 1) == 'OK'
+        assert expect_error('ERR', client.cmd, 'SET', 'x' * 16385, 1) == 'ERR the key has 16385 bytes, the most is 16384'
         assert expect_error('LIMIT', client.cmd, 'LOCK.INFO', 'x' * 1018) == 'LIMIT the resource must have between 1 and 1017 bytes, not 1018'
 
 

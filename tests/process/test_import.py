@@ -173,7 +173,7 @@ def test_databases_can_be_chosen():
 
 def test_what_cannot_be_copied_is_reported():
     with servers() as (redis, cluster, old, new):
-        pipeline(old, [('SET', 'n' * 1025, 1), ('RPUSH', 'wide', *range(3000), 'x' * (MIB + 1)), ('SADD', 'module', 1),
+        pipeline(old, [('SET', 'n' * 16385, 1), ('RPUSH', 'wide', *range(3000), 'x' * (MIB + 1)), ('SADD', 'module', 1),
                        ('XADD', 'wide entry', '*', 'a', 'x' * (MIB + 1)), ('SET', '{db#1}reserved', 1),
                        ('XGROUP', 'CREATE', 'long group', 'g' * 200, 0, 'MKSTREAM'),
                        ('PFADD', 'visitors', 'a'), ('GEOADD', 'places', 13.4, 52.5, 'Berlin')])
@@ -182,7 +182,7 @@ def test_what_cannot_be_copied_is_reported():
             counts, named = import_json(tap.port, cluster, code=1)
         assert counts == {'copied': 2, 'verified': 2, 'hyperloglog': 1, 'not_copied': 6}, named
         reasons = named['not_copied']
-        assert '1025 bytes' in reasons['n' * 1025] and 'ReJSON-RL' in reasons['module']
+        assert '16385 bytes' in reasons['n' * 16385] and 'ReJSON-RL' in reasons['module']
         assert all(f'{MIB + 1} bytes' in reasons[key] for key in ('wide', 'wide entry'))
         assert 'the target answered: LIMIT' in reasons['long group'] and 'database 1' in reasons['{db#1}reserved']
         assert list(named['hyperloglog']) == ['visitors']

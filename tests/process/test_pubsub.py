@@ -111,8 +111,8 @@ def test_reserved_and_oversized_channels_are_refused():
             expect_error('ERR', client.cmd, 'PUBLISH', channel, 'm')
             expect_error('ERR', client.cmd, 'EVAL', "return redis.call('PUBLISH', ARGV[1], 'm')", 0, channel)
         for words in ['SUBSCRIBE', 'short'], ['PSUBSCRIBE'], ['PUBSUB', 'NUMSUB'], ['PUBSUB', 'CHANNELS']:
-            expect_error('LIMIT', client.cmd, *words, 'c' * 2049)
-        expect_error('LIMIT', client.cmd, 'PUBLISH', 'c' * 2049, 'm')
+            expect_error('LIMIT', client.cmd, *words, 'c' * 17409)
+        expect_error('LIMIT', client.cmd, 'PUBLISH', 'c' * 17409, 'm')
         expect_error('LIMIT', client.cmd, 'EVAL', "return redis.call('PUBLISH', 'c', string.rep('x', 1048577))", 0)
         assert client.cmd('PING') == 'PONG', 'it is not subscribed'
 

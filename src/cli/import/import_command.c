@@ -187,8 +187,7 @@ static void report_failure(struct database_import *d, const struct import_key *k
  * how many keys remain. */
 static uint32_t keep_importable(struct database_import *d, struct import_key **keys, uint32_t n, bool copying)
 {
-    uint8_t prefix[DATABASE_PREFIX_MAX];
-    size_t limit = LIMIT_KEY_BYTES - database_prefix(d->to, prefix);
+    size_t limit = LIMIT_NAME_BYTES;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < n; i++) {
         struct import_key *key = keys[i];

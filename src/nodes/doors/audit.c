@@ -57,9 +57,9 @@ void audit_who(struct buf *b, const struct conn *c)
     put_arg(b, access_user(c));
     buf_append_str(b, " addr=");
     put_arg(b, slice_str(c->remote));
-    if (c->name[0] != '\0') {
+    if (c->name.len > 0) {
         buf_append_str(b, " name=");
-        put_arg(b, slice_str(c->name));
+        put_arg(b, buf_slice(&c->name));
     }
 }
 

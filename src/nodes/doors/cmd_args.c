@@ -4,6 +4,11 @@
 #include "utils/hash.h"
 #include "utils/limits.h"
 
+const struct version_limits *doors_limits(const struct node *n)
+{
+    return n->doors->use_engine ? version_limits(n->cluster_version) : &LIMITS_OF_VERSION_8;
+}
+
 bool digits_u64(slice_t s, uint64_t *out)
 {
     uint64_t v = 0;

@@ -5,6 +5,8 @@
 
 #include <stdio.h>
 
+enum { SHORT_NAME_BYTES = 64 };
+
 /* Returns true if Redis would accept this as a client name: printable ASCII without spaces. */
 static bool name_ok(slice_t s)
 {
@@ -16,16 +18,40 @@ static bool name_ok(slice_t s)
     return true;
 }
 
-bool client_try_set_name(struct call *c, slice_t s)
+/* Returns what a name adds to CLIENT_MEMORY. A short one is part of the fixed cost of its connection. */
+static int64_t name_cost(const struct buf *name)
 {
-    if (!name_ok(s) || s.len >= sizeof c->conn->name) {
-        call_error(c, "ERR",
-                   name_ok(s) ? "Client names have at most 63 bytes."
-                              : "Client names cannot contain spaces, newlines or special characters.");
+    return name->len > SHORT_NAME_BYTES ? (int64_t)name->cap : 0;
+}
+
+void client_store_name(struct node *n, struct conn *c, struct buf *name, slice_t value)
+{
+    int64_t before = name_cost(name);
+    buf_fini(name);
+    buf_append_slice(name, value);
+    conn_holds_long(n, c, name_cost(name) - before);
+}
+
+/* Returns false, with an error that begins with `what`, if the value is not a valid name. */
+static bool try_store_name(struct call *c, slice_t what, struct buf *name, slice_t value)
+{
+    if (value.len > LIMIT_NAME_BYTES) {
+        call_error(c, "ERR", "%.*s cannot have more than %d bytes.", shown_length(what), (const char *)what.ptr,
+                   LIMIT_NAME_BYTES);
         return false;
     }
-    snprintf(c->conn->name, sizeof c->conn->name, "%.*s", (int)s.len, (const char *)s.ptr);
+    if (!name_ok(value)) {
+        call_error(c, "ERR", "%.*s cannot contain spaces, newlines or special characters.", shown_length(what),
+                   (const char *)what.ptr);
+        return false;
+    }
+    client_store_name(c->n, c->conn, name, value);
     return true;
+}
+
+bool client_try_set_name(struct call *c, slice_t name)
+{
+    return try_store_name(c, SLICE_LIT("Client names"), &c->conn->name, name);
 }
 
 static void client_setinfo(struct call *c)
@@ -34,12 +60,7 @@ static void client_setinfo(struct call *c)
     bool name = slice_ieq(what, "LIB-NAME");
     if (!name && !slice_ieq(what, "LIB-VER")) {
         call_error(c, "ERR", "Unrecognized option '%.*s'", shown_length(what), (const char *)what.ptr);
-    } else if (!name_ok(v)) {
-        call_error(c, "ERR", "%.*s cannot contain spaces, newlines or special characters.", shown_length(what),
-                   (const char *)what.ptr);
-    } else {
-        snprintf(name ? c->conn->lib_name : c->conn->lib_ver, name ? sizeof c->conn->lib_name : sizeof c->conn->lib_ver,
-                 "%.*s", (int)v.len, (const char *)v.ptr);
+    } else if (try_store_name(c, what, name ? &c->conn->lib_name : &c->conn->lib_ver, v)) {
         resp_simple(c->reply, "OK");
     }
 }
@@ -51,8 +72,8 @@ static void client_id(struct call *c)
 
 static void client_getname(struct call *c)
 {
-    if (c->conn->name[0]) {
-        resp_bulk(c->reply, slice_str(c->conn->name));
+    if (c->conn->name.len > 0) {
+        resp_bulk(c->reply, buf_slice(&c->conn->name));
     } else {
         resp_null(c->reply);
     }

@@ -37,18 +37,21 @@ void client_describe(struct node *n, const struct conn *c, struct buf *out)
         command_lower_name(c->last_command, cmd);
     }
     int queued = !c->multi ? -1 : c->multi_state != NULL ? (int)c->multi_state->n : 0;
-    buf_printf(
-        out,
-        "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s db=%u sub=%u psub=%u ssub=%u multi=%d "
-        "qbuf=%zu "
-        "qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%llu tot-mem=%llu events=r cmd=%s user=%.*s "
-        "redir=%lld resp=%d lib-name=%s lib-ver=%s",
-        (unsigned long long)c->id, c->remote, c->local, c->name, (unsigned long long)(n->now_ms - c->opened_ms) / 1000,
-        (unsigned long long)(n->now_ms - c->last_ms) / 1000, v.flags[0] != '\0' ? v.flags : "N", c->db,
-        c->n_subscriptions[SUBSCRIPTION_CHANNEL], c->n_subscriptions[SUBSCRIPTION_PATTERN],
-        c->n_subscriptions[SUBSCRIPTION_SHARD], queued, c->seen_bytes, (unsigned long long)conn_owed(c),
-        (unsigned long long)conn_held(c), cmd, (int)user.len, (const char *)user.ptr, (long long)v.redirect, c->proto,
-        c->lib_name, c->lib_ver);
+    buf_printf(out, "id=%llu addr=%s laddr=%s fd=0 name=", (unsigned long long)c->id, c->remote, c->local);
+    buf_append_slice(out, buf_slice(&c->name));
+    buf_printf(out,
+               " age=%llu idle=%llu flags=%s db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%zu qbuf-free=0 argv-mem=0 "
+               "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%llu tot-mem=%llu events=r cmd=%s user=%.*s redir=%lld "
+               "resp=%d lib-name=",
+               (unsigned long long)(n->now_ms - c->opened_ms) / 1000,
+               (unsigned long long)(n->now_ms - c->last_ms) / 1000, v.flags[0] != '\0' ? v.flags : "N", c->db,
+               c->n_subscriptions[SUBSCRIPTION_CHANNEL], c->n_subscriptions[SUBSCRIPTION_PATTERN],
+               c->n_subscriptions[SUBSCRIPTION_SHARD], queued, c->seen_bytes, (unsigned long long)conn_owed(c),
+               (unsigned long long)conn_held(c), cmd, (int)user.len, (const char *)user.ptr, (long long)v.redirect,
+               c->proto);
+    buf_append_slice(out, buf_slice(&c->lib_name));
+    buf_append_str(out, " lib-ver=");
+    buf_append_slice(out, buf_slice(&c->lib_ver));
 }
 
 static void client_line(struct node *n, const struct conn *c, struct buf *out)
@@ -102,7 +105,7 @@ static void list_all(struct call *c, const struct filter *f, struct buf *out)
 }
 
 /* Implements CLIENT LIST ID: appends one line for each id that exists, in argument order and including duplicates.
- * Returns false, with an error in c->reply, if an id is not a number. */
+ * Returns false, with an error in c->reply, if an id is not a number or the reply is too large. */
 static bool list_ids(struct call *c, struct buf *out)
 {
     for (uint32_t i = 3; i < c->argc; i++) {
@@ -114,6 +117,10 @@ static bool list_ids(struct call *c, struct buf *out)
         const struct conn *o = id > 0 ? conn_find(c->n, (conn_id_t)id) : NULL;
         if (o != NULL) {
             client_line(c->n, o, out);
+        }
+        if (out->len > LIMIT_UNIT_BYTES) {
+            call_error(c, "LIMIT", "the reply would be too large: list fewer clients at a time");
+            return false;
         }
     }
     return true;

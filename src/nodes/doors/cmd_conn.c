@@ -84,7 +84,7 @@ static void handle_reset(struct call *c)
     c->conn->proto = 2;
     c->conn->db = 0;
     c->conn->selected = false;
-    c->conn->name[0] = '\0';
+    client_store_name(c->n, c->conn, &c->conn->name, SLICE_NONE);
     conn_log_in_default(c->n, c->conn);
     if (c->conn->mute) {
         client_enable_replies(c);

@@ -142,6 +142,9 @@ static void conn_free(struct node *n, struct conn *c)
     struct doors *d = n->doors;
     multi_state_reset(n, c);
     subscriptions_end(n, c);
+    buf_fini(&c->name);
+    buf_fini(&c->lib_name);
+    buf_fini(&c->lib_ver);
     buf_fini(&c->long_error);
     buf_fini(&c->held_pushes);
     buf_fini(&c->long_tail);

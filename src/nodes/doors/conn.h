@@ -211,14 +211,14 @@ struct conn {
     const struct long_arg_ops *long_arg_ops;
     struct buf long_error; /* if not empty, the error reply to the command with the long argument */
     struct buf long_tail;  /* HTTP: the arguments after the long one, as RESP (http_long_body.c) */
-    /* The memory that large values hold while they are uploaded or downloaded, and that of subscriptions. It counts
-     * towards CLIENT_MEMORY, but not towards output_max. */
+    /* The memory that large values hold while they are uploaded or downloaded, and that of subscriptions and long
+     * names. It counts towards CLIENT_MEMORY, but not towards output_max. */
     uint64_t long_bytes;
-    bool long_waits;        /* input is paused until the service calls long_arg_resume() */
-    bool partial_reply;     /* the oldest reply has been written only in part */
-    struct buf held_pushes; /* push messages that wait until the partial reply is complete */
-    /* The values of CLIENT SETNAME and CLIENT SETINFO, and the client's and the server's address. */
-    char name[64], lib_name[64], lib_ver[32], remote[64], local[64];
+    bool long_waits;                    /* input is paused until the service calls long_arg_resume() */
+    bool partial_reply;                 /* the oldest reply has been written only in part */
+    struct buf held_pushes;             /* push messages that wait until the partial reply is complete */
+    struct buf name, lib_name, lib_ver; /* the values of CLIENT SETNAME and CLIENT SETINFO (client_store_name) */
+    char remote[64], local[64];         /* the client's and the server's address */
 };
 
 /* Returns a reply slot, which must be reserved and not yet written. Reserving another slot invalidates the pointer. */

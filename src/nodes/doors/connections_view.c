@@ -14,6 +14,12 @@ static void put_text(struct buf *b, const char *name, const char *text)
     json_put_str(b, text);
 }
 
+static void put_name(struct buf *b, const char *field, const struct buf *name)
+{
+    json_key(b, field);
+    json_put_string(b, buf_slice(name));
+}
+
 static void put_connection(const struct node *n, struct buf *b, const struct conn *c, bool blocked)
 {
     char command[COMMAND_NAME_MAX + 1] = "";
@@ -23,11 +29,11 @@ static void put_connection(const struct node *n, struct buf *b, const struct con
     buf_printf(b, "{\"id\":\"%llu\"", (unsigned long long)c->id);
     put_text(b, "address", c->remote);
     put_text(b, "protocol", c->kind == DOOR_HTTP ? "http" : c->proto == 3 ? "resp3" : "resp2");
-    put_text(b, "name", c->name);
+    put_name(b, "name", &c->name);
     json_key(b, "user");
     json_put_string(b, access_user(c));
-    put_text(b, "library", c->lib_name);
-    put_text(b, "library_version", c->lib_ver);
+    put_name(b, "library", &c->lib_name);
+    put_name(b, "library_version", &c->lib_ver);
     put_text(b, "last_command", command);
     buf_printf(b, ",\"age_ms\":%llu,\"idle_ms\":%llu,\"db\":%u,\"blocked\":%s,\"subscriptions\":%u}",
                (unsigned long long)(n->now_ms - c->opened_ms), (unsigned long long)(n->now_ms - c->last_ms), c->db,

@@ -4,6 +4,7 @@
 
 #include "nodes/doors/command.h"
 #include "nodes/doors/conn.h"
+#include "utils/version_limits.h"
 
 #include "utils/errors.h"
 
@@ -135,6 +136,10 @@ enum unblock { UNBLOCK_PROBE, UNBLOCK_TIMEOUT, UNBLOCK_ERROR };
 #define UNBLOCKED_REPLY SLICE_LIT("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n")
 
 /* cmd_client.c */
+/* Returns the limits for this node's clients. A cluster that does not run the engine keeps those of version 8. */
+const struct version_limits *doors_limits(const struct node *n);
+/* Replaces one of the connection's names, such as c->name. An empty value frees it. */
+void client_store_name(struct node *n, struct conn *c, struct buf *name, slice_t value);
 bool client_try_set_name(struct call *c, slice_t name);                 /* false: Redis would not, and the error is in the reply */
 bool client_unblock(struct node *n, const struct conn *o, enum unblock how); /* the oldest command of it that waits; false: none does */
 void client_enable_replies(struct call *c);                                   /* CLIENT REPLY OFF is over, and this command is answered whatever it said */

@@ -97,7 +97,7 @@ static bool name_aside_key(struct command_context *c, slice_t key, struct buf *n
         buf_append_str(name, tagged ? "{" : "");
         buf_append_slice(name, key);
         buf_append_str(name, tagged ? "}:undelivered" : ":undelivered");
-        if (name->len <= LIMIT_KEY_BYTES && cache_group(c->run->n, buf_slice(name)) == c->run->g->id &&
+        if (KEY_FITS(command_limits(c), buf_slice(name)) && cache_group(c->run->n, buf_slice(name)) == c->run->g->id &&
             database_of(buf_slice(name)) == database_of(key)) {
             return true;
         }

@@ -165,11 +165,12 @@ static bool open_key(struct command_context *c, slice_t name, enum key_type expe
     struct cache_item item;
     key->name = name;
     key->position = (struct store_position){0};
-    if (name.len > LIMIT_KEY_BYTES || !read_item(c, key, &item)) {
+    bool too_long = !KEY_FITS(command_limits(c), name);
+    if (too_long || !read_item(c, key, &item)) {
         *key = (struct key){.name = name};
         size_t prefix = c->db != 0 ? name.len - database_name(name).len : 0;
-        return name.len > LIMIT_KEY_BYTES && command_error(c, "ERR", "the key has %zu bytes, the most is %zu",
-                                                           name.len - prefix, LIMIT_KEY_BYTES - prefix);
+        return too_long && command_error(c, "ERR", "the key has %zu bytes, the most is %zu", name.len - prefix,
+                                         stored_key_limit(command_limits(c), name) - prefix);
     }
     c->run->current.reads_cached_state |= expected != KEY_STREAM || item.type == 0;
     key->guard = item.guard;
@@ -209,7 +210,7 @@ static void note_write(struct execution *x, slice_t name)
 bool key_open_read(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
 {
     const struct unit *unit = c->run->current.unit;
-    if (unit != NULL && unit->flags & UNIT_TRACKED && c->cmd->flags & CMD_READ && name.len <= LIMIT_KEY_BYTES) {
+    if (unit != NULL && unit->flags & UNIT_TRACKED && c->cmd->flags & CMD_READ && KEY_FITS(command_limits(c), name)) {
         note_key(&c->run->keys_read, name);
     }
     return open_key(c, name, expected, key);

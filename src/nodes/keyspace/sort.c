@@ -120,7 +120,7 @@ static enum lookup look_up(struct sort *s, const struct pattern *p, slice_t elem
     if (p->is_element) {
         return found(s, element);
     }
-    if (!p->has_star || len > LIMIT_KEY_BYTES) {
+    if (!p->has_star || len > stored_key_limit(command_limits(c), slice_of(database, database_len))) {
         return LOOKUP_MISSING;
     }
     buf_clear(&s->name);

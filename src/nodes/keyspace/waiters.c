@@ -419,9 +419,9 @@ void waiters_cron(struct node *n)
 
 static bool keys_belong_to(const struct node *n, uint32_t group, const struct blocking_pop *pop)
 {
-    bool belong = pop->destination == NULL || pop->destination->len <= LIMIT_KEY_BYTES;
+    bool belong = pop->destination == NULL || pop->destination->len <= LIMIT_STORED_KEY_BYTES;
     for (uint32_t i = 0; i < pop->n_keys && belong; i++) {
-        belong = pop->keys[i].len <= LIMIT_KEY_BYTES && cache_group(n, pop->keys[i]) == group;
+        belong = pop->keys[i].len <= LIMIT_STORED_KEY_BYTES && cache_group(n, pop->keys[i]) == group;
     }
     return belong;
 }

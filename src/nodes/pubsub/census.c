@@ -58,7 +58,7 @@ static bool put_answer(struct node *n, struct reader *query, struct buf *out)
     buf_put_u8(out, LISTING_COMPLETE);
     do {
         slice_t name = reader_bytes(query);
-        if (!query->ok || name.len > CHANNEL_BYTES_MAX) {
+        if (!query->ok || name.len > LIMIT_CHANNEL_BYTES) {
             return false;
         }
         if (!asks_for_names(question)) {

@@ -14,17 +14,17 @@
 /* The charge for a byte limits the messages of a unit to 16 MB, which fits into the backlog. */
 enum { MESSAGE_WORK = 500, MESSAGE_BYTE_WORK = 4 };
 
-#define CHANNEL_TOO_LONG_TEXT "a channel or pattern has %zu bytes, the most is %d: nothing was done"
+#define CHANNEL_TOO_LONG_TEXT "a channel or pattern has %zu bytes, the most is %u: nothing was done"
 
 static enum subscription_kind kind_of(const struct command *cmd)
 {
     return cmd->name[0] == 'S' ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL;
 }
 
-static bool message_is_valid(struct command_context *c, const struct message *m)
+static bool message_is_valid(struct command_context *c, const struct version_limits *limits, const struct message *m)
 {
-    if (m->channel.len > CHANNEL_BYTES_MAX) {
-        return command_error(c, "LIMIT", CHANNEL_TOO_LONG_TEXT, m->channel.len, CHANNEL_BYTES_MAX);
+    if (m->channel.len > limits->channel_bytes) {
+        return command_error(c, "LIMIT", CHANNEL_TOO_LONG_TEXT, m->channel.len, limits->channel_bytes);
     }
     if (m->payload.len > LIMIT_VALUE_BYTES) {
         return command_error(c, "LIMIT", "the message has %zu bytes, the most is %d: nothing was published",
@@ -38,7 +38,7 @@ static bool message_is_valid(struct command_context *c, const struct message *m)
 static void publish_command(struct command_context *c)
 {
     struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2]};
-    if (message_is_valid(c, &m) &&
+    if (message_is_valid(c, command_limits(c), &m) &&
         command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
         message_backlog_add(c->run->n, c->run->g, &m, true);
         resp_int(c->reply, 0);
@@ -57,7 +57,8 @@ static void handle_publish(struct call *c)
 {
     struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2]};
     /* With write-back, an earlier write of the connection may be waiting for its key outside the client's queue. */
-    if (!engine_is_available(c) || !message_is_valid(&(struct command_context){.reply = c->reply}, &m) ||
+    if (!engine_is_available(c) ||
+        !message_is_valid(&(struct command_context){.reply = c->reply}, doors_limits(c->n), &m) ||
         !(c->n->opt.cache_back ? call_alone(c) : engine_may_split(c))) {
         return;
     }
@@ -95,8 +96,8 @@ static void pubsub_help(struct call *c)
 static bool names_fit(struct call *c)
 {
     for (uint32_t i = 2; i < c->argc; i++) {
-        if (c->argv[i].len > CHANNEL_BYTES_MAX) {
-            call_error(c, "LIMIT", CHANNEL_TOO_LONG_TEXT, c->argv[i].len, CHANNEL_BYTES_MAX);
+        if (c->argv[i].len > doors_limits(c->n)->channel_bytes) {
+            call_error(c, "LIMIT", CHANNEL_TOO_LONG_TEXT, c->argv[i].len, doors_limits(c->n)->channel_bytes);
             return false;
         }
     }

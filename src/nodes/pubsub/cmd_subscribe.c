@@ -37,9 +37,9 @@ static void put_count(struct call *c, enum subscription_kind kind)
 static bool names_are_valid(struct call *c, enum subscription_kind kind)
 {
     for (uint32_t i = 1; i < c->argc; i++) {
-        if (c->argv[i].len > CHANNEL_BYTES_MAX) {
-            call_error(c, "LIMIT", "a channel or pattern has %zu bytes, the most is %d: nothing was subscribed to",
-                       c->argv[i].len, CHANNEL_BYTES_MAX);
+        if (c->argv[i].len > doors_limits(c->n)->channel_bytes) {
+            call_error(c, "LIMIT", "a channel or pattern has %zu bytes, the most is %u: nothing was subscribed to",
+                       c->argv[i].len, doors_limits(c->n)->channel_bytes);
             return false;
         }
         if (kind == SUBSCRIPTION_CHANNEL && consensus_is_bft(c->n->opt.protocol) &&

@@ -6,9 +6,6 @@
 
 #include "nodes/doors/door.h"
 
-/* The longest channel or pattern. It leaves room for the longest key in the channel of a keyspace notification. */
-enum { CHANNEL_BYTES_MAX = 2 * LIMIT_KEY_BYTES };
-
 struct message {
     enum subscription_kind kind; /* SUBSCRIPTION_CHANNEL or SUBSCRIPTION_SHARD */
     slice_t channel, payload;

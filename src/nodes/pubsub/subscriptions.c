@@ -141,7 +141,7 @@ static uint64_t bytes_after_star(slice_t pattern)
  * tried at every position of the channel. */
 static uint64_t pattern_work(slice_t pattern)
 {
-    return STEP_WORK + pattern.len + bytes_after_star(pattern) * CHANNEL_BYTES_MAX;
+    return STEP_WORK + pattern.len + bytes_after_star(pattern) * LIMIT_PATTERN_POSITIONS;
 }
 
 bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *patterns, uint32_t count)

@@ -89,6 +89,6 @@ bool cache_msg_get(struct reader *r, struct cache_msg *m)
     uint8_t parts = parts_of(m->kind, m->dirty);
     m->low = parts & HAS_LOW ? reader_u64(r) : 0;
     m->key = parts & HAS_KEY ? reader_bytes(r) : SLICE_NONE;
-    bool ok = r->ok && m->key.len <= LIMIT_KEY_BYTES;
+    bool ok = r->ok && m->key.len <= LIMIT_STORED_KEY_BYTES;
     return ok && (!(parts & HAS_ITEM) || get_item(r, &m->item));
 }

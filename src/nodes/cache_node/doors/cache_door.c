@@ -64,9 +64,9 @@ struct cache_place call_place(const struct call *c)
 
 bool cache_key_ok(struct call *c, slice_t key)
 {
-    if (key.len > LIMIT_KEY_BYTES) {
+    if (!KEY_FITS(doors_limits(c->n), key)) {
         size_t before = name_db_prefix_len(c->conn, key);
-        call_error(c, "ERR", "the key has %zu bytes, the most is %zu", key.len - before, LIMIT_KEY_BYTES - before);
+        call_error(c, "ERR", "the key has %zu bytes, the most is %zu", key.len - before, stored_key_limit(doors_limits(c->n), key) - before);
         return false;
     }
     return true;

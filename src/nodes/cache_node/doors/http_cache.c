@@ -98,7 +98,7 @@ static void http_cache_set(struct http_call *h)
     struct buf value = {0};
     uint64_t ttl_ms = 0;
     if (http_body(h, &in, fields)) {
-        if (json_text(&in, "key", true, LIMIT_KEY_BYTES, &key) && json_value(&in, "value", LIMIT_VALUE_BYTES, &value) &&
+        if (json_text(&in, "key", true, LIMIT_NAME_BYTES, &key) && json_value(&in, "value", LIMIT_VALUE_BYTES, &value) &&
             json_duration(&in, "ttl", 1, LIMIT_EXPIRY_MS, &ttl_ms)) {
             char ms[24];
             int n = snprintf(ms, sizeof ms, "%llu", (unsigned long long)ttl_ms);
@@ -128,7 +128,7 @@ static void http_cache_invalidate(struct http_call *h)
     struct json_in in;
     slice_t key = SLICE_NONE;
     if (http_body(h, &in, fields)) {
-        if (json_text(&in, "key", true, LIMIT_KEY_BYTES, &key)) {
+        if (json_text(&in, "key", true, LIMIT_NAME_BYTES, &key)) {
             const slice_t argv[] = {SLICE_LIT("CACHE.INVALIDATE"), key};
             http_command(h, argv, 2, view_dropped);
         } else {

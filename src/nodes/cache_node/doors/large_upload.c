@@ -173,8 +173,7 @@ static void begin(struct call *c, uint64_t bytes)
     l->value = (struct cache_large_ref){n->origin, (uint64_t)l->group << 48 | ++cache_doors(n)->uploads_begun, bytes};
     list_push_back(&cache_doors(n)->uploads, &l->link);
     cache_conn(c->conn)->upload = l;
-    if (c->argv[1].len > LIMIT_KEY_BYTES) {
-        cache_key_ok(c, c->argv[1]);
+    if (!cache_key_ok(c, c->argv[1])) {
         long_arg_resume(n, c->conn, buf_slice(c->reply));
     }
 }

@@ -41,7 +41,7 @@ static void track_each(struct node *n, struct conn *c, slice_t keys, uint64_t in
 {
     for (struct reader r = reader_of(keys); r.ok && reader_left(&r) > 0 && cache_conn(c)->tracking;) {
         slice_t key = reader_bytes(&r);
-        if (r.ok && key.len <= LIMIT_KEY_BYTES) {
+        if (r.ok && key.len <= LIMIT_STORED_KEY_BYTES) {
             track(n, c, key, index);
         } else {
             track_push(n, c, NULL);

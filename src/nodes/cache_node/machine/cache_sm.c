@@ -247,9 +247,9 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
             due_add(&m->due, c);
         }
     }
-    c->key_bits = (uint16_t)((c->key_bits & ~CELL_FILLED) | (filled && item->exists && item->type == 0 ? CELL_FILLED : 0));
+    c->key_bits = CELL_BITS & (uint32_t)((c->key_bits & ~CELL_FILLED) | (filled && item->exists && item->type == 0 ? CELL_FILLED : 0));
     c->version = version;
-    c->saved = m->snap.number;
+    c->saved = m->snap.number & (uint32_t)CELL_SAVED;
     m->sum += cell_hash(c, key_digest);
     if (!in_place) {
         count_in(m, c);

@@ -13,6 +13,7 @@
 #include "utils/hash.h"
 #include "utils/limits.h"
 #include "utils/mutant.h"
+#include "utils/version_limits.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -87,7 +88,7 @@ static bool get_flush(struct reader r, struct flush *f)
 {
     f->key = reader_bytes(&r);
     f->base = reader_u64(&r);
-    return cache_get_item(&r, &f->item) && reader_done(&r) && f->key.len <= LIMIT_KEY_BYTES && f->item.value.len <= LIMIT_COMMAND_BYTES;
+    return cache_get_item(&r, &f->item) && reader_done(&r) && f->key.len <= LIMIT_STORED_KEY_BYTES && f->item.value.len <= LIMIT_COMMAND_BYTES;
 }
 
 /* An owner's value was acknowledged to its client: the bound of memory does not refuse it. */
@@ -112,7 +113,7 @@ static void flush_run(struct cache_sm *m, const struct flush *f)
 static bool get_fence(struct reader r, slice_t *key)
 {
     *key = reader_bytes(&r);
-    return reader_done(&r) && key->len <= LIMIT_KEY_BYTES;
+    return reader_done(&r);
 }
 
 static void fence_run(struct cache_sm *m, slice_t key)
@@ -193,8 +194,8 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     case CACHE_ENTRY_ATOMIC: return multi_valid(m, r);
     case CACHE_ENTRY_FLUSH: return get_flush(r, &f);
     case CACHE_ENTRY_FENCE:
-    case CACHE_ENTRY_UNFILL: return get_fence(r, &key);
-    case CACHE_ENTRY_LEASE: return get_lease(r, &a);
+    case CACHE_ENTRY_UNFILL: return get_fence(r, &key) && KEY_FITS(version_limits(m->cluster_version), key);
+    case CACHE_ENTRY_LEASE: return get_lease(r, &a) && KEY_FITS(version_limits(m->cluster_version), a.key);
     case CACHE_ENTRY_HOLD: return reader_left(&r) == 4 || (reader_left(&r) == 8 && m->cluster_version >= FEATURE_ENGINE);
     case CACHE_ENTRY_UNHOLD: reader_u32(&r); return reader_done(&r);
     case CACHE_ENTRY_DUE:

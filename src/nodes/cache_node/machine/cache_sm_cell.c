@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-_Static_assert((int)LIMIT_KEY_BYTES <= (int)CELL_KEY, "a key's length fits into its bits");
+_Static_assert((int)LIMIT_STORED_KEY_BYTES <= (int)CELL_KEY, "a key's length fits into its bits");
 
 /* Hashes that decide what replicas compare have a key of their own: options.hash_key is for tables. */
 static const uint64_t DIGEST_KEY = 0x63656c6c73756d31u;
@@ -19,10 +19,10 @@ static size_t item_size(slice_t key, const struct cache_item *item)
     return sizeof(struct cell) + (item->exists && item->expire_ms != 0 ? CELL_DUE_BYTES : 0) + guard + key.len + (item->exists ? item->value.len : 0);
 }
 
-static uint16_t item_bits(slice_t key, const struct cache_item *item)
+static uint32_t item_bits(slice_t key, const struct cache_item *item)
 {
     bool due = item->exists && item->expire_ms != 0;
-    return (uint16_t)(key.len | (item->exists ? CELL_EXISTS : 0) | (item->exists && item->large ? CELL_LARGE : 0) | (due ? CELL_DUE : 0) | (item->guard.len > 0 ? CELL_GUARD : 0));
+    return (uint32_t)(key.len | (item->exists ? CELL_EXISTS : 0) | (item->exists && item->large ? CELL_LARGE : 0) | (due ? CELL_DUE : 0) | (item->guard.len > 0 ? CELL_GUARD : 0));
 }
 
 uint32_t cell_due_place(const struct cell *c)
@@ -75,10 +75,10 @@ void cell_write(struct cell *c, const struct cache_item *item)
 struct cell *cell_new(slice_t key, const struct cache_item *item)
 {
     syn_assert(item->exists || item->guard.len > 0);
-    syn_assert(key.len <= LIMIT_KEY_BYTES && item->guard.len <= UINT16_MAX && item->value.len <= 0xfffffff);
+    syn_assert(key.len <= LIMIT_STORED_KEY_BYTES && item->guard.len <= UINT16_MAX && item->value.len <= 0xfffffff);
     struct cell *c = malloc(item_size(key, item));
     syn_assert(c != NULL);
-    *c = (struct cell){.value_len = (item->exists ? item->value.len : 0) & 0xfffffff, .type = (item->exists ? item->type : 0u) & 0xf, .key_bits = item_bits(key, item)};
+    *c = (struct cell){.value_len = (item->exists ? item->value.len : 0) & 0xfffffff, .type = (item->exists ? item->type : 0u) & 0xf, .key_bits = item_bits(key, item) & CELL_BITS};
     if (c->key_bits & CELL_DUE) {
         le32_put(c->bytes + 8, UINT32_MAX);
     }
@@ -89,7 +89,7 @@ struct cell *cell_new(slice_t key, const struct cache_item *item)
 
 bool cell_fits(const struct cell *c, const struct cache_item *item)
 {
-    return (c->key_bits & ~CELL_FILLED) == item_bits(cell_key(c), item) && c->type == (item->exists ? item->type : 0) &&
+    return (uint32_t)(c->key_bits & ~CELL_FILLED) == item_bits(cell_key(c), item) && c->type == (item->exists ? item->type : 0) &&
            c->value_len == (item->exists ? item->value.len : 0) &&
            (item->guard.len == 0 || item->guard.len == le16_get(c->bytes + cell_guard_offset(c) + 8));
 }

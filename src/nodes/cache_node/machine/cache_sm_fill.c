@@ -272,7 +272,7 @@ bool get_lease(struct reader r, struct cache_lease_ask *a)
     a->key = reader_bytes(&r);
     a->fill_ms = reader_u64(&r);
     a->stale_ms = reader_u64(&r);
-    return reader_done(&r) && a->key.len <= LIMIT_KEY_BYTES && a->fill_ms > 0 && a->fill_ms <= CACHE_FILL_MS_MAX;
+    return reader_done(&r) && a->fill_ms > 0 && a->fill_ms <= CACHE_FILL_MS_MAX;
 }
 
 void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct buf *out)
@@ -344,7 +344,7 @@ bool sm_fill_restore(struct cache_sm *m, struct reader *r)
 {
     uint64_t token = reader_u64(r), until_ms = reader_u64(r);
     slice_t key = reader_bytes(r);
-    if (!r->ok || m->fills.n == LIMIT_FILL_LEASES || key.len > LIMIT_KEY_BYTES || token > m->index || fill_find(m, key) != NULL) {
+    if (!r->ok || m->fills.n == LIMIT_FILL_LEASES || key.len > LIMIT_STORED_KEY_BYTES || token > m->index || fill_find(m, key) != NULL) {
         return false;
     }
     fill_add(m, key, token, until_ms);
@@ -356,7 +356,7 @@ bool sm_stale_restore(struct cache_sm *m, struct reader *r)
 {
     uint64_t version = reader_u64(r), gone_ms = reader_u64(r);
     slice_t key = reader_bytes(r), value = reader_bytes(r);
-    if (!r->ok || key.len > LIMIT_KEY_BYTES || value.len > LIMIT_COMMAND_BYTES || version > m->index || gone_ms > m->now_ms || stale_find(m, key) != NULL) {
+    if (!r->ok || key.len > LIMIT_STORED_KEY_BYTES || value.len > LIMIT_COMMAND_BYTES || version > m->index || gone_ms > m->now_ms || stale_find(m, key) != NULL) {
         return false;
     }
     const struct cell *c = sm_cell(m, key);

@@ -16,12 +16,14 @@
 #include "utils/map.h"
 
 enum {
-    CELL_KEY = 0x07ff,         /* bits of key_bits that are the length */
-    CELL_LARGE = 0x0800,       /* the value is a stand-in */
-    CELL_FILLED = 0x1000,      /* it was filled by the right to: when it goes its last value is kept for a while */
-    CELL_EXISTS = 0x2000,      /* it has a value; without one it remembers a guard */
-    CELL_DUE = 0x4000,         /* bytes begin with u64 expiry, u32 place in the heap */
-    CELL_GUARD = 0x8000,       /* then u64 token, u16 length, resource */
+    CELL_KEY = 0x07fff,        /* bits of key_bits that are the length */
+    CELL_LARGE = 0x08000,      /* the value is a stand-in */
+    CELL_FILLED = 0x10000,     /* it was filled by the right to: when it goes its last value is kept for a while */
+    CELL_EXISTS = 0x20000,     /* it has a value; without one it remembers a guard */
+    CELL_DUE = 0x40000,        /* bytes begin with u64 expiry, u32 place in the heap */
+    CELL_GUARD = 0x80000,      /* then u64 token, u16 length, resource */
+    CELL_BITS = 0xfffff,       /* all bits of key_bits */
+    CELL_SAVED = 0xfff,        /* all bits of saved */
     CELL_COST = 32,            /* bytes a key is counted with beyond its cell: place in the table, allocator */
     GRAVES_MAX = 32768,        /* deletions remembered one by one; beyond, the floor speaks for them */
     CLEAR_BUCKETS = 64,        /* of a cleared table freed in each apply, ... */
@@ -31,8 +33,8 @@ enum {
 struct cell {
     uint64_t version;
     uint32_t value_len : 28, type : 4; /* as in struct cache_item */
-    uint16_t key_bits;
-    uint16_t saved;            /* number of the snapshot that has it, or that began before it was made */
+    uint32_t key_bits : 20;
+    uint32_t saved : 12;       /* number of the snapshot that has it, or that began before it was made */
     uint8_t bytes[];           /* [expiry] [guard] key value */
 };
 

@@ -16,7 +16,7 @@ enum { CELL_VALUE_BYTES_MAX = (1 << 28) - 1 /* the most that cell.value_len can 
 
 static void forget_mark(void *arg, struct cell *c)
 {
-    c->saved = *(const uint16_t *)arg;
+    c->saved = *(const uint16_t *)arg & (uint32_t)CELL_SAVED;
 }
 
 static void write_head(struct cache_sm *m, bool whole)
@@ -64,7 +64,7 @@ static void write_head(struct cache_sm *m, bool whole)
 static void save_cell(struct cache_sm *m, struct cell *c, struct buf *out)
 {
     struct cache_item item = cell_item(c);
-    c->saved = m->snap.number;
+    c->saved = m->snap.number & (uint32_t)CELL_SAVED;
     size_t at = record_begin(out, c->type != 0 ? REC_CELL_TYPED : c->key_bits & CELL_FILLED ? REC_CELL_FILLED : REC_CELL);
     if (c->type != 0) {
         buf_put_u8(out, c->type);
@@ -161,9 +161,11 @@ void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t cluster_version)
 {
     struct cache_snap *s = &m->snap;
     snap_begin(&m->snap_writer, cluster_version <= LAST_VERSION_WHOLE ? 1u << AT_GRAVES | 1u << AT_FILLS | 1u << AT_STALES : 0);
-    uint16_t before = s->number++;
-    if (s->number == s->complete) { /* after 65535 in a row that were given up: marks of the last time round would look like this one's */
+    uint16_t before = s->number;
+    s->number = (before + 1) & CELL_SAVED;
+    if (s->number == s->complete) { /* after 4095 in a row that were given up: marks of the last time round would look like this one's */
         table_each(m->table, forget_mark, &before);
+        s->complete = before;
     }
     sm_larges_snapshot_begin(m);
     s->table = AT_LARGES;
@@ -244,7 +246,7 @@ static bool load_cell(struct cache_sm *m, struct reader *r, bool filled, uint8_t
     slice_t key = reader_bytes(r);
     uint64_t version = reader_u64(r);
     struct cache_item item;
-    if (!cache_get_item(r, &item) || !reader_done(r) || key.len > LIMIT_KEY_BYTES || version > m->index || (!item.exists && item.guard.len == 0) ||
+    if (!cache_get_item(r, &item) || !reader_done(r) || key.len > LIMIT_STORED_KEY_BYTES || version > m->index || (!item.exists && item.guard.len == 0) ||
         (!item.exists && (filled || item.expire_ms != 0)) || sm_cell(m, key) != NULL) {
         return false;
     }
