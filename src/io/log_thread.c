@@ -52,6 +52,7 @@ struct log_thread {
     struct log_job **jobs_end;
     struct log_job *reads;     /* BACKLOG_READ */
     struct log_job **reads_end;
+    struct log_job *awaited;   /* the job of log_thread_read_now, until it is done */
     uint32_t reads_in_a_row;   /* while other jobs waited */
     struct outbox out;
     bool resting;              /* the log thread has nothing to do, and was not woken */
@@ -255,8 +256,13 @@ static void run_job(struct log_thread *t, struct log_job *j)
     j->next = NULL;
     uv_mutex_lock(&t->mutex);
     meet(t, STORE_UPKEEP);
-    *t->out.jobs_end = j;
-    t->out.jobs_end = &j->next;
+    if (j == t->awaited) {
+        t->awaited = NULL;
+        uv_cond_signal(&t->done_wake);
+    } else {
+        *t->out.jobs_end = j;
+        t->out.jobs_end = &j->next;
+    }
     uv_mutex_unlock(&t->mutex);
     uv_async_send(&t->async);
 }
@@ -282,7 +288,7 @@ static void prepare(struct log_thread *t)
 /* Takes a read if there is one, since a consumer waits for it; but reads that never end do not keep the log from being cut. */
 static struct log_job *next_job(struct log_thread *t)
 {
-    bool read = t->reads != NULL && (t->jobs == NULL || t->reads_in_a_row < READS_IN_A_ROW);
+    bool read = t->reads != NULL && (t->jobs == NULL || t->reads == t->awaited || t->reads_in_a_row < READS_IN_A_ROW);
     struct log_job *j = read ? t->reads : t->jobs;
     t->reads_in_a_row = read && t->jobs != NULL ? t->reads_in_a_row + 1 : 0;
     if (read) {
@@ -491,6 +497,27 @@ void log_thread_submit(struct log_thread *t, struct log_job *take_job)
     }
     uv_cond_signal(&t->upkeep_wake);
     uv_mutex_unlock(&t->mutex);
+}
+
+void log_thread_read_now(struct log_thread *t, struct store_job *job)
+{
+    if (t->upkeep_stopping) { /* log_thread_stop has joined the threads, and is calling the last callbacks. */
+        store_job_run(t->store, job);
+        return;
+    }
+    struct log_job *j = log_job_new();
+    j->job = *job;
+    uv_mutex_lock(&t->mutex);
+    j->next = t->reads;
+    t->reads_end = t->reads == NULL ? &j->next : t->reads_end;
+    t->reads = t->awaited = j;
+    uv_cond_signal(&t->upkeep_wake);
+    while (t->awaited != NULL) {
+        uv_cond_wait(&t->done_wake, &t->mutex);
+    }
+    uv_mutex_unlock(&t->mutex);
+    *job = j->job;
+    free(j);
 }
 
 static void on_closed(uv_handle_t *h)

@@ -47,6 +47,8 @@ struct log_job *log_job_new(void);
  * consumer is waiting for it; after 16 of them in a row one other job has its turn. What a read needs must have been written: it does not wait
  * for jobs given before. */
 void log_thread_submit(struct log_thread *t, struct log_job *take_job);
+/* Runs a JOB_BACKLOG_READ before all jobs that wait, and blocks until it is done. No callback is called meanwhile. */
+void log_thread_read_now(struct log_thread *t, struct store_job *job);
 /* Drains: everything appended is durable and every job is done (unless the store failed, or has had no room for a last
  * try), its callbacks are called, the threads have ended. Blocks. closed (may be NULL) is called by the loop when it no
  * longer knows of t; t is freed then. */

@@ -71,6 +71,7 @@ static void load_identity(struct offline_node *o, const struct offline_reseed *r
     o->options.node_uuid = o->recovered.node_uuid;
     o->options.incarnation = o->recovered.incarnation;
     o->options.log_blocks = o->recovered.blocks;
+    o->options.salvages = true;
     o->options.fresh = o->recovered.fresh;
 }
 

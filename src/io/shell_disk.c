@@ -124,9 +124,15 @@ static void on_log_space(void *arg, int level, const struct store_state *state)
     shell_event(s, &ev);
 }
 
+static void read_now(void *log, struct store_job *job)
+{
+    log_thread_read_now(log, job);
+}
+
 bool disk_start(struct shell *s, struct store *store)
 {
     struct log_thread_callbacks cb = {.arg = s, .done = on_log_done, .failed = on_log_failed, .space = on_log_space, .clock_ns = uv_hrtime};
     s->log = log_thread_start(store, &s->loop, &cb);
+    node_set_blocking_disk(s->node, (struct blocking_disk){read_now, s->log});
     return s->log != NULL;
 }

@@ -445,8 +445,26 @@ static void node_dispatch(struct node *n, struct event *ev)
     }
 }
 
+void node_set_blocking_disk(struct node *n, struct blocking_disk disk)
+{
+    n->blocking_disk = disk;
+}
+
+/* Discards the effects of this step, as if the process had crashed before it, and ends the process. */
+static void stop_unreadable(struct node *n)
+{
+    effects_clear(n->fx);
+    node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, n->unreadable->id),
+             "group %u: stopping, because a command needs stream entries that cannot be read from this node's disk; if this "
+             "happens again, move the data directory away and let the node rejoin", n->unreadable->id);
+    effects_add(n->fx, EF_STOP)->value = NODE_EXIT_UNREADABLE;
+}
+
 void node_step(struct node *n, struct event *ev, struct effects *fx)
 {
+    if (n->unreadable != NULL) {
+        return;
+    }
     syn_assert(ev->now_ms >= n->now_ms);
     bool woke = ev->now_ms - n->now_ms > STOOD_STILL_MS; /* housekeeping is several times a second */
     n->now_ms = ev->now_ms;
@@ -469,7 +487,9 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
         services_process_resumed(n, &n->groups[i]);
     }
     node_dispatch(n, ev);
-    if (n->opt.sim_checks) {
+    if (n->unreadable != NULL) {
+        stop_unreadable(n);
+    } else if (n->opt.sim_checks) {
         node_check(n);
     }
     n->fx = NULL;

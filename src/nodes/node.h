@@ -234,6 +234,7 @@ struct node_options {
     uint64_t held_bytes_max;          /* entries and young messages in memory, all groups together: beyond it publishes are refused (BUSY), and what
                                        * leaders send waits at them while this node's disk catches up; 0: no bound */
     const struct bounds *bounds;      /* utils/bounds.h; outlives the node; NULL: those of every day */
+    bool salvages;                    /* A log entry treats unreadable messages as deleted, instead of stopping the node. */
     bool sim_checks;                  /* run *_check after every event */
     /* Identity and what recovery found (storage/store.h), filled by the driver. */
     uint64_t cluster_key;
@@ -260,6 +261,16 @@ slice_t node_keyspace_setting(const struct node *n);
 bool node_restore_piece(struct node *n, uint32_t group, slice_t piece);
 bool node_restore_end(struct node *n, uint32_t group);
 void node_free(struct node *n);
+
+/* Runs a JOB_BACKLOG_READ to its end, for a transaction or script that needs stream entries which are only on disk.
+ * node_restore() installs one that calls the store. A driver that then gives the store to other threads replaces it. */
+struct store_job;
+struct blocking_disk {
+    void (*run)(void *arg, struct store_job *job);
+    void *arg;
+};
+void node_set_blocking_disk(struct node *n, struct blocking_disk disk);
+enum { NODE_EXIT_UNREADABLE = 74 }; /* the value of EF_STOP after such a read has failed in a log entry (EX_IOERR) */
 
 void node_step(struct node *n, struct event *ev, struct effects *fx);
 uint64_t node_deadline_ms(const struct node *n);

@@ -90,6 +90,10 @@ struct node {
     /* True if the cluster needs a newer release than this one. The node applies no further entries, and the process
      * exits. */
     bool version_too_old;
+    struct blocking_disk blocking_disk;
+    /* The group, if any, that could not finish a log entry because it could not read a message. Its state then differs
+     * from that of the other replicas, so no further effect may leave the node. */
+    const struct node_group *unreadable;
 
     struct node_group *groups; /* an array of opt.groups items */
     void *priv[SERVICE_IDS];   /* each service's private memory, indexed by service ID */

@@ -4,6 +4,7 @@
  * node's queue_log nor the newest durable snapshot of the group names it. */
 #include "nodes/queue_node/group_queue.h"
 
+#include "storage/store_job.h"
 #include "utils/hash.h"
 
 enum { FILE_NUMBERS_BITS = 20 };
@@ -28,6 +29,17 @@ static void on_read(void *arg, uint64_t file, uint64_t offset, uint32_t bytes)
     e->value = bytes;
 }
 
+static bool on_read_now(void *arg, uint64_t file, uint64_t offset, uint32_t bytes, struct buf *out)
+{
+    const struct queue_machine *q = arg;
+    const struct blocking_disk *disk = &q->n->blocking_disk;
+    struct store_job job = {.kind = JOB_BACKLOG_READ, .group = q->group, .index = file, .offset = offset, .max = bytes};
+    disk->run(disk->arg, &job);
+    buf_swap(out, &job.data);
+    buf_fini(&job.data);
+    return job.status == STORE_OK;
+}
+
 static bool on_needed(void *arg, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to)
 {
     const struct queue_machine *q = arg;
@@ -47,6 +59,7 @@ struct queue_log *queue_log_make(struct node *n, struct node_group *g, struct qu
         .file_base = (base >> FILE_NUMBERS_BITS << FILE_NUMBERS_BITS) + 1,
         .write = on_write,
         .read = on_read,
+        .read_now = on_read_now,
         .needed = on_needed,
         .digest = consensus_is_bft(n->opt.protocol) ? chunks_digest : NULL,
     };

@@ -5,6 +5,7 @@
  * readable, S56); a result goes to a local asker from every replica, to a remote one from the leader (G3). */
 #include "nodes/base_node/routing/outbox.h"
 #include "nodes/base_node/links.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/keyspace/stream_key.h"
 #include "nodes/legacy/stream_adoption.h"
@@ -24,7 +25,7 @@ static void take_messages(struct node *n, struct node_group *g, struct queue_out
 {
     struct queue_log *log = queue_machine(g)->log;
     for (uint32_t i = 0; i < out->n_appended; i++) {
-        queue_log_append(log, &out->appended[i]);
+        (g->cluster_version >= FEATURE_LONG_COMMANDS ? queue_log_append_split : queue_log_append)(log, &out->appended[i]);
     }
     for (uint32_t i = 0; i < out->n_trimmed; i++) {
         const struct queue_trimmed *t = &out->trimmed[i];

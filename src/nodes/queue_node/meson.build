@@ -1,5 +1,5 @@
 queue_log_files = files('log/message.c', 'log/queue_log.c', 'log/queue_log_check.c', 'log/queue_log_chunk.c', 'log/queue_log_bft.c', 'log/queue_log_import.c',
-        'log/queue_log_salvage.c', 'log/queue_log_part.c', 'log/queue_log_read.c',
+        'log/queue_log_fragments.c', 'log/queue_log_salvage.c', 'log/queue_log_part.c', 'log/queue_log_read.c',
         'log/queue_log_save.c', 'log/queue_log_tidy.c', 'log/queue_log_verify.c', 'log/queue_log_write.c')
 queue_log_lib = static_library('queue_log',
   queue_log_files,

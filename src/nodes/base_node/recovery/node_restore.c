@@ -86,7 +86,7 @@ static bool on_entries(void *arg, uint32_t group, uint64_t first, uint32_t n_ent
     (void)n_entries;
     r->g = &r->n->groups[group];
     group_replay(r->n, r->g, first, run);
-    r->st = run_effects(r);
+    r->st = r->n->unreadable != NULL ? STORE_CORRUPT : run_effects(r);
     if (r->g->checkpoints != NULL && r->st == STORE_OK) {
         checkpoint_snapshot_run_all(r->n, r->g);
         r->st = run_effects(r);
@@ -111,7 +111,8 @@ static void replay(struct restoring *r, const struct store_recovery *rec)
     free(upto);
     if (r->st != STORE_OK && !r->n->version_too_old) {
         buf_printf(r->error, "the log entries after the snapshots cannot be replayed: %s",
-                   store_error(r->s, STORE_UPKEEP));
+                   r->n->unreadable != NULL ? "stream entries that they need are missing or damaged"
+                                            : store_error(r->s, STORE_UPKEEP));
     }
 }
 
@@ -136,10 +137,16 @@ static enum store_status refuse_newer_data(struct buf *error)
     return STORE_MISMATCH;
 }
 
+static void run_job(void *store, struct store_job *job)
+{
+    store_job_run(store, job);
+}
+
 enum store_status node_restore(struct node *n, struct store *s, const struct store_recovery *rec, struct buf *error)
 {
     struct restoring r = {.n = n, .s = s, .error = error};
     n->fx = &r.fx;
+    node_set_blocking_disk(n, (struct blocking_disk){run_job, s});
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         r.g = &n->groups[i];
         if (r.g->hosted && rec->groups[i].snapshot_index > 0) {

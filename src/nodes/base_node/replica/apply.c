@@ -123,7 +123,8 @@ static void discard_replayed_results(struct node *n)
     services_call(discard_results, n);
 }
 
-/* Applies one entry. Returns false if this program does not support the entry's cluster version. */
+/* Applies one entry. Returns false if this program does not support the entry's cluster version, or if the
+ * entry needs a message that cannot be read. */
 static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
 {
     syn_assert(e->index == g->applied + 1);
@@ -146,6 +147,9 @@ static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
     }
     if (n->version_too_old) {
         return false; /* Under PBFT the operation itself raises the version, if it is the last member's report. */
+    }
+    if (n->unreadable != NULL) {
+        return false;
     }
     g->applied = e->index;
     g->applied_term = e->term;
@@ -195,7 +199,7 @@ static bool may_apply_next(struct node *n, struct node_group *g)
 {
     uint64_t waiting_since_ms = g->waiting_since_ms;
     g->waiting_since_ms = 0;
-    return !n->version_too_old && !n->divergence.found &&
+    return !n->version_too_old && n->unreadable == NULL && !n->divergence.found &&
            (g->checkpoints == NULL || checkpoint_can_apply(g->checkpoints)) &&
            (!next_entry_is_costly(g) || costly_admits(n, g, waiting_since_ms));
 }

@@ -142,7 +142,7 @@ void queue_log_append(struct queue_log *q, const struct queue_appended *m)
     q->open_bytes += bytes;
     chunk_data_add(&c->young->data, c->span, m);
     syn_assert(c->bytes == c->young->data.bytes.len);
-    if (c->bytes >= q->o.chunk_bytes) {
+    if (c->bytes >= q->o.chunk_bytes || m->partition >= FRAGMENT_PARTITION_STEP) {
         young_close(q, c->young);
         q->may_retry = true;
     }
@@ -165,12 +165,8 @@ static void release_unneeded(struct queue_log *q, struct part *p, uint32_t from,
 
 /* Chunks that a trim leaves because something in them is still needed are looked at again by later trims, a few of them, and by tidy, all
  * of them: a trim costs what it frees. */
-void queue_log_trim(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t start)
+void part_trim(struct queue_log *q, struct part *p, uint64_t start)
 {
-    struct part *p = part_find(q, topic, partition);
-    if (p == NULL) {
-        return;
-    }
     if (start == UINT64_MAX) {
         part_free(q, p);
         return;
@@ -184,5 +180,14 @@ void queue_log_trim(struct queue_log *q, uint64_t topic, uint32_t partition, uin
     p->start = start > p->start ? start : p->start;
     if (p->equal) {
         bft_trim_chunks(q, p, start);
+    }
+}
+
+void queue_log_trim(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t start)
+{
+    struct part *p = part_find(q, topic, partition);
+    if (p != NULL) {
+        part_trim(q, p, start);
+        fragments_trim(q, topic, partition, start);
     }
 }

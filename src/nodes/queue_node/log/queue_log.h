@@ -21,6 +21,8 @@ struct queue_log_options {
     /* At the end of the file so far, whole sectors of 512 bytes; answered by queue_log_written. After a failure the file is left alone: a new one is begun. */
     void (*write)(void *arg, uint64_t file, uint64_t offset, struct buf *take_data);
     void (*read)(void *arg, uint64_t file, uint64_t offset, uint32_t bytes);         /* answered by queue_log_loaded */
+    /* Reads at once, into the empty buffer `out`. Returns false if it cannot. Only a blocking message_reader uses it. */
+    bool (*read_now)(void *arg, uint64_t file, uint64_t offset, uint32_t bytes, struct buf *out);
     bool (*needed)(void *arg, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to); /* queue_sm_needs */
     /* Where replicas may lie: 32 bytes that name these. All replicas then have the same chunks, and queue_log_bft_snapshot of queue_log_bft.h takes the place of queue_log_snapshot. */
     void (*digest)(void *arg, slice_t bytes, uint8_t *out);
@@ -32,6 +34,9 @@ void queue_log_free(struct queue_log *q);
 /* Offsets of a partition rise; gaps are fine (a trimmed or restored start). A restored table that claims to have the offset already loses
  * what it has from there on. */
 void queue_log_append(struct queue_log *q, const struct queue_appended *m);
+/* Works like queue_log_append, but stores a long message in fragments, which only queue_log_read joins. Releases before
+ * FEATURE_LONG_COMMANDS cannot read them. */
+void queue_log_append_split(struct queue_log *q, const struct queue_appended *m);
 /* Chunks that end below start go, unless options.needed says that something in them is still needed (then a later trim or tidy takes them).
  * UINT64_MAX: the whole partition goes, whatever is needed. */
 void queue_log_trim(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t start);
@@ -44,6 +49,18 @@ enum queue_log_got { QUEUE_LOG_OK, QUEUE_LOG_GONE /* trimmed, or was never here 
                      QUEUE_LOG_DAMAGED /* its chunk cannot be read or its checksum is wrong */ };
 struct queue_message { uint64_t offset; struct stream_id id; uint8_t flags; slice_t body; }; /* body: borrowed until the next call */
 enum queue_log_got queue_log_get(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *out);
+
+/* Collects the fragments of a message, if necessary over several calls. It starts zeroed, and its owner frees `body`. */
+struct message_reader {
+    bool blocks; /* Missing chunks are loaded with options.read_now, so the result is never QUEUE_LOG_LOADING. */
+    uint64_t topic, offset;
+    uint32_t partition;
+    uint32_t fragments; /* how many fragments of that message are in `body` */
+    struct buf body;
+};
+/* Works like queue_log_get, but returns a whole message instead of its first fragment. */
+enum queue_log_got queue_log_read(struct queue_log *q, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset,
+                                  struct queue_message *out);
 
 /* Answers to write and read; one that nothing waits for is ignored. Not ok: kept in memory, written again later (elsewhere); not readable until
  * tidy has come by, then tried again. */

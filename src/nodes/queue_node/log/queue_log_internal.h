@@ -19,7 +19,8 @@
 enum {
     CHUNK_HEAD_BYTES = 36,             /* u32 magic, u32 crc32c of the rest, u64 topic, u32 partition, u64 base, u32 count, u32 bytes */
     RECORD_HEAD_BYTES = 25,            /* u32 offset - base, u64 id.ms, u64 id.seq, u8 flags, u32 length; then the body */
-    CHUNK_BYTES_MAX = 32 * 1024 * 1024,/* far above the largest message; what a restored table may make us read at once */
+    CHUNK_BYTES_MAX = 32 * 1024 * 1024,/* far above the largest fragment; what a restored table may make us read at once */
+    FRAGMENT_PARTITION_STEP = 1 << 20, /* Partitions from this number on hold fragments (queue_log_fragments.c). */
     FILE_BYTES_MAX = 1024 * 1024 * 1024,
     SECTOR_BYTES = 512,                /* chunks begin at multiples of it in their files, as the store wants it */
     LOADS_MAX = 32,                    /* reads on their way; more are asked for when those are answered */
@@ -207,6 +208,11 @@ struct load *load_find(struct queue_log *q, uint64_t file, uint64_t at);
 bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, uint32_t max); /* false: so many are on their way */
 void load_free(struct queue_log *q, struct load *l);
 void cache_forget(struct queue_log *q, const struct chunk *c); /* STORED: it is gone, or moved */
+enum queue_log_got record_get(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset, bool blocks, struct queue_message *out);
+
+/* The two halves of queue_log_trim: for one partition (queue_log.c), and for its fragments (queue_log_fragments.c). */
+void part_trim(struct queue_log *q, struct part *p, uint64_t start);
+void fragments_trim(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t start);
 
 void log_clear(struct queue_log *q); /* queue_log.c: as if new, with its options */
 

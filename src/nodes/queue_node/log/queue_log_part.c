@@ -118,7 +118,7 @@ struct chunk *part_at(const struct part *p, uint64_t base)
 
 bool chunk_needed(const struct queue_log *q, const struct part *p, const struct chunk *c)
 {
-    return q->o.needed(q->o.arg, p->topic, p->partition, c->base, chunk_last(c));
+    return q->o.needed(q->o.arg, p->topic, p->partition % FRAGMENT_PARTITION_STEP, c->base, chunk_last(c));
 }
 
 static void stored_release(struct queue_log *q, struct part *p, struct chunk *c)

@@ -30,15 +30,8 @@ struct load *load_find(struct queue_log *q, uint64_t file, uint64_t at)
     return n != NULL ? CONTAINER_OF(n, struct load, by_place) : NULL;
 }
 
-bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, uint32_t max)
+static void load_new(struct queue_log *q, const struct part *p, const struct chunk *c)
 {
-    syn_assert(c->state == CHUNK_STORED);
-    if (load_find(q, c->file->number, c->at) != NULL) {
-        return true;
-    }
-    if (q->n_loads >= max) {
-        return false;
-    }
     struct load *l = xcalloc(1, sizeof *l);
     l->file = c->file->number;
     l->at = c->at;
@@ -48,7 +41,19 @@ bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, 
     list_push_back(&q->loads, &l->link);
     map_insert(&q->loads_by_place, &l->by_place, place_hash(l->file, l->at));
     q->n_loads++;
-    q->o.read(q->o.arg, l->file, l->at, c->bytes);
+}
+
+bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, uint32_t max)
+{
+    syn_assert(c->state == CHUNK_STORED);
+    if (load_find(q, c->file->number, c->at) != NULL) {
+        return true;
+    }
+    if (q->n_loads >= max) {
+        return false;
+    }
+    load_new(q, p, c);
+    q->o.read(q->o.arg, c->file->number, c->at, c->bytes);
     return true;
 }
 
@@ -130,7 +135,7 @@ static bool is_cached(struct queue_log *q, const struct chunk *c)
 static void read_ahead(struct queue_log *q, const struct part *p, uint32_t i, uint64_t offset)
 {
     bool sequential = offset == part_chunk(p, i)->base || (i > 0 && is_cached(q, part_chunk(p, i - 1)));
-    if (!sequential || i + 1 == p->n) {
+    if (!sequential || i + 1 == p->n || p->partition >= FRAGMENT_PARTITION_STEP) {
         return;
     }
     const struct chunk *next = part_chunk(p, i + 1);
@@ -139,13 +144,29 @@ static void read_ahead(struct queue_log *q, const struct part *p, uint32_t i, ui
     }
 }
 
-/* The data of chunk i, in which `offset` is wanted. */
-static enum queue_log_got chunk_access(struct queue_log *q, const struct part *p, uint32_t i, uint64_t offset, const struct chunk_data **d)
+/* Brings a stored chunk into the cache, or marks it as damaged. The result of a read that is in flight will be ignored. */
+static void load_now(struct queue_log *q, const struct part *p, struct chunk *c)
 {
-    const struct chunk *c = part_chunk(p, i);
+    struct buf bytes = {0};
+    if (load_find(q, c->file->number, c->at) == NULL) {
+        load_new(q, p, c);
+    }
+    c->damaged = 0;
+    bool ok = q->o.read_now(q->o.arg, c->file->number, c->at, c->bytes, &bytes);
+    queue_log_loaded(q, c->file->number, c->at, buf_slice(&bytes), ok);
+    buf_fini(&bytes);
+}
+
+/* The data of chunk i, in which `offset` is wanted. */
+static enum queue_log_got chunk_access(struct queue_log *q, const struct part *p, uint32_t i, uint64_t offset, bool blocks, const struct chunk_data **d)
+{
+    struct chunk *c = part_chunk(p, i);
     if (c->state != CHUNK_STORED) {
         *d = &c->young->data;
         return QUEUE_LOG_OK;
+    }
+    if (blocks && !is_cached(q, c)) {
+        load_now(q, p, c);
     }
     if (c->damaged) {
         return QUEUE_LOG_DAMAGED;
@@ -159,7 +180,7 @@ static enum queue_log_got chunk_access(struct queue_log *q, const struct part *p
     if (!l->ready) {
         return QUEUE_LOG_LOADING;
     }
-    if (!l->ahead) {
+    if (!l->ahead && !blocks) {
         l->ahead = true;
         read_ahead(q, p, i, offset);
     }
@@ -171,6 +192,11 @@ static enum queue_log_got chunk_access(struct queue_log *q, const struct part *p
 
 enum queue_log_got queue_log_get(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *out)
 {
+    return record_get(q, topic, partition, offset, false, out);
+}
+
+enum queue_log_got record_get(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset, bool blocks, struct queue_message *out)
+{
     const struct part *p = part_find(q, topic, partition);
     uint32_t i = p != NULL ? part_search(p, offset) : 0;
     if (p == NULL || i == p->n || part_chunk(p, i)->base > offset) {
@@ -178,7 +204,7 @@ enum queue_log_got queue_log_get(struct queue_log *q, uint64_t topic, uint32_t p
     }
     uint64_t base = part_chunk(p, i)->base;
     const struct chunk_data *d;
-    enum queue_log_got got = chunk_access(q, p, i, offset, &d);
+    enum queue_log_got got = chunk_access(q, p, i, offset, blocks, &d);
     if (got != QUEUE_LOG_OK) {
         return got;
     }

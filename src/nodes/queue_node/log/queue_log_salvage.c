@@ -19,7 +19,7 @@ void queue_log_drop_lost(struct queue_log *q,
                 i++;
                 continue;
             }
-            lost(arg, p->topic, p->partition, c->base, chunk_last(c));
+            lost(arg, p->topic, p->partition % FRAGMENT_PARTITION_STEP, c->base, chunk_last(c));
             chunk_drop(q, p, c->base);
         }
     }
