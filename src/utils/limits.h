@@ -33,7 +33,6 @@ enum {
     LIMIT_SMALL_STREAM_BYTES = 32 * 1024,          /* entries of a stream that transactions and scripts can read */
     LIMIT_BATCH_UNITS = 4096,                      /* commands and transactions in one entry, so that their results fit a frame */
     LIMIT_ATOMIC_KEYS = 10 * 1000,                 /* MSET or DEL of more keys runs in portions, so that others are served in between */
-    LIMIT_MGET_BYTES = 16 * 1024 * 1024,           /* the reply of MGET in a script, which has no more memory */
     LIMIT_TRANSACTION_COMMANDS = 10 * 1000,        /* one entry: some 5 ms of applying, on every replica */
     LIMIT_PIPELINE = 1024,                         /* per connection and turn: no client starves another of the loop */
     LIMIT_REPLY_BYTES = 64 * 1024 * 1024,         /* one answer, as of MGET or KEYS: it is made as a whole */
@@ -125,7 +124,7 @@ enum {
     LIMIT_XCLAIM_REPLY_BYTES = 16 * 1024 * 1024,   /* further entries are claimed but not returned */
 
     /* Keys, scripts and pub/sub. */
-    LIMIT_BITFIELD_OPERATIONS = 100000,
+    LIMIT_MEMORY_RESERVE_BYTES = 256 * 1024 * 1024, /* what scripts may store beyond a full group's memory, plus a quarter of it */
     LIMIT_UNIT_WORK = 64 * 1000 * 1000,            /* of one command or transaction: about 0.1 s */
     LIMIT_UNDO_BYTES = 16 * 1024 * 1024,           /* overwritten data that a transaction can roll back */
     LIMIT_BLOCKED_POP_BYTES = 64 * 1024 * 1024,    /* blocking pops that wait at one leader */

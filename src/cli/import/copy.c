@@ -217,7 +217,7 @@ static void write_string(struct copy *c, const struct key_reader *r)
     }
 }
 
-/* Sends the next piece of a long string. Synaxis cannot append to such a string, so all pieces form one SET. It
+/* Sends the next piece of a long string. APPEND cannot build the longest strings, so all pieces form one SET. It
  * goes to a staging key, because the command's arguments are counted before the TTL is known. */
 static void write_string_piece(struct copy *c, const struct key_reader *r)
 {
@@ -456,7 +456,7 @@ static void check_sizes(struct copy *c, const struct key_reader *r)
 {
     char reason[IMPORT_REASON_BYTES];
     bool is_string = r->type == VALUE_STRING;
-    uint64_t longest = is_string ? r->length : 0, limit = is_string ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES;
+    uint64_t longest = is_string ? r->length : 0, limit = is_string ? LIMIT_LARGE_BYTES : LIMIT_ELEMENT_BYTES;
     for (uint32_t i = 0; !is_string && i < r->n_records && longest <= limit; i++) {
         longest = longest_element(&r->records[i]);
     }

@@ -8,7 +8,8 @@
 
 enum {
     /* A group may always grow by this much before it needs a new bound, if so much is free. It is eight times what a
-     * node may have in flight (BOUND_PENDING_WORK), so that the bound stays ahead of a bulk load. */
+     * node may have in flight (BOUND_PENDING_WORK), so that the bound stays ahead of a bulk load. Replicas rely on it.
+     */
     MEMORY_HEADROOM_BYTES = 64 * 1024 * 1024,
     /* A bound is replaced when it is wrong by more than the headroom divided by this number. */
     MEMORY_DRIFT_DIVISOR = 8,
@@ -51,6 +52,11 @@ static inline uint64_t memory_eviction_bytes(const struct memory_view *v)
     return bytes < v->own ? bytes : v->own;
 }
 
+static inline bool memory_may_overdraw(const struct memory_view *v)
+{
+    return v->evicts && (memory_excess(v) == 0 || v->evictable > 0 || v->others_evictable > 0);
+}
+
 /* Returns the bound that the group should have. It is never 0, which would mean unlimited.
  *
  * The group may have everything that the others do not use, but it gets it in steps. A short command can allocate much
@@ -59,12 +65,25 @@ static inline uint64_t memory_eviction_bytes(const struct memory_view *v)
  * With eviction, as in Redis, writes are refused only if the limit is exceeded and no key may be evicted. */
 static inline uint64_t memory_wanted_bound(const struct memory_view *v)
 {
-    bool may_overdraw = v->evicts && (memory_excess(v) == 0 || v->evictable > 0 || v->others_evictable > 0);
-    uint64_t limit = v->limit + (may_overdraw ? MEMORY_OVERDRAFT_BYTES : 0);
+    uint64_t limit = v->limit + (memory_may_overdraw(v) ? MEMORY_OVERDRAFT_BYTES : 0);
     uint64_t ceiling = limit > v->others ? limit - v->others : 1;
     uint64_t unused = ceiling > v->own ? ceiling - v->own : 0;
     uint64_t headroom = unused / v->groups > MEMORY_HEADROOM_BYTES ? unused / v->groups : MEMORY_HEADROOM_BYTES;
     return headroom < unused ? v->own + headroom : ceiling;
+}
+
+/* From cluster version 9 on, the lowest bit of a bound says that it is provisional: a further step or an eviction will
+ * make more room. A write that reaches such a bound waits instead of failing. */
+static inline bool memory_bound_is_provisional(uint64_t bound)
+{
+    return bound & 1;
+}
+
+/* Returns memory_wanted_bound() with that bit set or cleared. */
+static inline uint64_t memory_marked_bound(const struct memory_view *v)
+{
+    uint64_t bound = memory_wanted_bound(v);
+    return memory_may_overdraw(v) || bound + v->others < v->limit ? bound | 1 : bound + bound % 2;
 }
 
 /* Returns true if the bound `current` is so far from the wanted one that it is worth a log entry. A difference of up to

@@ -137,7 +137,8 @@ static uint64_t next_bound(struct node *n, const struct node_group *g, struct me
         return current != view.limit / view.groups ? view.limit / view.groups : 0;
     }
     bool may_raise = is_bft || add_reports(n, g, &view);
-    uint64_t wanted = memory_wanted_bound(&view);
+    bool is_marked = cluster_version_of(n, g) >= FEATURE_LONG_COMMANDS;
+    uint64_t wanted = is_marked ? memory_marked_bound(&view) : memory_wanted_bound(&view);
     if (wanted > current && !may_raise) {
         return 0;
     }
@@ -145,7 +146,9 @@ static uint64_t next_bound(struct node *n, const struct node_group *g, struct me
     bool has_old_version = !is_bft && g->cluster_version < FEATURE_ENGINE;
     /* Under PBFT the bound also tells the replicas when eviction is due, so it must be exact. */
     bool is_inexact = is_bft && view.evicts && wanted != current;
-    return has_old_version || is_inexact || memory_bound_is_outdated(&view, current, ignored) ? wanted : 0;
+    bool has_wrong_mark = is_marked && memory_bound_is_provisional(wanted) != memory_bound_is_provisional(current);
+    bool is_outdated = wanted != current && memory_bound_is_outdated(&view, current, ignored);
+    return has_old_version || is_inexact || has_wrong_mark || is_outdated ? wanted : 0;
 }
 
 static uint64_t node_evictable_bytes(const struct node *n)

@@ -242,7 +242,8 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
         find_scripts(u, result->body);
     } else if (result->status == UNIT_AWAITS_BUDGET && n->now_ms - q->progress_ms >= n->opt.request_timeout_ms) {
         send_error(n, u,
-                   reply_from_resp(SLICE_LIT("-BUSY long scripts keep the group busy: nothing was done, retry\r\n")));
+                   reply_from_resp(
+                       SLICE_LIT("-BUSY long scripts or evictions keep the group busy: nothing was done, retry\r\n")));
         finish_unit(u);
     } else {
         q->awaits_budget |= result->status == UNIT_AWAITS_BUDGET;

@@ -5,8 +5,7 @@
 #include "utils/array.h"
 #include "utils/number.h"
 
-/* The limit on operations keeps the reply below that of a unit. */
-enum { OPERATION_WORK = 300 };
+enum { OPERATION_WORK = 300, OPERATIONS_MAX_V8 = 100000 };
 
 enum field_action { FIELD_GET, FIELD_SET, FIELD_INCRBY };
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL };
@@ -86,9 +85,9 @@ static bool parse_operations(struct command_context *c, struct field_operations 
         if (!parse_operation(c, &at, &op)) {
             return false;
         }
-        if (ops->n == LIMIT_BITFIELD_OPERATIONS) {
+        if (ops->n == OPERATIONS_MAX_V8 && !command_limits(c)->runs_to_end) {
             return command_error(c, "LIMIT", "the command has more than %d operations: nothing was done, split it",
-                                 LIMIT_BITFIELD_OPERATIONS);
+                                 OPERATIONS_MAX_V8);
         }
         *array_push(ops->items, ops->n, ops->cap) = op;
         uint64_t end = op.action != FIELD_GET ? (op.offset + op.bits + 7) / 8 : 0;

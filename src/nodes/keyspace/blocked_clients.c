@@ -22,8 +22,6 @@ enum {
     REPEAT_WAIT_MS = 20000,
     /* A pop that should have ended waits this long for a leader that can say whether its keys are empty. */
     PATIENCE_MS = 10000,
-    /* A result that is older than this is not delivered, because its handover may expire before it is confirmed. */
-    FRESH_MS = HANDOVER_LEASE_MS / 2,
     /* Under PBFT, a client that has waited this long may time out without an ordered read. */
     UNORDERED_TIMEOUT_MS = 500,
 };
@@ -146,8 +144,9 @@ static slice_t nil_reply(const struct blocked_client *b)
  * clocks, and holds for a request that only repeats a reply. */
 static bool is_fresh(const struct node *n, const struct blocked_client *b, const struct pop_result *result)
 {
-    return n->now_ms < b->asked_ms + FRESH_MS ||
-           (n->wall_ms < result->wall_ms + FRESH_MS && result->wall_ms < n->wall_ms + FRESH_MS);
+    uint64_t fresh_ms = handover_lease_ms(result->reply.len) / 2;
+    return n->now_ms < b->asked_ms + fresh_ms ||
+           (n->wall_ms < result->wall_ms + fresh_ms && result->wall_ms < n->wall_ms + fresh_ms);
 }
 
 /* Checks the command against the rights that its user has now. Returns true, with an error in `error`, if they refuse

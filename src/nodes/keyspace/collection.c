@@ -126,10 +126,10 @@ bool collection_open_write(struct command_context *c, slice_t name, enum key_typ
     load(c, type, true, col);
     uint64_t bytes = 0;
     for (uint32_t i = 1; i < c->argc && c->cmd->traits & TRAIT_GROWS; i++) {
-        /* Only a script can pass such an argument. An element that fits into no reply could never be popped. */
-        if (c->argv[i].len > LIMIT_VALUE_BYTES) {
+        /* Only a script can pass such an argument. */
+        if (c->argv[i].len > LIMIT_VALUE_BYTES && c->argv[i].len > command_value_limit(c)) {
             return command_error(c, "LIMIT", "an element has %zu bytes, the most is %d: nothing was done",
-                                 c->argv[i].len, LIMIT_VALUE_BYTES);
+                                 c->argv[i].len, (int)command_value_limit(c));
         }
         bytes += c->argv[i].len + ELEMENT_OVERHEAD_BYTES;
     }

@@ -35,6 +35,7 @@ struct command_context {
     uint32_t large_arg; /* if not 0, this argument is a reference to a large value (docs/internals/large-values.md) */
     bool nested;        /* the command is part of a transaction or is called by a script */
     bool in_script;
+    bool prepaid;           /* the command has checked memory and work for all its changes, which cannot fail */
     bool has_changed;       /* the command has changed a collection, and must run to its end */
     enum command_stop stop; /* if set, an error replaces the command's reply */
     struct execution *run;
@@ -109,6 +110,17 @@ uint32_t key_idle_seconds(const struct command_context *c, const struct key *key
 /* Charges work that depends on the size of the data, in units of about a nanosecond. A command pays before it changes
  * anything. Returns false, with an error in the reply, if the budget of its transaction or script is used up. */
 bool command_charge(struct command_context *c, uint64_t work);
+
+/* The work for a byte that no memory limit covers. It lets the work ceiling stop a runaway before it exhausts a node.
+ */
+enum { HELD_BYTE_WORK = 32 };
+
+/* Returns true if the command's reply may grow by this many bytes. Otherwise the command must return without a change,
+ * and the engine replaces its reply with an error. */
+bool command_reply_fits(struct command_context *c, uint64_t bytes);
+
+/* Returns the greatest length of an element or string that the command may store. */
+uint64_t command_value_limit(const struct command_context *c);
 
 /* Checks that the budget has this much work left, without charging it. */
 bool command_can_afford(struct command_context *c, uint64_t work);

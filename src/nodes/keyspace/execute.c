@@ -6,6 +6,7 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/handover.h"
 #include "nodes/keyspace/long_reply.h"
+#include "nodes/keyspace/memory_admission.h"
 #include "nodes/keyspace/scripting.h"
 #include "nodes/legacy/stream_adoption.h"
 #include "utils/hash.h"
@@ -332,7 +333,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
                       "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
                       "was done");
     }
-    return growth == 0 || cache_sm_has_room(store, growth, 0) ? UNIT_DONE : refuse_exhausted(EXHAUSTED_MEMORY, out);
+    return memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(EXHAUSTED_MEMORY, out);
 }
 
 /* --- Units */
@@ -445,6 +446,10 @@ static enum unit_status run_unit(struct execution *x, const struct batch *b, enu
     }
     if (has_scripts) {
         scripts_end_unit(x);
+    }
+    if (unit_awaits_memory(u)) {
+        out->len = body;
+        status = UNIT_AWAITS_BUDGET;
     }
     out->ptr[start] = (uint8_t)status;
     le32_put(out->ptr + start + 1, (uint32_t)(out->len - body));

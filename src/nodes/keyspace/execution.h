@@ -38,6 +38,10 @@ struct unit_state {
     bool changed;       /* the unit has had an effect */
     /* True while the undo log can take back all of the unit's effects, which then are changes to small strings. */
     bool reversible;
+    bool memory_granted;     /* its script may exceed the memory limit, even if it has changed nothing yet */
+    bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) */
+    uint8_t copied_strings;  /* counts up to a few edits that have copied a long string (string_value.c) */
+    uint32_t first_large;    /* the serial number of the first large value that it has created, or 0 */
     bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
@@ -83,7 +87,8 @@ struct execution {
     uint32_t scripts_run; /* by the whole batch */
     bool long_read_waits; /* a read of the batch has been deferred for lack of room for its long reply */
     struct undo_log undo;
-    struct buf keys_read; /* by the current unit, if it is UNIT_TRACKED */
+    struct buf split_strings; /* the keys of the ordinary strings that the current unit holds in parts */
+    struct buf keys_read;     /* by the current unit, if it is UNIT_TRACKED */
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
     struct buf line_writes, other_writes;

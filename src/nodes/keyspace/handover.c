@@ -123,7 +123,11 @@ static void pop_and_remember(struct command_context *c)
     h->expire_ms = source.key.expire_ms != 0 ? source.key.expire_ms + downtime_ms(c) : 0;
     h->other_key = p->pop.destination != NULL ? *p->pop.destination : buf_slice(&p->aside);
     collection_seek(&source, p->pop.from_last ? collection_count(&source) - 1 : 0, p->pop.from_last, &cursor);
-    for (uint64_t i = 0; i < p->pop.count && collection_next(&cursor, &element); i++) {
+    for (uint64_t i = 0, bytes = 0; i < p->pop.count && collection_next(&cursor, &element); i++) {
+        bytes += element.member.len;
+        if (!command_reply_fits(c, bytes)) {
+            return;
+        }
         buf_put_u64(&p->elements, p->pop.type == KEY_ZSET ? element.score : 0);
         buf_put_bytes(&p->elements, element.member);
     }
@@ -152,6 +156,7 @@ static enum pop_outcome run_pop(struct pop_context *p)
     if (p->handover.reply.len == 0 || p->handover.reply.ptr[0] == '-') {
         return p->handover.reply.len == 0 ? POP_AGAIN : POP_FAILED;
     }
+    p->handover.due_ms = p->c.run->entry->time_ms + handover_lease_ms(p->handover.reply.len);
     handover_table_add(&engine_machine(p->c.run->g)->handovers, &p->handover);
     return POP_TAKEN;
 }
@@ -160,7 +165,7 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
 {
     struct handover_table *table = &engine_machine(x->g)->handovers;
     struct request_id id = pop_id_read(r);
-    uint64_t term = reader_u64(r), due_ms = x->entry->time_ms + HANDOVER_LEASE_MS;
+    uint64_t term = reader_u64(r);
     uint8_t flags = reader_u8(r);
     struct buf reply = {0};
     struct step_arguments args;
@@ -172,11 +177,10 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     bool current = valid && (term == 0 || term == x->entry->term);
     struct handover *existing = current ? handover_table_find(table, id) : NULL;
     if (existing != NULL) {
-        handover_table_renew(table, existing, due_ms);
+        handover_table_renew(table, existing, x->entry->time_ms + handover_lease_ms(existing->reply.len));
         result = (struct pop_result){POP_TAKEN, existing->index, x->wall_ms, existing->reply};
-    } else if (current && !(flags & POP_REPEAT_ONLY) && !handover_table_is_full(table)) {
-        p.handover = (struct handover){
-            .id = id, .index = result.index, .due_ms = due_ms, .flags = handover_flags_of(&p.pop, flags)};
+    } else if (current && !(flags & POP_REPEAT_ONLY) && !handover_table_is_full(table, execution_version(x))) {
+        p.handover = (struct handover){.id = id, .index = result.index, .flags = handover_flags_of(&p.pop, flags)};
         result.outcome = run_pop(&p);
         result.reply = buf_slice(&reply);
     }

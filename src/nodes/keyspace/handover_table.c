@@ -1,12 +1,20 @@
 /* Implements the replicated table of handovers (handover_table.h). */
 #include "nodes/keyspace/handover_table.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 
 #include <stdlib.h>
 
-enum { HANDOVERS_MAX = 65536, HANDOVER_BYTES_MAX = 64 * 1024 * 1024 };
+enum {
+    HANDOVERS_MAX = 65536,
+    /* A handover holds its elements twice, so this is enough for four of the longest. */
+    HANDOVER_BYTES_MAX = 8 * LIMIT_ELEMENT_BYTES,
+    HANDOVER_BYTES_MAX_V8 = 64 * 1024 * 1024,
+    /* No reply of cluster version 8 has this size, so its leases are never extended. */
+    DELIVERY_BYTES_PER_SECOND = 4 * 1024 * 1024,
+};
 
 static size_t handover_bytes(const struct handover *h)
 {
@@ -53,9 +61,15 @@ struct handover *handover_table_find(struct handover_table *t, struct request_id
     return node != NULL ? CONTAINER_OF(node, struct handover, by_id) : NULL;
 }
 
-bool handover_table_is_full(const struct handover_table *t)
+bool handover_table_is_full(const struct handover_table *t, uint32_t cluster_version)
 {
-    return t->by_id.count >= HANDOVERS_MAX || t->bytes >= HANDOVER_BYTES_MAX;
+    return t->by_id.count >= HANDOVERS_MAX ||
+           t->bytes >= (cluster_version >= FEATURE_LONG_COMMANDS ? HANDOVER_BYTES_MAX : HANDOVER_BYTES_MAX_V8);
+}
+
+uint64_t handover_lease_ms(size_t reply_bytes)
+{
+    return HANDOVER_LEASE_MS + reply_bytes / DELIVERY_BYTES_PER_SECOND * 1000;
 }
 
 void handover_table_add(struct handover_table *t, const struct handover *h)

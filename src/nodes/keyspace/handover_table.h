@@ -33,7 +33,7 @@ struct handover {
 
 struct handover_table {
     struct map by_id;
-    struct list all; /* ordered by due_ms */
+    struct list all; /* ordered by the start of their leases */
     uint64_t bytes;
     struct snap_writer *writer;
     struct snap_table snap_table;
@@ -47,12 +47,15 @@ void handover_table_fini(struct handover_table *t);
 struct handover *handover_table_find(struct handover_table *t, struct request_id id);
 
 /* Returns true if no further handover may be added. */
-bool handover_table_is_full(const struct handover_table *t);
+bool handover_table_is_full(const struct handover_table *t, uint32_t cluster_version);
 
-/* Adds a copy of `h` and of the bytes that it refers to. Its ID must be new, and no other handover may be due later. */
+/* Returns the duration of the lease for a reply of this size. A long reply needs time to reach its client. */
+uint64_t handover_lease_ms(size_t reply_bytes);
+
+/* Adds a copy of `h` and of the bytes that it refers to. Its ID must be new. */
 void handover_table_add(struct handover_table *t, const struct handover *h);
 
-/* Gives a handover a new lease, which must end no earlier than any other. */
+/* Gives a handover a new lease. */
 void handover_table_renew(struct handover_table *t, struct handover *h, uint64_t due_ms);
 
 /* Removes and frees a handover. */

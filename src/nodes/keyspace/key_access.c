@@ -1,9 +1,10 @@
 /* Opens and modifies keys for command functions, either in a group's store or in one cached copy. It also keeps the
- * undo log, with which a transaction or a command on several keys is taken back when it runs into a limit. */
+ * undo log, with which cluster version 8 takes back a transaction or an MSET that runs into a limit. */
 #include "nodes/keyspace/execution.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/key_events.h"
+#include "nodes/keyspace/memory_admission.h"
 #include "nodes/pubsub/message_backlog.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
@@ -14,9 +15,10 @@
 #include <string.h>
 
 enum {
-    UNDO_UNINDEXED_BYTES = 4096, /* Up to this size, the undo log may hold a key several times. */
-    LISTED_BYTE_WORK = 4,        /* This also limits a list of keys to 16 MB. */
-    COPY_BYTES_PER_WORK = 4,     /* Copying and hashing a value costs one unit of work for this many bytes. */
+    UNDO_UNINDEXED_BYTES = 4096,             /* Up to this size, the undo log may hold a key several times. */
+    KEYS_READ_BYTES_MAX = LIMIT_FRAME_BYTES, /* A result does not carry a list of this size. */
+    LISTED_BYTE_WORK = 4,
+    COPY_BYTES_PER_WORK = 4, /* Copying and hashing a value costs one unit of work for this many bytes. */
 };
 
 bool command_charge(struct command_context *c, uint64_t work)
@@ -39,21 +41,22 @@ bool command_can_afford(struct command_context *c, uint64_t work)
     return affordable;
 }
 
-/* A unit that can no longer be taken back may exceed the memory limit a little, so that it is not left half done. */
-static unsigned memory_slack(const struct unit_state *u)
+bool command_reply_fits(struct command_context *c, uint64_t bytes)
 {
-    return u->changed && !u->reversible ? STORE_SLACK : 0;
+    if (c->reply->len - c->reply_start + bytes > c->run->current.reply_limit && c->run->line == NULL &&
+        command_limits(c)->runs_to_end) {
+        c->stop = STOP_REPLY;
+        return false;
+    }
+    return true;
 }
 
-static bool refuse_for_memory(struct command_context *c)
+/* An error would leave a transaction, or a script that has written, half done. Only Redis' own limit applies there. */
+uint64_t command_value_limit(const struct command_context *c)
 {
-    c->run->current.exhausted = EXHAUSTED_MEMORY;
-    return command_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
-}
-
-bool command_has_room(struct command_context *c, uint64_t bytes)
-{
-    return cache_sm_has_room(cache_machine(c->run->g), bytes, memory_slack(&c->run->current)) || refuse_for_memory(c);
+    const struct version_limits *limits = command_limits(c);
+    bool must_finish = c->nested && (!c->in_script || c->run->current.changed);
+    return limits->runs_to_end && must_finish ? LIMIT_LARGE_BYTES : limits->element_bytes;
 }
 
 bool key_may_cross_databases(struct command_context *c, slice_t name)
@@ -205,12 +208,17 @@ static void note_key(struct buf *list, slice_t name)
 static void note_write(struct execution *x, slice_t name)
 {
     buf_put_bytes(x->current.unit->flags & UNIT_LINE ? &x->line_writes : &x->other_writes, name);
+    /* Only a script can write more names than a unit holds. */
+    if (x->other_writes.len > LIMIT_UNIT_BYTES) {
+        x->current.work_left -= (int64_t)(sizeof(uint32_t) + name.len) * HELD_BYTE_WORK;
+    }
 }
 
 bool key_open_read(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
 {
     const struct unit *unit = c->run->current.unit;
-    if (unit != NULL && unit->flags & UNIT_TRACKED && c->cmd->flags & CMD_READ && KEY_FITS(command_limits(c), name)) {
+    if (unit != NULL && unit->flags & UNIT_TRACKED && c->cmd->flags & CMD_READ && KEY_FITS(command_limits(c), name) &&
+        c->run->keys_read.len <= KEYS_READ_BYTES_MAX) {
         note_key(&c->run->keys_read, name);
     }
     return open_key(c, name, expected, key);
@@ -332,7 +340,7 @@ static void undo_log_restore(struct execution *x)
 
 void undo_log_end(struct execution *x, bool restore)
 {
-    message_backlog_end_unit(x->n, x->g, restore);
+    message_backlog_end_unit(x->n, x->g, restore || unit_awaits_memory(&x->current));
     if (x->undo.bytes == 0) {
         return;
     }
@@ -381,18 +389,21 @@ static bool modify_store(struct command_context *c, struct key *key)
         item.expire_ms = key->expire_ms;
     }
     syn_assert(x->entry != NULL && c->cmd->flags & CMD_WRITE);
-    if (key->type == KEY_STRING && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
+    if (key->type == KEY_STRING && !c->prepaid && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
         return false;
     }
-    bool reversible = u->reversible && undo_log_add(x, key);
+    bool reversible = u->reversible && !execution_limits(x)->runs_to_end && undo_log_add(x, key);
     /* A collection may have been changed in place, so its command has checked the memory limit beforehand. */
-    bool bounded = key->type < KEY_LIST && (key->grows || (c->cmd->traits & TRAIT_GROWS));
-    unsigned flags = bounded ? memory_slack(u) : STORE_UNBOUNDED;
+    bool bounded = key->type < KEY_LIST && (key->grows || (c->cmd->traits & TRAIT_GROWS)) && !c->prepaid;
+    unsigned flags = bounded ? memory_slack(x) : STORE_UNBOUNDED;
     flags |= (key->moved ? STORE_MOVED : 0) | (key->filled ? STORE_FILLED : 0);
     bool is_new = exists && key_would_be_new(c, key->name);
     enum store_result result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags);
     if (result == STORE_NO_MEMORY) {
-        return refuse_for_memory(c);
+        if (!memory_may_exceed(c, cache_sm_growth(cache_machine(x->g), key->name, &item, &key->position))) {
+            return false;
+        }
+        result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags | STORE_UNBOUNDED);
     }
     if (result == STORE_PARTS_MISSING) {
         return command_error(c, "BUSY",

@@ -28,6 +28,7 @@ service_files += files(
   'list_pops.c',
   'lists.c',
   'long_reply.c',
+  'memory_admission.c',
   'object.c',
   'receipts.c',
   'reply_format.c',

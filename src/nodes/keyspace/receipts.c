@@ -31,7 +31,7 @@ struct delivery {
     conn_id_t conn;
     uint64_t end_bytes; /* the reply is written when conn.written_bytes reaches this */
     uint64_t commands;  /* conn.commands at the time of the reply */
-    uint64_t at_ms;
+    uint64_t at_ms, lease_ms;
     bool by_sentinel;
 };
 
@@ -130,6 +130,7 @@ void receipts_await_write(struct node *n, const struct conn *c, const struct pop
                            .end_bytes = c->written_bytes + c->unsent_bytes + c->out.len,
                            .commands = c->commands,
                            .at_ms = n->now_ms,
+                           .lease_ms = handover_lease_ms(c->unsent_bytes + c->out.len),
                            .by_sentinel = c->by_sentinel};
     list_push_back(&receipts_of(n)->deliveries, &d->link);
     receipts_of(n)->checked_ms = n->now_ms;
@@ -157,7 +158,7 @@ static void check_delivery(struct node *n, struct delivery *d, const struct conn
     if (taken && !MUTANT("POP_UNCONFIRMED")) {
         confirm(n, d);
     }
-    if (taken || closed || n->now_ms - d->at_ms > 2 * HANDOVER_LEASE_MS) {
+    if (taken || closed || n->now_ms - d->at_ms > 2 * d->lease_ms) {
         list_remove(&d->link);
         free(d);
     }
@@ -186,6 +187,21 @@ static bool is_expiring(const struct list *reports, uint32_t group)
     return false;
 }
 
+/* Returns the time at which the first lease ends. Only a lease of more than the usual length can end after a later one.
+ */
+static uint64_t first_due_ms(struct list *handovers)
+{
+    uint64_t due_ms = UINT64_MAX;
+    list_each (it, handovers) {
+        const struct handover *h = CONTAINER_OF(it, struct handover, item.link);
+        due_ms = h->due_ms < due_ms ? h->due_ms : due_ms;
+        if (handover_lease_ms(h->reply.len) == HANDOVER_LEASE_MS) {
+            break;
+        }
+    }
+    return due_ms;
+}
+
 void receipts_expire(struct node *n, struct node_group *g)
 {
     struct list *handovers = &engine_machine(g)->handovers.all;
@@ -193,14 +209,14 @@ void receipts_expire(struct node *n, struct node_group *g)
         return;
     }
     uint64_t now_ms = group_duty_now(n, g);
-    if (now_ms < CONTAINER_OF(handovers->next, struct handover, item.link)->due_ms + GATHER_MS ||
-        is_expiring(&receipts_of(n)->unsent, g->id) || is_expiring(&receipts_of(n)->sent, g->id)) {
+    if (now_ms < first_due_ms(handovers) + GATHER_MS || is_expiring(&receipts_of(n)->unsent, g->id) ||
+        is_expiring(&receipts_of(n)->sent, g->id)) {
         return;
     }
     list_each (it, handovers) {
         const struct handover *h = CONTAINER_OF(it, struct handover, item.link);
         if (h->due_ms > now_ms) {
-            return;
+            continue;
         }
         struct report *r = add_report(n, g->id, HANDOVER_EXPIRE, n->now_ms);
         handover_put_report(&r->op, HANDOVER_EXPIRE, h->id, h->index);

@@ -8,7 +8,9 @@
 #include "nodes/doors/absent_commands.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/keyspace/engine_machine.h"
+#include "nodes/keyspace/memory_admission.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
+#include "nodes/scripts/shebang.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
@@ -108,6 +110,7 @@ struct invocation {
     struct scripts *lua;
     uint32_t n_keys;
     bool read_only;
+    bool lacked_memory;               /* its last command was refused with OOM */
     slice_t *sorted_keys;             /* the declared keys with their prefix; NULL until a name is looked up */
     struct buf names, argv, stripped; /* for the database prefix */
     struct buf last_error;            /* of the last command, until it is counted in INFO errorstats */
@@ -213,7 +216,7 @@ static void execute_call(struct invocation *v, struct command_context *c)
     if (c->db != 0) {
         c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->db, &v->names, &v->argv);
     }
-    if (may_use_names(v, c)) {
+    if (may_use_names(v, c) && (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
         execute_command(c);
     }
     if (c->db != 0) {
@@ -270,6 +273,7 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
         execute_call(v, &c);
     }
     /* A command that cannot pay ends the script. No limit that a script meets takes its transaction back. */
+    v->lacked_memory = x->current.exhausted == EXHAUSTED_MEMORY;
     bool out_of_work = x->current.exhausted == EXHAUSTED_WORK;
     scripts_add_work(v->lua, (uint64_t)(out_of_work ? budget + 1 : budget - x->current.work_left));
     x->current.exhausted = EXHAUSTED_NOTHING;
@@ -314,10 +318,14 @@ static void run_script(struct command_context *c, struct stored_script *s)
         command_syntax_error(c);
         return;
     }
+    unsigned flags = shebang_flags(s->text);
     struct invocation v = {.eval = c,
                            .lua = cache_scripts(c->run->n),
                            .n_keys = (uint32_t)n_keys,
-                           .read_only = c->cmd->flags & CMD_READ || scripts_is_read_only(s->text)};
+                           .read_only = c->cmd->flags & CMD_READ || flags & SHEBANG_NO_WRITES};
+    if (flags != 0 && !v.read_only && !memory_admits_script(c, flags & SHEBANG_ALLOW_OOM)) {
+        return;
+    }
     slice_t *stripped_keys = c->db != 0 ? xmalloc((n_keys + 1) * sizeof *stripped_keys) : NULL;
     for (uint32_t i = 0; i < n_keys && c->db != 0; i++) {
         stripped_keys[i] = database_name(c->argv[3 + i]);
@@ -331,6 +339,10 @@ static void run_script(struct command_context *c, struct stored_script *s)
     slice_t reply = slice_of(c->reply->ptr + c->reply_start, c->reply->len - c->reply_start);
     if (reply.len < v.last_error.len || !slice_eq(slice_of(reply.ptr, v.last_error.len), buf_slice(&v.last_error))) {
         count_last_error(&v);
+    }
+    /* A transaction must not go on to write after its script has been refused. */
+    if (v.lacked_memory && reply.ptr[0] == '-' && command_limits(c)->runs_to_end) {
+        c->run->current.exhausted = EXHAUSTED_MEMORY;
     }
     free(stripped_keys);
     free(v.sorted_keys);

@@ -1,8 +1,10 @@
 /* Implements SET and the other commands that replace a whole string, and the conditional deletion DELEX. */
 #include "nodes/keyspace/engine_door.h"
+#include "nodes/keyspace/execution.h"
 #include "nodes/keyspace/expiry.h"
 #include "nodes/keyspace/string_value.h"
 
+#include "nodes/cache_node/group_cache.h"
 #include "utils/units.h"
 
 enum condition { ALWAYS, IF_ABSENT, IF_EXISTS, IF_EQUAL, IF_NOT_EQUAL };
@@ -213,9 +215,25 @@ static bool check_pairs(struct command_context *c, bool *any_exists)
     return valid;
 }
 
+/* Checks memory and work for all pairs, so that none of them can fail after the first. */
+static bool prepay_pairs(struct command_context *c)
+{
+    uint64_t growth = 0, bytes = 0;
+    for (uint32_t i = 1; i < c->argc; i += 2) {
+        struct cache_item item = {.exists = true, .value = c->argv[i + 1]};
+        growth += cache_sm_growth(cache_machine(c->run->g), c->argv[i], &item, NULL);
+        bytes += item.value.len;
+    }
+    c->prepaid = command_has_room(c, growth) && command_charge(c, bytes / 4);
+    return c->prepaid;
+}
+
 static bool set_pairs(struct command_context *c)
 {
     struct key key;
+    if (c->argc > 3 && command_limits(c)->runs_to_end && !prepay_pairs(c)) {
+        return false;
+    }
     for (uint32_t i = 1; i < c->argc; i += 2) {
         if (!key_open_write(c, c->argv[i], KEY_ANY, &key)) {
             return false;

@@ -7,6 +7,8 @@
 
 #include <string.h>
 
+enum { MGET_BYTES_V8 = 16 * 1024 * 1024 };
+
 uint64_t string_length(const struct key *key)
 {
     struct cache_large_ref ref;
@@ -99,8 +101,8 @@ static void mget_command(struct command_context *c)
         if (!key_open_read(c, c->argv[i], KEY_ANY, &key) || !string_reply(c, &key)) {
             return;
         }
-        if (c->reply->len - c->reply_start > LIMIT_MGET_BYTES) {
-            command_error(c, "ERR", "these values do not fit in the %d MiB that a script has", LIMIT_MGET_BYTES >> 20);
+        if (c->reply->len - c->reply_start > MGET_BYTES_V8 && !command_limits(c)->runs_to_end) {
+            command_error(c, "ERR", "these values do not fit in the %d MiB that a script has", MGET_BYTES_V8 >> 20);
             return;
         }
     }

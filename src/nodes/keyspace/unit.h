@@ -76,7 +76,7 @@ enum unit_status {
     UNIT_WATCH_FAILED,  /* Nothing was done, because a watched key has changed. */
     UNIT_NEEDS_ENTRIES, /* The command was executed, and its reply has placeholders (stream_fetch.h). */
     UNIT_DEFERRED,      /* The batch had used up its budget. The unit was not run, and must be sent again. */
-    UNIT_AWAITS_BUDGET, /* The unit was not run, because the group has used up its budget for scripts. */
+    UNIT_AWAITS_BUDGET, /* Nothing was done, because the group's budget for scripts or memory must be renewed. */
     UNIT_NEEDS_SCRIPTS, /* The unit was not run, because the group lacks scripts. The body holds their SHAs. */
     UNIT_AWAITS_ROOM,   /* The unit is a read whose long reply the node has no room for. It must be sent again. */
     UNIT_UNREGISTERED,  /* The group does not know the client's session. This status never leaves the replica. */

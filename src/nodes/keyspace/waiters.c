@@ -348,7 +348,7 @@ static void claim_elements(struct node *n, struct waiter *w, const struct waited
 static void serve_key(struct node *n, struct waited_key *key)
 {
     const struct node_group *g = &n->groups[key->group];
-    if (!group_leads(g) || !g->ready || handover_table_is_full(&engine_machine(g)->handovers)) {
+    if (!group_leads(g) || !g->ready || handover_table_is_full(&engine_machine(g)->handovers, g->cluster_version)) {
         waiters_recheck(n);
         return;
     }

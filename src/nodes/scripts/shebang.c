@@ -1,5 +1,7 @@
 /* Parses a script's "#!lua" line as Redis 7.0 does. Its flags declare how the script behaves, for example that it does
  * not write. */
+#include "nodes/scripts/shebang.h"
+
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
 
@@ -27,7 +29,7 @@ static bool refuse(struct buf *error, const char *message, slice_t what)
 }
 
 /* Parses a comma-separated list of flags. An empty list is valid, but an empty flag next to a comma is an error. */
-static bool read_flags(slice_t list, bool *no_writes, struct buf *error)
+static bool read_flags(slice_t list, unsigned *flags, struct buf *error)
 {
     for (bool more = list.len > 0; more;) {
         size_t old_len = list.len;
@@ -40,7 +42,7 @@ static bool read_flags(slice_t list, bool *no_writes, struct buf *error)
         if (i == FLAGS_COUNT) {
             return refuse(error, "Unexpected flag in script shebang: ", flag);
         }
-        *no_writes = *no_writes || i == 0;
+        *flags |= 1u << i;
     }
     return true;
 }
@@ -50,9 +52,8 @@ static bool has_shebang(slice_t text)
     return text.len >= 2 && memcmp(text.ptr, "#!", 2) == 0;
 }
 
-bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error)
+static bool parse_line(slice_t *text, unsigned *flags, struct buf *error)
 {
-    *no_writes = false;
     if (!has_shebang(*text)) {
         return true;
     }
@@ -70,7 +71,7 @@ bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error)
     while (line.len > 0) {
         word = split_at(&line, ' ', '\t');
         if (word.len >= 6 && memcmp(word.ptr, "flags=", 6) == 0) {
-            if (!read_flags(slice_of(word.ptr + 6, word.len - 6), no_writes, error)) {
+            if (!read_flags(slice_of(word.ptr + 6, word.len - 6), flags, error)) {
                 return false;
             }
         } else if (word.len > 0) {
@@ -80,14 +81,27 @@ bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error)
     return true;
 }
 
-bool scripts_is_read_only(slice_t text)
+bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error)
+{
+    unsigned flags = 0;
+    bool ok = parse_line(text, &flags, error);
+    *no_writes = flags & SHEBANG_NO_WRITES;
+    return ok;
+}
+
+unsigned shebang_flags(slice_t text)
 {
     if (!has_shebang(text)) {
-        return false;
+        return 0;
     }
-    bool no_writes = false;
+    unsigned flags = SHEBANG_PRESENT;
     struct buf error = {0};
-    bool ok = shebang_parse(&text, &no_writes, &error);
+    bool ok = parse_line(&text, &flags, &error);
     buf_fini(&error);
-    return ok && no_writes;
+    return ok ? flags : 0;
+}
+
+bool scripts_is_read_only(slice_t text)
+{
+    return shebang_flags(text) & SHEBANG_NO_WRITES;
 }

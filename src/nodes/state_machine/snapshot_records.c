@@ -39,7 +39,7 @@ static void complete_partial(struct record_reader *r, slice_t *piece, record_fn 
         *piece = slice_of(piece->ptr + n, piece->len - n);
         if (r->part.len >= HEAD_BYTES && r->part.len == record_bytes(buf_slice(&r->part))) {
             deliver(r, buf_slice(&r->part), fn, arg);
-            buf_clear(&r->part);
+            buf_fini(&r->part); /* A record can be very long, and a reader may live as long as its machine. */
         }
     }
 }

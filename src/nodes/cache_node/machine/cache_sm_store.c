@@ -1,6 +1,8 @@
 /* Reads and writes single keys of a group's store for the command engine (cache_sm_store.h). */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/memory_policy.h"
 #include "utils/assert.h"
 
 void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
@@ -142,6 +144,19 @@ void cache_sm_clear(struct cache_sm *m)
 bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes, unsigned flags)
 {
     return has_room(m, 0, bytes, flags);
+}
+
+uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_item *item,
+                         const struct store_position *position)
+{
+    const struct cell *c = cell_at(m, key, position);
+    uint64_t old_cost = c != NULL ? cell_cost(c) : 0, new_cost = item_cost(key, item);
+    return new_cost > old_cost ? new_cost - old_cost : 0;
+}
+
+bool cache_sm_bound_is_provisional(const struct cache_sm *m)
+{
+    return m->cluster_version >= FEATURE_LONG_COMMANDS && memory_bound_is_provisional(m->bound);
 }
 
 /* An absent key has two upper bounds for its last change: its version, which is exact for recent deletions but rises

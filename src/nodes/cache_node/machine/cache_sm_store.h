@@ -69,6 +69,14 @@ void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
 /* Returns true if this many more bytes fit within the memory limit. `flags` is STORE_SLACK or 0. */
 bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes, unsigned flags);
 
+/* Returns the bytes by which writing this item would grow its key. `position` may be NULL. */
+uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_item *item,
+                         const struct store_position *position);
+
+/* Returns true if the leader will raise the memory limit, or evict keys, when the limit is reached (memory_policy.h).
+ */
+bool cache_sm_bound_is_provisional(const struct cache_sm *m);
+
 /* Returns true if a watched key has changed since log index `index`. `was` holds the CACHE_WAS_* bits of that time. */
 bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was);
 
