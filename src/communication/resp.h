@@ -100,7 +100,7 @@ void resp_to_json(struct buf *out, slice_t resp3, const char *const *id_keys);
 /* Reading replies back (doors, tests, simulator clients, the command line): a cursor over RESP2 or RESP3 bytes, no recursion. */
 enum resp_type { RT_NONE, RT_SIMPLE, RT_ERROR, RT_INT, RT_BULK, RT_NULL, RT_BOOL, RT_DOUBLE, RT_ARRAY, RT_MAP, RT_SET, RT_PUSH, RT_VERBATIM, RT_BIG };
 struct resp_value { enum resp_type type; slice_t str; int64_t num; double real; uint32_t count; };
-/* Length in bytes of the whole first reply in `in`, 0 when incomplete, SIZE_MAX when malformed (depth over 16, bad lengths). */
+/* Length in bytes of the whole first reply in `in`, 0 when incomplete, SIZE_MAX when malformed (depth over 256, bad lengths). */
 size_t resp_reply_size(slice_t in);
 /* Reads one value head (or scalar) and advances; aggregates are followed by their elements. False at end or malformed. */
 bool resp_next(struct reader *r, struct resp_value *v);

@@ -8,7 +8,7 @@
 
 #include <math.h>
 
-enum { DEPTH_MAX = 16 };
+enum { DEPTH_MAX = 256 };
 static const int64_t EXACT_MAX = (int64_t)1 << 53; /* the integers a double keeps apart */
 
 struct level {
@@ -106,7 +106,8 @@ static bool before_value(struct buf *out, struct level *l)
 
 void resp_to_json(struct buf *out, slice_t resp3, const char *const *id_keys)
 {
-    struct level stack[DEPTH_MAX + 1] = {{.owed = 1, .first = true}};
+    struct level stack[DEPTH_MAX + 1];
+    stack[0] = (struct level){.owed = 1, .first = true};
     size_t depth = 0;
     struct reader r = reader_of(resp3);
     bool ok = true;

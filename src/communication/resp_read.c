@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-enum { DEPTH_MAX = 16, LINE_MAX_BYTES = 64 * 1024 };
+enum { DEPTH_MAX = 256, LINE_MAX_BYTES = 64 * 1024 };
 
 /* The line at r (without CRLF). */
 static bool take_line(struct reader *r, slice_t *line)
