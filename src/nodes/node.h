@@ -225,6 +225,7 @@ struct node_options {
     uint64_t cache_lease_ms, cache_flush_ms;
     uint64_t cache_short_lease_ms; /* See cacher_options.short_lease_ms. */
     struct policy_choices eviction_policies; /* MAXMEMORY_POLICY */
+    uint32_t work_ceiling_ms, script_memory_bytes; /* WORK_CEILING and SCRIPT_MEMORY; 0 selects the default */
     uint64_t cache_memory_bytes;      /* CACHE_MEMORY, which the node's groups share; with 0 the node proposes no bounds */
     uint64_t tcp_keepalive_ms;        /* shown by CONFIG GET; the driver's */
     uint64_t clients_max;             /* likewise; 0: LIMIT_CONNECTIONS */

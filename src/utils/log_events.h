@@ -27,6 +27,7 @@
     X(BOOTSTRAP, "founding", "A new cluster is being created, or is waiting for its members.")                         \
     X(MEMBER, "member", "A member was added, removed or changed.")                                                     \
     X(VERSION, "version", "The cluster version changed, or a node's release is too old for it.")                       \
+    X(CEILING, "ceiling", "A script, command or transaction was stopped at WORK_CEILING or SCRIPT_MEMORY.")            \
     X(DISK_SPACE, "disk_space", "The disk is full, or has free space again.")                                          \
     X(STORE_WAIT, "store_wait", "The Redis server of STATE_STORE=redis stopped responding, or responds again.")        \
     X(CLOCK, "clock", "This node's clock differs from those of the other nodes.")                                      \

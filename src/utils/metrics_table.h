@@ -129,6 +129,8 @@
     X(CACHE_MEMORY_EXPIRING, GAUGE, "synaxis_cache_memory_keys_with_expiry", NONE, "Keys that have a time to live.") \
     X(CACHE_MEMORY_EXPIRED_TOTAL, COUNTER, "synaxis_cache_memory_expired_total", NONE,                                 \
       "Keys that were deleted because they expired.")                                                                  \
+    X(CEILING_REACHED_TOTAL, COUNTER, "synaxis_ceiling_reached_total", NONE,                                           \
+      "Scripts, commands and transactions that this node's replicas stopped at WORK_CEILING or SCRIPT_MEMORY.")        \
     X(CACHE_MEMORY_EVICTED_TOTAL, COUNTER, "synaxis_cache_memory_evicted_total", NONE, "Keys evicted because CACHE_MEMORY was full.") \
     X(CACHE_FLUSHES_REFUSED_TOTAL, COUNTER, "synaxis_cache_flushes_refused_total", NONE,                               \
       "Flushes of modified copies that the replicated store refused.")                                                 \

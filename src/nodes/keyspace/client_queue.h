@@ -20,9 +20,11 @@ struct transaction;
  * CLASS_FREES is for the units that free space, after the leader has refused them together with other writes. */
 enum batch_class { CLASS_READS, CLASS_WRITES, CLASS_FREES, CLASS_AWAITS_BUDGET, BATCH_CLASSES };
 
-/* The engine's private memory for each group: the batches that engine_flush() is filling. */
+/* The engine's private memory for each group. */
 struct engine_group {
-    struct open_batch *filling[BATCH_CLASSES];
+    struct open_batch *filling[BATCH_CLASSES]; /* the batches that engine_flush() is filling */
+    bool is_voting;                            /* a vote on the ceiling is in flight (ceiling.h) */
+    uint64_t ceiling_log_ms;                   /* when a command that reaches the ceiling may next be logged */
 };
 
 /* Hashes of the pairs of a group and a script whose text the node has recently sent there. */
