@@ -241,6 +241,20 @@ void consensus_on_node_contact(struct consensus *c, node_id_t node, uint64_t at_
     }
 }
 
+void consensus_on_pause(struct consensus *c, uint64_t ms, uint64_t now_ms)
+{
+    if (c->protocol->on_pause != NULL) {
+        c->protocol->on_pause(c->replica, ms, now_ms);
+    }
+}
+
+void consensus_on_peer_busy(struct consensus *c, node_id_t peer, uint64_t index, uint64_t term, uint64_t now_ms)
+{
+    if (c->protocol->on_peer_busy != NULL) {
+        c->protocol->on_peer_busy(c->replica, peer, index, term, now_ms);
+    }
+}
+
 void consensus_peer_lost(struct consensus *c, node_id_t peer, uint64_t now_ms)
 {
     if (c->protocol->peer_lost != NULL) {

@@ -194,6 +194,11 @@ void consensus_set_may_vote(struct consensus *c, bool may_vote);
 void consensus_read_until(struct consensus *c, uint64_t at_ms);
 /* Something came from that node at at_ms, whatever it was about: if it leads this group, its heartbeats may stand behind other bytes. */
 void consensus_on_node_contact(struct consensus *c, node_id_t node, uint64_t at_ms);
+/* Reports that a long command has held up this replica for `ms`, until now_ms. That time counts against no peer. */
+void consensus_on_pause(struct consensus *c, uint64_t ms, uint64_t now_ms);
+/* Reports a peer's claim that it is alive but blocked, and, unless `index` is 0, that the entry with this index and term is committed.
+ * A protocol that does not trust its peers ignores it. */
+void consensus_on_peer_busy(struct consensus *c, node_id_t peer, uint64_t index, uint64_t term, uint64_t now_ms);
 void consensus_tick(struct consensus *c, uint64_t now_ms);
 uint64_t consensus_deadline_ms(const struct consensus *c); /* when tick wants to be called next; UINT64_MAX: never */
 /* msg came from a peer: consensus_msg_invalid found nothing. Wrong-group or wrong-addressee is the caller's bug. short_of_memory: what the message brings is

@@ -8,7 +8,7 @@ io_store_dep = declare_dependency(link_with : io_store_lib, include_directories 
   dependencies : [storage_dep, dns_dep, tls_dep, uv_dep, hiredis_dep, threads_dep])
 io_files = files('acl_file.c', 'listen_address.c', 'reseed_common.c', 'certs.c', 'sandbox.c', 'peer_dial.c', 'staged_store.c', 'start_probe.c', 'tls_handshake.c', 'inspect_directory.c', 'node_keys.c', 'process_metrics.c', 'systemd_notify.c', 'offline_node.c', 'store_backend.c', 'rescue_directory.c', 'restore_backup.c', 'script_memory.c', 'server.c', 'server_options.c', 'shell.c', 'shell_clients.c', 'shell_disk.c', 'shell_keepalive.c', 'shell_listen.c', 'shell_notify.c', 'shell_peers.c', 'transport.c')
 io_files += files('data_owner.c', 'machine_memory.c', 'shell_teardown.c')
-io_files += files('address_check.c', 'probe_port.c', 'redis_stall_monitor.c')
+io_files += files('address_check.c', 'busy_monitor.c', 'probe_port.c', 'redis_stall_monitor.c')
 io_lib = static_library('io',
   io_files,
   include_directories : src_inc, dependencies : [dns_dep, tls_dep, uv_dep, threads_dep, pbft_dep])

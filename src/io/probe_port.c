@@ -1,7 +1,9 @@
 /* Serves PROBE_PORT: /livez and /readyz over plain HTTP, for orchestrators that cannot present a client certificate.
  *
  * Anybody who reaches this port may use it, so its connections never get to the node's HTTP routes and do not count as
- * clients. A connection carries one request, and the answer is a status code and one word. */
+ * clients. A connection carries one request, and the answer is a status code and one word.
+ *
+ * This code runs on the monitor thread (busy_monitor.h), so that it also answers during a long command. */
 #include "io/shell.h"
 
 #include "communication/http.h"
@@ -21,6 +23,7 @@ struct probe {
     uint32_t open_handles;
     struct http_parser *parser;
     struct buf request;
+    char input[1024];
     bool answered;
 };
 
@@ -63,10 +66,11 @@ static void answer(struct probe *p, int status, const char *word, bool head_only
 static void route(struct probe *p, const struct http_request *r)
 {
     bool head = r->method == METHOD_HEAD, reads = head || r->method == METHOD_GET;
+    bool alive = monitor_is_alive(p->shell);
     if (reads && slice_eq(r->path, SLICE_LIT("/livez"))) {
-        answer(p, 200, "ok\n", head);
+        answer(p, alive ? 200 : 503, alive ? "ok\n" : "stalled\n", head);
     } else if (reads && slice_eq(r->path, SLICE_LIT("/readyz"))) {
-        bool ready = node_is_ready(p->shell->node);
+        bool ready = alive && atomic_load(&p->shell->monitor.ready);
         answer(p, ready ? 200 : 503, ready ? "ok\n" : "unready\n", head);
     } else {
         answer(p, 404, "unknown\n", head);
@@ -77,7 +81,7 @@ static void on_alloc(uv_handle_t *h, size_t suggested, uv_buf_t *out)
 {
     (void)suggested;
     struct probe *p = h->data;
-    *out = uv_buf_init((char *)p->shell->read_buf, REQUEST_BYTES_MAX);
+    *out = uv_buf_init(p->input, sizeof p->input);
 }
 
 static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
@@ -113,8 +117,8 @@ void probes_accept(struct shell *s, int take_fd)
     *p = (struct probe){.shell = s, .open_handles = 2, .parser = http_parser_new()};
     list_push_back(&s->probes, &p->link);
     s->n_probes++;
-    uv_tcp_init(&s->loop, &p->tcp);
-    uv_timer_init(&s->loop, &p->timer);
+    uv_tcp_init(&s->monitor.loop, &p->tcp);
+    uv_timer_init(&s->monitor.loop, &p->timer);
     p->tcp.data = p->timer.data = p;
     if (uv_tcp_open(&p->tcp, take_fd) != 0) {
         close(take_fd);

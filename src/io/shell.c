@@ -194,6 +194,13 @@ static void shell_effect(struct shell *s, struct effect *e)
     }
 }
 
+static void note_working(struct shell *s, uint64_t now_ms)
+{
+    if (atomic_load_explicit(&s->monitor.working_since_ms, memory_order_relaxed) == 0) {
+        atomic_store_explicit(&s->monitor.working_since_ms, now_ms, memory_order_relaxed);
+    }
+}
+
 /* An effect may lead to another event at once (a reply that left, a refused dial): its effects have a list of their own. */
 void shell_event(struct shell *s, struct event *ev)
 {
@@ -203,6 +210,10 @@ void shell_event(struct shell *s, struct event *ev)
     ev->now_ms = shell_now_ms(s);
     ev->wall_ms = wall_at(s, ev->now_ms);
     ev->unread_ms = ev->now_ms - s->read_ms;
+    note_working(s, ev->now_ms);
+    if (atomic_load_explicit(&s->monitor.unreported, memory_order_relaxed)) {
+        monitor_report(s, ev->now_ms);
+    }
     node_step(s->node, ev, &fx);
     s->turn_open |= ev->type != EV_TURN_END && (ev->type != EV_CONN_DRAINED || ev->ok);
     for (uint32_t i = 0; i < fx.count; i++) {
@@ -283,8 +294,11 @@ static void on_prepare(uv_prepare_t *p)
     if (!list_empty(&s->teardowns)) {
         uv_idle_start(&s->at_once, on_at_once);
     }
+    atomic_store_explicit(&s->monitor.working_since_ms, 0, memory_order_relaxed); /* Waiting for the log is not work. */
     shell_nap(s);
     s->poll_ms = shell_now_ms(s);
+    monitor_publish(s, s->poll_ms);
+    atomic_store_explicit(&s->monitor.working_since_ms, 0, memory_order_relaxed);
     s->polls++;
 }
 
@@ -345,6 +359,9 @@ void shell_init(struct shell *s, struct logger *logger)
     uv_prepare_init(&s->loop, &s->prepare);
     uv_check_init(&s->loop, &s->check);
     uv_timer_init(&s->loop, &s->timer);
+    uv_timer_init(&s->loop, &s->links_timer);
+    s->links_timer.data = s;
+    monitor_init(s);
     uv_timer_init(&s->loop, &s->handshake_timer);
     uv_idle_init(&s->loop, &s->handshake_round);
     uv_idle_init(&s->loop, &s->at_once);
@@ -363,9 +380,11 @@ int shell_run(struct shell *s)
     uv_prepare_start(&s->prepare, on_prepare);
     uv_check_start(&s->check, on_check);
     s->turn_open = true;
+    monitor_start(s);
     while (!s->stopping) {
         uv_run(&s->loop, UV_RUN_DEFAULT);
     }
+    monitor_stop(s);
     return s->exit_code;
 }
 
@@ -377,16 +396,21 @@ static void close_handle(uv_handle_t *h, void *arg)
     }
 }
 
+void shell_close_loop(uv_loop_t *loop)
+{
+    uv_walk(loop, close_handle, NULL);
+    while (uv_run(loop, UV_RUN_DEFAULT) != 0) {
+        /* A log write that fails during the shutdown calls uv_stop(), which ends one run before the handles are closed. */
+    }
+    uv_loop_close(loop);
+}
+
 void shell_fini(struct shell *s)
 {
     clients_close_all(s);
     peers_close_all(s);
-    probes_close_all(s);
-    uv_walk(&s->loop, close_handle, NULL);
-    while (uv_run(&s->loop, UV_RUN_DEFAULT) != 0) {
-        /* A log write that fails during the shutdown calls uv_stop(), which ends one run before the handles are closed. */
-    }
-    uv_loop_close(&s->loop);
+    shell_close_loop(&s->loop);
+    monitor_fini(s);
     listeners_close(s);
     map_fini(&s->clients);
     map_fini(&s->links);

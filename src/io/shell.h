@@ -7,6 +7,7 @@
 #define SYN_IO_SHELL_H
 
 #include "communication/peer_codec.h"
+#include "io/busy_monitor.h"
 #include "io/log_thread.h"
 #include "io/transport.h"
 #include "nodes/node.h"
@@ -60,6 +61,12 @@ struct peer_link {
     node_id_t peer;            /* whom we dialled; 0: accepted */
     struct transport transport;
     struct buf in;
+    /* Output does not go through libuv, because the monitor thread must be able to complete a partly written frame. */
+    int fd;
+    struct buf out;
+    size_t out_sent;           /* the bytes at the start of `out` that the socket has taken */
+    bool takes_busy_frames;
+    struct frame_mac busy_mac;
     uv_connect_t connect;
     struct dial *dial;         /* whose attempt it is; NULL: up, or given up */
     bool up, closing;
@@ -82,6 +89,8 @@ struct shell {
     uv_prepare_t prepare;
     uv_check_t check;
     uv_timer_t timer, notify_timer;
+    uv_timer_t links_timer;    /* runs while a link has output that its socket did not take */
+    struct busy_monitor monitor;
     uv_signal_t sigterm, sigint, sighup;
     struct listener listeners[5];
     uint32_t n_listeners;
@@ -106,7 +115,8 @@ struct shell {
     struct map clients, links; /* links: those that are up */
     struct client *recent[RECENT]; /* clients that were looked for, by their numbers; NULL: none */
     struct list dials;         /* struct dial.link */
-    struct list probes;        /* connections to PROBE_PORT */
+    struct list probes;        /* connections to PROBE_PORT, which belong to the monitor thread */
+    bool serves_probes;
     uint32_t n_probes;
     uint64_t n_clients, max_clients;
     uint64_t client_memory;    /* CLIENT_MEMORY in bytes */
@@ -139,6 +149,8 @@ void shell_init(struct shell *s, struct logger *logger);
 /* From here on SIGTERM and SIGINT stop the node in order, once the loop runs. Call it when nothing blocks any more. */
 void shell_catch_stop_signals(struct shell *s);
 void shell_fini(struct shell *s);
+/* Closes an event loop and all of its handles. */
+void shell_close_loop(uv_loop_t *loop);
 /* Runs until the node asks to stop; returns the exit code. */
 int shell_run(struct shell *s);
 /* Hands one event to the node and carries out what it answers. Sets its times. */
@@ -198,6 +210,8 @@ void link_read(struct peer_link *l); /* what comes goes to its handshake, or is 
 void link_up(struct peer_link *l, slice_t first); /* first: what came behind its handshake */
 void link_end_quietly(struct peer_link *l); /* without an event */
 void peers_send(struct shell *s, struct effect *e);
+/* Sends a BUSY frame on each link that takes them. The monitor thread calls it while it holds its mutex. */
+void peers_send_busy(struct shell *s, const struct busy_frame *f);
 void peers_close(struct shell *s, link_id_t id);
 void peers_close_all(struct shell *s);
 /* peer_dial.c */

@@ -38,7 +38,7 @@ static void back_off(struct listener *l, int err)
     uv_poll_stop(&l->poll);
     uv_timer_start(&l->backoff, on_backoff_end, BACKOFF_MS, 0);
     uint64_t now_ms = shell_now_ms(l->shell);
-    if (now_ms < l->next_warning_ms) {
+    if (now_ms < l->next_warning_ms || l->what == LISTEN_PROBES) { /* The monitor thread must not use the logger. */
         return;
     }
     l->next_warning_ms = now_ms + WARN_INTERVAL_MS;
@@ -110,8 +110,10 @@ int shell_listen(struct shell *s, const char *host, uint16_t port, int what)
     syn_assert(s->n_listeners < sizeof s->listeners / sizeof s->listeners[0]);
     struct listener *l = &s->listeners[s->n_listeners++];
     *l = (struct listener){.shell = s, .fd = fd, .what = what, .port = port};
-    uv_timer_init(&s->loop, &l->backoff);
-    rc = uv_poll_init_socket(&s->loop, &l->poll, fd);
+    uv_loop_t *loop = what == LISTEN_PROBES ? &s->monitor.loop : &s->loop;
+    s->serves_probes |= what == LISTEN_PROBES;
+    uv_timer_init(loop, &l->backoff);
+    rc = uv_poll_init_socket(loop, &l->poll, fd);
     l->poll.data = l->backoff.data = l;
     return rc == 0 ? uv_poll_start(&l->poll, UV_READABLE, on_readable) : rc;
 }

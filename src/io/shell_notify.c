@@ -1,5 +1,6 @@
 /* Sends the service manager the node's readiness, its watchdog keep-alives and a status line about the cluster. A timer
- * on the event loop sends the keep-alives, so they stop if the loop hangs. */
+ * on the event loop sends the keep-alives, so they stop if the loop hangs. During a long command, the monitor thread
+ * sends them instead (busy_monitor.h). */
 #include "io/systemd_notify.h"
 #include "io/shell.h"
 

@@ -7,16 +7,14 @@
 #include "utils/hash.h"
 #include "utils/limits.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 enum { LINK_QUEUE_BYTES_MAX = 64 * 1024 * 1024, KEYS_READ_MS = 1000 };
 
-struct link_write {
-    uv_write_t req;
-    struct buf data;
-};
+enum { WRITE_RETRY_MS = 1, KEEP_BYTES = 128 * 1024 };
 
 static bool link_eq(const struct map_node *m, const void *key)
 {
@@ -33,6 +31,7 @@ static void on_closed(uv_handle_t *h)
 {
     struct peer_link *l = h->data;
     buf_fini(&l->in);
+    buf_fini(&l->out);
     free(l);
 }
 
@@ -45,11 +44,15 @@ static void link_end(struct peer_link *l, bool tell, const char *why)
     struct shell *s = l->shell;
     l->closing = true;
     if (l->up) {
+        uv_mutex_lock(&s->monitor.mutex);
         map_remove(&s->links, &l->by_id);
+        uv_mutex_unlock(&s->monitor.mutex);
     }
     link_id_t id = l->id;
     node_id_t peer = l->peer;
-    transport_shutdown(&l->transport, &l->tcp);
+    if (l->out.len == 0) { /* Otherwise the alert could land in the middle of a TLS record. */
+        transport_shutdown(&l->transport, &l->tcp);
+    }
     transport_fini(&l->transport);
     uv_close((uv_handle_t *)&l->tcp, on_closed);
     if (tell) {
@@ -66,6 +69,59 @@ void link_end_quietly(struct peer_link *l)
 static void link_drop(struct peer_link *l, bool tell)
 {
     link_end(l, tell, NULL);
+}
+
+/* Writes as much of the link's output as its socket takes. Returns false if the connection is broken. The caller holds the monitor's mutex. */
+static bool link_write(struct peer_link *l)
+{
+    ssize_t n = l->out.len > 0 ? write(l->fd, l->out.ptr + l->out_sent, l->out.len - l->out_sent) : 0;
+    if (n <= 0) {
+        return n == 0 || errno == EAGAIN || errno == EINTR;
+    }
+    l->out_sent += (size_t)n;
+    if (l->out_sent >= l->out.len / 2) {
+        buf_consume(&l->out, l->out_sent);
+        l->out_sent = 0;
+    }
+    if (l->out.len == 0 && l->out.cap > KEEP_BYTES) {
+        buf_fini(&l->out);
+    }
+    return true;
+}
+
+/* Appends frames to the link's output, and may take their buffer. The caller holds the monitor's mutex. */
+static void link_queue(struct peer_link *l, struct buf *frames)
+{
+    if (l->transport.plain && l->out.len == 0) {
+        buf_swap(&l->out, frames);
+    } else if (l->transport.plain) {
+        buf_append_slice(&l->out, buf_slice(frames));
+    } else if (tls_state(l->transport.tls) != TLS_FAILED) {
+        tls_encrypt(l->transport.tls, buf_slice(frames), &l->out);
+    }
+}
+
+static void on_write_retry(uv_timer_t *timer);
+
+/* Like link_write on the event loop's thread, which tries again soon if some output is left. */
+static bool link_flush(struct peer_link *l)
+{
+    bool handshake_queued = uv_stream_get_write_queue_size((uv_stream_t *)&l->tcp) > 0;
+    bool ok = handshake_queued || link_write(l);
+    if (l->out.len > 0 && !uv_is_active((uv_handle_t *)&l->shell->links_timer)) {
+        uv_timer_start(&l->shell->links_timer, on_write_retry, WRITE_RETRY_MS, 0);
+    }
+    return ok;
+}
+
+static void on_write_retry(uv_timer_t *timer)
+{
+    struct shell *s = timer->data;
+    uv_mutex_lock(&s->monitor.mutex);
+    for (struct map_node *m = map_first(&s->links); m != NULL; m = map_next(&s->links, m)) {
+        link_flush(CONTAINER_OF(m, struct peer_link, by_id)); /* The read callback reports a broken connection. */
+    }
+    uv_mutex_unlock(&s->monitor.mutex);
 }
 
 static void on_alloc(uv_handle_t *h, size_t suggested, uv_buf_t *out)
@@ -108,6 +164,11 @@ static void link_frames(struct peer_link *l)
             return;
         }
         l->authenticated = l->authenticated || ev.ok;
+        if (!l->takes_busy_frames && node_busy_link(s->node, id, &l->busy_mac)) {
+            uv_mutex_lock(&s->monitor.mutex);
+            l->takes_busy_frames = true;
+            uv_mutex_unlock(&s->monitor.mutex);
+        }
         at += used;
     }
     buf_consume(&l->in, at);
@@ -126,7 +187,10 @@ static void link_unseal(struct peer_link *l, slice_t sealed)
     struct shell *s = l->shell;
     link_id_t id = l->id;
     size_t before = l->in.len;
-    enum tls_state st = transport_decrypt(&l->transport, &l->tcp, sealed, &l->in);
+    uv_mutex_lock(&s->monitor.mutex);
+    enum tls_state st = tls_decrypt(l->transport.tls, sealed, &l->in, &l->out);
+    link_flush(l);
+    uv_mutex_unlock(&s->monitor.mutex);
     if (st == TLS_FAILED) {
         shell_refused(s, REFUSED_TLS, &l->tcp, true, tls_why(l->transport.tls));
     }
@@ -177,13 +241,14 @@ void link_up(struct peer_link *l, slice_t first)
     struct buf names = {0};
     read_keys(s);
     uv_tcp_nodelay(&l->tcp, 1);
-    uv_os_fd_t fd;
-    if (uv_fileno((uv_handle_t *)&l->tcp, &fd) == 0) {
-        shell_tune(fd);
+    if (uv_fileno((uv_handle_t *)&l->tcp, &l->fd) == 0) {
+        shell_tune(l->fd);
     }
     l->up = true;
     l->id = s->next_id++;
+    uv_mutex_lock(&s->monitor.mutex);
     map_insert(&s->links, &l->by_id, hash_u64(l->id));
+    uv_mutex_unlock(&s->monitor.mutex);
     if (l->transport.tls == NULL) {
         l->transport.plain = true;
     } else {
@@ -207,6 +272,7 @@ struct peer_link *link_new(struct shell *s, node_id_t peer)
     syn_assert(l != NULL);
     l->shell = s;
     l->peer = peer;
+    l->fd = -1;
     uv_tcp_init(&s->loop, &l->tcp);
     l->tcp.data = l;
     return l;
@@ -243,47 +309,36 @@ void peers_accept(struct shell *s, int take_fd)
     }
 }
 
-static void on_written(uv_write_t *req, int status)
-{
-    struct link_write *w = CONTAINER_OF(req, struct link_write, req);
-    struct peer_link *l = req->handle->data;
-    buf_fini(&w->data);
-    free(w);
-    if (status < 0) {
-        link_drop(l, true);
-    }
-}
-
 void peers_send(struct shell *s, struct effect *e)
 {
     struct peer_link *l = link_find(s, e->link);
     if (l == NULL) {
         return;
     }
-    if (!l->transport.plain && !transport_encrypt(s, &l->transport, &e->data)) {
-        return;
-    }
-    uv_stream_t *stream = (uv_stream_t *)&l->tcp;
-    size_t sent = 0;
-    if (uv_stream_get_write_queue_size(stream) == 0) {
-        uv_buf_t b = uv_buf_init((char *)e->data.ptr, (unsigned)e->data.len);
-        int n = uv_try_write(stream, &b, 1);
-        if (n < 0 && n != UV_EAGAIN) {
-            link_drop(l, true);
-            return;
-        }
-        sent = n > 0 ? (size_t)n : 0;
-    } else if (uv_stream_get_write_queue_size(stream) > LINK_QUEUE_BYTES_MAX) {
+    uv_mutex_lock(&s->monitor.mutex);
+    bool full = l->out.len - l->out_sent > LINK_QUEUE_BYTES_MAX;
+    link_queue(l, &e->data);
+    bool ok = !full && link_flush(l);
+    uv_mutex_unlock(&s->monitor.mutex);
+    if (full) {
         shell_log(s, LOG_WARN, ABOUT(LINK_REFUSED), "a peer reads too slowly: closing its link");
-        link_drop(l, true);
-        return;
     }
-    if (sent < e->data.len) {
-        struct link_write *w = calloc(1, sizeof *w);
-        syn_assert(w != NULL);
-        buf_append(&w->data, e->data.ptr + sent, e->data.len - sent);
-        uv_buf_t b = uv_buf_init((char *)w->data.ptr, (unsigned)w->data.len);
-        uv_write(&w->req, stream, &b, 1, on_written);
+    if (!ok) {
+        link_drop(l, true);
+    }
+}
+
+void peers_send_busy(struct shell *s, const struct busy_frame *f)
+{
+    for (struct map_node *m = map_first(&s->links); m != NULL; m = map_next(&s->links, m)) {
+        struct peer_link *l = CONTAINER_OF(m, struct peer_link, by_id);
+        if (l->takes_busy_frames && link_write(l) && l->out.len == 0) {
+            struct buf frame = {0};
+            busy_frame_put(&frame, f, &l->busy_mac);
+            link_queue(l, &frame);
+            link_write(l);
+            buf_fini(&frame);
+        }
     }
 }
 

@@ -466,8 +466,13 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
         return;
     }
     syn_assert(ev->now_ms >= n->now_ms);
-    bool woke = ev->now_ms - n->now_ms > STOOD_STILL_MS; /* housekeeping is several times a second */
+    uint64_t previous_ms = n->now_ms;
     n->now_ms = ev->now_ms;
+    if (n->busy.active) {
+        busy_advance(n, previous_ms);
+    }
+    /* Housekeeping runs several times a second, so a long gap that no command explains means that the process was stopped. */
+    bool woke = n->now_ms - previous_ms > STOOD_STILL_MS && busy_waited_ms(n, previous_ms) > STOOD_STILL_MS;
     uint64_t read_ms = ev->now_ms > ev->unread_ms ? ev->now_ms - ev->unread_ms : 0; /* the clock may have begun just now */
     n->read_ms = read_ms > n->read_ms ? read_ms : n->read_ms;
     n->wall_ms = ev->wall_ms;

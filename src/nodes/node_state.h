@@ -8,6 +8,7 @@
 #ifndef SYN_NODES_NODE_STATE_H
 #define SYN_NODES_NODE_STATE_H
 
+#include "nodes/base_node/clocks/busy.h"
 #include "nodes/base_node/replica/costly_entries.h"
 #include "nodes/base_node/membership/creation_settings.h"
 #include "nodes/base_node/replica/divergence.h"
@@ -118,6 +119,7 @@ struct node {
     struct replication_factor replication;
     struct divergence divergence;
     struct costly_entries costly;
+    struct busy busy;
     struct service_layout layout; /* which groups run which services */
     struct keyspace_layout keyspace_layout;
     /* The earliest time at which this node announces its NODE_TYPE to its peers again, if the cluster has not recorded

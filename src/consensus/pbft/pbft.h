@@ -302,6 +302,10 @@ struct pbft {
     /* view_since_ms is when the replica requested or entered `view`. change_at_ms is when it stops waiting for NEW-VIEW
      * and asks for the next view, or 0 until a quorum has asked for this one. */
     uint64_t view_since_ms, change_at_ms;
+    /* The view change timer counts from this time at the earliest, because of pauses (pbft_on_pause). */
+    uint64_t timer_since_ms;
+    /* Until late_until_ms, a batch may be late_ms older than slack_ms allows, because it waited during pauses. */
+    uint64_t late_ms, late_until_ms;
     /* The number of times that the view change timeout has doubled. */
     uint32_t attempts;
     bool pre_vote; /* True if SUSPECT precedes VIEW-CHANGE. The node sets it once all replicas support it. */
@@ -444,6 +448,12 @@ struct pbft {
 struct pbft *pbft_new(const struct pbft_options *o, slice_t records, bool lost, uint64_t now_ms, uint64_t wall_ms);
 /* Frees the replica and everything that it owns. */
 void pbft_free(struct pbft *r);
+/* Keeps the last `ms`, in which a long command held up the group, out of the timeouts. Call pbft_clock first. */
+void pbft_on_pause(struct pbft *r, uint64_t ms);
+
+/* Returns true if this replica's COMMIT for the next batch to execute waits for pbft_take_msg. */
+bool pbft_owes_commit(const struct pbft *r);
+
 /* Sets the monotonic time, which must never decrease, and the wall time. */
 void pbft_clock(struct pbft *r, uint64_t now_ms, uint64_t wall_ms);
 /* Processes a message from replica `from`, whose identity the link has authenticated. `type` and `bytes` are untrusted.

@@ -328,7 +328,8 @@ static bool record_prepare(struct pbft *r, struct pbft_slot *s, uint32_t by, con
 static bool time_is_acceptable(const struct pbft *r, uint64_t time_ms)
 {
     uint64_t skew_ms = time_ms > r->wall_ms ? time_ms - r->wall_ms : r->wall_ms - time_ms;
-    return skew_ms <= r->o.slack_ms || MUTANT("T2");
+    uint64_t late_ms = time_ms < r->wall_ms && r->now_ms <= r->late_until_ms ? r->late_ms : 0;
+    return skew_ms <= r->o.slack_ms + late_ms || MUTANT("T2");
 }
 
 const char *pbft_on_pre_prepare(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m)

@@ -239,6 +239,12 @@ static void tick(struct replica *r, uint64_t now_ms)
     replica_clock(r, now_ms);
 }
 
+static void on_pause(struct replica *r, uint64_t ms, uint64_t now_ms)
+{
+    replica_clock(r, now_ms);
+    pbft_on_pause(r->core, ms);
+}
+
 static bool has_messages(const struct pbft *c)
 {
     for (uint32_t i = 0; i < c->n_pending; i++) {
@@ -278,6 +284,7 @@ static uint64_t origin(const struct replica *r)
 static bool take_msg(struct replica *r, struct consensus_msg *out)
 {
     struct pbft_out m;
+    r->dirty |= pbft_owes_commit(r->core); /* The next turn executes the batch. */
     if (!pbft_take_msg(r->core, &m)) {
         return false;
     }
@@ -423,6 +430,7 @@ const struct protocol PBFT = {
     .keep_from = keep_from,
     .forget = forget,
     .check = check,
+    .on_pause = on_pause,
     .peer_lost = peer_lost,
     .peers = peers,
     .facts = facts,

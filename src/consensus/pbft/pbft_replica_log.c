@@ -244,7 +244,8 @@ bool replica_take_committed(struct replica *r, struct entry *out)
         return false;
     }
     while (r->applied == entry_log_last(&r->log)) {
-        if (!pbft_take_committed(r->core, &a)) {
+        /* The batch may take long, and the peers may need this replica's COMMIT to execute it at the same time. */
+        if (pbft_owes_commit(r->core) || !pbft_take_committed(r->core, &a)) {
             return false;
         }
         /* After a restart, the core asks again for the checkpoint that is already in the log. It must not be appended

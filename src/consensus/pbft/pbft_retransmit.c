@@ -61,6 +61,21 @@ bool pbft_take_msg(struct pbft *r, struct pbft_out *out)
     return false;
 }
 
+bool pbft_owes_commit(const struct pbft *r)
+{
+    const struct pbft_slot *s = &r->slots[(r->exec.seq + 1) % r->window];
+    for (uint32_t i = 0; i < r->n_pending && !r->cursor.in_batch && s->decided; i++) {
+        const struct pbft_pending_msg *h = &r->pending[i];
+        struct pbft_vote_msg m;
+        /* A retransmission goes to one peer. It does not count, so that no peer can delay the execution. */
+        if (h->type == PBFT_COMMIT && h->to == pbft_peers_mask(r) && h->after_write_no <= r->written_no &&
+            pbft_vote_get(buf_slice(&h->bytes), PBFT_COMMIT, &m) && m.seq == r->exec.seq + 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void send_status(struct pbft *r, uint32_t to, uint64_t echo)
 {
     struct buf b = {0};

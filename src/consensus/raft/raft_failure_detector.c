@@ -60,6 +60,39 @@ uint64_t raft_scaled_timeout_ms(const struct replica *c, uint64_t timeout_ms)
     return timeout_ms * min64(max64(wanted, min_timeout_ms), TIMEOUT_SCALE_MAX * min_timeout_ms) / min_timeout_ms;
 }
 
+void raft_on_pause(struct replica *c, uint64_t ms, uint64_t now_ms)
+{
+    c->now_ms = max64(c->now_ms, now_ms);
+    if (c->role == ROLE_LEADER) {
+        for (uint32_t i = 0; i < c->n_peers; i++) {
+            c->peers[i].heard_ms = min64(c->peers[i].heard_ms + ms, c->now_ms);
+        }
+    } else if (c->leader != 0 && c->election_at_ms != UINT64_MAX) {
+        ms = min64(ms, c->now_ms - c->heard_ms);
+        c->heard_ms += ms;
+        c->election_at_ms += ms;
+    }
+}
+
+/* The claim only delays timeouts. It confirms no read and acknowledges no entry. */
+void raft_on_peer_busy(struct replica *c, node_id_t peer, uint64_t index, uint64_t term, uint64_t now_ms)
+{
+    c->now_ms = max64(c->now_ms, now_ms);
+    if (c->role == ROLE_LEADER) {
+        struct raft_peer *p = raft_peer(c, peer);
+        if (p != NULL) {
+            p->heard_ms = c->now_ms;
+        }
+    } else if (c->leader == peer) {
+        c->heard_ms = c->now_ms;
+        c->election_at_ms = max64(c->election_at_ms, c->now_ms + raft_scaled_timeout_ms(c, c->election_ms));
+        /* By the Log Matching Property, a log that has the committed entry also has all entries before it. */
+        if (index > c->commit && index <= entry_log_last(&c->log) && entry_log_term(&c->log, index) == term) {
+            raft_commit_to(c, index);
+        }
+    }
+}
+
 void raft_on_node_contact(struct replica *c, node_id_t node, uint64_t at_ms)
 {
     if (c->leader == node && node != 0 && c->role != ROLE_LEADER && !MUTANT("R17b")) {

@@ -210,8 +210,8 @@ void acl_updates_poll(struct node *n)
 {
     list_each_safe (it, &access_node(n)->updates) {
         struct acl_update *update = CONTAINER_OF(it, struct acl_update, link);
-        if (update->until_ms != 0 &&
-            (access_node(n)->version > update->change.table.version || n->now_ms >= update->until_ms)) {
+        if (update->until_ms != 0 && (access_node(n)->version > update->change.table.version ||
+                                      n->now_ms >= busy_extended_ms(n, update->until_ms, n->opt.request_timeout_ms))) {
             finish(n, update, SLICE_NONE);
         }
     }

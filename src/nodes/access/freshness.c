@@ -57,7 +57,8 @@ bool freshness_has_lapsed(const struct node *n)
     if (freshness_is_current(n)) {
         return false;
     }
-    return !f->confirmed || !access_is_loaded(n) || (f->wanted && n->now_ms - f->wanted_ms >= renewal_window_ms(n));
+    return !f->confirmed || !access_is_loaded(n) ||
+           (f->wanted && busy_waited_ms(n, f->wanted_ms) >= renewal_window_ms(n));
 }
 
 void freshness_confirm(struct node *n, uint64_t as_of_ms)

@@ -218,6 +218,10 @@ enum propose_result group_propose(struct node *n, struct node_group *g, slice_t 
 
 enum propose_result group_propose_versioned(struct node *n, struct node_group *g, uint32_t cluster_version, slice_t payload, uint64_t *index)
 {
+    enum propose_result r = g->clock_duty.unproposed_ms != 0 ? group_clock_propose_pause(n, g) : PROPOSE_OK;
+    if (r != PROPOSE_OK) {
+        return r;
+    }
     uint64_t time = group_log_now(n, g);
     buf_clear(&n->scratch);
     if (cluster_version > CLUSTER_VERSION_FIRST) {
@@ -225,7 +229,7 @@ enum propose_result group_propose_versioned(struct node *n, struct node_group *g
     }
     buf_put_u64(&n->scratch, time);
     buf_append_slice(&n->scratch, payload);
-    enum propose_result r = consensus_propose(g->consensus, cluster_version > CLUSTER_VERSION_FIRST ? ENTRY_VERSIONED : ENTRY_NORMAL, buf_slice(&n->scratch), n->now_ms, index);
+    r = consensus_propose(g->consensus, cluster_version > CLUSTER_VERSION_FIRST ? ENTRY_VERSIONED : ENTRY_NORMAL, buf_slice(&n->scratch), n->now_ms, index);
     if (r == PROPOSE_OK) {
         g->ticket_proposed = *index;
         g->last_time = time;

@@ -441,11 +441,29 @@ void links_partial_frame(struct node *n, link_id_t id)
     }
 }
 
+static bool on_busy_frame(struct node *n, struct link *l, slice_t body)
+{
+    struct node_peer *p = node_peer_of(n, l->peer);
+    struct busy_frame f;
+    if (!busy_frame_get(body, &l->busy_in, &f)) {
+        link_refuse_as(n, l, l->in.on ? REFUSED_PEER_MAC : REFUSED_PEER, "a BUSY frame is malformed or failed authentication (bad MAC)");
+        return false;
+    }
+    if (p != NULL && !l->ignored && !is_stale(n, l, p)) {
+        p->heard_ms = n->now_ms;
+        busy_on_frame(n, p, &f);
+    }
+    return true;
+}
+
 bool links_frame(struct node *n, link_id_t id, slice_t body)
 {
     struct link *l = link_find(n, id);
     if (l == NULL) {
         return false; /* closed by us while its last frames were on their way */
+    }
+    if (l->hello_seen && is_busy_frame(body)) {
+        return on_busy_frame(n, l, body);
     }
     bool coded = l->in.on;
     if (coded && !frame_mac_verify(&l->in, &body)) {

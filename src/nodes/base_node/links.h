@@ -49,6 +49,7 @@ struct node_peer {
     uint16_t resp_port, http_port;
     /* When data last arrived from the peer. */
     uint64_t heard_ms;
+    uint64_t busy_until_ms; /* Until when the peer's claim of a pause is valid (clocks/busy.h). */
     struct wall_sample wall;
     /* When to connect next; UINT64_MAX if no attempt is scheduled, for example because the peer connects to this
      * node. */
@@ -88,6 +89,7 @@ struct link {
     bool uses_old_secret;     /* This node authenticates with PEER_SECRET_OLD on this link. */
     uint64_t nonce;           /* This node's nonce for the link. The peer's authenticator must cover it. */
     struct frame_mac in, out; /* Frame MACs. They are enabled after authentication if the peer supports them. */
+    struct frame_mac busy_in; /* The MAC state for incoming BUSY frames. */
     uint64_t opened_ms;
     uint64_t number_seen; /* The sequence number of the newest FORWARD or FORWARD_REPLY received. */
     /* The names in the peer's certificate, separated by spaces; NULL if no certificate was required. Owned by the

@@ -111,7 +111,10 @@ uint64_t reads_unapplied_index(const struct node_group *g)
 
 uint64_t reads_time_ms(const struct node *n, const struct node_group *g, const struct pending_read *rd)
 {
-    return rd->time_ms == 0 ? group_log_now(n, g) : rd->time_ms > g->applied_time ? rd->time_ms : g->applied_time;
+    if (rd->time_ms == 0) {
+        return group_clock_read_ms(n, g);
+    }
+    return rd->time_ms > g->applied_time + g->clock.downtime_ms ? rd->time_ms - g->clock.downtime_ms : g->applied_time;
 }
 
 bool reads_may_repeat(const struct node_group *g, const struct pending_read *rd)
@@ -168,7 +171,7 @@ void reads_serve(struct node *n, struct node_group *g)
         enum query_result result = read_execute(n, g, rd, &reply, &kind);
         if (result == QUERY_REPEAT) {
             rd->index = reads_unapplied_index(g);
-            rd->time_ms = group_log_now(n, g);
+            rd->time_ms = group_clock_read_ms(n, g) + g->clock.downtime_ms;
             syn_assert(rd->index != 0);
             continue;
         }

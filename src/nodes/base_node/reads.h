@@ -19,7 +19,7 @@ struct pending_read {
     bool confirmed;
     /* Once the read is confirmed, the index that must be applied before it is served. */
     uint64_t index;
-    /* The log time at which the read returned QUERY_REPEAT, or 0 if it has not. */
+    /* The key time at which the read returned QUERY_REPEAT, or 0 if it has not. */
     uint64_t time_ms;
     uint64_t req;     /* The request's sequence number on the requesting node. */
     node_id_t from;   /* The requesting node; 0 for this node. */

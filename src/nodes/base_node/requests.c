@@ -292,6 +292,12 @@ static bool is_too_early(struct node *n, struct request *r)
     return true;
 }
 
+void request_set_timeout(struct node *n, struct request *r, uint64_t ms)
+{
+    r->paused_ms = n->busy.paused_ms;
+    wheel_set(&n->wheel, &r->timer, n->now_ms + ms);
+}
+
 void request_submit(struct node *n, struct request *r)
 {
     if (n->groups[r->group].consensus == NULL && is_too_early(n, r)) {
@@ -305,7 +311,7 @@ void request_submit(struct node *n, struct request *r)
         n->pending_work += r->work;
     }
     if (!r->waits || r->wait_ms != WAIT_FOREVER) {
-        wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms + (r->wait_ms != WAIT_FOREVER ? r->wait_ms : 0));
+        request_set_timeout(n, r, n->opt.request_timeout_ms + (r->wait_ms != WAIT_FOREVER ? r->wait_ms : 0));
     }
     route_try(n, r);
 }
@@ -321,6 +327,7 @@ static bool is_too_old_to_resend(const struct node *n, const struct request *r)
 void request_expire(struct node *n, struct request *r)
 {
     r->timeout_extensions = 0;
+    r->paused_ms = UINT64_MAX;
     wheel_set(&n->wheel, &r->timer, n->now_ms);
 }
 
@@ -418,11 +425,16 @@ static void route_retry_parked(struct node *n)
 
 static bool waits_on(struct node *n, struct request *r)
 {
+    uint64_t extension_ms = busy_request_extension_ms(n, r);
+    if (extension_ms > 0) {
+        request_set_timeout(n, r, extension_ms);
+        return true;
+    }
     if (r->timeout_extensions == 0 || group_leader_hint(n, &n->groups[r->group]) == 0 || members_linked(n) < members_quorum(n)) {
         return false;
     }
     r->timeout_extensions--;
-    wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms);
+    request_set_timeout(n, r, n->opt.request_timeout_ms);
     return true;
 }
 

@@ -53,6 +53,7 @@ struct request {
     /* How many more times the request gets a new timeout instead of failing. It gets one only if the group has a leader
      * and a quorum of the members is connected. */
     uint32_t timeout_extensions;
+    uint64_t paused_ms; /* The value of busy.paused_ms when the timer was set; UINT64_MAX if pauses do not extend it. */
     node_id_t sent_to;
     /* The number of retries so far. */
     uint32_t tries;
@@ -106,6 +107,9 @@ void request_free_detached(struct node *n, struct request *r);
 
 /* Makes the request time out when the timers run next. Unlike request_drop, this is safe in any request's callback. */
 void request_expire(struct node *n, struct request *r);
+
+/* Makes the request time out after `ms` from now, not counting pauses (clocks/busy.h). */
+void request_set_timeout(struct node *n, struct request *r, uint64_t ms);
 
 /* Frees request `seq` without calling its callback. Does nothing if the request has finished. */
 void request_drop(struct node *n, uint64_t seq);

@@ -47,7 +47,7 @@ static void home_send(void *arg, node_id_t to, const struct cache_msg *m)
 static void home_lookup(void *arg, slice_t key, struct cache_item *item, uint64_t *version)
 {
     struct group_cache *q = arg;
-    uint64_t now = group_log_now(q->n, cache_group_of(q));
+    uint64_t now = group_clock_read_ms(q->n, cache_group_of(q));
     cache_sm_get(cache_machine(cache_group_of(q)), key, now, item, version);
     item->expire_ms = item->exists && item->expire_ms != 0 ? item->expire_ms - now : 0;
 }
@@ -182,7 +182,7 @@ static uint64_t home_expiry_awaits(void *arg, slice_t key)
 {
     struct group_cache *q = arg;
     struct node_group *g = cache_group_of(q);
-    uint64_t now = group_log_now(q->n, g);
+    uint64_t now = group_clock_read_ms(q->n, g);
     bool expired = cache_sm_next_due_ms(cache_machine(g)) <= now && cache_sm_expires_between(cache_machine(g), key, g->applied_time, now);
     return expired ? reads_unapplied_index(g) : 0;
 }

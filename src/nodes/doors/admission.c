@@ -121,13 +121,14 @@ static bool selects_too_early(const struct call *c)
 static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
 {
     struct conn_admission *a = &c->admission;
-    if (a->deadline_ms == 0 || n->now_ms >= a->deadline_ms + n->opt.request_timeout_ms + RESUME_SLACK_MS) {
-        a->deadline_ms = n->now_ms + n->opt.request_timeout_ms;
+    uint64_t deadline_ms = busy_extended_ms(n, a->deadline_ms, n->opt.request_timeout_ms);
+    if (a->deadline_ms == 0 || n->now_ms >= deadline_ms + n->opt.request_timeout_ms + RESUME_SLACK_MS) {
+        a->deadline_ms = deadline_ms = n->now_ms + n->opt.request_timeout_ms;
     }
     access_node(n)->freshness.awaited |= !freshness_is_current(n);
-    a->held = n->now_ms < a->deadline_ms && !n->divergence.found;
+    a->held = n->now_ms < deadline_ms && !n->divergence.found;
     if (a->held) {
-        a->wake_ms = a->deadline_ms - n->now_ms > poll_ms ? n->now_ms + poll_ms : a->deadline_ms;
+        a->wake_ms = deadline_ms - n->now_ms > poll_ms ? n->now_ms + poll_ms : deadline_ms;
         doors_wake(n, a->wake_ms);
     }
     return a->held;

@@ -325,7 +325,7 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data)
         c->http = http_parser_new();
         http_parser_accept_long(c->http);
     }
-    http_parser_note_time(c->http, n->now_ms);
+    http_parser_note_time(c->http, busy_clock_ms(n));
     while (at < data.len && !c->closing) {
         if (c->resp.long_at > 0) {
             at += http_long_data(n, c, slice_of(data.ptr + at, data.len - at));
@@ -394,13 +394,13 @@ void http_door_timers(struct node *n, struct conn *c)
     if (c->closing) {
         return;
     }
-    if (c->resp.long_at > 0 && !c->paused && n->now_ms - c->last_ms >= LIMIT_RESP_STALL_MS) {
+    if (c->resp.long_at > 0 && !c->paused && busy_waited_ms(n, c->last_ms) >= LIMIT_RESP_STALL_MS) {
         metrics_refused(&n->metrics, REFUSED_SLOW);
         conn_end(n, c);
-    } else if (c->http != NULL && http_parser_overdue(c->http, n->now_ms)) {
+    } else if (c->http != NULL && http_parser_overdue(c->http, busy_clock_ms(n))) {
         metrics_refused(&n->metrics, REFUSED_SLOW);
         refuse_connection(n, c, 408, "the request was not complete in time: its head has 10 s to arrive, its body 30 s");
-    } else if (c->first_slot == c->next_slot && n->now_ms - c->last_ms >= LIMIT_HTTP_IDLE_MS) {
+    } else if (c->first_slot == c->next_slot && busy_waited_ms(n, c->last_ms) >= LIMIT_HTTP_IDLE_MS) {
         conn_close(n, c);
     }
 }

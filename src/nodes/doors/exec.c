@@ -203,7 +203,8 @@ static bool target_is_missing(struct reply a)
 
 static bool should_retry(const struct transaction *t, struct reply a)
 {
-    return target_is_missing(a) && t->multi_state.n > 0 && t->n->now_ms < t->multi_state.until_ms;
+    return target_is_missing(a) && t->multi_state.n > 0 &&
+           t->n->now_ms < busy_extended_ms(t->n, t->multi_state.until_ms, t->n->opt.request_timeout_ms);
 }
 
 static void retry(struct node *n, struct conn *c, struct transaction *t)

@@ -161,7 +161,7 @@ void doors_update_watchers(struct node *n)
         struct watcher *w = CONTAINER_OF(it, struct watcher, link);
         if (n->stopping) {
             watcher_end(n, w->conn);
-        } else if (w->begun && n->now_ms - w->wrote_ms >= LIMIT_WATCHER_STALL_MS) {
+        } else if (w->begun && busy_waited_ms(n, w->wrote_ms) >= LIMIT_WATCHER_STALL_MS) {
             struct conn *c = w->conn;
             metrics_refused(&n->metrics, REFUSED_OUTPUT);
             watcher_end(n, c);

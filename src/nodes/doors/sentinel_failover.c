@@ -239,7 +239,7 @@ void doors_failover(struct node *n)
     if (!serves && s->state == SENTINEL_UP) {
         s->state = SENTINEL_UNREADY;
         s->unready_since_ms = n->now_ms;
-    } else if (s->state == SENTINEL_UNREADY && n->now_ms - s->unready_since_ms >= down_after_ms(n)) {
+    } else if (s->state == SENTINEL_UNREADY && busy_waited_ms(n, s->unready_since_ms) >= down_after_ms(n)) {
         go_down(n, s);
     }
     s->disconnecting = s->disconnecting && disconnect_drivers(n, s);

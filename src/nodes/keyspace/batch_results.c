@@ -240,7 +240,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
         finish_unit(u);
     } else if (result->status == UNIT_NEEDS_SCRIPTS) {
         find_scripts(u, result->body);
-    } else if (result->status == UNIT_AWAITS_BUDGET && n->now_ms - q->progress_ms >= n->opt.request_timeout_ms) {
+    } else if (result->status == UNIT_AWAITS_BUDGET && busy_waited_ms(n, q->progress_ms) >= n->opt.request_timeout_ms) {
         send_error(n, u,
                    reply_from_resp(
                        SLICE_LIT("-BUSY long scripts or evictions keep the group busy: nothing was done, retry\r\n")));

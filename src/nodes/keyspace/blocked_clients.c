@@ -290,7 +290,7 @@ static void send_end(struct node *n, struct blocked_client *b)
         waiters_end(n, b->id, client_gone);
         return;
     }
-    wake_at(n, b, b->end_ms + PATIENCE_MS);
+    wake_at(n, b, busy_deadline_ms(n, b->end_ms, PATIENCE_MS));
     if (b->end_seq == 0) {
         struct request *r = request_new(n, b->group, REQUEST_READ, false, end_done);
         r->arg = (uintptr_t)b;
@@ -320,7 +320,7 @@ static void wake(struct node *n, struct blocked_client *b)
 {
     if (b->taken.len > 0) {
         hand_over(n, b);
-    } else if (b->withdrawn || (n->now_ms >= b->end_ms && n->now_ms - b->end_ms >= PATIENCE_MS)) {
+    } else if (b->withdrawn || busy_waited_ms(n, b->end_ms) >= PATIENCE_MS) {
         give_up(n, b);
     } else if (b->wait_seq == 0) {
         send_wait(n, b);

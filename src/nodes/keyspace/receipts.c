@@ -146,7 +146,7 @@ static bool client_has_taken(struct node *n, const struct delivery *d, const str
     if (c->commands != d->commands) {
         return true;
     }
-    bool waited = closed || n->now_ms - d->at_ms >= (n->stopping ? TAKE_AT_SHUTDOWN_MS : TAKE_MS);
+    bool waited = closed || busy_waited_ms(n, d->at_ms) >= (n->stopping ? TAKE_AT_SHUTDOWN_MS : TAKE_MS);
     /* A node that stays unready disconnects Sentinel drivers, whatever they are doing with the element. */
     return waited && (!d->by_sentinel || n->stopping || node_is_ready(n));
 }
@@ -158,7 +158,7 @@ static void check_delivery(struct node *n, struct delivery *d, const struct conn
     if (taken && !MUTANT("POP_UNCONFIRMED")) {
         confirm(n, d);
     }
-    if (taken || closed || n->now_ms - d->at_ms > 2 * d->lease_ms) {
+    if (taken || closed || busy_waited_ms(n, d->at_ms) > 2 * d->lease_ms) {
         list_remove(&d->link);
         free(d);
     }

@@ -156,7 +156,7 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
     /* An unapplied entry may still prevent an expiry after the last applied one. Such a key counts as present, and the
      * pop's own entry decides whether it has expired. */
     bool expiry_is_final = !consensus_is_bft(n->opt.protocol) && reads_unapplied_index(g) == 0;
-    uint64_t now_ms = expiry_is_final ? group_log_now(n, g) : g->applied_time;
+    uint64_t now_ms = expiry_is_final ? group_clock_read_ms(n, g) : g->applied_time;
     cache_sm_read(cache_machine(g), name_of(key), now_ms, &item, &position);
     struct contents contents = {item.exists ? KEY_STRING + item.type : KEY_ABSENT, 0};
     if (contents.type == KEY_LIST || contents.type == KEY_ZSET) {

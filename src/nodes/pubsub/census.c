@@ -260,10 +260,12 @@ bool census_on_answer(struct node *n, const struct node_peer *from, struct reade
 static uint32_t give_up_on_peers(struct node *n, struct census *s)
 {
     uint32_t before = s->n_awaited;
+    uint64_t until_ms = busy_extended_ms(
+        n, s->until_ms, s->question == CENSUS_RECEIVERS ? RECEIVERS_WAIT_MS : n->opt.request_timeout_ms);
     for (uint32_t i = s->n_awaited; i-- > 0;) {
         struct asked_peer asked = s->awaited[i];
         bool linked = n->peers[asked.slot].link == asked.link;
-        if (linked && n->now_ms < s->until_ms) {
+        if (linked && n->now_ms < until_ms) {
             continue;
         }
         if (linked && s->question != CENSUS_RECEIVERS) {

@@ -246,7 +246,7 @@ void feed_cron(struct node *n)
     }
     f->wanted_ms = has_subscribers ? n->now_ms : f->wanted_ms;
     f->connected_ms = is_connected(n) ? n->now_ms : f->connected_ms;
-    if (n->now_ms - silent_since_ms(n) > feed_timeout_ms(n) || n->now_ms - f->wanted_ms > LINGER_MS) {
+    if (busy_waited_ms(n, silent_since_ms(n)) > feed_timeout_ms(n) || busy_waited_ms(n, f->wanted_ms) > LINGER_MS) {
         stop(n, "this node has lost contact with a majority or with the leader of a group");
     } else {
         request_cursors(n);

@@ -189,7 +189,7 @@ void message_backlogs_expire(struct node *n, uint64_t age_ms)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct message_backlog *b = backlog_of(n, i);
-        while (b->first < b->end && n->now_ms - b->items[b->first]->recorded_ms > age_ms) {
+        while (b->first < b->end && busy_waited_ms(n, b->items[b->first]->recorded_ms) > age_ms) {
             drop_oldest(n, b);
         }
         if (b->end == 0) {

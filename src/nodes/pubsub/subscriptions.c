@@ -257,7 +257,7 @@ bool subscriptions_wait(struct call *c)
 {
     struct subscriber *s = subscriber_of(c->n, c->conn);
     s->wait_until_ms = s->wait_until_ms != 0 ? s->wait_until_ms : c->n->now_ms + feed_timeout_ms(c->n);
-    if (c->n->now_ms >= s->wait_until_ms) {
+    if (c->n->now_ms >= busy_extended_ms(c->n, s->wait_until_ms, feed_timeout_ms(c->n))) {
         return false;
     }
     list_remove(&s->waiting);

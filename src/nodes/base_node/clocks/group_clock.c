@@ -3,7 +3,7 @@
  * time since the last entry. The origin (origin_ms) is the Unix time at which key time was 0.
  *
  * Invariants:
- * - Downtime changes only in an entry, and under Raft only in a leader's first one, before it serves anything.
+ * - Downtime changes only in an entry, and under Raft key time jumps only before a new leader serves anything.
  * - Wall clocks never move log time up to a pending deadline, and never move it at all while a lock has one.
  * - Under Raft, origin_ms errs on the late side, so a wrong estimate counts too little downtime and never too much. */
 #include "nodes/base_node/clocks/group_clock.h"
@@ -27,6 +27,10 @@ enum {
     /* Under PBFT, entries follow each other faster than this while a deadline is pending, so a longer gap means that
      * the cluster was down. */
     PBFT_STEP_MS_MAX = 2000,
+    /* After a pause, PBFT's log time runs PBFT_SLOWDOWN times slower for as long again, up to PBFT_SLOW_MS_MAX. */
+    PBFT_SLOWDOWN = 8,
+    PBFT_SLOW_MS_MAX = 30000,
+    PAUSE_ENTRY_MS = 200, /* An idle Raft leader records a pause after this time. */
 };
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
@@ -43,6 +47,10 @@ void group_clock_save(const struct group_clock *c, uint32_t version, struct buf 
         buf_put_u64(out, c->batch_ms);
         buf_put_u64(out, c->term);
     }
+    if (version >= FEATURE_LONG_COMMANDS) {
+        buf_put_u8(out, c->expects_pause);
+        buf_put_u32(out, c->slow_ms);
+    }
 }
 
 bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r)
@@ -55,6 +63,10 @@ bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r)
         c->origin_ms = (int64_t)reader_u64(r);
         c->batch_ms = reader_u64(r);
         c->term = reader_u64(r);
+    }
+    if (version >= FEATURE_LONG_COMMANDS) {
+        c->expects_pause = reader_u8(r) != 0;
+        c->slow_ms = reader_u32(r);
     }
     return r->ok && c->downtime_ms < (uint64_t)limit && c->origin_ms < limit && c->origin_ms > -limit;
 }
@@ -187,13 +199,44 @@ bool group_clock_resume(struct node *n, struct node_group *g)
     return false;
 }
 
+/* --- Pauses under Raft */
+
+void group_clock_stop(struct node *n, struct node_group *g, uint64_t ms)
+{
+    struct clock_duty *duty = &g->clock_duty;
+    bool runs = group_leads(g) && g->may.keep_time && (g->ready || duty->resumed);
+    if (runs && cluster_version_of(n, g) >= FEATURE_LONG_COMMANDS) {
+        g->lead_at_ms += ms;
+        duty->propose_at_ms = duty->unproposed_ms == 0 ? n->now_ms - ms + PAUSE_ENTRY_MS : duty->propose_at_ms;
+        duty->unproposed_ms += ms;
+        duty->unapplied_ms += ms;
+        schedule_mark(n, g->id);
+    }
+}
+
+enum propose_result group_clock_propose_pause(struct node *n, struct node_group *g)
+{
+    uint8_t op[2 + sizeof(uint64_t)] = {SERVICE_META, META_CLOCK};
+    uint64_t ms = g->clock_duty.unproposed_ms, index;
+    le64_put(op + 2, ms);
+    g->clock_duty.unproposed_ms = 0;
+    enum propose_result result = group_propose(n, g, slice_of(op, sizeof op), &index);
+    g->clock_duty.unproposed_ms = result == PROPOSE_OK ? 0 : ms;
+    return result;
+}
+
+uint64_t group_clock_read_ms(const struct node *n, const struct node_group *g)
+{
+    return group_log_now(n, g) + g->clock_duty.unapplied_ms;
+}
+
 /* --- A ready leader */
 
 /* Returns true, with the corrected clock in *c, if origin_ms is not set yet, or no longer fits the wall clocks because
  * they have drifted or been set. Only the mapping to Unix time changes, so no TTL jumps. */
 static bool needs_origin(const struct node *n, const struct node_group *g, struct group_clock *c)
 {
-    if (!g->may.keep_time || !wall_clock_is_confirmed(n)) {
+    if (!g->may.keep_time || !wall_clock_is_confirmed(n) || g->clock_duty.unapplied_ms != 0) {
         return false;
     }
     uint64_t now = group_log_now(n, g);
@@ -210,6 +253,9 @@ static uint64_t tick_at_ms(const struct node *n, const struct node_group *g)
         /* Under PBFT every replica may propose the tick, so each one waits for the replicas before it. */
         uint64_t wait = TICK_MS + TICK_GRID_MS / 2 + (uint64_t)g->may.turn * DUTY_TURN_MS;
         return idle_limit_ms(g) == UINT64_MAX ? UINT64_MAX : g->applied_at_ms + wait;
+    }
+    if (g->clock_duty.unproposed_ms != 0) {
+        return g->clock_duty.propose_at_ms;
     }
     uint64_t written_ms = g->lead_at_ms + (g->last_time - g->lead_time);
     if (n->now_ms < written_ms + TICK_MS) {
@@ -260,10 +306,30 @@ void group_clock_tick(struct node *n, struct node_group *g)
 
 /* --- Applying entries */
 
+void group_clock_on_long_entry(struct node_group *g, const struct applied_op *e)
+{
+    g->clock.expects_pause |= e->requester != 0 && g->cluster_version >= FEATURE_LONG_COMMANDS;
+}
+
+/* Returns how much of a step of PBFT's clock counts as log time after a long entry. The batches that directly follow
+ * that entry may have been stamped before it was applied, so the pause is the first step that is long enough. */
+static uint64_t step_after_long_entry(struct group_clock *c, uint64_t step)
+{
+    if (c->expects_pause && step >= BUSY_PAUSE_MS) {
+        c->expects_pause = false;
+        c->slow_ms = step > c->slow_ms ? (uint32_t)min_u64(step, PBFT_SLOW_MS_MAX) : c->slow_ms;
+        return BUSY_PAUSE_MS / PBFT_SLOWDOWN;
+    }
+    uint32_t before = c->slow_ms;
+    c->slow_ms -= (uint32_t)min_u64(step, before);
+    uint64_t slowed = min_u64(before / PBFT_SLOWDOWN - c->slow_ms / PBFT_SLOWDOWN, BUSY_PAUSE_MS);
+    return min_u64(step - (before - c->slow_ms) + slowed, PBFT_STEP_MS_MAX);
+}
+
 /* Under PBFT every entry carries two times. e->wall_ms is a Unix time that a quorum has checked. `entry_ms` is the
  * protocol's own clock, which stops during a view change but keeps running while all replicas are down. Log time
  * follows the protocol's clock, with long gaps shortened, and the remaining Unix time counts as downtime. */
-uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms)
+uint64_t group_clock_advance(const struct node *n, struct node_group *g, const struct applied_op *e, uint64_t entry_ms)
 {
     if (e->requester == 0 || g->cluster_version < FEATURE_CLOCK) {
         return entry_ms;
@@ -271,7 +337,10 @@ uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, u
     struct group_clock c = g->clock;
     uint64_t previous = c.anchored ? c.batch_ms : g->applied_time;
     uint64_t step = entry_ms > previous ? entry_ms - previous : 0, elapsed = elapsed_ms(g, e->wall_ms);
-    if (step > PBFT_STEP_MS_MAX || elapsed > step) {
+    if (c.slow_ms > 0 || (c.expects_pause && step >= BUSY_PAUSE_MS)) {
+        step = step_after_long_entry(&c, step);
+        g->clock_duty.slowed_at_ms = n->now_ms;
+    } else if (step > PBFT_STEP_MS_MAX || elapsed > step) {
         uint64_t idle = min_u64(elapsed, CLOCK_IDLE_MS_MAX);
         step = idle_limit_ms(g) != UINT64_MAX ? min_u64(step, PBFT_STEP_MS_MAX) : step > idle ? step : idle;
     }
@@ -292,6 +361,19 @@ uint64_t group_clock_applied_wall_ms(const struct node_group *g)
     return (uint64_t)g->clock.origin_ms + g->clock.downtime_ms + g->applied_time;
 }
 
+/* Decodes the clock that an entry sets. The entry holds either a whole clock, or the length of a pause. */
+static bool decode_clock(struct node_group *g, struct reader *r, struct group_clock *c)
+{
+    if (g->cluster_version < FEATURE_LONG_COMMANDS || reader_left(r) != sizeof(uint64_t)) {
+        return group_clock_load(c, FEATURE_CLOCK, r) && reader_done(r);
+    }
+    uint64_t ms = reader_u64(r);
+    g->clock_duty.unapplied_ms -= min_u64(ms, g->clock_duty.unapplied_ms);
+    *c = g->clock;
+    c->downtime_ms += ms;
+    return ms <= UINT32_MAX;
+}
+
 bool group_clock_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct reader r = reader_of(e->op);
@@ -304,7 +386,7 @@ bool group_clock_apply(struct node *n, struct node_group *g, const struct applie
         return true;
     }
     /* Under PBFT no single replica may set the clock. */
-    bool valid = e->requester == 0 && group_clock_load(&c, g->cluster_version, &r) && reader_done(&r);
+    bool valid = e->requester == 0 && decode_clock(g, &r, &c);
     if (valid && c.downtime_ms >= g->clock.downtime_ms) {
         group_clock_set(g, &c);
     } else {
@@ -324,12 +406,12 @@ bool group_clock_inspect(const struct node *n, uint32_t group, struct clock_view
     *out = (struct clock_view){
         .term = g->term,
         .log_ms = group_log_now(n, g),
-        .key_ms = group_log_now(n, g) + g->clock.downtime_ms,
+        .key_ms = group_clock_read_ms(n, g) + g->clock.downtime_ms,
         .idle_limit_ms = idle_limit_ms(g),
         .recorded =
             g->clock.anchored && entry->index == 0 && entry->retry_ms <= n->now_ms && g->last_time == g->applied_time,
         .precise = wall_clock_is_precise(n),
-        .in_step = wall_clock_is_precise(n) && !needs_origin(n, g, &unused),
+        .in_step = wall_clock_is_precise(n) && g->clock_duty.unapplied_ms == 0 && !needs_origin(n, g, &unused),
         .alone = n->wall.clocks == 1,
     };
     return true;

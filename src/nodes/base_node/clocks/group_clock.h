@@ -6,6 +6,7 @@
 #ifndef SYN_NODES_BASE_NODE_CLOCKS_GROUP_CLOCK_H
 #define SYN_NODES_BASE_NODE_CLOCKS_GROUP_CLOCK_H
 
+#include "consensus/consensus.h"
 #include "nodes/base_node/replica/leader_entry.h"
 #include "utils/buf.h"
 
@@ -18,6 +19,8 @@ struct group_clock {
     int64_t origin_ms;    /* The clock's origin: the Unix time at which key time was 0. */
     uint64_t batch_ms;    /* PBFT only: the timestamp that consensus gave the newest applied operation. */
     uint64_t term;        /* PBFT only: the term of the newest operation. */
+    bool expects_pause;   /* PBFT only: a long entry was applied, so the next gap between timestamps is a pause. */
+    uint32_t slow_ms; /* PBFT only: how much longer log time runs slowly, while slower replicas finish that entry. */
 };
 
 /* What a leader remembers about its own clock entries. It is zeroed at every leader change. */
@@ -25,6 +28,10 @@ struct clock_duty {
     struct leader_entry entry;
     /* This leader has proposed the entry that accounts for the time before its election, and log time is running. */
     bool resumed;
+    /* Raft only: the time for which log time has stood still (group_clock_stop) and that is not yet part of the
+     * downtime, the part of it that no entry carries yet, and when an entry is due for that part. */
+    uint64_t unapplied_ms, unproposed_ms, propose_at_ms;
+    uint64_t slowed_at_ms; /* PBFT only: when this replica last applied an entry for which log time ran slowly. */
 };
 
 /* The longest time for which a group with a pending deadline writes no entry. */
@@ -58,9 +65,23 @@ void group_clock_duty(struct node *n, struct node_group *g);
  * deadline is pending, a clock entry is in flight, or the disk is full. */
 void group_clock_tick(struct node *n, struct node_group *g);
 
+/* Takes the last `ms` out of a Raft leader's log time, because they were a pause (busy.h). They become downtime, so key
+ * time runs on. Does nothing on other replicas. */
+void group_clock_stop(struct node *n, struct node_group *g, uint64_t ms);
+
+/* Proposes the entry that adds clock_duty.unproposed_ms to the downtime. It must precede any other proposal. */
+enum propose_result group_clock_propose_pause(struct node *n, struct node_group *g);
+
+/* Returns the time at which a leader judges the expiry of keys outside the log. It is group_log_now plus the downtime
+ * that the state machines do not know yet. */
+uint64_t group_clock_read_ms(const struct node *n, const struct node_group *g);
+
+/* Reports that the entry being applied is long (BUSY_LONG_WORK). All replicas must report the same entries. */
+void group_clock_on_long_entry(struct node_group *g, const struct applied_op *e);
+
 /* Returns the log time of the operation that is applied next, given the time that its entry carries. Under PBFT this
  * also advances the downtime, and notifies the services of a view change. */
-uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms);
+uint64_t group_clock_advance(const struct node *n, struct node_group *g, const struct applied_op *e, uint64_t entry_ms);
 
 /* Returns the Unix time of the newest applied entry. The clock must be anchored. */
 uint64_t group_clock_applied_wall_ms(const struct node_group *g);

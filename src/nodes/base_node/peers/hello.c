@@ -198,6 +198,7 @@ bool hello_matches_certificate(struct node *n, const struct link *l, const struc
 static void macs_begin(const struct node *n, struct link *l, const struct peer_hello *h, slice_t secret)
 {
     frame_mac_init(&l->in, secret, h->node, n->opt.self, h->nonce, l->nonce);
+    l->busy_in = busy_frame_mac(&l->in);
     frame_mac_init(&l->out, secret, n->opt.self, h->node, l->nonce, h->nonce);
 }
 

@@ -1,7 +1,5 @@
-/* Schedules the entries that run user scripts. A script blocks the event loop, and may take longer than an election
- * timeout. Before it runs one, a node therefore warns its peers (ADMIN_PAUSES), and they extend their timeouts. After a
- * turn that used up the work budget it runs no scripts for a short time, which lets heartbeats and other entries
- * through. */
+/* Schedules the entries that run user scripts. After a turn that used up the work budget, a node runs no scripts for a
+ * short time, which lets heartbeats and other entries through. */
 #include "nodes/base_node/replica/costly_entries.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -50,14 +48,14 @@ uint64_t costly_grace_ms(const struct node *n)
 }
 
 /* Warns the peers that scripts may block this node, unless it has done so recently. Returns true once a valid warning
- * has left the node, so that a script may start. PBFT needs no warning, because its timeouts are longer than a
- * script. */
+ * has left the node, so that a script may start. Only Raft clusters before FEATURE_LONG_COMMANDS need the warning,
+ * because their nodes may not know BUSY frames. */
 static bool announce_pauses(struct node *n)
 {
     static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};
     struct costly_entries *costly = &n->costly;
     uint64_t age = costly->announced_ms == 0 ? UINT64_MAX : n->now_ms - costly->announced_ms;
-    if (age >= ANNOUNCE_EVERY_MS && !consensus_is_bft(n->opt.protocol)) {
+    if (age >= ANNOUNCE_EVERY_MS && n->cluster_version < FEATURE_LONG_COMMANDS && !consensus_is_bft(n->opt.protocol)) {
         struct peer_msg m = {.kind = PEER_FORWARD};
         m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .payload = slice_of(op, sizeof op)};
         for (uint32_t i = 0; i < n->n_peers; i++) {

@@ -2,8 +2,8 @@
  * groups together (docs/internals/scripts.md, "Many scripts at once"). This decides only when an entry is applied,
  * never its result.
  *
- * A script blocks the event loop, so the node sends nothing while it runs. The node warns its peers beforehand
- * (ADMIN_PAUSES), and they extend their timeouts. */
+ * Releases before FEATURE_LONG_COMMANDS know no BUSY frames (clocks/busy.h). In their clusters a node warns its peers
+ * before it runs a script (ADMIN_PAUSES), and they extend their timeouts. */
 #ifndef SYN_NODES_BASE_NODE_REPLICA_COSTLY_ENTRIES_H
 #define SYN_NODES_BASE_NODE_REPLICA_COSTLY_ENTRIES_H
 

@@ -101,8 +101,14 @@ void space_restored(struct node *n, struct node_group *g, uint64_t bytes)
     g->space.dead_bytes = 0;
 }
 
+void space_on_long_entry(struct node_group *g, uint64_t work)
+{
+    g->space.replay_work += work;
+}
+
 void space_snapshot_started(struct node *n, struct node_group *g)
 {
+    g->space.replay_work = 0;
     g->space.log_from_next = 0;
     g->space.state_estimate_next = estimate_state_bytes(g);
     g->space.retry_ms = n->disk.low ? n->now_ms + LOW_RETRY_MS : 0;
@@ -133,8 +139,10 @@ bool space_can_defer_snapshot(const struct node *n, const struct node_group *g)
 
 bool space_wants_snapshot(const struct node *n, const struct node_group *g)
 {
-    struct snapshot_group use = {
-        .log = pinned_log_bytes(n, g), .state = g->space.state_bytes, .dead = g->space.dead_bytes};
+    struct snapshot_group use = {.log = pinned_log_bytes(n, g),
+                                 .state = g->space.state_bytes,
+                                 .dead = g->space.dead_bytes,
+                                 .work = g->space.replay_work};
     return n->now_ms >= g->space.retry_ms && snapshot_is_due(&n->disk, &use);
 }
 

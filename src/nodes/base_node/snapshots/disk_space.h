@@ -17,6 +17,7 @@ struct group_space {
     uint64_t state_estimate;      /* The estimated size of the state when the newest snapshot was started. */
     uint64_t state_estimate_next; /* The estimated size of the state when the snapshot in progress was started. */
     uint64_t dead_bytes;          /* The bytes that a new snapshot would free, as last computed. */
+    uint64_t replay_work;         /* The work of the long entries since the newest snapshot was started. */
     uint64_t next_check_ms;       /* When dead_bytes is computed next. */
     uint64_t retry_ms;            /* The earliest time for the next snapshot attempt. */
 };
@@ -36,6 +37,9 @@ void space_logged(struct node *n, uint64_t bytes);
 
 /* Records that the group has applied an entry. The log cannot be trimmed past that entry until a snapshot covers it. */
 void space_applied(const struct node *n, struct node_group *g);
+
+/* Records the work of a long entry, which every start repeats until a snapshot covers it. */
+void space_on_long_entry(struct node_group *g, uint64_t work);
 
 /* Records that the group's state has been loaded from a snapshot of `bytes` bytes. */
 void space_restored(struct node *n, struct node_group *g, uint64_t bytes);

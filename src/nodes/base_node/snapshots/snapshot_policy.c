@@ -17,6 +17,10 @@ enum {
     LOW_SHARE = 64, /* When space is low, a snapshot must also free at least 1 / LOW_SHARE of its own size. */
 };
 
+/* Long commands take few bytes in the log, but much time to replay. They cause a snapshot once their work exceeds that
+ * of the snapshot by about ten seconds. */
+static const uint64_t REPLAY_WORK_MIN = UINT64_C(10) * 1000 * 1000 * 1000, WORK_PER_STATE_BYTE = 20;
+
 static uint64_t max_u64(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
@@ -37,6 +41,9 @@ bool snapshot_is_due(const struct snapshot_disk *d, const struct snapshot_group 
 {
     if (d->low) {
         return !MUTANT("F7") && g->log + g->dead >= max_u64(LOW_BYTES_MIN, g->state / LOW_SHARE);
+    }
+    if (g->log > 0 && g->work >= REPLAY_WORK_MIN + g->state * WORK_PER_STATE_BYTE) {
+        return true;
     }
     uint64_t next = g->state - min_u64(g->state, g->dead);
     return (g->log > 0 && !MUTANT("F6") && g->log >= snapshot_log_bound(d)) || g->dead >= max_u64(DEAD_BYTES_MIN, next);

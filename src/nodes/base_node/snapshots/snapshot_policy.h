@@ -23,6 +23,7 @@ struct snapshot_group {
     uint64_t log;
     uint64_t state; /* The size of the group's newest snapshot. */
     uint64_t dead;  /* Obsolete data that stays on disk only because the newest snapshot contains or references it. */
+    uint64_t work;  /* The work of the long entries that a restart would replay. */
 };
 
 /* Returns the size that the log may reach before the groups with the oldest entries are snapshotted. */

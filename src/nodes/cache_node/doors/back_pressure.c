@@ -16,7 +16,7 @@ bool cache_has_no_room(struct call *c)
     }
     if (k->no_room_since_ms == 0) {
         k->no_room_since_ms = c->n->now_ms;
-    } else if (c->n->now_ms - k->no_room_since_ms >= c->n->opt.request_timeout_ms) {
+    } else if (busy_waited_ms(c->n, k->no_room_since_ms) >= c->n->opt.request_timeout_ms) {
         call_error(c, "BUSY", "too many writes of this node are not flushed yet: nothing was done, retry later or ask another node");
         return true;
     }
@@ -49,7 +49,7 @@ void back_pressure_timers(struct node *n)
 {
     list_each_safe(it, &cache_doors(n)->no_room) {
         struct conn *c = CONTAINER_OF(it, struct cache_conn, no_room)->conn;
-        uint64_t end_ms = cache_conn(c)->no_room_since_ms + n->opt.request_timeout_ms;
+        uint64_t end_ms = busy_deadline_ms(n, cache_conn(c)->no_room_since_ms, n->opt.request_timeout_ms);
         if (n->now_ms >= end_ms) {
             go_on(n, c); /* and is refused */
         } else {

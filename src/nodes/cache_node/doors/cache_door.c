@@ -486,8 +486,9 @@ void cache_doors_timers(struct node *n)
     uint64_t timeout = n->opt.request_timeout_ms;
     list_each_safe(it, &d->waiting) {
         struct cache_ask *a = CONTAINER_OF(it, struct cache_ask, link);
-        if (n->now_ms < a->began_ms + timeout) {
-            doors_wake(n, a->began_ms + timeout);
+        uint64_t until_ms = busy_deadline_ms(n, a->began_ms, timeout);
+        if (n->now_ms < until_ms) {
+            doors_wake(n, until_ms);
             break;
         }
         give_up(n, (uint32_t)(a - d->asks));

@@ -191,14 +191,14 @@ static bool is_crowded(struct node *n, struct cache_many *m)
         return false;
     }
     m->crowded_ms = m->crowded_ms == 0 ? n->now_ms : m->crowded_ms;
-    if (n->now_ms - m->crowded_ms >= n->opt.request_timeout_ms) {
+    if (busy_waited_ms(n, m->crowded_ms) >= n->opt.request_timeout_ms) {
         resp_error(&m->error, "BUSY",
                    "this node has too many unflushed writes: only the first %u of %u keys were processed; retry the "
                    "command later",
                    m->keys - m->left, m->keys);
         return false;
     }
-    doors_wake(n, m->crowded_ms + n->opt.request_timeout_ms);
+    doors_wake(n, busy_deadline_ms(n, m->crowded_ms, n->opt.request_timeout_ms));
     return true;
 }
 

@@ -246,10 +246,11 @@ void cache_polls_timers(struct node *n)
 {
     list_each_safe(it, &cache_doors(n)->polls) {
         struct cache_poll *p = CONTAINER_OF(it, struct cache_poll, link);
-        if (n->now_ms >= p->until_ms) {
+        uint64_t until_ms = busy_extended_ms(n, p->until_ms, POLL_MS);
+        if (n->now_ms >= until_ms) {
             gather_cancel(n, &p->g, p->g.awaited);
         } else {
-            doors_wake(n, p->until_ms);
+            doors_wake(n, until_ms);
         }
     }
 }

@@ -27,7 +27,7 @@ void cache_flushes_timers(struct node *n)
     list_each_safe(it, &cache_doors(n)->flushes) {
         struct cache_flush *f = CONTAINER_OF(it, struct cache_flush, call.link);
         bool done = cacher_flushed(cache_here(n)->cacher, f->mark);
-        if (!done && n->now_ms < f->until_ms) {
+        if (!done && n->now_ms < busy_extended_ms(n, f->until_ms, n->opt.request_timeout_ms)) {
             doors_wake(n, n->now_ms + LOOK_MS);
             continue;
         }

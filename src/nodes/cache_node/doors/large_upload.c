@@ -252,7 +252,7 @@ void large_upload_timers(struct node *n)
 {
     list_each_safe (it, &cache_doors(n)->uploads) {
         struct large_upload *l = CONTAINER_OF(it, struct large_upload, link);
-        if (l->waits_since_ms != 0 && n->now_ms >= l->waits_since_ms + n->opt.request_timeout_ms) {
+        if (l->waits_since_ms != 0 && busy_waited_ms(n, l->waits_since_ms) >= n->opt.request_timeout_ms) {
             l->waits_since_ms = 0;
             resume(n, l,
                    SLICE_LIT("-BUSY this node's clients use too much memory to accept a value of this size "

@@ -102,8 +102,9 @@ void bcast_timers(struct node *n)
 {
     list_each_safe(it, &cache_doors(n)->bcast_waits) {
         struct bcast_wait *w = CONTAINER_OF(it, struct bcast_wait, call.link);
-        if (n->now_ms < w->until_ms) {
-            doors_wake(n, w->until_ms);
+        uint64_t until_ms = busy_extended_ms(n, w->until_ms, n->opt.request_timeout_ms);
+        if (n->now_ms < until_ms) {
+            doors_wake(n, until_ms);
             continue;
         }
         struct conn *c = conn_find(n, w->call.conn);

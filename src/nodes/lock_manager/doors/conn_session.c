@@ -112,15 +112,20 @@ void conn_session_timers(struct node *n, struct conn *c)
     if (c->closing || session_of(c)->id == 0) {
         return;
     }
-    if (n->now_ms >= session_of(c)->valid_until_ms) {
+    /* The session's TTL stands still during a pause, but a node that is cut off cannot rely on that. */
+    uint64_t until_ms = session_of(c)->valid_until_ms;
+    if (n->now_ms >= until_ms && group_reachable_leader(n, &n->groups[0]) != 0) {
+        until_ms = busy_extended_ms(n, until_ms, TTL_MS);
+        doors_wake(n, n->now_ms + n->opt.election_ms_max);
+    }
+    if (n->now_ms >= until_ms) {
         close_on_session_loss(n, c);
         return;
     }
     if (n->now_ms >= session_of(c)->renew_ms) {
         renew(n, c);
     }
-    doors_wake(n, session_of(c)->renew_ms < session_of(c)->valid_until_ms ? session_of(c)->renew_ms
-                                                                          : session_of(c)->valid_until_ms);
+    doors_wake(n, session_of(c)->renew_ms < until_ms ? session_of(c)->renew_ms : until_ms);
 }
 
 void conn_session_closed(struct node *n, struct conn *c)

@@ -301,7 +301,7 @@ static void claim_no_topic(struct node *n, struct consume *x, bool was_there)
 {
     x->waited_there |= was_there;
     topic_refresh(n, x->topic);
-    if (n->now_ms - x->began_ms < n->opt.request_timeout_ms || x->waited_there) {
+    if (busy_waited_ms(n, x->began_ms) < n->opt.request_timeout_ms || x->waited_there) {
         consume_retry_later(n, x, RETRY_TOPIC_MS);
         return;
     }

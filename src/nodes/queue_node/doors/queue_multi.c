@@ -44,7 +44,7 @@ static bool run_again(struct multi *m)
 {
     struct node *n = m->n;
     struct deferred_call *k = m->deferred;
-    bool late = n->now_ms - m->g.began_ms >= n->opt.request_timeout_ms, missing = m->missing && (!m->row_is_new || (m->lacking && !late));
+    bool late = busy_waited_ms(n, m->g.began_ms) >= n->opt.request_timeout_ms, missing = m->missing && (!m->row_is_new || (m->lacking && !late));
     if (!(m->again || missing)) {
         return false;
     }

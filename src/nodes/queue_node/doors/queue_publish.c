@@ -285,7 +285,7 @@ static bool try_again(struct node *n, const struct publish_target *t, struct rea
 {
     const uint8_t *from = items->p;
     struct publish_item it;
-    if (!queue_get_item(items, &it) || n->now_ms - t->began_ms >= n->opt.request_timeout_ms) {
+    if (!queue_get_item(items, &it) || busy_waited_ms(n, t->began_ms) >= n->opt.request_timeout_ms) {
         return false;
     }
     topic_refresh(n, t->topic);

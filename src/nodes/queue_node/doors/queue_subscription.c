@@ -33,13 +33,13 @@ bool subscription_is_awaited(const struct node *n, const struct local_member *m)
 {
     const struct subscription *s = &m->subscription;
     return can_subscribe(n, m) &&
-           (!s->has_begun || (s->parts != NULL && n->now_ms - s->began_ms < n->opt.request_timeout_ms));
+           (!s->has_begun || (s->parts != NULL && busy_waited_ms(n, s->began_ms) < n->opt.request_timeout_ms));
 }
 
 uint64_t subscription_pause_ms(const struct node *n, const struct local_member *m)
 {
     const struct subscription *s = &m->subscription;
-    uint64_t waited_ms = s->has_begun ? n->now_ms - s->began_ms : 0;
+    uint64_t waited_ms = s->has_begun ? busy_waited_ms(n, s->began_ms) : 0;
     uint64_t pause_ms = RETRY_TOPIC_MS + waited_ms / 4, left_ms = n->opt.request_timeout_ms - waited_ms;
     return pause_ms < left_ms ? pause_ms : left_ms;
 }
