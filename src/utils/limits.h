@@ -30,7 +30,7 @@ enum {
     LIMIT_INLINE_BYTES = 4 * 1024,                 /* typed by hand; without a newline it must end somewhere */
     LIMIT_ERROR_ECHO_BYTES = 128,                  /* of a client's words in an error: Redis' bound */
     LIMIT_RESP_STALL_MS = 60 * 1000,               /* a command begun, and not a byte more: its sender is gone; its buffer is freed */
-    LIMIT_SMALL_STREAM_BYTES = 32 * 1024,          /* entries of a stream that transactions and scripts can read */
+    LIMIT_SMALL_STREAM_BYTES = 32 * 1024,          /* entries that a stream keeps in the replicated state */
     LIMIT_BATCH_UNITS = 4096,                      /* commands and transactions in one entry, so that their results fit a frame */
     LIMIT_ATOMIC_KEYS = 10 * 1000,                 /* MSET or DEL of more keys runs in portions, so that others are served in between */
     LIMIT_TRANSACTION_COMMANDS = 10 * 1000,        /* one entry: some 5 ms of applying, on every replica */
@@ -119,6 +119,8 @@ enum {
     LIMIT_PARTS_PER_CLAIM = 4096,                  /* partitions of one topic in one group */
     LIMIT_MESSAGE_HEADERS = 64,
     LIMIT_TOPIC_FENCE_BYTES = 8 * 1024 * 1024,     /* fencing tokens that a Raft group remembers for its topics */
+    LIMIT_STREAM_RESERVE_BYTES = 4 * 1024 * 1024,  /* of all consumer groups of a Raft group's streams, even when memory is full */
+    LIMIT_STREAM_ALLOWANCE_BYTES = 256 * 1024,     /* likewise for the pending entries of one consumer group, and for its consumers */
     LIMIT_XREAD_STREAMS = 64,                      /* in one XREAD or XREADGROUP */
     LIMIT_XREAD_DEFAULT_COUNT = 1000,              /* entries from each stream, without COUNT */
     LIMIT_XCLAIM_REPLY_BYTES = 16 * 1024 * 1024,   /* further entries are claimed but not returned */
