@@ -28,12 +28,12 @@ void conn_clock_opened(struct node *n, struct conn *c)
     if (c->kind == DOOR_HTTP) {
         doors_wake(n, n->now_ms + HTTP_TIMER_MS);
     } else if (!c->authenticated) {
-        doors_wake(n, c->unauthenticated_since_ms + LIMIT_PREAUTH_MS);
+        doors_wake(n, busy_deadline_ms(n, c->unauthenticated_since_ms, LIMIT_PREAUTH_MS));
     }
 }
 
 /* When the connection has taken too long, UINT64_MAX: it owes nothing. Bytes that wait because we do not read are no debt. */
-static uint64_t overdue_ms(const struct conn *c)
+static uint64_t overdue_ms(const struct node *n, const struct conn *c)
 {
     if (c->kind == DOOR_HTTP || c->closing) {
         return UINT64_MAX;
@@ -42,12 +42,12 @@ static uint64_t overdue_ms(const struct conn *c)
         return c->unauthenticated_since_ms + LIMIT_PREAUTH_MS;
     }
     bool begun = c->seen_bytes > 0 || !resp_parser_is_idle(&c->resp); /* of what is skipped nothing is kept */
-    return begun && !c->paused && !c->input_unparsed ? c->last_ms + LIMIT_RESP_STALL_MS : UINT64_MAX;
+    return begun && !c->paused && !c->input_unparsed ? busy_deadline_ms(n, c->last_ms, LIMIT_RESP_STALL_MS) : UINT64_MAX;
 }
 
 void conn_clock_data(struct node *n, struct conn *c)
 {
-    doors_wake(n, overdue_ms(c));
+    doors_wake(n, overdue_ms(n, c));
 }
 
 uint64_t conn_host_hash(const struct node *n, const struct conn *c)
@@ -119,7 +119,7 @@ static void conn_timers(struct node *n, struct conn *c)
     if (c->kind == DOOR_HTTP) {
         http_door_timers(n, c);
         doors_wake(n, n->now_ms + HTTP_TIMER_MS);
-    } else if (n->now_ms >= overdue_ms(c)) {
+    } else if (n->now_ms >= overdue_ms(n, c)) {
         if (c->authenticated) {
             conn_refuse(n, c, REFUSED_SLOW, "ERR", "Protocol error: the command was not complete within 60 s");
         } else {
@@ -133,7 +133,7 @@ static void conn_timers(struct node *n, struct conn *c)
     if (c->login_answer_ms != 0) {
         doors_wake(n, c->login_answer_ms);
     }
-    doors_wake(n, overdue_ms(c));
+    doors_wake(n, overdue_ms(n, c));
 }
 
 void doors_timers(struct node *n)

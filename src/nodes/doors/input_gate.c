@@ -72,7 +72,8 @@ static bool may_admit(const struct node *n)
 static bool has_stalled(const struct node *n, const struct conn *c)
 {
     uint64_t active_ms = c->last_ms > c->admitted_ms ? c->last_ms : c->admitted_ms;
-    return !c->paused && (n->read_ms >= active_ms + SILENCE_MS || n->now_ms >= c->admitted_ms + ADMISSION_MS);
+    return !c->paused && (n->read_ms >= busy_deadline_ms(n, active_ms, SILENCE_MS) ||
+                          busy_waited_ms(n, c->admitted_ms) >= ADMISSION_MS);
 }
 
 /* Cancels the reservations of stalled connections, and returns their number. */

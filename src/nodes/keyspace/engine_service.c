@@ -146,6 +146,10 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
     cache_commands_end(x->n, x->g);
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
     costly_add_work(x->n, work);
+    if (work >= BUSY_LONG_WORK) {
+        group_clock_on_long_entry(x->g, e);
+        space_on_long_entry(x->g, work);
+    }
     if (x->uses_cached_state && x->changed_services) {
         settled_raise_barrier(x->g, e->index);
     }
@@ -241,7 +245,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         x.wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms;
     } else {
         x.now_ms = reads_time_ms(n, g, rd);
-        x.wall_ms = n->wall_ms - (group_log_now(n, g) - x.now_ms);
+        x.wall_ms = n->wall_ms - (group_clock_read_ms(n, g) - x.now_ms);
         x.checks_expiry = cache_sm_next_due_ms(cache_machine(g)) <= x.now_ms && reads_may_repeat(g, rd);
     }
     buf_put_u64(reply, g->applied);
