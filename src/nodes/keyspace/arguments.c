@@ -52,7 +52,7 @@ bool command_at_least(struct command_context *c, slice_t arg, int64_t min, const
 
 bool command_string_fits(struct command_context *c, uint64_t bytes)
 {
-    return bytes <= LIMIT_VALUE_BYTES ||
+    return bytes <= LIMIT_VALUE_BYTES || bytes <= command_value_limit(c) ||
            command_error(c, "ERR", "string exceeds maximum allowed size (proto-max-bulk-len)");
 }
 

@@ -45,9 +45,9 @@ static bool parse_offset(struct command_context *c, slice_t arg, struct field_op
     bool in_fields = arg.len > 0 && arg.ptr[0] == '#';
     int64_t offset = 0;
     bool valid = number_parse(in_fields ? slice_of(arg.ptr + 1, arg.len - 1) : arg, &offset) && offset >= 0 &&
-                 offset / 8 < LIMIT_VALUE_BYTES;
+                 string_bit_offset_fits(c, (uint64_t)offset);
     op->offset = (uint64_t)offset * (in_fields ? op->bits : 1);
-    return (valid && op->offset / 8 < LIMIT_VALUE_BYTES) ||
+    return (valid && string_bit_offset_fits(c, op->offset)) ||
            command_error(c, "ERR", "bit offset is not an integer or out of range");
 }
 
@@ -140,20 +140,43 @@ static bool compute_field(const struct field_operation *op, int64_t old, int64_t
     return op->overflow != OVERFLOW_FAIL;
 }
 
-/* Runs the operations on a string and appends their results. `writable` holds its bytes, or is NULL if all are GET. */
-static void run_operations(const struct field_operations *ops, slice_t value, uint8_t *writable, struct buf *reply)
+/* Runs an operation on bytes that contain its field if it writes, and appends its result. */
+static void run_operation(const struct field_operation *op, uint8_t *bytes, size_t len, struct buf *reply)
 {
-    resp_array(reply, ops->n);
+    int64_t old = read_field(slice_of(bytes, len), op), number;
+    if (op->action == FIELD_GET) {
+        resp_int(reply, old);
+    } else if (compute_field(op, old, &number)) {
+        write_field(bytes, op, number);
+        resp_int(reply, op->action == FIELD_SET ? old : number);
+    } else {
+        resp_null(reply);
+    }
+}
+
+/* Runs the operations without copying the string, which is `len` bytes long afterwards. */
+static void run_in_place(struct command_context *c, const struct field_operations *ops, struct key *key, uint64_t len)
+{
+    struct cache_large *edited = NULL;
+    resp_array(c->reply, ops->n);
     for (uint32_t i = 0; i < ops->n; i++) {
-        const struct field_operation *op = &ops->items[i];
-        int64_t old = read_field(value, op), number;
-        if (op->action == FIELD_GET) {
-            resp_int(reply, old);
-        } else if (compute_field(op, old, &number)) {
-            write_field(writable, op, number);
-            resp_int(reply, op->action == FIELD_SET ? old : number);
-        } else {
-            resp_null(reply);
+        struct field_operation op = ops->items[i];
+        uint8_t before[sizeof(uint64_t) + 1], after[sizeof before];
+        uint64_t at = op.offset / 8, size = (op.offset % 8 + op.bits + 7) / 8;
+        op.offset %= 8;
+        string_read(c, key, at, size, before);
+        memcpy(after, before, size);
+        run_operation(&op, after, size, c->reply);
+        bool changes = memcmp(before, after, size) != 0;
+        if (edited == NULL && (changes || len > string_length(key))) {
+            edited = string_begin_edit(c, key, len, 0);
+            if (edited == NULL) {
+                return;
+            }
+            key_event(c, key->name, KEY_STRING, "setbit");
+        }
+        if (changes) {
+            cache_large_write(edited, at, slice_of(after, size));
         }
     }
 }
@@ -161,8 +184,8 @@ static void run_operations(const struct field_operations *ops, slice_t value, ui
 static void read_fields(struct command_context *c, const struct field_operations *ops)
 {
     struct key key;
-    if (key_open_read(c, c->argv[1], KEY_STRING, &key) && string_is_editable(c, &key)) {
-        run_operations(ops, key.value, NULL, c->reply);
+    if (key_open_read(c, c->argv[1], KEY_STRING, &key) && string_open_bytes(c, &key)) {
+        run_in_place(c, ops, &key, string_length(&key));
     }
 }
 
@@ -170,11 +193,14 @@ static void read_fields(struct command_context *c, const struct field_operations
 static void write_fields(struct command_context *c, const struct field_operations *ops)
 {
     struct key key;
-    if (!key_open_write(c, c->argv[1], KEY_STRING, &key) || !string_is_editable(c, &key) ||
-        !command_string_fits(c, ops->written_bytes)) {
+    if (!key_open_write(c, c->argv[1], KEY_STRING, &key) || !string_may_edit(c, &key, ops->written_bytes)) {
         return;
     }
-    size_t len = ops->written_bytes > key.value.len ? ops->written_bytes : key.value.len;
+    size_t len = ops->written_bytes > string_length(&key) ? ops->written_bytes : string_length(&key);
+    if (string_edits_parts(c, &key, len)) {
+        run_in_place(c, ops, &key, len);
+        return;
+    }
     if (!command_charge(c, len / 4)) {
         return;
     }
@@ -182,7 +208,10 @@ static void write_fields(struct command_context *c, const struct field_operation
     if (key.value.len > 0) {
         memcpy(bytes, key.value.ptr, key.value.len);
     }
-    run_operations(ops, slice_of(bytes, len), bytes, c->reply);
+    resp_array(c->reply, ops->n);
+    for (uint32_t i = 0; i < ops->n; i++) {
+        run_operation(&ops->items[i], bytes, len, c->reply);
+    }
     if (!slice_eq(key.value, slice_of(bytes, len))) {
         key.type = KEY_STRING;
         key.value = slice_of(bytes, len);

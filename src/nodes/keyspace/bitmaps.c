@@ -1,11 +1,13 @@
 /* Implements the commands on the bits of a string. As in Redis, bit 0 is the highest bit of the first byte. */
 #include "nodes/keyspace/string_value.h"
 
+#include "nodes/keyspace/execution.h"
 #include "utils/number.h"
 
 #include <string.h>
 
 enum { SOURCE_KEY_WORK = 200 }; /* the work of opening one source of BITOP */
+enum { BITS_PER_WORK = 32, BITS_PER_WORK_V8 = 8 };
 
 static int bit_at(slice_t value, int64_t at)
 {
@@ -14,13 +16,13 @@ static int bit_at(slice_t value, int64_t at)
 
 static bool parse_offset(struct command_context *c, int64_t *offset)
 {
-    return (number_parse(c->argv[2], offset) && *offset >= 0 && *offset / 8 < LIMIT_VALUE_BYTES) ||
+    return (number_parse(c->argv[2], offset) && *offset >= 0 && string_bit_offset_fits(c, (uint64_t)*offset)) ||
            command_error(c, "ERR", "bit offset is not an integer or out of range");
 }
 
 static bool open_bits(struct command_context *c, struct key *key)
 {
-    return key_open_read(c, c->argv[1], KEY_STRING, key) && string_is_editable(c, key);
+    return key_open_read(c, c->argv[1], KEY_STRING, key) && string_open_bytes(c, key);
 }
 
 static void getbit_command(struct command_context *c)
@@ -28,7 +30,9 @@ static void getbit_command(struct command_context *c)
     struct key key;
     int64_t offset;
     if (parse_offset(c, &offset) && open_bits(c, &key)) {
-        resp_int(c->reply, bit_at(key.value, offset));
+        uint8_t byte;
+        string_read(c, &key, (uint64_t)offset / 8, 1, &byte);
+        resp_int(c->reply, bit_at(slice_of(&byte, 1), offset % 8));
     }
 }
 
@@ -39,11 +43,12 @@ static void setbit_command(struct command_context *c)
     if (!parse_offset(c, &offset) ||
         ((!number_parse(c->argv[3], &bit) || (bit != 0 && bit != 1)) &&
          !command_error(c, "ERR", "bit is not an integer or out of range")) ||
-        !key_open_write(c, c->argv[1], KEY_STRING, &key) || !string_is_editable(c, &key)) {
+        !key_open_write(c, c->argv[1], KEY_STRING, &key) || !string_open_bytes(c, &key)) {
         return;
     }
-    bool inside = (uint64_t)offset / 8 < key.value.len;
-    uint8_t mask = (uint8_t)(0x80 >> offset % 8), old = inside ? key.value.ptr[offset / 8] : 0;
+    bool inside = (uint64_t)offset / 8 < string_length(&key);
+    uint8_t mask = (uint8_t)(0x80 >> offset % 8), old;
+    string_read(c, &key, (uint64_t)offset / 8, 1, &old);
     uint8_t byte = (uint8_t)(bit ? old | mask : old & ~mask);
     resp_int(c->reply, (old & mask) != 0);
     if ((!inside || byte != old) && string_write_at(c, &key, (uint64_t)offset / 8, slice_of(&byte, 1))) {
@@ -75,6 +80,32 @@ static bool resolve_range(struct bit_range *r, size_t bytes)
     }
     r->from = from * unit;
     r->to = to * unit + unit - 1;
+    return true;
+}
+
+static bool charge_search(struct command_context *c, const struct bit_range *r)
+{
+    return command_charge(c, (uint64_t)(r->to - r->from) /
+                                 (command_limits(c)->runs_to_end ? BITS_PER_WORK : BITS_PER_WORK_V8));
+}
+
+/* The bits of a range that lie in contiguous bytes. `first` and `last` count from the bit `base` of the string. */
+struct bit_piece {
+    slice_t bytes;
+    int64_t base, first, last;
+};
+
+/* Removes the first piece from a resolved range. Returns false if the range is empty. */
+static bool take_piece(const struct command_context *c, const struct key *key, struct bit_range *r, struct bit_piece *p)
+{
+    if (r->from > r->to) {
+        return false;
+    }
+    p->bytes = string_piece(c, key, (uint64_t)r->from / 8, (uint64_t)r->to / 8 + 1);
+    p->first = r->from % 8;
+    p->base = r->from - p->first;
+    r->from = p->base + (int64_t)p->bytes.len * 8;
+    p->last = (r->from <= r->to ? r->from - 1 : r->to) - p->base;
     return true;
 }
 
@@ -110,19 +141,37 @@ static void bitcount_command(struct command_context *c)
     if (!empty && c->argc == 5 && !parse_unit(c, 4, &r)) {
         return;
     }
-    if (empty || !resolve_range(&r, key.value.len)) {
+    if (empty || !resolve_range(&r, string_length(&key))) {
         resp_int(c->reply, 0);
-    } else if (command_charge(c, (uint64_t)(r.to - r.from) / 8)) {
-        resp_int(c->reply, count_bits(key.value, r.from, r.to));
+    } else if (charge_search(c, &r)) {
+        int64_t count = 0;
+        for (struct bit_piece p; take_piece(c, &key, &r, &p);) {
+            count += count_bits(p.bytes, p.first, p.last);
+        }
+        resp_int(c->reply, count);
     }
 }
 
 static int64_t find_bit(slice_t value, int bit, int64_t at, int64_t last)
 {
     while (at <= last && bit_at(value, at) != bit) {
-        at += at % 8 == 0 && value.ptr[at / 8] == (bit ? 0 : 0xff) ? 8 : 1;
+        bool skips_word = at % 8 == 0 && at + 63 <= last && le64_get(value.ptr + at / 8) == (bit ? 0 : UINT64_MAX);
+        at += skips_word ? 64 : at % 8 == 0 && value.ptr[at / 8] == (bit ? 0 : 0xff) ? 8 : 1;
     }
     return at <= last ? at : -1;
+}
+
+/* Returns the position of the first such bit in the range, or -1. The work for the rest of the range is refunded. */
+static int64_t find_in_range(struct command_context *c, const struct key *key, int bit, struct bit_range r)
+{
+    for (struct bit_piece p; take_piece(c, key, &r, &p);) {
+        int64_t found = find_bit(p.bytes, bit, p.first, p.last);
+        if (found >= 0) {
+            c->run->current.work_left += command_limits(c)->runs_to_end ? (r.to - p.base - found) / BITS_PER_WORK : 0;
+            return p.base + found;
+        }
+    }
+    return -1;
 }
 
 static void bitpos_command(struct command_context *c)
@@ -139,12 +188,12 @@ static void bitpos_command(struct command_context *c)
          (c->argc > 5 && !parse_unit(c, 5, &r)) || (c->argc > 4 && !command_int(c, c->argv[4], &r.to)))) {
         return;
     }
-    if (key.type == KEY_ABSENT || !resolve_range(&r, key.value.len)) {
+    if (key.type == KEY_ABSENT || !resolve_range(&r, string_length(&key))) {
         resp_int(c->reply, key.type == KEY_ABSENT && bit == 0 ? 0 : -1);
-    } else if (command_charge(c, (uint64_t)(r.to - r.from) / 8)) {
+    } else if (charge_search(c, &r)) {
         /* Unless an end was given, the string counts as padded with zeros. */
-        int64_t found = find_bit(key.value, (int)bit, r.from, r.to);
-        resp_int(c->reply, found < 0 && bit == 0 && c->argc <= 4 ? (int64_t)key.value.len * 8 : found);
+        int64_t found = find_in_range(c, &key, (int)bit, r);
+        resp_int(c->reply, found < 0 && bit == 0 && c->argc <= 4 ? (int64_t)string_length(&key) * 8 : found);
     }
 }
 
@@ -210,19 +259,21 @@ static void bitop_command(struct command_context *c)
     bool ok = (operation < BIT_OPERATIONS || command_syntax_error(c)) &&
               (operation != BIT_NOT || c->argc == 4 ||
                command_error(c, "ERR", "BITOP NOT must be called with a single source key."));
-    struct buf result = {0};
+    struct buf result = {0}, joined = {0};
     for (uint32_t i = 3; i < c->argc && ok; i++) {
         struct key key;
-        ok = key_open_read(c, c->argv[i], KEY_STRING, &key) && string_is_editable(c, &key) &&
-             command_charge(c, SOURCE_KEY_WORK + (result.len + key.value.len) / 8);
+        slice_t value;
+        ok = key_open_read(c, c->argv[i], KEY_STRING, &key) && string_join(c, &key, &joined, &value) &&
+             command_charge(c, SOURCE_KEY_WORK + (result.len + value.len) / 8);
         if (ok) {
-            combine_bits(i == 3 && operation == BIT_AND ? BIT_OR : operation, &result, key.value);
+            combine_bits(i == 3 && operation == BIT_AND ? BIT_OR : operation, &result, value);
         }
     }
     if (ok) {
         store_bits(c, buf_slice(&result));
     }
     buf_fini(&result);
+    buf_fini(&joined);
 }
 
 static const struct command ROWS[] = {

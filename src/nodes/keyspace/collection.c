@@ -142,6 +142,13 @@ void collection_from_key(struct command_context *c, const struct key *key, struc
     load(c, key->type, false, col);
 }
 
+void collection_from_value(struct command_context *c, enum key_type type, slice_t value, struct collection *col)
+{
+    col->key.type = type;
+    col->key.value = value;
+    load(c, type, false, col);
+}
+
 void collection_open_temporary(struct command_context *c, enum key_type type, struct collection *col)
 {
     col->key = (struct key){0};
@@ -237,16 +244,31 @@ uint64_t collection_count(const struct collection *col)
     return container_count(&col->data) - expired_count(col);
 }
 
+static bool find(struct collection *col, slice_t member, struct element *e)
+{
+    return charge(col->c, LOOKUP_WORK + member.len / BYTES_PER_WORK) && container_find(&col->data, member, e) &&
+           reveal(col, e);
+}
+
 bool collection_find(struct collection *col, slice_t member, struct element *found)
 {
     struct element e;
-    bool exists = charge(col->c, LOOKUP_WORK + member.len / BYTES_PER_WORK) && container_find(&col->data, member, &e) &&
-                  reveal(col, &e);
+    bool exists = find(col, member, &e);
     if (exists && found != NULL) {
         *found = e;
         charge(col->c, e.value.len / BYTES_PER_WORK);
     }
     return exists;
+}
+
+uint64_t collection_value_length(struct collection *col, slice_t field)
+{
+    struct element e;
+    if (!find(col, field, &e)) {
+        return 0;
+    }
+    charge(col->c, command_limits(col->c)->runs_to_end ? 0 : e.value.len / BYTES_PER_WORK);
+    return e.value.len;
 }
 
 uint64_t collection_rank(struct collection *col, uint64_t score, slice_t member)
@@ -270,6 +292,30 @@ bool collection_next(struct collection_cursor *cursor, struct element *element)
         }
     }
     return false;
+}
+
+/* Returns the work of a comparison, which ends with the first block that differs. */
+static uint64_t compare_items(slice_t a, slice_t b, bool *equal)
+{
+    enum { BLOCK_BYTES = 256, BLOCK_WORK = 16 };
+    uint64_t work = 0;
+    *equal = a.len == b.len;
+    for (size_t at = 0; *equal && at < a.len; at += BLOCK_BYTES) {
+        *equal = memcmp(a.ptr + at, b.ptr + at, a.len - at < BLOCK_BYTES ? a.len - at : BLOCK_BYTES) == 0;
+        work += at > 0 ? BLOCK_WORK : 0;
+    }
+    return work;
+}
+
+bool collection_next_equals(struct collection_cursor *cursor, slice_t value, bool *equal)
+{
+    struct command_context *c = cursor->col->c;
+    struct element item;
+    if (!container_next(&cursor->at, &item)) {
+        return false;
+    }
+    uint64_t work = compare_items(item.member, value, equal);
+    return charge(c, VISIT_WORK + (version_limits(c->run->g->cluster_version)->runs_to_end ? work : size_work(&item)));
 }
 
 /* The expired field with rank r in the order of expiry passes its position on to the stored field at collection_count()

@@ -32,6 +32,9 @@ bool collection_open_write(struct command_context *c, slice_t name, enum key_typ
 /* Opens a key that is already open with KEY_ANY and holds a collection, for commands that accept several types. */
 void collection_from_key(struct command_context *c, const struct key *key, struct collection *col);
 
+/* Opens a collection for reading, given only the value of its key, which is empty for an absent key. */
+void collection_from_value(struct command_context *c, enum key_type type, slice_t value, struct collection *col);
+
 /* Stores the changes, if there are any, and deletes the key if the collection is empty. `event` names the keyspace
  * notification, such as "lpush". Returns false if the command has run into a limit; the reply is then an error. */
 bool collection_modified(struct collection *col, const char *event);
@@ -61,6 +64,9 @@ uint64_t collection_count(const struct collection *col);
 /* Looks up a member of a set, hash or sorted set. `found` may be NULL. */
 bool collection_find(struct collection *col, slice_t member, struct element *found);
 
+/* Returns the length of the value of a hash's field, or 0 if there is no such field. */
+uint64_t collection_value_length(struct collection *col, slice_t field);
+
 /* Returns the number of a sorted set's elements that sort before this score and member. */
 uint64_t collection_rank(struct collection *col, uint64_t score, slice_t member);
 
@@ -81,6 +87,9 @@ void collection_seek(struct collection *col, uint64_t position, bool reverse, st
 
 /* Returns the element at the cursor and moves on. Returns false at the end, or if the command has run into a limit. */
 bool collection_next(struct collection_cursor *cursor, struct element *element);
+
+/* Works like collection_next() on a list, but only says whether the item equals `value`, which is usually cheaper. */
+bool collection_next_equals(struct collection_cursor *cursor, slice_t value, bool *equal);
 
 /* Visits about `count` elements of a set, hash or sorted set, beginning at a SCAN cursor. Returns the next cursor,
  * which is 0 after the last page. An element that exists from the first page to the last is visited exactly once. */

@@ -4,7 +4,7 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
-/* The work of drawing one position. It also bounds the memory that remembers the positions. */
+/* The work of drawing one position. */
 enum { DRAW_WORK = 50 };
 
 /* Adds a position to a hash table with open addressing, whose slots hold a position plus 1, or 0 if they are free.
@@ -106,6 +106,9 @@ void collection_random_command(struct command_context *c, enum key_type type, co
         return;
     }
     n = size == 0 || (count > 0 && n > size) ? size : n;
+    if (!command_reply_fits(c, (n < UINT32_MAX ? n : UINT32_MAX) * strlen("$0\r\n\r\n"))) {
+        return;
+    }
     resp_array(c->reply, (uint32_t)(format.put_value != NULL && c->proto == 2 ? 2 * n : n));
     if (count >= 0) {
         collection_sample(&col, n, put_element, &format);

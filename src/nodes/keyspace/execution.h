@@ -41,7 +41,7 @@ struct unit_state {
     bool memory_granted;     /* its script may exceed the memory limit, even if it has changed nothing yet */
     bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) */
     uint8_t copied_strings;  /* counts up to a few edits that have copied a long string (string_value.c) */
-    uint32_t first_large;    /* the serial number of the first large value that it has created, or 0 */
+    bool created_larges;     /* it has created large values, and must call strings_end_unit() */
     bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
@@ -133,6 +133,10 @@ bool unit_service_part(const struct node *n, const struct unit *u, const struct 
 /* Empties the undo log (key_access.c). If `restore` is true, it first restores the keys in it, and drops the messages
  * that the unit has published. */
 void undo_log_end(struct execution *x, bool restore);
+
+/* Declares that the command uses something that a cached copy does not have. On a cached copy it returns false. The
+ * command must then return, and is sent to the leader. */
+bool command_needs_store(struct command_context *c);
 
 /* Frees the buffers of an execution. */
 void execution_fini(struct execution *x);

@@ -128,8 +128,7 @@ static bool options_allow(const struct expire_options *o, const struct key *key,
     bool expires = key->expire_ms != 0;
     bool later = expires && deadline_ms > 0 && (uint64_t)deadline_ms > key->expire_ms;
     bool sooner = !expires || deadline_ms < 0 || (uint64_t)deadline_ms < key->expire_ms;
-    return !(o->nx && expires) && !((o->xx || o->adds) && !expires) && !(o->gt && !later) && !(o->lt && !sooner) &&
-           (!o->if_equal || string_equals(key, o->compared));
+    return !(o->nx && expires) && !((o->xx || o->adds) && !expires) && !(o->gt && !later) && !(o->lt && !sooner);
 }
 
 static void set_expiry(struct command_context *c, unsigned form)
@@ -137,14 +136,15 @@ static void set_expiry(struct command_context *c, unsigned form)
     struct expire_options o = {0};
     struct key key;
     int64_t ms;
+    bool equal = true;
     /* IFEQ renews a lock, so it must not delete the key. */
     if (!parse_expire_options(c, form, &o) || !parse_time(c, c->argv[2], form, &ms) ||
         (o.if_equal && ms < (o.adds ? 0 : 1) && !expiry_invalid_time(c)) ||
-        !key_open_write(c, c->argv[1], KEY_ANY, &key)) {
+        !key_open_write(c, c->argv[1], KEY_ANY, &key) || (o.if_equal && !string_compare(c, &key, o.compared, &equal))) {
         return;
     }
     int64_t deadline_ms = o.adds ? clamp((__int128)key.expire_ms + ms) : expiry_deadline(c, form, ms);
-    bool sets = key.type != KEY_ABSENT && options_allow(&o, &key, deadline_ms);
+    bool sets = key.type != KEY_ABSENT && equal && options_allow(&o, &key, deadline_ms);
     resp_int(c->reply, sets);
     if (sets) {
         key_set_deadline(c, &key, deadline_ms);

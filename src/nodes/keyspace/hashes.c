@@ -157,9 +157,8 @@ static void hlen_command(struct command_context *c)
 static void hstrlen_command(struct command_context *c)
 {
     struct collection hash;
-    struct element field;
     if (collection_open_read(c, c->argv[1], KEY_HASH, &hash)) {
-        resp_int(c->reply, collection_find(&hash, c->argv[2], &field) ? (int64_t)field.value.len : 0);
+        resp_u64(c->reply, collection_value_length(&hash, c->argv[2]));
     }
 }
 

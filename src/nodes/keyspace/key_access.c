@@ -5,6 +5,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/key_events.h"
 #include "nodes/keyspace/memory_admission.h"
+#include "nodes/keyspace/string_value.h"
 #include "nodes/pubsub/message_backlog.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
@@ -18,7 +19,6 @@ enum {
     UNDO_UNINDEXED_BYTES = 4096,             /* Up to this size, the undo log may hold a key several times. */
     KEYS_READ_BYTES_MAX = LIMIT_FRAME_BYTES, /* A result does not carry a list of this size. */
     LISTED_BYTE_WORK = 4,
-    COPY_BYTES_PER_WORK = 4, /* Copying and hashing a value costs one unit of work for this many bytes. */
 };
 
 bool command_charge(struct command_context *c, uint64_t work)
@@ -127,12 +127,10 @@ void command_clear_group(struct command_context *c)
 
 /* --- Opening */
 
-/* Ends a command that cannot run on a cached copy. The caller discards the error and sends the command to the leader.
- */
-static bool leave_line(struct command_context *c)
+bool command_needs_store(struct command_context *c)
 {
     c->run->current.needs_store = true;
-    return command_error(c, "ERR", "the command cannot run on a cached copy");
+    return c->run->line == NULL || command_error(c, "ERR", "the command cannot run on a cached copy");
 }
 
 static bool read_item(struct command_context *c, struct key *key, struct cache_item *item)
@@ -151,7 +149,7 @@ static bool read_item(struct command_context *c, struct key *key, struct cache_i
     }
     *item = *x->line;
     item->exists = item->exists && (item->expire_ms == 0 || item->expire_ms > c->now_ms);
-    return item->exists || !item->other || leave_line(c);
+    return item->exists || !item->other || command_needs_store(c);
 }
 
 /* A write on a cached copy is not recorded, because it also reaches the replicas through the log. */
@@ -240,8 +238,7 @@ bool key_open_write(struct command_context *c, slice_t name, enum key_type expec
 
 bool key_may_fill(struct command_context *c, slice_t name, uint64_t token)
 {
-    c->run->current.needs_store = true;
-    return c->run->line != NULL ? leave_line(c) : cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply);
+    return command_needs_store(c) && cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply);
 }
 
 void key_load_guard(struct command_context *c, struct key *key, slice_t resource)
@@ -341,6 +338,9 @@ static void undo_log_restore(struct execution *x)
 void undo_log_end(struct execution *x, bool restore)
 {
     message_backlog_end_unit(x->n, x->g, restore || unit_awaits_memory(&x->current));
+    if (x->current.created_larges) {
+        strings_end_unit(x);
+    }
     if (x->undo.bytes == 0) {
         return;
     }
@@ -416,7 +416,10 @@ static bool modify_store(struct command_context *c, struct key *key)
     }
     u->changed = true;
     u->reversible = reversible;
-    u->large_stored |= item.large;
+    if (item.large) {
+        u->large_stored = true;
+        string_parts_stored(x, key);
+    }
     /* A cached copy of another type records only that the key exists. */
     x->uses_cached_state |= key->type <= KEY_STRING || result == STORE_CREATED;
     note_write(x, key->name);
@@ -428,6 +431,10 @@ static bool modify_store(struct command_context *c, struct key *key)
 
 bool key_modified(struct command_context *c, struct key *key)
 {
+    if (key->value.len > bound_of(c->run->n->opt.bounds, BOUND_VALUE_BYTES) && key->type == KEY_STRING && !key->large &&
+        command_limits(c)->runs_to_end) {
+        return string_store_split(c, key);
+    }
     if (c->run->line == NULL) {
         return modify_store(c, key);
     }

@@ -2,6 +2,7 @@
 #include "nodes/keyspace/engine_door.h"
 
 #include "nodes/keyspace/stream_key.h"
+#include "nodes/keyspace/string_value.h"
 #include "utils/database.h"
 #include "utils/number.h"
 
@@ -171,6 +172,12 @@ static bool copy_value(struct command_context *c, const struct key *from, struct
 {
     if (from->type != KEY_STRING) {
         return key_type_info(from->type)->copy(c, from, to);
+    }
+    /* A string that the unit holds in parts is shared only until the unit ends. */
+    uint64_t len = string_length(from);
+    if (from->large && len <= LIMIT_VALUE_BYTES && command_limits(c)->runs_to_end &&
+        !command_charge(c, len * HELD_BYTE_WORK)) {
+        return false;
     }
     take_value(to, from);
     return key_modified(c, to);

@@ -125,9 +125,9 @@ static void search_begin(struct search *s, struct collection *list, slice_t valu
 /* Finds the position of the next match. Returns false if there is none, or if the command has run into a limit. */
 static bool search_next(struct search *s, uint64_t *position)
 {
-    for (struct element item; s->seen < s->most && collection_next(&s->cursor, &item);) {
+    for (bool equal; s->seen < s->most && collection_next_equals(&s->cursor, s->value, &equal);) {
         s->seen++;
-        if (slice_eq(item.member, s->value)) {
+        if (equal) {
             *position = s->reverse ? s->length - s->seen : s->seen - 1;
             return true;
         }

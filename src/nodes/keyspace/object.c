@@ -136,12 +136,19 @@ static void lcs_command(struct command_context *c)
         command_error(c, "ERR", "The specified keys must contain string values");
         return;
     }
-    /* Beyond a million pairs, lcs_reply() refuses at once. */
-    uint64_t pairs = (a.value.len + 1) * (b.value.len + 1);
-    if (lcs_options_of(c->argv + 3, c->argc - 3, &options, c->reply) && string_is_editable(c, &a) &&
-        string_is_editable(c, &b) && command_charge(c, pairs <= LIMIT_VALUE_BYTES ? pairs * WORK_PER_PAIR : 0)) {
-        lcs_reply(a.value, b.value, &options, c->reply);
+    /* Too many pairs are refused at once. Version 8 charged for some of those refusals. */
+    uint64_t pairs = (string_length(&a) + 1) * (string_length(&b) + 1), most = lcs_pairs_max(command_limits(c));
+    struct buf joined[2] = {{0}};
+    slice_t first, second;
+    if (lcs_options_of(c->argv + 3, c->argc - 3, &options, c->reply) && string_open_bytes(c, &a) &&
+        string_open_bytes(c, &b) &&
+        command_charge(c, pairs <= most || pairs <= LIMIT_VALUE_BYTES ? pairs * WORK_PER_PAIR : 0) &&
+        lcs_fits(pairs, command_limits(c), c->reply) && string_join(c, &a, &joined[0], &first) &&
+        string_join(c, &b, &joined[1], &second)) {
+        lcs_reply(first, second, &options, command_limits(c), c->reply);
     }
+    buf_fini(&joined[0]);
+    buf_fini(&joined[1]);
 }
 
 /* Keys of different groups are read one by one, and compared at the client's node. */

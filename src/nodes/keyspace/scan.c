@@ -202,6 +202,7 @@ static void list_command(struct command_context *c)
     for (bool more = !is_complete(&l); ok && more; buf_clear(&page)) {
         ok = command_scan(c, &l.page) && command_charge(c, matching_work(&l));
         more = ok && take_page(&l, reader_of(buf_slice(&page)));
+        ok = ok && command_reply_fits(c, l.keys.len);
     }
     if (ok) {
         put_reply(&l, x->n->opt.groups, c->reply);
@@ -245,7 +246,7 @@ static void walk_take(struct node *n, struct gather *g, uint32_t number, slice_t
         l->page.found = reader_u32(&r);
     }
     bool more = take_page(l, r);
-    if (l->keys.len > LIMIT_REPLY_BYTES) {
+    if (l->keys.len > LIMIT_UNIT_BYTES) {
         gather_fail(g, SLICE_LIT("-LIMIT the reply would be too large: use SCAN\r\n"));
     } else if (more && gather_is_wanted(n, g)) {
         request_page(n, (struct walk *)g);

@@ -1,10 +1,8 @@
 /* Implements SET and the other commands that replace a whole string, and the conditional deletion DELEX. */
 #include "nodes/keyspace/engine_door.h"
-#include "nodes/keyspace/execution.h"
 #include "nodes/keyspace/expiry.h"
 #include "nodes/keyspace/string_value.h"
 
-#include "nodes/cache_node/group_cache.h"
 #include "utils/units.h"
 
 enum condition { ALWAYS, IF_ABSENT, IF_EXISTS, IF_EQUAL, IF_NOT_EQUAL };
@@ -36,20 +34,16 @@ static bool parse_condition(const struct command_context *c, uint32_t *i, struct
     return false;
 }
 
-static bool condition_holds(const struct set_options *o, const struct key *key)
+/* Sets *holds if the key meets the condition. Returns false with an error in the reply. */
+static bool test_condition(struct command_context *c, const struct set_options *o, const struct key *key, bool *holds)
 {
-    switch (o->condition) {
-    case IF_ABSENT:
-        return key->type == KEY_ABSENT;
-    case IF_EXISTS:
-        return key->type != KEY_ABSENT;
-    case IF_EQUAL:
-        return string_equals(key, o->compared);
-    case IF_NOT_EQUAL:
-        return !string_equals(key, o->compared);
-    default:
+    if (o->condition < IF_EQUAL) {
+        *holds = o->condition == ALWAYS || (key->type == KEY_ABSENT) == (o->condition == IF_ABSENT);
         return true;
     }
+    bool equal, ok = string_compare(c, key, o->compared, &equal);
+    *holds = equal == (o->condition == IF_EQUAL);
+    return ok;
 }
 
 static bool parse_token(struct command_context *c, slice_t arg, const char *option, uint64_t *token)
@@ -147,8 +141,8 @@ static void set_key(struct command_context *c, struct set_options *o)
         (o->fence_arg != 0 && !apply_fence(c, o, &key, &guard_raised))) {
         return;
     }
-    bool done = condition_holds(o, &key), existed = key.type != KEY_ABSENT;
-    if (!reply_set(c, o, &key, done)) {
+    bool done, existed = key.type != KEY_ABSENT;
+    if (!test_condition(c, o, &key, &done) || !reply_set(c, o, &key, done)) {
         return;
     }
     if (done) {
@@ -220,11 +214,10 @@ static bool prepay_pairs(struct command_context *c)
 {
     uint64_t growth = 0, bytes = 0;
     for (uint32_t i = 1; i < c->argc; i += 2) {
-        struct cache_item item = {.exists = true, .value = c->argv[i + 1]};
-        growth += cache_sm_growth(cache_machine(c->run->g), c->argv[i], &item, NULL);
-        bytes += item.value.len;
+        growth += string_growth(c, c->argv[i], c->argv[i + 1].len);
+        bytes += c->argv[i + 1].len;
     }
-    c->prepaid = command_has_room(c, growth) && command_charge(c, bytes / 4);
+    c->prepaid = command_has_room(c, growth) && command_charge(c, bytes / COPY_BYTES_PER_WORK);
     return c->prepaid;
 }
 
@@ -272,12 +265,14 @@ static void delex_command(struct command_context *c)
     struct set_options o = {0};
     struct key key;
     uint32_t i = 2;
+    bool holds;
     if (c->argc > 4) {
         command_arity_error(c);
     } else if (c->argc > 2 && (!parse_condition(c, &i, &o) || o.condition < IF_EQUAL)) {
         command_syntax_error(c);
-    } else if (key_open_write(c, c->argv[1], o.condition == ALWAYS ? KEY_ANY : KEY_STRING, &key)) {
-        bool deletes = key.type != KEY_ABSENT && condition_holds(&o, &key);
+    } else if (key_open_write(c, c->argv[1], o.condition == ALWAYS ? KEY_ANY : KEY_STRING, &key) &&
+               test_condition(c, &o, &key, &holds)) {
+        bool deletes = key.type != KEY_ABSENT && holds;
         resp_int(c->reply, deletes);
         if (deletes && key_delete(c, &key)) {
             key_event(c, key.name, KEY_ANY, "del");

@@ -1,17 +1,18 @@
 /* Implements the intersection, union and difference of sets. SMEMBERS is the intersection of one set. */
-#include "nodes/keyspace/collection.h"
+#include "nodes/keyspace/collection_operands.h"
 
 #include "nodes/keyspace/reply_format.h"
 #include "utils/alloc.h"
 
-/* The work of opening one more set. It also bounds the memory of the opened sets. */
+/* The work of opening one more set. */
 enum { OPERAND_WORK = 2000 };
 
 enum set_operation { SET_INTERSECTION, SET_UNION, SET_DIFFERENCE };
 
 /* The sets that a command combines. */
 struct operands {
-    struct collection *sets;
+    struct command_context *c;
+    struct operand *sets;
     uint32_t n;
 };
 
@@ -26,31 +27,55 @@ struct output {
 /* Opens n sets whose names begin at argv[first]. The caller frees o->sets, even after an error. */
 static bool open_operands(struct command_context *c, uint32_t first, uint32_t n, struct operands *o)
 {
-    *o = (struct operands){.n = n};
+    *o = (struct operands){.c = c, .n = n};
     bool ok = command_charge(c, (uint64_t)(n - 1) * OPERAND_WORK);
     o->sets = ok ? xmalloc(n * sizeof *o->sets) : NULL;
     for (uint32_t i = 0; i < n && ok; i++) {
-        ok = collection_open_read(c, c->argv[first + i], KEY_SET, &o->sets[i]);
+        ok = operand_open(c, first + i, KEY_SET, &o->sets[i]);
     }
     return ok;
 }
 
-/* Outputs the members of the set `from` that are in all other operands, or in none of them if `common` is false. */
-static void filter(const struct operands *o, uint32_t from, bool common, struct output *out)
+static void output_member(struct output *out, const struct element *element)
+{
+    out->count++;
+    if (out->reply != NULL) {
+        resp_bulk(out->reply, element->member);
+    } else if (out->set != NULL) {
+        collection_put(out->set, element);
+    }
+}
+
+/* Outputs the members of a set, except for those in `excluded`, which may be NULL. */
+static void output_set(struct collection *set, struct exclusion *excluded, struct output *out)
 {
     struct collection_cursor cursor;
+    collection_seek(set, 0, false, &cursor);
+    for (struct element element; collection_next(&cursor, &element);) {
+        if (excluded == NULL || !exclusion_has(excluded, element.member)) {
+            output_member(out, &element);
+        }
+    }
+}
+
+static void intersect(const struct operands *o, struct output *out)
+{
+    struct collection set;
+    struct collection_cursor cursor;
     struct element element;
-    collection_seek(&o->sets[from], 0, false, &cursor);
+    uint32_t smallest = 0;
+    for (uint32_t i = 1; i < o->n; i++) {
+        smallest = o->sets[i].count < o->sets[smallest].count ? i : smallest;
+    }
+    operand_load(o->c, &o->sets[smallest], &set);
+    collection_seek(&set, 0, false, &cursor);
     while ((out->limit == 0 || out->count < out->limit) && collection_next(&cursor, &element)) {
         bool passes = true;
         for (uint32_t i = 0; i < o->n && passes; i++) {
-            passes = i == from || collection_find(&o->sets[i], element.member, NULL) == common;
+            passes = i == smallest || operand_find(o->c, &o->sets[i], element.member, NULL);
         }
-        out->count += passes;
-        if (passes && out->reply != NULL) {
-            resp_bulk(out->reply, element.member);
-        } else if (passes && out->set != NULL) {
-            collection_put(out->set, &element);
+        if (passes) {
+            output_member(out, &element);
         }
     }
 }
@@ -58,21 +83,23 @@ static void filter(const struct operands *o, uint32_t from, bool common, struct 
 /* Outputs the result. The union outputs a member once for each operand that has it, so its output must be a set. */
 static void combine(const struct operands *o, enum set_operation operation, struct output *out)
 {
-    uint32_t smallest = 0;
+    struct collection set;
+    struct exclusion excluded;
     switch (operation) {
     case SET_INTERSECTION:
-        for (uint32_t i = 1; i < o->n; i++) {
-            smallest = collection_count(&o->sets[i]) < collection_count(&o->sets[smallest]) ? i : smallest;
-        }
-        filter(o, smallest, true, out);
+        intersect(o, out);
         break;
     case SET_UNION:
         for (uint32_t i = 0; i < o->n; i++) {
-            filter(&(struct operands){&o->sets[i], 1}, 0, true, out);
+            operand_load(o->c, &o->sets[i], &set);
+            output_set(&set, NULL, out);
         }
         break;
     case SET_DIFFERENCE:
-        filter(o, 0, false, out);
+        exclusion_init(&excluded, o->c, o->sets, o->n);
+        operand_load(o->c, &o->sets[0], &set);
+        output_set(&set, &excluded, out);
+        exclusion_fini(&excluded);
         break;
     }
 }
@@ -80,7 +107,15 @@ static void combine(const struct operands *o, enum set_operation operation, stru
 static void reply_with_members(struct command_context *c, const struct operands *o, enum set_operation operation)
 {
     struct output out = {.reply = c->reply};
-    combine(o, operation, &out);
+    if (operation == SET_UNION) {
+        struct collection result;
+        collection_open_temporary(c, KEY_SET, &result);
+        combine(o, SET_UNION, &(struct output){.set = &result});
+        output_set(&result, NULL, &out);
+        collection_discard(&result);
+    } else {
+        combine(o, operation, &out);
+    }
     size_t members_end = c->reply->len;
     resp_set(c->reply, (uint32_t)out.count);
     move_tail_to(c->reply, members_end, c->reply_start);
@@ -90,15 +125,8 @@ static void reply_with_members(struct command_context *c, const struct operands 
 static void reply_with_result(struct command_context *c, enum set_operation operation)
 {
     struct operands o;
-    struct collection result;
-    bool opened = open_operands(c, 1, c->argc - 1, &o);
-    if (opened && operation != SET_UNION) {
+    if (open_operands(c, 1, c->argc - 1, &o)) {
         reply_with_members(c, &o, operation);
-    } else if (opened) {
-        collection_open_temporary(c, KEY_SET, &result);
-        combine(&o, SET_UNION, &(struct output){.set = &result});
-        reply_with_members(c, &(struct operands){&result, 1}, SET_INTERSECTION);
-        collection_discard(&result);
     }
     free(o.sets);
 }

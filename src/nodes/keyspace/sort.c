@@ -46,7 +46,7 @@ struct sort {
     const slice_t *destination; /* NULL without STORE */
     struct sort_item *items;
     uint32_t n_items, items_cap;
-    struct buf texts;
+    struct buf texts, joined;
     struct buf name, value; /* the key and the value that were looked up last */
 };
 
@@ -139,7 +139,8 @@ static enum lookup look_up(struct sort *s, const struct pattern *p, slice_t elem
         return LOOKUP_MISSING;
     }
     if (type == KEY_STRING) {
-        return string_is_editable(c, &key) ? found(s, key.value) : LOOKUP_FAILED;
+        slice_t value;
+        return string_join(c, &key, &s->joined, &value) ? found(s, value) : LOOKUP_FAILED;
     }
     struct collection hash;
     struct element field;
@@ -151,6 +152,12 @@ static enum lookup look_up(struct sort *s, const struct pattern *p, slice_t elem
 }
 
 /* --- Sorting */
+
+/* A pattern can name the same long value any number of times, so this charge must bound the memory of the copies. */
+static bool charge_copy(const struct sort *s, size_t bytes)
+{
+    return collection_charge(s->source, bytes * (command_limits(s->c)->runs_to_end ? HELD_BYTE_WORK : 1));
+}
 
 /* Parses s->value as strtod does. Trailing text, NaN and numbers beyond the range of a double are errors. */
 static bool parse_number(struct sort *s, double *number)
@@ -179,8 +186,7 @@ static bool load_weight(struct sort *s, struct sort_item *item)
     if (!s->alpha) {
         return parse_number(s, &item->number);
     }
-    /* This charge bounds the memory of the copies. */
-    if (!collection_charge(s->source, s->value.len)) {
+    if (!charge_copy(s, s->value.len)) {
         return false;
     }
     item->has_text = true;
@@ -247,7 +253,8 @@ static bool output_element(struct sort *s, slice_t element, struct collection *s
         enum lookup result =
             collection_charge(s->source, COMPARISON_WORK) ? look_up(s, &s->gets[i], element) : LOOKUP_FAILED;
         slice_t value = result == LOOKUP_FOUND ? buf_slice(&s->value) : SLICE_NONE;
-        if (result == LOOKUP_FAILED || !collection_charge(s->source, value.len)) {
+        if (result == LOOKUP_FAILED ||
+            !(stored != NULL ? charge_copy(s, value.len) : collection_charge(s->source, value.len))) {
             return false;
         }
         if (stored != NULL) {
@@ -328,6 +335,7 @@ static void sort_command(struct command_context *c)
     free(s.gets);
     free(s.items);
     buf_fini(&s.texts);
+    buf_fini(&s.joined);
     buf_fini(&s.name);
     buf_fini(&s.value);
 }

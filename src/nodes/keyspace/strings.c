@@ -9,78 +9,11 @@
 
 enum { MGET_BYTES_V8 = 16 * 1024 * 1024 };
 
-uint64_t string_length(const struct key *key)
-{
-    struct cache_large_ref ref;
-    return key->large && cache_get_large_ref(key->value, &ref) ? ref.bytes : key->value.len;
-}
-
-bool string_equals(const struct key *key, slice_t bytes)
-{
-    return key->type == KEY_STRING && !key->large && slice_eq(key->value, bytes);
-}
-
-/* The reply for a large value is a placeholder, which the client's node replaces while it streams the bytes. */
-static bool reply_range(struct command_context *c, const struct key *key, uint64_t from, uint64_t bytes)
-{
-    struct cache_large_range range = {.from = from, .bytes = bytes};
-    if (!key->large) {
-        resp_bulk(c->reply, slice_of(key->value.ptr + from, bytes));
-    } else if (c->nested) {
-        return command_error(c, "LIMIT",
-                             "the value has more than %d bytes: read it by a command of its own, outside of "
-                             "transactions and scripts",
-                             LIMIT_VALUE_BYTES);
-    } else {
-        cache_get_large_ref(key->value, &range.of);
-        cache_put_large_range(c->reply, &range);
-    }
-    return true;
-}
-
-bool string_reply(struct command_context *c, const struct key *key)
-{
-    if (key->type != KEY_STRING) {
-        resp_null(c->reply);
-        return true;
-    }
-    return command_charge(c, key->value.len / 4) && reply_range(c, key, 0, string_length(key));
-}
-
-bool string_is_editable(struct command_context *c, const struct key *key)
-{
-    return !key->large || command_error(c, "LIMIT",
-                                        "the value has %llu bytes, and beyond %d it can be read and replaced, but not "
-                                        "changed or searched in place: do that in the client",
-                                        (unsigned long long)string_length(key), LIMIT_VALUE_BYTES);
-}
-
 static bool store(struct command_context *c, struct key *key, slice_t value)
 {
     key->type = KEY_STRING;
     key->value = value;
     return key_modified(c, key);
-}
-
-bool string_write_at(struct command_context *c, struct key *key, uint64_t offset, slice_t bytes)
-{
-    if (!string_is_editable(c, key) || !command_string_fits(c, offset + bytes.len)) {
-        return false;
-    }
-    size_t old_len = key->value.len, len = offset + bytes.len > old_len ? offset + bytes.len : old_len;
-    if (!command_can_afford(c, len / 4)) {
-        return false;
-    }
-    struct buf value = {0};
-    buf_reserve(&value, len + 1);
-    buf_append_slice(&value, key->value);
-    memset(value.ptr + old_len, 0, len - old_len);
-    if (bytes.len > 0) {
-        memcpy(value.ptr + offset, bytes.ptr, bytes.len);
-    }
-    bool stored = store(c, key, slice_of(value.ptr, len));
-    buf_fini(&value);
-    return stored;
 }
 
 /* --- Reading */
@@ -98,7 +31,7 @@ static void mget_command(struct command_context *c)
     struct key key;
     resp_array(c->reply, c->argc - 1);
     for (uint32_t i = 1; i < c->argc; i++) {
-        if (!key_open_read(c, c->argv[i], KEY_ANY, &key) || !string_reply(c, &key)) {
+        if (!key_open_read(c, c->argv[i], KEY_ANY, &key) || !string_reply(c, &key) || !command_reply_fits(c, 0)) {
             return;
         }
         if (c->reply->len - c->reply_start > MGET_BYTES_V8 && !command_limits(c)->runs_to_end) {
@@ -167,7 +100,7 @@ static void getrange_command(struct command_context *c)
     if (empty || from > to) {
         resp_bulk(c->reply, SLICE_NONE);
     } else if (command_charge(c, key.large ? 0 : (uint64_t)(to - from) / 4)) {
-        reply_range(c, &key, (uint64_t)from, (uint64_t)(to - from + 1));
+        string_reply_range(c, &key, (uint64_t)from, (uint64_t)(to - from + 1));
     }
 }
 
@@ -179,7 +112,7 @@ static void append_command(struct command_context *c)
     slice_t more = c->argv[2];
     if (key_open_write(c, c->argv[1], KEY_STRING, &key)) {
         resp_int(c->reply, (int64_t)(string_length(&key) + more.len));
-        if ((more.len > 0 || !key.large) && string_write_at(c, &key, key.value.len, more)) {
+        if ((more.len > 0 || !key.large) && string_write_at(c, &key, string_length(&key), more)) {
             key_event(c, key.name, KEY_STRING, "append");
         }
     }

@@ -2,42 +2,39 @@
  * the score 1. */
 #include "nodes/keyspace/zset_scores.h"
 
+#include "nodes/keyspace/collection_operands.h"
 #include "utils/alloc.h"
 
 #include <math.h>
 #include <stdlib.h>
 
-/* The charge for each input. All inputs are open at once, so this also bounds their memory. */
+/* The charge for each input. */
 enum { INPUT_WORK = 4000 };
 
 enum operation { UNION, INTERSECTION, DIFFERENCE };
 enum output { REPLY_MEMBERS, REPLY_COUNT, STORE_MEMBERS };
 enum aggregate { AGGREGATE_SUM, AGGREGATE_MIN, AGGREGATE_MAX };
 
-struct input {
-    struct collection *members;
-    double weight;
-};
-
 struct combination {
+    struct command_context *c;
     enum operation operation;
     enum output output;
     enum aggregate aggregate;
     bool with_scores;
     uint64_t limit; /* ZINTERCARD's LIMIT; 0 means none */
     uint32_t n;
-    struct input *inputs;
+    struct operand *inputs;
 };
 
 /* --- Arguments */
 
-static bool open_input(struct command_context *c, slice_t name, struct collection *col)
+static bool open_input(struct command_context *c, uint32_t argument, struct operand *input)
 {
     struct key key;
-    if (!key_open_read(c, name, KEY_ANY, &key)) {
+    if (!key_open_read(c, c->argv[argument], KEY_ANY, &key)) {
         return false;
     }
-    return collection_open_read(c, name, key.type == KEY_SET ? KEY_SET : KEY_ZSET, col);
+    return operand_open(c, argument, key.type == KEY_SET ? KEY_SET : KEY_ZSET, input);
 }
 
 static bool parse_aggregate(struct command_context *c, slice_t arg, enum aggregate *aggregate)
@@ -73,17 +70,17 @@ static bool parse_options(struct command_context *c, uint32_t first, struct comb
  * is rounded. */
 static int compare_inputs(const void *a, const void *b)
 {
-    const struct collection *x = ((const struct input *)a)->members, *y = ((const struct input *)b)->members;
-    uint64_t size_x = collection_count(x), size_y = collection_count(y);
-    return size_x != size_y ? (size_x > size_y) - (size_x < size_y) : (x > y) - (x < y);
+    const struct operand *x = a, *y = b;
+    return x->count != y->count ? (x->count > y->count) - (x->count < y->count)
+                                : (x->argument > y->argument) - (x->argument < y->argument);
 }
 
 /* --- Scores */
 
-static double weighted_score(const struct input *input, const struct element *element)
+static double weighted_score(const struct operand *input, const struct element *element)
 {
     /* Without `volatile`, some compilers fuse this with a later addition, which rounds differently. */
-    volatile double product = input->weight * (input->members->type == KEY_SET ? 1 : score_decode(element->score));
+    volatile double product = input->weight * (input->type == KEY_SET ? 1 : score_decode(element->score));
     return product;
 }
 
@@ -113,7 +110,9 @@ static void unite(const struct combination *k, struct collection *result)
     struct collection_cursor cursor;
     struct element element, old;
     for (uint32_t i = 0; i < k->n; i++) {
-        collection_seek(k->inputs[i].members, 0, false, &cursor);
+        struct collection input;
+        operand_load(k->c, &k->inputs[i], &input);
+        collection_seek(&input, 0, false, &cursor);
         while (collection_next(&cursor, &element)) {
             double score = zero_if_nan(weighted_score(&k->inputs[i], &element));
             if (i > 0 && collection_find(result, element.member, &old)) {
@@ -124,16 +123,15 @@ static void unite(const struct combination *k, struct collection *result)
     }
 }
 
-/* Returns true if a member of the first input belongs to the intersection or difference, and then updates its score. */
-static bool is_in_result(const struct combination *k, slice_t member, double *score)
+/* Returns true if a member of the first input belongs to the intersection, and then updates its score. */
+static bool is_in_all(const struct combination *k, slice_t member, double *score)
 {
     struct element other;
     for (uint32_t i = 1; i < k->n; i++) {
-        bool found = collection_find(k->inputs[i].members, member, &other);
-        if (found != (k->operation == INTERSECTION)) {
+        if (!operand_find(k->c, &k->inputs[i], member, &other)) {
             return false;
         }
-        *score = found ? aggregate_scores(k->aggregate, *score, weighted_score(&k->inputs[i], &other)) : *score;
+        *score = aggregate_scores(k->aggregate, *score, weighted_score(&k->inputs[i], &other));
     }
     return true;
 }
@@ -144,16 +142,22 @@ static uint64_t filter_first_input(const struct combination *k, struct collectio
     struct collection_cursor cursor;
     struct element element;
     uint64_t count = 0;
-    collection_seek(k->inputs[0].members, 0, false, &cursor);
+    struct collection first;
+    struct exclusion excluded;
+    exclusion_init(&excluded, k->c, k->inputs, k->operation == DIFFERENCE ? k->n : 1);
+    operand_load(k->c, &k->inputs[0], &first);
+    collection_seek(&first, 0, false, &cursor);
     while ((k->limit == 0 || count < k->limit) && collection_next(&cursor, &element)) {
         double score = zero_if_nan(weighted_score(&k->inputs[0], &element));
-        if (is_in_result(k, element.member, &score)) {
+        if (k->operation == DIFFERENCE ? !exclusion_has(&excluded, element.member)
+                                       : is_in_all(k, element.member, &score)) {
             count++;
             if (result != NULL) {
                 put_member(result, element.member, score);
             }
         }
     }
+    exclusion_fini(&excluded);
     return count;
 }
 
@@ -202,23 +206,20 @@ static bool parse_numkeys(struct command_context *c, uint32_t at, uint32_t *n)
 
 static void combine(struct command_context *c, enum operation operation, enum output output)
 {
-    struct combination k = {.operation = operation, .output = output};
+    struct combination k = {.c = c, .operation = operation, .output = output};
     uint32_t first_key = output == STORE_MEMBERS ? 3 : 2;
     if (!parse_numkeys(c, first_key - 1, &k.n) || !command_charge(c, (uint64_t)k.n * INPUT_WORK)) {
         return;
     }
-    struct collection *opened = xmalloc(k.n * sizeof *opened);
     bool ok = true;
     k.inputs = xmalloc(k.n * sizeof *k.inputs);
     for (uint32_t i = 0; i < k.n && ok; i++) {
-        k.inputs[i] = (struct input){&opened[i], 1};
-        ok = open_input(c, c->argv[first_key + i], &opened[i]);
+        ok = open_input(c, first_key + i, &k.inputs[i]);
     }
     if (ok && parse_options(c, first_key + k.n, &k)) {
         compute(c, &k);
     }
     free(k.inputs);
-    free(opened);
 }
 
 static void zunion_command(struct command_context *c)

@@ -400,7 +400,7 @@ static void join_end(struct node *n, struct gather *g, struct buf *out)
     } else if (j->kind == JOIN_ENTRY) {
         put_entry(n, j, out);
     } else if (j->kind == JOIN_LCS) {
-        lcs_reply(value_of(&j->replies[0]), value_of(&j->replies[1]), &j->lcs, out);
+        lcs_reply(value_of(&j->replies[0]), value_of(&j->replies[1]), &j->lcs, doors_limits(n), out);
     } else if (j->large) {
         begin_parts(n, j);
     } else if (!write_array(n, j, bytes)) {

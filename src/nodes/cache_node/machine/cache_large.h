@@ -1,4 +1,4 @@
-/* A large value is one longer than LIMIT_VALUE_BYTES. It is stored as immutable parts that arrive one by one, and its
+/* A large value is one longer than LIMIT_VALUE_BYTES. It is stored in parts, and its
  * key holds only a reference to it (struct cache_large_ref).
  *
  * The store keeps the value while a key refers to it, and for a limited time before and after. A reader holds a counted
@@ -41,5 +41,42 @@ void cache_large_free(void *l);
 /* Removes and returns the list of values that the store has finished with since the last call, or NULL if there are
  * none. The caller frees it with cache_large_free(), on any thread. */
 struct cache_large *cache_sm_take_released_larges(struct cache_sm *m);
+
+/* --- Values that commands create (cache_sm_large_edit.c) */
+
+/* These bits of cache_large_ref.number mark a value that was not uploaded, and one that is changed in place. */
+#define CACHE_LARGE_CREATED (UINT64_C(1) << 47)
+#define CACHE_LARGE_EDITABLE (UINT64_C(1) << 46)
+
+/* Returns true if a read replies with a placeholder for the value. The next edit would invalidate the placeholder of an
+ * editable value, so such a value is copied into the reply, unless it is very long. */
+static inline bool cache_large_is_streamed(const struct cache_large_ref *ref)
+{
+    return !(ref->number & CACHE_LARGE_EDITABLE) || ref->bytes > LIMIT_ELEMENT_BYTES;
+}
+
+/* Returns the value that a key's reference names, or NULL. It is borrowed until the key is written. */
+struct cache_large *cache_sm_find_large(struct cache_sm *m, slice_t value);
+
+struct cache_large_ref cache_large_ref_of(const struct cache_large *l);
+
+/* Returns true if several keys refer to the value. */
+bool cache_large_is_shared(const struct cache_large *l);
+
+/* Creates an empty value, which the command must fill and store in a key. The memory limit is not checked. */
+struct cache_large *cache_sm_create_large(struct cache_sm *m, uint32_t group, bool editable);
+
+/* Appends `len` bytes to a value that the command has created, or zeros if `bytes` is NULL. */
+void cache_sm_extend_large(struct cache_sm *m, struct cache_large *l, const uint8_t *bytes, uint64_t len);
+
+/* Gives an empty value the contents of another, whose only key must be written next. This takes constant time unless a
+ * snapshot or a reader holds `from`. */
+void cache_sm_move_large(struct cache_sm *m, struct cache_large *to, struct cache_large *from);
+
+/* Overwrites existing bytes of a value that the command has created. */
+void cache_large_write(struct cache_large *l, uint64_t at, slice_t bytes);
+
+/* Must be called at the end of a unit that has created values. From then on, replies may refer to them. */
+void cache_sm_publish_larges(struct cache_sm *m);
 
 #endif

@@ -65,10 +65,18 @@ static void clear_later(struct cache_sm *m)
 {
     struct cleared *x = malloc(sizeof *x);
     syn_assert(x != NULL);
-    *x = (struct cleared){.table = m->table, .due = m->due};
+    *x = (struct cleared){.table = m->table, .due = m->due, .index = m->index};
     list_push_back(&m->cleared, &x->link);
     m->table = NULL;
     m->due = (struct cache_due){0};
+}
+
+static void cleared_free(struct cleared *x)
+{
+    table_free_some(x->table, SIZE_MAX);
+    due_free_some(&x->due, UINT32_MAX);
+    free(x->table);
+    free(x);
 }
 
 void cache_sm_free(struct cache_sm *m)
@@ -76,11 +84,7 @@ void cache_sm_free(struct cache_sm *m)
     cache_sm_snapshot_abort(m);
     clear_later(m);
     list_each_safe(it, &m->cleared) {
-        struct cleared *x = CONTAINER_OF(it, struct cleared, link);
-        table_free_some(x->table, SIZE_MAX);
-        due_free_some(&x->due, UINT32_MAX);
-        free(x->table);
-        free(x);
+        cleared_free(CONTAINER_OF(it, struct cleared, link));
     }
     sm_fills_fini(m);
     sm_larges_fini(m);
@@ -317,9 +321,20 @@ bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
     return need + m->fills.bytes + m->stales.bytes + m->larges.bytes <= most;
 }
 
+/* Frees a table that this entry has already cleared, so that a script cannot pile them up. */
+static void free_cleared_by_entry(struct cache_sm *m)
+{
+    struct cleared *x = list_empty(&m->cleared) ? NULL : CONTAINER_OF(m->cleared.prev, struct cleared, link);
+    if (x != NULL && x->index == m->index && !(m->snap_writer.active && m->snap.walk == x->table)) {
+        list_remove(&x->link);
+        cleared_free(x);
+    }
+}
+
 /* The cells are freed over the next applies; a snapshot that is under way still reads them. */
 void sm_clear(struct cache_sm *m)
 {
+    free_cleared_by_entry(m);
     clear_later(m);
     m->table = table_new(m->order);
     graves_clear(&m->graves, m->index);

@@ -17,6 +17,7 @@ enum {
     DUE_FIELDS_MAX = 2048,    /* One entry removes at most this many expired fields. */
     DUE_BYTES_MAX = 4 << 20,  /* One entry removes fields of about this many bytes at most. */
     FREE_AT_ONCE_BYTES = 64 * 1024,
+    RELEASED_BYTES_MAX = 256 << 20,
     NOT_DUE = -1,
 };
 
@@ -77,6 +78,12 @@ static const struct heap_type DUE_HEAP = {sizeof(struct due_collection), due_bef
 
 static void free_later(struct cache_sm *m, struct released_collections what)
 {
+    /* Another thread takes the list after the entry, which is too late if a script keeps filling and deleting keys. */
+    if (m->collections.released_bytes > RELEASED_BYTES_MAX) {
+        cache_collections_free(cache_sm_take_released_collections(m));
+    }
+    uint64_t bytes = what.data != NULL ? what.data->bytes : what.table != NULL ? what.table->bytes : 0;
+    m->collections.released_bytes += COLLECTION_COST + bytes;
     what.next = m->collections.released;
     m->collections.released = memcpy(xmalloc(sizeof what), &what, sizeof what);
 }
@@ -114,6 +121,7 @@ struct released_collections *cache_sm_take_released_collections(struct cache_sm 
 {
     struct released_collections *released = m->collections.released;
     m->collections.released = NULL;
+    m->collections.released_bytes = 0;
     return released;
 }
 

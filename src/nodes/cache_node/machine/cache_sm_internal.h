@@ -191,7 +191,7 @@ struct cache_guards {
 };
 
 /* What FLUSHALL took away, until it is freed. */
-struct cleared { struct list link; struct cache_table *table; struct cache_due due; };
+struct cleared { struct list link; struct cache_table *table; struct cache_due due; uint64_t index; };
 
 /* cache_sm_large.c: values in parts */
 struct cache_large;
@@ -200,6 +200,7 @@ struct cache_larges {
     struct list lists[3];      /* by who has them */
     const struct bounds *bounds;
     uint64_t n, bytes;
+    uint64_t created_index, created, published; /* how many values that entry's commands, and its finished units, have created */
     struct cache_large *gone;  /* to be freed */
 };
 struct snap_large { struct cache_large *large; uint64_t due_ms; uint8_t where; };
@@ -221,6 +222,7 @@ struct cache_collections {
     struct collection_table *table;
     uint64_t last_id;
     struct released_collections *released;
+    uint64_t released_bytes;
     struct collections_snapshot snapshot;
     struct collections_restore restore;
 };

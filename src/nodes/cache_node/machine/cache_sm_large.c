@@ -3,14 +3,13 @@
  *
  * Invariants:
  * - A value is in exactly one list: UPLOADING until a key refers to it, REFERENCED while one does, and UNREFERENCED
- * afterwards.
+ * afterwards. A value that no reply can refer to is dropped with its last key.
  * - A value without a key is dropped BOUND_VALUE_IDLE_MS after its last part or reference, by the replicated clock that
  * also expires keys. When memory is short, UNREFERENCED values are dropped at once, oldest first; UPLOADING values
  * stay.
- * - Parts are immutable, so a holder can read a value at any time, on any thread. */
-#include "nodes/cache_node/machine/cache_sm_internal.h"
+ * - A value does not change while it is held, so a holder can read it at any time, on any thread. */
+#include "nodes/cache_node/machine/cache_large_internal.h"
 
-#include "nodes/cache_node/machine/cache_large.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 
@@ -18,32 +17,6 @@
 #include <stdlib.h>
 
 enum { PART_COST = 64, PARTS_MAX = 64 * 1024 };
-enum where { REFERENCED, UPLOADING, UNREFERENCED };
-
-struct part {
-    uint32_t len;
-    uint8_t bytes[];
-};
-struct stored_part {
-    /* The part's offset in the value, and the index of the log entry that delivered it. */
-    uint64_t at, index;
-    struct part *part;
-};
-
-struct cache_large {
-    struct map_node by_id;
-    struct list link;
-    struct cache_large_ref id; /* id.bytes counts the bytes received so far */
-    enum where where;
-    uint64_t keys;             /* the number of keys that refer to it */
-    uint64_t due_ms;           /* when it is dropped if no key refers to it, on the clock of key TTLs */
-    struct stored_part *parts; /* sorted by offset */
-    uint32_t n, cap;
-    atomic_uint holders; /* the reference count: the store, a snapshot in progress, and readers */
-    /* Set once the store has dropped the value. */
-    atomic_bool gone;
-    struct cache_large *next; /* in the list of values to be freed */
-};
 
 static uint64_t id_hash(const struct cache_sm *m, const struct cache_large_ref *id)
 {
@@ -56,16 +29,16 @@ static bool id_eq(const struct map_node *x, const void *key)
     return a->origin == b->origin && a->number == b->number;
 }
 
-static struct cache_large *find(struct cache_sm *m, const struct cache_large_ref *id)
+struct cache_large *sm_large_find(struct cache_sm *m, const struct cache_large_ref *id)
 {
     struct map_node *x = map_find(&m->larges.by_id, id_hash(m, id), id, id_eq);
     return x != NULL ? CONTAINER_OF(x, struct cache_large, by_id) : NULL;
 }
 
-static struct cache_large *find_by_ref(struct cache_sm *m, slice_t value)
+struct cache_large *cache_sm_find_large(struct cache_sm *m, slice_t value)
 {
     struct cache_large_ref s;
-    return cache_get_large_ref(value, &s) ? find(m, &s) : NULL;
+    return cache_get_large_ref(value, &s) ? sm_large_find(m, &s) : NULL;
 }
 
 static void move(struct cache_sm *m, struct cache_large *l, enum where to)
@@ -76,7 +49,7 @@ static void move(struct cache_sm *m, struct cache_large *l, enum where to)
     l->due_ms = to == REFERENCED ? 0 : m->now_ms + bound_of(m->larges.bounds, BOUND_VALUE_IDLE_MS);
 }
 
-static struct cache_large *large_new(struct cache_sm *m, const struct cache_large_ref *id, enum where where)
+struct cache_large *sm_large_new(struct cache_sm *m, const struct cache_large_ref *id, enum where where)
 {
     struct cache_large *l = xcalloc(1, sizeof *l);
     l->id = (struct cache_large_ref){id->origin, id->number, 0};
@@ -120,7 +93,13 @@ struct cache_large *cache_sm_take_released_larges(struct cache_sm *m)
 
 static void release(struct cache_sm *m, struct cache_large *l)
 {
-    if (cache_large_release(l)) {
+    if (!cache_large_release(l)) {
+        return;
+    }
+    /* One script can create any number of values, so they cannot wait for the end of its entry. */
+    if (l->superseded || (l->serial != 0 && l->id.origin == m->index)) {
+        cache_large_free(l);
+    } else {
         l->next = m->larges.gone;
         m->larges.gone = l;
     }
@@ -189,24 +168,37 @@ static uint32_t first_from(const struct cache_large *l, uint64_t at)
     return at > 0 ? first_after(l, at - 1) : 0;
 }
 
-/* Inserts a copy of a part. Parts may arrive in any order, and a duplicate is ignored. */
-static void add(struct cache_sm *m, struct cache_large *l, uint64_t at, slice_t bytes)
+uint8_t *sm_large_add(struct cache_sm *m, struct cache_large *l, uint64_t at, uint32_t len)
 {
     uint32_t i = first_after(l, at);
-    if (i > 0 && l->parts[i - 1].at == at) {
-        return;
-    }
     array_reserve(l->parts, l->cap, l->n + 1);
-    struct part *p = xmalloc(sizeof *p + bytes.len);
-    p->len = (uint32_t)bytes.len;
-    memcpy(p->bytes, bytes.ptr, bytes.len);
+    struct part *p = xmalloc(sizeof *p + len);
+    p->len = p->capacity = len;
     memmove(&l->parts[i + 1], &l->parts[i], (l->n - i) * sizeof *l->parts);
     l->parts[i].at = at;
     l->parts[i].index = m->index;
     l->parts[i].part = p;
     l->n++;
-    l->id.bytes += bytes.len;
-    m->larges.bytes += bytes.len + PART_COST;
+    l->id.bytes += len;
+    m->larges.bytes += len + PART_COST;
+    return p->bytes;
+}
+
+/* Inserts a copy of a part. Parts may arrive in any order, and a duplicate is ignored. */
+static void add(struct cache_sm *m, struct cache_large *l, uint64_t at, slice_t bytes)
+{
+    uint32_t i = first_after(l, at);
+    if (i == 0 || l->parts[i - 1].at != at) {
+        memcpy(sm_large_add(m, l, at, (uint32_t)bytes.len), bytes.ptr, bytes.len);
+    }
+}
+
+/* A node has few parts in flight, so they need not wait for the room that a provisional bound promises. Under PBFT a
+ * faulty node could send any number. */
+static bool part_fits(struct cache_sm *m, size_t bytes)
+{
+    return sm_has_room(m, 0, bytes + PART_COST) ||
+           (cache_sm_bound_is_provisional(m) && cache_sm_usage(m).bytes < m->bound + LIMIT_LARGE_BYTES);
 }
 
 bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r)
@@ -215,17 +207,17 @@ bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r)
     bool ok = get_part(r, &a);
     syn_assert(ok);
     struct cache_large_ref id = {.origin = origin, .number = a.number};
-    struct cache_large *l = find(m, &id);
+    struct cache_large *l = sm_large_find(m, &id);
     if (a.bytes.len == 0) {
         if (l != NULL && l->where == UPLOADING) {
             drop(m, l);
         }
         return true;
     }
-    if ((l != NULL && (l->where != UPLOADING || l->n == PARTS_MAX)) || !sm_has_room(m, 0, a.bytes.len + PART_COST)) {
+    if ((l != NULL && (l->where != UPLOADING || l->n == PARTS_MAX)) || !part_fits(m, a.bytes.len)) {
         return false;
     }
-    l = l != NULL ? l : large_new(m, &id, UPLOADING);
+    l = l != NULL ? l : sm_large_new(m, &id, UPLOADING);
     move(m, l, UPLOADING);
     add(m, l, a.at, a.bytes);
     return true;
@@ -249,7 +241,7 @@ static bool is_complete(const struct cache_large *l)
 bool sm_large_is_complete(struct cache_sm *m, slice_t value)
 {
     struct cache_large_ref s;
-    const struct cache_large *l = cache_get_large_ref(value, &s) ? find(m, &s) : NULL;
+    const struct cache_large *l = cache_get_large_ref(value, &s) ? sm_large_find(m, &s) : NULL;
     return l != NULL && l->id.bytes == s.bytes && (l->where != UPLOADING || is_complete(l));
 }
 
@@ -258,30 +250,39 @@ void sm_large_ref(struct cache_sm *m, slice_t value)
     struct cache_large_ref s;
     bool ok = cache_get_large_ref(value, &s);
     syn_assert(ok);
-    struct cache_large *l = find(m, &s);
+    struct cache_large *l = sm_large_find(m, &s);
     /* While a snapshot is restored, a key's record may come before the record of its value, if the key changed while
      * the snapshot was written. An empty value is then created here and filled later. */
     bool restored_later = l == NULL && m->restore.head && !m->restore.done;
     syn_assert(l != NULL || restored_later);
-    l = restored_later ? large_new(m, &s, REFERENCED) : l;
+    l = restored_later ? sm_large_new(m, &s, REFERENCED) : l;
     if (l->where != REFERENCED) {
         move(m, l, REFERENCED);
     }
     l->keys++;
 }
 
+static void retire(struct cache_sm *m, struct cache_large *l)
+{
+    if (sm_large_may_have_readers(m, l)) {
+        move(m, l, UNREFERENCED);
+    } else {
+        drop(m, l);
+    }
+}
+
 void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s)
 {
-    struct cache_large *l = find(m, s);
+    struct cache_large *l = sm_large_find(m, s);
     syn_assert(l != NULL && l->keys > 0);
     if (--l->keys == 0) {
-        move(m, l, UNREFERENCED);
+        retire(m, l);
     }
 }
 
 void sm_large_refused(struct cache_sm *m, slice_t value)
 {
-    struct cache_large *l = find_by_ref(m, value);
+    struct cache_large *l = cache_sm_find_large(m, value);
     if (l != NULL && l->where == UPLOADING) {
         drop(m, l);
     }
@@ -292,7 +293,7 @@ void sm_larges_clear(struct cache_sm *m)
     while (!list_empty(&m->larges.lists[REFERENCED])) {
         struct cache_large *l = CONTAINER_OF(m->larges.lists[REFERENCED].next, struct cache_large, link);
         l->keys = 0;
-        move(m, l, UNREFERENCED);
+        retire(m, l);
     }
 }
 
@@ -333,7 +334,7 @@ bool sm_large_evict_oldest(struct cache_sm *m)
 
 struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_large_ref *s)
 {
-    struct cache_large *l = find(m, s);
+    struct cache_large *l = sm_large_find(m, s);
     if (l == NULL || l->id.bytes != s->bytes || !is_complete(l)) {
         return NULL;
     }
@@ -437,11 +438,11 @@ bool sm_large_restore(struct cache_sm *m, struct reader *r)
     if (!reader_done(r) || where > UNREFERENCED) {
         return false;
     }
-    struct cache_large *l = find(m, &id);
+    struct cache_large *l = sm_large_find(m, &id);
     if (l != NULL && (l->n > 0 || l->where != (enum where)where)) {
         return false;
     }
-    l = l != NULL ? l : large_new(m, &id, (enum where)where);
+    l = l != NULL ? l : sm_large_new(m, &id, (enum where)where);
     l->due_ms = due_ms;
     m->restore.large = l;
     return true;

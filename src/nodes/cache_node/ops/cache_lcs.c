@@ -3,8 +3,7 @@
 #include "nodes/cache_node/ops/cache_lcs.h"
 
 #include "communication/resp.h"
-#include "communication/resp.h"
-#include "utils/limits.h"
+#include "utils/alloc.h"
 #include "utils/number.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
@@ -37,21 +36,33 @@ bool lcs_options_of(const slice_t *words, uint32_t n, struct lcs_options *o, str
     return !(o->len && o->idx);
 }
 
-struct lcs { slice_t a, b; uint32_t *cells; };
+struct lcs {
+    slice_t a, b;
+    uint8_t *goes_up; /* one bit for each cell, which is set if the cell above it is greater than the one to its left */
+    uint32_t len;
+};
 
-static uint32_t *cell(const struct lcs *l, size_t i, size_t j)
+static bool goes_up(const struct lcs *l, size_t i, size_t j)
 {
-    return &l->cells[i * (l->b.len + 1) + j];
+    size_t at = (i - 1) * l->b.len + j - 1;
+    return l->goes_up[at / 8] >> at % 8 & 1;
 }
 
-static void fill(const struct lcs *l)
+/* Only one row of cells is kept. A cell is at most the square root of the number of pairs, so 16 bits suffice. */
+static void fill(struct lcs *l)
 {
-    for (size_t i = 1; i <= l->a.len; i++) {
-        for (size_t j = 1; j <= l->b.len; j++) {
-            uint32_t up = *cell(l, i - 1, j), left = *cell(l, i, j - 1);
-            *cell(l, i, j) = l->a.ptr[i - 1] == l->b.ptr[j - 1] ? *cell(l, i - 1, j - 1) + 1 : up > left ? up : left;
+    uint16_t *row = xcalloc(l->b.len + 1, sizeof *row);
+    for (size_t i = 0, at = 0; i < l->a.len; i++) {
+        uint16_t left = 0, diagonal = 0;
+        for (size_t j = 0; j < l->b.len; j++, at++) {
+            uint16_t up = row[j];
+            l->goes_up[at / 8] |= (uint8_t)((up > left) << at % 8);
+            row[j] = left = (uint16_t)(l->a.ptr[i] == l->b.ptr[j] ? diagonal + 1 : up > left ? up : left);
+            diagonal = up;
         }
+        l->len = left;
     }
+    free(row);
 }
 
 /* Bytes that follow each other in both: from a_from to a_to, as long from b_from. */
@@ -81,7 +92,7 @@ static void range_close(struct ranges *all, struct range *r)
 /* From the last cell to the first; the ranges come in that order. bytes: as many as the last cell says. */
 static void walk_back(const struct lcs *l, struct ranges *all, uint8_t *bytes)
 {
-    size_t i = l->a.len, j = l->b.len, left = *cell(l, i, j);
+    size_t i = l->a.len, j = l->b.len, left = l->len;
     struct range r = {0};
     while (i > 0 && j > 0) {
         if (l->a.ptr[i - 1] == l->b.ptr[j - 1]) {
@@ -94,7 +105,7 @@ static void walk_back(const struct lcs *l, struct ranges *all, uint8_t *bytes)
                 range_close(all, &r);
             }
         } else {
-            *cell(l, i - 1, j) > *cell(l, i, j - 1) ? i-- : j--;
+            goes_up(l, i, j) ? i-- : j--;
             if (r.open) {
                 range_close(all, &r);
             }
@@ -104,7 +115,7 @@ static void walk_back(const struct lcs *l, struct ranges *all, uint8_t *bytes)
 
 static void put_reply(const struct lcs *l, const struct lcs_options *o, struct buf *reply)
 {
-    uint32_t len = *cell(l, l->a.len, l->b.len);
+    uint32_t len = l->len;
     if (o->len) {
         resp_int(reply, len);
         return;
@@ -127,16 +138,27 @@ static void put_reply(const struct lcs *l, const struct lcs_options *o, struct b
     buf_fini(&all.out);
 }
 
-void lcs_reply(slice_t a, slice_t b, const struct lcs_options *o, struct buf *reply)
+uint64_t lcs_pairs_max(const struct version_limits *limits)
 {
-    uint64_t cells = (uint64_t)(a.len + 1) * (b.len + 1);
-    if (cells * sizeof(uint32_t) > LIMIT_VALUE_BYTES) {
-        resp_error(reply, "ERR", "Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
-        return;
+    return (limits->runs_to_end ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES) / sizeof(uint32_t);
+}
+
+bool lcs_fits(uint64_t pairs, const struct version_limits *limits, struct buf *error)
+{
+    if (pairs > lcs_pairs_max(limits)) {
+        resp_error(error, "ERR", "Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
+        return false;
     }
-    struct lcs l = {a, b, calloc(cells, sizeof *l.cells)};
-    syn_assert(l.cells != NULL);
-    fill(&l);
-    put_reply(&l, o, reply);
-    free(l.cells);
+    return true;
+}
+
+void lcs_reply(slice_t a, slice_t b, const struct lcs_options *o, const struct version_limits *limits, struct buf *reply)
+{
+    uint64_t pairs = (uint64_t)(a.len + 1) * (b.len + 1);
+    if (lcs_fits(pairs, limits, reply)) {
+        struct lcs l = {a, b, xcalloc(pairs / 8 + 1, 1), 0};
+        fill(&l);
+        put_reply(&l, o, reply);
+        free(l.goes_up);
+    }
 }
