@@ -50,6 +50,8 @@ static const struct tiny {
     {BOUND_BATCH_REPLY_BYTES, 1, 150},
     {BOUND_CLIENT_REPLY_BYTES, 1, 100},
     {BOUND_BACKLOG_BYTES, 100, 2000},
+    {BOUND_WHOLE_UNIT_BYTES, 80, 400},
+    {BOUND_WHOLE_REPLY_BYTES, 60, 600},
 };
 
 /* Counts the limit `which` as reached, for the run's statistics, if a part of `bytes` bytes has the maximum size. This

@@ -52,6 +52,8 @@ enum forward_status {
     FORWARD_NOT_LEADER = 1, FORWARD_BUSY = 2, FORWARD_NEED_ATTACH = 3, FORWARD_NOT_READY = 4, FORWARD_FULL = 5,
     FORWARD_RESULT = 6,    /* payload: the service's result; from version 2 on */
     FORWARD_REFUSED = 7,   /* payload: a RESP error; from version 2 on */
+    /* From version 9 on, these carry a long reply (nodes/base_node/routing/reply_transfer.c). */
+    FORWARD_OFFER = 8, FORWARD_PULL = 9, FORWARD_PIECE = 10,
 };
 
 struct peer_forward {
@@ -66,7 +68,7 @@ struct peer_forward_reply {
     uint64_t req;
     uint8_t status;        /* enum forward_status */
     node_id_t leader;      /* NOT_LEADER: who is, 0 when unknown */
-    slice_t payload;       /* empty but for OK, RESULT and REFUSED */
+    slice_t payload;       /* see enum forward_status */
     uint64_t number;       /* as in peer_forward */
 };
 

@@ -53,7 +53,8 @@ void resp_parser_trim(struct resp_parser *p)
 
 static void parser_reset(struct resp_parser *p)
 {
-    p->in_multibulk = p->skipping = p->skips_end = false;
+    p->in_multibulk = p->skipping = p->skips_end = p->keeps_long = false;
+    p->awaited = 0;
     p->skip_bytes = 0;
     p->scanned = 0;
     p->want = 0;
@@ -136,6 +137,8 @@ static enum resp_status parse_header(struct resp_parser *p, slice_t in, const ch
         return bad(p, reason, "invalid multibulk length");
     }
     p->in_multibulk = true;
+    p->has_whole_long = false;
+    p->args_bytes = 0;
     p->want = negative ? 0 : (uint32_t)(count > INT32_MAX ? INT32_MAX : count);
     p->scanned = at;
     return RESP_OK;
@@ -147,6 +150,7 @@ static enum resp_status skip_from(struct resp_parser *p, uint64_t len, const cha
     snprintf(p->text, sizeof p->text, "%s more than %llu bytes: it was skipped, and nothing was done", what, (unsigned long long)most);
     p->skipping = p->skips_end = true;
     p->skip_bytes = len;
+    p->awaited = 0;
     p->argc++;
     return RESP_OK;
 }
@@ -242,17 +246,24 @@ static enum resp_status parse_bulk(struct resp_parser *p, slice_t in, const char
     if (negative || ((long_one || long_all) && len > p->limits.skip_bytes_max)) {
         return bad(p, reason, "invalid bulk length");
     }
-    if (long_one && p->accepts_long && p->long_at == 0 && p->argc > 0 && p->argc < LONG_AT_MAX) {
+    if (long_one && p->accepts_long && !p->keeps_long && p->long_at == 0 && p->argc > 0 && p->argc < LONG_AT_MAX) {
         p->scanned = at;
         return begin_long(p, in, len);
     }
-    if (long_one || long_all) {
+    if (long_one && len > p->limits.whole_bytes_max) {
         p->scanned = at;
-        return skip_from(p, len, long_one ? "an argument of" : "a command of", long_one ? p->limits.bulk_bytes_max : p->limits.command_bytes_max);
+        return skip_from(p, len, "an argument of", p->limits.whole_bytes_max != 0 ? p->limits.whole_bytes_max : p->limits.bulk_bytes_max);
+    }
+    if (long_all || (p->args_bytes + len > p->limits.args_bytes_max && p->limits.args_bytes_max != 0)) {
+        p->scanned = at;
+        return skip_from(p, len, "a command of", long_all ? p->limits.command_bytes_max : p->limits.args_bytes_max);
     }
     if (in.len - at < len + 2) {
+        p->awaited = at + (size_t)len + 2;
         return RESP_MORE;
     }
+    p->has_whole_long |= long_one;
+    p->args_bytes += len;
     if (in.ptr[at + len] != '\r' || in.ptr[at + len + 1] != '\n') {
         return bad(p, reason, "expected CRLF after bulk");
     }
@@ -282,6 +293,12 @@ void resp_long_skip(struct resp_parser *p)
     skip_from(p, left, "an argument of", p->limits.bulk_bytes_max);
 }
 
+void resp_long_keep(struct resp_parser *p)
+{
+    resp_long_end(p);
+    p->keeps_long = true;
+}
+
 void resp_long_end(struct resp_parser *p)
 {
     if (p->long_at > 0) {
@@ -302,6 +319,7 @@ static enum resp_status parse_behind_long(struct resp_parser *p, slice_t in, siz
         }
         p->scanned = 2;
         p->argc = p->long_at + 1;
+        p->args_bytes = 0;
     }
     while (!p->skipping && p->argc < p->want) {
         enum resp_status st = parse_bulk(p, in, reason);
@@ -454,6 +472,7 @@ static enum resp_status parse_inline(struct resp_parser *p, slice_t in, size_t *
         return in.len >= p->limits.inline_bytes_max ? bad(p, reason, "too big inline request") : RESP_MORE;
     }
     parser_reset(p);
+    p->has_whole_long = false;
     slice_t line = slice_of(in.ptr, (size_t)(nl - in.ptr));
     *used = line.len + 1;
     if (line.len > 0 && line.ptr[line.len - 1] == '\r') {

@@ -8,8 +8,10 @@
 #include "utils/slice.h"
 
 /* command_bytes_max: in memory, with sizeof(slice_t) for each argument. skip_bytes_max: an argument up to this length that is beyond the limits is skipped with
- * its command, whose end is known all the same; 0: it ends the connection. */
-struct resp_limits { uint32_t args_max; uint32_t bulk_bytes_max; uint32_t inline_bytes_max; uint64_t command_bytes_max; uint64_t skip_bytes_max; };
+ * its command, whose end is known all the same; 0: it ends the connection.
+ * whole_bytes_max: an argument above bulk_bytes_max is still accepted in one piece up to this length. args_bytes_max: the sum of all arguments; 0 means no limit. */
+struct resp_limits { uint32_t args_max; uint32_t bulk_bytes_max; uint32_t inline_bytes_max; uint64_t command_bytes_max; uint64_t skip_bytes_max;
+                     uint32_t whole_bytes_max, args_bytes_max; };
 
 /* Resumable: remembers how far an incomplete command was scanned, so that bytes are looked at once. argv points into the
  * caller's input and is valid until that moves. args_max slices are allocated once, lazily growing (bounded by limits). */
@@ -25,6 +27,10 @@ struct resp_parser {
     bool skips_end;      /* the CRLF of the argument is next, after ... */
     uint64_t skip_bytes; /* ... so many bytes of it */
     bool accepts_long;     /* an argument beyond bulk_bytes_max is handed on as it comes, if the caller wants it (RESP_LONG) */
+    bool keeps_long;     /* see resp_long_keep() */
+    bool has_whole_long; /* the command has an argument above bulk_bytes_max in argv */
+    uint64_t args_bytes; /* the sum of the command's complete arguments */
+    size_t awaited;      /* how much input the incomplete command is known to need, from its start */
     uint32_t long_at;    /* which argument that is; 0: none */
     uint64_t long_left;  /* bytes of it that are still to come */
     struct buf unquoted; /* words of an inline command, or those before a long argument */
@@ -50,6 +56,8 @@ enum { LONG_AT_MAX = 8 };
 size_t resp_long_bytes(const struct resp_parser *p, slice_t in);       /* of the input, how many belong to it */
 void resp_long_consumed(struct resp_parser *p, size_t bytes);
 void resp_long_skip(struct resp_parser *p);                            /* it is not wanted: RESP_SKIPPED will follow, as without accepts_long */
+/* Declines RESP_LONG: the command must be parsed again from its start, and the argument is then subject to whole_bytes_max. */
+void resp_long_keep(struct resp_parser *p);
 void resp_long_end(struct resp_parser *p);                             /* the command is done with; nothing if none is long */
 
 /* A command of few short words, at once and without a parser's memory. argv points into the input. */

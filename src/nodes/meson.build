@@ -27,7 +27,7 @@ console_c = custom_target('console', input : console_files, output : 'console.c'
 service_files += files('doors/http_page.c', 'base_node/observability/protocol_trace.c', 'base_node/observability/console_views.c', 'doors/http_events.c', 'doors/cluster_views.c')
 service_files += files('doors/http_cors.c', 'doors/node_view.c', 'doors/connections_view.c')
 service_files += files('base_node/replica/divergence.c', 'base_node/replica/costly_entries.c', 'cache_node/script_budget.c')
-service_files += files('base_node/membership/keyspace_layout.c')
+service_files += files('base_node/membership/keyspace_layout.c', 'base_node/routing/reply_transfer.c')
 service_files += files('base_node/replica/group_schedule.c')
 node_files = service_files + files('access/access_service.c', 'access/accounts.c', 'access/command_catalogue.c', 'access/access_change.c', 'access/acl_update.c', 'access/access_machine.c', 'access/password.c',
         'access/freshness.c', 'doors/admission.c',

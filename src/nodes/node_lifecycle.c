@@ -85,6 +85,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     map_init(&n->links);
     map_init(&n->requests);
     wheel_init(&n->wheel, now_ms);
+    reply_transfers_init(&n->transfers);
     metrics_init(&n->metrics);
     slice_t stored_settings = cluster_meta_creation_settings(buf_slice(&recovered->cluster_meta));
     n->version_too_old = !node_types_init(n, stored_settings);
@@ -134,6 +135,7 @@ void node_free(struct node *n)
     /* The timing wheel is freed first, so that it never refers to a timer inside an object that has been freed. */
     wheel_fini(&n->wheel);
     route_fini(n);
+    reply_transfers_fini(&n->transfers);
     free(n->placement.table.rows);
     doors_free(n);
     for (uint32_t i = 0; i < n->opt.groups; i++) {

@@ -22,6 +22,7 @@
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/observability/protocol_trace.h"
 #include "nodes/base_node/observability/console_views.h"
+#include "nodes/base_node/routing/reply_transfer.h"
 #include "nodes/node.h"
 #include "nodes/service.h"
 #include "utils/assert.h"
@@ -154,6 +155,7 @@ struct node {
     uint64_t pending_work;
     /* The time at which parked requests are next retried. */
     uint64_t parked_retry_ms;
+    struct reply_transfers transfers;
     /* The last time at which a write was parked or resent, or 0 if that has never happened (doors/pipeline_order.c). */
     uint64_t rerouted_ms;
     uint64_t peers_check_ms;

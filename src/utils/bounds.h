@@ -101,7 +101,11 @@
     /* number of clients writing at one node at which it starts to delay their writes in order to batch them */        \
     X(WAVE, "wave", 16)                                                                                                \
     /* bytes of published messages that a node keeps for all its groups together */                                    \
-    X(BACKLOG_BYTES, "backlog_bytes", 32 * 1024 * 1024)
+    X(BACKLOG_BYTES, "backlog_bytes", 32 * 1024 * 1024)                                                                \
+    /* size from which a unit of the command engine is uploaded, in parts of a quarter of this */                      \
+    X(WHOLE_UNIT_BYTES, "whole_unit_bytes", 1024 * 1024)                                                               \
+    /* size from which a reply to another node is transferred in pieces of a quarter of this */                        \
+    X(WHOLE_REPLY_BYTES, "whole_reply_bytes", 2 * 1024 * 1024)
 
 enum bound {
 #define X(name, text, value) BOUND_##name,

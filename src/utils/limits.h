@@ -35,7 +35,7 @@ enum {
     LIMIT_ATOMIC_KEYS = 10 * 1000,                 /* MSET or DEL of more keys runs in portions, so that others are served in between */
     LIMIT_TRANSACTION_COMMANDS = 10 * 1000,        /* one entry: some 5 ms of applying, on every replica */
     LIMIT_PIPELINE = 1024,                         /* per connection and turn: no client starves another of the loop */
-    LIMIT_REPLY_BYTES = 64 * 1024 * 1024,         /* one answer, as of MGET or KEYS: it is made as a whole */
+    LIMIT_REPLY_BYTES = 256 * 1024 * 1024,        /* one answer, as of MGET or KEYS: it is made as a whole */
     LIMIT_OUTPUT_BYTES = 4 * 1024 * 1024,          /* unread pushes, which no client asks for one by one; beyond it the connection closes */
 
     /* Redis' commands in the newest cluster version. Code that applies entries reads these from version_limits.h. */
@@ -44,6 +44,7 @@ enum {
     LIMIT_CHANNEL_BYTES = LIMIT_NAME_BYTES + 1024, /* leaves room for a key in the channel of a keyspace notification */
     LIMIT_ELEMENT_BYTES = 64 * 1024 * 1024,        /* an element, message or stream entry, or a string that is held in one piece */
     LIMIT_UNIT_BYTES = 256 * 1024 * 1024,          /* a whole command or transaction, and its reply */
+    LIMIT_REPLY_CEILING_BYTES = 1024 * 1024 * 1024, /* the replies of a transaction or script that has written */
     LIMIT_SCRIPT_TEXT_BYTES = 1024 * 1024,
 
     /* HTTP/1.1. */

@@ -3,7 +3,11 @@
 
 #include "utils/database.h"
 
-enum { KIB = 1024, MIB = 1024 * KIB };
+enum {
+    KIB = 1024,
+    MIB = 1024 * KIB,
+    FRAMING_BYTES = 64 * KIB, /* This lets four elements of the largest size fit a unit, with their key. */
+};
 
 const struct version_limits LIMITS_OF_VERSION_8 = {
     .runs_to_end = false,
@@ -24,9 +28,9 @@ const struct version_limits LIMITS_OF_VERSION_9 = {
     .consumer_bytes = LIMIT_NAME_BYTES,
     .channel_bytes = LIMIT_CHANNEL_BYTES,
     .element_bytes = LIMIT_ELEMENT_BYTES,
-    .unit_bytes = LIMIT_UNIT_BYTES,
+    .unit_bytes = LIMIT_UNIT_BYTES + FRAMING_BYTES,
     .unit_commands = UINT32_MAX,
-    .reply_bytes = LIMIT_UNIT_BYTES,
+    .reply_bytes = LIMIT_UNIT_BYTES + FRAMING_BYTES,
     .script_text_bytes = LIMIT_SCRIPT_TEXT_BYTES,
     .unit_work = INT64_C(30) * 1000 * 1000 * 1000,
 };

@@ -334,6 +334,8 @@ static void on_forward_reply(struct node *n, struct node_peer *p, const struct p
     }
     if (f->status == FORWARD_OK || f->status == FORWARD_RESULT || f->status == FORWARD_REFUSED) {
         request_on_forward_reply(n, f);
+    } else if (f->status >= FORWARD_OFFER) {
+        reply_transfer_receive(n, p, f);
     } else {
         request_refused(n, f->req, f->status, f->leader, p->member.id);
     }

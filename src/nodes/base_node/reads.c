@@ -135,11 +135,6 @@ static enum query_result read_execute(struct node *n, struct node_group *g, cons
         *kind = REPLY_REFUSED;
         resp_error(reply, "ERR", "the leader does not know this query: it may run an older version (CLUSTER.NODES)");
     }
-    if (reply->len > LIMIT_FRAME_BYTES) { /* sixty thousand waiters, say: it may have to travel, and no field of a frame takes more */
-        buf_clear(reply);
-        *kind = REPLY_REFUSED;
-        resp_error(reply, "LIMIT", "the answer would have more than %d MiB: ask for less at a time", LIMIT_FRAME_BYTES >> 20);
-    }
     return r == QUERY_UNKNOWN ? QUERY_DONE : r;
 }
 

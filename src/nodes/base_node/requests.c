@@ -425,7 +425,7 @@ static void route_retry_parked(struct node *n)
 
 static bool waits_on(struct node *n, struct request *r)
 {
-    uint64_t extension_ms = busy_request_extension_ms(n, r);
+    uint64_t extension_ms = reply_transfers_delay(n, r) ? n->opt.request_timeout_ms : busy_request_extension_ms(n, r);
     if (extension_ms > 0) {
         request_set_timeout(n, r, extension_ms);
         return true;
@@ -442,6 +442,9 @@ void route_timers(struct node *n)
 {
     struct list due;
     list_init(&due);
+    if (n->now_ms >= n->transfers.check_ms) {
+        reply_transfers_timers(n);
+    }
     wheel_advance(&n->wheel, n->now_ms, &due);
     while (!list_empty(&due)) {
         struct request *r = CONTAINER_OF(due.next, struct request, timer.link);
@@ -458,7 +461,7 @@ void route_timers(struct node *n)
 
 uint64_t route_deadline(const struct node *n)
 {
-    return n->n_parked > 0 ? n->parked_retry_ms : UINT64_MAX;
+    return n->n_parked > 0 && n->parked_retry_ms < n->transfers.check_ms ? n->parked_retry_ms : n->transfers.check_ms;
 }
 
 void request_answer(struct node *n, uint64_t seq, struct reply a)

@@ -4,6 +4,7 @@
  * at most CLIENT_MEMORY. */
 #include "nodes/doors/overload.h"
 
+#include "nodes/doors/doors.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -14,6 +15,7 @@ enum {
     HEADROOM_SHARE = 16,
     IDLE_SHARE = 8, /* Empty output buffers may take 1/IDLE_SHARE of the bound in addition. */
     IDLE_BYTES_MIN = 1024,
+    LONG_REPLY_WAIT_MS = 1000,
 };
 
 /* Returns a connection's priority for eviction; the highest is closed first. Unauthenticated connections weigh more, or
@@ -64,6 +66,24 @@ uint64_t client_memory_used(const struct node *n)
 {
     const struct doors *d = n->doors;
     return d->owed_bytes > d->evicted_bytes ? d->owed_bytes - d->evicted_bytes : 0;
+}
+
+uint64_t client_memory_per_request(const struct node *n)
+{
+    uint64_t bound = n->opt.client_memory_bytes, most = 2 * (uint64_t)LIMIT_UNIT_BYTES;
+    bound = bound != 0 && bound < most ? bound : most;
+    return bound - bound / HEADROOM_SHARE;
+}
+
+bool doors_have_room_for_long_reply(const struct node *n)
+{
+    const struct doors *d = n->doors;
+    if (n->now_ms - d->long_reply_ms >= LONG_REPLY_WAIT_MS || n->opt.client_memory_bytes == 0 ||
+        client_memory_used(n) <= n->opt.client_memory_bytes / 4) {
+        return true;
+    }
+    const struct conn *c = conn_find(n, d->long_reply_conn);
+    return c == NULL || c->unsent_bytes == 0;
 }
 
 void client_memory_enforce(struct node *n)

@@ -9,6 +9,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/multi.h"
+#include "nodes/doors/overload.h"
 
 
 #include <stdarg.h>
@@ -269,10 +270,17 @@ static uint32_t place_again(const struct doors *d, const struct conn *c, slice_t
 static bool refuse_large(struct call *c)
 {
     size_t bytes = 0;
+    if (command_takes_any_size(c->n, c->cmd)) {
+        return false;
+    }
     for (uint32_t i = 0; i < c->argc; i++) {
+        if (c->argv[i].len > LIMIT_VALUE_BYTES) {
+            call_error(c, "LIMIT", "an argument of %s has more than %d bytes: nothing was done", c->cmd->name, LIMIT_VALUE_BYTES);
+            return true;
+        }
         bytes += c->argv[i].len;
     }
-    if (c->cmd->flags & CMD_MANY_BYTES || (c->cmd->flags & CMD_MANY_ARGS && bytes <= LIMIT_COMMAND_BYTES)) {
+    if (c->cmd->flags & CMD_MANY_BYTES || ((c->cmd->flags & CMD_MANY_ARGS || c->argc <= LIMIT_COMMAND_ARGS) && bytes <= LIMIT_COMMAND_BYTES)) {
         return false;
     }
     if (bytes > LIMIT_COMMAND_BYTES) {

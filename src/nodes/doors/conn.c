@@ -90,8 +90,10 @@ struct doors *doors_new(struct node *n)
     list_init(&d->ready);
     list_init(&d->parts);
     list_init(&d->throttle.waiting);
-    list_init(&d->gate.waiting);
-    list_init(&d->gate.admitted);
+    for (struct input_gate *g = d->gates; g < d->gates + 2; g++) {
+        list_init(&g->waiting);
+        list_init(&g->admitted);
+    }
     d->big_reply_bytes = 64 * 1024;
     d->output_max = bound_of(n->opt.bounds, BOUND_OUTPUT_BYTES);
     d->large_min = bound_of(n->opt.bounds, BOUND_LARGE_BYTES);
@@ -160,10 +162,7 @@ static void conn_free(struct node *n, struct conn *c)
     d->evicted_bytes -= c->evicted_bytes;
     throttle_remove(n, c);
     input_gate_leave(n, c);
-    for (uint32_t i = 0; i < c->slots_cap; i++) {
-        buf_fini(&c->slots[i].reply);
-    }
-    free(c->slots);
+    conn_free_slots(c);
     buf_fini(&c->out);
     resp_parser_fini(&c->resp);
     http_door_fini(c);
@@ -326,7 +325,7 @@ static enum resp_status read_next(struct ahead *a, slice_t data, struct call *c,
     if (st == RESP_OK) {
         c->argv = p->argv;
         c->argc = p->argc;
-        c->large = *size > LIMIT_COMMAND_BYTES || p->argc > LIMIT_COMMAND_ARGS;
+        c->large = *size > LIMIT_COMMAND_BYTES || p->argc > LIMIT_COMMAND_ARGS || p->has_whole_long;
     }
     if (st == RESP_OK || st == RESP_SKIPPED) {
         a->end += *size;
@@ -359,7 +358,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
         if (st == RESP_LONG || st == RESP_PART) {
             size = st == RESP_LONG ? long_arg_begin(&call, size) : long_arg_consume(n, c, slice_of(data.ptr + at, data.len - at));
             ahead.end = at += size;
-            if (size > 0) {
+            if (size > 0 || st == RESP_LONG) {
                 continue;
             }
             conn_pause(n, c);
@@ -369,6 +368,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
             at += size;
             long_arg_end(n, c);
             refuse_skipped(n, c, reason);
+            resp_parser_trim(&c->resp);
             continue;
         }
         if (st == RESP_BAD) {
@@ -382,7 +382,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
         enum long_arg_status word = c->resp.long_at > 0 ? long_arg_ready(&call) : LONG_READY;
         bool again = word == LONG_WAITS || (word == LONG_READY && call.argc > 0 && command_execute(&call));
         throttle_charge_output(n, c, output_before);
-        if (call.large) {
+        if (call.large && c->resp.long_at == 0) {
             resp_parser_trim(&c->resp);
         }
         if (again) {
@@ -542,6 +542,9 @@ void doors_version_changed(struct node *n)
 {
     if (n->doors != NULL) {
         commands_choose(n, n->doors);
+        list_each(it, &n->doors->all) {
+            conn_set_limits(n, CONTAINER_OF(it, struct conn, all));
+        }
     }
 }
 

@@ -179,6 +179,7 @@ struct conn {
     struct list at_gate;   /* in input_gate.waiting or .admitted, as gate_state says (input_gate.c) */
     /* The connection's state at the input gate, which pauses long commands while client memory is scarce. */
     enum { GATE_NONE, GATE_WAITING, GATE_ADMITTED, GATE_STALLED } gate_state;
+    bool large_input; /* its unfinished command or transaction exceeds LIMIT_COMMAND_BYTES */
     /* When gate_state became GATE_ADMITTED. */
     uint64_t admitted_ms;
     bool evicted;            /* being closed to enforce CLIENT_MEMORY (client_memory.c) */
@@ -309,6 +310,9 @@ void conn_set_partial_reply(struct conn *c, bool partial);
 
 /* Reserves the next reply slot and returns its number. */
 uint64_t conn_alloc_slot(struct conn *c);
+
+/* Frees the memory of all reply slots. None may be in use, unless the connection is being freed. */
+void conn_free_slots(struct conn *c);
 
 /* Reserves a slot for a command that runs as a part of another command. The gather `g` awaits its reply, and receives
  * it under the number `part` (gather_answer). The client does not see it. */

@@ -158,7 +158,9 @@ uint64_t doors_deadline(const struct node *n)
         waits = waits || ((*s)->api != NULL && (*s)->api->has_pending_work != NULL && (*s)->api->has_pending_work(n));
     }
     uint64_t at = throttle_deadline_ms(n);
-    at = !list_empty(&d->gate.waiting) && d->gate.check_ms < at ? d->gate.check_ms : at;
+    for (const struct input_gate *g = d->gates; g < d->gates + 2; g++) {
+        at = !list_empty(&g->waiting) && g->check_ms < at ? g->check_ms : at;
+    }
     at = d->next_timer_ms < at ? d->next_timer_ms : at;
     return waits && d->pause_until_ms < at ? d->pause_until_ms : at; /* 0: at once */
 }

@@ -311,6 +311,10 @@ static void conn_flush(struct node *n, struct conn *c)
 {
     if (c->out.len > 0) {
         metrics_add(&n->metrics, METRIC_BYTES_OUT_TOTAL, c->out.len);
+        if (c->out.len > LIMIT_FRAME_BYTES) {
+            n->doors->long_reply_conn = c->id;
+            n->doors->long_reply_ms = n->now_ms;
+        }
         c->unsent_bytes += c->out.len;
         n->doors->owed_bytes += c->out.len;
         struct effect *e = effects_add(n->fx, EF_REPLY);
@@ -318,6 +322,9 @@ static void conn_flush(struct node *n, struct conn *c)
         buf_swap(&e->data, &c->out);
         door_buf_used(&c->out);
         client_memory_trim(n, &c->out);
+    }
+    if (c->slots_cap > 2 * LIMIT_PIPELINE && c->first_slot == c->next_slot) {
+        conn_free_slots(c); /* A transaction needs a slot for each of its commands. */
     }
     uint64_t pushed = c->notified_bytes > c->held_pushes.len ? c->notified_bytes : c->held_pushes.len;
     if (pushed > LIMIT_OUTPUT_BYTES && pushed > subscriptions_output_limit(c) && c->close_ms == 0) {

@@ -48,6 +48,16 @@ uint64_t conn_alloc_slot(struct conn *c)
     return c->next_slot++;
 }
 
+void conn_free_slots(struct conn *c)
+{
+    for (uint32_t i = 0; i < c->slots_cap; i++) {
+        buf_fini(&c->slots[i].reply);
+    }
+    free(c->slots);
+    c->slots = NULL;
+    c->slots_cap = 0;
+}
+
 uint64_t conn_alloc_part_slot(struct conn *c, struct gather *g, uint32_t part)
 {
     uint64_t slot = conn_alloc_slot(c);

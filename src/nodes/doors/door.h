@@ -49,7 +49,10 @@ struct doors {
     uint64_t owed_bytes;       /* what all connections hold: unsent, held and seen bytes */
     uint64_t evicted_bytes;    /* the part of owed_bytes that connections being evicted are about to free */
     struct throttle throttle;
-    struct input_gate gate;
+    struct input_gate gates[2];  /* indexed by conn.large_input */
+    uint64_t large_unit_bytes;   /* large commands and transactions that wait for their replies */
+    conn_id_t long_reply_conn;   /* the last client that was sent a long reply, and when */
+    uint64_t long_reply_ms;
     uint64_t n_conns;
     size_t conn_bytes;         /* of a connection, with what services keep of it */
     void *priv[SERVICE_IDS];   /* what each service keeps of clients (service_api.h), by its id */

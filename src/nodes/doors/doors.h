@@ -76,6 +76,10 @@ void doors_failover(struct node *n);
 /* Returns the time at which the doors next need a turn: 0 for at once, UINT64_MAX for never. */
 uint64_t doors_deadline(const struct node *n);
 
+/* Returns false while client memory is scarce and a client is still reading a long reply. That lasts for at most a
+ * second after each such reply. */
+bool doors_have_room_for_long_reply(const struct node *n);
+
 /* Called after the node has learned the cluster version or the layout of services, from its disk or from a peer. */
 void doors_version_changed(struct node *n);
 

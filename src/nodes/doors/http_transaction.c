@@ -2,6 +2,7 @@
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/multi.h"
+#include "nodes/doors/overload.h"
 
 #include "utils/alloc.h"
 #include "utils/limits.h"
@@ -40,7 +41,7 @@ static void http_txn(struct http_call *h)
     struct buf args = {0};
     size_t n = 0;
     bool read = http_body(h, &in, fields), accepted = true;
-    bool ok = read && json_list(&in, "commands", LIMIT_TRANSACTION_COMMANDS, &n);
+    bool ok = read && json_list(&in, "commands", doors_limits(h->n)->unit_commands, &n);
     if (ok && n == 0) {
         http_refuse(h, 400, "ERR", NULL,
                     "commands is missing: it must be a list of commands, each a list of arguments");

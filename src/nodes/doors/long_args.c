@@ -1,12 +1,13 @@
 /* Streams an argument that is longer than LIMIT_VALUE_BYTES to a service as it arrives (struct long_arg_ops). The
- * connection is paused while the service has no room. An argument that no service accepts is skipped
- * (communication/resp.h).
+ * connection is paused while the service has no room. An argument that no service streams is read in one piece if its
+ * command takes any size, and is otherwise skipped (communication/resp.h).
  *
  * Most errors are known before the argument has arrived. The rest of the command is still read before the error is
  * sent, so that the parser finds the start of the next command. */
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/overload.h"
 
 static const struct long_arg_ops *ops_of(const struct command *cmd)
 {
@@ -34,7 +35,12 @@ size_t long_arg_begin(struct call *c, size_t used)
     c->reply = &c->n->doors->scratch;
     buf_clear(c->reply);
     const struct long_arg_ops *ops = ops_of(c->cmd);
-    if (ops == NULL || !ops->accepts(c, conn->resp.long_left)) {
+    bool streams = ops != NULL && ops->accepts(c, conn->resp.long_left);
+    if ((!streams || conn->multi) && command_takes_any_size(c->n, c->cmd)) {
+        resp_long_keep(&conn->resp);
+        return 0;
+    }
+    if (!streams) {
         resp_long_skip(&conn->resp);
         return used;
     }

@@ -7,6 +7,7 @@
 
 #include "nodes/doors/absent_commands.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/overload.h"
 #include "nodes/keyspace/engine_door.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
@@ -15,6 +16,9 @@
 
 /* The queue begins with this capacity, so that a short transaction does not have to move it. */
 enum { FIRST_CAPACITY_BYTES = 512 };
+
+/* What a queued command or a watched key counts beyond its arguments, because EXEC needs memory for each. */
+enum { STEP_MEMORY_BYTES = 64 };
 
 static struct multi_state *multi_state_of(struct conn *c)
 {
@@ -47,9 +51,16 @@ static void update_multi_bytes(struct node *n, struct conn *c)
     c->multi_bytes = bytes;
 }
 
-bool multi_watch_is_full(const struct conn *c)
+bool multi_watch_is_full(const struct call *c)
 {
-    return c->multi_state != NULL && c->multi_state->watched.len > LIMIT_VALUE_BYTES;
+    size_t bytes = c->conn->multi_state != NULL ? c->conn->multi_state->watched.len : 0;
+    if (!doors_limits(c->n)->runs_to_end) {
+        return bytes > LIMIT_VALUE_BYTES || c->large;
+    }
+    for (uint32_t i = 1; i < c->argc; i++) {
+        bytes += STEP_MEMORY_BYTES + c->argv[i].len;
+    }
+    return bytes > LIMIT_UNIT_BYTES || bytes > client_memory_per_request(c->n);
 }
 
 void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, uint64_t index, uint8_t was)
@@ -62,8 +73,31 @@ void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, ui
     update_multi_bytes(n, c);
 }
 
+/* Returns true, with an error in c->reply, if the transaction has no room for a command with `bytes` of arguments. */
+static bool is_full(struct call *c, const struct multi_state *m, size_t bytes)
+{
+    const struct version_limits *limits = doors_limits(c->n);
+    size_t queued = m->commands.len + bytes + (1 + (size_t)c->argc) * sizeof(uint32_t);
+    if (!limits->runs_to_end) {
+        if (m->n < limits->unit_commands && queued <= limits->unit_bytes) {
+            return false;
+        }
+        call_error(c, "LIMIT", "a transaction may have at most %u commands and %u MiB: split it into smaller ones",
+                   limits->unit_commands, limits->unit_bytes >> 20);
+    } else if (m->args_bytes + bytes > limits->unit_bytes) {
+        call_error(c, "LIMIT", "the arguments of a transaction may have at most %u MiB: nothing will be done",
+                   limits->unit_bytes >> 20);
+    } else if (queued + m->watched.len + (size_t)m->n * STEP_MEMORY_BYTES > client_memory_per_request(c->n)) {
+        call_error(c, "LIMIT",
+                   "the transaction needs more memory than one client may use (CLIENT_MEMORY): nothing will be done");
+    } else {
+        return false;
+    }
+    return true;
+}
+
 /* Returns true, with an error in c->reply, if the command cannot be added to the transaction or the cluster version
- * does not support transactions. `bytes` is the size of the queue including this command. */
+ * does not support transactions. `bytes` is the sum of the command's arguments. */
 static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
 {
     uint32_t cluster_version = consensus_is_bft(c->n->opt.protocol) ? FEATURE_BFT_TRANSACTIONS : FEATURE_TRANSACTIONS;
@@ -78,22 +112,19 @@ static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
         const char *reason = absent_command_reason(c->argv[0]);
         call_error(c, "ERR", "'%s' cannot be part of a transaction; %s", name,
                    reason != NULL ? reason : "send it without MULTI");
-    } else if (m->n == LIMIT_TRANSACTION_COMMANDS || bytes > LIMIT_COMMAND_BYTES) {
-        call_error(c, "LIMIT", "a transaction may have at most %d commands and %d MiB: split it into smaller ones",
-                   LIMIT_TRANSACTION_COMMANDS, LIMIT_COMMAND_BYTES >> 20);
     } else {
-        return !engine_fits_transaction(c, "ERR");
+        return is_full(c, m, bytes) || !engine_fits_transaction(c, "ERR");
     }
     return true;
 }
 
 bool multi_state_add(struct call *c, struct multi_state *m)
 {
-    size_t bytes = sizeof(uint32_t);
+    size_t bytes = 0;
     for (uint32_t i = 0; i < c->argc; i++) {
-        bytes += sizeof(uint32_t) + c->argv[i].len;
+        bytes += c->argv[i].len;
     }
-    if (refuse(c, m, m->commands.len + bytes)) {
+    if (refuse(c, m, bytes)) {
         return false;
     }
     buf_put_u32(&m->commands, c->argc);
@@ -101,6 +132,7 @@ bool multi_state_add(struct call *c, struct multi_state *m)
         buf_put_bytes(&m->commands, c->argv[i]);
     }
     m->n++;
+    m->args_bytes += bytes;
     m->max_argc = c->argc > m->max_argc ? c->argc : m->max_argc;
     m->runs_alone |= !command_uses_engine(c->cmd);
     return true;

@@ -14,10 +14,11 @@ struct multi_state {
     struct buf commands;
     /* The number of queued commands. */
     uint32_t n;
-    uint32_t max_argc; /* the largest argument count among them */
-    bool runs_alone;   /* a command does not use the engine, so EXEC may not overlap with other commands */
-    uint64_t exec_ms;  /* when the current attempt of EXEC began, or 0 */
-    uint64_t until_ms; /* the deadline for retries; 0 until all handlers have run once */
+    uint64_t args_bytes; /* the sum of their arguments */
+    uint32_t max_argc;   /* the largest argument count among them */
+    bool runs_alone;     /* a command does not use the engine, so EXEC may not overlap with other commands */
+    uint64_t exec_ms;    /* when the current attempt of EXEC began, or 0 */
+    uint64_t until_ms;   /* the deadline for retries; 0 until all handlers have run once */
     /* The checks that WATCH added, which precede the commands in the transaction. Each holds the arguments of
      * multi_watch() from `group` on. */
     struct buf watched;
@@ -49,8 +50,8 @@ bool multi_state_add(struct call *c, struct multi_state *m);
  * returns true. Returns false if the command must run now. */
 bool multi_add_command(struct call *c);
 
-/* Returns true if further watched keys would not fit into a log entry. */
-bool multi_watch_is_full(const struct conn *c);
+/* Returns true if the keys of this WATCH would not fit into the connection's transaction. */
+bool multi_watch_is_full(const struct call *c);
 
 /* Makes the connection's next transaction depend on a key being unchanged since log index `index`. `was` describes the
  * key's state at that index, and is passed on to the state machine. */

@@ -5,6 +5,16 @@
 
 #include "nodes/doors/door.h"
 
+/* Sets the limits of a connection's parser and output, which depend on its authentication and the cluster version. */
+void conn_set_limits(const struct node *n, struct conn *c);
+
+/* Returns true if the command accepts any arguments within doors_limits(), and not only those that fit one entry. */
+static inline bool command_takes_any_size(const struct node *n, const struct command *cmd)
+{
+    return doors_limits(n)->runs_to_end && cmd != NULL &&
+           (cmd->flags & CMD_MANY_BYTES || (cmd->exec != NULL && !(cmd->traits & TRAIT_SCRIPTS_ONLY)));
+}
+
 /* Estimates the units of work of a command with argc arguments (its name included) and this size on the wire. */
 static inline uint64_t command_work(uint32_t argc, size_t bytes)
 {
@@ -75,6 +85,10 @@ void input_gate_leave(struct node *n, struct conn *c);
 /* Returns the memory that counts towards CLIENT_MEMORY, not including connections that are already being closed to
  * enforce that limit. */
 uint64_t client_memory_used(const struct node *n);
+
+/* Returns the memory that one command or transaction may take. A larger one is refused, because CLIENT_MEMORY would
+ * close its connection. */
+uint64_t client_memory_per_request(const struct node *n);
 
 /* If clients hold more than CLIENT_MEMORY, closes those that hold the most until the rest fits. The connections stay
  * allocated until the driver reports them closed. */

@@ -3,13 +3,14 @@
  * Invariant: a connection is in doors.unauthenticated, oldest first, exactly while its client is not authenticated.
  *
  * At the connection limit, the oldest of them is closed to make room for a new client, so they cannot lock out clients
- * that know the password. set_limits() bounds their input and output, and conn_clock.c bounds their time. */
+ * that know the password. conn_set_limits() bounds their input and output, and conn_clock.c bounds their time. */
 #include "nodes/doors/door.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/overload.h"
 
 #include "utils/limits.h"
 
-static void set_limits(const struct node *n, struct conn *c)
+void conn_set_limits(const struct node *n, struct conn *c)
 {
     bool authenticated = c->authenticated;
     struct resp_limits l = {
@@ -20,6 +21,12 @@ static void set_limits(const struct node *n, struct conn *c)
         .command_bytes_max = authenticated ? LIMIT_MANY_BYTES : LIMIT_PREAUTH_BYTES,
         .skip_bytes_max = authenticated ? LIMIT_SKIP_BYTES : 0,
     };
+    const struct version_limits *limits = doors_limits(n);
+    if (authenticated && limits->runs_to_end) {
+        l.whole_bytes_max = limits->element_bytes;
+        l.args_bytes_max = limits->unit_bytes;
+        l.command_bytes_max = client_memory_per_request(n);
+    }
     resp_parser_set_limits(&c->resp, &l);
     c->resp.accepts_long = authenticated;
     c->output_max = authenticated ? n->doors->output_max : LIMIT_PREAUTH_BYTES;
@@ -37,7 +44,7 @@ void conn_set_authenticated(struct node *n, struct conn *c, bool authenticated)
     } else if (list_empty(&c->unauthenticated)) {
         list_push_back(&n->doors->unauthenticated, &c->unauthenticated);
     }
-    set_limits(n, c);
+    conn_set_limits(n, c);
 }
 
 void log_unauthenticated(struct node *n, const struct conn *c, const char *what)

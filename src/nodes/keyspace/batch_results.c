@@ -282,9 +282,8 @@ static bool reply_is_valid(const struct open_batch *b, struct reader results, si
     return reader_done(&results) && grant_bytes == lines * LINE_GRANT_BYTES;
 }
 
-void batch_done(struct node *n, struct request *r, struct reply a)
+void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent)
 {
-    struct open_batch *b = (struct open_batch *)(uintptr_t)r->arg;
     struct reader in = reader_of(a.bytes);
     uint64_t index = reader_u64(&in);
     struct reader results = reader_of(reader_bytes(&in));
@@ -305,7 +304,7 @@ void batch_done(struct node *n, struct request *r, struct reply a)
         if (u->bytes[0] & UNIT_LINE) {
             /* The leader treats a resent request as a new write, which invalidates this node's copy. */
             grant = line_grant_read(&in);
-            grant.owned = grant.owned && r->tries == 0;
+            grant.owned = grant.owned && !resent;
         }
         complete_unit(n, u, &result, index, &grant);
     }

@@ -1,6 +1,7 @@
 /* Implements the client queues (client_queue.h), and builds batches from them. batch_results.c handles the replies. */
 #include "nodes/keyspace/client_queue_internal.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/blocking.h"
@@ -93,6 +94,13 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
     u->queue = q;
     u->route = *route;
     u->len = len;
+    /* The units that must share their batch with others, or with a cached copy's state, always fit an entry. */
+    u->is_large = bound_reached(q->n->opt.bounds, BOUND_WHOLE_UNIT_BYTES, len) &&
+                  q->n->cluster_version >= FEATURE_LONG_COMMANDS && !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) &&
+                  route->followers == 0 && route->done == NULL;
+    if (u->is_large) {
+        q->n->doors->large_unit_bytes += len;
+    }
     unit_write(u->bytes, unit);
     if (route->omitted_scripts.len > 0) {
         memcpy(u->bytes + len, route->omitted_scripts.ptr, route->omitted_scripts.len);
@@ -104,6 +112,9 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
 void pending_unit_free(struct pending_unit *take_u)
 {
     struct engine_node *e = engine_node(take_u->queue->n);
+    if (take_u->is_large) {
+        take_u->queue->n->doors->large_unit_bytes -= take_u->len;
+    }
     if (take_u->len + take_u->route.omitted_scripts.len <= SMALL_UNIT_BYTES && e->n_spare_units < SPARE_UNITS_MAX) {
         list_push_front(&e->spare_units, &take_u->link);
         e->n_spare_units++;
@@ -217,9 +228,9 @@ void client_queue_unit_landed(struct client_queue *q)
 
 /* --- Batches */
 
-static struct engine_group *engine_group(const struct node *n, uint32_t group)
+static bool goes_alone(const struct pending_unit *u)
 {
-    return n->groups[group].priv[SERVICE_TRANSACTIONS];
+    return u->route.service_ops || u->is_large;
 }
 
 /* Returns the batch that takes a unit, or NULL if the unit must wait because its client has units in a full batch. */
@@ -227,11 +238,11 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
                                     struct list *all)
 {
     struct open_batch **filling = &engine_group(n, u->route.group)->filling[class], *b = *filling;
-    if (b != NULL && !u->route.service_ops && b->n + u->route.followers < LIMIT_BATCH_UNITS &&
+    if (b != NULL && !goes_alone(u) && b->n + u->route.followers < LIMIT_BATCH_UNITS &&
         (u->bytes[0] & UNIT_CONTINUES || !bound_reached(n->opt.bounds, BOUND_BATCH_BYTES, b->bytes + u->len))) {
         return b;
     }
-    if (u->queue->in_flight > 0 && (b != NULL || u->route.service_ops)) {
+    if (u->queue->in_flight > 0 && (b != NULL || goes_alone(u))) {
         return NULL;
     }
     b = xmalloc(sizeof *b);
@@ -240,7 +251,7 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
         (u->route.service_ops ? BATCH_SERVICE_OPS : 0) | (class == CLASS_AWAITS_BUDGET ? BATCH_AWAITS_BUDGET : 0);
     list_init(&b->units);
     list_push_back(all, &b->link);
-    *filling = u->route.service_ops ? *filling : b;
+    *filling = goes_alone(u) ? *filling : b;
     return b;
 }
 
@@ -261,7 +272,7 @@ static uint32_t sendable_units(struct client_queue *q, enum batch_class *class)
         one_group = one_group && route->group == first->group;
         one_kind = one_kind && route->order == first->order;
         bool differs = apart && (needs_space(route) || route->reads_only != first->reads_only);
-        if (count > 0 && ((!one_group && !one_kind) || first->service_ops || differs)) {
+        if (count > 0 && ((!one_group && !one_kind) || goes_alone(first_unit(&q->waiting)) || differs)) {
             break;
         }
         writes |= !route->reads_only;
@@ -297,23 +308,39 @@ static void take_units(struct client_queue *q, struct list *all)
     }
 }
 
-static void submit_batch(struct node *n, struct open_batch *b)
+struct request *batch_request_new(struct node *n, uint32_t group, enum request_kind kind, uint8_t flags,
+                                  request_done_fn done)
 {
-    bool reads = b->class == CLASS_READS;
-    struct request *r = request_new(n, b->group, reads ? REQUEST_READ : REQUEST_WRITE, false, batch_done);
-    struct batch head = {request_id_of(n, r), request_low(n, b->group, false), n->wall_ms, b->flags, SLICE_NONE};
-    r->arg = (uintptr_t)b;
-    r->items = b->n;
-    r->metric = reads ? METRIC_REQUEST_READ : METRIC_REQUEST_WRITE;
-    buf_reserve(&r->payload, sizeof head + b->bytes + b->n * sizeof(uint32_t));
+    struct request *r = request_new(n, group, kind, false, done);
+    struct batch head = {request_id_of(n, r), request_low(n, group, false), n->wall_ms, flags, SLICE_NONE};
+    r->metric = kind == REQUEST_READ ? METRIC_REQUEST_READ : METRIC_REQUEST_WRITE;
     buf_put_u8(&r->payload, SERVICE_ENGINE);
     batch_put_head(&r->payload, &head);
+    return r;
+}
+
+static void batch_done(struct node *n, struct request *r, struct reply a)
+{
+    batch_finish(n, (struct open_batch *)(uintptr_t)r->arg, a, r->tries > 0);
+}
+
+static void submit_batch(struct node *n, struct open_batch *b)
+{
+    list_remove(&b->link);
+    list_push_back(&engine_node(n)->batches, &b->link);
+    if (first_unit(&b->units)->is_large) {
+        unit_upload_add(n, b);
+        return;
+    }
+    struct request *r =
+        batch_request_new(n, b->group, b->class == CLASS_READS ? REQUEST_READ : REQUEST_WRITE, b->flags, batch_done);
+    r->arg = (uintptr_t)b;
+    r->items = b->n;
+    buf_reserve(&r->payload, b->bytes + b->n * sizeof(uint32_t));
     list_each (it, &b->units) {
         const struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, link);
         buf_put_bytes(&r->payload, slice_of(u->bytes, u->len));
     }
-    list_remove(&b->link);
-    list_push_back(&engine_node(n)->batches, &b->link);
     request_submit(n, r);
 }
 
@@ -386,6 +413,10 @@ void client_queues_close(struct node *n)
         free_units(&q->fetching);
         buf_fini(&q->keys_read);
         free(q);
+    }
+    for (uint32_t group = 0; group < n->opt.groups; group++) {
+        buf_fini(&engine_group(n, group)->upload.error);
+        buf_fini(&engine_group(n, group)->proposed_uploads);
     }
     free_units(&e->spare_units);
     long_replies_expire(n, true);

@@ -5,7 +5,7 @@
 #define SYN_NODES_KEYSPACE_CLIENT_QUEUE_H
 
 #include "nodes/base_node/routing/write_pacer.h"
-#include "nodes/keyspace/long_reply.h"
+#include "nodes/legacy/long_reply.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/node_state.h"
 
@@ -20,12 +20,30 @@ struct transaction;
  * CLASS_FREES is for the units that free space, after the leader has refused them together with other writes. */
 enum batch_class { CLASS_READS, CLASS_WRITES, CLASS_FREES, CLASS_AWAITS_BUDGET, BATCH_CLASSES };
 
+/* The large units that this node is sending to a group (unit_upload.c). A zeroed struct has none. */
+struct unit_upload {
+    struct open_batch *first, *last; /* The first is being sent, and the others wait. */
+    uint64_t number;                 /* see struct upload_part */
+    uint64_t sent;                   /* the offset of the next part */
+    uint64_t rewind_to;              /* where to continue because the group ignored a part, or UINT64_MAX */
+    uint32_t in_flight;              /* the unanswered requests */
+    bool advancing;
+    struct buf error; /* why a part has failed */
+};
+
 /* The engine's private memory for each group. */
 struct engine_group {
     struct open_batch *filling[BATCH_CLASSES]; /* the batches that engine_flush() is filling */
-    bool is_voting;                            /* a vote on the ceiling is in flight (ceiling.h) */
-    uint64_t ceiling_log_ms;                   /* when a command that reaches the ceiling may next be logged */
+    struct unit_upload upload;
+    /* With write-back, the u64 index, u64 term and declared keys (as `bytes`) of each BATCH_UPLOADED that this leader
+     * has proposed and not applied. It must release those keys even if the upload is gone by then. */
+    struct buf proposed_uploads;
 };
+
+static inline struct engine_group *engine_group(const struct node *n, uint32_t group)
+{
+    return n->groups[group].priv[SERVICE_TRANSACTIONS];
+}
 
 /* Hashes of the pairs of a group and a script whose text the node has recently sent there. */
 struct sent_scripts {
@@ -89,6 +107,9 @@ void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, c
 /* Queues a unit of this node's own, whose only step is an operation of handover.h. route->done must be set. Such units
  * are sent in the order in which they were added. */
 void client_queue_add_handover(struct node *n, slice_t op, slice_t declared_keys, const struct unit_route *route);
+
+/* Returns the encoded unit of the BATCH_UPLOADED that this node has in flight to the group. */
+slice_t unit_upload_current(const struct node *n, uint32_t group);
 
 /* Returns true if a write for this group is waiting for the next batch. */
 bool client_queues_will_write(const struct node *n, uint32_t group);

@@ -10,6 +10,7 @@ struct pending_unit {
     struct client_queue *queue;
     struct unit_route route;
     uint64_t number; /* its position among all units that were added to its queue */
+    bool is_large;   /* it is uploaded in parts, as a batch of its own */
     size_t len;
     uint8_t bytes[]; /* the encoded unit, whose first byte holds its flags; then route.omitted_scripts */
 };
@@ -42,6 +43,7 @@ struct open_batch {
     enum batch_class class;
     uint8_t flags;
     size_t bytes;
+    struct open_batch *next_upload;
 };
 
 static inline struct pending_unit *first_unit(const struct list *units)
@@ -56,7 +58,8 @@ static inline bool has_ask(const struct unit_route *route)
 
 static inline uint64_t unit_work(const struct pending_unit *u)
 {
-    return 1 + (u->len + u->route.omitted_scripts.len) / WORK_UNIT_BYTES;
+    /* A large unit counts against CLIENT_MEMORY instead, so that it does not throttle all other clients. */
+    return u->is_large ? 1 : 1 + (u->len + u->route.omitted_scripts.len) / WORK_UNIT_BYTES;
 }
 
 static inline void change_work(struct client_queue *q, int64_t change)
@@ -75,7 +78,14 @@ void pending_unit_free(struct pending_unit *take_u);
  * freed if it has none and its client has gone. */
 void client_queue_unit_landed(struct client_queue *q);
 
-/* Handles the reply to a batch, whose struct open_batch is the request's `arg`, and frees the batch. */
-void batch_done(struct node *n, struct request *r, struct reply a);
+/* Creates a request whose payload so far is the head of a batch. */
+struct request *batch_request_new(struct node *n, uint32_t group, enum request_kind kind, uint8_t flags,
+                                  request_done_fn done);
+
+/* Sends a batch whose only unit is large, and then calls batch_finish(). */
+void unit_upload_add(struct node *n, struct open_batch *b);
+
+/* Handles the reply to a batch, and frees the batch. `resent` says whether its request was sent more than once. */
+void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent);
 
 #endif

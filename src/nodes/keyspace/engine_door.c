@@ -1,6 +1,7 @@
 /* Routes clients' commands and transactions into the engine (engine_door.h). */
 #include "nodes/keyspace/engine_door.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/transaction.h"
@@ -20,7 +21,7 @@ struct command_keys {
     slice_t first;
     uint32_t group; /* that of the first key, or of the database if there is none */
     bool several_groups;
-    slice_t too_long; /* a key of more than LIMIT_KEY_BYTES, or empty */
+    slice_t too_long; /* a key that exceeds version_limits.key_bytes, or empty */
 };
 
 static void add_key(const struct node *n, struct command_keys *keys, slice_t key, struct buf *declared)
@@ -31,7 +32,7 @@ static void add_key(const struct node *n, struct command_keys *keys, slice_t key
         keys->group = group;
     }
     keys->several_groups |= group != keys->group;
-    keys->too_long = key.len > LIMIT_KEY_BYTES ? key : keys->too_long;
+    keys->too_long = !KEY_FITS(doors_limits(n), key) ? key : keys->too_long;
     if (declared != NULL) {
         buf_put_bytes(declared, key);
     }
@@ -274,6 +275,11 @@ static void run_here(struct call *c, const struct engine_call *e)
 static bool uses_line(const struct call *c, const struct engine_call *e, struct cache_place at, slice_t key)
 {
     const struct cacher *lines = cache_here(c->n)->cacher;
+    /* A line holds no long value, and a write through it must fit an entry. An MSET may have been split into SETs. */
+    if ((e->join == NULL ? c->large : e->argv[e->argc - 1].len > LIMIT_VALUE_BYTES) &&
+        c->n->cluster_version >= FEATURE_LONG_COMMANDS) {
+        return false;
+    }
     if (c->n->opt.cache_back) {
         return c->long_at == 0; /* A large value is never dirty in a line. */
     }
@@ -367,6 +373,10 @@ static void start(struct call *c, const struct engine_call *e, const struct comm
     }
     if (!via_line) {
         enqueue(n, e, keys, step, cookie, client_flags(c->conn));
+        if (c->large) {
+            door_buf_used(&engine_node(n)->steps);
+            door_buf_used(&engine_node(n)->keys);
+        }
         return;
     }
     ask->key_hash = at.hash;
@@ -477,20 +487,26 @@ static void read_at_leader(struct call *c, bool gets)
     }
 }
 
-/* A command on keys of one group is atomic, unless it has very many or the node uses write-back. Otherwise each key is
- * handled by itself. */
+/* Returns true if an MSET or DEL fits a unit of cluster version 8. */
+static bool fits_one_entry(const struct call *c)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 1; i < c->argc; i++) {
+        bytes += 2 * (sizeof(uint32_t) + c->argv[i].len);
+    }
+    return c->argc <= LIMITS_OF_VERSION_8.unit_commands && bytes <= LIMITS_OF_VERSION_8.unit_bytes;
+}
+
+/* A command on keys of one group is atomic, unless the node uses write-back. Otherwise each key is handled by itself.
+ */
 void engine_handle_keys(struct call *c)
 {
     struct engine_call e = engine_call_of(c);
     struct command_keys keys = find_keys(c->n, &e, NULL);
     bool values = c->cmd->key_step == 2, gets = strcmp(c->cmd->name, "MGET") == 0;
-    bool fits = !c->large || c->argc <= LIMIT_TRANSACTION_COMMANDS;
-    size_t bytes = 0;
-    for (uint32_t i = 1; i < c->argc && fits; i++) {
-        bytes += 2 * (sizeof(uint32_t) + c->argv[i].len);
-    }
-    bool atomic = c->cmd->flags & CMD_WRITE && !c->n->opt.cache_back && fits && bytes <= LIMIT_COMMAND_BYTES &&
-                  keys.n <= LIMIT_ATOMIC_KEYS;
+    bool any_size = c->n->cluster_version >= FEATURE_LONG_COMMANDS;
+    bool atomic =
+        !c->n->opt.cache_back && (c->cmd->flags & CMD_WRITE ? any_size || fits_one_entry(c) : any_size && c->large);
     bool reads_at_once = c->cmd->flags & CMD_READ && !c->n->opt.cache_back && !keys.several_groups && keys.n > 1 &&
                          !c->large && keys.n <= bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
     if (!keys.several_groups && (c->transaction != NULL || atomic || (keys.n == 1 && !gets))) {

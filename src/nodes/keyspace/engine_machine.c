@@ -10,8 +10,8 @@ enum { REC_HEAD = 1, REC_ORIGIN, REC_END = REC_ORIGIN + DEDUP_TABLES };
 /* The record of the eviction policies follows the head, if any were ever set. */
 enum { REC_POLICIES = SCRIPT_RECORD_KINDS_FROM - 1 };
 
-/* The value of engine_machine.table for the last table. */
-enum { HANDOVER_TABLE = DEDUP_TABLES + SCRIPTS_INVALID };
+/* The values of engine_machine.table for the last two tables. */
+enum { HANDOVER_TABLE = DEDUP_TABLES + SCRIPTS_INVALID, UPLOAD_TABLE };
 
 static void *create(struct node *n, uint32_t group)
 {
@@ -24,6 +24,7 @@ static void *create(struct node *n, uint32_t group)
     dedup_join(&m->dedup, &m->snap_writer, 1, REC_ORIGIN);
     script_table_init(&m->scripts, &m->snap_writer, 1 + DEDUP_TABLES);
     handover_table_init(&m->handovers, &m->snap_writer, 1 + DEDUP_TABLES + SCRIPT_CLASSES);
+    upload_table_init(&m->uploads, &m->snap_writer, 2 + DEDUP_TABLES + SCRIPT_CLASSES);
     return m;
 }
 
@@ -34,6 +35,7 @@ static void destroy(void *machine)
     dedup_fini(&m->dedup);
     script_table_fini(&m->scripts);
     handover_table_fini(&m->handovers);
+    upload_table_fini(&m->uploads);
     record_reader_fini(&m->in);
     free(m);
 }
@@ -55,14 +57,14 @@ static uint64_t state_hash(const void *machine)
 {
     const struct engine_machine *m = machine;
     return dedup_hash(&m->dedup) ^ policy_table_hash(&m->policies) ^ script_table_hash(&m->scripts) ^
-           handover_table_hash(&m->handovers);
+           handover_table_hash(&m->handovers) ^ upload_table_hash(&m->uploads);
 }
 
 static uint64_t snapshot_bytes(const void *machine)
 {
     const struct engine_machine *m = machine;
     return m->dedup.n_records * sizeof(struct record) + m->scripts.classes[SCRIPTS_LOADED].bytes +
-           m->scripts.classes[SCRIPTS_EVALUATED].bytes + m->handovers.bytes;
+           m->scripts.classes[SCRIPTS_EVALUATED].bytes + m->handovers.bytes + m->uploads.bytes;
 }
 
 static void begin_snapshot(void *machine, uint32_t version, struct buf *head, struct buf *files)
@@ -89,6 +91,9 @@ static void begin_snapshot(void *machine, uint32_t version, struct buf *head, st
 
 static bool write_table(struct engine_machine *m, size_t bytes)
 {
+    if (m->table == UPLOAD_TABLE) {
+        return upload_table_write(&m->uploads, bytes);
+    }
     if (m->table == HANDOVER_TABLE) {
         return handover_table_write(&m->handovers, bytes);
     }
@@ -102,7 +107,7 @@ static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t 
     struct snap_writer *writer = &m->snap_writer;
     *id = SERVICE_TRANSACTIONS;
     while (writer->active && (m->empty || write_table(m, bytes))) {
-        if (m->table++ == HANDOVER_TABLE || m->empty) {
+        if (m->table++ == UPLOAD_TABLE || m->empty) {
             if (!m->empty) {
                 record_end(&writer->out, record_begin(&writer->out, REC_END));
             }
@@ -133,6 +138,9 @@ static bool load(void *arg, uint8_t kind, slice_t body)
     }
     if (kind == REC_POLICIES) {
         return policy_table_decode(body, &m->policies);
+    }
+    if (kind == UPLOAD_RECORD_KIND) {
+        return upload_table_restore(&m->uploads, body);
     }
     if (kind == HANDOVER_RECORD_KIND) {
         return handover_table_restore(&m->handovers, body);

@@ -1,6 +1,6 @@
 /* The replicated state of the command engine. It remembers the replies to recent batches, so that a request which is
- * resent after a change of leader is not applied twice (state_machine/dedup.h), the group's scripts, and the
- * handovers of blocking pops. */
+ * resent after a change of leader is not applied twice (state_machine/dedup.h), the group's scripts, the
+ * handovers of blocking pops, and the large units that are being uploaded. */
 #ifndef SYN_NODES_KEYSPACE_ENGINE_MACHINE_H
 #define SYN_NODES_KEYSPACE_ENGINE_MACHINE_H
 
@@ -8,6 +8,7 @@
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/handover_table.h"
 #include "nodes/keyspace/script_table.h"
+#include "nodes/keyspace/upload_table.h"
 #include "nodes/node_state.h"
 #include "nodes/state_machine/dedup.h"
 #include "nodes/state_machine/snapshot_records.h"
@@ -18,8 +19,9 @@ struct engine_machine {
     struct script_table scripts;
     struct policy_table policies; /* the eviction policies */
     struct handover_table handovers;
+    struct upload_table uploads;
     struct snap_writer snap_writer;
-    uint8_t table; /* what the snapshot is writing: a deduplication table, a class of scripts, or the handovers */
+    uint8_t table; /* what the snapshot is writing: a deduplication table, scripts, handovers or uploads */
     bool empty;    /* true if no entry preceded the current snapshot */
     /* The log time (the group's own clock) of the newest entry, and a digest of all entries and their replies. While
      * the digest is 0 the snapshot is empty, so that releases without this machine can read the group's snapshot. */

@@ -61,6 +61,42 @@ const struct command *engine_find_command(struct node *n, slice_t name)
     return e->commands[at];
 }
 
+/* --- Decoding */
+
+/* A batch in a request or an entry. */
+struct received_batch {
+    struct batch b;          /* It has no units if it is a BATCH_PART, or if its upload is missing. */
+    struct upload_part part; /* of a BATCH_PART or BATCH_UPLOADED */
+    struct upload *upload;   /* the owner of the units of a BATCH_UPLOADED, or NULL */
+};
+
+/* Decodes a batch under a cluster version. Returns false if it is malformed. */
+static bool receive_batch(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)
+{
+    struct batch *b = &in->b;
+    in->upload = NULL;
+    if (!batch_decode_head(op, b)) {
+        return false;
+    }
+    if (version < FEATURE_LONG_COMMANDS) {
+        b->flags &= (uint8_t) ~(BATCH_PART | BATCH_UPLOADED);
+    }
+    if (b->flags & (BATCH_PART | BATCH_UPLOADED)) {
+        if (!upload_part_decode(b->units, &in->part)) {
+            return false;
+        }
+        struct upload *u =
+            upload_table_find(&engine_machine(g)->uploads, (struct request_id){b->req.origin, in->part.number});
+        if (b->flags & BATCH_PART || u == NULL || u->bytes.len != in->part.offset) {
+            b->units = SLICE_NONE;
+            return true;
+        }
+        in->upload = u;
+        b->units = buf_slice(&u->bytes);
+    }
+    return batch_units_are_valid(b, version_limits(version));
+}
+
 /* --- The parts of a batch that other services look at */
 
 /* Appends the declared keys of the units that have all of `flags`, in the format of command_writes.h. */
@@ -100,27 +136,33 @@ static bool service_request(const struct node *n, const struct batch *b, const s
 bool engine_register_sessions(struct node *n, struct request *r)
 {
     struct batch b;
-    struct buf payload = {0};
-    bool valid = batch_decode(operation(buf_slice(&r->payload)), &b), any = false;
+    struct buf payload = {0}, uploaded = {0};
+    bool valid = batch_decode_head(operation(buf_slice(&r->payload)), &b), any = false;
+    if (valid && b.flags & BATCH_UPLOADED) {
+        buf_put_bytes(&uploaded, unit_upload_current(n, r->group));
+        b.units = buf_slice(&uploaded);
+    }
     services_each (s) {
         if (valid && !any && service_request(n, &b, *s, &payload) && (*s)->txn_ops->register_missing != NULL) {
             any = (*s)->txn_ops->register_missing(n, r, operation(buf_slice(&payload)));
         }
     }
     buf_fini(&payload);
+    buf_fini(&uploaded);
     return any;
 }
 
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
-    struct batch b;
+    struct received_batch in;
     struct buf payload = {0};
     if (e->id != SERVICE_ENGINE) {
         return legacy_transaction_authorize(g, e);
     }
-    bool allowed = batch_decode(e->op, &b) && (origin_is(b.req.origin, e->origin) || MUTANT("ENGINE_ORIGIN"));
+    bool allowed = receive_batch(g, g->cluster_version, e->op, &in) &&
+                   (origin_is(in.b.req.origin, e->origin) || MUTANT("ENGINE_ORIGIN"));
     services_each (s) {
-        if (allowed && service_request(group_cache(g)->n, &b, *s, &payload)) {
+        if (allowed && service_request(group_cache(g)->n, &in.b, *s, &payload)) {
             struct applied_op part = *e;
             part.id = (*s)->id;
             part.op = operation(buf_slice(&payload));
@@ -145,7 +187,7 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
     bool executed = execute_batch(x, b, reply, &work);
     cache_commands_end(x->n, x->g);
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
-    costly_add_work(x->n, work);
+    costly_add_work(x->n, work + (reply->len > UNIT_REPLY_BYTES ? reply->len : 0));
     if (work >= BUSY_LONG_WORK) {
         group_clock_on_long_entry(x->g, e);
         space_on_long_entry(x->g, work);
@@ -161,16 +203,63 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
     return executed;
 }
 
+static void apply_part(struct node *n, struct node_group *g, const struct applied_op *e,
+                       const struct received_batch *in)
+{
+    struct engine_machine *m = engine_machine(g);
+    uint64_t origin = in->b.req.origin;
+    uint8_t reply[sizeof(uint64_t)];
+    upload_table_expire(&m->uploads, e->time_ms);
+    uint64_t stored =
+        upload_table_add(&m->uploads, e->requester != 0 ? e->requester : origin, origin, &in->part, e->time_ms);
+    m->digest = hash_u64(m->digest ^ hash_u64(e->index) ^ stored);
+    le64_put(reply, stored);
+    group_send_result(n, g, in->b.req, slice_of(reply, sizeof reply));
+}
+
+/* Returns true if every replica is holding so many replies for the node that it must take them before it gets more. */
+static bool remembers_too_much(struct dedup *d, uint64_t origin)
+{
+    uint64_t bytes = 0;
+    if (d->reply_bytes >= LIMIT_UNIT_BYTES) {
+        list_each (it, &dedup_origin_find(d, origin)->records) {
+            bytes += CONTAINER_OF(it, struct record, in_origin)->len;
+        }
+    }
+    return bytes >= LIMIT_UNIT_BYTES;
+}
+
+/* Appends the keys that this leader declared when it proposed the entry (engine_group.proposed_uploads). */
+static void take_proposed_keys(struct buf *proposed, const struct applied_op *e, struct buf *declared)
+{
+    while (proposed->len > 0) {
+        struct reader r = reader_of(buf_slice(proposed));
+        uint64_t index = reader_u64(&r), term = reader_u64(&r);
+        if (term > e->term || (term == e->term && index > e->index)) {
+            return;
+        }
+        slice_t keys = reader_bytes(&r);
+        buf_append_slice(declared, term == e->term && index == e->index ? keys : SLICE_NONE);
+        buf_consume(proposed, proposed->len - reader_left(&r));
+    }
+    buf_fini(proposed);
+}
+
 static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct engine_machine *m = engine_machine(g);
-    struct batch b;
+    struct received_batch in;
     if (e->id != SERVICE_ENGINE) {
         legacy_transaction_apply(n, g, e);
         return;
     }
-    if (g->cluster_version < FEATURE_ENGINE || !batch_decode(e->op, &b)) {
+    if (g->cluster_version < FEATURE_ENGINE || !receive_batch(g, g->cluster_version, e->op, &in)) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
+        return;
+    }
+    const struct batch b = in.b;
+    if (b.flags & BATCH_PART) {
+        apply_part(n, g, e, &in);
         return;
     }
     uint64_t wall_ms = e->wall_ms != 0 ? e->wall_ms : b.wall_ms;
@@ -181,6 +270,8 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     if (!m->no_dedup) {
         dedup_advance(&m->dedup, b.req, b.low, e->time_ms);
         remembered = dedup_find(&m->dedup, b.req);
+        x.requester_is_full = remembers_too_much(&m->dedup, b.req.origin) &&
+                              g->cluster_version >= FEATURE_LONG_COMMANDS && in.upload == NULL;
     }
     bool is_new = m->no_dedup || (remembered == NULL && !dedup_too_old(&m->dedup, b.req));
     bool unregistered = is_new && !execute_entry(&x, &b, &reply);
@@ -190,9 +281,15 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
         dedup_add(&m->dedup, b.req, e->time_ms, 0, buf_slice(&reply));
     }
     m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));
-    if (group_cache(g)->home != NULL) {
+    if (b.flags & BATCH_UPLOADED) {
+        take_proposed_keys(&engine_group(n, g->id)->proposed_uploads, e, &declared);
+    } else if (group_cache(g)->home != NULL) {
         put_declared_keys(&b, n->opt.cache_back ? 0 : UNIT_LINE, &declared);
     }
+    if (in.upload != NULL && !unregistered) {
+        upload_table_remove(&m->uploads, in.upload);
+    }
+    upload_table_expire(&m->uploads, e->time_ms);
     struct command_writes writes = {.index = e->index,
                                     .req = b.req,
                                     .repeated = !is_new,
@@ -230,7 +327,8 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         resp_simple(reply, "OK");
         return QUERY_DONE;
     }
-    if (!batch_decode(operation(buf_slice(&rd->query)), &b)) {
+    if (!batch_decode_head(operation(buf_slice(&rd->query)), &b) ||
+        !batch_units_are_valid(&b, version_limits(cluster_version_of(n, g)))) {
         return QUERY_UNKNOWN;
     }
     /* Reads that are over this turn's budget wait, like entries. */
@@ -239,7 +337,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         return QUERY_LATER;
     }
     bool is_bft = consensus_is_bft(n->opt.protocol);
-    struct execution x = {.n = n, .g = g};
+    struct execution x = {.n = n, .g = g, .requester_is_full = !reply_transfers_have_room(n, rd->from)};
     if (is_bft) {
         x.now_ms = g->applied_time;
         x.wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms;
@@ -281,11 +379,12 @@ bool engine_batch_is_retryable(slice_t op)
 {
     struct batch b;
     struct unit u;
-    if (!batch_decode(op, &b)) {
+    if (!batch_decode_head(op, &b) || b.flags & BATCH_PART) {
         return false;
     }
     struct reader units = reader_of(b.units);
-    return b.flags & BATCH_AWAITS_BUDGET || (batch_next_unit(&units, &u) && u.flags & UNIT_DECLARED_ONLY);
+    return b.flags & (BATCH_AWAITS_BUDGET | BATCH_UPLOADED) ||
+           (batch_next_unit(&units, &u) && u.flags & UNIT_DECLARED_ONLY);
 }
 
 static enum space_need space_needed(slice_t payload)
@@ -319,10 +418,16 @@ static bool find_appends(struct node *n, struct node_group *g, const struct batc
     return found;
 }
 
+static bool was_applied(const struct node_group *g, struct request_id req)
+{
+    struct dedup *dedup = &engine_machine(g)->dedup;
+    return dedup_find(dedup, req) != NULL || dedup_too_old(dedup, req);
+}
+
 static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *st)
 {
-    struct batch b;
+    struct received_batch in;
     struct buf scratch = {0};
     if (a->payload.ptr[0] != SERVICE_ENGINE) {
         return legacy_transaction_intercept(n, g, a, st);
@@ -331,7 +436,18 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
         *st = waiters_admit(n, g, a);
         return true;
     }
-    bool waits = cluster_version_of(n, g) < FEATURE_ENGINE || !batch_decode(operation(a->payload), &b) ||
+    uint32_t version = cluster_version_of(n, g);
+    *st = FORWARD_NOT_READY;
+    if (version < FEATURE_ENGINE || !receive_batch(g, version, operation(a->payload), &in)) {
+        return true;
+    }
+    const struct batch b = in.b;
+    if (b.flags & BATCH_PART) {
+        return false;
+    }
+    /* The leader must see a unit to admit it, and the sender's replica may have applied the last part first. */
+    bool lacks_upload = b.flags & BATCH_UPLOADED && in.upload == NULL && !was_applied(g, b.req);
+    bool waits = lacks_upload || !reply_transfers_have_room(n, a->from) ||
                  (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
     if (!waits && node_memory_above(n, 4) && find_appends(n, g, &b, false)) {
         *st = FORWARD_BUSY;
@@ -342,7 +458,6 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
         put_declared_keys(&b, 0, &scratch);
     }
     waits = waits || !cache_commands_admit(n, g, buf_slice(&scratch));
-    *st = FORWARD_NOT_READY;
     services_each (s) {
         if (!waits && (*s)->intercept_write != NULL && service_request(n, &b, *s, &scratch)) {
             waits = (*s)->intercept_write(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)}, st);
@@ -354,16 +469,23 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
 
 static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
 {
-    struct batch b;
+    struct received_batch in;
     struct buf scratch = {0};
     if (a->payload.ptr[0] != SERVICE_ENGINE) {
         legacy_transaction_proposed(n, g, a);
         return;
     }
-    bool valid = batch_decode(operation(a->payload), &b);
+    bool valid = receive_batch(g, cluster_version_of(n, g), operation(a->payload), &in);
     syn_assert(valid);
-    struct dedup *dedup = &engine_machine(g)->dedup;
-    bool again = dedup_find(dedup, b.req) != NULL || dedup_too_old(dedup, b.req);
+    const struct batch b = in.b;
+    if (in.upload != NULL && n->opt.cache_back) {
+        struct buf *proposed = &engine_group(n, g->id)->proposed_uploads;
+        put_declared_keys(&b, 0, &scratch);
+        buf_put_u64(proposed, g->ticket_proposed);
+        buf_put_u64(proposed, g->term);
+        buf_put_bytes(proposed, buf_slice(&scratch));
+    }
+    bool again = was_applied(g, b.req);
     struct reader units = reader_of(b.units);
     for (struct unit u; batch_next_unit(&units, &u);) {
         cache_commands_proposed(n, g, a->from, u.keys, u.flags & UNIT_LINE, again);

@@ -5,7 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/handover.h"
-#include "nodes/keyspace/long_reply.h"
+#include "nodes/keyspace/reply_limits.h"
 #include "nodes/keyspace/memory_admission.h"
 #include "nodes/keyspace/scripting.h"
 #include "nodes/legacy/stream_adoption.h"
@@ -13,9 +13,6 @@
 #include "utils/mutant.h"
 
 enum {
-    SHORT_REPLY_BYTES = 60, /* A transaction keeps a reply of this size even beyond its limit. */
-    WAITING_READ_BYTES = 16 * 1024,
-    KEYS_READ_BYTES = 256 * 1024,
     WRITE_FILTER_BITS = 4096,
     KEPT_STEPS = 8,
     HANDLER_WORK = 3000, /* about the cost of an operation on a lock or a queue */
@@ -45,26 +42,6 @@ const struct command *execution_find_command(const struct execution *x, slice_t 
     return cmd != NULL && cmd->cluster_version > execution_version(x) ? NULL : cmd;
 }
 
-/* Only a single read outside the log can have a long reply. */
-static bool allows_long_reply(const struct execution *x)
-{
-    return x->entry == NULL && x->current.unit != NULL && !(x->current.unit->flags & UNIT_TRANSACTION);
-}
-
-static size_t command_reply_limit(const struct command_context *c)
-{
-    const struct execution *x = c->run;
-    if (c->in_script || (allows_long_reply(x) && long_replies_have_room(x->n))) {
-        return LONG_REPLY_BYTES_MAX;
-    }
-    /* Reads that are going to be deferred must not use up the batch's work, which would slow down every turn. */
-    if (allows_long_reply(x) && x->long_read_waits) {
-        return WAITING_READ_BYTES;
-    }
-    size_t left = x->current.replied_bytes < UNIT_REPLY_BYTES ? UNIT_REPLY_BYTES - x->current.replied_bytes : 0;
-    return left > SHORT_REPLY_BYTES ? left : SHORT_REPLY_BYTES;
-}
-
 void execute_command(struct command_context *c)
 {
     c->reply_start = c->reply->len;
@@ -76,6 +53,9 @@ void execute_command(struct command_context *c)
         c->cmd->exec(c);
     }
     if (c->stop != STOP_NONE) {
+        if (c->in_script && c->run->current.changed && command_limits(c)->runs_to_end) {
+            c->stop = STOP_WORK; /* A script that has written must not catch the error and continue. */
+        }
         c->run->current.exhausted = c->stop == STOP_WORK ? EXHAUSTED_WORK : EXHAUSTED_REPLY;
         if (c->stop == STOP_WORK) {
             /* Counting the work may have cost as much as doing it, so it must not be free to repeat. */
@@ -221,16 +201,29 @@ static enum unit_status refuse_malformed(struct buf *out)
     return refuse(out, "ERR", "the request is malformed: nothing was done, check that all nodes run the same release");
 }
 
-static enum unit_status refuse_exhausted(enum exhausted what, struct buf *out)
+static enum unit_status refuse_exhausted(const struct execution *x, enum exhausted what, struct buf *out)
 {
     if (what == EXHAUSTED_MEMORY) {
         return refuse(out, "OOM",
                       "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
     }
-    return refuse(out, "LIMIT",
-                  what == EXHAUSTED_WORK
-                      ? "the transaction would process too much data: nothing was done, do it in parts"
-                      : "the replies would have more than 3 MiB: nothing was done, read less at a time");
+    if (what == EXHAUSTED_WORK) {
+        return refuse(out, "LIMIT", "the transaction would process too much data: nothing was done, do it in parts");
+    }
+    resp_error(out, "LIMIT", "the replies would have more than %u MiB: nothing was done, read less at a time",
+               execution_limits(x)->reply_bytes >> 20);
+    return UNIT_REFUSED;
+}
+
+/* Ends a transaction that has written and then reached the ceiling. Its later commands must not run, because they may
+ * delete what the failed one was meant to read. */
+static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, struct buf *out)
+{
+    resp_error(
+        out, "LIMIT",
+        "the transaction was stopped at its command %u, where it reached the ceiling for %s: its earlier writes remain",
+        command, x->current.exhausted == EXHAUSTED_REPLY ? "replies" : "work");
+    return UNIT_REFUSED;
 }
 
 /* Returns true if the command has the option "FENCE resource token", and its key has seen a newer token. */
@@ -333,7 +326,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
                       "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
                       "was done");
     }
-    return memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(EXHAUSTED_MEMORY, out);
+    return memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
 }
 
 /* --- Units */
@@ -345,7 +338,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
     size_t start = out->len;
     enum unit_status status = check_transaction(x, b, &steps, out);
     u->reversible = true;
-    for (uint32_t i = 0; status == UNIT_DONE && i < steps.count; i++) {
+    for (uint32_t i = 0, commands = 0; status == UNIT_DONE && i < steps.count; i++) {
         const struct checked_step *next = i < KEPT_STEPS ? &steps.kept[i] : decode_step(x, &steps.others, &steps, i);
         const struct step *s = &next->step;
         size_t at = out->len, body = at + sizeof(uint32_t);
@@ -360,27 +353,21 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
             continue;
         }
         /* The reply to a lock or queue write is short, and the client's node needs it in its own format. */
-        if (out->len - start > UNIT_REPLY_BYTES && out->len - body > SHORT_REPLY_BYTES &&
-            (s->kind == STEP_COMMAND || s->query)) {
-            u->exhausted = EXHAUSTED_REPLY;
-            out->len = body;
-            resp_error(out, "LIMIT", "%s the replies exceed 3 MiB",
-                       stop == STOP_NONE ? "executed, but" : "not executed:");
+        if (out->len - start > UNIT_REPLY_BYTES && (s->kind == STEP_COMMAND || s->query)) {
+            transaction_limit_replies(x, stop, out, start, body);
         }
         le32_put(out->ptr + at, (uint32_t)(out->len - body));
+        commands++;
         if (u->exhausted != EXHAUSTED_NOTHING && (u->reversible || !u->changed)) {
             out->len = start;
-            status = refuse_exhausted(u->exhausted, out);
+            status = refuse_exhausted(x, u->exhausted, out);
+        } else if (u->exhausted >= EXHAUSTED_WORK && execution_limits(x)->runs_to_end) {
+            out->len = start;
+            undo_log_end(x, false);
+            return stop_at_ceiling(x, commands, out);
         }
     }
     undo_log_end(x, status != UNIT_DONE);
-    /* The frame also holds the results of earlier units, and the keys that a tracked unit has read. */
-    uint64_t reserved = 3 * bound_of(&BOUNDS_DEFAULT, BOUND_BATCH_REPLY_BYTES) / 2 + KEYS_READ_BYTES;
-    if (out->len - start > LIMIT_FRAME_BYTES - reserved) {
-        out->len = start;
-        return refuse(out, "LIMIT",
-                      "all of the transaction was done, but its replies are too large: read less at a time");
-    }
     return status;
 }
 
@@ -389,7 +376,6 @@ static enum unit_status run_single(struct execution *x, struct buf *out)
     struct unit_state *u = &x->current;
     struct reader r = reader_of(u->unit->steps);
     struct step s;
-    size_t start = out->len;
     bool single = step_next(&r, &s) && reader_done(&r);
     if (single && s.kind == STEP_HANDOVER && handover_execute(x, s.bytes, out)) {
         undo_log_end(x, false);
@@ -402,19 +388,6 @@ static enum unit_status run_single(struct execution *x, struct buf *out)
     u->reversible = cmd->traits & TRAIT_GROWS && cmd->last_key != cmd->first_key;
     run_command(x, cmd, &s, out);
     undo_log_end(x, u->reversible && u->exhausted != EXHAUSTED_NOTHING);
-    bool is_long = out->len - start > UNIT_REPLY_BYTES;
-    if (allows_long_reply(x) && !long_replies_have_room(x->n) && (is_long || u->exhausted == EXHAUSTED_REPLY)) {
-        out->len = start;
-        x->long_read_waits = true;
-        return UNIT_AWAITS_ROOM;
-    }
-    if (is_long && allows_long_reply(x) && !u->needs_entries) {
-        long_reply_keep(x->n, out, start);
-        u->has_long_reply = u->needs_entries = true;
-    } else if (is_long) {
-        out->len = start;
-        resp_error(out, "LIMIT", "the reply would have more than 3 MiB: read less at a time");
-    }
     return u->needs_entries ? UNIT_NEEDS_ENTRIES : UNIT_DONE;
 }
 
@@ -442,6 +415,9 @@ static enum unit_status run_unit(struct execution *x, const struct batch *b, enu
     status = has_scripts ? scripts_begin_unit(x, b, out) : status;
     if (status == UNIT_DONE) {
         status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, out);
+        if (out->len - body > UNIT_REPLY_BYTES || u->exhausted == EXHAUSTED_REPLY) {
+            status = unit_limit_reply(x, status, out, body);
+        }
         finish_services(x);
     }
     if (has_scripts) {
@@ -511,7 +487,8 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     const struct bounds *bounds = x->n->opt.bounds;
     struct reader r = reader_of(b->units);
     size_t start = results->len, client_start = start;
-    bool batch_full = streams_await_adoption(x->g), client_waits = false, has_lines = false;
+    bool batch_full = streams_await_adoption(x->g) || (x->entry != NULL && x->requester_is_full);
+    bool fits_frame = !execution_limits(x)->runs_to_end, client_waits = false, has_lines = false;
     uint32_t prefetched = prefetch_keys(x, r);
     int64_t unit_work = execution_limits(x)->unit_work;
     *work = 0;
@@ -522,14 +499,16 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
             client_waits = false;
         }
         batch_full |= bound_reached(bounds, BOUND_BATCH_WORK, *work) ||
-                      (x->entry != NULL && bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, at - start));
+                      (x->entry != NULL ? bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, at - start)
+                                        : at - start > UNIT_REPLY_BYTES);
         enum unit_status status = UNIT_DONE;
         bool continues = (u.flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && *work <= LIMIT_UNIT_WORK &&
                          at - start <= UNIT_REPLY_BYTES - LIMIT_VALUE_BYTES;
         if (client_waits ||
             (!continues && (batch_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, at - client_start)))) {
             status = UNIT_DEFERRED;
-        } else if (u.flags & UNIT_SCRIPTS && cache_sm_scripts_must_wait(cache_machine(x->g))) {
+        } else if (u.flags & UNIT_SCRIPTS && !(b->flags & BATCH_UPLOADED) &&
+                   cache_sm_scripts_must_wait(cache_machine(x->g))) {
             status = UNIT_AWAITS_BUDGET;
         }
         /* Storing the unit's own arguments is free, because the size of an entry limits them. */
@@ -538,7 +517,8 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         if (status == UNIT_UNREGISTERED) {
             return false;
         }
-        if (x->entry == NULL && at > start && results->len - start > UNIT_REPLY_BYTES && status < UNIT_DEFERRED) {
+        if (fits_frame && x->entry == NULL && at > start && results->len - start > UNIT_REPLY_BYTES &&
+            status < UNIT_DEFERRED) {
             results->len = at;
             status = run_unit(x, b, UNIT_DEFERRED, results);
             batch_full = true;

@@ -11,10 +11,9 @@
 #include "utils/map.h"
 
 enum {
-    /* The results of a batch must fit into one frame. A unit that may write starts only while they are small
-     * (BOUND_BATCH_REPLY_BYTES), and its replies are limited. A read outside the log can simply be repeated if its
-     * reply does not fit. */
+    /* A reply above this size is long. In cluster version 8 it is the limit of a unit, whose batch must fit a frame. */
     UNIT_REPLY_BYTES = LIMIT_FRAME_BYTES / 4 * 3,
+    KEYS_READ_BYTES = 256 * 1024, /* the longest list of keys that a tracked unit reports */
 };
 
 /* The limit that a command has run into. */
@@ -46,7 +45,7 @@ struct unit_state {
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
     bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
-    bool has_long_reply;     /* see long_reply.h */
+    bool has_long_reply;     /* see legacy/long_reply.h */
     bool large_stored;       /* the command's large argument became the value of a key */
     uint64_t version;        /* the version that the key of a UNIT_LINE had */
     size_t replied_bytes;    /* the size of the replies to the transaction's earlier steps */
@@ -85,6 +84,8 @@ struct execution {
 
     struct unit_state current;
     uint32_t scripts_run; /* by the whole batch */
+    /* The requesting node has yet to take earlier long replies. Its long reads, and all its units in an entry, wait. */
+    bool requester_is_full;
     bool long_read_waits; /* a read of the batch has been deferred for lack of room for its long reply */
     struct undo_log undo;
     struct buf split_strings; /* the keys of the ordinary strings that the current unit holds in parts */

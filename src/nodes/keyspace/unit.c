@@ -41,18 +41,18 @@ static inline bool decode_unit(slice_t bytes, struct unit *u)
     return valid;
 }
 
-static bool keys_are_valid(const struct unit *u)
+static bool keys_are_valid(const struct unit *u, const struct version_limits *limits)
 {
     uint32_t n = 0;
     for (slice_t rest = u->keys, key; rest.len > 0; n++) {
-        if (!take_field(&rest, &key) || key.len > LIMIT_KEY_BYTES) {
+        if (!take_field(&rest, &key) || !KEY_FITS(limits, key)) {
             return false;
         }
     }
     return !(u->flags & UNIT_LINE) || n == 1;
 }
 
-bool batch_decode(slice_t op, struct batch *b)
+bool batch_decode_head(slice_t op, struct batch *b)
 {
     struct reader r = reader_of(op);
     b->req.origin = reader_u64(&r);
@@ -61,15 +61,20 @@ bool batch_decode(slice_t op, struct batch *b)
     b->wall_ms = reader_u64(&r);
     b->flags = reader_u8(&r);
     b->units = slice_of(r.p, reader_left(&r));
+    return r.ok && b->req.origin != 0;
+}
+
+bool batch_units_are_valid(const struct batch *b, const struct version_limits *limits)
+{
     uint32_t n = 0;
-    for (slice_t rest = b->units, bytes; r.ok && rest.len > 0; n++) {
+    for (slice_t rest = b->units, bytes; rest.len > 0; n++) {
         struct unit u;
-        if (!take_field(&rest, &bytes) || !decode_unit(bytes, &u) || !keys_are_valid(&u) ||
+        if (!take_field(&rest, &bytes) || !decode_unit(bytes, &u) || !keys_are_valid(&u, limits) ||
             (u.flags & UNIT_SCRIPTS && !(b->flags & BATCH_SCRIPTS))) {
             return false;
         }
     }
-    return r.ok && b->req.origin != 0 && n > 0 && n <= (b->flags & BATCH_SERVICE_OPS ? 1 : LIMIT_BATCH_UNITS);
+    return n > 0 && n <= (b->flags & BATCH_SERVICE_OPS ? 1 : LIMIT_BATCH_UNITS);
 }
 
 /* These two write into space that has been reserved, and return the position after what they wrote. */

@@ -6,6 +6,7 @@
 
 #include "nodes/state_machine/dedup.h"
 #include "utils/buf.h"
+#include "utils/version_limits.h"
 
 /* The first byte of a batch, in the log and in a query. */
 enum { SERVICE_ENGINE = 12 };
@@ -15,7 +16,13 @@ enum batch_flags {
     BATCH_SERVICE_OPS = 2,   /* The batch is a single unit, which has steps of kind STEP_SERVICE_OP. */
     BATCH_AWAITS_BUDGET = 4, /* The leader proposes the batch only while the group has budget for scripts. */
     BATCH_FREES = 8,         /* No unit makes the data larger, so a nearly full disk accepts the batch. */
+    /* From cluster version 9 on, the head of these two is followed by a struct upload_part instead of units. */
+    BATCH_PART = 16,     /* The entry stores a part of an upload. Its reply is the u64 number of bytes stored so far. */
+    BATCH_UPLOADED = 32, /* The units are those of a complete upload. If that has expired, the reply has no results. */
 };
+
+/* A batch's reply begins with the log index and the length of the results. */
+enum { BATCH_REPLY_HEAD_BYTES = sizeof(uint64_t) + sizeof(uint32_t) };
 
 struct batch {
     struct request_id req;
@@ -99,7 +106,9 @@ struct unit_result {
 
 /* The encoders append to `out`. A decoder returns false if its input is malformed, and its result points into it. */
 void batch_put_head(struct buf *out, const struct batch *b);
-bool batch_decode(slice_t op, struct batch *b);
+/* Decodes the head, and leaves the rest unchecked in b->units. */
+bool batch_decode_head(slice_t op, struct batch *b);
+bool batch_units_are_valid(const struct batch *b, const struct version_limits *limits);
 
 void unit_put(struct buf *out, const struct unit *u);
 /* Works like unit_put(), but writes to `at`, which must have room for unit_size() bytes. */
@@ -107,7 +116,7 @@ void unit_write(uint8_t *at, const struct unit *u);
 size_t unit_size(const struct unit *u);
 bool unit_decode(slice_t bytes, struct unit *u);
 
-/* Reads the next unit of a batch that batch_decode() has accepted. Returns false after the last one. */
+/* Reads the next unit of a batch that batch_units_are_valid() has accepted. Returns false after the last one. */
 bool batch_next_unit(struct reader *r, struct unit *u);
 
 void step_put_command(struct buf *out, uint32_t db, uint32_t large_arg, const slice_t *argv, uint32_t argc);

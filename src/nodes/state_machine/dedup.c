@@ -83,6 +83,7 @@ static void record_free(struct dedup *d, struct record *r)
     list_remove(&r->in_origin);
     snap_remove(d->snap_writer, &d->tables[RECORDS], &r->in_age);
     d->n_records--;
+    d->reply_bytes -= r->len;
     free(r);
 }
 
@@ -199,6 +200,7 @@ void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t 
     list_push_back(&dedup_origin(d, req.origin, now_ms)->records, &r->in_origin);
     snap_add(d->snap_writer, &d->records_all, &r->in_age);
     d->n_records++;
+    d->reply_bytes += reply.len;
 }
 
 void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply)

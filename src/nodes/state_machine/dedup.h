@@ -73,6 +73,7 @@ struct dedup {
     struct map origins, records, idems;
     struct list origins_all, records_all, idems_all;
     uint32_t n_records, n_idems;
+    uint64_t reply_bytes;    /* the size of the replies in all records */
     struct origin *recent;   /* the one that was found last: a request looks for its own several times */
     struct snap_writer *snap_writer;         /* of the machine that it is a part of */
     struct snap_table tables[DEDUP_TABLES];

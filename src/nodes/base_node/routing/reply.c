@@ -39,6 +39,16 @@ void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply
                                : a.kind == REPLY_RESULT   ? FORWARD_RESULT
                                                           : FORWARD_REFUSED;
     m.u.forward_reply.payload = a.bytes;
+    bool has_transfers = n->opt.version_max >= FEATURE_LONG_COMMANDS && to->version_max >= FEATURE_LONG_COMMANDS;
+    if (has_transfers && req != 0 && bound_reached(n->opt.bounds, BOUND_WHOLE_REPLY_BYTES, a.bytes.len)) {
+        reply_transfer_begin(n, to, &m.u.forward_reply);
+        return;
+    }
+    if (a.bytes.len > LIMIT_FRAME_BYTES) {
+        m.u.forward_reply.status = reply_kind_is_sent(n, to) ? FORWARD_REFUSED : FORWARD_OK;
+        m.u.forward_reply.payload =
+            SLICE_LIT("-LIMIT the reply has more than 4 MiB: ask for less at a time, or upgrade this node\r\n");
+    }
     links_send(n, to, &m);
 }
 

@@ -4,22 +4,22 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/multi.h"
 
+/* The keys are queried this many at a time, so that a long list does not flood the leader. */
+enum { KEYS_AT_ONCE = 1024 };
+
 struct watch {
     struct gather g;
-    struct buf keys;
+    struct buf keys; /* each with a length prefix */
+    size_t next;     /* the offset in `keys` of the first one that has not been queried */
 };
 
-static slice_t key_at(const struct watch *w, uint32_t number)
+static slice_t key_at(const struct watch *w, size_t offset)
 {
-    struct reader r = reader_of(buf_slice(&w->keys));
-    for (uint32_t i = 0; i < number; i++) {
-        reader_bytes(&r);
-    }
-    return reader_bytes(&r);
+    return slice_of(w->keys.ptr + offset + sizeof(uint32_t), le32_get(w->keys.ptr + offset));
 }
 
-/* Records the leader's result for key `number` as a WATCH condition. The result's format has already been validated
- * (cache_reply_format.c). */
+/* Records the leader's result for the key at the offset `number` as a WATCH condition. The result's format has already
+ * been validated (cache_reply_format.c). */
 static void watch_on_result(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     const struct watch *w = (const struct watch *)g;
@@ -34,9 +34,19 @@ static void watch_on_result(struct node *n, struct gather *g, uint32_t number, s
     }
 }
 
+/* Queries the next keys. The reply is sent only when there are none left. */
 static void watch_end(struct node *n, struct gather *g, struct buf *reply)
 {
-    (void)n, (void)g;
+    struct watch *w = (struct watch *)g;
+    for (uint32_t i = 0; i < KEYS_AT_ONCE && w->next < w->keys.len; i++) {
+        slice_t key = key_at(w, w->next);
+        struct request *r = gather_ask(n, g, cache_group(n, key), (uint32_t)w->next);
+        w->next += sizeof(uint32_t) + key.len;
+        buf_put_u8(&r->payload, SERVICE_CACHE);
+        buf_put_u8(&r->payload, CACHE_QUERY_WATCH);
+        buf_put_bytes(&r->payload, key);
+        request_submit(n, r);
+    }
     resp_simple(reply, "OK");
 }
 
@@ -59,7 +69,7 @@ static void handle_watch(struct call *c)
         call_error(c, "ERR", "WATCH inside MULTI is not allowed");
         return;
     }
-    if (multi_watch_is_full(c->conn)) {
+    if (multi_watch_is_full(c)) {
         call_error(c, "LIMIT", "this connection watches too many keys: send UNWATCH or EXEC first");
         return;
     }
@@ -67,19 +77,12 @@ static void handle_watch(struct call *c)
     for (uint32_t i = 1; i < c->argc; i++) {
         buf_put_bytes(&w->keys, c->argv[i]);
     }
-    for (uint32_t i = 1; i < c->argc; i++) {
-        struct request *r = gather_ask(c->n, &w->g, cache_group(c->n, c->argv[i]), i - 1);
-        buf_put_u8(&r->payload, SERVICE_CACHE);
-        buf_put_u8(&r->payload, CACHE_QUERY_WATCH);
-        buf_put_bytes(&r->payload, c->argv[i]);
-        request_submit(c->n, r);
-    }
     gather_go(c->n, &w->g);
 }
 
 static const struct command ROWS[] = {
-    {"WATCH", -2, CMD_READ | CMD_FAST | CMD_ALONE | CMD_NOT_QUEUED | CMD_METRIC(CACHE_READ), handle_watch,
-     "transactions", "Makes the next transaction abort if any of these keys changes before EXEC.", "key [key ...]",
-     "0.4.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+    {"WATCH", -2, CMD_READ | CMD_FAST | CMD_ALONE | CMD_NOT_QUEUED | CMD_MANY_BYTES | CMD_METRIC(CACHE_READ),
+     handle_watch, "transactions", "Makes the next transaction abort if any of these keys changes before EXEC.",
+     "key [key ...]", "0.4.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
 };
 const struct command_table cmd_cache_watch_rows = COMMAND_TABLE(ROWS);

@@ -1,5 +1,5 @@
 /* Keeps long replies at the node that made them, and fetches them at the client's node (long_reply.h). */
-#include "nodes/keyspace/long_reply.h"
+#include "nodes/legacy/long_reply.h"
 
 #include "communication/resp.h"
 #include "nodes/doors/gather.h"

@@ -1,9 +1,10 @@
-/* Carries the reply of a read that does not fit into a frame (docs/internals/engine.md, "Long replies").
+/* Carries the reply of a read that does not fit into a frame, in cluster version 8. Later versions use
+ * base_node/routing/reply_transfer.h.
  *
  * The node that executed the read keeps the reply and returns a placeholder, and the client's node fetches the reply in
  * pieces. Like the placeholders of stream_fetch.h, this one is a verbatim string. */
-#ifndef SYN_NODES_KEYSPACE_LONG_REPLY_H
-#define SYN_NODES_KEYSPACE_LONG_REPLY_H
+#ifndef SYN_NODES_LEGACY_LONG_REPLY_H
+#define SYN_NODES_LEGACY_LONG_REPLY_H
 
 #include "nodes/keyspace/stream_fetch.h"
 
