@@ -1,7 +1,7 @@
 /* A rolling upgrade in the middle of a run. In half of the seeds with the fault op_upgrade, the cluster starts with the
- * program of one of the last two cluster versions. Its nodes are then restarted with the newest program one by one, and
- * CLUSTER.UPGRADE is sent until it has succeeded, while the other faults go on. In the remaining seeds, nodes change
- * their program only when something else restarts them. */
+ * program of an earlier cluster version, from 6 on. Its nodes are then restarted with the newest program one by one,
+ * and CLUSTER.UPGRADE is sent until it has succeeded, while the other faults go on. In the remaining seeds, nodes
+ * change their program only when something else restarts them. */
 #include "sim_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -17,9 +17,12 @@ static bool is_rolling(const struct sim *s)
 
 uint32_t upgrade_first_version(const struct sim *s)
 {
-    return is_rolling(s)
-               ? CLUSTER_VERSION_NEWEST - 1 - (uint32_t)(hash_u64(~s->o.seed) / 2 % 2)
-               : CLUSTER_VERSION_FIRST + (uint32_t)(s->o.seed % (CLUSTER_VERSION_NEWEST - CLUSTER_VERSION_FIRST));
+    uint64_t drawn = hash_u64(~s->o.seed) / 2;
+    if (drawn / 2 % 3 == 0) { /* A third of the seeds start with the command engine, and the others switch to it. */
+        return FEATURE_ENGINE + (uint32_t)(s->o.seed % (CLUSTER_VERSION_NEWEST - FEATURE_ENGINE));
+    }
+    return is_rolling(s) ? FEATURE_ENGINE - 1 - (uint32_t)(drawn % 2)
+                         : CLUSTER_VERSION_FIRST + (uint32_t)(s->o.seed % (FEATURE_ENGINE - CLUSTER_VERSION_FIRST));
 }
 
 bool upgrade_begin(struct sim *s)

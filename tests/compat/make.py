@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Records a release's data directories, and the replies expected from them, in tests/compat/COMMIT.
 
-  tests/compat/make.py COMMIT [NAME...]    default: all data sets that the release can write
+  tests/compat/make.py COMMIT [NAME...]    default: all data sets that RELEASES lists for it
 
 Run it for each release whose formats differ from those of earlier releases. The release itself writes the data and
 produces the expected replies. A second copy of the data must give the same replies, or the script fails.
-`compat_contents.py` and `compat_streams.py` define the contents of the data sets.
+The modules `tests/process/compat_*.py` define the contents of the data sets.
 """
+import functools
 import json
 import lzma
 import os
@@ -23,24 +24,30 @@ sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 import harness  # noqa: E402
 import compat_data  # noqa: E402
 import compat_contents as fill  # noqa: E402
+import compat_engine  # noqa: E402
+import compat_limits  # noqa: E402
 import compat_streams  # noqa: E402
 from redis_state import RedisState  # noqa: E402
 from resp import Client, encode  # noqa: E402
 
-# Fixed peer ports for the data set whose members changed, because the addresses are stored in its data.
+# Fixed peer ports for the data sets whose members changed or have different types, because their data contains the addresses.
 PORTS = {'n1': 19381, 'n2': 19382, 'n3': 19383, 'n4': 19384}
-# A filled cluster: its remaining nodes, hash tags of different groups, and the settings needed to reopen it.
-Made = tuple[harness.Cluster, list[str], dict[str, str]]
+NO_SERVICE = {'error': 'NOSERVICE'}
+# A filled cluster: its remaining nodes, hash tags of different groups, and the names of the settings needed to reopen it.
+Made = tuple[harness.Cluster, list[str], list[str]]
 
 
-def has_version_6(say: fill.Say) -> bool:
-    return all(row.get('newest_version', 1) >= 6 for row in say('CLUSTER.NODES'))
+def has_version(say: fill.Say, version: int) -> bool:
+    return all(row.get('newest_version', 1) >= version for row in say('CLUSTER.NODES'))
 
 
 def fill_all(say: fill.Say, when: str, tags: list[str]) -> None:
     fill.all_of(say, when, tags)
-    if has_version_6(say):
+    if has_version(say, 6):
         fill.since_version_6(say, when)
+    if has_version(say, 8):
+        compat_engine.collections(say, when)
+        compat_engine.long_stream(say, when)
 
 
 def one_node() -> Made:
@@ -58,7 +65,7 @@ def one_node() -> Made:
     fill_all(say, 'late', tags)
     node.kill()
     patient.close()
-    return cluster, tags, {}
+    return cluster, tags, []
 
 
 def three_nodes() -> Made:
@@ -71,7 +78,7 @@ def three_nodes() -> Made:
     cluster.nodes[2].kill()
     fill_all(say, 'late', tags)
     stop(cluster.nodes[:2])
-    return cluster, tags, {}
+    return cluster, tags, []
 
 
 def pbft_nodes() -> Made:
@@ -83,7 +90,7 @@ def pbft_nodes() -> Made:
     compat_data.make_snapshots(say, cluster.nodes, tags)
     fill_all(say, 'late', tags)
     stop(cluster.nodes)
-    return cluster, tags, {}
+    return cluster, tags, []
 
 
 def changed_members() -> Made:
@@ -109,14 +116,14 @@ def changed_members() -> Made:
     compat_data.make_snapshots(say, cluster.nodes, tags[:1])
     fill_all(say, 'late', tags)
     stop(cluster.nodes)
-    return cluster, tags, {'GROUPS': '4'}
+    return cluster, tags, ['PEER_PORT', 'CLUSTER_NODES', 'GROUPS']
 
 
 def with_streams(cluster: harness.Cluster) -> Made:
     """Fills an unstarted cluster with streams in up to three groups, and kills it. The late records are in no snapshot."""
     cluster.start()
     say = compat_data.speaker(cluster.nodes[0])
-    generic = has_version_6(say)
+    generic = has_version(say, 6)
     all_tags = compat_data.tags_of(say, len(say('CLUSTER.GROUPS')))
     compat_streams.fill(say, 'early', all_tags[:3], generic)
     compat_data.make_snapshots(say, cluster.nodes, all_tags)
@@ -125,15 +132,83 @@ def with_streams(cluster: harness.Cluster) -> Made:
     assert snapshots == [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
     for node in cluster.nodes:
         node.kill()
-    return cluster, all_tags[:3], {}
+    return cluster, all_tags[:3], []
 
 
-def streams_in_redis() -> Made:
+def unstarted(count: int, **options: Any) -> harness.Cluster:
+    return harness.Cluster(count, env=harness.CALM, start=False, **options)
+
+
+def start_with(cluster: harness.Cluster, settings: dict[str, str]) -> fill.Say:
+    for node in cluster.nodes:
+        node.env.update(settings)
+    cluster.start()
+    harness.wait_raised(cluster)
+    say: fill.Say = compat_data.speaker(cluster.nodes[0])
+    return say
+
+
+def fill_services(cluster: harness.Cluster, say: fill.Say, when: str) -> None:
+    """Writes the records that the cluster's NODE_TYPE layout can store."""
+    services = compat_data.services_of(*cluster.nodes)
+    if compat_engine.LOCKS in services:
+        fill.locks(say, when, ['0'])
+    if compat_engine.QUEUE in services:
+        fill.messages(say, when, 1)
+        fill.streams(say, when, ['0'])
+        compat_engine.long_stream(say, when)
+    if compat_engine.CACHE in services:
+        fill.keys(say, when, ['0'])
+    with cluster.nodes[0].client() as client:
+        if compat_data.answer(client, ['LLEN', 'absent']) != NO_SERVICE:
+            compat_engine.collections(say, when)
+    if 'NODE_TYPE' not in cluster.nodes[0].env:
+        fill.since_version_6(say, when)
+
+
+def with_all_types(cluster: harness.Cluster) -> Made:
+    """Fills an unstarted cluster, which gets one group for each NODE_TYPE, and kills it. The late records are in no snapshot."""
+    say = start_with(cluster, {'GROUPS': str(len({node.env.get('NODE_TYPE') for node in cluster.nodes}))})
+    fill_services(cluster, say, 'early')
+    compat_data.snapshot_each_node(say, cluster.nodes)
+    if 'PEER_KEYS' in cluster.nodes[0].env:  # That snapshot may be of an earlier checkpoint.
+        compat_data.snapshot_each_node(say, cluster.nodes)
+    snapshots = [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
+    fill_services(cluster, say, 'late')
+    assert snapshots == [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
+    for node in cluster.nodes:
+        node.kill()
+    return cluster, ['0'], ['GROUPS']
+
+
+def with_layout(layout: list[list[str]]) -> Made:
+    ports = list(PORTS.items())[:len(layout)]
+    members = ','.join(f'{name}@127.0.0.1:{port}' for name, port in ports)
+    per_node = {}
+    for (name, port), services in zip(ports, layout):
+        per_node[name] = {'NODE_TYPE': ','.join(services)}
+        if len(layout) > 1:
+            harness.take_port(port)
+            per_node[name].update(PEER_PORT=str(port), CLUSTER_NODES=members)
+    cluster, tags, settings = with_all_types(unstarted(len(layout), per_node=per_node))
+    return cluster, tags, settings + list(per_node['n1'])
+
+
+def with_limits(cluster: harness.Cluster) -> Made:
+    """Fills the log of an unstarted cluster with scripts and transactions that are stopped at a limit, and kills it."""
+    compat_limits.fill(start_with(cluster, compat_limits.SETTINGS))
+    assert not any(node.metric('synaxis_snapshots_total') for node in cluster.nodes)
+    for node in cluster.nodes:
+        node.kill()
+    return cluster, [], list(compat_limits.SETTINGS)
+
+
+def in_redis(fill_cluster: Callable[[harness.Cluster], Made]) -> Made:
     """Fills one node that keeps its state in a Redis server, and compacts that server's files."""
-    cluster = harness.Cluster(1, env=harness.CALM, start=False)
+    cluster = unstarted(1)
     redis = cluster.redis = RedisState(cluster.base)
     cluster.nodes[0].env.update(redis.of_node('n1'))
-    made = with_streams(cluster)
+    made = fill_cluster(cluster)
     redis.ask('CONFIG', 'SET', 'auto-aof-rewrite-percentage', 0, 'rdbcompression', 'no')
     harness.wait_for('a rewrite of the append-only file to start', lambda: redis.ask('BGREWRITEAOF'))
     harness.wait_for('the rewrite to end', lambda: 'aof_rewrite_in_progress:0' in redis.ask('INFO', 'persistence'))
@@ -167,7 +242,9 @@ def pack(cluster: harness.Cluster, path: str) -> None:
 
 
 def record(client: Client, commands: list[fill.Command], tokens: dict[str, int]) -> list[Any]:
-    return [[command, compat_data.steady(command, compat_data.answer(client, command), tokens)] for command in commands]
+    """Returns the commands with their replies. It leaves out those of absent services, which a later release may accept."""
+    replies = [(command, compat_data.answer(client, command)) for command in commands]
+    return [[command, compat_data.steady(command, reply, tokens)] for command, reply in replies if reply != NO_SERVICE]
 
 
 def record_settled(client: Client, commands: list[fill.Command], tokens: dict[str, int]) -> list[Any]:
@@ -185,20 +262,33 @@ def record_settled(client: Client, commands: list[fill.Command], tokens: dict[st
     return lines
 
 
+def commands_of(name: str, say: fill.Say, tags: list[str], has_locks: bool) -> tuple[list[fill.Command], list[fill.Command]]:
+    """Returns the reads that check a data set, and the commands with which its clients continue their work."""
+    generic = has_version(say, 6)
+    if name.startswith('limits'):
+        return compat_limits.questions(), []
+    if name.startswith('streams'):
+        return compat_streams.questions(tags, generic), compat_streams.acts(tags, generic)
+    reads, acts = fill.questions(say, tags, has_locks=has_locks), (fill.lock_acts(say) if has_locks else []) + fill.acts(tags)
+    if generic and name not in compat_engine.LAYOUTS:
+        reads += fill.questions_since_version_6()
+    if has_version(say, 8):
+        reads, acts = reads + compat_engine.questions(), acts + compat_engine.acts()
+    return reads, acts
+
+
 def talk(path: str, tags: list[str]) -> list[dict[str, Any]]:
     """Opens a copy of the data set with the release that wrote it, and returns its commands and replies by stage."""
     cluster, _ = compat_data.open_stored(path)
     with cluster:
         cluster.start()
         say, client = compat_data.speaker(cluster.nodes[0]), cluster.nodes[0].client(proto=3, timeout=30)
-        generic, streams = has_version_6(say), os.path.basename(path).startswith('streams')
-        if streams:
-            commands, acts = compat_streams.questions(tags, generic), compat_streams.acts(tags, generic)
-        else:
-            commands, acts = fill.questions(say, tags) + (fill.questions_since_version_6() if generic else []), fill.acts(say, tags)
-        tokens = {command[1]: say(*command)['token'] for command in commands if command[0] == 'LOCK.INFO'}
+        has_locks = compat_engine.LOCKS in compat_data.services_of(*cluster.nodes)
+        commands, acts = commands_of(os.path.basename(path), say, tags, has_locks)
+        tokens = {command[1]: say(*command)['token'] for command in commands if has_locks and command[0] == 'LOCK.INFO'}
         first = {'ask': record_settled(client, commands, tokens), 'do': record(client, acts, tokens)}
-        harness.wait_for('the locks of the session that has ended', lambda: all(say('LOCK.INFO', f'{{{tag}}}early:a')['state'] == 'FREE' for tag in tags))
+        harness.wait_for('the locks of the session that has ended',
+                         lambda: not has_locks or all(say('LOCK.INFO', f'{{{tag}}}early:a')['state'] == 'FREE' for tag in tags))
         compat_data.restart(cluster)
         client = cluster.nodes[0].client(proto=3, timeout=30)
         again = record_settled(client, commands, tokens)
@@ -217,7 +307,7 @@ def write(path: str, nodes: dict[str, dict[str, str]], stages: list[dict[str, An
 def make(path: str, made: Made) -> None:
     cluster, tags, settings = made
     with cluster:
-        nodes = {node.name: {name: node.env[name] for name in ('PEER_PORT', 'CLUSTER_NODES') if settings} | settings for node in cluster.nodes}
+        nodes = {node.name: {name: node.env[name] for name in settings} for node in cluster.nodes}
         pack(cluster, path + '.tar.xz')
     write(path, nodes, [])
     write(path, nodes, talk(path, tags))
@@ -232,6 +322,8 @@ def back_up(path: str) -> None:
         cluster.start()
         nodes = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
         subprocess.run([harness.BINARY, 'backup', path + '.backup', '--nodes', nodes], check=True)
+        if 'PEER_KEYS' in cluster.nodes[0].env:  # A PBFT backup is several times as large.
+            subprocess.run(['xz', '--force', path + '.backup'], check=True)
 
 
 MAKERS: dict[str, Callable[[], Made]] = {
@@ -239,22 +331,34 @@ MAKERS: dict[str, Callable[[], Made]] = {
     'three': three_nodes,
     'members': changed_members,
     'pbft': pbft_nodes,
-    'streams': lambda: with_streams(harness.Cluster(3, env=harness.CALM, start=False)),
-    'streams_pbft': lambda: with_streams(harness.Cluster(4, env=harness.CALM, start=False, pbft=True)),
-    'streams_redis': streams_in_redis,
+    'streams': lambda: with_streams(unstarted(3)),
+    'streams_pbft': lambda: with_streams(unstarted(4, pbft=True)),
+    'streams_redis': lambda: in_redis(with_streams),
+    'engine': lambda: with_all_types(unstarted(3)),
+    'engine_pbft': lambda: with_all_types(unstarted(4, pbft=True)),
+    'engine_redis': lambda: in_redis(with_all_types),
+    'limits': lambda: with_limits(unstarted(1)),
+    'limits_pbft': lambda: with_limits(unstarted(4, pbft=True)),
+    **{name: functools.partial(with_layout, layout) for name, layout in compat_engine.LAYOUTS.items()},
+}
+# The data sets of each release, and those of them that it also stores as a backup.
+RELEASES: dict[str, tuple[list[str], list[str]]] = {
+    '3d04532': (['one', 'three', 'members', 'streams'], []),
+    'a027c02': (['one', 'three', 'members', 'pbft', 'streams', 'streams_pbft', 'streams_redis'], ['three', 'streams']),
+    '68e3423': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'limits', 'limits_pbft', *compat_engine.LAYOUTS], ['engine', 'engine_pbft']),
 }
 
 
 def main() -> None:
-    if len(sys.argv) < 2 or sys.argv[1].startswith('-') or not set(sys.argv[2:]) <= set(MAKERS):
+    if len(sys.argv) < 2 or sys.argv[1] not in RELEASES or not set(sys.argv[2:]) <= set(MAKERS):
         sys.exit(__doc__)
     harness.BINARY = harness.released(sys.argv[1])
     folder = os.path.join(HERE, sys.argv[1])
     os.makedirs(folder, exist_ok=True)
-    first = sys.argv[1] == '3d04532'  # That release had no PBFT, no Redis store and no backups.
-    for name in sys.argv[2:] or (['one', 'three', 'members', 'streams'] if first else list(MAKERS)):
+    names, backed_up = RELEASES[sys.argv[1]]
+    for name in sys.argv[2:] or names:
         make(os.path.join(folder, name), MAKERS[name]())
-        if name in ('three', 'streams') and not first:
+        if name in backed_up:
             back_up(os.path.join(folder, name))
 
 

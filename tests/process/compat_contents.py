@@ -144,7 +144,7 @@ def passed(when: str, tags: list[str]) -> list[Command]:
     return asked
 
 
-def questions(say: Say, tags: list[str], times: tuple[str, ...] = ('early', 'late')) -> list[Command]:
+def questions(say: Say, tags: list[str], times: tuple[str, ...] = ('early', 'late'), has_locks: bool = True) -> list[Command]:
     """Returns the read commands that check a data set. `say` fetches the tokens that some of them need."""
     asked: list[Command] = [['SESSION.LIST'], ['QUEUE.LIST'], ['DBSIZE'], ['LOCK.INFO', 'busy']]
     for when in times:
@@ -152,7 +152,8 @@ def questions(say: Say, tags: list[str], times: tuple[str, ...] = ('early', 'lat
         for tag in tags:
             name = f'{{{tag}}}{when}:'
             asked += [['LOCK.INFO', name + lock] for lock in ('stock', 'a', 'b', 'freed')]
-            asked += [['LOCK.CHECK', name + 'freed', say('LOCK.INFO', name + 'freed')['token']], ['LOCK.CHECK', name + 'a', 1]]
+            if has_locks:
+                asked += [['LOCK.CHECK', name + 'freed', say('LOCK.INFO', name + 'freed')['token']], ['LOCK.CHECK', name + 'a', 1]]
             asked += [['GET', name + key] for key in ('text', 'empty', 'number', 'fraction', 'gone', 'guarded', 'filled')]
             asked += [['PTTL', name + key] for key in ('text', 'empty', 'number')]
             asked += [['BITPOS', name + 'bits', 1], ['GETRANGE', name + 'long', 4998, -1]]
@@ -169,8 +170,8 @@ def questions(say: Say, tags: list[str], times: tuple[str, ...] = ('early', 'lat
     return asked
 
 
-def acts(say: Say, tags: list[str]) -> list[Command]:
-    """Returns the commands with which the data set's original clients would continue their work."""
+def lock_acts(say: Say) -> list[Command]:
+    """Returns the commands with which the data set's lock holders would continue their work."""
     done: list[Command] = []
     for holder in say('LOCK.INFO', 'busy')['holders']:
         done += [['LOCK.RELEASE', 'busy', holder['lock_id']],
@@ -183,6 +184,13 @@ def acts(say: Say, tags: list[str]) -> list[Command]:
                  ['LOCK.ACQUIRE', f'{when}:orders', 'EXCLUSIVE', 'OWNER', 'next', 'TTL', DAY_MS], ['LOCK.RELEASE', f'{when}:orders', held]]
         done += [['SESSION.CREATE', 'TTL', DAY_MS, 'NAME', f'{when} worker', 'IDEM', f'{when} session']] * (when == 'late')
         done += [['SESSION.END', session]] * (when == 'early')
+    return done
+
+
+def acts(tags: list[str]) -> list[Command]:
+    """Returns the commands with which the data set's other clients would continue their work."""
+    done: list[Command] = []
+    for when in ('early', 'late'):
         done += [['QUEUE.PUBLISH', f'{when}:jobs', 'job 3', 'KEY', 'customer 3', 'ID', f'{when} 3'], ['QUEUE.REDRIVE', f'{when}:jobs', 'GROUP', 'workers'],
                  ['QUEUE.PUBLISH', f'{when}:ordered', 'stale', 'KEY', 'customer 1', 'FENCE', 'guard', 999],
                  ['QUEUE.JOIN', f'{when}:ordered', 'GROUP', 'workers', 'CONSUMER', 'one', 'TTL', DAY_MS],

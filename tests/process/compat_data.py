@@ -59,6 +59,23 @@ def make_snapshots(say, nodes, tags):
         say('DEL', f'{{{tag}}}filler')
 
 
+def services_of(*nodes):
+    return {service for node in nodes for service in node.env.get('NODE_TYPE', 'lock_manager,queue_node,cache_node').split(',')}
+
+
+def snapshot_each_node(say, nodes):
+    """Writes filler data until every node has taken a snapshot. It is for clusters with one group for each NODE_TYPE."""
+    for node, before in [(node, node.metric('synaxis_snapshots_total')) for node in nodes]:
+        while node.metric('synaxis_snapshots_total') == before:
+            if 'cache_node' in services_of(node):
+                say('SET', 'filler', 'x' * 200000, 'XX')
+            elif 'queue_node' in services_of(node):
+                say('XADD', 'filler', 'MAXLEN', 0, '*', 'text', 'x' * 200000)
+            else:
+                for _ in range(20):
+                    say('LOCK.RELEASE', 'filler', say('LOCK.ACQUIRE', 'filler', 'EXCLUSIVE', 'META', 'x' * 4096)['lock_id'])
+
+
 def split_database(command):
     """Returns the database in which a recorded command runs, and the command without its 'SELECT', N prefix."""
     return (command[1], command[2:]) if command[0] == 'SELECT' else (0, command)

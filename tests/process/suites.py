@@ -180,6 +180,12 @@ FULL_ONLY = [
     'test_disk_space.test_a_topic_that_filled_the_disk_gives_its_room_back_when_it_is_deleted',
     'test_compat_data.test_stored_by_a_cluster_whose_members_changed',
     'test_compat_data.test_stored_by_one_node',
+    'test_compat_data.test_all_types_of_keys_in_a_redis_store',
+    'test_compat_data.test_all_types_of_keys_under_pbft',
+    'test_compat_data.test_a_replay_stops_at_the_limits_of_its_version_under_pbft',
+    'test_compat_data.test_clusters_with_one_node_type',
+    'test_compat_data.test_clusters_with_several_node_types',
+    'test_upgrade_limits',
     'test_compat_data.test_streams_are_upgraded',
     'test_compat_data.test_streams_are_upgraded_in_a_redis_store',
     'test_compat_data.test_streams_are_upgraded_under_pbft',
@@ -246,8 +252,11 @@ START_FIRST = [
     'test_upgrade',
 ]
 
-# These need more than a minute of CPU time, so they get a longer time limit.
-LONG = ['test_combined', 'test_kubernetes', 'test_redis_benchmark.test_without_arguments', 'test_streams_random']
+# These need more than a minute of CPU time, or wait for each other's ports, so they get a longer time limit.
+LONG = """
+    test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
+    test_compat_data.test_clusters_with_several_node_types test_compat_data.test_stored_by_a_cluster_whose_members_changed
+""".split()
 
 # These test the storage layer, so under Raft their data is on the real disk. Other tests keep their data in memory if there is room.
 ON_DISK = """

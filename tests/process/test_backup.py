@@ -159,7 +159,6 @@ def but_for(expected, names):
 
 
 def check_restored(path, cluster, stage):
-    restore(path, cluster)
     cluster.start()
     kept = [(command, but_for(expected, CHANGED)) for command, expected in upgraded(stage)['ask'] if 'MEMBERS' not in command]
     wrong = differences(cluster, {'ask': kept, 'do': []})
@@ -176,16 +175,18 @@ def test_what_an_earlier_release_stored_goes_through_a_backup():
             back_up(old, copy)
             for node in old.nodes:
                 node.kill()
+            restore(copy, new)
             check_restored(copy, new, stages[0])
 
 
 def test_a_backup_that_an_earlier_release_wrote():
     needs_raft('test_backup_pbft covers PBFT')
-    paths = [path for path in data_sets('three') + data_sets('streams') if os.path.exists(path + '.backup')]
+    paths = [path for path in data_sets('three') + data_sets('streams') + data_sets('engine') if os.path.exists(path + '.backup')]
     assert paths
     for path in paths:
         old, stages = open_stored(path)
         with old, Cluster(2, start=False) as new:
+            restore(path + '.backup', new)
             check_restored(path + '.backup', new, stages[0])
 
 

@@ -1,6 +1,7 @@
 """Tests online backups of a PBFT cluster, also with a node that lies, and their restore on every node."""
 import contextlib
 import hashlib
+import lzma
 import os
 import shutil
 import socket
@@ -10,10 +11,10 @@ import subprocess
 import threading
 import time
 
-from compat_data import speaker
+from compat_data import data_sets, open_stored, speaker
 from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import encode
-from test_backup import Work, consume_all, fill, tool
+from test_backup import Work, check_restored, consume_all, fill, tool
 from test_inspect import inspect
 
 
@@ -55,6 +56,20 @@ def fill_large(say):
     say('HSET', 'hash', *[f'{word}{i}' for i in range(300) for word in ('field', 'value')])
     say('RPUSH', 'list', *range(300))
     return messages
+
+
+def test_a_backup_that_an_earlier_release_wrote():
+    paths = data_sets('engine_pbft')
+    assert paths
+    for path in paths:
+        cluster, stages = open_stored(path)
+        with cluster:
+            destroy(cluster.nodes)
+            backup = os.path.join(cluster.base, 'backup')
+            with lzma.open(path + '.backup.xz') as packed, open(backup, 'wb') as unpacked:
+                shutil.copyfileobj(packed, unpacked)
+            restore(backup, cluster.nodes)
+            check_restored(path, cluster, stages[0])
 
 
 def test_a_backup_under_load_is_restored_on_every_node():

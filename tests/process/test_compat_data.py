@@ -1,6 +1,7 @@
 """The data directories of earlier releases (tests/compat) open, give the recorded replies, and accept new work."""
 from harness import Skip, wait_for, wait_raised
-from compat_data import agree, converse, data_sets, make_snapshots, open_stored, restart, shared_names, speaker, tags_of, upgraded
+from compat_data import agree, converse, data_sets, make_snapshots, open_stored, restart, shared_names, snapshot_each_node, speaker, tags_of, upgraded
+from compat_engine import LAYOUTS
 
 
 def upgrades_itself(cluster):
@@ -18,7 +19,10 @@ def raise_version(cluster, stage, next_stage=None):
         wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 30)
     wait_raised(cluster)
     agree(cluster, upgraded(stage), 'after CLUSTER.UPGRADE')
-    make_snapshots(say, cluster.nodes, tags_of(say, len(say('CLUSTER.GROUPS')))[:2])
+    if 'NODE_TYPE' in cluster.nodes[0].env:
+        snapshot_each_node(say, cluster.nodes)
+    else:
+        make_snapshots(say, cluster.nodes, tags_of(say, len(say('CLUSTER.GROUPS')))[:2])
     restart(cluster)
     agree(cluster, upgraded(next_stage or stage), 'after CLUSTER.UPGRADE, snapshots and a restart')
 
@@ -83,6 +87,38 @@ def test_stored_by_a_cluster_whose_members_changed():
 
 def test_stored_under_pbft():
     hold_conversations('pbft')
+
+
+def test_all_types_of_keys():
+    hold_conversations('engine')
+
+
+def test_all_types_of_keys_under_pbft():
+    hold_conversations('engine_pbft')
+
+
+def test_all_types_of_keys_in_a_redis_store():
+    hold_conversations('engine_redis')
+
+
+def test_a_replay_stops_at_the_limits_of_its_version():
+    hold_conversations('limits')
+
+
+def test_a_replay_stops_at_the_limits_of_its_version_under_pbft():
+    hold_conversations('limits_pbft')
+
+
+def test_clusters_with_one_node_type():
+    for name, nodes in LAYOUTS.items():
+        if len(nodes) == 1:
+            hold_conversations(name)
+
+
+def test_clusters_with_several_node_types():
+    for name, nodes in LAYOUTS.items():
+        if len(nodes) > 1:
+            hold_conversations(name)
 
 
 def test_streams_are_upgraded():
