@@ -31,6 +31,7 @@ void cache_bounds(struct sim *s)
 {
     if (s->cache->parts) {
         s->bounds.max[BOUND_VALUE_BYTES] = PIECE_BYTES;
+        s->bounds.max[BOUND_STRING_BYTES] = prng_range(&s->cache->prng, 40, 400);
         s->bounds.max[BOUND_VALUE_PART_BYTES] = prng_range(&s->cache->prng, 200, PIECE_BYTES);
         s->bounds.max[BOUND_VALUE_IDLE_MS] = prng_range(&s->cache->prng, 200, 8000);
     }

@@ -75,5 +75,9 @@ void tiny_limits_draw(struct sim *s)
             s->bounds.max[TINY[i].bound] = limit;
         }
     }
+    /* The strings of these workloads consist of a few short markers, and are never numbers. */
+    if (tiny && keyspace_on(s) && !keyspace_evicts(s)) {
+        s->bounds.max[BOUND_STRING_BYTES] = prng_range(&g, 4, 16);
+    }
     cache_bounds(s);
 }

@@ -90,7 +90,9 @@
     X(PORTION_KEYS, "portion_keys", 1024)                                                                              \
     /* size up to which a cache value is stored whole; a larger one is split into parts */                             \
     X(VALUE_BYTES, "value_bytes", LIMIT_VALUE_BYTES)                                                                   \
-    /* size of each part of a larger value */                                                                          \
+    /* size beyond which a command splits a string, into parts of a quarter of this size (replicated) */               \
+    X(STRING_BYTES, "string_bytes", LIMIT_VALUE_BYTES)                                                                 \
+    /* size of each part of an uploaded value */                                                                       \
     X(VALUE_PART_BYTES, "value_part_bytes", 256 * 1024)                                                                \
     /* milliseconds for which the parts of a large value are kept while no key refers to it (replicated) */            \
     X(VALUE_IDLE_MS, "value_idle_ms", 60 * 1000)                                                                       \

@@ -431,8 +431,8 @@ static bool modify_store(struct command_context *c, struct key *key)
 
 bool key_modified(struct command_context *c, struct key *key)
 {
-    if (key->value.len > bound_of(c->run->n->opt.bounds, BOUND_VALUE_BYTES) && key->type == KEY_STRING && !key->large &&
-        command_limits(c)->runs_to_end) {
+    if (key->value.len > bound_of(c->run->n->opt.bounds, BOUND_STRING_BYTES) && key->type == KEY_STRING &&
+        !key->large && command_limits(c)->runs_to_end) {
         return string_store_split(c, key);
     }
     if (c->run->line == NULL) {

@@ -22,7 +22,7 @@ static struct cache_sm *store_of(const struct command_context *c)
 
 static uint64_t whole_bytes_max(const struct execution *x)
 {
-    return bound_of(x->n->opt.bounds, BOUND_VALUE_BYTES);
+    return bound_of(x->n->opt.bounds, BOUND_STRING_BYTES);
 }
 
 /* --- Reading */
@@ -173,6 +173,7 @@ static void store_parts(struct command_context *c, struct key *key, const struct
     struct cache_item item;
     struct buf value = {0};
     bool was_prepaid = c->prepaid;
+    bound_reached(c->run->n->opt.bounds, BOUND_STRING_BYTES, ref.bytes);
     cache_put_large_ref(&value, &ref);
     key->type = KEY_STRING;
     key->value = buf_slice(&value);

@@ -62,7 +62,7 @@ static uint8_t *extend_last_part(struct cache_sm *m, struct cache_large *l, uint
 
 void cache_sm_extend_large(struct cache_sm *m, struct cache_large *l, const uint8_t *bytes, uint64_t len)
 {
-    uint32_t part_bytes = (uint32_t)bound_of(m->larges.bounds, BOUND_VALUE_PART_BYTES);
+    uint32_t part_bytes = (uint32_t)bound_of(m->larges.bounds, BOUND_STRING_BYTES) / 4;
     for (uint64_t done = 0; done < len;) {
         uint32_t used = l->n > 0 ? l->parts[l->n - 1].part->len : part_bytes;
         uint32_t room = used < part_bytes ? part_bytes - used : part_bytes;
