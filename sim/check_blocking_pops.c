@@ -65,7 +65,8 @@ static bool may_have_been_disturbed(const struct sim *s, const struct keyspace_r
 {
     bool disturbed = s->byzantine_node != 0 || s->nodes[s->ops[q->op].node].dead_for_good;
     for (uint32_t f = 0; f < FAULT_COUNT; f++) {
-        bool is_harmless = (f >= FAULT_CLIENT_DIES && f <= FAULT_CLIENT_SPLIT) || f == FAULT_OP_SNAPSHOT;
+        bool is_harmless =
+            (f >= FAULT_CLIENT_DIES && f <= FAULT_CLIENT_SPLIT) || f == FAULT_OP_SNAPSHOT || f == FAULT_LONG_APPLY;
         disturbed |= s->r->fired[f] > 0 && !is_harmless;
     }
     for (uint32_t a = 0; a < SIM_ACT_COUNT; a++) {

@@ -78,7 +78,7 @@ void faults_draw(struct sim *s)
 {
     struct prng *g = &s->prng;
     for (uint32_t f = 0; f < FAULT_COUNT; f++) {
-        bool on = prng_chance(g, 500000);
+        bool on = f != FAULT_LONG_APPLY && prng_chance(g, 500000); /* long_apply_shape draws that one. */
         uint64_t bit = (uint64_t)1 << f;
         s->on[f] = (on || (s->o.faults_on & bit)) && !(s->o.faults_off & bit);
     }

@@ -6,7 +6,7 @@ sim_commit_c = vcs_tag(input : 'commit.c.in', output : 'commit.c', fallback : 'u
 sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cache_history.c', 'check_history.c', 'check_locks.c', 'check_queue.c', 'check_queue_part.c', 'check_queue_seen.c', 'check_agreement.c', 'check_sessions.c', 'client.c', 'client_reply.c', 'cluster_state.c', 'event_heap.c', 'faults.c', 'byzantine_node.c', 'fake_crypto.c', 'tiny_limits.c', 'sim_storage.c', 'network.c', 'operators.c',
         'check_divergence.c',
         'operators_old_copy.c',
-        'check_clock.c', 'check_placement.c',
+        'check_clock.c', 'long_apply.c', 'check_placement.c',
         'cost_scenario.c', 'failover_scenario.c', 'upgrade_scenario.c',
         'keyspace_workload.c', 'keyspace_requests.c', 'keyspace_model.c', 'check_keyspace.c',
         'check_blocking_pops.c', 'check_messages.c',

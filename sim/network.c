@@ -9,6 +9,7 @@
 #include "sim_internal.h"
 
 #include "communication/peer_codec.h"
+#include "nodes/base_node/clocks/busy.h"
 
 #include <stdlib.h>
 
@@ -229,6 +230,23 @@ void net_send(struct sim *s, struct sim_node *n, link_id_t id, slice_t bytes)
         agreement_check_frame(s, n, body);
         send_frame(s, l, 1 - end, slice_of(bytes.ptr, used));
         bytes = slice_of(bytes.ptr + used, bytes.len - used);
+    }
+}
+
+void net_send_busy(struct sim *s, struct sim_node *n, uint64_t elapsed_ms)
+{
+    struct busy_frame f = node_busy_frame(n->node, elapsed_ms);
+    for (uint32_t i = 0; i < s->n_links; i++) {
+        struct sim_link *l = &s->links[i];
+        uint32_t end = l->node[1] == n->index;
+        struct frame_mac mac;
+        if (l->node[end] == n->index && l->up[end] && node_busy_link(n->node, l->id[end], &mac)) {
+            struct buf frame = {0};
+            syn_assert(!mac.on);
+            busy_frame_put(&frame, &f, &mac);
+            send_frame(s, l, 1 - end, buf_slice(&frame));
+            buf_fini(&frame);
+        }
     }
 }
 

@@ -52,7 +52,8 @@
     X(OP_TRANSFER, "op_transfer", "leaderships are moved by command")                                      \
     X(OP_REMOVE, "op_remove", "a member is removed and added again")                                       \
     X(OP_UPGRADE, "op_upgrade", "an old cluster is upgraded node by node, some back, then raised")          \
-    X(OP_SNAPSHOT, "op_snapshot", "snapshots after very few entries")
+    X(OP_SNAPSHOT, "op_snapshot", "snapshots after very few entries")                                      \
+    X(LONG_APPLY, "long_apply", "an entry takes seconds to apply, and longer on some replicas")
 
 enum sim_fault {
 #define X(name, text, what) FAULT_##name,

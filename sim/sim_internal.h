@@ -7,6 +7,7 @@
 #define SYN_SIM_SIM_INTERNAL_H
 
 #include "event_heap.h"
+#include "long_apply.h"
 #include "sim.h"
 #include "wgl.h"
 
@@ -52,6 +53,7 @@ enum event_kind {
     SIM_CLIENT,        /* a client's next step; a = client, b = its generation */
     SIM_FAULT,         /* a = fault */
     SIM_FAULT_END,     /* a = fault, b = argument */
+    SIM_BUSY,          /* a node is still in a long step (long_apply.h) */
 };
 
 struct packet {
@@ -149,6 +151,7 @@ struct sim_node {
     uint64_t flips, wipes;
     uint64_t read_fails;
     uint64_t turns;
+    struct long_step long_step;
 };
 
 enum op_kind {
@@ -311,6 +314,7 @@ struct sim {
     struct sim_planted { uint32_t node /* index + 1 */; uint64_t at_us, caught_us; bool restarted, repaired; } planted;
     uint64_t wiped_node;       /* index + 1; at most one node loses its disk */
     uint32_t byzantine_node;        /* a node that lies, by its number; 0: none */
+    struct long_applies long_applies;
     uint32_t failover_node;    /* The index of the node that failover_begin made fail. */
     uint32_t removed;          /* member taken out by command, 0: none */
     bool upgraded;             /* or about to be: from then on no node goes back to an older program */
@@ -405,6 +409,7 @@ void job_free(void *data);
 void net_dial(struct sim *s, struct sim_node *n, node_id_t peer);
 void net_dial_arrives(struct sim *s, struct sim_node *n, const struct sim_event *ev);
 void net_send(struct sim *s, struct sim_node *n, link_id_t id, slice_t bytes);
+void net_send_busy(struct sim *s, struct sim_node *n, uint64_t elapsed_ms); /* a BUSY frame on each link that takes one */
 void net_close(struct sim *s, struct sim_node *n, link_id_t id);
 void net_event(struct sim *s, struct sim_node *n, const struct sim_event *ev); /* FRAME, LINK_UP, LINK_DOWN at this node */
 void net_node_gone(struct sim *s, struct sim_node *n, enum death how);

@@ -253,7 +253,9 @@ void sim_node_give(struct sim *s, struct sim_node *n, struct event *ev)
         n->turn_pending = true;
         sim_at(s, s->now_us + prng_range(&s->prng, TURN_US_MIN, TURN_US_MAX), SIM_TURN, n->index, 0, 0, NULL);
     }
-    effects_carry(s, n);
+    if (!long_apply_holds(s, n)) {
+        effects_carry(s, n);
+    }
 }
 
 static void turn_end(struct sim *s, struct sim_node *n)
@@ -397,6 +399,12 @@ void sim_node_event(struct sim *s, struct sim_node *n, const struct sim_event *e
         event_free(&e);
         return;
     }
+    if (ev->kind == SIM_BUSY) {
+        if (long_apply_tick(s, n)) {
+            effects_carry(s, n);
+        }
+        return;
+    }
     if (ev->kind == SIM_RESUME) {
         if (n->resume_pending) {
             resume(s, n);
@@ -485,6 +493,12 @@ static void check_put_out(void *arg, uint32_t group, const struct applied_op *e,
     }
 }
 
+static void on_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+{
+    agreement_check_applied(arg, group, index, term, payload, digest);
+    long_apply_entry(arg, group, index);
+}
+
 void sim_node_start(struct sim *s, struct sim_node *n)
 {
     if (n->up || n->dead_for_good || n->off) {
@@ -519,7 +533,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     n->queue_count = n->in_flight = 0;
     n->timer_at_us = n->busy_until_us = n->slow_cpu_us = n->slow_sync_us = 0;
     memset(n->commit_seen, 0, sizeof n->commit_seen);
-    struct node_observer o = {.arg = n, .applied = agreement_check_applied, .on_output = check_put_out, .became_leader = agreement_check_leader};
+    struct node_observer o = {.arg = n, .applied = on_applied, .on_output = check_put_out, .became_leader = agreement_check_leader};
     node_observe(n->node, &o);
     enum store_status st = restore_groups(s, n);
     if (st == STORE_MISMATCH && n->opt.version_max < CLUSTER_VERSION_NEWEST) {
@@ -532,6 +546,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
         sim_disk_corrupt(s, n, "a snapshot cannot be restored");
         return;
     }
+    long_apply_reset(n);
     n->flips = 0; /* it hit nothing that matters, or the checks have said so */
     for (uint32_t g = 0; g < s->n_groups; g++) {
         if (n->recovered.groups[g].snapshot_index != 0) {
@@ -582,6 +597,7 @@ void sim_node_die(struct sim *s, struct sim_node *n, enum death how)
     n->life++;
     n->crash_after_effects = -1;
     inbox_clear(n);
+    long_apply_reset(n);
     net_node_gone(s, n, how);
     sim_conns_node_gone(s, n);
     n->partial_at_death = !sim_node_is_whole(s, n);

@@ -171,6 +171,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     s->nodes_max = s->n_nodes <= SIM_SMALL_NODES_MAX ? SIM_SMALL_NODES_MAX : SIM_NODES_MAX;
     node_types_shape(s);
     faults_draw(s);
+    long_apply_shape(s);
     costs_shape(s);
     cache_sim_open(s);
     keyspace_open(s);
@@ -264,6 +265,7 @@ static void phase_two(struct sim *s)
 {
     char why[500] = "", left[200];
     uint64_t deadline = s->now_us + LIVENESS_US, fewest = UINT64_MAX;
+    long_apply_check(s);
     faults_heal(s);
     while (!s->failed && s->now_us < deadline) {
         run_until(s, s->now_us + SETTLE_EVERY_US);

@@ -331,7 +331,10 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     if (!lock_query_decode(slice_of(rd->query.ptr + 1, rd->query.len - 1), &q)) {
         return QUERY_UNKNOWN;
     }
-    lock_sm_query(lock_machine(g), group_log_now(n, g), &q, reply);
+    /* Under PBFT the pause after a long entry is taken out of log time only by a later entry. */
+    uint64_t now_ms =
+        g->clock.expects_pause ? g->applied_time + busy_waited_ms(n, g->applied_at_ms) : group_log_now(n, g);
+    lock_sm_query(lock_machine(g), now_ms, &q, reply);
     *kind = reply_from_resp(buf_slice(reply)).kind;
     return QUERY_DONE;
 }
