@@ -1,10 +1,10 @@
-"""Tests collections that are larger than a frame or than a command's budget."""
+"""Tests collections that are larger than a frame."""
 import selectors
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from harness import CALM, HEAVY, SANITIZER, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, SANITIZER, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import encode, text
 
 MIB = 1 << 20
@@ -35,24 +35,7 @@ def test_long_replies_reach_every_node():
                 assert [text(value) for value in client.read()] == [item(i, MIB // 2) for i in range(14)]
                 assert client.read() == 14
         with cluster.nodes[1].client() as client:
-            # The reply of a write must fit into a frame, so the write is refused before it removes anything.
-            expect_error('LIMIT', client.cmd, 'LPOP', 'long', 14)
-            assert client.cmd('LLEN', 'long') == 14
-
-
-def test_a_transaction_pops_only_what_fits_into_its_reply():
-    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
-        prepare(cluster)
-        push(client, 'list', 4, MIB)
-        client.cmd('SADD', 'set', item(0, MIB))
-        client.cmd('ZADD', 'zset', 1, item(0, MIB))
-        client.cmd('MULTI')
-        for command in ('LPOP', 'list', 2), ('LPOP', 'list', 2), ('SPOP', 'set'), ('ZPOPMIN', 'zset'), ('LLEN', 'list'):
-            client.cmd(*command)
-        popped, *refused, length = client.cmd('EXEC')
-        assert popped == [item(0, MIB), item(1, MIB)] and length == 2
-        assert all(error.word == 'LIMIT' and 'not executed' in str(error) for error in refused), refused
-        assert client.cmd('EXISTS', 'set', 'zset') == 2
+            assert client.cmd('LPOP', 'long', 14) == [item(i, MIB // 2) for i in range(14)]
 
 
 def test_many_long_replies_take_turns():
@@ -63,8 +46,7 @@ def test_many_long_replies_take_turns():
     with Cluster(env=CALM) as cluster:
         prepare(cluster)
         with cluster.nodes[0].client(timeout=60) as client:
-            push(client, 'long', 70, MIB // 2)
-            expect_error('LIMIT', client.cmd, 'LRANGE', 'long', 0, -1)
+            push(client, 'long', 40, MIB // 2)
         with ThreadPoolExecutor(12) as pool:
             assert list(pool.map(read_all, range(12))) == [40] * 12
 
@@ -120,8 +102,7 @@ def test_a_million_elements_are_changed_copied_restarted_and_deleted():
                 assert client.cmd('RPUSH', 'list', *members) == first + step
             assert client.cmd('COPY', 'set', 'copy') == 1
             assert client.cmd('SREM', 'set', item(5, 16)) == 1
-            expect_error('LIMIT', client.cmd, 'SUNIONSTORE', 'union', 'set', 'copy')
-            assert client.cmd('EXISTS', 'union') == 0
+            assert client.cmd('SDIFF', 'copy', 'set') == [item(5, 16)]
             assert client.cmd('LTRIM', 'list', count - 2, -1) == 'OK'
         for node in cluster.nodes:
             node.kill()

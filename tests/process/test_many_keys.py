@@ -58,13 +58,12 @@ def test_a_limit_names_itself_and_the_pipeline_goes_on():
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
         retry(client.cmd, 'SET', 'a', 'before')
         long = b'*' * (1024 * 1024 + 1)
-        client.send(encode('APPEND', 'a', long) + encode('SET', 'b', '1') + encode('APPEND', 'a', long * 40) + encode('GET', 'a'))
+        client.send(encode('QUEUE.PUBLISH', 'q', long) + encode('SET', 'b', '1') + encode('APPEND', 'a', long * 64) + encode('GET', 'a'))
         replies = [client.read(60 * SLOW) for _ in range(4)]
-        assert replies[0].word == replies[2].word == 'LIMIT' and '1048576' in replies[0].text, replies[0].text
+        assert replies[0].word == replies[2].word == 'LIMIT' and '1048576' in replies[0].text and '67108864' in replies[2].text, replies
         assert (replies[1], replies[3]) == (b'OK', b'before')
         half = b'*' * 1_000_000
-        for command, limit in ((('SET', 'a', half, 'IFEQ', half, 'EX', half), '2097152'), (('COMMAND', 'DOCS', *['get'] * 2000), '1024'),
-                               (('MSETNX', '{t}1', half, '{t}2', half, '{t}3', half), '2097152')):
+        for command, limit in ((('QUEUE.PUBLISH', 'q', half, 'HEADER', half, half), '2097152'), (('COMMAND', 'DOCS', *['get'] * 2000), '1024')):
             assert limit in expect_error('LIMIT', client.cmd, *command)
-        assert client.cmd('EXISTS', '{t}1', '{t}2', '{t}3') == 0, 'MSETNX is one step, or nothing'
+        assert client.cmd('MSETNX', '{t}1', half, '{t}2', half, '{t}3', half) == 1
         assert client.cmd('XADD', 's', '*', *['f', 'v'] * 2000)

@@ -132,20 +132,17 @@ def test_an_invalid_transaction_is_refused_and_changes_nothing():
         assert together(client) == [] and client.cmd('PING') == 'PONG'
 
 
-def test_oversized_replies_abort_the_transaction():
+def test_replies_may_exceed_a_frame():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         retry(cluster.nodes[0].client().cmd, 'SET', '{a}large', 'x' * 1000000)
         for node in cluster.nodes:
             client = node.client()
-            for commands in ([('GET', '{a}large')] * 6, [('MGET', *['{a}large'] * 6)], [('SET', '{a}new', 'x' * 1000000)] + [('GET', '{a}new')] * 6,
-                             [('COPY', '{a}large', '{a}new')] + [('GETRANGE', '{a}new', 0, -1)] * 6):
-                got = together(client, ('INCR', '{a}n'), *commands)
-                assert isinstance(got, RespError) and got.word == 'LIMIT', got
-            assert client.cmd('EXISTS', '{a}n', '{a}new') == 0
+            for commands in ([('GET', '{a}large')] * 6, [('COPY', '{a}large', '{a}new')] + [('GETRANGE', '{a}new', 0, -1)] * 6):
+                assert together(client, ('INCR', '{a}n'), *commands)[-6:] == ['x' * 1000000] * 6
             acquire(client, f'{{a}}{node.name}', 'OWNER', 'a', 'META', 'x' * 4000)
             shown = together(client, ('INCR', '{a}seen'), *[('LOCK.INFO', f'{{a}}{node.name}')] * 5000)
-            assert shown[0] > 0 and as_map(shown[1])['state'] != 'FREE' and shown[-1].word == 'LIMIT', (shown[0], shown[1], shown[-1])
+            assert shown[0] > 0 and as_map(shown[1])['state'] != 'FREE' and shown[-1] == shown[1], (shown[0], shown[1], shown[-1])
             short = [('GETRANGE', '{a}large', 0, 9)] * 1000 + [('APPEND', '{a}short', 'x'), ('GET', '{a}short')] * 100
             assert len(together(client, *[('GET', '{a}large')] * 3, *short)) == 1203
 
@@ -168,9 +165,11 @@ def test_a_long_bitmap_needs_its_room_once():
         wait_raised(cluster)
         for key in ('{a}new', '{a}new', '{a}other'):
             assert len(together(client, *[('SETBIT', key, 8000000 - i, 1) for i in range(200)])) == 200
-        full = together(client, *[('SETBIT', f'{{a}}{i}', 8000000, 1) for i in range(3)])
+        # As in Redis, a transaction that begins below the limit runs to its end, and the next one is refused.
+        assert together(client, *[('SETBIT', f'{{a}}{i}', 8000000, 1) for i in range(3)]) == [0, 0, 0]
+        full = together(client, ('DEL', '{a}none'), ('SETBIT', '{a}3', 8000000, 1))
         assert isinstance(full, RespError) and full.word == 'OOM', full
-        assert client.cmd('EXISTS', '{a}0', '{a}1', '{a}2') == 0 and client.cmd('BITCOUNT', '{a}new') == 200
+        assert client.cmd('EXISTS', '{a}3') == 0 and client.cmd('BITCOUNT', '{a}new') == 200
 
 
 def test_numbers_of_thousands_of_digits_do_not_hold_up_the_cluster():
@@ -233,13 +232,12 @@ def test_an_absent_key_is_watched_past_flushall():
 
 
 def test_what_a_connection_watches_is_bounded():
-    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(1, env={'CLIENT_MEMORY': '8mb'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
-        expect_error('LIMIT', client.cmd, 'WATCH', *['{a}1'] * 1024)
-        assert client.cmd('WATCH', *['{a}1'] * 1023) == 'OK'
-        many = ['{a}' + 'x' * 900] * 1000
-        assert client.cmd('WATCH', *many) == 'OK' and client.cmd('WATCH', *many) == 'OK'
-        expect_error('LIMIT', client.cmd, 'WATCH', '{a}1')
+        many = ['{a}' + 'x' * 900] * 300
+        for _ in range(28):
+            assert client.cmd('WATCH', *many) == 'OK'
+        expect_error('LIMIT', client.cmd, 'WATCH', *many)
         assert together(client, ('PING',)) == ['PONG'] and client.cmd('WATCH', '{a}1') == 'OK'
 
 

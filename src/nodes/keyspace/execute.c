@@ -503,7 +503,8 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
                                         : at - start > UNIT_REPLY_BYTES);
         enum unit_status status = UNIT_DONE;
         bool continues = (u.flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && *work <= LIMIT_UNIT_WORK &&
-                         at - start <= UNIT_REPLY_BYTES - LIMIT_VALUE_BYTES;
+                         at - start <= (x->requester_is_full ? UNIT_REPLY_BYTES : execution_limits(x)->reply_bytes) -
+                                           LIMIT_VALUE_BYTES;
         if (client_waits ||
             (!continues && (batch_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, at - client_start)))) {
             status = UNIT_DEFERRED;
