@@ -5,6 +5,7 @@
 
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm.h"
+#include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/legacy/cache_entries.h"
 #include "utils/limits.h"
 
@@ -393,6 +394,57 @@ static void test_snapshot(void **state)
     buf_fini(&again);
 }
 
+/* Appends PART zeros to the editable value of the key "a" on all replicas, and overwrites its last old byte. */
+static void edit(uint8_t byte)
+{
+    w.index++;
+    for (int i = 0; i < REPLICAS; i++) {
+        struct cache_sm *m = w.memory[i];
+        struct cache_item old;
+        struct buf value = {0};
+        cache_sm_begin(m, w.index, w.now_ms);
+        cache_sm_read(m, SLICE_LIT("a"), w.now_ms, &old, &(struct store_position){0});
+        struct cache_large *l = cache_sm_create_large(m, 0, true);
+        if (old.exists) {
+            cache_sm_move_large(m, l, cache_sm_find_large(m, old.value));
+            cache_large_write(l, cache_large_ref_of(l).bytes - 1, slice_of(&byte, 1));
+        }
+        cache_sm_extend_large(m, l, NULL, PART);
+        struct cache_large_ref ref = cache_large_ref_of(l);
+        cache_put_large_ref(&value, &ref);
+        cache_sm_write(m, SLICE_LIT("a"),
+                       &(struct cache_item){.exists = true, .large = true, .value = buf_slice(&value)}, NULL, 0);
+        cache_sm_publish_larges(m);
+        cache_sm_end(m);
+        assert_int_equal(cache_sm_idle_larges(m), 0);
+        buf_fini(&value);
+    }
+}
+
+static void test_an_edit_does_not_change_a_running_snapshot(void **state)
+{
+    struct buf expected = {0}, actual = {0};
+    (void)state;
+    edit(1);
+    edit(2);
+    take_snapshot(w.memory[1], &expected);
+    cache_sm_snapshot_begin(w.memory[0], 6);
+    assert_false(cache_sm_snapshot_step(w.memory[0], 1000, &actual));
+    edit(3);
+    edit(4);
+    while (!cache_sm_snapshot_step(w.memory[0], PART, &actual)) {
+    }
+    assert_true(slice_eq(buf_slice(&expected), buf_slice(&actual)));
+    /* One replica has copied the value and the other has not, which must make no difference. */
+    buf_clear(&expected);
+    buf_clear(&actual);
+    take_snapshot(w.memory[1], &expected);
+    take_snapshot(w.memory[0], &actual);
+    assert_true(slice_eq(buf_slice(&expected), buf_slice(&actual)));
+    buf_fini(&expected);
+    buf_fini(&actual);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -403,6 +455,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_reader_keeps_a_value_alive, begin, end),
         cmocka_unit_test_setup_teardown(test_memory_limit, begin, end),
         cmocka_unit_test_setup_teardown(test_a_transaction_cannot_return_a_large_value, begin, end),
+        cmocka_unit_test_setup_teardown(test_an_edit_does_not_change_a_running_snapshot, begin, end),
         cmocka_unit_test_setup_teardown(test_snapshot, begin, end)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

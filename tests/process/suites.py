@@ -13,7 +13,7 @@ ON_PBFT = """
     test_status test_stream_keys test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
-    test_backup_directory
+    test_backup_directory test_full_memory test_large_elements test_large_strings
     test_pubsub test_pubsub_faults test_keyspace_events
     test_cli_data.test_queues_are_listed_and_purged
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
@@ -112,6 +112,11 @@ FULL_ONLY = [
     'test_import.test_large_keys_are_copied_in_bounded_memory',
     'test_job_queues.test_bullmq_with_many_jobs',
     'test_many_keys.test_a_million_keys',
+    'test_full_memory.test_the_reserve_bounds_the_sum_of_scripts',
+    'test_large_elements.test_commands_on_a_million_elements',
+    'test_large_elements.test_long_elements_survive_snapshots_and_restarts',
+    'test_large_elements.test_the_longest_element',
+    'test_large_strings.test_edits_match_redis_with_write_back',
     'test_large_collections.test_a_million_elements_are_changed_copied_restarted_and_deleted',
     'test_large_collections.test_a_short_read_overtakes_long_reads_that_wait_for_room',
     'test_large_collections.test_many_long_replies_take_turns',

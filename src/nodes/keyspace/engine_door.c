@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/execution.h"
@@ -455,6 +456,10 @@ static bool all_keys_are_cached(const struct call *c)
     for (uint32_t i = 1; i < c->argc; i++) {
         if (!cacher_peek(lines, cache_place(c->n, c->argv[i]), c->argv[i], &item) || (!item.exists && item.other)) {
             return false;
+        }
+        struct cache_large_ref ref;
+        if (item.large && cache_get_large_ref(item.value, &ref) && !cache_large_is_streamed(&ref)) {
+            return false; /* Only a replica has the bytes. */
         }
         large_bytes += item.value.len >= d->large_min ? item.value.len : 0;
     }

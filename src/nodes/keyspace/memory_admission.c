@@ -5,6 +5,8 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_policy.h"
 
+#include <string.h>
+
 enum {
     /* A provisional bound never leaves room for the largest commands, so they need only this much. */
     PROVISIONAL_ROOM_BYTES = MEMORY_HEADROOM_BYTES / 2,
@@ -66,9 +68,12 @@ bool memory_admits_script(struct command_context *c, bool allows_oom)
     return admitted;
 }
 
-/* As in Redis, a command such as DEL counts as the first write even if it finds nothing to do. */
+/* As in Redis, a command such as DEL counts as the first write even if it finds nothing to do, and PUBLISH does not. */
 bool memory_admits_call(struct command_context *c)
 {
+    if (strcmp(c->cmd->group, "pubsub") == 0) {
+        return true;
+    }
     bool grows = c->cmd->traits & TRAIT_GROWS, admitted = admits_script(c, grows);
     c->run->current.memory_granted |= admitted && !grows;
     return admitted;
