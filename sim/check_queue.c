@@ -266,7 +266,7 @@ static void on_claim(struct entry_of *e, struct reader *r, struct reader *reply,
 {
     struct queue_claim c;
     uint32_t number, group;
-    struct model_topic *t = queue_get_claim(r, &c) ? model_topic_of(e->s, c.topic, &number) : NULL;
+    struct model_topic *t = queue_get_claim(r, CLUSTER_VERSION_NEWEST, &c) ? model_topic_of(e->s, c.topic, &number) : NULL;
     if (t == NULL || code == QUEUE_NO_TOPIC || (group = group_number(c.group)) == QSIM_NONE) {
         return;
     }
@@ -324,7 +324,7 @@ static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply
 {
     struct queue_settle q;
     uint32_t number, group, n = reader_u32(reply);
-    struct model_topic *t = queue_get_settle(r, &q) ? model_topic_of(e->s, q.topic, &number) : NULL;
+    struct model_topic *t = queue_get_settle(r, CLUSTER_VERSION_NEWEST, &q) ? model_topic_of(e->s, q.topic, &number) : NULL;
     if (t == NULL || (group = group_number(q.group)) == QSIM_NONE || n != q.n) {
         return;
     }
@@ -361,7 +361,7 @@ static void on_subscribe(struct entry_of *e, struct reader *r, uint8_t code)
 {
     struct queue_group o;
     uint32_t number, group;
-    struct model_topic *t = queue_get_group(r, &o) && o.action == GROUP_SUBSCRIBE ? model_topic_of(e->s, o.topic, &number) : NULL;
+    struct model_topic *t = queue_get_group(r, CLUSTER_VERSION_NEWEST, &o) && o.action == GROUP_SUBSCRIBE ? model_topic_of(e->s, o.topic, &number) : NULL;
     if (t == NULL || (group = group_number(o.group)) == QSIM_NONE || code != QUEUE_DONE) {
         return;
     }

@@ -53,8 +53,22 @@ void gather_leave(struct gather *g)
     g->over = true;
 }
 
+bool gather_hold(struct node *n, struct gather *g, conn_id_t conn, uint64_t bytes)
+{
+    struct conn *c = conn_find(n, conn);
+    if (c != NULL) {
+        conn_holds_long(n, c, (int64_t)(bytes - g->held_bytes));
+        g->holder = conn;
+        g->held_bytes = bytes;
+    }
+    return c != NULL && !c->evicted;
+}
+
 void gather_reply(struct node *n, struct gather *g, slice_t reply)
 {
+    if (g->held_bytes > 0) {
+        gather_hold(n, g, g->holder, 0);
+    }
     struct conn *c = g->over ? NULL : conn_find(n, g->conn);
     if (c != NULL) {
         if (g->kind->counted) {

@@ -41,6 +41,8 @@ struct gather {
     uint32_t awaited, asked; /* answers still outstanding, and all answers requested so far */
     bool over;               /* the reply was sent, or gather_leave() was called */
     struct buf error;        /* the first error */
+    conn_id_t holder;        /* see gather_hold() */
+    uint64_t held_bytes;
 };
 
 /* Allocates a struct of kind->size bytes, whose other members are zero. The gather becomes responsible for replying to
@@ -66,6 +68,9 @@ void gather_cancel(struct node *n, struct gather *g, uint32_t answers);
 void gather_ignore(struct node *n, struct gather *g, uint32_t number, slice_t answer);
 /* Makes a RESP error the reply, unless there was an earlier one. It is sent when all answers have arrived. */
 void gather_fail(struct gather *g, slice_t error);
+/* Counts `bytes`, instead of the previous amount, as the CLIENT_MEMORY of a connection until the gather replies.
+ * Returns false if that connection has gone or is being closed for lack of memory. */
+bool gather_hold(struct node *n, struct gather *g, conn_id_t conn, uint64_t bytes);
 /* Sends the reply at once. Results that arrive later are dropped. */
 void gather_reply(struct node *n, struct gather *g, slice_t reply);
 /* Makes the caller responsible for replying to the client; the gather sends nothing. Later results are dropped. */

@@ -25,6 +25,32 @@ static bool may_take(struct command_context *c, const struct stream *s, const st
            command_charge(c, stream_list_work(s, n));
 }
 
+/* Checks the memory and the reply for those of the listed entries that the operation is going to take. XAUTOCLAIM takes
+ * o->count of them, which is lowered if the reply has no room for so many. */
+static bool taken_entries_fit(struct command_context *c, const struct stream *s, const struct position *group,
+                              struct queue_take *o, const struct entry_list *list)
+{
+    struct entry_list taken = {0};
+    uint64_t pend_bytes = 0, name_bytes = pend_name_bytes(o->consumer.len);
+    if (stream_has_old_limits(c)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < list->n && (o->count == 0 || taken.n < o->count); i++) {
+        const struct pend *r = pend_find(group, list->items[i].offset);
+        if (r != NULL ? stream_elapsed_ms(c, r->delivered_ms) >= o->min_idle_ms : o->force) {
+            uint64_t had = r != NULL && r->consumer != NULL ? pend_name_bytes(r->consumer->name_len) : 0;
+            pend_bytes += (r == NULL ? STREAM_PEND_BYTES : 0) + (name_bytes > had ? name_bytes - had : 0);
+            *array_push(taken.items, taken.n, taken.cap) = list->items[i];
+        }
+    }
+    uint32_t n = taken.n;
+    bool fits = n == 0 || (stream_group_has_room(c, s, group, o->consumer, pend_bytes) &&
+                           (o->just_id || stream_list_fits(c, s, &taken, o->count > 0)));
+    o->count = taken.n < n ? taken.n : o->count;
+    free(taken.items);
+    return fits;
+}
+
 /* Appends an array of the entries that a TAKE operation has delivered, which come next in its result. */
 static bool put_taken(struct command_context *c, const struct stream *s, struct reader *result, bool just_id)
 {
@@ -74,9 +100,9 @@ static bool parse_claim_options(struct command_context *c, uint32_t i, struct qu
     return valid;
 }
 
-/* FORCE inserts entries into the group's sorted list of pending ones, and LASTID walks that list once. */
-static uint64_t pending_list_work(const struct position *group, const struct queue_take *o,
-                                  const struct entry_list *list, struct stream_id last_id)
+/* Returns what cluster version 8 charges for FORCE and LASTID, which walked the group's list of pending entries. */
+static uint64_t old_list_work(const struct position *group, const struct queue_take *o, const struct entry_list *list,
+                              struct stream_id last_id)
 {
     uint64_t inserted = 0;
     for (uint32_t i = 0; o->force && i < list->n; i++) {
@@ -126,7 +152,8 @@ static void xclaim_command(struct command_context *c)
                 parse_min_idle(c, "Invalid min-idle-time argument for XCLAIM", &o) &&
                 parse_claim_options(c, end, &o, &last_id) &&
                 stream_list_ids(c, &s, group, FIRST_ID, end - FIRST_ID, &list) && may_take(c, &s, &o, list.n) &&
-                command_charge(c, pending_list_work(group, &o, &list, last_id)) && claim_listed(c, &s, o, &list);
+                (!stream_has_old_limits(c) || command_charge(c, old_list_work(group, &o, &list, last_id))) &&
+                taken_entries_fit(c, &s, group, &o, &list) && claim_listed(c, &s, o, &list);
     if (done && !stream_is_queue(&s) && stream_id_less(group->last_id, last_id)) {
         stream_set_group_id(c, &s, o.group, last_id);
     }
@@ -148,7 +175,8 @@ static bool parse_autoclaim_options(struct command_context *c, struct queue_take
         } else if (!stream_arg_int(c, c->argv[++i], "COUNT must be > 0", &count) || count < 1 || count > COUNT_MAX) {
             return command_error(c, "ERR", "COUNT must be > 0");
         } else {
-            o->count = count < LIMIT_CLAIM_MESSAGES ? (uint32_t)count : LIMIT_CLAIM_MESSAGES;
+            uint32_t most = stream_has_old_limits(c) ? LIMIT_CLAIM_MESSAGES : UINT32_MAX;
+            o->count = count < most ? (uint32_t)count : most;
         }
     }
     return true;
@@ -195,16 +223,17 @@ static void xautoclaim_command(struct command_context *c)
         return;
     }
     o.topic = s.topic;
-    o.count = o.just_id ? o.count : stream_entries_that_fit(&s, o.count);
+    o.count = o.just_id ? o.count : stream_capped_count(c, &s, o.count);
     f.count = (uint64_t)o.count * AUTOCLAIM_ATTEMPTS + 1;
-    if (!command_charge(c, stream_pending_work(group, &f))) {
+    if (!command_charge(c, stream_pending_work(c, group, &f))) {
         return;
     }
     stream_list_pending(c, group, &f, &examined);
     o.from = examined.n > 0 ? examined.items[0].offset : UINT64_MAX;
+    bool allowed = may_take(c, &s, &o, examined.n < o.count ? examined.n : o.count) &&
+                   taken_entries_fit(c, &s, group, &o, &examined);
     queue_put_take(&op, &o);
-    if (may_take(c, &s, &o, examined.n < o.count ? examined.n : o.count) &&
-        stream_change(c, &s, QUEUE_OP_TAKE, &op, &result)) {
+    if (allowed && stream_change(c, &s, QUEUE_OP_TAKE, &op, &result)) {
         put_autoclaimed(c, &s, &result, o.just_id, &examined);
     }
     free(examined.items);

@@ -9,7 +9,10 @@ enum {
     COPIED_BYTES_PER_WORK = 4,
     /* Outside transactions and scripts, longer arrays are left to the client's node, which fetches them in pages. */
     INLINE_BYTES_MAX = 2 * 1024 * 1024,
-    INLINE_PENDING_ROWS_MAX = 10000,
+    OLD_INLINE_PENDING_ROWS_MAX = 10000,
+    /* The work of beginning to read a large stream. It is charged whether or not this replica has to load a chunk. */
+    SEEK_WORK = 8000,
+    ENTRY_FRAMING_BYTES = 20, /* the least that RESP adds to a stored entry */
 };
 
 static void put_placeholder(struct command_context *c, size_t start, bool single, const struct queue_query *q)
@@ -24,28 +27,50 @@ static void put_placeholder(struct command_context *c, size_t start, bool single
     buf_fini(&bytes);
 }
 
-/* Appends the entry at an offset to the array that begins at `start`. Returns false if its body is not at hand, or if
- * the array is too long. */
-static bool put_entry(struct command_context *c, const struct stream *s, uint64_t offset, size_t start)
+/* An array of entries that is being appended to the reply. */
+struct entry_array {
+    struct message_reader reader;
+    size_t start;
+    uint32_t n;
+};
+
+static struct entry_array array_begin(const struct command_context *c)
 {
-    struct stream_message m;
-    if (c->reply->len - start > (c->nested ? RANGE_BYTES_MAX : INLINE_BYTES_MAX) ||
-        !stream_message_at(c, s, offset, &m)) {
+    return (struct entry_array){.reader.blocks = c->nested && !stream_has_old_limits(c), .start = c->reply->len};
+}
+
+/* Appends the entry at an offset, unless it was lost. With a blocking reader, false means that the command has failed.
+ * Otherwise it means that the entry is not at hand, or that the array is too long. */
+static bool put_entry(struct command_context *c, const struct stream *s, uint64_t offset, struct entry_array *a)
+{
+    struct queue_message m;
+    size_t before = c->reply->len;
+    if (!a->reader.blocks && before - a->start > (c->nested ? OLD_RANGE_BYTES_MAX : INLINE_BYTES_MAX)) {
         return false;
     }
-    put_stream_entry(c->reply, &(struct queue_message){offset, m.id, m.flags, m.body});
-    return c->nested || c->reply->len - start <= INLINE_BYTES_MAX;
+    enum queue_log_got got = stream_message_at(c, s, &a->reader, offset, &m);
+    if (got != QUEUE_LOG_OK) {
+        return got == QUEUE_LOG_GONE;
+    }
+    put_stream_entry(c->reply, &m);
+    a->n++;
+    if (!a->reader.blocks) {
+        return c->nested || c->reply->len - a->start <= INLINE_BYTES_MAX;
+    }
+    /* A write has checked the size of its reply before it claimed the entries. */
+    return command_charge(c, c->reply->len - before + (a->n == 1 && !stream_is_small(s) ? SEEK_WORK : 0)) &&
+           (c->cmd->flags & CMD_WRITE || command_reply_fits(c, 0));
 }
 
 bool stream_may_return_entries(struct command_context *c, const struct stream *s)
 {
-    return !c->nested || s->topic == 0 || stream_is_small(s) ||
+    return !c->nested || !stream_has_old_limits(c) || s->topic == 0 || stream_is_small(s) ||
            command_error(c, "LIMIT",
                          "the stream is too large to return its entries in a transaction or script: this command was "
                          "not executed, send it by itself");
 }
 
-static uint64_t average_entry_bytes(const struct stream *s)
+uint64_t stream_average_bytes(const struct stream *s)
 {
     const struct partition *p = stream_partition(s);
     uint64_t n = part_live(p) + p->erased.len;
@@ -54,13 +79,47 @@ static uint64_t average_entry_bytes(const struct stream *s)
 
 uint64_t stream_list_work(const struct stream *s, uint64_t n)
 {
-    return n * (ENTRY_WORK + (stream_is_small(s) ? average_entry_bytes(s) / COPIED_BYTES_PER_WORK : 0));
+    return n * (ENTRY_WORK + (stream_is_small(s) ? stream_average_bytes(s) / COPIED_BYTES_PER_WORK : 0));
 }
 
-uint32_t stream_entries_that_fit(const struct stream *s, uint32_t count)
+uint32_t stream_capped_count(const struct command_context *c, const struct stream *s, uint32_t count)
 {
-    uint64_t fit = 1 + FILL_BYTES_MAX / (average_entry_bytes(s) + 1);
-    return fit < count ? (uint32_t)fit : count;
+    uint64_t fit = 1 + FILL_BYTES_MAX / (stream_average_bytes(s) + 1);
+    return fit < count && stream_has_old_limits(c) ? (uint32_t)fit : count;
+}
+
+/* The replicated state has only an upper bound for the sizes. The entries are read only if that bound is too high. */
+bool stream_list_fits(struct command_context *c, const struct stream *s, struct entry_list *list, bool may_shorten)
+{
+    const struct partition *p = stream_partition(s);
+    uint64_t limit = c->nested ? c->run->current.reply_limit : command_limits(c)->reply_bytes;
+    uint64_t bytes = c->reply->len - c->reply_start;
+    struct size_bound bound = {.bytes = bytes};
+    for (uint32_t i = 0; i < list->n; i++) {
+        size_bound_add(&bound, p, list->items[i].offset);
+    }
+    if (bound.bytes <= limit || stream_has_old_limits(c)) {
+        return true;
+    }
+    struct message_reader reader = {.blocks = true};
+    uint32_t n = 0;
+    bool ok = true;
+    for (; ok && n < list->n && bytes <= limit; n++) {
+        struct queue_message m;
+        uint64_t offset = list->items[n].offset;
+        enum queue_log_got got = queue_sm_deleted(s->sm, s->topic, 0, offset)
+                                     ? QUEUE_LOG_GONE
+                                     : stream_message_at(c, s, &reader, offset, &m);
+        size_t size = ENTRY_FRAMING_BYTES + (got == QUEUE_LOG_OK ? m.body.len : 0);
+        bytes += size;
+        ok = got != QUEUE_LOG_DAMAGED && command_charge(c, ENTRY_WORK + size);
+    }
+    buf_fini(&reader.body);
+    if (ok && bytes > limit && !c->nested && (may_shorten || list->n == 1)) {
+        list->n = n > 1 ? n - 1 : n;
+        return true;
+    }
+    return ok && (bytes <= limit || command_reply_fits(c, bytes));
 }
 
 static void put_list_placeholder(struct command_context *c, const struct stream *s, const struct entry_list *list,
@@ -80,21 +139,23 @@ static void put_list_placeholder(struct command_context *c, const struct stream 
 
 bool stream_put_list(struct command_context *c, const struct stream *s, const struct entry_list *list)
 {
-    size_t start = c->reply->len;
+    struct entry_array a = array_begin(c);
     bool complete = true;
     resp_array(c->reply, list->n);
     for (uint32_t i = 0; i < list->n && complete; i++) {
-        if (queue_sm_deleted(s->sm, s->topic, 0, list->items[i].offset)) {
+        uint32_t before = a.n;
+        complete =
+            queue_sm_deleted(s->sm, s->topic, 0, list->items[i].offset) || put_entry(c, s, list->items[i].offset, &a);
+        if (complete && a.n == before) {
             put_deleted_entry(c->reply, c->proto, list->items[i].id);
-        } else {
-            complete = put_entry(c, s, list->items[i].offset, start);
         }
     }
+    buf_fini(&a.reader.body);
     if (!complete && c->nested) {
-        return command_error(c, "LIMIT", "executed, but the replies exceed 3 MiB");
+        return !a.reader.blocks && command_error(c, "LIMIT", "executed, but the replies exceed 3 MiB");
     }
     if (!complete) {
-        put_list_placeholder(c, s, list, start);
+        put_list_placeholder(c, s, list, a.start);
     }
     return true;
 }
@@ -104,25 +165,31 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
     const struct partition *p = stream_partition(s);
     uint64_t from = queue_sm_find_id(s->sm, s->topic, 0, range->first), to = part_offset_after(p, range->last);
     size_t start = c->reply->len, erased = part_erased_from(p, to) - part_erased_from(p, from);
-    uint32_t n = 0;
+    struct entry_array a = array_begin(c);
+    uint32_t tried = 0;
     /* The first entry of a queue may be a message below the floor that a consumer still holds. */
     bool complete = c->nested || !range->single || p->start == p->floor;
-    while (complete && n < range->count) {
+    while (complete && a.n < range->count) {
         from = range->reverse ? from : stream_next_entry(p, from);
         to = range->reverse ? stream_entries_end(p, to) : to;
         if (from >= to) {
             break;
         }
-        complete = put_entry(c, s, range->reverse ? --to : from++, start);
-        n++;
+        complete = put_entry(c, s, range->reverse ? --to : from++, &a);
+        tried++;
+    }
+    buf_fini(&a.reader.body);
+    if (!complete && a.reader.blocks) {
+        return false;
     }
     size_t passed = erased - (part_erased_from(p, to) - part_erased_from(p, from));
-    if (!command_charge(c, (uint64_t)n * ENTRY_WORK + passed * STEP_WORK +
+    if (!command_charge(c, (uint64_t)tried * ENTRY_WORK +
+                               (passed > 0 && stream_has_old_limits(c) ? passed * STEP_WORK : 0) +
                                (c->reply->len - start) / COPIED_BYTES_PER_WORK)) {
         return false;
     }
     if (!complete && c->nested) {
-        return command_error(c, "LIMIT", RANGE_TOO_LARGE);
+        return command_error(c, "LIMIT", RANGE_TOO_LARGE, OLD_RANGE_BYTES_MAX >> 20);
     }
     if (!complete) {
         put_placeholder(c, start, range->single,
@@ -135,8 +202,8 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
                                               .last = range->last,
                                               .count = range->count});
     } else if (!range->single) {
-        insert_aggregate_head(c->reply, start, false, n);
-    } else if (n == 0) {
+        insert_aggregate_head(c->reply, start, false, a.n);
+    } else if (a.n == 0) {
         resp_null(c->reply);
     }
     return true;
@@ -145,7 +212,7 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
 void stream_put_pending(struct command_context *c, const struct position *group, const struct pending_filter *f,
                         const struct entry_list *list)
 {
-    if (list->n > INLINE_PENDING_ROWS_MAX && !c->nested) {
+    if (list->n > OLD_INLINE_PENDING_ROWS_MAX && !c->nested && stream_has_old_limits(c)) {
         put_placeholder(c, c->reply->len, false,
                         &(struct queue_query){.kind = QQ_PENDING,
                                               .topic = group->part->topic->id,
@@ -157,7 +224,7 @@ void stream_put_pending(struct command_context *c, const struct position *group,
         return;
     }
     resp_array(c->reply, list->n);
-    for (uint32_t i = 0; i < list->n; i++) {
+    for (uint32_t i = 0; i < list->n && command_reply_fits(c, 0); i++) {
         put_pending_entry(c->reply, &list->items[i]);
     }
 }

@@ -3,14 +3,15 @@
 
 #include "communication/resp.h"
 #include "nodes/doors/gather.h"
-#include "nodes/keyspace/client_queue.h"
+#include "nodes/keyspace/client_queue_internal.h"
 #include "nodes/keyspace/stream_format.h"
 #include "nodes/queue_node/group_queue.h"
 
 enum {
     PAGE_ENTRIES = 1000,
     PAGE_PENDING_ROWS = 10000,
-    /* A list of claimed or pending entries is cut off here. The remaining entries stay pending for the consumer. */
+    /* Cluster version 8 cuts a list of claimed or pending entries off here. Later ones bound it before they claim. */
+    OLD_LIST_BYTES_MAX = 16 * 1024 * 1024,
 };
 
 struct stream_fetch {
@@ -18,6 +19,7 @@ struct stream_fetch {
     struct incomplete_unit of;
     struct buf source, keys_read; /* copied from the unit's result */
     struct reader rest;           /* the part of `source` that has not been processed */
+    const struct version_limits *limits;
     struct buf out;
     bool failed; /* `out` holds an error, or is empty if the command must be repeated */
 
@@ -64,8 +66,10 @@ static void take_range(struct stream_fetch *f, struct reader *page, uint32_t row
         q->count = 0;
     }
     *(q->reverse ? &q->last : &q->first) = m.id;
-    if (!f->single && f->out.len > RANGE_BYTES_MAX) {
-        fail(f, "LIMIT", RANGE_TOO_LARGE);
+    if (f->n > 1 && f->out.len > f->limits->reply_bytes) {
+        buf_clear(&f->out);
+        resp_error(&f->out, "LIMIT", RANGE_TOO_LARGE, f->limits->reply_bytes >> 20);
+        f->failed = true;
     }
 }
 
@@ -89,7 +93,7 @@ static void take_listed(struct stream_fetch *f, struct reader *page, uint32_t ro
     }
     q->name = reader_take(&ids, reader_left(&ids));
     q->ids = reader_take(&offsets, reader_left(&offsets));
-    q->count = f->out.len > LIMIT_XCLAIM_REPLY_BYTES ? 0 : q->count;
+    q->count = !f->limits->runs_to_end && f->out.len > OLD_LIST_BYTES_MAX ? 0 : q->count;
 }
 
 static void take_pending(struct stream_fetch *f, struct reader *page, uint32_t rows)
@@ -170,6 +174,9 @@ static void advance(struct node *n, struct gather *g, struct buf *unused)
 {
     struct stream_fetch *f = (struct stream_fetch *)g;
     (void)unused;
+    if (f->out.len > FILL_BYTES_MAX && !gather_hold(n, g, f->of.unit->queue->conn, f->out.len)) {
+        fail(f, "LIMIT", "the reply does not fit into CLIENT_MEMORY: ask with COUNT");
+    }
     while (!f->failed && (f->active || (f->active = next_placeholder(f)))) {
         if (!f->failed && f->query.count > 0) {
             request_page(n, f);
@@ -183,6 +190,7 @@ static void advance(struct node *n, struct gather *g, struct buf *unused)
         f->active = false;
     }
     struct unit_result result = {.body = buf_slice(&f->out), .keys_read = buf_slice(&f->keys_read)};
+    gather_hold(n, g, g->holder, 0);
     client_queue_finish(n, f->of.unit, &result, f->of.index);
 }
 
@@ -203,6 +211,7 @@ void stream_fetch_begin(struct node *n, const struct incomplete_unit *unit, cons
                                              .fini = fetch_fini};
     struct stream_fetch *f = gather_new(n, &FETCH, NULL);
     f->of = *unit;
+    f->limits = doors_limits(n);
     buf_append_slice(&f->source, result->body);
     buf_append_slice(&f->keys_read, result->keys_read);
     f->rest = reader_of(buf_slice(&f->source));

@@ -16,9 +16,9 @@
 struct node;
 struct pending_unit;
 
-/* A range of entries that has more bytes than this is refused. */
-enum { RANGE_BYTES_MAX = 3 * 1024 * 1024 };
-#define RANGE_TOO_LARGE "the reply would be larger than 3 MB: ask with COUNT, and go on behind the last id"
+/* Cluster version 8 refuses a range of entries that has more bytes than this. */
+enum { OLD_RANGE_BYTES_MAX = 3 * 1024 * 1024 };
+#define RANGE_TOO_LARGE "the reply would be larger than %u MB: ask with COUNT, and go on behind the last id"
 
 /* A unit whose result has the status UNIT_NEEDS_ENTRIES. */
 struct incomplete_unit {

@@ -7,7 +7,12 @@
 
 #include <string.h>
 
-/* XREAD and XREADGROUP return at most this many entries of a stream unless COUNT is given. */
+/* Under the limits of cluster version 8, XREAD and XREADGROUP have this COUNT by default. */
+enum { OLD_DEFAULT_COUNT = 1000 };
+
+/* A longer BLOCK is shortened to these 34 years, so that its deadline cannot overflow. */
+static const int64_t BLOCK_MS_MAX = INT64_C(1) << 40;
+
 bool stream_number(slice_t s, uint64_t *out)
 {
     size_t zeros = 0;
@@ -70,11 +75,16 @@ bool stream_arg_int(struct command_context *c, slice_t arg, const char *error, i
     return number_parse(arg, out) || command_error(c, "ERR", "%s", error);
 }
 
+static bool name_fits(struct command_context *c, slice_t name, const char *what, uint32_t max)
+{
+    return (name.len > 0 && name.len <= max) ||
+           command_error(c, name.len == 0 ? "ERR" : "LIMIT", "%s must have between 1 and %u bytes, not %zu", what, max,
+                         name.len);
+}
+
 bool stream_arg_name(struct command_context *c, slice_t name, const char *what)
 {
-    return (name.len > 0 && name.len <= LIMIT_CONSUMER_BYTES) ||
-           command_error(c, name.len == 0 ? "ERR" : "LIMIT", "%s must have between 1 and %d bytes, not %zu", what,
-                         LIMIT_CONSUMER_BYTES, name.len);
+    return name_fits(c, name, what, command_limits(c)->consumer_bytes);
 }
 
 /* Parses the option at argv[*i], and leaves *i at its last argument. */
@@ -87,13 +97,13 @@ static bool read_option(struct command_context *c, uint32_t *i, bool grouped, st
         if (!command_int(c, c->argv[++*i], &value)) {
             return false;
         }
-        o->count = value <= 0 || value > LIMIT_CLAIM_MESSAGES ? LIMIT_CLAIM_MESSAGES : (uint32_t)value;
+        o->count = value <= 0 || value > UINT32_MAX ? UINT32_MAX : (uint32_t)value;
     } else if (slice_ieq(word, "BLOCK") && has_value) {
         if (!stream_arg_int(c, c->argv[++*i], "timeout is not an integer or out of range", &value)) {
             return false;
         }
         o->block = true;
-        o->block_ms = value < LIMIT_TTL_MS ? (uint64_t)value : LIMIT_TTL_MS;
+        o->block_ms = (uint64_t)(value < BLOCK_MS_MAX ? value : BLOCK_MS_MAX);
         return value >= 0 || command_error(c, "ERR", "timeout is negative");
     } else if (!is_group && !slice_ieq(word, "NOACK")) {
         return command_syntax_error(c);
@@ -109,10 +119,11 @@ static bool read_option(struct command_context *c, uint32_t *i, bool grouped, st
     return true;
 }
 
-bool stream_read_options(struct command_context *c, bool grouped, struct read_options *o)
+bool stream_read_options(struct command_context *c, const struct version_limits *limits, bool grouped,
+                         struct read_options *o)
 {
     uint32_t i = 1;
-    *o = (struct read_options){.count = LIMIT_XREAD_DEFAULT_COUNT};
+    *o = (struct read_options){.count = limits->runs_to_end ? UINT32_MAX : OLD_DEFAULT_COUNT};
     for (; i < c->argc && !(slice_ieq(c->argv[i], "STREAMS") && i + 1 < c->argc); i++) {
         if (!read_option(c, &i, grouped, o)) {
             return false;
@@ -121,6 +132,7 @@ bool stream_read_options(struct command_context *c, bool grouped, struct read_op
     if (i == c->argc) {
         return command_syntax_error(c);
     }
+    o->count = limits->runs_to_end || o->count < LIMIT_CLAIM_MESSAGES ? o->count : LIMIT_CLAIM_MESSAGES;
     o->keys_at = i + 1;
     o->n_keys = (c->argc - o->keys_at) / 2;
     if ((c->argc - o->keys_at) % 2 != 0) {
@@ -131,7 +143,8 @@ bool stream_read_options(struct command_context *c, bool grouped, struct read_op
     if (grouped && o->group.len == 0) {
         return command_error(c, "ERR", "Missing GROUP option for XREADGROUP");
     }
-    return !grouped || (stream_arg_name(c, o->group, "the group") && stream_arg_name(c, o->consumer, "the consumer"));
+    return !grouped || (name_fits(c, o->group, "the group", limits->consumer_bytes) &&
+                        name_fits(c, o->consumer, "the consumer", limits->consumer_bytes));
 }
 
 bool stream_read_id(struct command_context *c, const struct read_options *o, uint32_t i, struct stream_id *after,

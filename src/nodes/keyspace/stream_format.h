@@ -8,6 +8,7 @@
 
 struct call;
 struct command_context;
+struct version_limits;
 
 #define INVALID_ID "Invalid stream ID specified as stream command argument"
 #define STREAM_ID_MAX ((struct stream_id){UINT64_MAX, UINT64_MAX})
@@ -51,7 +52,8 @@ struct read_options {
 };
 
 /* Parses the options of XREADGROUP if `grouped` is true, and otherwise those of XREAD. It does not check the IDs. */
-bool stream_read_options(struct command_context *c, bool grouped, struct read_options *o);
+bool stream_read_options(struct command_context *c, const struct version_limits *limits, bool grouped,
+                         struct read_options *o);
 
 /* Parses the ID after which stream number `i` is read. *only_new is set for "$" in XREAD and ">" in XREADGROUP. */
 bool stream_read_id(struct command_context *c, const struct read_options *o, uint32_t i, struct stream_id *after,

@@ -70,11 +70,19 @@ static uint64_t group_work(const struct position *group)
     return ((uint64_t)position_unsettled(group) + group->n_dead + group->n_consumers) * ENTRY_WORK / 4;
 }
 
+/* Checks that there is memory for another consumer group. */
+static bool new_group_has_room(struct command_context *c, const struct stream *s)
+{
+    uint64_t bytes = STREAM_GROUP_BYTES + c->argv[3].len;
+    return !part_bounded_by_memory(s->sm, stream_partition(s)) || stream_find_group(s, c->argv[3]) != NULL ||
+           s->sm->group_bytes + bytes <= LIMIT_STREAM_RESERVE_BYTES || command_has_room(c, bytes);
+}
+
 /* The group is created at the beginning and then moved, because a queue drops what all of its groups have passed. */
 static void xgroup_create(struct command_context *c, struct stream *s)
 {
     struct stream_id id;
-    if (parse_group_id(c, s, true, &id) && (s->topic != 0 || stream_create(c, s)) &&
+    if (parse_group_id(c, s, true, &id) && (s->topic != 0 ? new_group_has_room(c, s) : stream_create(c, s)) &&
         change_group(c, s, (struct queue_group){.action = GROUP_CREATE, .start = SEEK_BEGIN}) >= 0 &&
         stream_set_group_id(c, s, c->argv[3], id)) {
         key_event(c, c->argv[2], KEY_STREAM, "xgroup-create");
@@ -88,7 +96,9 @@ static void xgroup_setid(struct command_context *c, const struct stream *s)
     struct stream_id id;
     /* A queue creates its groups on first use. */
     if ((stream_is_queue(s) || stream_need_group(c, s, c->argv[3]) != NULL) && parse_group_id(c, s, false, &id) &&
-        command_charge(c, group != NULL ? group_work(group) / 16 : 0) && stream_set_group_id(c, s, c->argv[3], id)) {
+        command_charge(c, group != NULL && (stream_is_queue(s) || stream_has_old_limits(c)) ? group_work(group) / 16
+                                                                                            : 0) &&
+        stream_set_group_id(c, s, c->argv[3], id)) {
         key_event(c, c->argv[2], KEY_STREAM, "xgroup-setid");
         resp_simple(c->reply, "OK");
     }
@@ -109,7 +119,8 @@ static void xgroup_destroy(struct command_context *c, const struct stream *s)
 static void xgroup_consumer(struct command_context *c, const struct stream *s, enum group_action action)
 {
     const struct position *group = stream_need_group(c, s, c->argv[3]);
-    if (group == NULL || !stream_arg_name(c, c->argv[4], "the consumer")) {
+    if (group == NULL || !stream_arg_name(c, c->argv[4], "the consumer") ||
+        (action == GROUP_CREATE_CONSUMER && !stream_group_has_room(c, s, group, c->argv[4], 0))) {
         return;
     }
     const struct consumer *deleted = action == GROUP_DELETE_CONSUMER ? consumer_find(s->sm, group, c->argv[4]) : NULL;
@@ -277,7 +288,7 @@ static void xpending_command(struct command_context *c)
         pending_summary(c, group);
     } else if (consumer < c->argc && (f.consumer = consumer_find(s.sm, group, c->argv[consumer])) == NULL) {
         resp_array(c->reply, 0);
-    } else if (command_charge(c, stream_pending_work(group, &f))) {
+    } else if (command_charge(c, stream_pending_work(c, group, &f))) {
         stream_list_pending(c, group, &f, &list);
         stream_put_pending(c, group, &f, &list);
         free(list.items);

@@ -45,14 +45,14 @@ static bool put_full_pending(struct command_context *c, const struct position *g
 {
     struct pending_filter f = {.consumer = consumer, .last = STREAM_ID_MAX, .count = count};
     struct entry_list list = {0};
-    if (!command_charge(c, stream_pending_work(group, &f))) {
+    if (!command_charge(c, stream_pending_work(c, group, &f))) {
         return false;
     }
     stream_list_pending(c, group, &f, &list);
     put_number(c->reply, "pel-count", consumer != NULL ? consumer->n_pends : group->n_in_flight);
     resp_bulk_str(c->reply, "pending");
     resp_array(c->reply, list.n);
-    for (uint32_t i = 0; i < list.n; i++) {
+    for (uint32_t i = 0; i < list.n && command_reply_fits(c, 0); i++) {
         resp_array(c->reply, consumer != NULL ? 3 : 4);
         put_stream_id(c->reply, list.items[i].id);
         if (consumer == NULL) {
@@ -62,7 +62,7 @@ static bool put_full_pending(struct command_context *c, const struct position *g
         resp_int(c->reply, list.items[i].deliveries);
     }
     free(list.items);
-    return true;
+    return c->stop == STOP_NONE;
 }
 
 /* Appends the consumers of a group: as XINFO CONSUMERS shows them if full_count is 0, and otherwise as FULL does. */

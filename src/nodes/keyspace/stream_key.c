@@ -4,6 +4,7 @@
 #include "nodes/base_node/replica/settled_index.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/keyspace/execution.h"
+#include "nodes/keyspace/stream_state.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "utils/database.h"
@@ -12,6 +13,7 @@ enum {
     HANDLE_BYTES = sizeof(uint64_t), /* the root of the stream's ID */
     CREATE_WORK = 2000,
     COPY_OBJECT_WORK = 300, /* for each consumer group, consumer and pending message */
+    RECORD_BYTES = 32,      /* what the message store adds to an entry */
 };
 
 static uint64_t root_of(slice_t handle)
@@ -155,6 +157,19 @@ void stream_modified(struct command_context *c, struct stream *s)
     }
 }
 
+/* Entries stay in memory until their log entry has been applied, and only a script or COPY stores more than a unit. */
+bool stream_charge_stored(struct command_context *c, uint64_t bytes)
+{
+    struct queue_machine *m = queue_machine(c->run->g);
+    uint64_t total = bytes + RECORD_BYTES + (m->stored_index == c->run->entry->index ? m->stored_bytes : 0);
+    if (!command_charge(c, total > LIMIT_UNIT_BYTES ? (bytes + RECORD_BYTES) * HELD_BYTE_WORK : bytes / 2)) {
+        return false;
+    }
+    m->stored_index = c->run->entry->index;
+    m->stored_bytes = total;
+    return true;
+}
+
 /* --- Reading messages */
 
 bool stream_is_small(const struct stream *s)
@@ -162,15 +177,26 @@ bool stream_is_small(const struct stream *s)
     return queue_sm_stream_is_small(s->sm, s->topic);
 }
 
-bool stream_message_at(struct command_context *c, const struct stream *s, uint64_t offset, struct stream_message *m)
+enum queue_log_got stream_message_at(struct command_context *c, const struct stream *s, struct message_reader *r,
+                                     uint64_t offset, struct queue_message *m)
 {
-    struct queue_message found;
-    if ((c->run->entry != NULL && !stream_is_small(s)) ||
-        queue_get_message(c->run->g, s->topic, 0, offset, &found) != QUEUE_LOG_OK) {
-        return false;
+    struct execution *x = c->run;
+    if (!r->blocks) {
+        bool at_hand = (x->entry == NULL || stream_is_small(s)) &&
+                       queue_get_message(x->g, r, s->topic, 0, offset, m) == QUEUE_LOG_OK;
+        return at_hand ? QUEUE_LOG_OK : QUEUE_LOG_LOADING;
     }
-    *m = (struct stream_message){.id = found.id, .flags = found.flags, .body = found.body};
-    return true;
+    enum queue_log_got got = queue_get_message(x->g, r, s->topic, 0, offset, m);
+    if (got != QUEUE_LOG_DAMAGED || x->n->opt.salvages) {
+        return got == QUEUE_LOG_OK ? got : QUEUE_LOG_GONE;
+    }
+    x->g->damaged = true;
+    if (x->entry != NULL) {
+        x->n->unreadable = x->g;
+        x->current.work_left = 0;
+    }
+    command_error(c, "BUSY", "a node cannot read the stream's entries from its disk: nothing was done, retry");
+    return got;
 }
 
 /* --- The generic key commands */
@@ -200,9 +226,10 @@ static uint64_t total_bytes(const struct node_group *g)
 static uint64_t bytes(struct command_context *c, const struct key *key)
 {
     const struct queue_sm *sm = sm_of(c->run->g);
-    struct partition_info info = {0};
-    queue_sm_partition(sm, queue_sm_topic_now(sm, root_of(key->value)), 0, &info);
-    return STREAM_OVERHEAD_BYTES + info.bytes;
+    const struct topic *t = topic_live(sm, queue_sm_topic_now(sm, root_of(key->value)));
+    const struct partition *p = t != NULL ? topic_part(t, 0) : NULL;
+    return STREAM_OVERHEAD_BYTES +
+           (p == NULL ? 0 : part_bytes(p) + (stream_has_old_limits(c) ? 0 : part_group_bytes(p)));
 }
 
 static void renamed(struct command_context *c, const struct key *key)
@@ -211,13 +238,44 @@ static void renamed(struct command_context *c, const struct key *key)
     end_change(c);
 }
 
+/* Checks the memory, the work and the room in the message store that a copy of the stream needs. */
+static bool may_copy(struct command_context *c, const struct stream *s)
+{
+    const struct partition *p = stream_partition(s);
+    const struct queue_sm_options *o = &s->sm->opt;
+    /* A chunk has the size of a mark, and is at least half full on average. */
+    uint64_t stored = part_bytes(p) + part_live(p) * RECORD_BYTES, chunks = 2 * stored / MARK_BYTES;
+    if (!p->is_small && o->full != NULL && o->full(o->assigned_arg, (uint32_t)chunks)) {
+        return command_error(c, "BUSY", TOO_MANY_CHUNKS);
+    }
+    return command_has_room(c, p->small.len + part_group_bytes(p)) &&
+           command_charge(c, (part_live(p) + p->erased.len) * ENTRY_WORK) && stream_charge_stored(c, stored);
+}
+
+static bool copy_messages(struct command_context *c, const struct stream *from, uint64_t to)
+{
+    const struct partition *p = stream_partition(from);
+    struct message_reader reader = {.blocks = true};
+    enum queue_log_got got = QUEUE_LOG_OK;
+    for (uint64_t at = p->floor; got != QUEUE_LOG_DAMAGED && (at = stream_next_entry(p, at)) < p->end; at++) {
+        struct queue_message m;
+        got = stream_message_at(c, from, &reader, at, &m);
+        if (got == QUEUE_LOG_OK) {
+            queue_log_append_split(queue_machine(c->run->g)->log,
+                                   &(struct queue_appended){to, 0, at, m.id, m.flags, m.body});
+        }
+    }
+    buf_fini(&reader.body);
+    return got != QUEUE_LOG_DAMAGED;
+}
+
 static bool copy(struct command_context *c, const struct key *from, struct key *to)
 {
     struct stream original = {.key = *from};
     if (!find_stream(c, &original) || !stream_may_take_name(c, to->name)) {
         return false;
     }
-    if (!stream_is_small(&original)) {
+    if (!stream_is_small(&original) && stream_has_old_limits(c)) {
         return command_error(c, "ERR",
                              "COPY supports only small streams, of up to %d KiB: read this one with XRANGE and write "
                              "its entries with XADD",
@@ -225,12 +283,13 @@ static bool copy(struct command_context *c, const struct key *from, struct key *
     }
     uint64_t work = SMALL_STREAM_BYTES + COPY_OBJECT_WORK * queue_sm_stream_objects(original.sm, original.topic);
     to->expire_ms = from->expire_ms;
-    uint64_t id = command_charge(c, work) ? create_stream(c, to) : 0;
+    uint64_t id =
+        command_charge(c, work) && (stream_has_old_limits(c) || may_copy(c, &original)) ? create_stream(c, to) : 0;
     if (id != 0) {
         queue_sm_copy_stream(begin_change(c, false), original.topic, id);
         end_change(c);
     }
-    return id != 0;
+    return id != 0 && (stream_is_small(&original) || copy_messages(c, &original, id));
 }
 
 const struct key_type_info STREAM_TYPE = {.name = "stream",

@@ -4,7 +4,7 @@
 #define SYN_NODES_KEYSPACE_STREAM_KEY_H
 
 #include "nodes/keyspace/engine.h"
-#include "nodes/queue_node/machine/queue_sm.h"
+#include "nodes/queue_node/log/queue_log.h"
 
 struct applied_op;
 
@@ -34,20 +34,23 @@ void stream_apply(struct command_context *c, const struct stream *s, enum queue_
 /* Records that the stream has changed, for WATCH and CLIENT TRACKING. It cannot fail. */
 void stream_modified(struct command_context *c, struct stream *s);
 
-/* A stored message. The body (log/message.h) is valid until the next call of a function in this header. */
-struct stream_message {
-    struct stream_id id;
-    uint8_t flags; /* enum message_flags */
-    slice_t body;
-};
+/* Charges for storing this many bytes of entries. Returns false as command_charge() does. */
+bool stream_charge_stored(struct command_context *c, uint64_t bytes);
+
+#define TOO_MANY_CHUNKS                                                                                                \
+    "the nodes keep as many messages as they can prove to each other: nothing was done, consume or delete some and "   \
+    "retry"
 
 /* Returns true if the stream's messages are part of the replicated state. The result is the same on every replica. */
 bool stream_is_small(const struct stream *s);
 
-/* Reads the message at an offset that is not deleted. In a log entry this succeeds exactly if the stream is small. A
- * read outside the log also gets whatever this node has in memory. Returns false otherwise, and leaves the reply alone.
- */
-bool stream_message_at(struct command_context *c, const struct stream *s, uint64_t offset, struct stream_message *m);
+/* Reads the message at an offset that is not deleted. Its body is valid until the next call of a function here.
+ * - QUEUE_LOG_LOADING means that it is not at hand, which is never the case if r->blocks is set. Otherwise a log entry
+ *   gets only the messages of small streams, and a read outside the log also gets what this node has in memory.
+ * - QUEUE_LOG_GONE means that it was lost in a rescue, and counts as deleted.
+ * - QUEUE_LOG_DAMAGED comes with an error in the reply. In a log entry it also stops the node. */
+enum queue_log_got stream_message_at(struct command_context *c, const struct stream *s, struct message_reader *r,
+                                     uint64_t offset, struct queue_message *m);
 
 /* Returns true if RENAME, MOVE or COPY may give a stream this name. Otherwise the reply has an error. */
 bool stream_may_take_name(struct command_context *c, slice_t name);

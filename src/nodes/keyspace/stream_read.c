@@ -2,6 +2,8 @@
  * block. Their handlers do, outside transactions and scripts (queue_node/doors/cmd_stream_read.c). */
 #include "nodes/keyspace/stream_state.h"
 
+#include "nodes/keyspace/execution.h"
+
 static void xlen_command(struct command_context *c)
 {
     struct stream s;
@@ -79,25 +81,59 @@ static struct queue_claim claim_of(const struct source *from, const struct read_
 }
 
 /* Selects the consumer's pending entries after the given ID. */
-static struct pending_filter history_of(const struct source *from, const struct read_options *o)
+static struct pending_filter history_of(const struct command_context *c, const struct source *from,
+                                        const struct read_options *o)
 {
     struct pending_filter f = {
         .consumer = consumer_find(from->s.sm, from->group, o->consumer), .first = from->after, .last = STREAM_ID_MAX};
-    f.count = f.consumer != NULL && stream_id_next(&f.first) ? stream_entries_that_fit(&from->s, o->count) : 0;
+    f.count = f.consumer != NULL && stream_id_next(&f.first) ? stream_capped_count(c, &from->s, o->count) : 0;
     return f;
 }
 
-/* Checks and charges everything that XREADGROUP does with one stream, so that it cannot fail halfway. */
-static bool prepare_group_read(struct command_context *c, const struct source *from, const struct read_options *o)
+/* What XREADGROUP needs for the streams that it has checked so far. */
+struct read_needs {
+    uint64_t reply_bytes, pend_bytes;
+};
+
+/* Checks the reply and the memory for n new entries. When memory is full, this lowers COUNT to what a group may have
+ * in any case, so that a consumer can drain the stream. */
+static bool new_entries_fit(struct command_context *c, const struct source *from, struct read_options *o, uint64_t n,
+                            struct read_needs *needs)
 {
-    struct pending_filter history = history_of(from, o);
-    if (history.consumer == NULL && bound_reached(from->s.sm->opt.bounds, BOUND_CONSUMERS, from->group->n_consumers)) {
+    const struct unit_state *u = &c->run->current;
+    uint64_t each = o->no_ack ? 0 : STREAM_PEND_BYTES + pend_name_bytes(o->consumer.len),
+             held = from->group->pend_bytes;
+    needs->pend_bytes += n * each;
+    bool has_allowance = position_has_allowance(from->s.sm, from->group, needs->pend_bytes, 0);
+    if (!has_allowance && each > 0 && n > 0 && !u->changed && !stream_has_room(c->run->g, needs->pend_bytes)) {
+        uint64_t allowed =
+            held + each < LIMIT_STREAM_ALLOWANCE_BYTES ? (LIMIT_STREAM_ALLOWANCE_BYTES - held) / each : 1;
+        o->count = allowed < o->count ? (uint32_t)allowed : o->count;
+        n = n < allowed ? n : allowed;
+    }
+    needs->reply_bytes += n * stream_average_bytes(&from->s);
+    return command_reply_fits(c, needs->reply_bytes) &&
+           stream_group_has_room(c, &from->s, from->group, o->consumer, n * each);
+}
+
+/* Checks and charges everything that XREADGROUP does with one stream, so that it cannot fail halfway. */
+static bool prepare_group_read(struct command_context *c, const struct source *from, struct read_options *o,
+                               struct read_needs *needs)
+{
+    bool by_memory = part_bounded_by_memory(from->s.sm, from->group->part);
+    struct pending_filter history = history_of(c, from, o);
+    if (history.consumer == NULL && !by_memory &&
+        bound_reached(from->s.sm->opt.bounds, BOUND_CONSUMERS, from->group->n_consumers)) {
         return command_error(c, "LIMIT", "too many consumers of a group");
+    }
+    if (!from->only_new && !stream_has_old_limits(c)) {
+        return stream_group_has_room(c, &from->s, from->group, o->consumer, 0);
     }
     if (!from->only_new) {
         uint64_t n =
             history.count == 0 || history.count < history.consumer->n_pends ? history.count : history.consumer->n_pends;
-        return n == 0 || command_charge(c, stream_pending_work(from->group, &history) + stream_list_work(&from->s, n));
+        return n == 0 ||
+               command_charge(c, stream_pending_work(c, from->group, &history) + stream_list_work(&from->s, n));
     }
     if (stream_is_queue(&from->s)) {
         return command_error(c, "ERR",
@@ -105,12 +141,13 @@ static bool prepare_group_read(struct command_context *c, const struct source *f
                              "it by itself");
     }
     struct queue_claim claim = claim_of(from, o);
-    const char *limit = queue_sm_held_up(from->s.sm, &claim);
+    const char *limit = by_memory && from->group->n_dead == 0 ? NULL : queue_sm_held_up(from->s.sm, &claim);
     if (limit != NULL && from->group->n_available == 0) {
         return command_error(c, "LIMIT", "too many %s", limit);
     }
     uint64_t n = position_lag(from->group) + from->group->n_available;
-    return command_charge(c, 2 * stream_list_work(&from->s, n < o->count ? n : o->count));
+    return (!by_memory || n == 0 || new_entries_fit(c, from, o, n < o->count ? n : o->count, needs)) &&
+           command_charge(c, 2 * stream_list_work(&from->s, n < o->count ? n : o->count));
 }
 
 /* Delivers entries that the group has not read yet. */
@@ -133,10 +170,13 @@ static bool read_history(struct command_context *c, const struct source *from, c
                          struct entry_list *list)
 {
     const struct stream *s = &from->s;
-    struct pending_filter history = history_of(from, o);
+    struct pending_filter history = history_of(c, from, o);
     struct buf op = {0}, offsets = {0};
     if (history.count > 0) {
         stream_list_pending(c, from->group, &history, list);
+    }
+    if (!stream_list_fits(c, s, list, true)) {
+        return false;
     }
     if (stream_is_queue(s)) {
         return true;
@@ -167,7 +207,8 @@ static bool read_after(struct command_context *c, const struct source *from, uin
     struct stream_range range = {.first = from->after, .last = STREAM_ID_MAX, .count = count};
     uint64_t offset = part_offset_after(p, from->after);
     if (stream_next_entry(p, offset) == p->end) {
-        return command_charge(c, (p->erased.len - part_erased_from(p, offset)) * STEP_WORK);
+        return !stream_has_old_limits(c) ||
+               command_charge(c, (p->erased.len - part_erased_from(p, offset)) * STEP_WORK);
     }
     stream_id_next(&range.first);
     put_streams_key(c->reply, c->proto, from->s.key.name);
@@ -198,11 +239,13 @@ static void read_streams(struct command_context *c, bool grouped)
 {
     struct read_options o;
     struct source from;
+    struct read_needs needs = {0};
     uint32_t found = 0;
-    bool ok = stream_read_options(c, grouped, &o) && command_charge(c, (uint64_t)o.n_keys * 2 * ENTRY_WORK);
+    bool ok = stream_read_options(c, command_limits(c), grouped, &o) &&
+              command_charge(c, (uint64_t)o.n_keys * 2 * ENTRY_WORK);
     for (uint32_t i = 0; ok && i < o.n_keys; i++) {
         ok = open_source(c, &o, i, &from) && stream_may_return_entries(c, &from.s) &&
-             (!grouped || prepare_group_read(c, &from, &o));
+             (!grouped || prepare_group_read(c, &from, &o, &needs));
     }
     for (uint32_t i = 0; ok && i < o.n_keys; i++) {
         ok = open_source(c, &o, i, &from) && read_source(c, &from, &o, &found);

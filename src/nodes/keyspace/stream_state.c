@@ -1,6 +1,7 @@
 /* Finds consumer groups, entries and pending entries for the stream commands, and applies their changes. */
 #include "nodes/keyspace/stream_state.h"
 
+#include "nodes/keyspace/execution.h"
 #include "utils/slice_order.h"
 
 /* The offset of an entry that has not been found. */
@@ -10,7 +11,7 @@ bool stream_open(struct command_context *c, slice_t name, struct stream *s)
 {
     /* An empty name gets no database prefix, so it would be the same key in every database. */
     if (name.len == 0) {
-        command_error(c, "ERR", "the topic must have between 1 and %d bytes, not 0", LIMIT_KEY_BYTES);
+        command_error(c, "ERR", "the topic must have between 1 and %u bytes, not 0", command_limits(c)->key_bytes);
         return false;
     }
     return c->cmd->flags & CMD_WRITE ? stream_open_write(c, name, s) : stream_open_read(c, name, s);
@@ -86,6 +87,15 @@ int64_t stream_change_count(struct command_context *c, const struct stream *s, e
     return count;
 }
 
+bool stream_group_has_room(struct command_context *c, const struct stream *s, const struct position *group,
+                           slice_t consumer, uint64_t pend_bytes)
+{
+    uint64_t consumer_bytes = consumer_find(s->sm, group, consumer) == NULL ? STREAM_CONSUMER_BYTES + consumer.len : 0;
+    return !part_bounded_by_memory(s->sm, group->part) ||
+           position_has_allowance(s->sm, group, pend_bytes, consumer_bytes) ||
+           command_has_room(c, pend_bytes + consumer_bytes);
+}
+
 bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id)
 {
     /* A queue's beginning also has the messages that other groups still hold. */
@@ -104,55 +114,44 @@ bool stream_subcommand_syntax_error(struct command_context *c)
 
 /* --- Finding entries */
 
-static uint64_t erased_at(const struct partition *p, size_t i)
-{
-    return *(const uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t));
-}
-
 uint64_t stream_next_entry(const struct partition *p, uint64_t offset)
 {
     offset = part_skip_gap(p, offset);
-    for (size_t i = part_erased_from(p, offset); i < p->erased.len && erased_at(p, i) == offset; i++) {
-        offset = part_skip_gap(p, offset + 1);
+    for (size_t run; p->erased.len > 0 && (run = offset_set_run(&p->erased, offset, false)) > 0;) {
+        offset = part_skip_gap(p, offset + run);
     }
     return offset;
 }
 
 uint64_t stream_entries_end(const struct partition *p, uint64_t end)
 {
-    for (size_t i = part_erased_from(p, end); end > p->floor; i--) {
-        end = part_before(p, end);
-        if (i == 0 || erased_at(p, i - 1) != end) {
-            return end + 1;
+    while (end > p->floor) {
+        end = part_before(p, end) + 1;
+        size_t run = offset_set_run(&p->erased, end, true);
+        if (run == 0) {
+            return end;
         }
+        end -= run;
     }
     return p->floor;
 }
 
-static int compare_ids(const void *a, const void *b)
+/* Returns what cluster version 8 charges for finding the trimmed pending entries up to an ID. */
+static uint64_t old_trimmed_work(const struct position *group, struct stream_id highest)
 {
-    return stream_id_cmp(((const struct pending_info *)a)->id, ((const struct pending_info *)b)->id);
+    uint64_t n = 0;
+    for (const struct pend *r = position_seek(group, 0, (struct stream_id){0, 0});
+         r != NULL && r->offset < group->part->floor && !stream_id_less(highest, r->id); r = pend_next(r)) {
+        n++;
+    }
+    return n * 4 * STEP_WORK;
 }
 
-/* Finds the offsets of pending entries that have been trimmed, which the stream's index of IDs no longer has. Returns
- * the work that it took. */
-static uint64_t find_trimmed(const struct position *group, struct stream_id highest, struct entry_list *list)
+/* Returns the offset of a pending entry that has been trimmed, which the stream's index of IDs no longer has. */
+static uint64_t find_trimmed(const struct position *group, struct stream_id id)
 {
-    struct entry_list trimmed = {0};
-    list_each (it, (struct list *)&group->pends) {
-        const struct pend *r = CONTAINER_OF(it, struct pend, all);
-        if (r->offset >= group->part->floor || stream_id_less(highest, r->id)) {
-            break;
-        }
-        *array_push(trimmed.items, trimmed.n, trimmed.cap) = (struct pending_info){.offset = r->offset, .id = r->id};
-    }
-    for (uint32_t i = 0; i < list->n && trimmed.n > 0; i++) {
-        const struct pending_info *found =
-            bsearch(&list->items[i], trimmed.items, trimmed.n, sizeof *found, compare_ids);
-        list->items[i].offset = found != NULL ? found->offset : list->items[i].offset;
-    }
-    free(trimmed.items);
-    return (uint64_t)trimmed.n * 4 * STEP_WORK;
+    const struct pend *r = group != NULL ? position_seek(group, 0, id) : NULL;
+    return r != NULL && r->offset < group->part->floor && stream_id_cmp(r->id, id) == 0 ? r->offset : NO_OFFSET;
 }
 
 bool stream_list_ids(struct command_context *c, const struct stream *s, const struct position *group, uint32_t first,
@@ -170,17 +169,12 @@ bool stream_list_ids(struct command_context *c, const struct stream *s, const st
         uint64_t offset = part_skip_gap(p, queue_sm_find_id(s->sm, s->topic, 0, id));
         bool found = offset < p->end && stream_id_cmp(stream_id_at(p, offset), id) == 0;
         highest_missing = !found && stream_id_less(highest_missing, id) ? id : highest_missing;
-        *array_push(list->items, list->n, list->cap) =
-            (struct pending_info){.offset = found ? offset : NO_OFFSET, .id = id};
-    }
-    uint64_t work = group != NULL ? find_trimmed(group, highest_missing, list) : 0;
-    list->n = 0;
-    for (uint32_t i = 0; i < n; i++) {
-        if (list->items[i].offset != NO_OFFSET) {
-            list->items[list->n++] = list->items[i];
+        offset = found ? offset : find_trimmed(group, id);
+        if (offset != NO_OFFSET) {
+            *array_push(list->items, list->n, list->cap) = (struct pending_info){.offset = offset, .id = id};
         }
     }
-    return command_charge(c, work);
+    return group == NULL || !stream_has_old_limits(c) || command_charge(c, old_trimmed_work(group, highest_missing));
 }
 
 void stream_list_deliveries(struct reader *result, uint32_t n, struct entry_list *list)
@@ -201,8 +195,7 @@ static void add_pending(const struct command_context *c, const struct pend *r, c
                         struct entry_list *list)
 {
     uint64_t idle_ms = stream_elapsed_ms(c, r->delivered_ms);
-    if ((r->consumer != NULL || f->unassigned) && !stream_id_less(r->id, f->first) && !stream_id_less(f->last, r->id) &&
-        idle_ms >= f->min_idle_ms) {
+    if ((r->consumer != NULL || f->unassigned) && idle_ms >= f->min_idle_ms) {
         *array_push(list->items, list->n, list->cap) =
             (struct pending_info){.offset = r->offset,
                                   .id = r->id,
@@ -215,24 +208,25 @@ static void add_pending(const struct command_context *c, const struct pend *r, c
 void stream_list_pending(const struct command_context *c, const struct position *group, const struct pending_filter *f,
                          struct entry_list *list)
 {
-    if (f->consumer == NULL) {
-        for (const struct list *it = group->pends.next; it != &group->pends && list->n < f->count; it = it->next) {
-            add_pending(c, CONTAINER_OF(it, struct pend, all), f, list);
-        }
-        return;
+    const struct pend *r =
+        f->consumer != NULL ? consumer_seek(f->consumer, 0, f->first) : position_seek(group, 0, f->first);
+    int64_t visited = 0;
+    for (; r != NULL && list->n < f->count && !stream_id_less(f->last, r->id); visited++) {
+        add_pending(c, r, f, list);
+        r = f->consumer != NULL ? consumer_seek(f->consumer, r->offset + 1, f->first) : pend_next(r);
     }
-    /* A consumer keeps its entries in the order of their deliveries. */
-    list_each (it, (struct list *)&f->consumer->pends) {
-        add_pending(c, CONTAINER_OF(it, struct pend, in_consumer), f, list);
+    if (!stream_has_old_limits(c)) {
+        int64_t skip_work = f->consumer != NULL ? ENTRY_WORK / 3 : 4 * STEP_WORK;
+        c->run->current.work_left -= visited * skip_work + (int64_t)list->n * ENTRY_WORK;
     }
-    if (list->n > 1) {
-        qsort(list->items, list->n, sizeof *list->items, compare_ids);
-    }
-    list->n = list->n < f->count ? list->n : (uint32_t)f->count;
 }
 
-uint64_t stream_pending_work(const struct position *group, const struct pending_filter *f)
+uint64_t stream_pending_work(const struct command_context *c, const struct position *group,
+                             const struct pending_filter *f)
 {
+    if (!stream_has_old_limits(c)) {
+        return ENTRY_WORK;
+    }
     enum { SORT_WORK = 100 };
     uint64_t n = f->consumer != NULL ? f->consumer->n_pends : (uint64_t)position_unsettled(group) + group->n_dead;
     return n * (f->consumer != NULL ? SORT_WORK : STEP_WORK) + (n < f->count ? n : f->count) * ENTRY_WORK;

@@ -17,6 +17,12 @@
 /* The work of finding, changing or returning one entry, and of passing over an element of a list. */
 enum { ENTRY_WORK = 300, STEP_WORK = 4 };
 
+/* Returns true if the command runs under cluster version 8, whose limits and charges must stay as they were. */
+static inline bool stream_has_old_limits(const struct command_context *c)
+{
+    return !command_limits(c)->runs_to_end;
+}
+
 /* --- Streams and consumer groups (stream_state.c) */
 
 /* Opens a stream, for writing if the command is a write. */
@@ -52,6 +58,10 @@ bool stream_change(struct command_context *c, const struct stream *s, enum queue
 /* Applies an operation whose result is a number, and frees it. Returns the number, or -1 after an error. */
 int64_t stream_change_count(struct command_context *c, const struct stream *s, enum queue_op_kind kind,
                             struct buf *take_op);
+
+/* Checks that there is memory for so many bytes of pending entries, and for the consumer if the group lacks it. */
+bool stream_group_has_room(struct command_context *c, const struct stream *s, const struct position *group,
+                           slice_t consumer, uint64_t pend_bytes);
 
 /* Sets the last delivered ID of a consumer group that exists. */
 bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id);
@@ -94,10 +104,12 @@ struct pending_filter {
     bool unassigned; /* also lists the entries that no consumer holds, such as those that were given back */
 };
 
-/* Lists the pending entries of a group in the order of their IDs. The caller charges stream_pending_work() first. */
+/* Lists the pending entries of a group in the order of their IDs. The caller charges stream_pending_work() first.
+ * Unless the old limits apply, that covers only the search, and the entries that are visited are charged here. */
 void stream_list_pending(const struct command_context *c, const struct position *group, const struct pending_filter *f,
                          struct entry_list *list);
-uint64_t stream_pending_work(const struct position *group, const struct pending_filter *f);
+uint64_t stream_pending_work(const struct command_context *c, const struct position *group,
+                             const struct pending_filter *f);
 
 /* Returns the milliseconds since a log time. */
 uint64_t stream_elapsed_ms(const struct command_context *c, uint64_t since_ms);
@@ -107,14 +119,23 @@ const struct consumer **stream_sorted_consumers(const struct position *group);
 /* --- Replying with entries (stream_entries.c). Where the entries are not at hand, these functions leave a placeholder,
  * which the client's node replaces (stream_fetch.h). */
 
-/* Checks that the command can return entries of this stream. A transaction or script can if the stream is small. */
+/* Checks that the command can return entries of this stream. Under the old limits, a transaction or script can only if
+ * the stream is small. */
 bool stream_may_return_entries(struct command_context *c, const struct stream *s);
 
 /* Returns the work of returning n entries with stream_put_list(). */
 uint64_t stream_list_work(const struct stream *s, uint64_t n);
 
-/* Returns how many entries of average size fit into one reply, but at most `count`. */
-uint32_t stream_entries_that_fit(const struct stream *s, uint32_t count);
+/* Returns the average size of the stream's entries. */
+uint64_t stream_average_bytes(const struct stream *s);
+
+/* Returns `count`, or under the old limits the number of entries of average size that fit into a page, if that is less.
+ */
+uint32_t stream_capped_count(const struct command_context *c, const struct stream *s, uint32_t count);
+
+/* Checks, before a command changes anything, that its reply has room for the listed entries. If `may_shorten` is true,
+ * a command outside transactions and scripts shortens the list instead of failing. */
+bool stream_list_fits(struct command_context *c, const struct stream *s, struct entry_list *list, bool may_shorten);
 
 /* Appends an array of the listed entries. */
 bool stream_put_list(struct command_context *c, const struct stream *s, const struct entry_list *list);

@@ -119,9 +119,7 @@ static bool check_published(struct command_context *c, enum publish_status statu
     case PUBLISH_LIMIT:
         return command_error(c, "BUSY", "the partition has too many delayed messages: nothing was done, retry later");
     case PUBLISH_FULL:
-        return command_error(c, "BUSY",
-                             "the nodes keep as many messages as they can prove to each other: nothing was done, "
-                             "consume or delete some and retry");
+        return command_error(c, "BUSY", TOO_MANY_CHUNKS);
     default:
         return command_error(c, "ERR", "the stream refused the entry with code %u: nothing was done", status);
     }
@@ -140,28 +138,33 @@ static bool add_entry(struct command_context *c, const struct stream *s, struct 
     item.body = buf_slice(&body);
     queue_put_publish(&op, 1);
     queue_put_item(&op, &item);
+    buf_fini(&body);
     bool added = stream_change(c, s, QUEUE_OP_PUBLISH, &op, &result) && reader_u32(&result) == 1 &&
                  check_published(c, reader_u8(&result));
     if (added) {
         put_stream_id(c->reply, stream_partition(s)->last_id);
     }
-    buf_fini(&body);
     buf_fini(&op);
     return added;
 }
 
-/* Charges for the entry. Only a script can pass more bytes than a command may have. */
+/* Checks the size of the entry, and charges for it. An entry has room for a value of the greatest length and for some
+ * short fields. */
 static bool charge_entry(struct command_context *c, uint32_t first, uint64_t other_work)
 {
     uint64_t bytes = 0;
     for (uint32_t i = first; i < c->argc; i++) {
         bytes += c->argv[i].len;
     }
-    if (bytes > LIMIT_COMMAND_BYTES) {
-        return command_error(c, "LIMIT", "XADD of %llu bytes: the most is %d", (unsigned long long)bytes,
-                             LIMIT_COMMAND_BYTES);
+    if (bytes > LIMIT_COMMAND_BYTES && bytes > command_value_limit(c) + LIMIT_VALUE_BYTES) {
+        return command_error(c, "LIMIT", "XADD of %llu bytes: the most is %llu", (unsigned long long)bytes,
+                             (unsigned long long)command_value_limit(c) + LIMIT_VALUE_BYTES);
     }
-    return command_charge(c, ENTRY_WORK + bytes / 2 + other_work);
+    if (stream_has_old_limits(c)) {
+        return command_charge(c, ENTRY_WORK + bytes / 2 + other_work);
+    }
+    return command_charge(c, ENTRY_WORK + other_work) &&
+           stream_charge_stored(c, bytes + (c->argc - first) * sizeof(uint32_t));
 }
 
 static void xadd_command(struct command_context *c)
@@ -226,10 +229,12 @@ static int64_t erase(struct command_context *c, const struct stream *s, struct e
     const struct partition *p = stream_partition(s);
     struct buf offsets = {0}, op = {0};
     uint64_t work = (uint64_t)list->n * p->n_positions * STEP_WORK * stream_is_queue(s);
-    /* Each offset is inserted into a sorted array, which moves the higher ones. Ascending order moves the fewest. */
+    /* Each offset is inserted into a sorted set, which renumbers the higher ones. Ascending order affects the fewest.
+     */
     qsort(list->items, list->n, sizeof *list->items, compare_offsets);
+    uint64_t moved_per_work = stream_has_old_limits(c) ? 4 : 2048;
     for (uint32_t i = 0; i < list->n; i++) {
-        work += (p->erased.len - part_erased_from(p, list->items[i].offset)) / 4;
+        work += (p->erased.len - part_erased_from(p, list->items[i].offset)) / moved_per_work;
     }
     if (!command_charge(c, work)) {
         return -1;

@@ -78,7 +78,7 @@ bool legacy_resolve_ids(struct node_group *g, const struct queue_query *q, uint6
         uint64_t offset = queue_sm_find_id(sm, q->topic, q->partition, id), found = UINT64_MAX;
         struct queue_message m;
         if (offset < end && !queue_sm_deleted(sm, q->topic, q->partition, offset)) {
-            enum queue_log_got got = queue_read_message(g, q->topic, q->partition, offset, &m);
+            enum queue_log_got got = queue_read_message(g, NULL, q->topic, q->partition, offset, &m);
             if (got == QUEUE_LOG_LOADING) {
                 return false;
             }

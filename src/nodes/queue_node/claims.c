@@ -11,6 +11,7 @@
  * Invariants: C1 a claim is in the log at most once at a time. C2 each claim is answered, or withdrawn by its asker, or forgotten with the
  * leadership; askers then ask the next leader under the same number (Q2 of base_node/requests.c).
  * C3 a wait queue is checked again after each of its claims leaves the log, so no message is left while a claim waits. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"
@@ -203,7 +204,7 @@ static void parked_free(struct group_queue *q, struct parked *p)
 static bool claim_decode(slice_t op, struct queue_head *h, struct queue_claim *c)
 {
     struct reader r = reader_of(op);
-    return queue_get_head(&r, h) && h->kind == QUEUE_OP_CLAIM && queue_get_claim(&r, c) && c->n_parts <= LIMIT_PARTITIONS;
+    return queue_get_head(&r, h) && h->kind == QUEUE_OP_CLAIM && queue_get_claim(&r, CLUSTER_VERSION_NEWEST, c) && c->n_parts <= LIMIT_PARTITIONS;
 }
 
 static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t seq, uint8_t flags, slice_t op)

@@ -20,6 +20,7 @@ struct queue_machine {
     struct queue_log *log;
     struct topics *topics;      /* in the queue's first group; elsewhere NULL */
     bool snap_topics;            /* a snapshot is being made, and has the directory of topics first */
+    uint64_t stored_index, stored_bytes; /* the bytes that stream commands have stored in the log entry with that index */
     /* Where replicas may lie (queue_state_transfer.c): */
     struct buf table, locations;   /* of the newest cut, until they are taken; table: also that of a snapshot whose chunks are still to come */
     bool filling;               /* chunks come before the state that needs them */
@@ -101,7 +102,8 @@ struct queue_query {
                                  * KEYS by_id: with the streams that are no keys; older programs leave them out */
     struct stream_id first, last; /* offsets in .ms unless by_id; both included. SEEK: first. PENDING: offsets. KEYS: the cursor */
     uint32_t count;
-    uint32_t wait_ms;           /* RANGE: nothing there yet: answered when there is, or after so long */
+    uint32_t wait_ms;           /* RANGE: nothing there yet: answered when there is, or after so long. With count 0, one
+                                 * MESSAGE_GONE says that there is (from FEATURE_LONG_COMMANDS on) */
     slice_t ids;                /* RESOLVE: u64 ms, u64 seq each. FETCH: u64 offset each. PENDING: this consumer's alone. HELD: u32 partition, u64 offset, u64 delivery each.
                                  * RANGE: if not empty, the key that must still hold the stream */
 };
@@ -153,10 +155,10 @@ void queue_claims_drop(struct node_group *g, node_id_t from); /* from 0: all */
 /* queue_node/message_replies.c: answers with messages in them */
 enum { FILL_BYTES_MAX = 2 * 1024 * 1024 }; /* a reply takes no further message beyond this size */
 enum { MESSAGE_GONE = 255 };                /* the flags of a message that is deleted, and has no body */
-/* As queue_log_get, but it also finds the messages of small streams. */
-enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
+/* As queue_log_read, but it also finds the messages of small streams. If `r` is NULL, the body may be incomplete. */
+enum queue_log_got queue_get_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
 /* Works like queue_get_message, for a reply that can wait. A damaged chunk counts as still loading. */
-enum queue_log_got queue_read_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
+enum queue_log_got queue_read_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m); /* u64 offset, id, u8 flags, body */
 bool reply_get_message(struct reader *r, struct queue_message *m);
 /* The result of a claim or take: its deliveries with their messages, sent when they are read. */

@@ -8,6 +8,7 @@ queue_log_dep = declare_dependency(link_with : queue_log_lib, include_directorie
 queue_files = files('machine/queue_authorize.c', 'machine/queue_check.c', 'machine/queue_claim.c', 'machine/queue_codec.c', 'machine/queue_snapshot_write.c', 'machine/queue_fence.c', 'machine/queue_offset_gaps.c',
         'machine/queue_ids.c', 'machine/queue_key_streams.c', 'machine/queue_small_streams.c', 'machine/queue_snapshot_load.c', 'machine/queue_names.c', 'machine/queue_partition.c', 'machine/queue_position.c', 'machine/queue_query.c',
         'machine/queue_restore.c', 'machine/queue_settle.c', 'machine/queue_sm.c', 'machine/queue_sizes.c', 'machine/queue_snapshot.c', 'machine/queue_stream.c',
+        'machine/offset_set.c', 'machine/queue_stream_limits.c',
         'machine/queue_txn.c', 'machine/queue_topic.c', 'machine/queue_tree.c', 'machine/topic_assign.c', 'machine/topics.c', 'machine/topics_codec.c',
         'machine/topics_snapshot_write.c', 'machine/topics_snapshot_load.c', 'machine/topics_members.c', 'machine/topics_save.c')
 queue_files += files('../legacy/queue_keys.c', '../legacy/topics_keys.c', '../legacy/snapshots/queue_v1.c', '../legacy/snapshots/topics_v1.c')

@@ -2,10 +2,12 @@
  *
  * A fill belongs to one answer: the deliveries of a claim, or a query that reads (RANGE, DEAD, SEEK). It goes on where it stopped when a chunk
  * has come, and copies each message at once, so that the cache need not hold more than one. An answer holds at most FILL_BYTES_MAX of messages
- * beyond its first: deliveries that do not fit are named behind the others, and the asker gives them back, uncounted.
+ * beyond its first: deliveries that do not fit are named behind the others, and the asker gives them back, uncounted. A claim with
+ * max_bytes has bounded its own size, and gets all of its messages.
  *
  * A result goes to a local asker from every replica. A remote asker whose node has a replica of the group gets a large one there, as soon as
  * that replica hears of the commit: the messages do not travel twice. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
@@ -18,6 +20,8 @@
 #include "utils/limits.h"
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
+/* The messages of a reply that must fit into one frame. The rest of the frame is for the deliveries to give back. */
+enum { FRAME_FILL_BYTES = LIMIT_FRAME_BYTES - 48 * LIMIT_CLAIM_MESSAGES };
 
 struct message_reply {
     struct list link;
@@ -41,6 +45,8 @@ struct message_reply {
     uint32_t count;
     struct buf rest;         /* SETTLE items of deliveries that did not fit */
     uint32_t n_rest;
+    bool gives_back;         /* deliveries: those that do not fit go into `rest` */
+    struct message_reader reader;
 };
 
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
@@ -66,6 +72,7 @@ static void reply_free(struct message_reply *f)
     buf_fini(&f->in);
     buf_fini(&f->out);
     buf_fini(&f->rest);
+    buf_fini(&f->reader.body);
     free(f);
 }
 
@@ -82,11 +89,12 @@ static void rest_add(struct message_reply *f, const struct delivery *d)
     f->n_rest++;
 }
 
-enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
+enum queue_log_got queue_get_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
 {
     struct queue_appended small;
     if (!queue_sm_small_message(queue_machine(g)->sm, topic, offset, &small)) {
-        return queue_log_get(queue_machine(g)->log, topic, partition, offset, m);
+        struct queue_log *log = queue_machine(g)->log;
+        return r != NULL ? queue_log_read(log, r, topic, partition, offset, m) : queue_log_get(log, topic, partition, offset, m);
     }
     *m = (struct queue_message){.offset = offset, .id = small.id, .flags = small.flags, .body = small.body};
     return QUEUE_LOG_OK;
@@ -94,14 +102,20 @@ enum queue_log_got queue_get_message(struct node_group *g, uint64_t topic, uint3
 
 /* What cannot be read now, or is not what was written, is not gone: it is tried again when queue_log has tidied, and another replica is asked to
  * lead meanwhile (node_group.damaged). A consumer sees what was published or nothing (Q2, Q3). */
-enum queue_log_got queue_read_message(struct node_group *g, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
+enum queue_log_got queue_read_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
 {
-    enum queue_log_got got = queue_get_message(g, topic, partition, offset, m);
+    enum queue_log_got got = queue_get_message(g, r, topic, partition, offset, m);
     if (got == QUEUE_LOG_DAMAGED) {
         g->damaged = true;
         return QUEUE_LOG_LOADING;
     }
     return got;
+}
+
+/* Returns true if the message must be left for the next reply, because this one would not fit into a frame with it. */
+static bool overflows_frame(const struct node_group *g, const struct message_reply *f, const struct queue_message *m)
+{
+    return f->out.len + m->body.len > FRAME_FILL_BYTES && f->count > 0 && queue_machine(g)->n->cluster_version < FEATURE_LONG_COMMANDS;
 }
 
 static bool is_stream(const struct node_group *g, uint64_t topic)
@@ -121,13 +135,13 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
         const uint8_t *before = r.p;
         bool ok = queue_get_delivery(&r, &d);
         syn_assert(ok);
-        if (f->out.len > FILL_BYTES_MAX && f->kind == QUEUE_OP_CLAIM) {
+        if (f->gives_back && (f->out.len > FILL_BYTES_MAX || f->n_rest > 0)) {
             rest_add(f, &d);
             f->left--;
             continue;
         }
         struct queue_message m;
-        enum queue_log_got got = queue_read_message(g, f->topic, d.receipt.partition, d.receipt.offset, &m);
+        enum queue_log_got got = queue_read_message(g, &f->reader, f->topic, d.receipt.partition, d.receipt.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             f->at = (size_t)(before - f->in.ptr);
             return false;
@@ -138,6 +152,11 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
         }
         if (got != QUEUE_LOG_OK) {
             m = (struct queue_message){.flags = MESSAGE_GONE, .id = d.id};
+        }
+        if (f->gives_back && overflows_frame(g, f, &m)) {
+            rest_add(f, &d);
+            f->left--;
+            continue;
         }
         queue_put_delivery(&f->out, &d);
         reply_put_message(&f->out, d.receipt.offset, &m);
@@ -193,15 +212,22 @@ static bool step_range(struct node_group *g, struct message_reply *f, const stru
     const struct queue_query *q = &f->query;
     uint32_t missed = 0;
     range_bounds(g, f, p);
+    if (q->count == 0 && q->wait_ms > 0 && f->next < f->last && queue_sm_needs(queue_machine(g)->sm, f->topic, q->partition, f->next, f->last - 1)) {
+        reply_put_message(&f->out, f->next, &(struct queue_message){.flags = MESSAGE_GONE});
+        f->count++;
+    }
     while (f->next < f->last && f->count < q->count && f->out.len < FILL_BYTES_MAX) {
         uint64_t offset = q->reverse ? f->last - 1 : f->next;
         struct queue_message m;
         enum queue_log_got got = QUEUE_LOG_GONE;
         if (!queue_sm_deleted(queue_machine(g)->sm, f->topic, q->partition, offset)) {
-            got = queue_read_message(g, f->topic, q->partition, offset, &m);
+            got = queue_read_message(g, &f->reader, f->topic, q->partition, offset, &m);
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
+        }
+        if (got == QUEUE_LOG_OK && overflows_frame(g, f, &m)) {
+            break;
         }
         if (got == QUEUE_LOG_OK) {
             reply_put_message(&f->out, offset, &m);
@@ -230,7 +256,7 @@ static bool step_fetch(struct node_group *g, struct message_reply *f)
         struct queue_message m;
         enum queue_log_got got = QUEUE_LOG_GONE;
         if (f->out.len < FILL_BYTES_MAX && !queue_sm_deleted(queue_machine(g)->sm, f->topic, f->query.partition, offset)) {
-            got = queue_read_message(g, f->topic, f->query.partition, offset, &m);
+            got = queue_read_message(g, &f->reader, f->topic, f->query.partition, offset, &m);
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
@@ -264,12 +290,15 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
             break;
         }
         struct queue_message m;
-        enum queue_log_got got = queue_read_message(g, f->topic, q->partition, o.d.offset, &m);
+        enum queue_log_got got = queue_read_message(g, &f->reader, f->topic, q->partition, o.d.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             return false;
         }
         if (got != QUEUE_LOG_OK) {
             m = (struct queue_message){.flags = MESSAGE_GONE, .id = o.d.id};
+        }
+        if (overflows_frame(g, f, &m)) {
+            break;
         }
         buf_put_u32(&f->out, o.d.deliveries);
         buf_put_u64(&f->out, o.d.died_wall_ms);
@@ -382,6 +411,7 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
     list_init(&f->link);
     f->req = r->req;
     f->kind = r->kind;
+    f->gives_back = r->kind == QUEUE_OP_CLAIM && !r->sized;
     f->topic = r->topic;
     buf_append_slice(&f->in, reply);
     struct reader rd = reader_of(buf_slice(&f->in));

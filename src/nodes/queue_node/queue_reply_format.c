@@ -2,6 +2,7 @@
  * notation. The fields are described in machine/queue_sm.h, machine/topics.h and group_queue.h. */
 #include "nodes/queue_node/queue_reply_format.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/group_queue.h"
 
 #define DELIVERY "wqqqwqq"
@@ -38,7 +39,7 @@ static struct reply_format operation_format(slice_t request)
     struct reply_format form = {.text = queue_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
     if (r.ok && h.kind == QUEUE_OP_PUBLISH) {
         form.n_requested = reader_u32(&r);
-    } else if (r.ok && h.kind == QUEUE_OP_SETTLE && queue_get_settle(&r, &s)) {
+    } else if (r.ok && h.kind == QUEUE_OP_SETTLE && queue_get_settle(&r, CLUSTER_VERSION_NEWEST, &s)) {
         form.n_requested = s.n;
     }
     return form;

@@ -38,7 +38,7 @@ static bool load_erased(struct partition *p, struct reader *r)
         if (!r->ok || offset < least || offset >= p->end) {
             return false;
         }
-        *(uint64_t *)vec_push(&p->erased, sizeof offset) = offset;
+        offset_set_add(&p->erased, offset);
         least = offset + 1;
     }
     return r->ok;

@@ -49,7 +49,7 @@ static void save_offsets(const struct partition *p, struct buf *out)
     }
     buf_put_u32(out, (uint32_t)p->erased.len);
     for (size_t i = 0; i < p->erased.len; i++) {
-        buf_put_u64(out, *(uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t)));
+        buf_put_u64(out, offset_set_at(&p->erased, i));
     }
     buf_put_u32(out, p->n_delayed);
     for (size_t i = 0; i < p->delayed.len; i++) {

@@ -7,7 +7,14 @@
 /* Commands of one kind may be on their way together, since none sees what another does; but for STREAM_ONE. */
 enum stream_kind { STREAM_ONE, STREAM_ADDS, STREAM_SETTLES, STREAM_READS };
 
+/* XREAD and XREADGROUP read so many streams at a time, which bounds the size of the replies that are in flight. */
+enum { STREAMS_IN_FLIGHT = 64 };
+
 /* cmd_stream_read.c */
+/* Returns the size at which XREAD and XREADGROUP leave further entries for the next call. It is lower while CLIENT_MEMORY is short. */
+uint32_t stream_read_budget(const struct node *n);
+/* Returns the memory that the command's requests for its streams take. */
+uint64_t stream_read_memory(const struct read_options *o);
 /* A pipeline is carried out in its order. False: the command is put off until what its connection sent before is answered. */
 bool stream_in_turn(struct call *c, enum stream_kind kind);
 /* The stream of a command; NULL: put off, answered, or (c->missing) there is none. */
@@ -15,6 +22,7 @@ struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want)
 
 /* cmd_stream_multi_read.c: XREADGROUP of several streams. The words are known to be right but for the names of streams and groups. */
 void multi_read_begin(struct call *c, const struct read_options *o);
+uint32_t multi_read_share(const struct call *c); /* the part of stream_read_budget for this stream */
 bool multi_read_is_late(const struct call *c); /* it is of one of several, which were answered without it: nothing may be taken any more */
 
 #endif

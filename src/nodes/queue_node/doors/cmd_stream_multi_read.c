@@ -31,6 +31,10 @@ struct multi_read {
     /* The number of streams in the reply. A stream whose pending entries were requested is listed even without any. */
     uint32_t found;
     bool has_entries;
+    uint32_t started,
+        running;            /* the subcommands of this round: those that have begun, and those that have not replied */
+    bool starting;          /* true inside read_more() */
+    uint64_t bytes, budget; /* the size of `replies`, and the size at which no further stream is read */
     /* Of the streams that failed, the error and the index of the one that comes first in the command. The error is the
      * reply if no stream has entries. */
     struct buf error;
@@ -89,11 +93,21 @@ static void read_one(struct node *n, struct multi_read *x, struct conn *conn, ui
     buf_fini(&reply);
 }
 
-static void read_all(struct node *n, struct multi_read *x, struct conn *conn)
+/* Starts further subcommands. Those that block must all run at once. */
+static void read_more(struct node *n, struct multi_read *x)
 {
-    for (uint32_t i = 0; i < x->o.n_keys; i++) {
-        read_one(n, x, conn, i);
+    struct conn *conn = conn_find(n, x->g.conn);
+    if (x->starting || conn == NULL) {
+        return;
     }
+    x->starting = true;
+    while (x->started < x->o.n_keys && !x->stopping && x->bytes < x->budget &&
+           (x->waits || x->running < STREAMS_IN_FLIGHT)) {
+        x->running++;
+        x->late_ms = x->late_ms != 0 ? n->now_ms + LATE_MS : 0;
+        read_one(n, x, conn, x->started++);
+    }
+    x->starting = false;
 }
 
 /* Tells all outstanding subcommands to stop waiting and reply now. Returns true if none of them can still deliver
@@ -128,6 +142,7 @@ static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, sl
 {
     struct multi_read *x = (struct multi_read *)g;
     x->slots[i] = 0;
+    x->running--;
     if (reply.len > 0 && reply.ptr[0] == '-') {
         if (x->error.len == 0 || i < x->error_stream) {
             x->error_stream = i;
@@ -137,6 +152,8 @@ static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, sl
     } else if (reply.len > 0 && ((reply.ptr[0] == '*' && reply.ptr[1] != '-') || reply.ptr[0] == '%')) {
         buf_append_slice(&x->replies[i], reply);
         x->found++;
+        x->bytes += reply.len;
+        gather_hold(n, g, g->conn, stream_read_memory(&x->o) + x->bytes);
         x->has_entries = x->has_entries || contains_entry(reply);
     }
     if (x->may_block && x->has_entries && x->late_ms == 0) {
@@ -146,6 +163,7 @@ static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, sl
     if ((x->found > 0 || x->error.len > 0) && x->waits && !x->stopping) {
         stop_waiting(n, x);
     }
+    read_more(n, x);
 }
 
 /* Merges the streams' replies in the order in which the streams were named. Each reply begins with a header for one
@@ -176,7 +194,8 @@ static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
         buf_append_slice(reply, buf_slice(&x->error));
     } else if (x->may_block && !x->stopping && conn != NULL && n->now_ms < x->until_ms) {
         x->waits = true;
-        read_all(n, x, conn);
+        x->started = 0;
+        read_more(n, x);
     } else if (x->unblocked) {
         buf_append_slice(reply, UNBLOCKED_REPLY);
     } else {
@@ -209,8 +228,18 @@ void multi_read_begin(struct call *c, const struct read_options *o)
     list_push_back(&queue_doors(c->n)->multi_reads, &x->link);
     /* Later commands must wait, because the subcommands occupy the reply slots after this command's own. */
     c->conn->alone = true;
-    read_all(c->n, x, c->conn);
+    x->budget = stream_read_budget(c->n);
+    gather_hold(c->n, &x->g, x->g.conn, stream_read_memory(o));
+    read_more(c->n, x);
     gather_go(c->n, &x->g);
+}
+
+uint32_t multi_read_share(const struct call *c)
+{
+    const struct gather *g = conn_slot(c->conn, c->slot)->part_of;
+    uint32_t streams = g != NULL && g->kind == &MULTI_READ ? ((const struct multi_read *)g)->o.n_keys : 1;
+    uint32_t share = stream_read_budget(c->n) / (streams < STREAMS_IN_FLIGHT ? streams : STREAMS_IN_FLIGHT);
+    return share > FILL_BYTES_MAX ? share : FILL_BYTES_MAX;
 }
 
 bool multi_read_is_late(const struct call *c)

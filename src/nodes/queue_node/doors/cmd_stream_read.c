@@ -5,6 +5,7 @@
  * keeps the question until one is. XREADGROUP with > is a claim like QUEUE.CONSUME's; with an id, and in transactions, the engine executes it
  * (keyspace/stream_read.c). */
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/overload.h"
 #include "nodes/keyspace/engine.h"
 #include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/doors/cmd_stream.h"
@@ -12,11 +13,57 @@
 
 #include <stdlib.h>
 
-enum { STEP_LOOK = 0, STEP_WAIT = 1, STEP_SHIFT = 16 };
-_Static_assert(LIMIT_XREAD_STREAMS <= 64, "kept_call.absent has a bit for each");
+/* STEP_WATCH waits like STEP_WAIT, but its reply has no entries. It is used when too many streams could reply at once. */
+enum { STEP_LOOK = 0, STEP_WAIT = 1, STEP_WATCH = 2, STEP_SHIFT = 30 };
+enum { OLD_STREAMS_MAX = 64, REQUEST_BYTES = 1024, NAME_COPIES = 4 };
 
-/* topic NULL: nothing had the name, which is this word, when the directory was asked. */
-struct xread_key { struct topic_ref *topic; uint64_t topic_id; struct stream_id after; uint32_t word; };
+struct xread_key {
+    struct topic_ref *topic; /* NULL: nothing had the name, which is argv[word], when the directory was asked */
+    uint64_t topic_id;
+    struct stream_id after;
+    uint32_t word;
+    uint32_t found;          /* the number of its entries that have arrived */
+};
+
+/* The state of an XREAD, in multi.name. Each page of entries is a row, whose key orders it by stream and arrival. */
+struct xread {
+    uint32_t n_keys, asked;  /* `asked` counts the keys of the first round that have been requested. */
+    uint32_t in_flight;
+    bool blocks, woken;      /* `woken` is set once a STEP_WATCH of this round has led to a read. */
+    bool full;               /* a page was left out for lack of room */
+    uint64_t until_ms, budget, request_bytes;
+    struct xread_key keys[];
+};
+
+static uint64_t free_client_memory(const struct node *n)
+{
+    uint64_t bound = n->opt.client_memory_bytes, used = client_memory_used(n);
+    return bound == 0 ? UINT64_MAX : bound > used ? bound - used : 0;
+}
+
+uint32_t stream_read_budget(const struct node *n)
+{
+    uint64_t half = free_client_memory(n) / 2;
+    return half > LIMIT_UNIT_BYTES ? LIMIT_UNIT_BYTES : half > FILL_BYTES_MAX ? (uint32_t)half : FILL_BYTES_MAX;
+}
+
+uint64_t stream_read_memory(const struct read_options *o)
+{
+    return o->n_keys > STREAMS_IN_FLIGHT ? o->n_keys * (REQUEST_BYTES + NAME_COPIES * (o->group.len + o->consumer.len)) : 0;
+}
+
+static bool streams_fit(struct call *c, const struct read_options *o)
+{
+    if (o->n_keys > OLD_STREAMS_MAX && !doors_limits(c->n)->runs_to_end) {
+        call_error(c, "LIMIT", "%s takes at most %d streams", c->cmd->name, OLD_STREAMS_MAX);
+        return false;
+    }
+    if (c->deferred == NULL && stream_read_memory(o) > free_client_memory(c->n)) {
+        call_error(c, "LIMIT", "CLIENT_MEMORY has no room to read %u streams at once: nothing was done, read fewer", o->n_keys);
+        return false;
+    }
+    return true;
+}
 
 bool stream_in_turn(struct call *c, enum stream_kind kind)
 {
@@ -77,9 +124,14 @@ static void refuse_id(struct call *c, const struct read_options *o)
     }
 }
 
+static struct xread *xread_of(struct multi *m)
+{
+    return (struct xread *)(void *)m->name.ptr;
+}
+
 static struct xread_key *keys_of(struct multi *m)
 {
-    return (struct xread_key *)(void *)m->name.ptr;
+    return xread_of(m)->keys;
 }
 
 static void ask_key(struct multi *m, uint32_t i, uint32_t step)
@@ -87,32 +139,42 @@ static void ask_key(struct multi *m, uint32_t i, uint32_t step)
     struct xread_key *k = &keys_of(m)[i];
     slice_t name = k->topic == NULL ? m->deferred->call.argv[k->word] : SLICE_NONE;
     struct queue_query q = {.kind = QQ_RANGE, .topic = k->topic_id, .name = name, .by_id = true, .first = k->after,
-                            .last = {UINT64_MAX, UINT64_MAX}, .count = m->want};
+                            .last = {UINT64_MAX, UINT64_MAX}, .count = step == STEP_WATCH ? 0 : m->want - k->found};
     if (++q.first.seq == 0 && ++q.first.ms == 0) {
         q.last = (struct stream_id){0}; /* nothing is behind the greatest id */
     }
-    if (step == STEP_WAIT) {
-        uint64_t left = m->args[2] > m->n->now_ms ? m->args[2] - m->n->now_ms : 1, most = m->n->opt.request_timeout_ms / 2;
+    if (step != STEP_LOOK && k->found == 0) {
+        uint64_t left = xread_of(m)->until_ms > m->n->now_ms ? xread_of(m)->until_ms - m->n->now_ms : 1, most = m->n->opt.request_timeout_ms / 2;
         q.wait_ms = (uint32_t)(left < most ? left : most);
     }
-    m->args[0]++;
+    xread_of(m)->in_flight++;
     struct request *r = multi_query(m, k->topic == NULL ? queue_group_of(m->n, name) : k->topic->groups[0], i | step << STEP_SHIFT, &q);
     r->wait_ms = 2 * (uint64_t)q.wait_ms; /* If the read is resent after an outage, the leader waits for q.wait_ms again. */
     request_submit(m->n, r);
 }
 
-static void put_entries(struct multi *m, uint32_t i, struct reader *r, uint32_t n)
+/* Adds a page of a stream's entries to the reply, if it has room. Returns true if the next page should be read. */
+static bool take_page(struct multi *m, uint32_t i, slice_t page)
 {
-    struct conn *c = conn_find(m->n, m->g.conn);
+    struct xread *x = xread_of(m);
+    struct xread_key *k = &x->keys[i];
+    struct reader r = reader_of(page);
     struct queue_message msg;
-    multi_row_begin(m, i);
-    put_streams_key(&m->out, c != NULL ? c->proto : 3, topic_name(keys_of(m)[i].topic));
-    resp_array(&m->out, n);
-    for (uint32_t k = 0; k < n && reply_get_message(r, &msg); k++) {
+    if (m->rows > 0 && m->out.len + page.len > x->budget) {
+        x->full = true;
+        return false;
+    }
+    reader_u8(&r);
+    m->rows += k->found == 0;
+    multi_row_begin(m, (uint64_t)i << 32 | k->found);
+    for (uint32_t n = reader_u32(&r); n > 0 && reply_get_message(&r, &msg); n--) {
         put_stream_entry(&m->out, &msg);
+        k->after = msg.id;
+        k->found++;
     }
     multi_row_end(m);
-    m->rows++;
+    x->full |= m->out.len >= FILL_BYTES_MAX && !gather_hold(m->n, &m->g, m->g.conn, x->request_bytes + m->out.len);
+    return page.len >= FILL_BYTES_MAX && k->found < m->want && !x->full && doors_limits(m->n)->runs_to_end;
 }
 
 /* In the order in which the streams were named. */
@@ -124,13 +186,16 @@ static void end_xread(struct multi *m, struct buf *reply)
         return;
     }
     put_streams_head(reply, c != NULL ? c->proto : 3, m->rows);
-    for (uint32_t i = 0; i < m->args[3]; i++) {
-        for (uint32_t k = 0; k < m->n_order; k++) {
-            if (m->order[k].key == i) {
-                buf_append(reply, m->out.ptr + m->order[k].off, m->order[k].len);
-            }
+    multi_sort_rows(m);
+    for (uint32_t i = 0; i < m->n_order; i++) {
+        const struct xread_key *k = &keys_of(m)[m->order[i].key >> 32];
+        if ((uint32_t)m->order[i].key == 0) {
+            put_streams_key(reply, c != NULL ? c->proto : 3, topic_name(k->topic));
+            resp_array(reply, k->found);
         }
+        buf_append(reply, m->out.ptr + m->order[i].off, m->order[i].len);
     }
+    buf_fini(&m->out);
 }
 
 /* Answered with what there is; questions that still wait are not waited for. */
@@ -145,7 +210,7 @@ static void reply_now(struct multi *m)
 bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
 {
     struct multi *m = multi_of(n, c, slot);
-    if (m == NULL || m->end != end_xread || m->args[1] == 0) {
+    if (m == NULL || m->end != end_xread || m->again || !xread_of(m)->blocks) {
         return false;
     }
     if (how == UNBLOCK_ERROR) {
@@ -159,11 +224,12 @@ bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unb
 /* All answers of a round are in and nothing was found. */
 static void next_round(struct multi *m)
 {
-    if (m->rows > 0 || m->args[1] == 0 || !gather_is_wanted(m->n, &m->g) || m->n->now_ms >= m->args[2]) {
+    if (m->rows > 0 || !xread_of(m)->blocks || !gather_is_wanted(m->n, &m->g) || m->n->now_ms >= xread_of(m)->until_ms) {
         return;
     }
-    for (uint32_t i = 0; i < m->args[3]; i++) {
-        ask_key(m, i, STEP_WAIT);
+    xread_of(m)->woken = false;
+    for (uint32_t i = 0; i < xread_of(m)->n_keys && !m->g.over; i++) {
+        ask_key(m, i, xread_of(m)->n_keys > STREAMS_IN_FLIGHT ? STEP_WATCH : STEP_WAIT);
     }
 }
 
@@ -172,8 +238,8 @@ static void next_round(struct multi *m)
 static void read_anew(struct multi *m)
 {
     struct deferred_call *kept = m->deferred;
-    bool was_new = m->row_is_new, waits = m->args[1] && !(was_new && m->n->now_ms >= m->args[2]);
-    for (uint32_t i = 0; i < m->args[3]; i++) { /* the next time all rows are new */
+    bool was_new = m->row_is_new, waits = xread_of(m)->blocks && !(was_new && m->n->now_ms >= xread_of(m)->until_ms);
+    for (uint32_t i = 0; i < xread_of(m)->n_keys; i++) { /* the next time all rows are new */
         if (keys_of(m)[i].topic != NULL) {
             topic_invalidate(keys_of(m)[i].topic, keys_of(m)[i].topic_id);
         }
@@ -182,6 +248,7 @@ static void read_anew(struct multi *m)
         return; /* there is nothing yet */
     }
     m->deferred = NULL;
+    gather_hold(m->n, &m->g, m->g.conn, 0);
     gather_leave(&m->g);
     kept->row_is_new = true;
     if (was_new) {
@@ -195,31 +262,47 @@ static void read_anew(struct multi *m)
  * such a stream once. */
 static bool is_repeated_after_wait(struct multi *m, uint32_t i)
 {
-    for (uint32_t k = 0; m->deferred->topic_gone && k < m->n_order; k++) {
-        if (keys_of(m)[m->order[k].key].topic == keys_of(m)[i].topic) {
+    for (uint32_t k = 0; m->deferred->topic_gone && keys_of(m)[i].found == 0 && k < m->n_order && k < STREAMS_IN_FLIGHT; k++) {
+        if (keys_of(m)[m->order[k].key >> 32].topic == keys_of(m)[i].topic) {
             return true;
         }
     }
     return false;
 }
 
+/* Requests further streams of the first round. */
+static void ask_more(struct multi *m)
+{
+    struct xread *x = xread_of(m);
+    while (x->asked < x->n_keys && x->in_flight < STREAMS_IN_FLIGHT && !x->full && gather_is_wanted(m->n, &m->g)) {
+        ask_key(m, x->asked++, STEP_LOOK);
+    }
+}
+
 static void take_xread(struct multi *m, uint32_t part, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    uint32_t i = part & 0xffff, step = part >> STEP_SHIFT;
-    m->args[0]--;
+    uint32_t i = part % (1u << STEP_SHIFT), step = part >> STEP_SHIFT;
+    xread_of(m)->in_flight--;
     uint8_t code = reader_u8(&r);
     uint32_t n = reader_u32(&r);
     if (code == QUEUE_NO_TOPIC) {
-        m->deferred->topic_gone |= step == STEP_WAIT;
+        m->deferred->topic_gone |= step != STEP_LOOK;
         read_anew(m);
-    } else if (code == QUEUE_DONE && n > 0 && !is_repeated_after_wait(m, i)) {
-        put_entries(m, i, &r, n);
-        if (step == STEP_WAIT) {
-            reply_now(m);
+    } else if (step == STEP_WATCH) {
+        if (n > 0 && !xread_of(m)->woken) {
+            xread_of(m)->woken = true;
+            ask_key(m, i, STEP_WAIT);
+            return;
         }
+    } else if (code == QUEUE_DONE && n > 0 && !is_repeated_after_wait(m, i) && take_page(m, i, reply)) {
+        ask_key(m, i, step);
+        return;
+    } else if (step == STEP_WAIT && keys_of(m)[i].found > 0) {
+        reply_now(m);
     }
-    if (m->args[0] == 0) {
+    ask_more(m);
+    if (xread_of(m)->in_flight == 0) {
         next_round(m);
     }
 }
@@ -304,7 +387,7 @@ static bool xread_ids(struct call *c, const struct read_options *o, struct xread
             refuse_id(c, o);
             return false;
         }
-        if (!arg_name(c, c->argv[o->keys_at + i], "the topic", LIMIT_KEY_BYTES)) {
+        if (!arg_topic(c, c->argv[o->keys_at + i], WANT_IF_THERE)) {
             return false;
         }
         *ends |= end;
@@ -312,19 +395,77 @@ static bool xread_ids(struct call *c, const struct read_options *o, struct xread
     return true;
 }
 
+static bool is_absent(const struct call *c, uint32_t i)
+{
+    return c->deferred != NULL && i < c->deferred->absent.len && c->deferred->absent.ptr[i];
+}
+
 /* The stream that this word names, the i-th of the command; *t stays NULL where there is none. False: put off, or answered. */
 static bool xread_topic(struct call *c, uint32_t word, uint32_t i, bool waits, struct topic_ref **t)
 {
     bool makes = waits && c->n->cluster_version < FEATURE_AWAIT_STREAM;
-    if (c->deferred != NULL && c->deferred->absent >> i & 1) {
+    if (is_absent(c, i)) {
         return true;
     }
     c->missing = false;
     *t = call_stream(c, c->argv[word], makes ? WANT_OR_CREATE_STREAM : WANT_IF_THERE);
     if (*t == NULL && c->missing) {
-        c->deferred->absent |= 1ull << i; /* what is missing was asked for, so this is no first run */
+        while (c->deferred->absent.len <= i) { /* what is missing was asked for, so this is no first run */
+            buf_put_u8(&c->deferred->absent, 0);
+        }
+        c->deferred->absent.ptr[i] = 1;
     }
     return *t != NULL || c->missing;
+}
+
+/* Looks up all unknown names at once, and waits for the last. Waiting for each in turn would run the command once for
+ * each name. Returns false as xread_topic does. */
+static bool look_up_together(struct call *c, const struct read_options *o)
+{
+    struct topic_ref *t = NULL;
+    uint32_t last = o->n_keys;
+    bool ok = true;
+    for (uint32_t i = 0; ok && i < o->n_keys; i++) {
+        if (!is_absent(c, i) && call_topic_prefetch(c, c->argv[o->keys_at + i])) {
+            last = i;
+        } else {
+            ok = xread_topic(c, o->keys_at + i, i, o->block, &t);
+        }
+    }
+    if (ok && last < o->n_keys) {
+        return xread_topic(c, o->keys_at + last, last, o->block, &t);
+    }
+    topics_release_txn(c->n, c->conn);
+    return ok;
+}
+
+/* Fills in the streams to read. Returns false if the command has been answered or put off. */
+static bool find_streams(struct call *c, const struct read_options *o, struct xread *x)
+{
+    bool ends;
+    if (!xread_ids(c, o, x->keys, &ends)) {
+        return false;
+    }
+    if (ends && o->block) {
+        read_from_ends(c, o);
+        return false;
+    }
+    if (o->n_keys > STREAMS_IN_FLIGHT && !look_up_together(c, o)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < o->n_keys; i++) {
+        struct topic_ref *t = NULL;
+        if (!xread_topic(c, o->keys_at + i, i, o->block, &t)) {
+            return false;
+        }
+        if (t != NULL || o->block) {
+            x->keys[x->n_keys++] = (struct xread_key){.topic = t, .topic_id = t != NULL ? t->id : 0, .after = x->keys[i].after, .word = o->keys_at + i};
+        }
+    }
+    if (x->n_keys == 0) {
+        put_null_array(c->reply, c->conn->proto);
+    }
+    return x->n_keys > 0;
 }
 
 void handle_xread(struct call *c)
@@ -333,57 +474,33 @@ void handle_xread(struct call *c)
         engine_handle(c);
         return;
     }
-    if (!stream_in_turn(c, STREAM_READS)) {
-        return;
-    }
     struct read_options o;
-    struct xread_key keys[LIMIT_XREAD_STREAMS];
-    bool ends;
-    uint32_t n = 0;
     struct command_context args = context_of(c);
-    if (!stream_read_options(&args, false, &o)) {
+    if (!stream_in_turn(c, STREAM_READS) || !stream_read_options(&args, doors_limits(c->n), false, &o) || !streams_fit(c, &o)) {
         return;
     }
-    if (o.n_keys > LIMIT_XREAD_STREAMS) {
-        call_error(c, "LIMIT", "XREAD takes at most %d streams", LIMIT_XREAD_STREAMS);
-        return;
-    }
-    if (!xread_ids(c, &o, keys, &ends)) {
-        return;
-    }
-    if (ends && o.block) {
-        read_from_ends(c, &o);
-        return;
-    }
-    for (uint32_t i = 0; i < o.n_keys; i++) {
-        struct topic_ref *t = NULL;
-        if (!xread_topic(c, o.keys_at + i, i, o.block, &t)) {
-            return;
-        }
-        if (t != NULL || o.block) {
-            keys[n++] = (struct xread_key){.topic = t, .topic_id = t != NULL ? t->id : 0, .after = keys[i].after, .word = o.keys_at + i};
-        }
-    }
-    if (n == 0) {
-        put_null_array(c->reply, c->conn->proto);
+    struct buf state = {0};
+    struct xread *x = (struct xread *)(void *)buf_reserve(&state, sizeof *x + o.n_keys * sizeof x->keys[0]);
+    *x = (struct xread){.blocks = o.block, .budget = stream_read_budget(c->n), .request_bytes = stream_read_memory(&o)};
+    if (!find_streams(c, &o, x)) {
+        buf_fini(&state);
         return;
     }
     struct multi *m = multi_new(c, NULL, take_xread, end_xread);
     m->deferred = deferred_call_new(c);
     m->sees_missing = true;
     m->want = o.count;
-    m->args[1] = o.block;
-    m->args[2] = !o.block ? 0 : o.block_ms > 0 ? m->g.began_ms + o.block_ms : UINT64_MAX;
-    m->args[3] = n;
-    buf_append(&m->name, keys, n * sizeof keys[0]);
-    for (uint32_t i = 0; i < n; i++) {
-        if (keys[i].topic != NULL) {
-            multi_hold(m, keys[i].topic);
+    m->name = state;
+    x->until_ms = !o.block ? 0 : o.block_ms > 0 ? m->g.began_ms + o.block_ms : UINT64_MAX;
+    for (uint32_t i = 0; i < x->n_keys; i++) {
+        if (x->keys[i].topic != NULL) {
+            multi_hold(m, x->keys[i].topic);
         }
     }
-    for (uint32_t i = 0; i < n; i++) {
-        ask_key(m, i, STEP_LOOK);
+    if (x->request_bytes > 0) {
+        gather_hold(c->n, &m->g, m->g.conn, x->request_bytes);
     }
+    ask_more(m);
     multi_begin(m);
 }
 
@@ -404,7 +521,7 @@ void handle_xreadgroup(struct call *c)
     struct stream_id after = {0};
     bool fresh = false;
     struct command_context args = context_of(c);
-    if (!stream_read_options(&args, true, &o)) {
+    if (!stream_read_options(&args, doors_limits(c->n), true, &o)) {
         return;
     }
     for (uint32_t i = 0; i < o.n_keys; i++) {
@@ -413,8 +530,7 @@ void handle_xreadgroup(struct call *c)
             return;
         }
     }
-    if (o.n_keys > LIMIT_XREAD_STREAMS) {
-        call_error(c, "LIMIT", "XREADGROUP takes at most %d streams", LIMIT_XREAD_STREAMS);
+    if (!streams_fit(c, &o)) {
         return;
     }
     if (o.n_keys > 1) {
@@ -438,7 +554,14 @@ void handle_xreadgroup(struct call *c)
         legacy_read_history(c, t, &o, after);
         return;
     }
+    if (!t->config.stream && !(arg_name(c, o.group, "the group", LIMIT_CONSUMER_BYTES) && arg_name(c, o.consumer, "the consumer", LIMIT_CONSUMER_BYTES))) {
+        return; /* The consumers of a queue topic join the topic directory. */
+    }
     struct consume_options co = {.count = o.count, .block = o.block, .block_ms = o.block_ms, .no_ack = o.no_ack, .view = VIEW_STREAM};
+    /* Entries that do not fit into the reply cannot be given back with NOACK, so such a claim always bounds its size. */
+    if (c->n->cluster_version >= FEATURE_LONG_COMMANDS && (t->config.stream || o.no_ack)) {
+        co.max_bytes = multi_read_share(c);
+    }
     struct local_member *m = t->config.stream ? local_member_of_stream(c->n, t, o.group, o.consumer) : local_member_get(c->n, t, o.group, o.consumer);
     consume_begin(c, m, &co);
 }

@@ -280,11 +280,16 @@ bool consume_reply_now(struct node *n, const struct conn *c, uint64_t slot)
     struct consume *x = NULL;
     list_each(it, &queue_conn(c)->consumes) {
         struct consume *of = CONTAINER_OF(it, struct consume, of_conn);
-        x = of->slot == slot ? of : x;
+        if (of->slot == slot) {
+            x = of;
+            break;
+        }
     }
     if (x == NULL) {
         return false;
     }
+    list_remove(&x->of_conn); /* The caller goes through the slots in order, so it finds the next one at the front. */
+    list_push_back(&queue_conn(c)->consumes, &x->of_conn);
     x->busy++;
     if (!x->o.no_ack) {
         consume_reply_nothing(n, x); /* X2 */

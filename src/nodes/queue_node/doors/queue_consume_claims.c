@@ -39,8 +39,13 @@ void consume_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t c
     struct reader r = reader_of(reply);
     struct buf items = {0};
     reader_u8(&r);
-    uint32_t count = reader_u32(&r);
-    for (uint32_t i = 0; i < count; i++) {
+    uint32_t count = 0;
+    for (uint32_t left = reader_u32(&r); left > 0; left--, count++) {
+        if (count == LIMIT_CLAIM_MESSAGES) { /* Each operation must fit into a log entry. */
+            queue_give_back(n, group, topic, consumer_group, count, buf_slice(&items));
+            buf_clear(&items);
+            count = 0;
+        }
         struct delivery d;
         struct queue_message m;
         if (!queue_get_delivery(&r, &d) || !reply_get_message(&r, &m)) {
@@ -146,7 +151,7 @@ struct request *claim_request(struct node *n, const struct local_member *m, cons
     r->wait_ms = WAIT_FOREVER;
     struct buf parts = {0};
     struct queue_claim c = {.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m), .count = o->count,
-                            .visibility_ms = o->visibility_ms, .rotate = m->rotate, .no_ack = o->no_ack};
+                            .visibility_ms = o->visibility_ms, .rotate = m->rotate, .no_ack = o->no_ack, .max_bytes = o->max_bytes};
     for (uint32_t i = first; i < m->n_parts && m->parts[i].group == group; i++) {
         buf_put_u32(&parts, m->parts[i].partition);
         buf_put_u64(&parts, m->parts[i].since);

@@ -16,16 +16,22 @@ static void run(struct call *c, struct parked_call *p)
     }
 }
 
+static void fini(struct parked_call *p)
+{
+    buf_fini(&((struct deferred_call *)p)->absent);
+}
+
 struct deferred_call *deferred_call_new(const struct call *c)
 {
-    static const struct parked_kind KIND = {.size = sizeof(struct deferred_call), .run = run, .counted = true};
+    static const struct parked_kind KIND = {
+        .size = sizeof(struct deferred_call), .run = run, .fini = fini, .counted = true};
     struct deferred_call *k = parked_call_new(c, &KIND);
     k->since_ms = c->n->now_ms;
     if (c->deferred != NULL) {
         k->row_is_new = c->deferred->row_is_new;
         k->topic_gone = c->deferred->topic_gone;
         k->since_ms = c->deferred->since_ms;
-        k->absent = c->deferred->absent;
+        buf_append_slice(&k->absent, buf_slice(&c->deferred->absent));
     }
     return k;
 }
@@ -40,14 +46,14 @@ void deferred_call_free(struct deferred_call *k)
 void deferred_call_restart(struct node *n, struct deferred_call *take_k)
 {
     take_k->since_ms = n->now_ms;
-    take_k->absent = 0;
+    buf_clear(&take_k->absent);
     parked_call_run(n, &take_k->call);
 }
 
 void deferred_call_retry_later(struct node *n, struct deferred_call *take_k)
 {
     take_k->since_ms = n->now_ms;
-    take_k->absent = 0;
+    buf_clear(&take_k->absent);
     take_k->at_ms = n->now_ms + RETRY_TOPIC_MS;
     list_push_back(&queue_doors(n)->put_off, &take_k->call.link);
     doors_wake(n, take_k->at_ms);

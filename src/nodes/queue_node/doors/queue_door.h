@@ -52,7 +52,7 @@ static inline struct queue_doors *queue_doors(const struct node *n) { return n->
 /* ... and of a connection. */
 struct queue_conn {
     struct list consumes;    /* struct consume.of_conn */
-    struct buf txn_topics;       /* struct topic_ref *, held: what its transaction has asked for, until it has all */
+    struct buf txn_topics;       /* struct topic_ref *, held: what its transaction or XREAD has asked for, until it has all */
     uint8_t stream_kind;     /* of its newest command on streams (cmd_stream.h) ... */
     uint64_t stream_end;     /* ... and the slot behind it */
 };
@@ -108,6 +108,11 @@ enum topic_want {
 };
 /* The row of a topic. NULL: the call was put off until it is known (c->later), or answered with an error. */
 struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want);
+/* Checks the length of a topic's name. The stream of a key may have a longer one than QUEUE.CREATE accepts. */
+bool arg_topic(struct call *c, slice_t name, enum topic_want want);
+/* Returns true if call_topic(WANT_IF_THERE) would have to wait for this name. Its row has then been requested, and the
+ * result is kept until topics_release_txn. */
+bool call_topic_prefetch(struct call *c, slice_t name);
 struct topic_ref *topic_named(struct node *n, slice_t name);   /* asked for or not; until this call ends, unless it is held */
 void topic_hold(struct topic_ref *t);
 void topic_release(struct queue_doors *d, struct topic_ref *t);        /* may free it */
@@ -147,7 +152,7 @@ struct deferred_call {
     struct parked_call call;
     uint64_t at_ms;
     uint64_t since_ms;         /* what group 0 said of topics from then on is an answer to it */
-    uint64_t absent;           /* bits of the streams of an XREAD that were not there, since then: nobody else remembers that while it asks for the others */
+    struct buf absent;         /* a byte for each stream of an XREAD, 1 if it was not there, since then: nobody else remembers that while it asks for the others */
     bool row_is_new;           /* since a group did not know its topic, group 0 was asked for it */
     bool resumes;              /* nothing is run: its connection is read again, whose last command was not consumed */
     bool topic_gone;           /* its topic was deleted while it waited there */
@@ -230,7 +235,7 @@ void local_members_fini(struct queue_doors *d);
 /* queue_consume.c */
 /* Streams: XREADGROUP's view of the same. */
 enum consume_view { VIEW_QUEUE, VIEW_STREAM };
-struct consume_options { uint32_t count; uint64_t block_ms; bool block; uint64_t visibility_ms; bool no_ack; enum consume_view view; };
+struct consume_options { uint32_t count, max_bytes /* see queue_claim */; uint64_t block_ms; bool block; uint64_t visibility_ms; bool no_ack; enum consume_view view; };
 void consume_begin(struct call *c, struct local_member *m, const struct consume_options *o);
 void consumes_of_member(struct node *n, struct local_member *m, slice_t error); /* its assignment is new, or (error) it cannot join */
 void consumes_topic_gone(struct node *n, struct local_member *m);               /* by the id that it has: they begin anew, or are told */
@@ -319,6 +324,7 @@ struct multi {
 void multi_hold(struct multi *m, struct topic_ref *t); /* a topic beside the one it began with */
 void multi_row_begin(struct multi *m, uint64_t key);
 void multi_row_end(struct multi *m);
+void multi_sort_rows(struct multi *m); /* by their keys */
 void multi_put_rows(struct multi *m, struct buf *reply);     /* an array of them */
 void multi_fail(struct multi *m, slice_t error); /* the first error is the reply */
 void multi_fail_code(struct multi *m, uint8_t code, slice_t topic); /* with the error of topic_code_error */

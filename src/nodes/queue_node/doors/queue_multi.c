@@ -94,11 +94,16 @@ static int by_key(const void *a, const void *b)
     return x->key < y->key ? -1 : x->key > y->key;
 }
 
-void multi_put_rows(struct multi *m, struct buf *reply)
+void multi_sort_rows(struct multi *m)
 {
     if (m->n_order > 1) {
         qsort(m->order, m->n_order, sizeof *m->order, by_key);
     }
+}
+
+void multi_put_rows(struct multi *m, struct buf *reply)
+{
+    multi_sort_rows(m);
     resp_array(reply, m->n_order);
     for (uint32_t i = 0; i < m->n_order; i++) {
         buf_append(reply, m->out.ptr + m->order[i].off, m->order[i].len);

@@ -149,7 +149,7 @@ void topic_code_error(struct buf *b, uint8_t code, slice_t topic)
 
 void queue_limit_error(struct buf *b, slice_t which)
 {
-    resp_error(b, "LIMIT", "too many %.*s", (int)which.len, (const char *)which.ptr);
+    resp_error(b, slice_eq(which, SLICE_LIT(QUEUE_LIMIT_MEMORY)) ? "OOM" : "LIMIT", "too many %.*s", (int)which.len, (const char *)which.ptr);
 }
 
 bool topic_has_group(const struct topic_ref *t, uint32_t group)
@@ -445,9 +445,29 @@ static struct topic_ref *topic_in_transaction(struct call *c, struct topic_ref *
     return NULL;
 }
 
+bool arg_topic(struct call *c, slice_t name, enum topic_want want)
+{
+    bool may_be_long = name.len > LIMIT_KEY_BYTES && want < WANT_OR_CREATE;
+    return arg_name(c, name, "the topic", may_be_long ? stored_key_limit(doors_limits(c->n), name) : LIMIT_KEY_BYTES);
+}
+
+bool call_topic_prefetch(struct call *c, slice_t name)
+{
+    struct topic_ref *t = topic_named(c->n, name);
+    if (t->state == TOPIC_KNOWN || (t->state == TOPIC_MISSING && c->deferred != NULL && t->asked_ms >= c->deferred->since_ms)) {
+        return false;
+    }
+    topic_hold(t);
+    buf_append(&queue_conn(c->conn)->txn_topics, &t, sizeof t);
+    if (t->state != TOPIC_ASKED) {
+        ask(c->n, t, WANT_IF_THERE, false);
+    }
+    return true;
+}
+
 struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
 {
-    if (!arg_name(c, name, "the topic", LIMIT_KEY_BYTES)) {
+    if (!arg_topic(c, name, want)) {
         return NULL;
     }
     struct topic_ref *t = topic_named(c->n, name);

@@ -54,7 +54,7 @@ bool get_receipt(slice_t s, struct receipt *r)
 
 void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset)
 {
-    uint8_t text[LIMIT_KEY_BYTES + 1 + 2 * JOINED_BYTES];
+    uint8_t text[LIMIT_STORED_KEY_BYTES + 1 + 2 * JOINED_BYTES];
     memcpy(text, topic.ptr, topic.len);
     text[topic.len] = ':';
     size_t len = join_numbers(text + topic.len + 1, ':', (uint64_t[]){partition, offset}, 2);

@@ -72,7 +72,7 @@ static bool may_settle(const struct queue_sm *sm, struct reader r)
 {
     struct queue_settle s;
     struct settle_item it;
-    bool ok = queue_get_settle(&r, &s), one = ok && one_partition(sm, s.topic);
+    bool ok = queue_get_settle(&r, sm->cluster_version, &s), one = ok && one_partition(sm, s.topic);
     r = reader_of(s.items);
     for (uint32_t i = 0; ok && !one && i < s.n; i++) {
         ok = queue_get_settle_item(&r, &it) && !it.by_id;
@@ -86,7 +86,7 @@ static bool may_settle(const struct queue_sm *sm, struct reader r)
 static bool may_group(const struct queue_sm *sm, struct reader r)
 {
     struct queue_group o;
-    if (!queue_get_group(&r, &o)) {
+    if (!queue_get_group(&r, sm->cluster_version, &o)) {
         return false;
     }
     return o.action == GROUP_SUBSCRIBE ? sm->cluster_version >= FEATURE_ENGINE

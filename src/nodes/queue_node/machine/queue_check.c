@@ -22,6 +22,8 @@ static void check_pend(const struct pend *r)
     const struct topic_config *c = &pos->part->topic->config;
     syn_assert(r->state != PEND_NEW && r->offset < pos->part->end);
     syn_assert(pend_find(pos, r->offset) == r);
+    syn_assert(pos->index == NULL || position_seek(pos, 0, r->id) == r);
+    syn_assert(r->consumer == NULL || r->consumer->index == NULL || consumer_seek(r->consumer, 0, r->id) == r);
     syn_assert(c->stream || (r->offset < pos->next && r->offset >= pos->part->start));
     syn_assert((r->state == PEND_IN_FLIGHT) == (r->consumer != NULL));
     syn_assert((r->state == PEND_DEAD) == (r->note != NULL)); /* Q8 */
@@ -94,7 +96,7 @@ static void check_messages(const struct partition *p)
 {
     uint64_t before = 0, first = 0;
     for (size_t i = 0; i < p->erased.len; i++) {
-        uint64_t offset = *(uint64_t *)vec_at(&p->erased, i, sizeof offset);
+        uint64_t offset = offset_set_at(&p->erased, i);
         syn_assert(offset > p->floor && offset < p->end && (i == 0 || offset > before));
         before = offset;
     }

@@ -7,6 +7,8 @@
 
 #include "utils/hash.h"
 
+#define TOO_MANY_PENDING "pending entries of a consumer group: XACK takes them out of the way"
+
 struct claiming {
     const struct queue_claim *op;
     struct buf *out;
@@ -14,6 +16,7 @@ struct claiming {
     struct position *pos;
     struct consumer *consumer;
     struct id_cursor ids;
+    struct size_bound size;
     uint64_t deadline_ms;  /* UINT64_MAX: none */
     uint64_t visibility_ms;
 };
@@ -63,6 +66,15 @@ static void deliver(struct queue_sm *sm, struct claiming *cl, struct pend *r)
     }
 }
 
+/* Returns true if the claim's reply has room for the message at `offset`. Otherwise the claim ends. */
+static bool claim_fits(struct claiming *cl, uint64_t offset)
+{
+    if (cl->op->max_bytes > 0 && size_bound_add(&cl->size, cl->pos->part, offset) > cl->op->max_bytes && cl->n > 0) {
+        cl->left = 0;
+    }
+    return cl->left > 0;
+}
+
 static void claim_available(struct queue_sm *sm, struct claiming *cl)
 {
     struct pend *r;
@@ -71,7 +83,7 @@ static void claim_available(struct queue_sm *sm, struct claiming *cl)
             pend_done(sm, r);
         } else if (pend_exhausted(r)) { /* the limit was lowered meanwhile */
             pend_die(sm, r, SLICE_LIT("delivery limit"));
-        } else {
+        } else if (claim_fits(cl, r->offset)) {
             pend_leave(sm, r);
             deliver(sm, cl, r);
         }
@@ -118,9 +130,9 @@ static void claim_again(struct queue_sm *sm, struct claiming *cl, struct pend *r
     }
 }
 
-static bool position_full(const struct queue_sm *sm, const struct position *pos)
+static bool position_full(const struct queue_sm *sm, const struct position *pos, bool no_ack)
 {
-    return bound_reached(sm->opt.bounds, BOUND_PENDING, position_unsettled(pos)) || bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead);
+    return position_pends_full(sm, pos, no_ack) || bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead);
 }
 
 uint64_t position_next_unread(const struct position *pos)
@@ -138,13 +150,16 @@ static void claim_new(struct queue_sm *sm, struct claiming *cl)
     uint64_t last = list_empty(&pos->pends) ? 0 : CONTAINER_OF(pos->pends.prev, struct pend, all)->offset;
     bool ahead = !list_empty(&pos->pends) && last >= pos->next;
     uint64_t before = pos->next;
-    while (cl->left > 0 && pos->next < p->end && !position_full(sm, pos)) {
+    while (cl->left > 0 && pos->next < p->end && !position_full(sm, pos, cl->op->no_ack)) {
         struct pend *r = ahead && pos->next <= last ? pend_find(pos, pos->next) : NULL;
-        if (hole < p->erased.len && *(uint64_t *)vec_at(&p->erased, hole, sizeof(uint64_t)) == pos->next) {
-            hole++;
-            pos->next++;
+        if (hole < p->erased.len && offset_set_at(&p->erased, hole) == pos->next) {
+            size_t run = offset_set_run(&p->erased, pos->next, false);
+            hole += run;
+            pos->next += run;
         } else if (p->gaps.len > 0 && part_skip_gap(p, pos->next) != pos->next) {
             pos->next = part_skip_gap(p, pos->next);
+        } else if (!claim_fits(cl, pos->next)) {
+            break;
         } else if (r != NULL) {
             claim_again(sm, cl, r);
         } else {
@@ -177,7 +192,7 @@ static bool claim_generation(struct queue_sm *sm, struct position *pos, struct c
 static struct consumer *claim_consumer(struct queue_sm *sm, struct position *pos, slice_t name)
 {
     struct consumer *c = consumer_find(sm, pos, name);
-    if (c == NULL && bound_reached(sm->opt.bounds, BOUND_CONSUMERS, pos->n_consumers)) {
+    if (c == NULL && position_refuses_consumer(sm, pos, name) != NULL) {
         return NULL;
     }
     c = c != NULL ? c : consumer_get(sm, pos, name);
@@ -234,7 +249,7 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
     uint32_t consumers = pos->n_consumers;
     struct consumer *c = claim_consumer(sm, pos, cl->op->consumer);
     if (c == NULL) {
-        *no = (struct claim_refusal){.code = QUEUE_LIMIT, .limit = "consumers of a group"};
+        *no = (struct claim_refusal){.code = QUEUE_LIMIT, .limit = position_refuses_consumer(sm, pos, cl->op->consumer)};
         return;
     }
     if (!claim_generation(sm, pos, c, part.generation, &no->least)) {
@@ -245,6 +260,7 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
     cl->pos = pos;
     cl->consumer = c;
     cl->ids = (struct id_cursor){0};
+    cl->size.mark_end = 0;
     claim_available(sm, cl);
     claim_new(sm, cl);
     drop_idle_newcomer(sm, pos, c, consumers);
@@ -267,10 +283,16 @@ static void claim_empty(struct queue_sm *sm, size_t reply, const struct claim_re
     }
 }
 
+/* Caps the number of deliveries, unless a command function has already bounded their size and work. */
+static uint32_t capped_count(const struct queue_sm *sm, uint32_t count)
+{
+    return count < LIMIT_CLAIM_MESSAGES || (sm->in_command && sm->cluster_version >= FEATURE_LONG_COMMANDS) ? count : LIMIT_CLAIM_MESSAGES;
+}
+
 void queue_op_claim(struct queue_sm *sm, struct reader *r)
 {
     struct queue_claim c;
-    if (!queue_get_claim(r, &c)) {
+    if (!queue_get_claim(r, sm->cluster_version, &c)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -282,7 +304,8 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     size_t reply = sm->out->replies.len;
     struct claiming cl = {.op = &c, .out = queue_reply(sm, QUEUE_DONE)};
     sm->out->results[sm->out->n_results - 1].topic = c.topic;
-    cl.left = c.count < LIMIT_CLAIM_MESSAGES ? c.count : LIMIT_CLAIM_MESSAGES;
+    sm->out->results[sm->out->n_results - 1].sized = c.max_bytes > 0;
+    cl.left = c.max_bytes > 0 ? c.count : capped_count(sm, c.count);
     cl.visibility_ms = c.visibility_ms > 0 ? c.visibility_ms : t->config.visibility_ms;
     cl.deadline_ms = cl.visibility_ms > 0 ? add_sat(sm->time_ms, cl.visibility_ms / (MUTANT("Q5") ? 2 : 1)) : UINT64_MAX;
     struct claim_refusal no = {0};
@@ -313,7 +336,7 @@ static bool part_available(const struct queue_sm *sm, const struct topic *t, con
     if (!t->config.stream && (part.generation != pos->generation || other)) {
         return true;
     }
-    return pos->n_available > 0 || (pos->next < p->end && !position_full(sm, pos));
+    return pos->n_available > 0 || (pos->next < p->end && !position_full(sm, pos, c->no_ack));
 }
 
 bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c)
@@ -355,8 +378,8 @@ const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim
         if (bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead)) {
             return "dead messages of a consumer group: QUEUE.REDRIVE or QUEUE.SEEK takes them out of the way";
         }
-        if (t->config.stream && bound_reached(sm->opt.bounds, BOUND_PENDING, position_unsettled(pos))) {
-            return "pending entries of a consumer group: XACK takes them out of the way";
+        if (t->config.stream && position_pends_full(sm, pos, c->no_ack)) {
+            return part_bounded_by_memory(sm, p) ? QUEUE_LIMIT_MEMORY : TOO_MANY_PENDING;
         }
     }
     return NULL;
@@ -387,11 +410,26 @@ static void take_one(struct queue_sm *sm, struct claiming *cl, const struct queu
     consumer_rest(sm, cl->pos, former);
 }
 
+static bool forces(const struct partition *p, const struct queue_take *o, uint64_t offset)
+{
+    return o->force && offset < p->end && !part_deleted(p, offset) && p->topic->config.stream;
+}
+
+/* Returns true if FORCE would add more pends than the position may have. Older versions leave those entries out. */
+static bool force_overflows(const struct queue_sm *sm, const struct position *pos, const struct queue_take *o)
+{
+    uint64_t added = 0;
+    for (uint32_t i = 0; i < o->n && sm->cluster_version >= FEATURE_LONG_COMMANDS && !sm->in_command; i++) {
+        added += forces(pos->part, o, slice_u64_at(o->offsets, i)) && pend_find(pos, slice_u64_at(o->offsets, i)) == NULL;
+    }
+    return added > 0 && bound_reached(sm->opt.bounds, BOUND_PENDING, position_unsettled(pos) + added - 1);
+}
+
 /* XCLAIM FORCE: makes a pend of a message that has none; PEND_NEW. */
 static struct pend *take_forced(struct queue_sm *sm, struct claiming *cl, const struct queue_take *o, uint64_t offset)
 {
     struct partition *p = cl->pos->part;
-    if (!o->force || offset >= p->end || part_deleted(p, offset) || position_full(sm, cl->pos) || !p->topic->config.stream) {
+    if (!forces(p, o, offset) || (sm->cluster_version < FEATURE_LONG_COMMANDS && position_full(sm, cl->pos, false))) {
         return NULL;
     }
     struct pend *r = pend_new(sm, cl->pos, offset, ids_get(&p->ids, &cl->ids, offset));
@@ -421,11 +459,8 @@ static uint64_t take_scan(struct queue_sm *sm, struct claiming *cl, const struct
 {
     struct position *pos = cl->pos;
     uint64_t tries = (uint64_t)o->count * 10;
-    list_each_safe(it, &pos->pends) {
-        struct pend *r = CONTAINER_OF(it, struct pend, all);
-        if (r->offset < o->from) {
-            continue;
-        }
+    for (struct pend *r = position_seek(pos, o->from, (struct stream_id){0, 0}), *next; r != NULL; r = next) {
+        next = pend_next(r);
         if (cl->left == 0 || tries-- == 0) {
             return r->offset;
         }
@@ -443,7 +478,7 @@ static uint64_t take_scan(struct queue_sm *sm, struct claiming *cl, const struct
 void queue_op_take(struct queue_sm *sm, struct reader *r)
 {
     struct queue_take o;
-    if (!queue_get_take(r, &o)) {
+    if (!queue_get_take(r, sm->cluster_version, &o)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -452,19 +487,23 @@ void queue_op_take(struct queue_sm *sm, struct reader *r)
         return;
     }
     struct position *pos = position_find(sm, p, o.group);
+    if (pos != NULL && force_overflows(sm, pos, &o)) {
+        queue_reply_limit(sm, TOO_MANY_PENDING);
+        return;
+    }
     uint32_t consumers = pos != NULL ? pos->n_consumers : 0;
     struct consumer *c = pos != NULL ? claim_consumer(sm, pos, o.consumer) : NULL;
     if (c == NULL) {
         if (pos == NULL) {
             queue_reply(sm, QUEUE_NO_GROUP);
         } else {
-            queue_reply_limit(sm, "consumers of a group");
+            queue_reply_limit(sm, position_refuses_consumer(sm, pos, o.consumer));
         }
         return;
     }
     struct claiming cl = {.out = queue_reply(sm, QUEUE_DONE), .pos = pos, .consumer = c};
     sm->out->results[sm->out->n_results - 1].topic = o.topic;
-    cl.left = o.n > 0 ? o.n : o.count < LIMIT_CLAIM_MESSAGES ? o.count : LIMIT_CLAIM_MESSAGES;
+    cl.left = o.n > 0 ? o.n : capped_count(sm, o.count);
     cl.visibility_ms = p->topic->config.visibility_ms;
     cl.deadline_ms = cl.visibility_ms > 0 ? add_sat(sm->time_ms, cl.visibility_ms) : UINT64_MAX;
     size_t at = cl.out->len;
@@ -490,7 +529,7 @@ void queue_op_take(struct queue_sm *sm, struct reader *r)
 void queue_op_again(struct queue_sm *sm, struct reader *r)
 {
     struct queue_again o;
-    if (!queue_get_again(r, &o)) {
+    if (!queue_get_again(r, sm->cluster_version, &o)) {
         sm->stats.refused_malformed++;
         return;
     }

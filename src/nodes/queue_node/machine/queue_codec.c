@@ -26,6 +26,12 @@ static slice_t get_name(struct reader *r)
     return get_short(r, 1, LIMIT_KEY_BYTES);
 }
 
+/* Returns the limit for the name of a consumer or a consumer group, in the operations that stream commands use. */
+static size_t name_bytes_max(uint32_t cluster_version)
+{
+    return cluster_version >= FEATURE_LONG_COMMANDS ? LIMIT_NAME_BYTES : LIMIT_KEY_BYTES;
+}
+
 /* n items of `width` bytes. */
 static slice_t get_array(struct reader *r, uint32_t n, size_t width)
 {
@@ -76,7 +82,7 @@ bool queue_get_open(struct reader *r, struct queue_open *o)
     struct topic_config *c = &o->config;
     o->topic = reader_u64(r);
     o->version = reader_u64(r);
-    o->name = get_name(r);
+    o->name = get_short(r, 1, LIMIT_STORED_KEY_BYTES);
     c->partitions = reader_u32(r);
     c->max_deliver = reader_u32(r);
     c->visibility_ms = reader_u64(r);
@@ -168,13 +174,16 @@ void queue_put_claim(struct buf *out, const struct queue_claim *c)
     buf_put_u8(out, c->no_ack);
     buf_put_u32(out, c->n_parts);
     buf_append_slice(out, c->parts);
+    if (c->max_bytes > 0) {
+        buf_put_u32(out, c->max_bytes);
+    }
 }
 
-bool queue_get_claim(struct reader *r, struct queue_claim *c)
+bool queue_get_claim(struct reader *r, uint32_t cluster_version, struct queue_claim *c)
 {
     c->topic = reader_u64(r);
-    c->group = get_name(r);
-    c->consumer = get_name(r);
+    c->group = get_short(r, 1, name_bytes_max(cluster_version));
+    c->consumer = get_short(r, 1, name_bytes_max(cluster_version));
     c->count = reader_u32(r);
     c->visibility_ms = reader_u64(r);
     c->rotate = reader_u32(r);
@@ -182,6 +191,8 @@ bool queue_get_claim(struct reader *r, struct queue_claim *c)
     c->no_ack = no_ack != 0;
     c->n_parts = reader_u32(r);
     c->parts = get_array(r, c->n_parts, CLAIM_PART_BYTES);
+    c->max_bytes = cluster_version >= FEATURE_LONG_COMMANDS && reader_left(r) > 0 ? reader_u32(r) : 0;
+    r->ok = r->ok && c->max_bytes <= LIMIT_UNIT_BYTES;
     return reader_done(r) && no_ack <= 1 && c->count > 0 && c->n_parts > 0 && c->n_parts <= LIMIT_PARTS_PER_CLAIM;
 }
 
@@ -192,10 +203,10 @@ void queue_put_settle(struct buf *out, uint64_t topic, slice_t group, uint32_t n
     buf_put_u32(out, n);
 }
 
-bool queue_get_settle(struct reader *r, struct queue_settle *s)
+bool queue_get_settle(struct reader *r, uint32_t cluster_version, struct queue_settle *s)
 {
     s->topic = reader_u64(r);
-    s->group = get_name(r);
+    s->group = get_short(r, 1, name_bytes_max(cluster_version));
     s->n = reader_u32(r);
     s->items = reader_take(r, reader_left(r));
     return r->ok;
@@ -267,12 +278,12 @@ void queue_put_group(struct buf *out, const struct queue_group *o)
     buf_put_u64(out, o->offset);
 }
 
-bool queue_get_group(struct reader *r, struct queue_group *o)
+bool queue_get_group(struct reader *r, uint32_t cluster_version, struct queue_group *o)
 {
     o->topic = reader_u64(r);
     o->partition = reader_u32(r);
-    o->group = get_name(r);
-    o->consumer = get_short(r, 0, LIMIT_KEY_BYTES);
+    o->group = get_short(r, 1, name_bytes_max(cluster_version));
+    o->consumer = get_short(r, 0, name_bytes_max(cluster_version));
     uint8_t action = reader_u8(r), start = reader_u8(r);
     o->action = (enum group_action)action;
     o->start = (enum seek_to)start;
@@ -294,11 +305,11 @@ void queue_put_seek(struct buf *out, const struct queue_seek *o)
     }
 }
 
-bool queue_get_seek(struct reader *r, struct queue_seek *o)
+bool queue_get_seek(struct reader *r, uint32_t cluster_version, struct queue_seek *o)
 {
     o->topic = reader_u64(r);
     o->partition = reader_u32(r);
-    o->group = get_name(r);
+    o->group = get_short(r, 1, name_bytes_max(cluster_version));
     uint8_t to = reader_u8(r);
     o->to = (enum seek_to)to;
     o->offset = reader_u64(r);
@@ -393,12 +404,12 @@ void queue_put_take(struct buf *out, const struct queue_take *o)
     buf_append_slice(out, o->offsets);
 }
 
-bool queue_get_take(struct reader *r, struct queue_take *o)
+bool queue_get_take(struct reader *r, uint32_t cluster_version, struct queue_take *o)
 {
     o->topic = reader_u64(r);
     o->partition = reader_u32(r);
-    o->group = get_name(r);
-    o->consumer = get_name(r);
+    o->group = get_short(r, 1, name_bytes_max(cluster_version));
+    o->consumer = get_short(r, 1, name_bytes_max(cluster_version));
     o->min_idle_ms = reader_u64(r);
     o->idle_ms = reader_u64(r);
     o->retries = reader_u32(r);
@@ -422,12 +433,12 @@ void queue_put_again(struct buf *out, const struct queue_again *o)
     buf_append_slice(out, o->offsets);
 }
 
-bool queue_get_again(struct reader *r, struct queue_again *o)
+bool queue_get_again(struct reader *r, uint32_t cluster_version, struct queue_again *o)
 {
     o->topic = reader_u64(r);
     o->partition = reader_u32(r);
-    o->group = get_name(r);
-    o->consumer = get_name(r);
+    o->group = get_short(r, 1, name_bytes_max(cluster_version));
+    o->consumer = get_short(r, 1, name_bytes_max(cluster_version));
     o->n = reader_u32(r);
     o->offsets = get_array(r, o->n, 8);
     return reader_done(r);

@@ -9,6 +9,7 @@
 #define SYN_NODES_QUEUE_QUEUE_INTERNAL_H
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/machine/offset_set.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
@@ -43,13 +44,16 @@ struct dead_note {
     uint8_t reason[];
 };
 
+/* A pend can be in two trees: that of its state or its consumer, and position.index. */
+enum pend_tree { TREE_OF_STATE, TREE_OF_POSITION, PEND_TREES };
+
 struct pend {
     struct queue_due due;      /* IN_FLIGHT: visibility; WAITING: not_before_ms */
     struct map_node by_offset;
     struct list all;           /* position.pends, by offset */
     struct list in_consumer;   /* IN_FLIGHT: consumer.pends, by delivery */
     struct list in_chain;      /* key_chain.pends, by offset; everything but DEAD of a key in an ORDERED topic */
-    struct pend *left, *right; /* AVAILABLE, DEAD: a tree by offset (queue_tree.c); unused: the free list by `left` */
+    struct pend *left[PEND_TREES], *right[PEND_TREES]; /* queue_tree.c; unused: the free list by left[0] */
     struct position *pos;
     struct consumer *consumer; /* IN_FLIGHT */
     struct key_chain *chain;
@@ -80,6 +84,7 @@ struct consumer {
     struct map_node by_name;
     struct list all;           /* position.consumers, in the order of creation */
     struct list pends;
+    struct pend *index;        /* a tree of `pends`; NULL until consumer_seek needs it */
     uint32_t n_pends;
     bool held;                 /* somebody is walking its pends: not to be freed */
     uint32_t saved;            /* as in struct snap_item */
@@ -101,6 +106,8 @@ struct position {
     struct map pends_by_offset;
     struct list pends;
     struct pend *available, *dead; /* roots of trees by offset */
+    struct pend *index;        /* a tree of `pends`; NULL until position_seek needs it */
+    uint64_t pend_bytes, consumer_bytes; /* its share of queue_sm.group_bytes; the second includes the position itself */
     uint32_t n_in_flight, n_available, n_waiting /* and blocked */, n_dead;
     struct map keys;
     struct map consumers_by_name;
@@ -171,7 +178,7 @@ struct partition {
     struct id_index ids;       /* of [floor, end) at least */
     struct vec marks;          /* struct mark, of [floor, end) at least */
     struct vec keys;           /* uint32_t, ORDERED: of exactly [floor, end) but for gaps */
-    struct vec erased;         /* uint64_t, sorted, in [floor, end) */
+    struct offset_set erased;  /* in [floor, end) */
     struct vec gaps;           /* struct gap, sorted, above floor, up to end. Mostly none */
     struct vec delayed;        /* struct delayed *, by offset; some are gone */
     uint32_t n_delayed;        /* those that are not */
@@ -254,6 +261,8 @@ struct queue_sm {
     uint64_t n_streams, n_directory_streams;
     uint64_t n_unattached_elsewhere; /* unattached streams outside database 0 */
     uint64_t stream_bytes;     /* what the streams of keys count against the memory limit */
+    uint64_t group_bytes;      /* the same for their consumer groups; not stored, but recomputed from a snapshot */
+    bool in_command;           /* during queue_sm_execute */
     uint64_t flushed_serial;   /* streams whose partition has a lower serial are deleted, and wait to be freed */
     struct vec spilled;        /* uint8_t *, owned: bodies that queue_out.appended of the last apply points to */
     struct vec dropped;        /* struct dropped, oldest first */
@@ -298,12 +307,12 @@ static inline int stream_id_cmp(struct stream_id a, struct stream_id b)
 }
 
 /* queue_codec.c: the rest of an operation behind its head; false: malformed. */
-bool queue_get_seek(struct reader *r, struct queue_seek *o);
+bool queue_get_seek(struct reader *r, uint32_t cluster_version, struct queue_seek *o);
 bool queue_get_trim(struct reader *r, struct queue_trim *o);
 bool queue_get_erase(struct reader *r, struct queue_erase *o);
 bool queue_get_set_id(struct reader *r, struct queue_set_id *o);
-bool queue_get_take(struct reader *r, struct queue_take *o);
-bool queue_get_again(struct reader *r, struct queue_again *o);
+bool queue_get_take(struct reader *r, uint32_t cluster_version, struct queue_take *o);
+bool queue_get_again(struct reader *r, uint32_t cluster_version, struct queue_again *o);
 static inline uint64_t slice_u64_at(slice_t s, uint32_t i) { return le64_get(s.ptr + (size_t)i * 8); }
 
 /* queue_sm.c */
@@ -322,9 +331,34 @@ void queue_emit_trimmed(struct queue_sm *sm, const struct partition *p, uint64_t
 void queue_emit_woken(struct queue_sm *sm, struct partition *p);
 
 /* queue_tree.c: ordered sets of pends, by offset. */
-void tree_add(struct pend **root, struct pend *r);
-void tree_remove(struct pend **root, struct pend *r);
+void tree_add(struct pend **root, enum pend_tree tree, struct pend *r);
+void tree_remove(struct pend **root, enum pend_tree tree, struct pend *r);
 struct pend *tree_from(struct pend *root, uint64_t offset); /* the first at or after offset; NULL: none */
+/* Return the first pend of a position or consumer that has at least this offset and this ID, or NULL. They build an index
+ * when they first need one, so a consumer group that only reads and acknowledges does not pay for it. */
+struct pend *position_seek(const struct position *pos, uint64_t offset, struct stream_id id);
+struct pend *consumer_seek(const struct consumer *c, uint64_t offset, struct stream_id id);
+static inline struct pend *pend_next(const struct pend *r) { return r->all.next != &r->pos->pends ? CONTAINER_OF(r->all.next, struct pend, all) : NULL; }
+
+/* queue_stream_limits.c */
+/* Returns true if only memory limits the partition's consumer groups, consumers and pends. */
+static inline bool part_bounded_by_memory(const struct queue_sm *sm, const struct partition *p)
+{
+    return topic_is_keyed(p->topic) && sm->cluster_version >= FEATURE_LONG_COMMANDS;
+}
+/* A snapshot repeats a consumer's name for each of its pends, so a long name counts that often. */
+static inline uint64_t pend_name_bytes(size_t name_len) { return name_len > LIMIT_CONSUMER_BYTES ? name_len : 0; }
+/* Returns true if the position may grow by so much even when memory is full, so that consumers can drain the stream. */
+bool position_has_allowance(const struct queue_sm *sm, const struct position *pos, uint64_t pend_bytes, uint64_t consumer_bytes);
+/* Returns true if the position has too many pends to deliver a new message. */
+bool position_pends_full(const struct queue_sm *sm, const struct position *pos, bool no_ack);
+/* Returns the limit that rules out a new consumer, as the text of QUEUE_LIMIT, or NULL. */
+const char *position_refuses_consumer(const struct queue_sm *sm, const struct position *pos, slice_t name);
+uint64_t part_group_bytes(const struct partition *p); /* what its positions count */
+/* An upper bound for the size of some messages of a partition, computed from its marks. It starts zeroed, and is close
+ * for ascending offsets. size_bound_add adds a message and returns the new bound. */
+struct size_bound { uint64_t bytes, offset, mark_end; };
+uint64_t size_bound_add(struct size_bound *bound, const struct partition *p, uint64_t offset);
 
 /* queue_ids.c */
 void ids_append(struct id_index *ix, uint64_t offset, struct stream_id id); /* offsets consecutive, ids ascending */
@@ -391,7 +425,8 @@ void parts_settle(struct queue_sm *sm);   /* all that is dirty: what may go goes
 /* The floor rises to at most `to`; the messages that went. */
 uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to);
 bool part_erased(const struct partition *p, uint64_t offset);
-size_t part_erased_from(const struct partition *p, uint64_t offset); /* index of the first erased one at or after offset */
+/* Returns the index of the first erased offset at or after this one. */
+static inline size_t part_erased_from(const struct partition *p, uint64_t offset) { return p->erased.len > 0 ? offset_set_rank(&p->erased, offset) : 0; }
 bool part_deleted(const struct partition *p, uint64_t offset);       /* below the floor or erased */
 struct delayed *part_delayed(const struct partition *p, uint64_t offset); /* NULL: due */
 void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint64_t at_ms);

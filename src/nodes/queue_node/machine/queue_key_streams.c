@@ -40,7 +40,9 @@ void queue_sm_execute(struct queue_sm *sm, enum queue_op_kind kind, uint64_t wal
     sm->digest = hash_u64(sm->digest ^ hash_bytes(kind, body));
     queue_head_apply(sm, &(struct queue_head){.kind = kind, .wall_ms = wall_ms});
     sm->replies = result;
+    sm->in_command = true;
     queue_dispatch(sm, &r);
+    sm->in_command = false;
     sm->replies = NULL;
 }
 
@@ -53,7 +55,7 @@ uint64_t stream_counted_bytes(const struct topic *t)
 
 uint64_t queue_sm_stream_bytes(const struct queue_sm *sm)
 {
-    return sm->stream_bytes;
+    return sm->stream_bytes + (sm->key_streams && sm->cluster_version >= FEATURE_LONG_COMMANDS ? sm->group_bytes : 0);
 }
 
 uint64_t queue_sm_stream_count(const struct queue_sm *sm)
@@ -99,6 +101,12 @@ void queue_key_streams_check(const struct queue_sm *sm)
         keyed += topic_is_keyed(CONTAINER_OF(it, struct topic, of_streams));
         all++;
     }
+    uint64_t group_bytes = 0;
+    list_each (it, (struct list *)&sm->partitions) {
+        const struct partition *p = CONTAINER_OF(it, struct partition, all);
+        group_bytes += p->serial >= sm->flushed_serial ? part_group_bytes(p) : 0;
+    }
+    syn_assert(group_bytes == sm->group_bytes);
     syn_assert(stream_bytes_are_correct(sm) && all == sm->n_streams && keyed == queue_sm_stream_count(sm));
 }
 
@@ -214,9 +222,12 @@ void queue_sm_copy_stream(struct queue_sm *sm, uint64_t from_id, uint64_t to_id)
     p->bytes_total = from->bytes_total;
     ids_copy(&p->ids, &from->ids);
     copy_vec(&p->marks, &from->marks, sizeof(struct mark));
-    copy_vec(&p->erased, &from->erased, sizeof(uint64_t));
+    for (size_t i = 0; i < from->erased.len; i++) {
+        offset_set_add(&p->erased, offset_set_at(&from->erased, i));
+    }
     copy_vec(&p->gaps, &from->gaps, sizeof(struct gap));
     small_load(p, slice_of(from->small.ptr, from->small.len));
+    p->is_small = from->is_small;
     sm->stream_bytes += p->small.len;
     for (size_t i = 0; i < from->delayed.len; i++) {
         const struct delayed *d = *(struct delayed **)vec_at(&from->delayed, i, sizeof d);
@@ -306,7 +317,7 @@ void streams_free_flushed(struct queue_sm *sm)
 void queue_sm_flush_streams(struct queue_sm *sm)
 {
     sm->flushed_serial = sm->next_serial;
-    sm->stream_bytes = 0;
+    sm->stream_bytes = sm->group_bytes = 0;
     streams_free_flushed(sm);
 }
 

@@ -14,6 +14,11 @@ enum {
     SMALL_STREAM_BYTES = LIMIT_SMALL_STREAM_BYTES,
     /* What a stream counts against the memory limit, besides its name and the messages of a small one. */
     STREAM_OVERHEAD_BYTES = 1024,
+    /* From FEATURE_LONG_COMMANDS on, these count too: a consumer group and a consumer with their names, and a pending
+     * entry. The sizes are replicated, so they must not follow those of the structs. */
+    STREAM_GROUP_BYTES = 512,
+    STREAM_CONSUMER_BYTES = 128,
+    STREAM_PEND_BYTES = 256,
 };
 
 /* The topic versions that mark these streams. They exceed every log index, so no OPEN can change such a topic. */
@@ -31,14 +36,17 @@ void queue_sm_begin(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t
                     struct queue_out *out);
 void queue_sm_end(struct queue_sm *sm);
 
-/* Applies an operation that is given without its head, and appends its result. */
+/* Applies an operation that is given without its head, and appends its result. From FEATURE_LONG_COMMANDS on, the
+ * caller checks that there is memory for the consumer groups, consumers and pending entries that it adds to a stream.
+ */
 void queue_sm_execute(struct queue_sm *sm, enum queue_op_kind kind, uint64_t wall_ms, slice_t body, struct buf *result);
 
 /* Creates an empty, attached stream. `id` is the result of queue_sm_next_stream_id(). */
 uint64_t queue_sm_next_stream_id(const struct queue_sm *sm);
 void queue_sm_create_stream(struct queue_sm *sm, uint64_t id, slice_t name);
 
-/* Fills a stream that was just created with the messages and consumer groups of a small one. */
+/* Fills a stream that was just created with the IDs and consumer groups of another one. Unless that is small, the
+ * caller then copies its messages in the message store. */
 void queue_sm_copy_stream(struct queue_sm *sm, uint64_t from, uint64_t to);
 
 /* Gives a stream a new name and a new ID with the same root, so that nodes which cached the old ID look it up again. */

@@ -19,24 +19,10 @@ static struct delayed *delayed_at(const struct partition *p, size_t i)
     return *(struct delayed **)vec_at(&p->delayed, i, sizeof(struct delayed *));
 }
 
-size_t part_erased_from(const struct partition *p, uint64_t offset)
-{
-    size_t low = 0, high = p->erased.len;
-    while (low < high) {
-        size_t mid = low + (high - low) / 2;
-        if (*(const uint64_t *)vec_at(&p->erased, mid, sizeof(uint64_t)) < offset) {
-            low = mid + 1;
-        } else {
-            high = mid;
-        }
-    }
-    return low;
-}
-
 bool part_erased(const struct partition *p, uint64_t offset)
 {
-    size_t i = p->erased.len > 0 ? part_erased_from(p, offset) : 0;
-    return (i < p->erased.len && *(const uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t)) == offset) || part_skip_gap(p, offset) != offset;
+    size_t i = part_erased_from(p, offset);
+    return (i < p->erased.len && offset_set_at(&p->erased, i) == offset) || part_skip_gap(p, offset) != offset;
 }
 
 bool part_deleted(const struct partition *p, uint64_t offset)
@@ -193,7 +179,7 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
         vec_pop_front(&p->keys, to - p->floor - gaps, sizeof(uint32_t));
     }
     p->floor = to;
-    vec_pop_front(&p->erased, erased, sizeof(uint64_t));
+    offset_set_pop_front(&p->erased, erased);
     while (p->gaps.len > 0 && ((struct gap *)vec_at(&p->gaps, 0, sizeof(struct gap)))->to <= to) {
         vec_pop_front(&p->gaps, 1, sizeof(struct gap));
     }
@@ -267,7 +253,7 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
     size_t front; /* erased ones at the front go with it */
     do { /* The floor may jump over a gap that a restore left, and land on another erased message. */
         front = 0;
-        while (front < p->erased.len && *(uint64_t *)vec_at(&p->erased, front, sizeof(uint64_t)) == p->floor + front) {
+        while (front < p->erased.len && offset_set_at(&p->erased, front) == p->floor + front) {
             front++;
         }
         part_raise(sm, p, p->floor + front);
@@ -310,7 +296,7 @@ void part_fini(struct queue_sm *sm, struct partition *p)
     free(p->small.ptr);
     vec_fini(&p->marks);
     vec_fini(&p->keys);
-    vec_fini(&p->erased);
+    offset_set_fini(&p->erased);
     vec_fini(&p->gaps);
     vec_fini(&p->delayed);
 }
@@ -342,7 +328,7 @@ uint64_t part_floor_of_newest(const struct partition *p, uint64_t most)
     uint64_t to = p->floor, left = part_live(p) - most;
     for (size_t i = 0, k = 0;;) {
         const struct gap *g = k < p->gaps.len ? vec_at(&p->gaps, k, sizeof *g) : NULL;
-        uint64_t hole = i < p->erased.len ? *(uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t)) : UINT64_MAX;
+        uint64_t hole = i < p->erased.len ? offset_set_at(&p->erased, i) : UINT64_MAX;
         bool gap = g != NULL && g->from < hole;
         hole = gap ? g->from : hole;
         if (hole - to > left || hole == UINT64_MAX) {

@@ -32,6 +32,15 @@ static bool chain_eq(const struct map_node *n, const void *key)
     return CONTAINER_OF(n, struct key_chain, by_key)->key == *(const uint32_t *)key;
 }
 
+/* Changes one of the position's two counts of bytes. FLUSHALL has already taken a flushed stream out of the sum. */
+static inline void count_bytes(struct queue_sm *sm, const struct position *pos, uint64_t *count, int64_t change)
+{
+    if (pos->part->topic->config.stream) {
+        *count += (uint64_t)change;
+        sm->group_bytes += pos->part->serial >= sm->flushed_serial ? (uint64_t)change : 0;
+    }
+}
+
 struct position *position_find(const struct queue_sm *sm, const struct partition *p, slice_t name)
 {
     struct map_node *n = map_find((struct map *)&p->positions, hash_bytes(sm->opt.hash_key, name), &name, position_eq);
@@ -54,6 +63,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     map_insert(&p->positions, &pos->by_name, hash_bytes(sm->opt.hash_key, name));
     list_push_back(&p->positions_all, &pos->all);
     p->n_positions++;
+    count_bytes(sm, pos, &pos->consumer_bytes, STREAM_GROUP_BYTES + pos->name_len);
     queue_keys_notify(sm, p->topic);
     return pos;
 }
@@ -118,6 +128,7 @@ void position_free(struct queue_sm *sm, struct position *pos)
     map_remove(&pos->part->positions, &pos->by_name);
     list_remove(&pos->all);
     pos->part->n_positions--;
+    count_bytes(sm, pos, &pos->consumer_bytes, -(STREAM_GROUP_BYTES + pos->name_len));
     queue_keys_notify(sm, pos->part->topic);
     free(pos);
 }
@@ -145,6 +156,7 @@ struct consumer *consumer_get(struct queue_sm *sm, struct position *pos, slice_t
     map_insert(&pos->consumers_by_name, &c->by_name, hash_bytes(sm->opt.hash_key, name));
     list_push_back(&pos->consumers, &c->all);
     pos->n_consumers++;
+    count_bytes(sm, pos, &pos->consumer_bytes, STREAM_CONSUMER_BYTES + c->name_len);
     return c;
 }
 
@@ -156,6 +168,7 @@ void consumer_free(struct queue_sm *sm, struct position *pos, struct consumer *c
     map_remove(&pos->consumers_by_name, &c->by_name);
     list_remove(&c->all);
     pos->n_consumers--;
+    count_bytes(sm, pos, &pos->consumer_bytes, -(STREAM_CONSUMER_BYTES + c->name_len));
     free(c);
 }
 
@@ -180,19 +193,20 @@ static struct pend *pend_alloc(struct queue_sm *sm)
         sm->slabs = s;
         sm->n_slabs++;
         for (int i = PENDS_PER_SLAB - 1; i >= 0; i--) {
-            s->pends[i].left = sm->free_pends;
+            s->pends[i].left[0] = sm->free_pends;
             sm->free_pends = &s->pends[i];
         }
     }
     struct pend *r = sm->free_pends;
     syn_assert(r != NULL);
-    sm->free_pends = r->left;
+    sm->free_pends = r->left[0];
     return r;
 }
 
 struct pend *pend_new(struct queue_sm *sm, struct position *pos, uint64_t offset, struct stream_id id)
 {
-    return pend_new_near(sm, pos, offset, id, &pos->pends);
+    bool is_last = list_empty(&pos->pends) || CONTAINER_OF(pos->pends.prev, struct pend, all)->offset < offset;
+    return pend_new_near(sm, pos, offset, id, is_last ? &pos->pends : &position_seek(pos, offset, (struct stream_id){0, 0})->all);
 }
 
 struct pend *pend_new_near(struct queue_sm *sm, struct position *pos, uint64_t offset, struct stream_id id, struct list *near)
@@ -212,6 +226,10 @@ struct pend *pend_new_near(struct queue_sm *sm, struct position *pos, uint64_t o
         at = at->prev;
     }
     list_push_back(at, &r->all);
+    if (pos->index != NULL) {
+        tree_add(&pos->index, TREE_OF_POSITION, r);
+    }
+    count_bytes(sm, pos, &pos->pend_bytes, STREAM_PEND_BYTES);
     return r;
 }
 
@@ -223,13 +241,19 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
     case PEND_IN_FLIGHT:
         wheel_cancel(&sm->wheel, &r->due.timer);
         list_remove(&r->in_consumer);
+        if (r->consumer->index != NULL) {
+            tree_remove(&r->consumer->index, TREE_OF_STATE, r);
+        }
+        if (pend_name_bytes(r->consumer->name_len) > 0) {
+            count_bytes(sm, pos, &pos->pend_bytes, -r->consumer->name_len);
+        }
         r->consumer->n_pends--;
         r->consumer = NULL;
         pos->n_in_flight--;
         sm->stats.in_flight--;
         break;
     case PEND_AVAILABLE:
-        tree_remove(&pos->available, r);
+        tree_remove(&pos->available, TREE_OF_STATE, r);
         pos->n_available--;
         break;
     case PEND_WAITING:
@@ -238,7 +262,7 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
         break;
     case PEND_BLOCKED: pos->n_waiting--; break;
     case PEND_DEAD:
-        tree_remove(&pos->dead, r);
+        tree_remove(&pos->dead, TREE_OF_STATE, r);
         free(r->note);
         r->note = NULL;
         pos->n_dead--;
@@ -259,7 +283,11 @@ void pend_free(struct queue_sm *sm, struct pend *r)
     map_remove(&pos->pends_by_offset, &r->by_offset);
     queue_snap_leave_pend(sm, r);
     list_remove(&r->all);
-    r->left = sm->free_pends;
+    if (pos->index != NULL) {
+        tree_remove(&pos->index, TREE_OF_POSITION, r);
+    }
+    count_bytes(sm, pos, &pos->pend_bytes, -STREAM_PEND_BYTES);
+    r->left[0] = sm->free_pends;
     sm->free_pends = r;
 }
 
@@ -270,6 +298,12 @@ void pend_set_in_flight(struct queue_sm *sm, struct pend *r, struct consumer *c,
     r->consumer = c;
     c->n_pends++;
     list_push_back(&c->pends, &r->in_consumer);
+    if (c->index != NULL) {
+        tree_add(&c->index, TREE_OF_STATE, r);
+    }
+    if (pend_name_bytes(c->name_len) > 0) {
+        count_bytes(sm, r->pos, &r->pos->pend_bytes, c->name_len);
+    }
     r->pos->n_in_flight++;
     sm->stats.in_flight++;
     if (deadline_ms != UINT64_MAX) {
@@ -281,7 +315,7 @@ void pend_set_available(struct pend *r)
 {
     syn_assert(r->state == PEND_NEW);
     r->state = PEND_AVAILABLE;
-    tree_add(&r->pos->available, r);
+    tree_add(&r->pos->available, TREE_OF_STATE, r);
     r->pos->n_available++;
 }
 
@@ -310,7 +344,7 @@ void pend_set_dead(struct queue_sm *sm, struct pend *r, uint64_t wall_ms, slice_
     if (reason.len > 0) {
         memcpy(r->note->reason, reason.ptr, reason.len);
     }
-    tree_add(&r->pos->dead, r);
+    tree_add(&r->pos->dead, TREE_OF_STATE, r);
     r->pos->n_dead++;
     sm->stats.dead++;
 }

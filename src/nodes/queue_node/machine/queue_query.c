@@ -101,7 +101,7 @@ static uint64_t kept_below(const struct partition *p)
 static uint64_t first_live(const struct partition *p)
 {
     uint64_t offset = p->floor;
-    for (size_t i = 0; i < p->erased.len && *(uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t)) == offset; i++) {
+    for (size_t i = 0; i < p->erased.len && offset_set_at(&p->erased, i) == offset; i++) {
         offset++;
     }
     return part_skip_gap(p, offset);
@@ -217,9 +217,8 @@ void queue_sm_pending(const struct queue_sm *sm, uint64_t topic, uint32_t partit
         return;
     }
     uint32_t n = 0;
-    list_each(it, (struct list *)&pos->pends) {
-        const struct pend *r = CONTAINER_OF(it, struct pend, all);
-        if (r->state == PEND_IN_FLIGHT && r->offset >= from) {
+    for (const struct pend *r = position_seek(pos, from, (struct stream_id){0, 0}); r != NULL; r = pend_next(r)) {
+        if (r->state == PEND_IN_FLIGHT) {
             if (n++ == max) {
                 return;
             }

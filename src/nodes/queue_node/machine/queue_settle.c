@@ -63,12 +63,7 @@ static struct pend *find_by_id(const struct position *pos, struct stream_id id)
     struct pend *r = offset < p->end ? pend_find(pos, offset) : NULL;
     ids_covered(&p->ids, &first);
     if (r == NULL && (offset <= first || offset >= p->end)) {
-        list_each(it, (struct list *)&pos->pends) {
-            r = CONTAINER_OF(it, struct pend, all);
-            if (stream_id_cmp(r->id, id) >= 0) {
-                break;
-            }
-        }
+        r = position_seek(pos, 0, id);
     }
     return r != NULL && stream_id_cmp(r->id, id) == 0 ? r : NULL;
 }
@@ -132,7 +127,7 @@ void queue_op_settle(struct queue_sm *sm, struct reader *r)
 {
     struct queue_settle s;
     struct settle_item it;
-    bool ok = queue_get_settle(r, &s);
+    bool ok = queue_get_settle(r, sm->cluster_version, &s);
     struct reader items = reader_of(ok ? s.items : SLICE_NONE), again = items;
     for (uint32_t i = 0; ok && i < s.n; i++) {
         ok = queue_get_settle_item(&items, &it);

@@ -61,7 +61,7 @@ static struct topic_size size_of(const struct partition *p)
 {
     struct topic_size s = {.messages = part_live(p), .bytes = part_bytes(p), .published = p->published};
     s.memory = p->small.len + p->ids.blocks.len * (sizeof(struct id_block) + ID_BLOCK_BYTES) +
-               p->marks.cap * sizeof(struct mark) + p->keys.cap * sizeof(uint32_t) + p->erased.cap * sizeof(uint64_t) +
+               p->marks.cap * sizeof(struct mark) + p->keys.cap * sizeof(uint32_t) + p->erased.len * sizeof(uint64_t) +
                p->delayed.len * (sizeof(struct delayed) + sizeof(struct delayed *)) +
                p->n_positions * sizeof(struct position);
     list_each (it, (struct list *)&p->positions_all) {

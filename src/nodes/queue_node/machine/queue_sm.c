@@ -182,6 +182,9 @@ static bool known(struct queue_sm *sm, struct reader body)
     }
     struct queue_result *r = add_result(sm);
     if (sm->head.kind == QUEUE_OP_CLAIM || sm->head.kind == QUEUE_OP_TAKE) {
+        struct reader whole = body;
+        struct queue_claim claim;
+        r->sized = sm->head.kind == QUEUE_OP_CLAIM && queue_get_claim(&whole, sm->cluster_version, &claim) && claim.max_bytes > 0;
         r->topic = reader_u64(&body);
     }
     r->reply_len = rec->len;

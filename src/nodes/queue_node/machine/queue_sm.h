@@ -135,7 +135,10 @@ struct queue_open { uint64_t topic, version; slice_t name; struct topic_config c
 struct queue_claim {
     uint64_t topic;
     slice_t group, consumer;
-    uint32_t count;        /* 1.. LIMIT_CLAIM_MESSAGES */
+    uint32_t count;        /* at least 1; capped at LIMIT_CLAIM_MESSAGES unless max_bytes is set */
+    /* If not 0, the claim takes no further message that might bring it above this size, and its reply has every message
+     * that it took. From FEATURE_LONG_COMMANDS on. */
+    uint32_t max_bytes;
     uint64_t visibility_ms;/* 0: the topic's */
     uint32_t rotate;       /* which of the partitions to look at first */
     bool no_ack;           /* XREADGROUP NOACK: delivered and done at once */
@@ -173,15 +176,15 @@ void queue_put_publish(struct buf *out, uint32_t n); /* then n items */
 void queue_put_item(struct buf *out, const struct publish_item *it);
 bool queue_get_item(struct reader *r, struct publish_item *it);
 void queue_put_claim(struct buf *out, const struct queue_claim *c);
-bool queue_get_claim(struct reader *r, struct queue_claim *c);
-bool queue_get_settle(struct reader *r, struct queue_settle *s);
+bool queue_get_claim(struct reader *r, uint32_t cluster_version, struct queue_claim *c);
+bool queue_get_settle(struct reader *r, uint32_t cluster_version, struct queue_settle *s);
 void queue_put_settle(struct buf *out, uint64_t topic, slice_t group, uint32_t n); /* then n items */
 void queue_put_settle_item(struct buf *out, const struct settle_item *it);
 bool queue_get_settle_item(struct reader *r, struct settle_item *it);
 void queue_put_release(struct buf *out, const struct queue_release *o);
 bool queue_get_release(struct reader *r, struct queue_release *o);
 void queue_put_group(struct buf *out, const struct queue_group *o);
-bool queue_get_group(struct reader *r, struct queue_group *o);
+bool queue_get_group(struct reader *r, uint32_t cluster_version, struct queue_group *o);
 void queue_put_seek(struct buf *out, const struct queue_seek *o);
 void queue_put_redrive(struct buf *out, const struct queue_redrive *o);
 bool queue_get_redrive(struct reader *r, struct queue_redrive *o);
@@ -213,6 +216,8 @@ enum queue_code {
     QUEUE_LIMIT,          /* text: which */
     QUEUE_IS_STRING,      /* as PUBLISH_IS_STRING */
 };
+/* The text of QUEUE_LIMIT if CACHE_MEMORY is the limit. Clients get OOM for it. */
+#define QUEUE_LIMIT_MEMORY "pending entries or consumers for the available memory: use XACK or XGROUP DELCONSUMER, or free memory"
 
 struct delivery {
     struct receipt receipt;
@@ -226,6 +231,7 @@ struct queue_result {
     struct request_id req;
     enum queue_op_kind kind;
     uint64_t topic;        /* CLAIM, TAKE: of its deliveries */
+    bool sized;            /* a CLAIM with max_bytes */
     bool again;            /* a CLAIM that found nothing: not remembered, the leader may park it again */
     size_t reply_off, reply_len; /* in queue_out.replies */
 };

@@ -97,11 +97,11 @@ static bool load_key(struct partition *p, struct reader *r)
 static bool load_erased(struct partition *p, struct reader *r)
 {
     uint64_t offset = reader_u64(r),
-             least = p->erased.len > 0 ? *(uint64_t *)vec_last(&p->erased, sizeof offset) + 1 : p->floor;
+             least = p->erased.len > 0 ? offset_set_at(&p->erased, p->erased.len - 1) + 1 : p->floor;
     if (!r->ok || offset < least || offset >= p->end) {
         return false;
     }
-    *(uint64_t *)vec_push(&p->erased, sizeof offset) = offset;
+    offset_set_add(&p->erased, offset);
     return true;
 }
 
@@ -153,7 +153,7 @@ static bool load_group(struct queue_sm *sm, struct reader *r)
     struct queue_restore *re = sm->restore;
     struct partition *p = re->part;
     slice_t name = reader_bytes(r);
-    if (!r->ok || p == NULL || !queue_load_complete(sm) || name.len == 0 || name.len > LIMIT_KEY_BYTES ||
+    if (!r->ok || p == NULL || !queue_load_complete(sm) || name.len == 0 || name.len > LIMIT_NAME_BYTES ||
         position_find(sm, p, name) != NULL) {
         return false;
     }
@@ -177,7 +177,7 @@ static bool load_consumer(struct queue_sm *sm, struct reader *r)
 {
     struct queue_restore *re = sm->restore;
     slice_t name = reader_bytes(r);
-    if (!r->ok || re->pos == NULL || name.len == 0 || name.len > LIMIT_KEY_BYTES ||
+    if (!r->ok || re->pos == NULL || name.len == 0 || name.len > LIMIT_NAME_BYTES ||
         consumer_find(sm, re->pos, name) != NULL) {
         return false;
     }

@@ -5,7 +5,7 @@
  * each array and the small records: those of the partition and of its positions (each consumer group's progress in it).
  * Until the view is closed, the arrays retain the items that are removed from their front. Only data that changes in
  * place is copied: the last mark (the size and times of a run of messages, for retention), the last block of IDs, and
- * the erased offsets if one is inserted among them. Consumers and unacknowledged deliveries (pends) are separate
+ * the erased offsets. Consumers and unacknowledged deliveries (pends) are separate
  * objects, each copied just before it changes (state_machine/snapshot_writer.h).
  *
  * Invariants:
@@ -42,7 +42,7 @@ struct part_view {
     size_t n[SECTIONS];     /* the length of each array when the view was opened */
     struct mark last_mark;
     struct id_block *last_ids;       /* an owned copy of the last ID block; NULL if there was none */
-    uint64_t *erased;                /* an owned copy of the erased offsets; NULL until one is inserted among them */
+    struct vec erased;               /* a copy of the erased offsets */
     struct view_position *positions; /* owned */
     /* The number of `positions`, and the index of the one that is being written. */
     uint32_t n_positions, position;
@@ -126,9 +126,10 @@ static void put_pend(const struct pend *r, struct buf *out)
     record_end(out, at);
 }
 
-static struct vec *array_of(struct partition *p, unsigned section)
+/* Returns one of the partition's arrays. `erased` stands for its erased offsets, which are not kept as an array. */
+static struct vec *array_of(struct partition *p, struct vec *erased, unsigned section)
 {
-    struct vec *arrays[SECTIONS] = {&p->marks, &p->keys, &p->erased, &p->delayed, &p->ids.blocks};
+    struct vec *arrays[SECTIONS] = {&p->marks, &p->keys, erased, &p->delayed, &p->ids.blocks};
     return arrays[section];
 }
 
@@ -149,9 +150,10 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
         pos->in_view = v->n_positions;
         v->positions[v->n_positions++] = (struct view_position){pos, at, v->heads.len - at};
     }
+    offset_set_list(&p->erased, &v->erased);
     for (unsigned i = 0; i < SECTIONS; i++) {
-        v->n[i] = array_of(p, i)->len;
-        array_of(p, i)->keep = true;
+        v->n[i] = array_of(p, &v->erased, i)->len;
+        array_of(p, &v->erased, i)->keep = true;
     }
     if (p->marks.len > 0) {
         v->last_mark = *(struct mark *)vec_last(&p->marks, sizeof(struct mark));
@@ -159,16 +161,6 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
     if (p->ids.blocks.len > 0) {
         v->last_ids = ids_copy_block(*(struct id_block **)vec_last(&p->ids.blocks, sizeof(struct id_block *)));
     }
-}
-
-void queue_view_erase(struct partition *p, size_t at)
-{
-    struct part_view *v = p->view;
-    if (v == NULL || v->erased != NULL || v->section > ERASED || p->erased.held + at >= v->n[ERASED]) {
-        return;
-    }
-    v->erased = xmalloc(v->n[ERASED] * sizeof *v->erased);
-    memcpy(v->erased, vec_at_held(&p->erased, 0, sizeof(uint64_t)), v->n[ERASED] * sizeof *v->erased);
 }
 
 static void view_close(struct partition *p)
@@ -180,12 +172,11 @@ static void view_close(struct partition *p)
     ids_release(&p->ids);
     vec_release(&p->marks);
     vec_release(&p->keys);
-    vec_release(&p->erased);
     vec_release(&p->delayed);
     part_delayed_tidy(p);
     buf_fini(&v->heads);
     free(v->last_ids);
-    free(v->erased);
+    vec_fini(&v->erased);
     free(v->positions);
     free(v);
     p->view = NULL;
@@ -222,10 +213,9 @@ static void put_viewed_item(const struct queue_sm *sm, struct partition *p, size
     const struct part_view *v = p->view;
     bool last = i + 1 == v->n[v->section];
     const void *item = v->section == MARKS && last ? (const void *)&v->last_mark
-                       : v->section == IDS && last ? (const void *)&v->last_ids
-                       : v->section == ERASED && v->erased != NULL
-                           ? &v->erased[i]
-                           : vec_at_held(array_of(p, v->section), i, ITEM_BYTES[v->section]);
+                       : v->section == IDS && last
+                           ? (const void *)&v->last_ids
+                           : vec_at_held(array_of(p, &p->view->erased, v->section), i, ITEM_BYTES[v->section]);
     const struct delayed *d = v->section == DELAYED ? *(struct delayed *const *)item : NULL;
     if (d == NULL || !d->gone || d->in_snapshot == sm->snap_writer.generation) {
         put_item(v->section, item, out);
@@ -234,18 +224,21 @@ static void put_viewed_item(const struct queue_sm *sm, struct partition *p, size
 
 void queue_put_partition(struct partition *p, struct buf *out)
 {
+    struct vec erased = {0};
+    offset_set_list(&p->erased, &erased);
     put_part(p, out);
     put_small(p, out);
     for (unsigned section = 0; section < SECTIONS; section++) {
         size_t at = record_begin(out, (uint8_t)(QREC_MARKS + section));
-        for (size_t i = 0; i < array_of(p, section)->len; i++) {
-            const void *item = vec_at(array_of(p, section), i, ITEM_BYTES[section]);
+        for (size_t i = 0; i < array_of(p, &erased, section)->len; i++) {
+            const void *item = vec_at(array_of(p, &erased, section), i, ITEM_BYTES[section]);
             if (section != DELAYED || !(*(struct delayed *const *)item)->gone) {
                 put_item(section, item, out);
             }
         }
         record_end(out, at);
     }
+    vec_fini(&erased);
     list_each (it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
         put_position(pos, out);

@@ -40,7 +40,7 @@ static void group_create(struct queue_sm *sm, struct partition *p, const struct 
 {
     if (position_find(sm, p, o->group) != NULL) {
         queue_reply(sm, QUEUE_GROUP_EXISTS);
-    } else if (bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
+    } else if (!(sm->in_command && part_bounded_by_memory(sm, p)) && bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
         queue_reply_limit(sm, "consumer groups of a partition");
     } else if (queue_keys_refused(sm, p->topic)) {
         queue_reply(sm, QUEUE_IS_STRING);
@@ -102,8 +102,9 @@ static void consumer_delete(struct queue_sm *sm, struct position *pos, slice_t n
 static void consumer_create(struct queue_sm *sm, struct position *pos, slice_t name)
 {
     bool there = consumer_find(sm, pos, name) != NULL;
-    if (!there && bound_reached(sm->opt.bounds, BOUND_CONSUMERS, pos->n_consumers)) {
-        queue_reply_limit(sm, "consumers of a group");
+    const char *limit = there ? NULL : position_refuses_consumer(sm, pos, name);
+    if (limit != NULL) {
+        queue_reply_limit(sm, limit);
         return;
     }
     consumer_get(sm, pos, name);
@@ -113,7 +114,7 @@ static void consumer_create(struct queue_sm *sm, struct position *pos, slice_t n
 void queue_op_group(struct queue_sm *sm, struct reader *r)
 {
     struct queue_group o;
-    if (!queue_get_group(r, &o) || (o.action == GROUP_SUBSCRIBE && sm->cluster_version < FEATURE_ENGINE)) {
+    if (!queue_get_group(r, sm->cluster_version, &o) || (o.action == GROUP_SUBSCRIBE && sm->cluster_version < FEATURE_ENGINE)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -166,7 +167,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
 void queue_op_seek(struct queue_sm *sm, struct reader *r)
 {
     struct queue_seek o;
-    if (!queue_get_seek(r, &o) || (o.to == SEEK_ID && sm->cluster_version < FEATURE_ENGINE)) {
+    if (!queue_get_seek(r, sm->cluster_version, &o) || (o.to == SEEK_ID && sm->cluster_version < FEATURE_ENGINE)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -190,7 +191,9 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
     if (o.to == SEEK_BEGIN) {
         position_adopt(sm, pos);
     }
-    position_ready_new(sm, pos);
+    if (!p->topic->config.stream) {
+        position_ready_new(sm, pos);
+    }
     struct id_cursor c = {0};
     pos->last_id = next > p->floor ? ids_get(&p->ids, &c, part_before(p, next)) : (struct stream_id){0, 0};
     pos->last_id = o.to == SEEK_ID && p->topic->config.stream ? o.id : pos->last_id;
@@ -281,9 +284,7 @@ static bool erase_one(struct queue_sm *sm, struct partition *p, uint64_t offset)
     struct id_cursor c = {0};
     struct stream_id id = ids_get(&p->ids, &c, offset);
     p->max_deleted_id = stream_id_cmp(id, p->max_deleted_id) > 0 ? id : p->max_deleted_id;
-    size_t at = part_erased_from(p, offset);
-    queue_view_erase(p, at);
-    *(uint64_t *)vec_insert(&p->erased, at, sizeof(uint64_t)) = offset;
+    offset_set_add(&p->erased, offset);
     part_dirty(sm, p);
     return true;
 }
@@ -299,7 +300,7 @@ void queue_op_erase(struct queue_sm *sm, struct reader *r)
     if (p == NULL) {
         return;
     }
-    if (o.n > 0 && bound_reached(sm->opt.bounds, BOUND_ERASED, p->erased.len + o.n - 1)) {
+    if (o.n > 0 && !part_bounded_by_memory(sm, p) && bound_reached(sm->opt.bounds, BOUND_ERASED, p->erased.len + o.n - 1)) {
         queue_reply_limit(sm, "deleted messages of a partition");
         return;
     }

@@ -210,7 +210,7 @@ void topic_drop_id(struct queue_sm *sm, uint64_t id)
 void queue_op_open(struct queue_sm *sm, struct reader *r)
 {
     struct queue_open o;
-    if (!queue_get_open(r, &o)) {
+    if (!queue_get_open(r, &o) || o.name.len > LIMIT_KEY_BYTES) { /* Only the stream of a key has a longer name. */
         sm->stats.refused_malformed++;
         return;
     }

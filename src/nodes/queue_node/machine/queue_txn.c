@@ -125,7 +125,7 @@ static bool validate_settle(struct queue_sm *sm, struct reader r, struct buf *wh
 {
     struct queue_settle o;
     struct settle_item it;
-    if (!queue_get_settle(&r, &o)) {
+    if (!queue_get_settle(&r, sm->cluster_version, &o)) {
         return false;
     }
     const struct topic *t = topic_live(sm, o.topic);

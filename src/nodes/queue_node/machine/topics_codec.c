@@ -115,7 +115,7 @@ bool topic_get_row(struct reader *r, struct topic_row *row, uint32_t *groups)
     row->id = reader_u64(r);
     row->version = reader_u64(r);
     row->name = reader_bytes(r);
-    if (!topic_get_config(r, &row->config) || row->name.len == 0 || row->name.len > LIMIT_KEY_BYTES) {
+    if (!topic_get_config(r, &row->config) || row->name.len == 0 || row->name.len > (row->config.stream ? LIMIT_STORED_KEY_BYTES : LIMIT_KEY_BYTES)) {
         return false;
     }
     for (uint32_t p = 0; p < row->config.partitions; p++) {

@@ -1,0 +1,76 @@
+/* Bounds the consumer groups of streams by memory, and their replies by size (docs/internals/queue.md, "Memory"). */
+#include "nodes/queue_node/machine/queue_internal.h"
+
+/* The size of an entry in a reply, apart from its fields. */
+enum { ENTRY_REPLY_BYTES = 64 };
+
+bool position_has_allowance(const struct queue_sm *sm, const struct position *pos, uint64_t pend_bytes,
+                            uint64_t consumer_bytes)
+{
+    return sm->group_bytes + pend_bytes + consumer_bytes <= LIMIT_STREAM_RESERVE_BYTES ||
+           ((pend_bytes == 0 || pos->pend_bytes + pend_bytes <= LIMIT_STREAM_ALLOWANCE_BYTES) &&
+            (consumer_bytes == 0 || pos->consumer_bytes + consumer_bytes <= LIMIT_STREAM_ALLOWANCE_BYTES));
+}
+
+static bool has_memory(const struct queue_sm *sm, const struct position *pos, uint64_t pend_bytes,
+                       uint64_t consumer_bytes)
+{
+    return sm->in_command || position_has_allowance(sm, pos, pend_bytes, consumer_bytes) || sm->opt.has_room == NULL ||
+           sm->opt.has_room(sm->opt.lock_arg, pend_bytes + consumer_bytes);
+}
+
+bool position_pends_full(const struct queue_sm *sm, const struct position *pos, bool no_ack)
+{
+    return part_bounded_by_memory(sm, pos->part)
+               ? !no_ack && !has_memory(sm, pos, STREAM_PEND_BYTES, 0)
+               : bound_reached(sm->opt.bounds, BOUND_PENDING, position_unsettled(pos));
+}
+
+const char *position_refuses_consumer(const struct queue_sm *sm, const struct position *pos, slice_t name)
+{
+    if (part_bounded_by_memory(sm, pos->part)) {
+        return has_memory(sm, pos, 0, STREAM_CONSUMER_BYTES + name.len) ? NULL : QUEUE_LIMIT_MEMORY;
+    }
+    return bound_reached(sm->opt.bounds, BOUND_CONSUMERS, pos->n_consumers) ? "consumers of a group" : NULL;
+}
+
+uint64_t part_group_bytes(const struct partition *p)
+{
+    uint64_t bytes = 0;
+    list_each (it, (struct list *)&p->positions_all) {
+        const struct position *pos = CONTAINER_OF(it, struct position, all);
+        bytes += pos->pend_bytes + pos->consumer_bytes;
+    }
+    return bytes;
+}
+
+/* Adds the size of the mark that contains `offset`, and remembers where that mark ends. */
+static void add_mark(struct size_bound *bound, const struct partition *p, uint64_t offset)
+{
+    const struct mark *marks = vec_at(&p->marks, 0, sizeof *marks);
+    size_t low = 0, high = p->marks.len;
+    while (low + 1 < high) {
+        size_t mid = low + (high - low) / 2;
+        if (marks[mid].first <= offset) {
+            low = mid;
+        } else {
+            high = mid;
+        }
+    }
+    bound->mark_end = high < p->marks.len ? marks[high].first : p->end;
+    bound->bytes += (high < p->marks.len ? marks[high].bytes : p->bytes_total) - marks[low].bytes;
+}
+
+uint64_t size_bound_add(struct size_bound *bound, const struct partition *p, uint64_t offset)
+{
+    if (offset < p->floor) {
+        /* Only a queue topic keeps messages below the floor, where no mark describes them. */
+        bound->bytes += p->topic->config.stream ? 0 : LIMIT_VALUE_BYTES;
+        bound->mark_end = 0;
+    } else if (offset <= bound->offset || offset >= bound->mark_end) {
+        add_mark(bound, p, offset);
+    }
+    bound->offset = offset;
+    bound->bytes += ENTRY_REPLY_BYTES;
+    return bound->bytes;
+}
