@@ -9,8 +9,8 @@
 #include "utils/assert.h"
 
 enum {
-    ALIGNED_ADDRESSES_TRIED = 1024,
-    SCRIPT_STACK_MIB = 4, /* for the deepest recursion that Lua, cjson and the pattern matcher allow */
+    ALIGNED_DISTANCE = 1024, /* in multiples of 4 GiB */
+    SCRIPT_STACK_MIB = 4,    /* for the deepest recursion that Lua, cjson and the pattern matcher allow */
     /* For the buffers of a script, and for the stacks and heaps of the threads that the node starts afterwards. */
     SPARE_ADDRESS_SPACE_MIB = 768,
 };
@@ -21,29 +21,22 @@ static void *map_near(uintptr_t address, size_t bytes, int protection)
     return region != MAP_FAILED ? region : NULL;
 }
 
-/* Maps `bytes` at a multiple of 4 GiB, or returns NULL. The kernel honours an address hint if the range is free, so
- * this tries the multiples next to the address that the kernel would choose. Unlike mapping an extra 4 GiB and aligning
- * within it, this works under a tight `ulimit -v`. */
+/* Maps `bytes` at a multiple of 4 GiB, or returns NULL. The kernel honours an address hint if the range is free. This
+ * starts far below the address that the kernel would choose, so that no later mapping keeps the region from growing.
+ * Unlike reserving the largest size at once, this works under a tight `ulimit -v`. */
 static void *map_aligned(size_t bytes)
 {
-    const uintptr_t multiple = (uintptr_t)1 << 32;
-    uintptr_t wanted = 0;
-    bool upwards = false;
-    for (int i = 0; i < ALIGNED_ADDRESSES_TRIED; i++) {
-        void *region = map_near(wanted, bytes, PROT_READ | PROT_WRITE);
-        if (region == NULL || (uintptr_t)region % multiple == 0) {
-            return region;
-        }
+    void *region = map_near(0, bytes, PROT_NONE);
+    uintptr_t usual = (uintptr_t)region >> 32;
+    uintptr_t first = usual + 1 - (usual / 2 < ALIGNED_DISTANCE ? usual / 2 : ALIGNED_DISTANCE);
+    for (uintptr_t multiple = first; region != NULL; multiple++) {
         munmap(region, bytes);
-        if (i == 0) {
-            /* Valgrind hands out addresses below 4 GiB, so there is no lower multiple to try. */
-            upwards = (uintptr_t)region < multiple;
-            wanted = (uintptr_t)region / multiple * multiple + (upwards ? multiple : 0);
-        } else {
-            wanted = upwards ? wanted + multiple : wanted - multiple;
+        region = multiple <= first + ALIGNED_DISTANCE ? map_near(multiple << 32, bytes, PROT_READ | PROT_WRITE) : NULL;
+        if ((uintptr_t)region == multiple << 32) {
+            break;
         }
     }
-    return NULL;
+    return region;
 }
 
 static void *lua_region(void)
@@ -102,7 +95,13 @@ bool script_memory_reserve(struct buf *why)
 void *script_memory(size_t bytes)
 {
     void *region = lua_region();
-    syn_assert(region != NULL && bytes <= SCRIPT_MEMORY_BYTES);
+    static size_t mapped_bytes = SCRIPT_MEMORY_BYTES;
+    syn_assert(region != NULL);
+    /* Failing the script instead would make this replica diverge. */
+    if (mremap(region, mapped_bytes, bytes, 0) != region) {
+        syn_assert_failed(__FILE__, __LINE__, "out of memory for a script; give the process more memory");
+    }
+    mapped_bytes = bytes;
     return region;
 }
 

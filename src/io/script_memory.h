@@ -11,8 +11,9 @@
 bool script_memory_reserve(struct buf *why);
 
 /* Returns the memory of the Lua state. It begins at a multiple of 4 GiB, because Lua hashes the low 32 bits of
- * addresses, and all replicas must get the same hashes (nodes/scripts/arena.h). The process has one such region and
- * never unmaps it. This cannot fail after script_memory_reserve has succeeded. */
+ * addresses, and all replicas must get the same hashes (nodes/scripts/arena.h). The process has one such region, which
+ * this resizes in place to `bytes`. Shrinking it returns the rest to the system. Like xmalloc, this ends the process
+ * if the system refuses the memory. */
 void *script_memory(size_t bytes);
 
 /* Returns a number that is equal for two programs whose script engines compute the same results (scripts_fingerprint).

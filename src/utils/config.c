@@ -154,15 +154,15 @@ static void set_default(struct config *c, enum setting s)
     v->text.len--;
 }
 
-/* Keys get at most half of the memory: a snapshot in progress, cached copies, clients and queues need the rest. */
-static void fit_cache_memory(struct loading *l)
+/* Caps the default of a setting at 1 / `share` of the node's memory, but not below `mib_min`. */
+static void fit_to_memory(struct loading *l, enum setting s, uint64_t share, uint64_t mib_min)
 {
     static const uint64_t MIB = 1024 * 1024;
-    uint64_t mib = l->in->memory_bytes / 2 / MIB;
-    if (l->in->memory_bytes != 0 && mib * MIB < config_number(l->c, SETTING_CACHE_MEMORY)) {
+    uint64_t mib = l->in->memory_bytes / share / MIB;
+    if (l->in->memory_bytes != 0 && mib * MIB < config_number(l->c, s)) {
         char text[32];
-        snprintf(text, sizeof text, "%llumb", (unsigned long long)(mib > 0 ? mib : 1));
-        bool ok = set_text(l, SETTING_CACHE_MEMORY, slice_str(text), FROM_DEFAULT, "default");
+        snprintf(text, sizeof text, "%llumb", (unsigned long long)(mib > mib_min ? mib : mib_min));
+        bool ok = set_text(l, s, slice_str(text), FROM_DEFAULT, "default");
         syn_assert(ok);
     }
 }
@@ -280,7 +280,9 @@ bool config_load(struct config *c, const struct config_input *in, struct buf *er
     for (int i = 0; i < SETTING_COUNT; i++) {
         set_default(c, (enum setting)i);
     }
-    fit_cache_memory(&l);
+    /* Keys get at most half of the memory: a snapshot in progress, cached copies, clients, queues and scripts need the rest. */
+    fit_to_memory(&l, SETTING_CACHE_MEMORY, 2, 1);
+    fit_to_memory(&l, SETTING_SCRIPT_MEMORY, 4, 16);
     l.file = config_variable(&l, "SYNAXIS_CONFIG");
     l.file = l.file != NULL && l.file[0] != '\0' ? l.file : NULL;
     load_flags(&l, true);

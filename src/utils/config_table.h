@@ -93,6 +93,14 @@
       "Which keys are evicted when CACHE_MEMORY is full, as in Redis. A policy can apply to all databases "            \
       "(allkeys-lru), to some (1:allkeys-lru,2:volatile-ttl), or to all with exceptions (allkeys-lru,0:noeviction). "  \
       "Give every node the same value, because the cluster uses that of one leader.")                                  \
+    X(WORK_CEILING, MS, "5000", 10, LIMIT_WORK_CEILING_MS, "",                                                         \
+      "A script, command or transaction is stopped once it has done more work than Redis does in this time. Its "      \
+      "earlier writes remain. Work is counted instead of timed, so the node may pause for a few times as long. "       \
+      "Give every node the same value, because a Raft group uses that of its leader.")                                 \
+    X(SCRIPT_MEMORY, BYTES, "2gb", 16777216, LIMIT_SCRIPT_MEMORY_MIB * 1048576LL, "",                                  \
+      "A script is stopped once it needs more memory than this, or half as much for its reply. Its earlier writes "    \
+      "remain. Give every node the same value, because a Raft group uses that of its leader. The default is capped "   \
+      "at a quarter of the memory that the machine, the cgroup and ulimit allow.")                                     \
     X(CLIENT_MEMORY, BYTES, "512mb", 1048576, 1099511627776, "",                                                       \
       "The memory for unread replies and partly received commands, for all clients together. When it is full, the "    \
       "node closes the connections that use the most.")                                                                \

@@ -46,6 +46,9 @@ enum {
     LIMIT_UNIT_BYTES = 256 * 1024 * 1024,          /* a whole command or transaction, and its reply */
     LIMIT_REPLY_CEILING_BYTES = 1024 * 1024 * 1024, /* the replies of a transaction or script that has written */
     LIMIT_SCRIPT_TEXT_BYTES = 1024 * 1024,
+    LIMIT_SCRIPT_REPLY_DEPTH = 250,                /* nested tables; our RESP readers allow a few more levels */
+    LIMIT_SCRIPT_MEMORY_MIB = 3 * 1024,            /* the largest SCRIPT_MEMORY, because offsets in Lua's arena have 32 bits */
+    LIMIT_WORK_CEILING_MS = 10 * 60 * 1000,        /* the largest WORK_CEILING */
 
     /* HTTP/1.1. */
     LIMIT_HTTP_LINE_BYTES = 8 * 1024,              /* request line: RFC 9112 section 3 asks for at least 8000 */
@@ -135,9 +138,9 @@ enum {
     LIMIT_TRACKED_KEYS = 1000000,                  /* per node, for CLIENT TRACKING */
     LIMIT_TRACKING_PREFIXES = 1024,                /* per connection */
     LIMIT_LOADED_SCRIPTS = 10000,                  /* stored by SCRIPT LOAD, per Raft group */
-    LIMIT_LOADED_SCRIPT_BYTES = 16 * 1024 * 1024,
+    LIMIT_LOADED_SCRIPT_BYTES = 64 * 1024 * 1024,
     LIMIT_EVAL_SCRIPTS = 2000,                     /* stored by EVAL, per Raft group */
-    LIMIT_EVAL_SCRIPT_BYTES = 4 * 1024 * 1024,
+    LIMIT_EVAL_SCRIPT_BYTES = 16 * 1024 * 1024,
     LIMIT_SUBSCRIBER_BYTES = 32 * 1024 * 1024,     /* unread messages; Redis has the same hard limit */
     LIMIT_PATTERN_POSITIONS = 2048,                /* the length of a channel that the cost of a pattern assumes */
     LIMIT_PATTERN_WORK = 32 * 1024 * 1024,         /* of matching a message against all of a node's patterns */

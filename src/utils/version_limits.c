@@ -19,7 +19,8 @@ const struct version_limits LIMITS_OF_VERSION_8 = {
     .unit_commands = 10 * 1000,
     .reply_bytes = 3 * MIB,
     .script_text_bytes = 64 * KIB,
-    .unit_work = 64 * 1000 * 1000,
+    .loaded_script_bytes = 16 * MIB,
+    .eval_script_bytes = 4 * MIB,
 };
 
 const struct version_limits LIMITS_OF_VERSION_9 = {
@@ -32,7 +33,8 @@ const struct version_limits LIMITS_OF_VERSION_9 = {
     .unit_commands = UINT32_MAX,
     .reply_bytes = LIMIT_UNIT_BYTES + FRAMING_BYTES,
     .script_text_bytes = LIMIT_SCRIPT_TEXT_BYTES,
-    .unit_work = INT64_C(30) * 1000 * 1000 * 1000,
+    .loaded_script_bytes = LIMIT_LOADED_SCRIPT_BYTES,
+    .eval_script_bytes = LIMIT_EVAL_SCRIPT_BYTES,
 };
 
 _Static_assert(LIMIT_STORED_KEY_BYTES == LIMIT_NAME_BYTES + DATABASE_PREFIX_MAX, "the longest prefix must fit");

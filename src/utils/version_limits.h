@@ -25,7 +25,7 @@ struct version_limits {
     uint32_t unit_commands; /* the commands of a transaction */
     uint32_t reply_bytes;   /* the reply to a command or transaction that has not written */
     uint32_t script_text_bytes;
-    int64_t unit_work; /* the work of a command or transaction, in units of about a nanosecond */
+    uint32_t loaded_script_bytes, eval_script_bytes; /* the texts that a group stores, of SCRIPT LOAD and of EVAL */
 };
 
 extern const struct version_limits LIMITS_OF_VERSION_8, LIMITS_OF_VERSION_9;

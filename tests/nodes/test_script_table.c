@@ -39,7 +39,7 @@ static struct stored_script *use(uint32_t number, size_t bytes, enum script_clas
 {
     struct stored_script *s = script_table_add(&table, text_of(number, bytes));
     script_table_use(&table, s, class);
-    script_table_trim(&table);
+    script_table_trim(&table, &LIMITS_OF_VERSION_8);
     return s;
 }
 

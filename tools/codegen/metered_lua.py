@@ -4,7 +4,7 @@ Usage: metered_lua.py OUTPUT.a INPUT.a...
 
 Calls to C library functions that can be slow, or whose results can differ between machines, are redirected to
 metered_<name> (src/nodes/scripts/metered_libc.c). The Lua core functions in CORE are renamed to core_<name> in the
-object file that defines them. The rest of Lua therefore calls the wrappers in metered_core.c, which have the original
+object file that defines them. The rest of Lua therefore calls the wrappers of metered_core.h, which have the original
 names, count the work, and call core_<name>.
 
 The build fails if the merged library still calls a function that is not listed here.
@@ -31,7 +31,7 @@ UNREACHED = {'abort', 'assert_fail', 'errno_location', 'exit', 'fclose', 'feof',
              'strerror', 'ungetc', 'vfprintf', 'vsnprintf'}
 CORE = ('luaH_get', 'luaH_getnum', 'luaH_getstr', 'luaH_set', 'luaH_setnum', 'luaH_setstr', 'luaH_next', 'luaH_getn', 'luaS_newlstr',
         'luaD_precall', 'luaD_throw', 'luaD_poscall', 'luaL_addlstring', 'luaL_prepbuffer', 'lua_pcall', 'lua_resume', 'lua_tointeger', 'lua_checkstack',
-        'lua_setmetatable')
+        'lua_setmetatable', 'luaL_addvalue', 'luaL_pushresult', 'luaC_step', 'luaK_concat', 'luaK_infix')
 # cjson scans every string that it fetches, so its calls to these functions are metered too.
 JSON = ('lua_tolstring', 'luaL_checklstring')
 # The libraries that give access to files, processes and clocks are not linked at all.

@@ -9,6 +9,7 @@
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/directory_cost.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/ceiling.h"
 #include "nodes/cache_node/memory_policy.h"
 
 enum {
@@ -165,6 +166,7 @@ static uint64_t node_evictable_bytes(const struct node *n)
 static void update_bounds(struct node *n, uint64_t ignored)
 {
     eviction_update(n);
+    ceiling_update(n);
     uint64_t total = memory_sharing_used_bytes(n), all_evictable = node_evictable_bytes(n);
     cache_here(n)->memory_reported = false;
     for (uint32_t i = 0; i < n->opt.groups; i++) {

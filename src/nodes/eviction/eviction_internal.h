@@ -30,6 +30,8 @@ enum eviction_request {
     /* The argument is the u64 number of bytes to which the group should shrink, followed by the u64 version and the
      * length-prefixed name of each key. The reply is the number of keys that were evicted. */
     EVICTION_EVICT_KEYS,
+    /* The ceiling is replicated in the same way as the policies (keyspace/ceiling.h). */
+    EVICTION_VOTE_CEILING,
     EVICTION_REQUESTS,
 };
 

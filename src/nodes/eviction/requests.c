@@ -3,16 +3,21 @@
  * them. */
 #include "nodes/eviction/eviction_internal.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/ceiling.h"
+
 static const struct command ROWS[EVICTION_REQUESTS] = {
     [EVICTION_CHANGE_POLICIES] = {"EVICTION.CHANGE", 2, CMD_WRITE, .exec = change_policies_command},
     [EVICTION_COPY_POLICIES] = {"EVICTION.COPY", 2, CMD_WRITE, .exec = copy_policies_command},
     [EVICTION_EVICT_KEYS] = {"EVICTION.EVICT", 2, CMD_WRITE, .exec = evict_keys_command, .traits = TRAIT_NO_TOUCH},
+    [EVICTION_VOTE_CEILING] = {"CEILING.VOTE", 2, CMD_WRITE, .exec = ceiling_vote_command,
+                               .cluster_version = FEATURE_LONG_COMMANDS},
 };
 
-const struct command *eviction_command(slice_t name)
+const struct command *eviction_command(slice_t name, uint32_t cluster_version)
 {
     for (const struct command *row = ROWS; row < ROWS + EVICTION_REQUESTS; row++) {
-        if (slice_eq(name, slice_str(row->name))) {
+        if (slice_eq(name, slice_str(row->name)) && row->cluster_version <= cluster_version) {
             return row;
         }
     }

@@ -34,6 +34,8 @@ struct unit_upload {
 /* The engine's private memory for each group. */
 struct engine_group {
     struct open_batch *filling[BATCH_CLASSES]; /* the batches that engine_flush() is filling */
+    bool is_voting;                            /* a vote on the ceiling is in flight (ceiling.h) */
+    uint64_t ceiling_log_ms;                   /* when a command that reaches the ceiling may next be logged */
     struct unit_upload upload;
     /* With write-back, the u64 index, u64 term and declared keys (as `bytes`) of each BATCH_UPLOADED that this leader
      * has proposed and not applied. It must release those keys even if the upload is gone by then. */

@@ -7,8 +7,8 @@
 
 /* The kinds of snapshot records, in order. Each deduplication table has its own kind, starting at REC_ORIGIN. */
 enum { REC_HEAD = 1, REC_ORIGIN, REC_END = REC_ORIGIN + DEDUP_TABLES };
-/* The record of the eviction policies follows the head, if any were ever set. */
-enum { REC_POLICIES = SCRIPT_RECORD_KINDS_FROM - 1 };
+/* The records of the eviction policies and of the ceiling follow the head, if they were ever set. */
+enum { REC_POLICIES = SCRIPT_RECORD_KINDS_FROM - 1, REC_CEILING = REC_POLICIES - 1 };
 
 /* The values of engine_machine.table for the last two tables. */
 enum { HANDOVER_TABLE = DEDUP_TABLES + SCRIPTS_INVALID, UPLOAD_TABLE };
@@ -43,7 +43,7 @@ static void destroy(void *machine)
 static uint64_t digest(const void *machine)
 {
     const struct engine_machine *m = machine;
-    return m->digest ^ policy_table_hash(&m->policies) ^ m->scripts.digest;
+    return m->digest ^ policy_table_hash(&m->policies) ^ m->scripts.digest ^ m->ceiling.digest;
 }
 
 /* Resets the digest to 1, or leaves it 0, which marks an empty machine. */
@@ -57,7 +57,7 @@ static uint64_t state_hash(const void *machine)
 {
     const struct engine_machine *m = machine;
     return dedup_hash(&m->dedup) ^ policy_table_hash(&m->policies) ^ script_table_hash(&m->scripts) ^
-           handover_table_hash(&m->handovers) ^ upload_table_hash(&m->uploads);
+           handover_table_hash(&m->handovers) ^ upload_table_hash(&m->uploads) ^ m->ceiling.digest;
 }
 
 static uint64_t snapshot_bytes(const void *machine)
@@ -84,6 +84,11 @@ static void begin_snapshot(void *machine, uint32_t version, struct buf *head, st
     if (m->policies.version != 0) {
         at = record_begin(&m->snap_writer.out, REC_POLICIES);
         policy_table_encode(&m->policies, &m->snap_writer.out);
+        record_end(&m->snap_writer.out, at);
+    }
+    if (m->ceiling.digest != 0) {
+        at = record_begin(&m->snap_writer.out, REC_CEILING);
+        ceiling_state_encode(&m->ceiling, &m->snap_writer.out);
         record_end(&m->snap_writer.out, at);
     }
     script_table_write_head(&m->scripts);
@@ -135,6 +140,9 @@ static bool load(void *arg, uint8_t kind, slice_t body)
         m->now_ms = reader_u64(&r);
         m->digest = reader_u64(&r);
         return reader_done(&r);
+    }
+    if (kind == REC_CEILING) {
+        return ceiling_state_decode(body, &m->ceiling);
     }
     if (kind == REC_POLICIES) {
         return policy_table_decode(body, &m->policies);

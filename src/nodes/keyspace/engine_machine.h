@@ -5,6 +5,7 @@
 #define SYN_NODES_KEYSPACE_ENGINE_MACHINE_H
 
 #include "nodes/eviction/policy_table.h"
+#include "nodes/keyspace/ceiling_state.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/handover_table.h"
 #include "nodes/keyspace/script_table.h"
@@ -18,6 +19,7 @@ struct engine_machine {
     struct dedup dedup;
     struct script_table scripts;
     struct policy_table policies; /* the eviction policies */
+    struct ceiling_state ceiling;
     struct handover_table handovers;
     struct upload_table uploads;
     struct snap_writer snap_writer;

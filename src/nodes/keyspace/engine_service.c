@@ -11,6 +11,7 @@
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/blocking.h"
+#include "nodes/keyspace/ceiling.h"
 #include "nodes/keyspace/client_queue.h"
 #include "nodes/keyspace/engine_machine.h"
 #include "nodes/keyspace/execution.h"
@@ -448,6 +449,7 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
     /* The leader must see a unit to admit it, and the sender's replica may have applied the last part first. */
     bool lacks_upload = b.flags & BATCH_UPLOADED && in.upload == NULL && !was_applied(g, b.req);
     bool waits = lacks_upload || !reply_transfers_have_room(n, a->from) ||
+                 (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
                  (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
     if (!waits && node_memory_above(n, 4) && find_appends(n, g, &b, false)) {
         *st = FORWARD_BUSY;

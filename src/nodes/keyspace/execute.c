@@ -4,6 +4,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/ceiling.h"
 #include "nodes/keyspace/handover.h"
 #include "nodes/keyspace/reply_limits.h"
 #include "nodes/keyspace/memory_admission.h"
@@ -60,6 +61,10 @@ void execute_command(struct command_context *c)
         if (c->stop == STOP_WORK) {
             /* Counting the work may have cost as much as doing it, so it must not be free to repeat. */
             c->run->current.work_left = 0;
+            if (command_limits(c)->runs_to_end) {
+                ceiling_error(c);
+                return;
+            }
         }
         command_error(c, "LIMIT", "%s: this command was not executed, handle fewer elements at a time",
                       c->stop == STOP_REPLY ? "the reply would be too large"
@@ -147,7 +152,7 @@ static const struct command *step_command(struct execution *x, const struct step
     slice_t name = s->few[0];
     if (!slice_eq(name, x->last_command_name)) {
         const struct command *found = execution_find_command(x, name);
-        x->last_command = found != NULL ? found : eviction_command(name);
+        x->last_command = found != NULL ? found : eviction_command(name, execution_version(x));
         x->last_command_name = name;
     }
     const struct command *cmd = x->last_command;
@@ -219,10 +224,11 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
  * delete what the failed one was meant to read. */
 static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, struct buf *out)
 {
+    ceiling_report(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : "WORK_CEILING", NULL);
     resp_error(
         out, "LIMIT",
         "the transaction was stopped at its command %u, where it reached the ceiling for %s: its earlier writes remain",
-        command, x->current.exhausted == EXHAUSTED_REPLY ? "replies" : "work");
+        command, x->current.exhausted == EXHAUSTED_REPLY ? "replies" : "work or script memory");
     return UNIT_REFUSED;
 }
 
@@ -490,7 +496,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     bool batch_full = streams_await_adoption(x->g) || (x->entry != NULL && x->requester_is_full);
     bool fits_frame = !execution_limits(x)->runs_to_end, client_waits = false, has_lines = false;
     uint32_t prefetched = prefetch_keys(x, r);
-    int64_t unit_work = execution_limits(x)->unit_work;
+    int64_t unit_work = execution_limits(x)->runs_to_end ? group_ceiling(x->g).work : LIMIT_UNIT_WORK;
     *work = 0;
     for (struct unit u; batch_next_unit(&r, &u);) {
         size_t at = results->len;

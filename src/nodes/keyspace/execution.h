@@ -42,6 +42,7 @@ struct unit_state {
     uint8_t copied_strings;  /* counts up to a few edits that have copied a long string (string_value.c) */
     bool created_larges;     /* it has created large values, and must call strings_end_unit() */
     bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */
+    bool reached_ceiling;    /* see ceiling_report() */
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
     bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */

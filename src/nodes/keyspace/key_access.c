@@ -3,6 +3,7 @@
 #include "nodes/keyspace/execution.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/ceiling.h"
 #include "nodes/keyspace/key_events.h"
 #include "nodes/keyspace/memory_admission.h"
 #include "nodes/keyspace/string_value.h"
@@ -26,6 +27,9 @@ bool command_charge(struct command_context *c, uint64_t work)
     struct unit_state *u = &c->run->current;
     if (u->work_left < 0 || work > (uint64_t)u->work_left) {
         u->exhausted = EXHAUSTED_WORK;
+        if (command_limits(c)->runs_to_end) {
+            return ceiling_error(c);
+        }
         return command_error(c, "LIMIT",
                              "the transaction or script has processed too much data: this command was not executed, "
                              "split the work into parts");

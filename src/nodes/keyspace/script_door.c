@@ -88,7 +88,7 @@ const struct stored_script *local_script_add(struct node *n, slice_t text)
     struct script_table *table = &cache_doors(n)->scripts;
     struct stored_script *s = script_table_add(table, text);
     script_table_use(table, s, SCRIPTS_LOADED);
-    script_table_trim(table);
+    script_table_trim(table, &LIMITS_OF_VERSION_8);
     return s;
 }
 
@@ -168,7 +168,7 @@ static void handle_eval(struct call *c)
         call_error(c, "NOSCRIPT", "No matching script. Please use EVAL.");
         return;
     }
-    if (!script_args_parse(c, &w) || scripts_is_too_long(text, c->reply)) {
+    if (!script_args_parse(c, &w) || scripts_is_too_long(text, doors_limits(c->n)->script_text_bytes, c->reply)) {
         return;
     }
     const struct stored_script *cached = has_text ? NULL : local_script_find(c->n, c->argv[1]);

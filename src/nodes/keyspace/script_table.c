@@ -17,11 +17,6 @@ enum {
     WEIGHT_BYTES = 16 * 1024,
 };
 
-static const struct {
-    uint64_t count, bytes;
-} LIMITS[SCRIPT_CLASSES] = {[SCRIPTS_LOADED] = {LIMIT_LOADED_SCRIPTS, LIMIT_LOADED_SCRIPT_BYTES},
-                            [SCRIPTS_EVALUATED] = {LIMIT_EVAL_SCRIPTS, LIMIT_EVAL_SCRIPT_BYTES}};
-
 static void save_script(const struct snap_item *item, struct buf *out)
 {
     const struct stored_script *s = CONTAINER_OF(item, struct stored_script, item);
@@ -83,13 +78,18 @@ void script_table_fini(struct script_table *t)
     map_fini(&t->by_sha);
 }
 
-void script_table_trim(struct script_table *t)
+static void trim_class(struct script_table *t, enum script_class class, uint64_t count, uint64_t bytes)
 {
-    for (enum script_class class = 0; class < SCRIPT_CLASSES; class ++) {
-        while (t->classes[class].count > LIMITS[class].count || t->classes[class].bytes > LIMITS[class].bytes) {
-            evict_oldest(t, class);
-        }
+    while (t->classes[class].count > count || t->classes[class].bytes > bytes) {
+        evict_oldest(t, class);
     }
+}
+
+void script_table_trim(struct script_table *t, const struct version_limits *limits)
+{
+    trim_class(t, SCRIPTS_LOADED, LIMIT_LOADED_SCRIPTS, limits->loaded_script_bytes);
+    trim_class(t, SCRIPTS_EVALUATED, LIMIT_EVAL_SCRIPTS, limits->eval_script_bytes);
+    trim_class(t, SCRIPTS_INVALID, 0, 0);
 }
 
 static bool has_sha(const struct map_node *node, const void *sha)

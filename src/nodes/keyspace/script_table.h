@@ -5,6 +5,7 @@
 #include "nodes/scripts/scripts.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "utils/map.h"
+#include "utils/version_limits.h"
 
 /* Each class has its own limits, so that a stream of different EVALs cannot evict a script of SCRIPT LOAD. A script
  * that does not compile is kept only until its unit ends. */
@@ -57,7 +58,7 @@ void script_table_use(struct script_table *t, struct stored_script *s, enum scri
 bool script_table_pays_compiling(struct script_table *t, struct stored_script *s);
 
 /* Evicts the least recently used scripts of each class that is beyond its limits. */
-void script_table_trim(struct script_table *t);
+void script_table_trim(struct script_table *t, const struct version_limits *limits);
 
 /* Appends the record that precedes the scripts in a snapshot, unless the table has never been used. */
 void script_table_write_head(const struct script_table *t);

@@ -7,7 +7,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/absent_commands.h"
 #include "nodes/doors/command_stats.h"
-#include "nodes/keyspace/engine_machine.h"
+#include "nodes/keyspace/ceiling.h"
 #include "nodes/keyspace/memory_admission.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/scripts/shebang.h"
@@ -43,11 +43,11 @@ static bool lists_sha(slice_t list, slice_t sha)
 }
 
 /* Appends the SHAs that the unit's EVALSHA commands name and the group lacks. Returns true if there are any. */
-static bool put_missing_scripts(struct execution *x, struct buf *out)
+static bool put_missing_scripts(struct execution *x, size_t count_max, struct buf *out)
 {
     struct reader steps = reader_of(x->current.unit->steps);
     size_t start = out->len;
-    for (struct step s; out->len - start < SCRIPTS_MISSING_MAX * SCRIPT_SHA_BYTES && step_next(&steps, &s);) {
+    for (struct step s; out->len - start < count_max * SCRIPT_SHA_BYTES && step_next(&steps, &s);) {
         struct reader args = reader_of(s.bytes);
         const struct command *cmd = s.kind == STEP_COMMAND ? engine_find_command(x->n, reader_bytes(&args)) : NULL;
         slice_t sha = cmd != NULL && cmd->exec == evalsha_command ? reader_bytes(&args) : SLICE_NONE;
@@ -57,6 +57,47 @@ static bool put_missing_scripts(struct execution *x, struct buf *out)
         }
     }
     return out->len > start;
+}
+
+/* Reads the arguments of EVAL: its name, the script, the number of keys, the keys and the script's other arguments. */
+static bool parse_call(const slice_t *argv, uint32_t argc, const char *sha, struct script_call *call)
+{
+    uint64_t n_keys;
+    if (argc < 3 || !digits_u64(argv[2], &n_keys) || n_keys > argc - 3) {
+        return false;
+    }
+    *call = (struct script_call){sha, argv + 3, (uint32_t)n_keys, argc - 3};
+    return true;
+}
+
+/* Returns true, and appends the error, if the unit has a call that may not run. This is decided before the unit begins,
+ * so that a transaction is refused as a whole. */
+static bool refuse_runaways(struct execution *x, struct buf *out)
+{
+    const struct ceiling_state *state = &engine_machine(x->g)->ceiling;
+    struct reader steps = reader_of(x->current.unit->steps);
+    bool refused = false;
+    for (struct step s; !refused && step_next(&steps, &s);) {
+        const struct command *cmd = s.kind == STEP_COMMAND && s.argc > 1 ? engine_find_command(x->n, s.few[0]) : NULL;
+        if (cmd == NULL || !(cmd->traits & TRAIT_RUNS_SCRIPT)) {
+            continue;
+        }
+        char sha[SCRIPT_SHA_BYTES + 1];
+        struct step_arguments args;
+        struct script_call call;
+        step_arguments_init(&args, &s);
+        if (cmd->exec == eval_command) {
+            script_sha(args.argv[1], sha);
+        }
+        refused = (cmd->exec == eval_command || script_sha_parse(args.argv[1], sha)) &&
+                  parse_call(args.argv, s.argc, sha, &call) &&
+                  runaways_restraint(state, &call, x->now_ms) == RESTRAINT_REFUSE;
+        if (refused) {
+            runaways_put_error(state, sha, out);
+        }
+        step_arguments_fini(&args);
+    }
+    return refused;
 }
 
 static bool compile_rules(struct execution *x, slice_t rules)
@@ -74,6 +115,7 @@ static bool compile_rules(struct execution *x, slice_t rules)
 
 enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, struct buf *out)
 {
+    const struct version_limits *limits = execution_limits(x);
     struct script_caller *caller = &x->current.caller;
     struct reader r = reader_of(x->current.unit->script_info);
     uint8_t flags = reader_u8(&r);
@@ -84,13 +126,17 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
     bool valid = r.ok && x->entry != NULL && (rules.len == 0 || compile_rules(x, rules));
     while (valid && reader_left(&r) > 0) {
         slice_t text = reader_bytes(&r);
-        valid = r.ok && text.len <= SCRIPT_TEXT_BYTES && script_table_add(table_of(x), text) != NULL;
+        valid = r.ok && text.len <= limits->script_text_bytes && script_table_add(table_of(x), text) != NULL;
     }
     if (!valid) {
         resp_error(out, "ERR", "the script request is malformed: nothing was done");
         return UNIT_REFUSED;
     }
-    return !(flags & SCRIPT_INFO_SEARCHED) && put_missing_scripts(x, out) ? UNIT_NEEDS_SCRIPTS : UNIT_DONE;
+    if (runaways_exist(&engine_machine(x->g)->ceiling, x->now_ms) && refuse_runaways(x, out)) {
+        return UNIT_REFUSED;
+    }
+    size_t missing_max = limits->runs_to_end ? SCRIPTS_MISSING_MAX : SCRIPTS_MISSING_MAX_OF_VERSION_8;
+    return !(flags & SCRIPT_INFO_SEARCHED) && put_missing_scripts(x, missing_max, out) ? UNIT_NEEDS_SCRIPTS : UNIT_DONE;
 }
 
 void scripts_end_unit(struct execution *x)
@@ -99,7 +145,7 @@ void scripts_end_unit(struct execution *x)
         access_rights_fini(x->current.caller.rights);
         free(x->current.caller.rights);
     }
-    script_table_trim(table_of(x));
+    script_table_trim(table_of(x), execution_limits(x));
 }
 
 /* --- redis.call */
@@ -111,6 +157,7 @@ struct invocation {
     uint32_t n_keys;
     bool read_only;
     bool lacked_memory;               /* its last command was refused with OOM */
+    bool has_effects;                 /* it has written or published, so it can no longer be given up */
     slice_t *sorted_keys;             /* the declared keys with their prefix; NULL until a name is looked up */
     struct buf names, argv, stripped; /* for the database prefix */
     struct buf last_error;            /* of the last command, until it is counted in INFO errorstats */
@@ -271,10 +318,13 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
     bool allowed = may_call(v, &c);
     if (allowed) {
         execute_call(v, &c);
+        v->has_effects |= x->current.changed || c.cmd->flags & CMD_WRITE;
     }
     /* A command that cannot pay ends the script. No limit that a script meets takes its transaction back. */
     v->lacked_memory = x->current.exhausted == EXHAUSTED_MEMORY;
-    bool out_of_work = x->current.exhausted == EXHAUSTED_WORK;
+    bool out_of_work =
+        x->current.exhausted == EXHAUSTED_WORK ||
+        (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && execution_limits(x)->runs_to_end);
     scripts_add_work(v->lua, (uint64_t)(out_of_work ? budget + 1 : budget - x->current.work_left));
     x->current.exhausted = EXHAUSTED_NOTHING;
     if (x->current.caller.is_local) {
@@ -284,10 +334,9 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
 
 /* --- The commands */
 
-/* Runs the script, or only compiles it if `host` is NULL, and charges the unit and the group. Returns false if it does
- * not compile. */
-static bool run_stored(struct command_context *c, struct stored_script *s, struct script_request request,
-                       const struct script_host *host)
+/* Runs the script, or only compiles it if `host` is NULL, and charges the unit and the group. */
+static struct script_outcome run_stored(struct command_context *c, struct stored_script *s,
+                                        struct script_request request, const struct script_host *host)
 {
     struct execution *x = c->run;
     /* The transaction's other commands keep the work that they need to store their own arguments. */
@@ -296,6 +345,9 @@ static bool run_stored(struct command_context *c, struct stored_script *s, struc
     request.sha = s->sha;
     request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ x->entry->index) + x->scripts_run++);
     request.work = &left;
+    if (execution_limits(x)->runs_to_end) {
+        request.ceiling = group_ceiling(x->g);
+    }
     request.command_work = &x->current.script_command_work;
     uint64_t commands_before = *request.command_work;
     struct script_outcome outcome = scripts_run(cache_scripts(x->n), &request, host, c->reply);
@@ -307,21 +359,34 @@ static bool run_stored(struct command_context *c, struct stored_script *s, struc
     }
     x->current.work_left = budget <= 0 ? budget + reserve : (left > 0 ? left : 0) + reserve;
     cache_sm_charge_scripts(cache_machine(x->g), (uint64_t)(budget - left) + *request.command_work - commands_before);
-    return outcome.compiled;
+    return outcome;
 }
 
-/* The arguments are the command's name, the script, the number of keys, the keys and the script's other arguments. */
+static void on_abort(struct command_context *c, const struct script_call *call, enum script_abort_reason why)
+{
+    struct execution *x = c->run;
+    struct ceiling_state *state = &engine_machine(x->g)->ceiling;
+    if (why == SCRIPT_INTERRUPTED) {
+        runaways_put_error(state, call->sha, c->reply);
+    } else if (why != SCRIPT_PANICKED && execution_limits(x)->runs_to_end) {
+        x->current.exhausted = EXHAUSTED_WORK; /* This ends the script's transaction too. */
+        runaways_add(state, call, x->now_ms);
+        ceiling_report(x, why == SCRIPT_OUT_OF_WORK ? "WORK_CEILING" : "SCRIPT_MEMORY", call->sha);
+    }
+}
+
 static void run_script(struct command_context *c, struct stored_script *s)
 {
-    uint64_t n_keys;
-    if (!digits_u64(c->argv[2], &n_keys) || n_keys > c->argc - 3) {
+    struct script_call call;
+    if (!parse_call(c->argv, c->argc, s->sha, &call)) {
         command_syntax_error(c);
         return;
     }
     unsigned flags = shebang_flags(s->text);
+    uint32_t n_keys = call.n_keys;
     struct invocation v = {.eval = c,
                            .lua = cache_scripts(c->run->n),
-                           .n_keys = (uint32_t)n_keys,
+                           .n_keys = n_keys,
                            .read_only = c->cmd->flags & CMD_READ || flags & SHEBANG_NO_WRITES};
     if (flags != 0 && !v.read_only && !memory_admits_script(c, flags & SHEBANG_ALLOW_OOM)) {
         return;
@@ -334,7 +399,17 @@ static void run_script(struct command_context *c, struct stored_script *s)
                                      .n_keys = v.n_keys,
                                      .args = c->argv + 3 + n_keys,
                                      .n_args = c->argc - 3 - v.n_keys};
-    run_stored(c, s, request, &(struct script_host){&v, call_command});
+    /* A script in a transaction gets no trial, because the other commands would run without it. */
+    const struct ceiling_state *state = &engine_machine(c->run->g)->ceiling;
+    if (runaways_exist(state, c->now_ms) && !c->nested &&
+        runaways_restraint(state, &call, c->now_ms) != RESTRAINT_NONE) {
+        request.trial_work = group_ceiling(c->run->g).work / TRIAL_SHARE;
+        request.has_written = &v.has_effects;
+    }
+    enum script_abort_reason aborted = run_stored(c, s, request, &(struct script_host){&v, call_command}).aborted;
+    if (aborted != SCRIPT_NOT_ABORTED) {
+        on_abort(c, &call, aborted);
+    }
     /* An error that ends the script is counted as the script's reply. */
     slice_t reply = slice_of(c->reply->ptr + c->reply_start, c->reply->len - c->reply_start);
     if (reply.len < v.last_error.len || !slice_eq(slice_of(reply.ptr, v.last_error.len), buf_slice(&v.last_error))) {
@@ -354,7 +429,7 @@ static void run_script(struct command_context *c, struct stored_script *s)
 
 void eval_command(struct command_context *c)
 {
-    if (!scripts_is_too_long(c->argv[1], c->reply)) {
+    if (!scripts_is_too_long(c->argv[1], command_limits(c)->script_text_bytes, c->reply)) {
         run_script(c, script_table_add(table_of(c->run), c->argv[1]));
     }
 }
@@ -392,9 +467,9 @@ void script_command(struct command_context *c)
         resp_int(c->reply, x->g->id);
     } else if (!slice_ieq(c->argv[1], "LOAD") || c->argc != 3 || !may_write) {
         command_syntax_error(c);
-    } else if (!scripts_is_too_long(c->argv[2], c->reply)) {
+    } else if (!scripts_is_too_long(c->argv[2], command_limits(c)->script_text_bytes, c->reply)) {
         struct stored_script *s = script_table_add(table, c->argv[2]);
-        if (run_stored(c, s, (struct script_request){0}, NULL)) {
+        if (run_stored(c, s, (struct script_request){0}, NULL).compiled) {
             resp_bulk_str(c->reply, s->sha);
         }
     }

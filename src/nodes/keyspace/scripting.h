@@ -18,7 +18,7 @@ enum script_info_flags {
 };
 
 /* The body of UNIT_NEEDS_SCRIPTS lists at most this many SHAs. */
-enum { SCRIPTS_MISSING_MAX = 16 };
+enum { SCRIPTS_MISSING_MAX = 256, SCRIPTS_MISSING_MAX_OF_VERSION_8 = 16 };
 
 /* --- On a replica (scripting.c) */
 

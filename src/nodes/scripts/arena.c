@@ -10,7 +10,8 @@
 #include "utils/assert.h"
 
 /* Block sizes are multiples of GRAIN bytes. Each size below SMALL * GRAIN has its own free list, and larger sizes have
- * PARTS lists per power of two, which makes at most LISTS lists. HEAD is the size of a block's header. */
+ * PARTS lists per power of two, and the last of the LISTS lists takes all the largest. HEAD is the size of a block's
+ * header. */
 enum { GRAIN = 16, SMALL = 32, PARTS = 8, LISTS = 192, FREE = 1, HEAD = sizeof(uint64_t) };
 
 /* A block's header. `size` includes the header, and has the FREE flag in its lowest bit. `before` is the size of the
@@ -51,7 +52,8 @@ static uint32_t list_of(uint32_t size)
         return grains;
     }
     uint32_t power = 31 - (uint32_t)__builtin_clz(grains);
-    return SMALL + (power - 5) * PARTS + ((grains >> (power - 3)) & (PARTS - 1));
+    uint32_t list = SMALL + (power - 5) * PARTS + ((grains >> (power - 3)) & (PARTS - 1));
+    return list < LISTS ? list : LISTS - 1;
 }
 
 static void list_add(struct arena *a, uint32_t at)
@@ -190,11 +192,11 @@ __attribute__((noinline)) static void *reuse_or_append_block(struct arena *a, ui
 
 void *arena_alloc(struct arena *a, size_t bytes)
 {
-    if (bytes > a->bytes) {
+    if (bytes > ARENA_BLOCK_BYTES_MAX) {
         return NULL;
     }
     uint32_t size = size_for(bytes);
-    return a->end + size <= a->nursery_end ? append_block(a, size) : reuse_or_append_block(a, size);
+    return (size_t)a->end + size <= a->nursery_end ? append_block(a, size) : reuse_or_append_block(a, size);
 }
 
 static uint32_t offset_of(const struct arena *a, const void *block)
@@ -226,7 +228,7 @@ void arena_free(struct arena *a, void *block)
 
 void *arena_realloc(struct arena *a, void *block, size_t bytes)
 {
-    if (block == NULL || bytes > a->bytes) {
+    if (block == NULL || bytes > ARENA_BLOCK_BYTES_MAX) {
         return block == NULL ? arena_alloc(a, bytes) : NULL;
     }
     uint32_t at = offset_of(a, block), old_size = block_at(a, at)->size, size = size_for(bytes);
@@ -312,9 +314,24 @@ static uint8_t *find_aligned_memory(size_t bytes, void **piece)
 
 void arena_init(struct arena_owner *o, size_t bytes, void *(*memory)(size_t bytes))
 {
-    *o = (struct arena_owner){0};
+    *o = (struct arena_owner){.memory = memory};
     o->arena = memory != NULL ? memory(bytes) : (void *)find_aligned_memory(bytes, &o->piece);
     *o->arena = (struct arena){.bytes = (uint32_t)bytes, .end = first_block_offset()};
+}
+
+bool arena_resize(struct arena_owner *o, size_t bytes)
+{
+    if (o->memory != NULL) {
+        const void *region = o->memory(bytes);
+        syn_assert(region == o->arena);
+        o->arena->bytes = (uint32_t)bytes;
+    }
+    return o->memory != NULL;
+}
+
+size_t arena_capacity(const struct arena *a)
+{
+    return a->bytes;
 }
 
 void arena_fini(struct arena_owner *o)

@@ -1,4 +1,4 @@
-/* A fixed-size memory arena for one Lua state. The addresses that it returns depend only on the sequence of calls.
+/* A memory arena for one Lua state. The addresses that it returns depend only on the sequence of calls.
  *
  * All replicas must iterate over a Lua table in the same order. Lua orders keys by their hash, and an object's hash is
  * the low 32 bits of its address. The arena therefore begins at a multiple of 4 GiB, so objects created in the same
@@ -21,12 +21,21 @@ struct arena_owner {
      * made by arena_save_image(). */
     void *piece, *image;
     size_t image_bytes;
+    void *(*memory)(size_t bytes);
 };
 
 /* Creates an arena of `bytes` bytes. The callback `memory` must return that much memory, at an address that is a
- * multiple of 4 GiB. The arena never frees it. If `memory` is NULL, the arena searches for such an address with
- * malloc. */
+ * multiple of 4 GiB. A later call resizes that memory in place, and the arena never frees it. If `memory` is NULL, the
+ * arena searches for such an address with malloc. */
 void arena_init(struct arena_owner *o, size_t bytes, void *(*memory)(size_t bytes));
+
+/* No block is larger than this, because Lua's libraries keep lengths in an int. */
+enum { ARENA_BLOCK_BYTES_MAX = 1 << 30 };
+
+/* Changes the capacity, which may be up to 3 GiB. Returns false if the arena has no `memory` callback. If blocks lie
+ * beyond the new capacity, the arena must be restored before it is used again. */
+bool arena_resize(struct arena_owner *o, size_t bytes);
+size_t arena_capacity(const struct arena *a);
 
 /* Frees the image, and the arena's memory unless the caller supplied it. */
 void arena_fini(struct arena_owner *o);

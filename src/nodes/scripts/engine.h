@@ -22,6 +22,8 @@ struct script_memory {
     void *field_names[FIELDS]; /* valid in every image */
     /* The SHA of the image to which state_reset() can return the arena, or an empty string. */
     char image_sha[SCRIPT_SHA_BYTES + 1];
+    struct ceiling image_ceiling;
+    bool has_grown; /* the arena is larger than SCRIPT_MEMORY_BYTES */
     /* The number of engines that share it. */
     uint32_t users;
 };
@@ -32,6 +34,9 @@ struct scripts {
     struct script_memory *memory;       /* NULL until the first script */
     void *(*find_memory)(size_t bytes); /* passed to arena_init(); may be NULL */
     lua_State *lua;
+    const struct script_request *request;
+    size_t buffer_bytes_max; /* of `text`, and under a ceiling also of the script's reply */
+    enum script_abort_reason aborted;
     const struct script_host *host; /* NULL while a script is only compiled */
     uint64_t host_work;             /* extra work that the host reported for the current command */
     uint64_t *command_work;         /* script_request.command_work of the current run */
@@ -61,6 +66,9 @@ enum { SCRIPT_ERROR_BYTES = 16 * 1024 };
 /* Creates a Lua state in m->arena, with all libraries and globals that scripts may use. */
 lua_State *libraries_open(struct meter *m);
 
+/* Completes a cycle of the garbage collector in a run with a ceiling, and schedules the next (metered_memory.c). */
+void collect_garbage(lua_State *L);
+
 /* Installs the global functions that replace those of Lua's base library. */
 void base_open(lua_State *L);
 
@@ -89,7 +97,7 @@ bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error);
 bool script_load(lua_State *L, slice_t text, const char *name);
 
 /* Appends bytes to a string that is being built in the `text` buffer of struct scripts, and charges the run for them.
- * Aborts the script if the buffer would exceed SCRIPT_MEMORY_BYTES. */
+ * Aborts the script if the buffer would exceed `buffer_bytes_max`. */
 void text_add(struct buf *out, const void *bytes, size_t size);
 
 /* Pushes the bytes of `out` from offset `from` on as a Lua string, and removes them from `out`. */
@@ -100,7 +108,7 @@ void text_push(lua_State *L, struct buf *out, size_t from);
 void resp_to_lua(lua_State *L, struct reader *r, int resp);
 
 /* Pops the top value and appends it to `out` as RESP3. Returns false, leaving partial output, if it exceeds `bytes_max`
- * or SCRIPT_REPLY_DEPTH. */
+ * or SCRIPT_REPLY_DEPTH. Under a ceiling, a table below LIMIT_SCRIPT_REPLY_DEPTH others becomes an error instead. */
 bool lua_to_resp(lua_State *L, struct buf *out, size_t bytes_max, int resp);
 
 #endif

@@ -7,14 +7,18 @@
 
 enum { CACHE_BYTES = 32 * 1024 * 1024 };
 
+static void evict(struct image_cache *cache, struct script_image *image)
+{
+    cache->bytes -= image->size;
+    list_remove(&image->link);
+    map_remove(&cache->by_sha, &image->by_sha);
+    free(image);
+}
+
 static void evict_down_to(struct image_cache *cache, size_t bytes)
 {
     while (cache->bytes > bytes) {
-        struct script_image *oldest = CONTAINER_OF(cache->images.prev, struct script_image, link);
-        cache->bytes -= oldest->size;
-        list_remove(&oldest->link);
-        map_remove(&cache->by_sha, &oldest->by_sha);
-        free(oldest);
+        evict(cache, CONTAINER_OF(cache->images.prev, struct script_image, link));
     }
 }
 
@@ -51,9 +55,14 @@ const struct script_image *image_cache_find(struct image_cache *cache, const cha
 struct script_image *image_cache_add(struct image_cache *cache, const char *sha, const struct arena *arena)
 {
     size_t size = arena_extent(arena);
-    evict_down_to(cache, CACHE_BYTES - size);
+    struct map_node *old = map_find(&cache->by_sha, script_sha_hash(sha), sha, has_sha);
+    if (old != NULL) {
+        evict(cache, CONTAINER_OF(old, struct script_image, by_sha));
+    }
+    evict_down_to(cache, size < CACHE_BYTES ? CACHE_BYTES - size : 0);
     struct script_image *image = xmalloc(sizeof *image + size);
     image->size = size;
+    image->arena_capacity = arena_capacity(arena);
     memcpy(image->sha, sha, sizeof image->sha);
     memcpy(image->bytes, arena, size);
     list_push_front(&cache->images, &image->link);

@@ -13,7 +13,8 @@ struct script_image {
     struct map_node by_sha;
     char sha[SCRIPT_SHA_BYTES + 1];
     uint64_t compile_work, text_bytes; /* what the meter had counted */
-    size_t size;
+    struct ceiling ceiling;            /* under which the script was compiled */
+    size_t size, arena_capacity;
     uint8_t bytes[];
 };
 
@@ -29,7 +30,8 @@ void image_cache_fini(struct image_cache *cache);
 /* Returns the image of a script and marks it as recently used, or returns NULL. */
 const struct script_image *image_cache_find(struct image_cache *cache, const char *sha);
 
-/* Adds a copy of the arena, and evicts the least recently used images to make room. */
+/* Adds a copy of the arena in place of any other image of the script, and evicts the least recently used images to make
+ * room. */
 struct script_image *image_cache_add(struct image_cache *cache, const char *sha, const struct arena *arena);
 
 #endif

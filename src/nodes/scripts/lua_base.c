@@ -30,18 +30,23 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
     return *size > 0 ? (const char *)source->text.ptr : NULL;
 }
 
-/* The work charged is quadratic in the text's length, because Lua's compiler scans whole lists for each new element.
+/* Lua's compiler scans a whole list of jumps for each new element. Under a ceiling that is charged as it happens
+ * (luaK_concat). Otherwise the charge is for the worst case, which is quadratic in the text's length.
  * The garbage collector is stopped while compiling, because it cannot see the compiler's reference to the chunk name
  * and could free it (CVE-2025-49844). */
 bool script_load(lua_State *L, slice_t text, const char *name)
 {
     enum { WORK_PER_BYTE = 16, SQUARE_SHARE = 128 };
-    meter_charge(WORK_PER_BYTE * text.len + text.len * text.len / SQUARE_SHARE);
+    meter_charge(WORK_PER_BYTE * text.len + (meter->has_ceiling ? 0 : text.len * text.len / SQUARE_SHARE));
     meter->text_bytes += text.len;
     struct source source = {text, text.len > 0 && text.ptr[0] == LUA_SIGNATURE[0], false};
+    struct lua_global_state *global = ((struct lua_thread *)L)->global;
+    size_t gc_threshold = global->gc_threshold;
     lua_gc(L, LUA_GCSTOP, 0);
     int status = lua_load(L, read_source, &source, name);
-    if (meter->gc_running) {
+    if (meter->has_ceiling) {
+        global->gc_threshold = gc_threshold;
+    } else if (meter->gc_running) {
         lua_gc(L, LUA_GCRESTART, 0);
     }
     return status == 0;
@@ -178,6 +183,11 @@ static int base_collectgarbage(lua_State *L)
     enum { COLLECT, COUNT, STEP };
     switch (luaL_checkoption(L, 1, "collect", options)) {
     case COLLECT:
+        if (meter->has_ceiling) {
+            collect_garbage(L);
+            lua_pushinteger(L, 0);
+            return 1;
+        }
         meter->has_collected = true;
         meter_charge(arena_used(meter->arena) / 4);
         lua_pushinteger(L, lua_gc(L, LUA_GCCOLLECT, 0));

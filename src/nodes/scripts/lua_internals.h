@@ -1,6 +1,6 @@
 /* Mirrors the private structs of Lua 5.1, as far as the engine needs them. Version 5.1.5 is the last of its line, so
- * the layout is stable; check_internals() in lua_libraries.c verifies it against the linked library. Only lua_fields.c
- * and state_reset.c modify these structs. Every other modification is left to Lua. */
+ * the layout is stable; check_internals() in lua_libraries.c verifies it against the linked library. The engine
+ * modifies these structs only where Lua has no function for it. */
 #ifndef SYN_NODES_SCRIPTS_LUA_INTERNALS_H
 #define SYN_NODES_SCRIPTS_LUA_INTERNALS_H
 
@@ -12,6 +12,9 @@ enum { LUA_DEAD_KEY_TYPE = 11 };
 
 /* Lua's FIXEDBIT: the collector never frees an object that has this bit in `marked`. */
 enum { LUA_FIXED_MARK = 1 << 5 };
+
+/* Lua's WHITEBITS, and its GCSpause: the state of the collector between two cycles. */
+enum { LUA_WHITE_MARKS = 3, LUA_GC_PAUSED = 0 };
 
 /* Lua's TValue: a value with its type tag. */
 struct lua_value {
@@ -69,6 +72,42 @@ struct lua_global_state {
     struct lua_object *objects;
     void *gc_lists[5];
     char *concat_buffer;
+    size_t concat_length, concat_capacity;
+    size_t gc_threshold, total_bytes; /* Lua calls luaC_step() when the second reaches the first. */
+};
+
+/* The first fields of Lua's Proto: a compiled function. */
+struct lua_prototype {
+    struct lua_object header;
+    struct lua_value *constants;
+    const uint32_t *code;
+};
+
+/* The first fields of Lua's Closure. Only a function that is written in Lua has a prototype. */
+struct lua_closure {
+    void *next;
+    uint8_t type, marked, is_c;
+    void *gray, *environment;
+    const struct lua_prototype *prototype;
+};
+
+/* Lua's CallInfo: one frame of the call stack. */
+struct lua_frame {
+    struct lua_value *base, *function, *top;
+    const uint32_t *saved_pc;
+    int32_t results, tail_calls;
+};
+
+/* The first field of Lua's FuncState: a function that is being compiled. */
+struct lua_compilation {
+    const struct lua_prototype *prototype;
+};
+
+/* Lua's expdesc: an expression that is being compiled, with the heads of its two lists of jumps. */
+struct lua_expression {
+    int32_t kind;
+    double value;
+    int32_t true_jumps, false_jumps;
 };
 
 /* The first fields of lua_State. */
@@ -77,7 +116,7 @@ struct lua_thread {
     uint8_t type, marked, status;
     struct lua_value *top, *base;
     struct lua_global_state *global;
-    void *call;
+    const struct lua_frame *call;
     const uint32_t *saved_pc;
     struct lua_value *stack_last, *stack;
     void *end_call, *base_call;

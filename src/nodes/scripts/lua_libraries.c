@@ -24,9 +24,9 @@ static int no_such_global(lua_State *L)
                       lua_isstring(L, 2) ? lua_tostring(L, 2) : luaL_typename(L, 2));
 }
 
-/* Runs when the script's memory use passes m->collect_at. The first call for a script starts Lua's incremental
- * collector. Later calls do a full collection, because large objects can fill the arena before the incremental one
- * frees them. */
+/* Runs when the memory use of a script without a ceiling passes m->collect_at. The first call for a script starts Lua's
+ * incremental collector. Later calls do a full collection, because large objects can fill the arena before the
+ * incremental one frees them. */
 static void collect(lua_State *L, struct meter *m)
 {
     if (!m->gc_running) {
@@ -118,7 +118,18 @@ static void check_internals(lua_State *L)
     syn_assert(thread->top == thread->stack + 2 && thread->base == thread->top - 1 && thread->c_calls == 0);
     syn_assert(thread->global->strings_size > 0 && thread->global->strings_used < 4096);
     syn_assert(thread->global->allocate == metered_lua_alloc && thread->global->objects == (const void *)t);
+    syn_assert(thread->global->total_bytes % 1024 == (size_t)lua_gc(L, LUA_GCCOUNTB, 0));
     lua_settop(L, 0);
+}
+
+/* A run with a ceiling hashes long strings differently, and would not find one that the libraries had interned. */
+static void check_strings_are_short(const struct lua_global_state *global)
+{
+    for (int32_t i = 0; i < global->strings_size; i++) {
+        for (const struct lua_string *s = global->strings[i]; s != NULL; s = s->next) {
+            syn_assert(s->size < LONG_STRING_BYTES);
+        }
+    }
 }
 
 static int panic(lua_State *L)
@@ -140,6 +151,7 @@ lua_State *libraries_open(struct meter *m)
     syn_assert(lua_cpcall(L, (lua_CFunction)(void (*)(void))open_all, NULL) == 0);
     lua_gc(L, LUA_GCCOLLECT, 0);
     lua_gc(L, LUA_GCSTOP, 0);
+    check_strings_are_short(((const struct lua_thread *)L)->global);
     lua_sethook(L, on_instructions, LUA_MASKCOUNT, HOOK_INSTRUCTIONS);
     meter = NULL;
     return L;

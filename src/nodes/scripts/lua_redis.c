@@ -53,8 +53,13 @@ static bool collect_args(lua_State *L, slice_t *argv, int n)
 }
 
 /* A command that costs more than the script has left ends the script, because the host may not have finished it. */
-static void charge_command(struct scripts *s, uint64_t work)
+static void charge_command(struct scripts *s)
 {
+    if (s->meter.has_ceiling) {
+        meter_charge(WORK_COMMAND + s->reply.len / 4 + s->host_work * METER_UNITS_PER_WORK);
+        return;
+    }
+    uint64_t work = WORK_COMMAND + s->reply.len / 4 + s->host_work;
     if (s->command_work != NULL && (int64_t)work <= s->meter.left && *s->command_work + work <= SCRIPT_COMMAND_WORK) {
         *s->command_work += work;
         s->work_done += work;
@@ -83,7 +88,7 @@ static int call_host(lua_State *L, bool raises)
     buf_clear(&s->reply);
     s->host_work = 0;
     s->host->call(s->host->arg, argv, (uint32_t)n, &s->reply);
-    charge_command(s, WORK_COMMAND + s->reply.len / 4 + s->host_work);
+    charge_command(s);
     if (s->has_image) {
         lua_settop(L, 0); /* Lua limits the stack of a C function, and the reply needs room on it. */
     }
@@ -126,6 +131,7 @@ static int redis_error_reply(lua_State *L)
         const char *text = lua_tostring(L, 1);
         text += text[0] == '-';
         size_t size = strlen(text);
+        meter_charge(meter->has_ceiling ? size : 0);
         while (size > 0 && (text[size - 1] == '\n' || text[size - 1] == '\r')) {
             size--;
         }

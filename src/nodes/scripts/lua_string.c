@@ -37,9 +37,10 @@ static size_t start_arg(lua_State *L, size_t size)
 
 static int find_plain(lua_State *L, slice_t text, slice_t needle, size_t start)
 {
-    meter_charge(WORK_CALL + (text.len - start) / 2 + needle.len);
     const uint8_t *found =
         needle.len == 0 ? text.ptr + start : memmem(text.ptr + start, text.len - start, needle.ptr, needle.len);
+    size_t end = found != NULL && meter->has_ceiling ? (size_t)(found - text.ptr) : text.len;
+    meter_charge(WORK_CALL + (end - start) / (meter->has_ceiling && needle.len == 1 ? 16 : 2) + needle.len);
     if (found == NULL) {
         lua_pushnil(L);
         return 1;
@@ -53,6 +54,7 @@ static int search(lua_State *L, bool is_find)
 {
     slice_t text = text_arg(L, 1), pattern_text = text_arg(L, 2);
     size_t start = start_arg(L, text.len);
+    meter_charge(meter->has_ceiling ? pattern_text.len : 0);
     if (is_find && (lua_toboolean(L, 4) || strpbrk((const char *)pattern_text.ptr, "^$*+?.([%-") == NULL)) {
         return find_plain(L, text, pattern_text, start);
     }
@@ -201,7 +203,7 @@ static int string_gsub(lua_State *L)
 void text_add(struct buf *out, const void *bytes, size_t size)
 {
     meter_charge(WORK_CALL + size / 16);
-    if (out->len + size > SCRIPT_MEMORY_BYTES) {
+    if (out->len + size > script_running()->buffer_bytes_max) {
         meter_abort(SCRIPT_OUT_OF_MEMORY);
     }
     buf_append(out, bytes, size);

@@ -106,7 +106,10 @@ static bool is_integer(char option)
 
 static struct format format_of(lua_State *L)
 {
-    return (struct format){L, luaL_checkstring(L, 1), false, 1};
+    size_t size = 0;
+    const char *options = luaL_checklstring(L, 1, &size);
+    meter_charge(meter->has_ceiling ? size * WORK_CALL : 0);
+    return (struct format){L, options, false, 1};
 }
 
 static void put_bytes(struct buf *out, uint64_t value, size_t size, bool big_endian)
@@ -244,8 +247,8 @@ static size_t unpack_option(struct format *f, char option, size_t size, slice_t 
         size = size == 0 ? pop_length(L, data, at, n) : size;
         lua_pushlstring(L, (const char *)data.ptr + at, size);
     } else if (option == 's') {
-        meter_charge((data.len - at) / 8);
         const uint8_t *end = memchr(data.ptr + at, 0, data.len - at);
+        meter_charge(meter->has_ceiling && end != NULL ? 0 : (data.len - at) / 8);
         if (end == NULL) {
             luaL_error(L, "unfinished string in data");
         }

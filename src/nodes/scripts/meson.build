@@ -13,7 +13,7 @@ metered_lua = custom_target('metered_lua', output : 'libmetered_lua.a',
   depend_files : files('../../../tools/codegen/metered_lua.py'),
   command : [find_program('python3'), files('../../../tools/codegen/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
 scripts_files = files('arena.c', 'ascii_ctype.c', 'lua_base.c', 'lua_fields.c', 'fingerprint.c', 'image_cache.c', 'shebang.c', 'state_reset.c', 'script_format.c', 'exact_math.c',
-  'lua_libraries.c', 'lua_cmsgpack.c', 'lua_struct.c', 'metered_core.c', 'metered_libc.c', 'lua_patterns.c', 'lua_random.c', 'deterministic_math.c', 'lua_redis.c', 'scripts.c', 'lua_string.c', 'resp_convert.c')
+  'lua_libraries.c', 'lua_cmsgpack.c', 'lua_struct.c', 'metered_core.c', 'metered_libc.c', 'metered_memory.c', 'lua_patterns.c', 'lua_random.c', 'deterministic_math.c', 'lua_redis.c', 'scripts.c', 'lua_string.c', 'resp_convert.c')
 scripts_lib = static_library('scripts',
   scripts_files,
   c_args : ['-ffp-contract=off', '-fno-math-errno'], include_directories : src_inc, dependencies : lua_dep.partial_dependency(compile_args : true, includes : true))

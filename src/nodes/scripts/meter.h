@@ -11,21 +11,15 @@
 #include <stdint.h>
 
 #include "nodes/scripts/arena.h"
+#include "nodes/scripts/scripts.h"
 
 struct lua_table;
 
-/* The reason why a run was aborted, as setjmp(meter.abort_jump) returns it. */
-enum script_abort_reason {
-    SCRIPT_NOT_ABORTED,
-    SCRIPT_OUT_OF_WORK,
-    SCRIPT_OUT_OF_MEMORY,
-    SCRIPT_PANICKED /* an error outside any protected call: an engine bug */
-};
-
 /* The work and memory accounting of one run. */
 struct meter {
-    /* The remaining work. The run is aborted when it becomes negative. */
-    int64_t left;
+    /* The remaining work is the sum of these two. meter_refill() is called when `left` becomes negative. */
+    int64_t left, reserve;
+    bool has_ceiling; /* the run follows cluster version 9 (script_request.ceiling) */
     struct arena *arena;
     bool libraries_read_only;        /* changing a library's table raises an error */
     bool gc_running;                 /* false at first: most runs end before they need a collection */
@@ -33,7 +27,7 @@ struct meter {
     size_t collect_at;               /* the arena use, in bytes, that triggers a collection */
     uint64_t text_bytes;             /* the length of all source text compiled in this run */
     const struct lua_table *growing; /* a large table that Lua may be rehashing, or NULL */
-    jmp_buf abort_jump;
+    jmp_buf abort_jump;              /* setjmp() returns an enum script_abort_reason */
 };
 
 /* The meter of this thread's current run, or NULL between runs. It is global because Lua's functions for memory,
@@ -43,13 +37,23 @@ extern _Thread_local struct meter *meter;
 /* Aborts the current run by jumping to meter->abort_jump. */
 __attribute__((noreturn, cold)) void meter_abort(enum script_abort_reason why);
 
+/* Ends a trial (script_request.trial_work) by moving the reserve to `left`, or aborts the run. */
+__attribute__((cold)) void meter_refill(void);
+
+/* Enlarges the arena for a block of `bytes`, or aborts the run if it may have no more memory. */
+__attribute__((cold)) void meter_grow_arena(size_t bytes);
+
 /* Charges `work` units to the current run, and aborts the run if that exceeds its limit. */
 static inline void meter_charge(uint64_t work)
 {
     if (__builtin_expect((meter->left -= (int64_t)work) < 0, 0)) {
-        meter_abort(SCRIPT_OUT_OF_WORK);
+        meter_refill();
     }
 }
+
+/* Under a ceiling, this many units of the meter count as one unit of a command's work, so that an endless script
+ * pauses a node for about as long whether it computes or calls commands. */
+enum { METER_UNITS_PER_WORK = 2 };
 
 #define TWO_TO_63 9223372036854775808.0 /* the smallest double above INT64_MAX */
 

@@ -9,11 +9,13 @@
 
 #include <limits.h>
 #include <math.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "nodes/scripts/lua_internals.h"
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/metered_libc.h"
+#include "utils/alloc.h"
 
 /* Collision chains are charged only in tables with at least 2^CHAINS_FROM hash slots (Lua's "nodes"), and rehashing
  * only from 2^GROWS_FROM. In smaller tables both are cheap. WORK_HOP is the charge for one step along a chain. */
@@ -42,8 +44,9 @@ static inline const struct lua_node *walk_chain(const struct lua_table *t, uint6
         key = 0; /* -0 and +0 are the same key */
     }
     const struct lua_node *n = &t->nodes[main_position(t->log2_nodes, key, type)];
-    uint64_t hops = 0;
-    while (n != NULL && (n->key != key || (n->key_type != type && n->key_type != LUA_DEAD_KEY_TYPE))) {
+    /* Lua sets only the lower half of a boolean. The rest is whatever the memory held before. */
+    uint64_t hops = 0, mask = type == LUA_TBOOLEAN && meter->has_ceiling ? UINT32_MAX : UINT64_MAX;
+    while (n != NULL && (((n->key ^ key) & mask) != 0 || (n->key_type != type && n->key_type != LUA_DEAD_KEY_TYPE))) {
         n = n->next;
         if ((++hops & 1023) == 0) {
             meter_charge(1024 * WORK_HOP);
@@ -131,12 +134,27 @@ static void charge_growth(const struct lua_table *t, uint32_t log2_nodes)
     meter_charge(nodes + (pairs > expected ? (pairs - expected) * WORK_HOP : 0));
 }
 
+/* Works like charge_growth(), but counts exactly, because its estimate is far off for millions of keys. */
+static void charge_exact_growth(const struct lua_table *t, uint32_t log2_nodes)
+{
+    enum { WORK_NODE = 32 };
+    uint32_t *used = xcalloc((size_t)1 << log2_nodes, sizeof *used);
+    uint64_t pairs = 0, nodes = UINT64_C(1) << t->log2_nodes;
+    for (uint64_t i = 0; i < nodes; i++) {
+        if (t->nodes[i].value.type != LUA_TNIL) {
+            pairs += used[main_position(log2_nodes, t->nodes[i].key, t->nodes[i].key_type)]++;
+        }
+    }
+    free(used);
+    meter_charge(nodes * WORK_NODE + pairs * WORK_HOP);
+}
+
 /* This is not inlined, so that other allocations do not set up the large stack frame of charge_growth(). */
 __attribute__((noinline)) static void *allocate_while_growing(size_t bytes)
 {
     size_t nodes = bytes / sizeof(struct lua_node);
     if (bytes % sizeof(struct lua_node) == 0 && (nodes & (nodes - 1)) == 0) {
-        charge_growth(meter->growing, (uint32_t)__builtin_ctzll(nodes));
+        (meter->has_ceiling ? charge_exact_growth : charge_growth)(meter->growing, (uint32_t)__builtin_ctzll(nodes));
     }
     return metered_malloc(bytes);
 }
@@ -245,30 +263,6 @@ int luaH_getn(struct lua_table *t)
     return n;
 }
 
-/* Meters string creation. Lua interns all strings in one hash table, newest first in each chain, and compares a new
- * string with its whole chain. */
-struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size)
-{
-    /* WORK_TEXT is the charge for each string in the chain. Each is elsewhere in memory, so a step is slow. */
-    enum { WORK_TEXT = 4, LARGE_BYTES = 4096 };
-    struct lua_string *text = core_luaS_newlstr(L, bytes, size);
-    const struct lua_global_state *all = ((const struct lua_thread *)L)->global;
-    uint64_t hops = 0;
-    const struct lua_string *at = all->strings[text->hash & ((uint32_t)all->strings_size - 1)];
-    const struct lua_string *end = at == text ? NULL : text;
-    while (at != end) {
-        at = at->next;
-        hops++;
-    }
-    meter_charge(WORK_CALL + hops * WORK_TEXT);
-    if (size >= LARGE_BYTES && arena_used(meter->arena) > meter->collect_at) {
-        /* Garbage is collected in the instruction hook, which normally runs every 50 instructions. Run it at the next
-         * one, because a few more large strings could fill the arena. */
-        lua_sethook(L, lua_gethook(L), LUA_MASKCOUNT, 1);
-    }
-    return text;
-}
-
 /* Charges for the values from `first` to the top of the stack, which a call or a return moves. Only memory limits their
  * number. */
 static void charge_values(const struct lua_State *L, const struct lua_value *first)
@@ -289,20 +283,6 @@ int luaD_poscall(struct lua_State *L, struct lua_value *first)
     return core_luaD_poscall(L, first);
 }
 
-/* Meters the string buffers of Lua's libraries. Even an empty append is charged, because a library may loop for a long
- * time without adding anything. */
-void luaL_addlstring(luaL_Buffer *b, const char *bytes, size_t size)
-{
-    meter_charge(WORK_CALL + size);
-    core_luaL_addlstring(b, bytes, size);
-}
-
-char *luaL_prepbuffer(luaL_Buffer *b)
-{
-    meter_charge(LUAL_BUFFERSIZE);
-    return core_luaL_prepbuffer(b);
-}
-
 /* Charges in advance for the `size` values that the caller is about to push. */
 int lua_checkstack(lua_State *L, int size)
 {
@@ -315,7 +295,12 @@ int lua_checkstack(lua_State *L, int size)
 const char *metered_lua_tolstring(lua_State *L, int index, size_t *size)
 {
     const char *text = lua_tolstring(L, index, size);
-    meter_charge(text != NULL && size != NULL ? *size * WORK_PER_BYTE : 0);
+    size_t bytes = text != NULL && size != NULL ? *size : 0;
+    meter_charge(bytes * WORK_PER_BYTE);
+    /* cjson reserves six bytes for each, in a buffer whose size is an int that must not overflow (CVE-2022-24834). */
+    if (bytes > (size_t)ARENA_BLOCK_BYTES_MAX / 32 * 5) {
+        meter_abort(SCRIPT_OUT_OF_MEMORY);
+    }
     return text;
 }
 
@@ -333,12 +318,55 @@ lua_Integer lua_tointeger(lua_State *L, int index)
     return value >= -TWO_TO_63 && value < TWO_TO_63 ? (lua_Integer)value : INT64_MIN;
 }
 
-/* Charges for raising an error, in proportion to the length of the script's source. Lua scans the failing function's
- * instructions from the start to name the variable in its message. */
+/* Returns the position of the current instruction in the running Lua function, or in the caller of a C function. */
+static uint64_t failing_position(const struct lua_thread *thread)
+{
+    const struct lua_frame *frame = thread->call;
+    for (int level = 0; level < 2 && frame != thread->base_call; level++, frame--) {
+        const struct lua_closure *closure = frame->function->as.object;
+        if (frame->function->type == LUA_TFUNCTION && !closure->is_c) {
+            uintptr_t pc = (uintptr_t)(level == 0 ? thread->saved_pc : frame->saved_pc);
+            uint64_t position = (pc - (uintptr_t)closure->prototype->code) / sizeof(uint32_t);
+            return position < meter->text_bytes ? position : meter->text_bytes;
+        }
+    }
+    return 0;
+}
+
+/* Charges for raising an error. Lua scans the failing function's instructions from the start to name the variable in
+ * its message. Without a ceiling, the length of the script's source stands for their number. */
 void luaD_throw(struct lua_State *L, int status)
 {
-    meter_charge(WORK_CALL + meter->text_bytes / 2);
+    enum { WORK_THROW = 100 };
+    meter_charge(meter->has_ceiling ? WORK_THROW + failing_position((const void *)L) * WORK_HOP
+                                    : WORK_CALL + meter->text_bytes / 2);
     core_luaD_throw(L, status);
+}
+
+/* Charges for walking a list of jumps, which are linked through their offsets, to its end. */
+static void charge_jumps(const struct lua_compilation *function, int32_t at)
+{
+    enum { NO_JUMP = -1, OFFSET_SHIFT = 14, OFFSET_BIAS = (1 << 17) - 1 };
+    while (meter->has_ceiling && at != NO_JUMP) {
+        int32_t offset = (int32_t)(function->prototype->code[at] >> OFFSET_SHIFT) - OFFSET_BIAS;
+        at = offset == NO_JUMP ? NO_JUMP : at + 1 + offset;
+        meter_charge(WORK_INSTRUCTION);
+    }
+}
+
+/* The compiler calls this for each `elseif` and `break`. */
+void luaK_concat(struct lua_compilation *function, int *list, int other)
+{
+    charge_jumps(function, *list);
+    core_luaK_concat(function, list, other);
+}
+
+/* The compiler calls this for each binary operator. `and` and `or` append to the lists of the left operand. */
+void luaK_infix(struct lua_compilation *function, int operation, struct lua_expression *left)
+{
+    charge_jumps(function, left->true_jumps);
+    charge_jumps(function, left->false_jumps);
+    core_luaK_infix(function, operation, left);
 }
 
 int lua_setmetatable(lua_State *L, int index)

@@ -7,9 +7,14 @@
 #include <lauxlib.h>
 #include <lua.h>
 
+struct lua_compilation;
+struct lua_expression;
 struct lua_table;
 struct lua_string;
 struct lua_value;
+
+/* Lua's own hash covers every byte of a string only below this length. */
+enum { LONG_STRING_BYTES = 32 };
 
 /* The allocator for lua_newstate(). It uses the current run's arena, and aborts the run if the arena is full. */
 void *metered_lua_alloc(void *unused, void *block, size_t old_bytes, size_t bytes);
@@ -27,8 +32,14 @@ int luaH_getn(struct lua_table *t);
 struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size);
 int luaD_precall(struct lua_State *L, struct lua_value *function, int results);
 int luaD_poscall(struct lua_State *L, struct lua_value *first);
+void luaC_step(struct lua_State *L);
+void luaK_concat(struct lua_compilation *function, int *list, int other);
+void luaK_infix(struct lua_compilation *function, int operation, struct lua_expression *left);
 
 /* Lua's original functions, which the wrappers call. */
+extern void core_luaC_step(struct lua_State *L);
+extern void core_luaK_concat(struct lua_compilation *function, int *list, int other);
+extern void core_luaK_infix(struct lua_compilation *function, int operation, struct lua_expression *left);
 extern const struct lua_value *core_luaH_getstr(struct lua_table *t, struct lua_string *key);
 extern const struct lua_value *core_luaH_getnum(struct lua_table *t, int key);
 extern const struct lua_value *core_luaH_get(struct lua_table *t, const struct lua_value *key);
@@ -51,6 +62,8 @@ const char *metered_luaL_checklstring(lua_State *L, int index, size_t *size);
 
 /* The originals of wrapped functions that lua.h and lauxlib.h declare. */
 extern void core_luaL_addlstring(luaL_Buffer *b, const char *bytes, size_t size);
+extern void core_luaL_addvalue(luaL_Buffer *b);
+extern void core_luaL_pushresult(luaL_Buffer *b);
 extern char *core_luaL_prepbuffer(luaL_Buffer *b);
 extern int core_lua_checkstack(lua_State *L, int size);
 extern int core_lua_pcall(lua_State *L, int arguments, int results, int handler);

@@ -30,9 +30,28 @@ void *metered_memcpy(void *to, const void *from, size_t n)
     return memcpy(to, from, n);
 }
 
+/* Returns about how many bytes strcmp() reads, without reading many more itself. */
+static size_t compared_bytes(const char *a, const char *b)
+{
+    enum { STRIDE = 256 };
+    size_t n = 0;
+    while (strncmp(a + n, b + n, STRIDE) == 0 && strnlen(a + n, STRIDE) == STRIDE) {
+        n += STRIDE;
+    }
+    return n;
+}
+
+/* Lua skips the white space around a number, even if there is no number. */
+static void charge_spaces(const char *text)
+{
+    if (meter->has_ceiling && text[0] != '\0' && (unsigned char)text[0] <= ' ') {
+        meter_charge(2 * strspn(text, " \t\n\v\f\r"));
+    }
+}
+
 int metered_strcoll(const char *a, const char *b)
 {
-    size_t n = strlen(a);
+    size_t n = meter->has_ceiling ? compared_bytes(a, b) / 2 : strlen(a);
     meter_charge(WORK_BLOCK + n / 4);
     return strcmp(a, b);
 }
@@ -42,6 +61,7 @@ double metered_strtod(const char *text, const char **end)
     double value;
     size_t length = decimal_parse(text, &value);
     *end = text + length;
+    charge_spaces(*end);
     meter_charge(WORK_NUMBER_TEXT + 8 * (uint64_t)length);
     return value;
 }
@@ -51,6 +71,7 @@ unsigned long metered_strtoul(const char *text, const char **end, int base)
     uint64_t value;
     size_t length = decimal_parse_unsigned(text, base, &value);
     *end = text + length;
+    charge_spaces(*end);
     meter_charge(WORK_BLOCK + 4 * (uint64_t)length);
     return value;
 }
@@ -79,24 +100,28 @@ int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)
     return n;
 }
 
-static void *abort_if_null(void *block)
+__attribute__((noinline)) static void *grow_and_realloc(void *block, size_t n)
 {
-    if (block == NULL) {
+    meter_grow_arena(n);
+    void *moved = arena_realloc(meter->arena, block, n);
+    if (moved == NULL) {
         meter_abort(SCRIPT_OUT_OF_MEMORY);
     }
-    return block;
+    return moved;
 }
 
 void *metered_realloc(void *block, size_t n)
 {
     meter_charge(WORK_OBJECT + n / WORK_BYTES);
-    return abort_if_null(arena_realloc(meter->arena, block, n));
+    void *moved = arena_realloc(meter->arena, block, n);
+    return moved != NULL ? moved : grow_and_realloc(block, n);
 }
 
 void *metered_malloc(size_t n)
 {
     meter_charge(WORK_OBJECT + n / WORK_BYTES);
-    return abort_if_null(arena_alloc(meter->arena, n));
+    void *block = arena_alloc(meter->arena, n);
+    return block != NULL ? block : grow_and_realloc(NULL, n);
 }
 
 void metered_free(void *block)

@@ -4,6 +4,7 @@
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
 #include "utils/assert.h"
+#include "utils/limits.h"
 
 static void push_slice(lua_State *L, slice_t s)
 {
@@ -140,8 +141,10 @@ static slice_t text_at(lua_State *L, int index)
     return slice_of(s, n);
 }
 
+/* Charges for `more` bytes of the reply, and returns true if there is room for them. */
 static bool fits(const struct writer *w, size_t more)
 {
+    meter_charge(meter->has_ceiling ? more : 0);
     return w->out->len + more + 32 <= w->end;
 }
 
@@ -301,7 +304,11 @@ static bool put_any(struct writer *w)
             }
             break;
         case LUA_TTABLE:
-            ok = w->depth < SCRIPT_REPLY_DEPTH;
+            if (w->depth == LIMIT_SCRIPT_REPLY_DEPTH) {
+                resp_put_line(w->out, '-', SLICE_LIT("ERR reached lua stack limit"));
+                break;
+            }
+            ok = w->depth < SCRIPT_REPLY_DEPTH || meter->has_ceiling;
             w->depth++;
             ok = ok && put_table(w);
             w->depth--;

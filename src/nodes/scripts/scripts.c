@@ -5,9 +5,11 @@
 
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
+#include "nodes/scripts/lua_internals.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
+#include "utils/limits.h"
 
 #define CHUNK_NAME "@user_script"
 /* Scratch buffers larger than REPLY_KEPT_BYTES are freed after a run. Garbage collection starts once the arena holds
@@ -21,6 +23,36 @@ static _Thread_local struct script_memory *shared;
 void meter_abort(enum script_abort_reason why)
 {
     longjmp(meter->abort_jump, (int)why);
+}
+
+static void set_work_left(struct meter *m, int64_t work)
+{
+    m->left = m->has_ceiling ? work * METER_UNITS_PER_WORK : work;
+    m->reserve = 0;
+}
+
+void meter_refill(void)
+{
+    if (meter->reserve > 0 && !*script_running()->request->has_written) {
+        meter_abort(SCRIPT_INTERRUPTED);
+    }
+    meter->left += meter->reserve;
+    meter->reserve = 0;
+    if (meter->left < 0) {
+        meter_abort(SCRIPT_OUT_OF_WORK);
+    }
+}
+
+void meter_grow_arena(size_t bytes)
+{
+    struct scripts *s = script_running();
+    size_t limit = s->request->ceiling.memory_bytes, extent = arena_extent(meter->arena);
+    size_t wanted = extent + bytes + SCRIPT_MEMORY_BYTES;
+    if (bytes > ARENA_BLOCK_BYTES_MAX || arena_capacity(meter->arena) >= limit ||
+        !arena_resize(&s->memory->arena, wanted < limit ? wanted : limit)) {
+        meter_abort(SCRIPT_OUT_OF_MEMORY);
+    }
+    s->memory->has_grown = true;
 }
 
 struct scripts *scripts_new(void *(*memory)(size_t bytes))
@@ -69,12 +101,12 @@ void scripts_free(struct scripts *s)
 
 void scripts_add_work(struct scripts *s, uint64_t work)
 {
-    s->host_work += work < SCRIPT_WORK ? work : SCRIPT_WORK;
+    s->host_work += work < SCRIPT_WORK || s->meter.has_ceiling ? work : SCRIPT_WORK;
 }
 
 int64_t scripts_work_left(const struct scripts *s)
 {
-    return s->meter.left;
+    return s->meter.has_ceiling ? (s->meter.left + s->meter.reserve) / METER_UNITS_PER_WORK : s->meter.left;
 }
 
 int scripts_resp_version(const struct scripts *s)
@@ -121,11 +153,21 @@ uint64_t script_sha_hash(const char *hex)
     return hash_u64(le64_get((const uint8_t *)hex));
 }
 
+static void note_image(struct script_memory *m, const struct script_image *image)
+{
+    memcpy(m->image_sha, image->sha, SCRIPT_SHA_BYTES);
+    m->image_ceiling = image->ceiling;
+}
+
 static void restore_image(struct script_memory *m, const struct script_image *image)
 {
-    if (memcmp(m->image_sha, image->sha, SCRIPT_SHA_BYTES) != 0 || !state_reset(&m->reset, image->bytes)) {
+    if (memcmp(m->image_sha, image->sha, SCRIPT_SHA_BYTES) != 0 || !ceiling_eq(m->image_ceiling, image->ceiling) ||
+        !state_reset(&m->reset, image->bytes)) {
+        if (image->arena_capacity > SCRIPT_MEMORY_BYTES) {
+            m->has_grown = arena_resize(&m->arena, image->arena_capacity);
+        }
         memcpy(m->arena.arena, image->bytes, image->size);
-        memcpy(m->image_sha, image->sha, SCRIPT_SHA_BYTES);
+        note_image(m, image);
     }
 }
 
@@ -140,22 +182,24 @@ void scripts_check_restore(struct scripts *s, const char *sha)
 
 /* Resets the Lua state and the work counter for a new run. Lua may be called only between this and run_end(), and the
  * caller must first set s->meter.abort_jump, to which an aborted script jumps. `image` may be NULL. */
-static void run_begin(struct scripts *s, const struct script_host *host, const struct script_image *image)
+static void run_begin(struct scripts *s, const struct script_request *request, const struct script_host *host,
+                      const struct script_image *image)
 {
     syn_assert(meter == NULL);
-    if (s->memory == NULL) {
-        acquire_memory(s);
-    }
     if (image != NULL) {
         restore_image(s->memory, image);
     } else {
         arena_restore(&s->memory->arena);
         s->memory->image_sha[0] = '\0';
     }
-    s->meter.left = SCRIPT_WORK;
+    s->request = request;
+    size_t half = request->ceiling.memory_bytes / 2;
+    s->buffer_bytes_max = half < SCRIPT_MEMORY_BYTES     ? SCRIPT_MEMORY_BYTES
+                          : half < ARENA_BLOCK_BYTES_MAX ? half
+                                                         : ARENA_BLOCK_BYTES_MAX;
     s->meter.libraries_read_only = false;
     s->meter.gc_running = s->meter.has_collected = false;
-    s->meter.collect_at = GARBAGE_BYTES;
+    s->meter.collect_at = s->meter.has_ceiling ? SIZE_MAX : GARBAGE_BYTES;
     s->meter.growing = NULL;
     s->meter.text_bytes = image != NULL ? image->text_bytes : 0;
     s->has_image = false;
@@ -170,8 +214,13 @@ static void run_end(struct scripts *s)
 {
     meter = NULL;
     s->host = NULL;
-    if (s->meter.has_collected) {
+    s->request = NULL;
+    if (s->meter.has_collected || s->memory->has_grown) {
         s->memory->image_sha[0] = '\0';
+    }
+    if (s->memory->has_grown) {
+        arena_resize(&s->memory->arena, SCRIPT_MEMORY_BYTES);
+        s->memory->has_grown = false;
     }
     if (s->reply.cap > REPLY_KEPT_BYTES) {
         buf_fini(&s->reply);
@@ -269,13 +318,20 @@ static void run(struct scripts *s, const struct script_request *request, struct 
     } else if (!push_script(s, request->text, reply)) {
         return;
     }
+    if (s->meter.has_ceiling) {
+        struct lua_global_state *global = ((struct lua_thread *)L)->global;
+        global->gc_threshold = global->total_bytes + GARBAGE_BYTES;
+    }
     s->failed_line = 0;
     if (lua_pcall(L, 0, 1, 1) != 0) {
         put_error(s, request->text, reply);
         return;
     }
     size_t from = reply->len;
-    if (!lua_to_resp(L, reply, SCRIPT_REPLY_BYTES, s->resp)) {
+    if (!lua_to_resp(L, reply, s->meter.has_ceiling ? s->buffer_bytes_max : SCRIPT_REPLY_BYTES, s->resp)) {
+        if (s->meter.has_ceiling) {
+            meter_abort(SCRIPT_OUT_OF_MEMORY);
+        }
         reply->len = from;
         resp_error(reply, "ERR",
                    "the script's reply is larger than %d bytes, or deeper than %d tables; what it wrote stays",
@@ -283,22 +339,30 @@ static void run(struct scripts *s, const struct script_request *request, struct 
     }
 }
 
-static void put_abort_error(enum script_abort_reason why, slice_t text, struct buf *reply)
+static void put_abort_error(struct scripts *s, enum script_abort_reason why, slice_t text, struct buf *reply)
 {
+    s->aborted = why;
+    if (why == SCRIPT_INTERRUPTED) {
+        return;
+    }
     char sha[SCRIPT_SHA_BYTES + 1];
     script_sha(text, sha);
     const char *message = why == SCRIPT_OUT_OF_WORK     ? "it did more work than a script may do"
                           : why == SCRIPT_OUT_OF_MEMORY ? "it needs more memory than a script may have"
                                                         : "Lua has failed";
-    resp_error(reply, "ERR", "the script was ended: %s. What it wrote stays. script: %s", message, sha);
+    const char *setting = why == SCRIPT_OUT_OF_WORK     ? " (WORK_CEILING)"
+                          : why == SCRIPT_OUT_OF_MEMORY ? " (SCRIPT_MEMORY)"
+                                                        : "";
+    resp_error(reply, "ERR", "the script was ended: %s%s. What it wrote stays. script: %s", message,
+               s->meter.has_ceiling ? setting : "", sha);
 }
 
-bool scripts_is_too_long(slice_t text, struct buf *error)
+bool scripts_is_too_long(slice_t text, uint32_t bytes_max, struct buf *error)
 {
-    if (text.len > SCRIPT_TEXT_BYTES) {
-        resp_error(error, "ERR", "the script has %zu bytes, at most %d are run", text.len, SCRIPT_TEXT_BYTES);
+    if (text.len > bytes_max) {
+        resp_error(error, "ERR", "the script has %zu bytes, at most %u are run", text.len, bytes_max);
     }
-    return text.len > SCRIPT_TEXT_BYTES;
+    return text.len > bytes_max;
 }
 
 /* Compiles the script, and prepares the Lua state for being saved as its image. */
@@ -306,7 +370,7 @@ static bool build_image(struct scripts *s, slice_t text, struct buf *error)
 {
     int why = setjmp(s->meter.abort_jump);
     if (why != SCRIPT_NOT_ABORTED) {
-        put_abort_error((enum script_abort_reason)why, text, error);
+        put_abort_error(s, (enum script_abort_reason)why, text, error);
         return false;
     }
     fields_intern(s->lua, s->memory->field_names);
@@ -323,18 +387,22 @@ static struct script_outcome begin_compiled(struct scripts *s, const struct scri
                                             const struct script_host *host, struct buf *error)
 {
     const struct script_image *image = image_cache_find(&s->images, request->sha);
-    run_begin(s, host, image);
+    image = image != NULL && ceiling_eq(image->ceiling, request->ceiling) ? image : NULL;
+    run_begin(s, request, host, image);
     if (image != NULL) {
         return (struct script_outcome){.compiled = true, .from_image = true, .compile_work = image->compile_work};
     }
+    int64_t budget = s->meter.has_ceiling ? request->ceiling.work : SCRIPT_WORK;
+    set_work_left(&s->meter, budget);
     meter_charge(WORK_CALL);
     struct script_outcome outcome = {.compiled = build_image(s, request->text, error)};
-    outcome.compile_work = (uint64_t)(SCRIPT_WORK - s->meter.left);
+    outcome.compile_work = (uint64_t)(budget - scripts_work_left(s));
     if (outcome.compiled) {
         struct script_image *added = image_cache_add(&s->images, request->sha, s->meter.arena);
         added->compile_work = outcome.compile_work;
         added->text_bytes = s->meter.text_bytes;
-        memcpy(s->memory->image_sha, request->sha, SCRIPT_SHA_BYTES);
+        added->ceiling = request->ceiling;
+        note_image(s->memory, added);
     }
     return outcome;
 }
@@ -342,18 +410,24 @@ static struct script_outcome begin_compiled(struct scripts *s, const struct scri
 static void try_run(struct scripts *s, const struct script_request *request, struct buf *reply)
 {
     size_t from = reply->len;
-    s->meter.left = request->work != NULL ? *request->work : SCRIPT_WORK;
+    const int64_t budget = request->work != NULL ? *request->work : SCRIPT_WORK;
+    set_work_left(&s->meter, budget);
+    if (request->trial_work > 0 && request->trial_work < budget) {
+        s->meter.reserve = (budget - request->trial_work) * METER_UNITS_PER_WORK;
+        s->meter.left -= s->meter.reserve;
+    }
     s->command_work = request->command_work;
     int why = setjmp(s->meter.abort_jump);
     if (why == SCRIPT_NOT_ABORTED) {
         run(s, request, reply);
     } else {
         reply->len = from;
-        put_abort_error((enum script_abort_reason)why, request->text, reply);
+        put_abort_error(s, (enum script_abort_reason)why, request->text, reply);
     }
-    s->work_done += (uint64_t)((request->work != NULL ? *request->work : SCRIPT_WORK) - s->meter.left);
+    int64_t left = scripts_work_left(s);
+    s->work_done += (uint64_t)(budget - left);
     if (request->work != NULL) {
-        *request->work = s->meter.left;
+        *request->work = left;
     }
 }
 
@@ -361,35 +435,48 @@ struct script_outcome scripts_run(struct scripts *s, const struct script_request
                                   const struct script_host *host, struct buf *reply)
 {
     struct script_outcome outcome = {0};
-    if (scripts_is_too_long(request->text, reply)) {
+    s->aborted = SCRIPT_NOT_ABORTED;
+    if (s->memory == NULL) {
+        acquire_memory(s);
+    }
+    s->meter.has_ceiling = request->ceiling.work > 0;
+    if (scripts_is_too_long(request->text, s->meter.has_ceiling ? LIMIT_SCRIPT_TEXT_BYTES : SCRIPT_TEXT_BYTES, reply)) {
         return outcome;
     }
     if (request->sha == NULL) {
-        run_begin(s, host, NULL);
+        run_begin(s, request, host, NULL);
     } else if (request->work == NULL || *request->work > 0) {
         outcome = begin_compiled(s, request, host, reply);
     } else {
-        put_abort_error(SCRIPT_OUT_OF_WORK, request->text, reply);
+        put_abort_error(s, SCRIPT_OUT_OF_WORK, request->text, reply);
+        return (struct script_outcome){.aborted = SCRIPT_OUT_OF_WORK};
     }
     if (request->sha == NULL || (outcome.compiled && host != NULL)) {
         try_run(s, request, reply);
     }
     run_end(s);
+    outcome.aborted = s->aborted;
     return outcome;
 }
 
 bool scripts_compile(struct scripts *s, slice_t text, struct buf *error)
 {
-    if (scripts_is_too_long(text, error)) {
+    if (scripts_is_too_long(text, SCRIPT_TEXT_BYTES, error)) {
         return false;
     }
     size_t from = error->len;
-    run_begin(s, NULL, NULL);
+    const struct script_request request = {.text = text};
+    if (s->memory == NULL) {
+        acquire_memory(s);
+    }
+    s->meter.has_ceiling = false;
+    run_begin(s, &request, NULL, NULL);
+    set_work_left(&s->meter, SCRIPT_WORK);
     int why = setjmp(s->meter.abort_jump);
     if (why == SCRIPT_NOT_ABORTED) {
         compile(s, text, error);
     } else {
-        put_abort_error((enum script_abort_reason)why, text, error);
+        put_abort_error(s, (enum script_abort_reason)why, text, error);
     }
     s->work_done += (uint64_t)(SCRIPT_WORK - s->meter.left);
     run_end(s);

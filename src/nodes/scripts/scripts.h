@@ -13,9 +13,9 @@
  * same thread. From then on it may be used only on that thread. */
 struct scripts;
 
-/* Creates an engine. The callback `memory` supplies Lua's memory, which the engine never frees. Its address must be a
- * multiple of 4 GiB, so that tables have the same order on all replicas (arena.h). If `memory` is NULL, the engine
- * searches for such an address with malloc, which briefly needs up to 4 GiB of untouched address space. */
+/* Creates an engine. The callback `memory` supplies Lua's memory, as described for arena_init(). If it is NULL, which
+ * is meant for tests, the engine searches for a suitable address with malloc, and no script gets more than
+ * SCRIPT_MEMORY_BYTES. */
 struct scripts *scripts_new(void *(*memory)(size_t bytes));
 
 /* Frees the engine. Accepts NULL. */
@@ -38,6 +38,17 @@ void scripts_add_work(struct scripts *s, uint64_t work);
 int64_t scripts_work_left(const struct scripts *s);
 int scripts_resp_version(const struct scripts *s);
 
+/* The work of one command or transaction, and the memory of one script, at which they are stopped. */
+struct ceiling {
+    int64_t work;
+    uint64_t memory_bytes; /* from SCRIPT_MEMORY_BYTES to LIMIT_SCRIPT_MEMORY_MIB */
+};
+
+static inline bool ceiling_eq(struct ceiling a, struct ceiling b)
+{
+    return a.work == b.work && a.memory_bytes == b.memory_bytes;
+}
+
 /* A script with its KEYS and ARGV. Everything is borrowed for the run. */
 struct script_request {
     slice_t text;
@@ -56,15 +67,31 @@ struct script_request {
      * `seed` instead of 0, and redis.call accepts more arguments. */
     const char *sha;
     uint64_t seed;
+    /* Zero before cluster version 9. Otherwise the ceiling replaces the fixed limits below, `sha` and `work` are
+     * required, and `command_work` is not used. Compiling has all of the ceiling's work to itself. */
+    struct ceiling ceiling;
+    /* If this is not 0, the script is given up, without a reply, if *has_written is false after this much work. */
+    int64_t trial_work;
+    const bool *has_written;
 };
 
-/* How a request with a SHA was compiled. Only `from_image` may differ between machines. */
+/* The reason why a run was aborted. */
+enum script_abort_reason {
+    SCRIPT_NOT_ABORTED,
+    SCRIPT_OUT_OF_WORK,
+    SCRIPT_OUT_OF_MEMORY,
+    SCRIPT_INTERRUPTED, /* by script_request.trial_work */
+    SCRIPT_PANICKED     /* an error outside any protected call: an engine bug */
+};
+
+/* How a request with a SHA was compiled, and how it ended. Only `from_image` may differ between machines. */
 struct script_outcome {
     bool compiled, from_image;
+    enum script_abort_reason aborted;
     uint64_t compile_work; /* 0 if the script was not even compiled, because it is too long or has no budget */
 };
 
-/* Runs a script, and appends one RESP3 value or error of at most SCRIPT_REPLY_BYTES to `reply`. If the request has a
+/* Runs a script, and appends one RESP3 value or error to `reply`. If the request has a
  * SHA, `host` may be NULL. The script is then only compiled, and nothing is appended unless that fails. */
 struct script_outcome scripts_run(struct scripts *s, const struct script_request *request,
                                   const struct script_host *host, struct buf *reply);
@@ -73,8 +100,8 @@ struct script_outcome scripts_run(struct scripts *s, const struct script_request
  * It does nothing if the engine has no such image. Tests call it after a run. */
 void scripts_check_restore(struct scripts *s, const char *sha);
 
-/* Returns true, with an error in `error`, if the text exceeds SCRIPT_TEXT_BYTES. */
-bool scripts_is_too_long(slice_t text, struct buf *error);
+/* Returns true, with an error in `error`, if the text exceeds `bytes_max`. */
+bool scripts_is_too_long(slice_t text, uint32_t bytes_max, struct buf *error);
 
 /* Returns true if `text` compiles. Otherwise it appends Redis' error to `error`. The script is not run, so a node can
  * check it before proposing it. */
@@ -92,13 +119,13 @@ uint64_t scripts_work_done(const struct scripts *s);
  * "ERR Write commands are not allowed from read-only scripts." */
 bool scripts_is_read_only(slice_t text);
 
-/* The limits of one run. SCRIPT_WORK is in units of about a nanosecond. A Lua instruction costs 8 units, and slower
- * operations are charged according to their size. */
+/* The limits of a run without a ceiling. SCRIPT_WORK is in units of about a nanosecond. A Lua instruction costs 8
+ * units, and slower operations are charged according to their size. */
 enum {
     SCRIPT_TEXT_BYTES = 64 * 1024,          /* compiling is quadratic at worst: 0.1 s for this size */
     SCRIPT_MEMORY_BYTES = 16 * 1024 * 1024, /* in use at one time, including the libraries */
     SCRIPT_REPLY_BYTES = 1024 * 1024,
-    SCRIPT_REPLY_DEPTH = 14, /* nested tables; our RESP parsers allow 15, and EXEC adds one */
+    SCRIPT_REPLY_DEPTH = 14, /* nested tables */
     SCRIPT_WORK = 64 * 1000 * 1000,
     SCRIPT_COMMAND_WORK = 64 * 1000 * 1000, /* BullMQ's scripts remove up to 10,000 jobs, with 7 commands for each. */
     SCRIPT_SHA_BYTES = 40,                  /* the length of a SHA-1 in hexadecimal digits */

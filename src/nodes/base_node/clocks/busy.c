@@ -4,11 +4,13 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
-#include "utils/version_limits.h"
 
 enum {
     INTERVAL_MS_MAX = 100,
-    WORK_PER_MS_MIN = 100 * 1000, /* The slowest machine that is allowed for has a tenth of the usual speed. */
+    /* A slow machine may take this many times WORK_CEILING to reach it. A log may hold entries from before the setting
+     * was lowered, so the limit has a minimum. */
+    CEILING_FACTOR = 60,
+    LIMIT_MS_MIN = 300 * 1000,
     /* Under PBFT a peer may stay busy after this node for this multiple of the node's own pause. */
     CREDIT_FACTOR = 3,
 };
@@ -189,8 +191,8 @@ uint64_t node_busy_interval_ms(const struct node *n)
 
 uint64_t node_busy_limit_ms(const struct node *n)
 {
-    (void)n;
-    return (uint64_t)LIMITS_OF_VERSION_9.unit_work / WORK_PER_MS_MIN;
+    uint64_t limit_ms = (uint64_t)n->opt.work_ceiling_ms * CEILING_FACTOR;
+    return limit_ms > LIMIT_MS_MIN ? limit_ms : LIMIT_MS_MIN;
 }
 
 bool node_busy_link(const struct node *n, uint64_t link, struct frame_mac *mac)
