@@ -148,7 +148,9 @@ def open_stored(path):
     """Returns an unstarted cluster on a copy of a data set, and the set's stages. `path` has no file extension."""
     with open(path + '.json', encoding='utf-8') as stream:
         told = json.load(stream)
-    cluster = Cluster(len(told['nodes']), names=list(told['nodes']), env=CALM, start=False)
+    # With NODE_TYPE each group has one replica, so long election timeouts would only delay the start.
+    env = {} if 'NODE_TYPE' in told['nodes']['n1'] else CALM
+    cluster = Cluster(len(told['nodes']), names=list(told['nodes']), env=env, start=False)
     for node in cluster.nodes:
         settings = told['nodes'][node.name]
         if 'PEER_PORT' in settings:

@@ -13,7 +13,7 @@ ON_PBFT = """
     test_status test_stream_keys test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
-    test_backup_directory test_full_memory test_large_elements test_large_strings
+    test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_pubsub test_pubsub_faults test_keyspace_events
     test_cli_data.test_queues_are_listed_and_purged
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
@@ -111,6 +111,7 @@ FULL_ONLY = [
     'test_eviction.test_writes_that_outrun_eviction_wait_instead_of_failing',
     'test_import.test_large_keys_are_copied_in_bounded_memory',
     'test_job_queues.test_bullmq_with_many_jobs',
+    'test_job_sizes_failover',
     'test_many_keys.test_a_million_keys',
     'test_full_memory.test_the_reserve_bounds_the_sum_of_scripts',
     'test_large_elements.test_commands_on_a_million_elements',
@@ -128,6 +129,8 @@ FULL_ONLY = [
     'test_queue_disk.test_a_replica_without_its_disk_catches_up_with_the_backlog',
     'test_queue_disk.test_kill_9_during_snapshots_and_backlog_writes',
     'test_redis_benchmark.test_without_arguments',
+    'test_random_commands.test_sizes_in_one_pipeline',
+    'test_random_commands.test_sizes_on_all_paths',
     'test_random_commands.test_long_run',
     'test_random_commands.test_long_run_of_hashes',
     'test_random_commands.test_long_run_of_hashes_beside_redis_7_4',
@@ -188,8 +191,7 @@ FULL_ONLY = [
     'test_compat_data.test_all_types_of_keys_in_a_redis_store',
     'test_compat_data.test_all_types_of_keys_under_pbft',
     'test_compat_data.test_a_replay_stops_at_the_limits_of_its_version_under_pbft',
-    'test_compat_data.test_clusters_with_one_node_type',
-    'test_compat_data.test_clusters_with_several_node_types',
+    'test_compat_layouts',
     'test_upgrade_limits',
     'test_compat_data.test_streams_are_upgraded',
     'test_compat_data.test_streams_are_upgraded_in_a_redis_store',
@@ -246,6 +248,7 @@ BESIDE_SAMPLE = """
 # These take longest, so they start first and the run does not end with one test running alone.
 START_FIRST = [
     'test_redis_benchmark.test_without_arguments',
+    'test_job_sizes_failover.test_rq_dependents',
     'test_combined',
     'test_console',
     'test_install',
@@ -260,7 +263,8 @@ START_FIRST = [
 # These need more than a minute of CPU time, or wait for each other's ports, so they get a longer time limit.
 LONG = """
     test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
-    test_compat_data.test_clusters_with_several_node_types test_compat_data.test_stored_by_a_cluster_whose_members_changed
+    test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths
+    test_compat_layouts test_compat_data.test_stored_by_a_cluster_whose_members_changed
 """.split()
 
 # These test the storage layer, so under Raft their data is on the real disk. Other tests keep their data in memory if there is room.

@@ -1,7 +1,6 @@
 """The data directories of earlier releases (tests/compat) open, give the recorded replies, and accept new work."""
 from harness import Skip, wait_for, wait_raised
 from compat_data import agree, converse, data_sets, make_snapshots, open_stored, restart, shared_names, snapshot_each_node, speaker, tags_of, upgraded
-from compat_engine import LAYOUTS
 
 
 def upgrades_itself(cluster):
@@ -107,18 +106,6 @@ def test_a_replay_stops_at_the_limits_of_its_version():
 
 def test_a_replay_stops_at_the_limits_of_its_version_under_pbft():
     hold_conversations('limits_pbft')
-
-
-def test_clusters_with_one_node_type():
-    for name, nodes in LAYOUTS.items():
-        if len(nodes) == 1:
-            hold_conversations(name)
-
-
-def test_clusters_with_several_node_types():
-    for name, nodes in LAYOUTS.items():
-        if len(nodes) > 1:
-            hold_conversations(name)
 
 
 def test_streams_are_upgraded():

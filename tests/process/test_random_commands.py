@@ -11,14 +11,15 @@ import re
 import shlex
 import time
 
-from harness import CALM, PBFT, SLOW, Cluster, Skip, needs_one_program, needs_raft, wait_raised
+from harness import CALM, HEAVY, PBFT, SLOW, Cluster, Skip, needs_one_program, needs_raft, wait_raised
 from random_commands import NAMES, OWN_NAMES, Commands, templates
 from random_hashes_zsets import HashesAndSortedSets, portable_scores, repeatable_hash_or_zset
 from random_lists import EDGE_CASES, ListCommands
+from random_sizes import IN_ONE_PIPELINE, MIB, ON_ALL_PATHS, SizedCommands
 from resp import Client, as_map, encode
 from streams_compare import Redis
 from test_cache_coherence import BACK
-from test_cache_ops import VALUE_BYTES_MAX, WORDS_THAT_ARE_WRONG
+from test_cache_ops import WORDS_THAT_ARE_WRONG
 
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
 LENGTH = 150
@@ -26,6 +27,7 @@ REDIS_7_4 = os.environ.get('SYN_TEST_REDIS_7_4')  # the path of a redis-server t
 # The numbers of sequences. Under PBFT a command costs about three times as much.
 SHORT_RUN = 12
 LONG_RUN = int(os.environ.get('SYN_TEST_SEQUENCES', (100 if os.environ.get('SYN_FULL') else 40) // (3 if PBFT else 1)))
+SIZES_RUN = 1 if PBFT else 2
 
 # The cluster refuses these in transactions and scripts, so those paths send them by themselves.
 NOT_NESTED = ('FLUSHALL', 'SWAPDB')
@@ -39,6 +41,8 @@ UNORDERED = ('SMEMBERS', 'SINTER', 'SUNION', 'SDIFF')
 SAMPLING = ('SPOP', 'SRANDMEMBER')
 # These errors go on in other words than those of Redis 7.0.
 REWORDED_ERRORS = ('-ERR Unknown Redis command called from script', '-ERR Unbalanced ')
+# Lua cannot pass many more arguments than this to a function.
+UNPACKED_MAX = 7000
 
 RUN_ALL = """
 redis.setresp(tonumber(ARGV[1]))
@@ -79,7 +83,7 @@ class Server:
     """Redis or a cluster. Consecutive calls of client() return different connections, on a cluster to different nodes."""
 
     def __init__(self, ports, proto, is_redis):
-        self.clients = [Connection(port, proto=proto, timeout=20 * SLOW) for port in ports]
+        self.clients = [Connection(port, proto=proto, timeout=120 * SLOW) for port in ports]
         self.proto, self.turn = proto, 0
         for client in self.clients:
             client.is_redis = is_redis
@@ -126,7 +130,7 @@ def transaction(client, commands, extra):
         return result[1:]
     extra.append((['EXEC', *map(' '.join, commands)], result))
     accepted = [words for words, reply in zip(commands, queued) if reply == '+QUEUED']
-    assert len(accepted) < len(commands) or result[0] == '_', f'EXEC of {commands} failed: {result}'
+    assert len(accepted) < len(commands) or result[0] == '_', f'EXEC of {commands!r:.900} failed: {result}'
     replies = iter(transaction(client, accepted, extra))
     return [next(replies) if reply == '+QUEUED' else reply for reply in queued]
 
@@ -148,7 +152,7 @@ def in_transactions(server, commands, rng, extra):
 
 def in_scripts(server, commands, rng, _extra):
     def sends_alone(words):
-        return words[0] in NOT_NESTED + BLOCKING_POPS or words[0] == 'MOVE' or (words[0] == 'COPY' and 'DB' in words)
+        return words[0] in NOT_NESTED + BLOCKING_POPS or words[0] == 'MOVE' or (words[0] == 'COPY' and 'DB' in words) or len(words) > UNPACKED_MAX
 
     replies = []
     for run, nested in chunks(commands, rng, sends_alone):
@@ -157,7 +161,7 @@ def in_scripts(server, commands, rng, _extra):
             keys = sorted({word for words in run for word in words[1:] if len(word) < 1000}) if server.declares_keys else []
             arguments = [word for words in run for word in (str(len(words)), *words)]
             result = server.client().one('EVAL', RUN_ALL, str(len(keys)), *keys, str(server.proto), *arguments)
-            assert isinstance(result, list) and len(result) == len(run) + 1, f'the script of {run} failed: {result}'
+            assert isinstance(result, list) and len(result) == len(run) + 1, f'the script of {run!r:.900} failed: {result!r:.900}'
             replies += result[1:]
         else:
             replies += server.client().pipeline(run)
@@ -165,6 +169,10 @@ def in_scripts(server, commands, rng, _extra):
 
 
 PATHS = (alone, pipelined, in_transactions, in_scripts)
+
+
+def in_one_pipeline(server, commands, _rng, _extra):
+    return server.client().pipeline(commands)
 
 
 def final_state(server, databases, can_list):
@@ -268,7 +276,7 @@ class Comparison:
         self.write_back, self.newer_redis = write_back, redis.version != '7.0'
         self.servers = {proto: (Server([redis.port] * 2, proto, True), Server([node.resp for node in cluster.nodes], proto, False))
                         for proto in (2, 3)}
-        self.servers[2][0].client().one('CONFIG', 'SET', 'proto-max-bulk-len', str(VALUE_BYTES_MAX))
+        self.servers[2][0].client().one('CONFIG', 'SET', 'proto-max-bulk-len', str(64 * MIB))
         with cluster.nodes[0].client() as client:
             groups = [client.cmd('SELECT', number) and as_map(client.cmd('CACHE.STATE', 'a'))['group'] for number in range(16)]
         # MOVE and COPY reach only the databases that are in the same group.
@@ -293,9 +301,9 @@ class Comparison:
     def may_miss_a_string(self, words, *replies):
         return self.write_back and words[0] in STREAM_READS and any(reply[0] == '-' and 'WRONGTYPE' in reply for reply in replies if reply)
 
-    def check(self, commands, seed, proto):
+    def check(self, commands, seed, proto, paths=PATHS):
         began, first = time.monotonic(), None
-        for path in PATHS:
+        for path in paths:
             (theirs, their_extra), (ours, our_extra) = (self.run(server, path, commands, seed) for server in self.servers[proto])
             seconds, where = time.monotonic() - began + 2, f'seed {seed}, RESP{proto}, {path.__name__}'
             first = first or (theirs, ours)
@@ -376,6 +384,23 @@ def test_long_run_of_hashes_beside_redis_7_4():
         raise Skip('SYN_TEST_REDIS_7_4 does not name a redis-server')
     compare(range(SEED + 8000, SEED + 8000 + LONG_RUN), CALM, functools.partial(HashesAndSortedSets, newer_redis=True),
             functools.partial(Redis, program=REDIS_7_4, version='7.4'))
+
+
+def compare_sizes(seeds, rows, paths):
+    with Redis() as redis, Cluster(3, env={**CALM, **HEAVY, 'REQUEST_TIMEOUT': '60s'}) as cluster, Comparison(redis, cluster) as both:
+        for seed in seeds:
+            generator = SizedCommands(seed, both.other_database)
+            for template, thresholds in rows:
+                for threshold in thresholds:
+                    both.check(generator.around(template, threshold), seed, generator.pick(2, 3), paths)
+
+
+def test_sizes_on_all_paths():
+    compare_sizes(range(SEED, SEED + SIZES_RUN), ON_ALL_PATHS, PATHS)
+
+
+def test_sizes_in_one_pipeline():
+    compare_sizes(range(SEED, SEED + SIZES_RUN), IN_ONE_PIPELINE, [in_one_pipeline])
 
 
 def test_invalid_arguments():
