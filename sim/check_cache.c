@@ -306,7 +306,8 @@ static bool bounds_settled(const struct sim *s, const struct sim_node *leader, c
         }
         uint64_t limit = leader->opt.cache_memory_bytes, others = used_beside(s, leader, g);
         uint64_t room = limit > others ? limit - others : 1, drift = room > replica.used ? (room - replica.used) / 8 : 0;
-        if (replica.bound > room + drift || replica.bound + drift < room) {
+        /* A bound that is not provisional is rounded up to an even number (memory_policy.h). */
+        if (replica.bound > room + drift + room % 2 || replica.bound + drift < room) {
             snprintf(why, size, "MC15: group %u has the bound %llu, but the other groups leave %llu of %llu bytes", g,
                      (unsigned long long)replica.bound, (unsigned long long)room, (unsigned long long)limit);
             return false;

@@ -14,6 +14,8 @@
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/node_state.h"
 #include "utils/array.h"
+#include "utils/errors.h"
+#include "utils/version_limits.h"
 
 #include <stdio.h>
 
@@ -163,6 +165,16 @@ static void unit_executed(struct sim *s, const struct unit *u, const struct exec
     }
 }
 
+/* Returns true if the unit is a transaction that has reached the ceiling after its writes, which then remain. */
+static bool stopped_after_writing(const struct sim_node *n, uint32_t group, const struct unit *u,
+                                  const struct unit_result *result)
+{
+    enum error_word word;
+    const struct keyspace_request *q = result->status == UNIT_REFUSED ? keyspace_request_of(n->sim, u->steps) : NULL;
+    return q != NULL && q->commands[q->n - 1].verb == VERB_EXHAUST && error_find(result->body, &word) &&
+           word == ERROR_LIMIT && version_limits(n->node->groups[group].cluster_version)->runs_to_end;
+}
+
 void engine_check_applied(struct sim_node *n, uint32_t group, const struct applied_op *e, const void *output)
 {
     struct sim *s = n->sim;
@@ -181,7 +193,7 @@ void engine_check_applied(struct sim_node *n, uint32_t group, const struct appli
     for (struct unit u; batch_next_unit(&units, &u) && unit_result_next(&results, u.flags, &result);) {
         s->r->units++;
         s->r->deferred += result.status >= UNIT_DEFERRED;
-        if (keyspace_on(s) && result.status == UNIT_DONE) {
+        if (keyspace_on(s) && (result.status == UNIT_DONE || stopped_after_writing(n, group, &u, &result))) {
             uint64_t now_ms = e->time_ms + n->node->groups[group].clock.downtime_ms;
             struct model_call call = {
                 .memory = &s->keys->memory, .now_ms = now_ms, .may_lack_memory = keyspace_evicts(s)};
@@ -217,6 +229,22 @@ static uint32_t place_reads(const struct sim *s, const struct group_history *h, 
     return position;
 }
 
+/* Returns true if a cached reference names the value of `k`. Its origin is the index of the entry that created it. */
+static bool refers_to(const struct group_history *h, const struct cache_large_ref *ref, const struct model_key *k)
+{
+    if (k->type != MODEL_STRING || k->length != ref->bytes) {
+        return false;
+    }
+    for (uint32_t i = h->n - 1; h->states[i].index >= ref->origin; i--) {
+        for (uint32_t key = 0; h->states[i].index == ref->origin && key < MODEL_KEYS; key++) {
+            if (h->states[i].keys[key].type == MODEL_STRING && h->states[i].keys[key].hash == k->hash) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Checks that no node could serve a state older than the one that a client has seen. Clients rarely read in the short
  * time in which a cached copy could be stale, so the copies are inspected directly. */
 static void check_cached_copies(struct sim *s, uint32_t group, const struct group_history *h)
@@ -229,11 +257,13 @@ static void check_cached_copies(struct sim *s, uint32_t group, const struct grou
         if (n->up && node_cache_group(n->node, name) == group) {
             node_cache_line(n->node, name, sim_node_mono_ms(s, n), &line);
         }
-        bool fits = !line.readable;
+        struct cache_large_ref ref; /* No text of markers decodes as a reference. */
+        bool fits = !line.readable, is_large = line.value.len > 0 && cache_get_large_ref(line.value, &ref);
         for (uint32_t position = h->seen; position < h->n && !fits; position++) {
             const struct model_key *k = &h->states[position].keys[i % MODEL_KEYS];
-            fits = line.value.len > 0 ? explains(s, k, &GET, cache_hash(CSIM_HASH_NONE, line.value))
-                                      : k->type > MODEL_STRING || explains(s, k, &GET, RESULT_NULL);
+            fits = is_large             ? refers_to(h, &ref, k)
+                   : line.value.len > 0 ? explains(s, k, &GET, cache_hash(CSIM_HASH_NONE, line.value))
+                                        : k->type > MODEL_STRING || explains(s, k, &GET, RESULT_NULL);
         }
         if (!fits) {
             sim_fail(s, "KS-copy: a client has seen write %u of group %u, but n%u could still serve \"%.*s\" for %s",

@@ -413,12 +413,13 @@ static void choose_for_collections(struct sim *s, struct sim_client *c, struct k
     if (q->form == REQUEST_SINGLE && may_bypass_log(s, q->commands[0].verb)) {
         q->form = REQUEST_TRANSACTION;
     }
-    if (kind < 2) { /* This transaction is undone after it has written and published. */
+    if (kind < 4) { /* This transaction exceeds a limit after it has published, and before or after it has written. */
+        uint32_t after = kind % 2;
         q->form = REQUEST_TRANSACTION;
         q->n = 3;
-        q->commands[0] = (struct model_command){.verb = VERB_SET, .key = first + KEY_CACHED_STRING};
-        q->commands[1] = (struct model_command){VERB_PUBLISH, first, .id = s->keys->items++, .count = 1};
-        q->commands[2] = (struct model_command){.verb = VERB_EXHAUST, .key = first + KEY_FIRST_SET};
+        q->commands[after ? 0 : 2] = (struct model_command){.verb = VERB_SET, .key = first + KEY_CACHED_STRING};
+        q->commands[after] = (struct model_command){VERB_PUBLISH, first, .id = s->keys->items++, .count = 1};
+        q->commands[after + 1] = (struct model_command){.verb = VERB_EXHAUST, .key = first + KEY_FIRST_SET};
     }
 }
 

@@ -317,6 +317,9 @@ void keyspace_on_reply(struct sim *s, struct sim_op *o, slice_t reply)
     if (!is_error || word == ERROR_WRONGTYPE || lacks_key || lacks_memory) {
         o->status = OP_OK;
         on_result(s, q, reply);
+    } else if (word == ERROR_LIMIT && executed && q->commands[q->n - 1].verb == VERB_EXHAUST) {
+        o->status = OP_OK; /* It has reached the ceiling after its writes. */
+        keyspace_reveal(s, q->group, q->position);
     } else if (word == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;
         o->status = OP_UNKNOWN;

@@ -136,8 +136,15 @@ class Client:
         return line
 
     def _bulk(self, size, deadline):
-        while len(self.buffer) < size + 2:
-            self._fill(deadline)
+        pieces, missing = [], size + 2
+        try:
+            while len(self.buffer) < missing:  # The pieces are joined once, so that a long value takes linear time.
+                pieces.append(self.buffer)
+                missing -= len(self.buffer)
+                self.buffer = b''
+                self._fill(deadline)
+        finally:
+            self.buffer = b''.join([*pieces, self.buffer])
         raw, end, self.buffer = self.buffer[:size], self.buffer[size:size + 2], self.buffer[size + 2:]
         if end != b'\r\n':
             raise ProtocolError(f'bulk string without its end: {raw[:40]!r}{end!r}')
