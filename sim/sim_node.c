@@ -9,6 +9,7 @@
 #include "sim_cache.h"
 #include "sim_queue.h"
 
+#include "nodes/node_state.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_sim_probes.h"
@@ -159,6 +160,14 @@ static void on_logline(struct sim *s, struct sim_node *n, struct effect *e)
     TRACE(s, "n%u log %.*s", n->index + 1, (int)(e->data.len < 180 ? e->data.len : 180), (const char *)e->data.ptr);
 }
 
+/* A bit that flipped in a backlog file is noticed only when its chunk is read, which may be many starts later. */
+static void replace_unreadable_disk(struct sim *s, struct sim_node *n)
+{
+    n->flips += s->r->fired[FAULT_DISK_FLIP] > 0 && s->wiped_node == n->index + 1;
+    sim_node_die(s, n, DEATH_PROCESS);
+    sim_disk_corrupt(s, n, "a script needs stream entries that cannot be read");
+}
+
 static void effect_carry(struct sim *s, struct sim_node *n, struct effect *e)
 {
     switch (e->type) {
@@ -184,7 +193,12 @@ static void effect_carry(struct sim *s, struct sim_node *n, struct effect *e)
     case EF_LINK_CLOSE: net_close(s, n, e->link); break;
     case EF_DIAL: net_dial(s, n, e->peer); break;
     case EF_LOGLINE: on_logline(s, n, e); break;
-    case EF_STOP: n->stopping = true; break;
+    case EF_STOP:
+        n->stopping = true;
+        if (e->value == NODE_EXIT_UNREADABLE) {
+            replace_unreadable_disk(s, n);
+        }
+        break;
     case EF_DISCARD: break;
     default: SYN_UNREACHABLE();
     }
@@ -539,6 +553,10 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     if (st == STORE_MISMATCH && n->opt.version_max < CLUSTER_VERSION_NEWEST) {
         TRACE(s, "n%u does not start: its program is too old for its directory", n->index + 1);
         sim_node_die(s, n, DEATH_PROCESS);
+        return;
+    }
+    if (n->node->unreadable != NULL) {
+        replace_unreadable_disk(s, n);
         return;
     }
     if (st != STORE_OK) { /* a snapshot is read in full only now */

@@ -3,11 +3,14 @@
  * every stream on every node.
  *
  * Streams come in pairs that are renamed to each other, and the history of each pair must be linearizable (wgl.h). An
- * entry's value identifies the XADD that wrote it, so a read shows which XADDs took effect and in which order. */
+ * entry's value identifies the XADD that wrote it, so a read shows which XADDs took effect and in which order.
+ *
+ * Some entries are long enough to be stored in fragments. Some reads are scripts, which every replica executes. */
 #include "sim_cache.h"
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/legacy/legacy.h"
 #include "utils/alloc.h"
 #include "utils/errors.h"
 
@@ -21,8 +24,12 @@ enum {
     GIVE_UP_US = 9000000,
     TTL_MS_MIN = 50,
     TTL_MS_MAX = 3000,
-    BUDGET = 300000
+    BUDGET = 300000,
+    LONG_FIELD_EVERY = 8,
+    LONG_FIELD_BYTES = 9000
 };
+/* How a FORM_RANGE reads its stream. */
+enum read_path { READ_PLAIN, READ_IN_SCRIPT, READ_COPY, READ_PATHS };
 enum form {
     FORM_ADD = 1,
     FORM_ADD_NOMKSTREAM,
@@ -50,7 +57,7 @@ static const char *name_of(uint32_t i)
 }
 
 /* --- Encoding requests. In a sim_op, `mode` is the enum form, `resource` is the stream's index, `ttl_ms` is PEXPIRE's
- * argument, `token` is the result, and `newest` is the entry ID that XADD returned. */
+ * argument or an enum read_path, `token` is the result, and `newest` is the entry ID that XADD returned. */
 
 static void put_bulk(struct buf *b, const char *text)
 {
@@ -60,6 +67,39 @@ static void put_bulk(struct buf *b, const char *text)
 static void entry_text(uint64_t op, char out[32])
 {
     snprintf(out, 32, "e%llu.", (unsigned long long)op);
+}
+
+/* Appends the name of the field of the entry that an operation adds. */
+static void put_field(uint64_t op, struct buf *out)
+{
+    size_t len = op % LONG_FIELD_EVERY == 0 ? op * 997 % LONG_FIELD_BYTES : 1;
+    for (size_t i = 0; i < len; i++) {
+        buf_put_u8(out, (uint8_t)('a' + (op + i) % 23));
+    }
+}
+
+static bool is_field_of(uint64_t op, slice_t field)
+{
+    struct buf expected = {0};
+    put_field(op, &expected);
+    bool same = slice_eq(field, buf_slice(&expected));
+    buf_fini(&expected);
+    return same;
+}
+
+static void script_write(enum read_path path, const char *name, struct buf *out)
+{
+    char copy[16];
+    snprintf(copy, sizeof copy, "%scopy", name);
+    resp_array(out, 5);
+    put_bulk(out, "EVAL");
+    put_bulk(out, path == READ_IN_SCRIPT ? "return redis.call('XRANGE', KEYS[1], '-', '+')"
+                                         : "redis.call('COPY', KEYS[1], KEYS[2]) "
+                                           "local entries = redis.call('XRANGE', KEYS[2], '-', '+') "
+                                           "redis.call('DEL', KEYS[2]) return entries");
+    put_bulk(out, "2");
+    put_bulk(out, name);
+    put_bulk(out, copy);
 }
 
 static void add_write(uint64_t op, bool nomkstream, const char *name, struct buf *out)
@@ -73,7 +113,10 @@ static void add_write(uint64_t op, bool nomkstream, const char *name, struct buf
         put_bulk(out, "NOMKSTREAM");
     }
     put_bulk(out, "*");
-    put_bulk(out, "f");
+    struct buf field = {0};
+    put_field(op, &field);
+    resp_bulk(out, buf_slice(&field));
+    buf_fini(&field);
     put_bulk(out, text);
 }
 
@@ -87,6 +130,10 @@ void streams_ask_write(const struct sim *s, uint64_t op, struct buf *out)
     char ms[24];
     if (o->mode == FORM_ADD || o->mode == FORM_ADD_NOMKSTREAM) {
         add_write(op, o->mode == FORM_ADD_NOMKSTREAM, name, out);
+        return;
+    }
+    if (o->mode == FORM_RANGE && o->ttl_ms != READ_PLAIN) {
+        script_write((enum read_path)o->ttl_ms, name, out);
         return;
     }
     snprintf(ms, sizeof ms, "%u", o->ttl_ms);
@@ -126,6 +173,11 @@ static uint64_t new_request(struct sim *s, struct sim_client *c, enum form form,
     o->mode = (uint8_t)form;
     o->untracked = true;
     o->ttl_ms = form == FORM_EXPIRE ? (uint32_t)prng_range(&c->prng, TTL_MS_MIN, TTL_MS_MAX) : 0;
+    const struct sim_node *n = &s->nodes[c->node];
+    if (form == FORM_RANGE && n->up && node_cluster_version(n->node) >= FEATURE_LONG_COMMANDS &&
+        cluster_uses_engine(n->node)) {
+        o->ttl_ms = (uint32_t)(op % READ_PATHS);
+    }
     TRACE(s, "client %u op %llu asks n%u: form %d of %s", c->index, (unsigned long long)op, c->node + 1, (int)form,
           name_of(name));
     return op;
@@ -244,14 +296,14 @@ static uint64_t entry_id(slice_t text)
  * none. Returns false if the reply is malformed. */
 static bool read_entries(struct sim *s, struct reader *r, uint32_t count, uint64_t *hash)
 {
-    struct resp_value v;
+    struct resp_value v, field = {0};
     *hash = count > 0 ? CSIM_HASH_NONE : 0;
     for (uint32_t i = 0; i < count; i++) {
         bool ok = resp_next(r, &v) && v.type == RT_ARRAY && v.count == 2 && resp_next(r, &v) && v.type == RT_BULK &&
-                  resp_next(r, &v) && v.type == RT_ARRAY && v.count == 2 && resp_next(r, &v) && resp_next(r, &v) &&
+                  resp_next(r, &v) && v.type == RT_ARRAY && v.count == 2 && resp_next(r, &field) && resp_next(r, &v) &&
                   v.type == RT_BULK;
         uint64_t op = ok ? entry_of(v.str) : 0;
-        if (op == 0 || op >= s->n_ops) {
+        if (op == 0 || op >= s->n_ops || !is_field_of(op, field.str)) {
             return false;
         }
         *hash = cache_hash(*hash, v.str);

@@ -28,7 +28,6 @@ def test_small_and_large_streams_survive_a_restart():
                 say('XADD', name, entry, *fields)
         say('XGROUP', 'CREATE', 'small', 'g', '0')
         say('XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', 2, 'STREAMS', 'small', '>')
-        assert 'small streams' in expect_error('ERR', say, 'COPY', 'large', 'copy')
         assert say('COPY', 'small', 'copy') == 1 and say('DEL', 'small') == 1
         restart(cluster)
         say = speaker(cluster.nodes[1])

@@ -1,7 +1,7 @@
 """Stream commands in transactions, in scripts and on large streams, compared with Redis."""
 import shlex
 
-from harness import SLOW, Cluster, expect_error, wait_raised
+from harness import SLOW, Cluster, wait_raised
 from resp import RespError, encode
 from streams_compare import KEYS, Redis, Replies, steps_of
 from streams_script import SCENARIOS
@@ -128,18 +128,15 @@ def test_later_commands_of_a_pipeline_wait_for_the_entries_of_a_large_stream():
     same_as_redis(script, nodes=3)
 
 
-def test_transactions_and_scripts_refuse_the_entries_of_a_large_stream():
-    """The known difference "nested" of test_streams.py."""
-    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
-        wait_raised(cluster)
-        for key, value in (('small', 'v'), ('large', LARGE)):
-            client.cmd('XADD', key, '1-1', 'f', value)
-            client.cmd('XGROUP', 'CREATE', key, 'g', 0)
-        for line in ('XRANGE large - +', 'XREVRANGE large + -', 'XINFO STREAM large', 'XREAD STREAMS large 0', 'XCLAIM large g c 0 1-1 FORCE',
-                     'XREADGROUP GROUP g c STREAMS small large > >', 'XAUTOCLAIM large g c 0 0'):
-            assert 'too large' in expect_error('LIMIT', client.cmd, 'EVAL', 'return redis.pcall(unpack(ARGV))', 0, *line.split())
-            client.send(encode('MULTI') + encode(*line.split()) + encode('EXEC'))
-            assert words_of_errors([client.read(20 * SLOW) for _ in range(3)][2]) == ['LIMIT'], line
-        assert [client.cmd('XINFO', 'CONSUMERS', key, 'g') for key in ('small', 'large')] == [[], []]
-        script = "return {redis.call('XCLAIM', 'large', 'g', 'c', 0, '1-1', 'FORCE', 'JUSTID'), redis.call('XLEN', 'large')}"
-        assert client.cmd('EVAL', script, 0) == [['1-1'], 1]
+def test_transactions_and_scripts_read_a_large_stream():
+    def script(server):
+        for key, value in (('a', 'v'), ('b', LARGE)):
+            server.client().cmd('XADD', key, '1-1', 'f', value)
+            server.client().cmd('XGROUP', 'CREATE', key, 'g', 0)
+        for i, line in enumerate(('XRANGE b - +', 'XREVRANGE b + -', 'XREAD STREAMS b 0', 'XCLAIM b g c 0 1-1 FORCE',
+                                  'XREADGROUP GROUP g c COUNT 2 STREAMS a b > >', 'XREADGROUP GROUP g c STREAMS b 0', 'XAUTOCLAIM b g d 0 0')):
+            yield pipelined(server, f'MULTI; XADD b 2-{i} own entry; {line}; EXEC')
+            yield server.client().cmd('EVAL', 'return redis.pcall(unpack(ARGV))', 0, *line.split())
+        yield pipelined(server, 'MULTI; XINFO STREAM b; EXEC')[2][0][-4:]
+        yield pipelined(server, 'XDEL b 2-2; MULTI; COPY b c; DEL b; XRANGE c - +; XPENDING c g; EXEC')
+    same_as_redis(script)

@@ -3,7 +3,7 @@ import json
 import os
 import re
 
-from harness import PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import BESIDE, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies, documented, steps_of
 from streams_script import SCENARIOS
@@ -37,16 +37,14 @@ KNOWN = {
     'radix': ('XINFO', None),
     'reads': ('XINFO', without('entries-read', 'lag')),
     'limit': ('Reply sizes', None),
-    'count': ('Reply sizes', None),
     'cut': ('Reply sizes', None),
     'words': ('Replies of Redis 7.2', unbalanced),
     'inactive': ('Replies of Redis 7.2', without('inactive')),
     'names': ('Names', lambda reply, ours: is_error(reply, ours) == ours),
-    'pending': ('Pending entries', None),
+    'pending': ('Pending entries', None),  # See test_stream_sizes.py.
     'lower': ('XSETID', lambda reply, ours: is_error(reply, ours) == ours),
     'woken': ('Waking blocked readers', None),
     'empty': ('Waking blocked readers', None),
-    'nested': ('Large streams', None),  # See test_stream_transactions.py.
 }
 
 
@@ -117,6 +115,7 @@ def both(script):
     """Runs script(client) against Redis and Synaxis; both results."""
     out = []
     with Redis() as redis, Cluster(1) as cluster:
+        wait_raised(cluster)
         for port in (redis.port, cluster.nodes[0].resp):
             with Client(port, timeout=20 * SLOW) as client:
                 out.append(script(client))
@@ -160,7 +159,7 @@ def test_streams_count_a_blocked_client_once():
 
 
 def test_streams_that_are_large():
-    """KNOWN radix, limit, count: what a reply holds at most, and figures of a tree that is not there."""
+    """KNOWN radix, limit: what a reply holds at most, and figures of a tree that is not there."""
     def script(client):
         for i in range(1, 1202):
             client.send(encode('XADD', 'many', f'{i}-1', 'f', 'v'))
@@ -177,9 +176,9 @@ def test_streams_that_are_large():
         fat = answer(client, 'XRANGE', 'fat', '-', '+')
         return read, radix, fat if isinstance(fat, str) else len(fat), len(client.cmd('XRANGE', 'fat', '-', '+', 'COUNT', '2'))
     theirs, ours = both(script)
-    assert theirs[0] == [1201, 1100, 1201, 1201] and ours[0] == [1000, 1100, 1201, 1000, 201], (theirs, ours)
+    assert theirs[0] == [1201, 1100, 1201, 1201] and ours[0] == ([1000, 1100, 1201, 1000, 201] if BESIDE else theirs[0]), (theirs, ours)
     assert theirs[1] == 13 and ours[1] == 1, (theirs, ours)
-    assert theirs[2:] == (4, 2) and ours[2].startswith('-LIMIT ') and ours[3] == 2, (theirs, ours)
+    assert theirs[2:] == (4, 2) and (ours[2].startswith('-LIMIT ') if BESIDE else ours[2] == 4) and ours[3] == 2, (theirs, ours)
 
 
 def test_streams_pending_that_is_large():
@@ -225,8 +224,8 @@ def test_streams_pending_that_are_many():
 
 
 def test_streams_say_when_too_much_is_pending():
-    """KNOWN pending. A reader is told at once, whether it would wait or not, and goes on when something was acknowledged."""
-    with Cluster(1) as cluster, cluster.nodes[0].client(timeout=30 * SLOW) as client:
+    """A cluster without the engine has a fixed limit. A reader is told at once, and goes on when something was acknowledged."""
+    with Cluster(1, env={'NODE_TYPE': 'queue_node'}) as cluster, cluster.nodes[0].client(timeout=30 * SLOW) as client:
         for begin in range(1, 100_001, 10_000):
             client.send(b''.join(encode('XADD', 's', f'{i}-1', 'f', 'v') for i in range(begin, begin + 10_000)))
             for _ in range(10_000):
@@ -237,6 +236,8 @@ def test_streams_say_when_too_much_is_pending():
         client.cmd('XADD', 's', '200000-1', 'f', 'more')
         for words in ((), ('BLOCK', 0)):
             assert 'XACK' in expect_error('LIMIT', client.cmd, 'XREADGROUP', 'GROUP', 'g', 'c', *words, 'STREAMS', 's', '>')
+        if not BESIDE:
+            expect_error('LIMIT', client.cmd, 'XCLAIM', 's', 'g', 'c', 0, '200000-1', 'FORCE')
         assert client.cmd('XACK', 's', 'g', '1-1') == 1
         assert client.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>') == [['s', [['200000-1', ['f', 'more']]]]]
 

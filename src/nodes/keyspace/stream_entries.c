@@ -57,9 +57,10 @@ static bool put_entry(struct command_context *c, const struct stream *s, uint64_
     if (!a->reader.blocks) {
         return c->nested || c->reply->len - a->start <= INLINE_BYTES_MAX;
     }
-    /* A write has checked the size of its reply before it claimed the entries. */
+    /* A write has checked the size of its reply before it claimed the entries, so only the ceiling stops it. */
+    bool must_finish = c->cmd->flags & CMD_WRITE && c->reply->len - c->reply_start <= LIMIT_REPLY_CEILING_BYTES;
     return command_charge(c, c->reply->len - before + (a->n == 1 && !stream_is_small(s) ? SEEK_WORK : 0)) &&
-           (c->cmd->flags & CMD_WRITE || command_reply_fits(c, 0));
+           (must_finish || command_reply_fits(c, 0));
 }
 
 bool stream_may_return_entries(struct command_context *c, const struct stream *s)
@@ -70,7 +71,7 @@ bool stream_may_return_entries(struct command_context *c, const struct stream *s
                          "not executed, send it by itself");
 }
 
-uint64_t stream_average_bytes(const struct stream *s)
+static uint64_t average_entry_bytes(const struct stream *s)
 {
     const struct partition *p = stream_partition(s);
     uint64_t n = part_live(p) + p->erased.len;
@@ -79,12 +80,12 @@ uint64_t stream_average_bytes(const struct stream *s)
 
 uint64_t stream_list_work(const struct stream *s, uint64_t n)
 {
-    return n * (ENTRY_WORK + (stream_is_small(s) ? stream_average_bytes(s) / COPIED_BYTES_PER_WORK : 0));
+    return n * (ENTRY_WORK + (stream_is_small(s) ? average_entry_bytes(s) / COPIED_BYTES_PER_WORK : 0));
 }
 
 uint32_t stream_capped_count(const struct command_context *c, const struct stream *s, uint32_t count)
 {
-    uint64_t fit = 1 + FILL_BYTES_MAX / (stream_average_bytes(s) + 1);
+    uint64_t fit = 1 + FILL_BYTES_MAX / (average_entry_bytes(s) + 1);
     return fit < count && stream_has_old_limits(c) ? (uint32_t)fit : count;
 }
 

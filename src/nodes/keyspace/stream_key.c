@@ -183,7 +183,8 @@ enum queue_log_got stream_message_at(struct command_context *c, const struct str
     struct execution *x = c->run;
     if (!r->blocks) {
         bool at_hand = (x->entry == NULL || stream_is_small(s)) &&
-                       queue_get_message(x->g, r, s->topic, 0, offset, m) == QUEUE_LOG_OK;
+                       queue_get_message(x->g, NULL, s->topic, 0, offset, m) == QUEUE_LOG_OK &&
+                       !(m->flags & MESSAGE_CONTINUES);
         return at_hand ? QUEUE_LOG_OK : QUEUE_LOG_LOADING;
     }
     enum queue_log_got got = queue_get_message(x->g, r, s->topic, 0, offset, m);

@@ -111,7 +111,14 @@ static bool new_entries_fit(struct command_context *c, const struct source *from
         o->count = allowed < o->count ? (uint32_t)allowed : o->count;
         n = n < allowed ? n : allowed;
     }
-    needs->reply_bytes += n * stream_average_bytes(&from->s);
+    const struct partition *p = from->group->part;
+    struct size_bound bound = {0};
+    uint64_t at = position_next_unread(from->group);
+    for (uint64_t i = 0; i < n && bound.bytes <= u->reply_limit && (at = stream_next_entry(p, at)) < p->end; i++) {
+        size_bound_add(&bound, p, at++);
+    }
+    /* The bound may include up to a mark of other entries at each end, which must not add up over many streams. */
+    needs->reply_bytes += bound.bytes > UINT64_C(2) * MARK_BYTES ? bound.bytes - UINT64_C(2) * MARK_BYTES : 0;
     return command_reply_fits(c, needs->reply_bytes) &&
            stream_group_has_room(c, &from->s, from->group, o->consumer, n * each);
 }

@@ -126,9 +126,6 @@ bool stream_may_return_entries(struct command_context *c, const struct stream *s
 /* Returns the work of returning n entries with stream_put_list(). */
 uint64_t stream_list_work(const struct stream *s, uint64_t n);
 
-/* Returns the average size of the stream's entries. */
-uint64_t stream_average_bytes(const struct stream *s);
-
 /* Returns `count`, or under the old limits the number of entries of average size that fit into a page, if that is less.
  */
 uint32_t stream_capped_count(const struct command_context *c, const struct stream *s, uint32_t count);

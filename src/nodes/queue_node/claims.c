@@ -490,7 +490,7 @@ void claim_expire(struct node *n, uint64_t seq)
     syn_assert(r->payload.ptr[0] == SERVICE_CLAIM);
     r->payload.ptr[1] &= CLAIM_WATCHES;
     if (!timer_armed(&r->timer)) {
-        wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms);
+        request_set_timeout(n, r, n->opt.request_timeout_ms);
     }
     if (r->state == REQUEST_PROPOSED) {
         queue_claim_cancel(n, &n->groups[r->group], 0, seq);

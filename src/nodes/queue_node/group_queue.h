@@ -40,6 +40,7 @@ struct group_queue {
     uint32_t n_watches;         /* how many of n_parked are watches */
     struct list message_replies;          /* answers that wait for messages to be read, or to come (queue_node/message_replies.c) */
     uint32_t n_waiting_replies;
+    uint32_t n_long_replies;      /* those that are being built, and may exceed FILL_BYTES_MAX by any amount */
     uint64_t replies_at_ms;       /* when the first of those that wait has waited enough */
     struct list chunk_reads;      /* for other replicas (queue_state_transfer.c) */
     struct queue_sm_stats past; /* counted by replicas that have ended here: what a node counts never falls */

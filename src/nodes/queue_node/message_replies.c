@@ -22,11 +22,14 @@
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
 /* The messages of a reply that must fit into one frame. The rest of the frame is for the deliveries to give back. */
 enum { FRAME_FILL_BYTES = LIMIT_FRAME_BYTES - 48 * LIMIT_CLAIM_MESSAGES };
+/* A group builds so many long replies at a time. The others check again at this interval. */
+enum { LONG_REPLIES_MAX = 2, LONG_RETRY_MS = 5 };
+enum reply_length { SHORT_SO_FAR, LONG_WAITING, LONG_ADMITTED };
 
 struct message_reply {
     struct list link;
     bool is_query;
-    node_id_t from;          /* query: 0 our own */
+    node_id_t from;          /* the node that gets it; 0: this one */
     uint64_t seq;            /* query: the request's number */
     struct request_id req;   /* deliveries: whom to answer */
     enum queue_op_kind kind;
@@ -38,13 +41,14 @@ struct message_reply {
     uint64_t next;           /* RANGE: the offset to look at */
     uint64_t last;           /* RANGE: the bound, resolved from an id */
     bool resolved;
-    bool waiting;            /* RANGE: for a message to come */
+    bool waiting;            /* counted in n_waiting_replies, because it has waited for a message to come or for its turn */
     uint64_t until_ms;
     struct buf out;
     size_t count_at;
     uint32_t count;
     struct buf rest;         /* SETTLE items of deliveries that did not fit */
     uint32_t n_rest;
+    enum reply_length length;
     bool gives_back;         /* deliveries: those that do not fit go into `rest` */
     struct message_reader reader;
 };
@@ -66,8 +70,10 @@ bool reply_get_message(struct reader *r, struct queue_message *m)
     return r->ok;
 }
 
-static void reply_free(struct message_reply *f)
+static void reply_free(struct group_queue *q, struct message_reply *f)
 {
+    q->n_waiting_replies -= f->waiting;
+    q->n_long_replies -= f->length == LONG_ADMITTED;
     list_remove(&f->link);
     buf_fini(&f->in);
     buf_fini(&f->out);
@@ -112,6 +118,27 @@ enum queue_log_got queue_read_message(struct node_group *g, struct message_reade
     return got;
 }
 
+/* Reads the next message of a reply. A reply that turns out to be long first waits for its turn, and for its node to
+ * take earlier ones. Otherwise a large entry would be copied for all of its readers at once. */
+static enum queue_log_got read_next(struct node_group *g, struct message_reply *f, uint32_t partition, uint64_t offset, struct queue_message *m)
+{
+    if (f->length == SHORT_SO_FAR && f->out.len <= FILL_BYTES_MAX) {
+        enum queue_log_got got = queue_read_message(g, NULL, f->topic, partition, offset, m);
+        if (got != QUEUE_LOG_OK || !(m->flags & MESSAGE_CONTINUES)) {
+            return got;
+        }
+    }
+    if (f->length != LONG_ADMITTED) {
+        if (group_queue(g)->n_long_replies >= LONG_REPLIES_MAX || !reply_transfers_have_room(queue_machine(g)->n, f->from)) {
+            f->length = LONG_WAITING;
+            return QUEUE_LOG_LOADING;
+        }
+        f->length = LONG_ADMITTED;
+        group_queue(g)->n_long_replies++;
+    }
+    return queue_read_message(g, &f->reader, f->topic, partition, offset, m);
+}
+
 /* Returns true if the message must be left for the next reply, because this one would not fit into a frame with it. */
 static bool overflows_frame(const struct node_group *g, const struct message_reply *f, const struct queue_message *m)
 {
@@ -141,7 +168,7 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
             continue;
         }
         struct queue_message m;
-        enum queue_log_got got = queue_read_message(g, &f->reader, f->topic, d.receipt.partition, d.receipt.offset, &m);
+        enum queue_log_got got = read_next(g, f, d.receipt.partition, d.receipt.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             f->at = (size_t)(before - f->in.ptr);
             return false;
@@ -221,7 +248,7 @@ static bool step_range(struct node_group *g, struct message_reply *f, const stru
         struct queue_message m;
         enum queue_log_got got = QUEUE_LOG_GONE;
         if (!queue_sm_deleted(queue_machine(g)->sm, f->topic, q->partition, offset)) {
-            got = queue_read_message(g, &f->reader, f->topic, q->partition, offset, &m);
+            got = read_next(g, f, q->partition, offset, &m);
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
@@ -245,6 +272,10 @@ static bool step_range(struct node_group *g, struct message_reply *f, const stru
         }
     }
     le32_put(f->out.ptr + f->count_at, f->count);
+    group_queue(g)->n_long_replies -= f->length == LONG_ADMITTED; /* It may wait again, if its message was deleted. */
+    f->length = SHORT_SO_FAR;
+    buf_fini(&f->reader.body);
+    f->reader.fragments = 0;
     return f->count > 0 || f->until_ms == 0;
 }
 
@@ -256,7 +287,7 @@ static bool step_fetch(struct node_group *g, struct message_reply *f)
         struct queue_message m;
         enum queue_log_got got = QUEUE_LOG_GONE;
         if (f->out.len < FILL_BYTES_MAX && !queue_sm_deleted(queue_machine(g)->sm, f->topic, f->query.partition, offset)) {
-            got = queue_read_message(g, &f->reader, f->topic, f->query.partition, offset, &m);
+            got = read_next(g, f, f->query.partition, offset, &m);
         }
         if (got == QUEUE_LOG_LOADING) {
             return false;
@@ -290,7 +321,7 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
             break;
         }
         struct queue_message m;
-        enum queue_log_got got = queue_read_message(g, &f->reader, f->topic, q->partition, o.d.offset, &m);
+        enum queue_log_got got = read_next(g, f, q->partition, o.d.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             return false;
         }
@@ -360,9 +391,25 @@ static bool step_query(struct node_group *g, struct message_reply *f)
     }
 }
 
+/* Makes sure that replies_go_on is called for this reply by that time. */
+static void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t at_ms)
+{
+    q->replies_at_ms = q->n_waiting_replies == 0 || at_ms < q->replies_at_ms ? at_ms : q->replies_at_ms;
+    q->n_waiting_replies += !f->waiting;
+    f->waiting = true;
+}
+
+/* Returns true if the reply is finished with, and must be freed. */
 static bool reply_step(struct node *n, struct node_group *g, struct message_reply *f)
 {
     if (!(f->is_query ? step_query(g, f) : step_deliveries(g, f))) {
+        if (f->length == LONG_WAITING && f->is_query && f->from != 0 && !reply_transfers_have_room(n, f->from)) {
+            reads_redirect(n, f->seq, f->from); /* That node then knows why it waits, and does not time out. */
+            return true;
+        }
+        if (f->length == LONG_WAITING || f->until_ms != 0) {
+            reply_wake(group_queue(g), f, f->length == LONG_WAITING ? n->now_ms + LONG_RETRY_MS : f->until_ms);
+        }
         return false;
     }
     if (f->is_query) {
@@ -373,8 +420,8 @@ static bool reply_step(struct node *n, struct node_group *g, struct message_repl
     return true;
 }
 
-/* Does anyone want this answer from here? */
-static bool wanted(struct node *n, struct node_group *g, struct request_id req, uint32_t deliveries)
+/* Does anyone want this answer from here? If it is a peer, *to receives its ID. */
+static bool wanted(struct node *n, struct node_group *g, struct request_id req, uint32_t deliveries, node_id_t *to)
 {
     uint64_t origin = req.origin & ~(uint64_t)1;
     if (origin == n->origin) {
@@ -386,6 +433,7 @@ static bool wanted(struct node *n, struct node_group *g, struct request_id req, 
     const struct consensus_config *c = consensus_config_now(g->consensus);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (n->peers[i].origin == origin) {
+            *to = n->peers[i].member.id;
             int at = config_find(c, n->peers[i].member.id);
             bool replica = at >= 0 && c->members[at].voter;
             if (replica && deliveries > TRAVEL_DELIVERIES_MAX) {
@@ -404,11 +452,13 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
     struct reader head = reader_of(slice_of(reply.ptr + 1, reply.len - 1));
     uint64_t next = r->kind == QUEUE_OP_TAKE ? reader_u64(&head) : 0;
     (void)next;
-    if (!wanted(n, g, r->req, reader_u32(&head))) {
+    node_id_t to = 0;
+    if (!wanted(n, g, r->req, reader_u32(&head), &to)) {
         return;
     }
     struct message_reply *f = xcalloc(1, sizeof *f);
     list_init(&f->link);
+    f->from = to;
     f->req = r->req;
     f->kind = r->kind;
     f->gives_back = r->kind == QUEUE_OP_CLAIM && !r->sized;
@@ -423,7 +473,7 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
     f->at = (size_t)(rd.p - f->in.ptr);
     count_begin(f);
     if (reply_step(n, g, f)) {
-        reply_free(f);
+        reply_free(group_queue(g), f);
     } else {
         list_push_back(&group_queue(g)->message_replies, &f->link);
     }
@@ -445,15 +495,10 @@ void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_
     buf_put_u8(&f->out, QUEUE_DONE);
     count_begin(f);
     if (reply_step(n, g, f)) {
-        reply_free(f);
+        reply_free(group_queue(g), f);
         return;
     }
     list_push_back(&group_queue(g)->message_replies, &f->link);
-    if (f->until_ms != 0) {
-        f->waiting = true;
-        group_queue(g)->n_waiting_replies++;
-        group_queue(g)->replies_at_ms = group_queue(g)->n_waiting_replies == 1 || f->until_ms < group_queue(g)->replies_at_ms ? f->until_ms : group_queue(g)->replies_at_ms;
-    }
 }
 
 uint64_t replies_deadline(const struct group_queue *q)
@@ -463,26 +508,22 @@ uint64_t replies_deadline(const struct group_queue *q)
 
 void replies_go_on(struct node *n, struct node_group *g)
 {
-    uint64_t at = UINT64_MAX;
+    group_queue(g)->replies_at_ms = UINT64_MAX;
     list_each_safe(it, &group_queue(g)->message_replies) {
         struct message_reply *f = CONTAINER_OF(it, struct message_reply, link);
         if (f->until_ms != 0 && n->now_ms >= f->until_ms) {
             f->until_ms = 0; /* it has waited enough */
         }
         if (reply_step(n, g, f)) {
-            group_queue(g)->n_waiting_replies -= f->waiting;
-            reply_free(f);
-        } else if (f->until_ms != 0 && f->until_ms < at) {
-            at = f->until_ms;
+            reply_free(group_queue(g), f);
         }
     }
-    group_queue(g)->replies_at_ms = at;
 }
 
 void replies_free(struct group_queue *q)
 {
     while (!list_empty(&q->message_replies)) {
-        reply_free(CONTAINER_OF(q->message_replies.next, struct message_reply, link));
+        reply_free(q, CONTAINER_OF(q->message_replies.next, struct message_reply, link));
     }
 }
 
@@ -496,11 +537,9 @@ void replies_drop(struct node *n, struct node_group *g, node_id_t from, bool rea
             } else if (from == 0) {
                 request_park(n, f->seq);
             }
-            group_queue(g)->n_waiting_replies -= f->waiting;
-            reply_free(f);
+            reply_free(group_queue(g), f);
         } else if (!reads_only) {
-            group_queue(g)->n_waiting_replies -= f->waiting;
-            reply_free(f);
+            reply_free(group_queue(g), f);
         }
     }
 }

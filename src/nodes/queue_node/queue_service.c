@@ -176,6 +176,9 @@ static void cron(struct node *n, struct node_group *g)
     stream_adoption_continue(n, g);
     queue_sm_measure(queue_machine(g)->sm); /* This keeps the work for one poll of the metrics small. */
     queue_claims_serve(n, g);
+    if (n->now_ms >= replies_deadline(group_queue(g))) { /* Only a leader has a timer for this. */
+        replies_go_on(n, g);
+    }
     if (n->now_ms >= group_queue(g)->tidy_ms) {
         group_queue(g)->tidy_ms = n->now_ms + TIDY_MS;
         queue_log_tidy(queue_machine(g)->log);

@@ -47,6 +47,7 @@ void queue_log_drop_lost(struct queue_log *q, bool (*fetch)(void *arg, uint64_t 
 
 enum queue_log_got { QUEUE_LOG_OK, QUEUE_LOG_GONE /* trimmed, or was never here */, QUEUE_LOG_LOADING /* asked for: ask again when told */,
                      QUEUE_LOG_DAMAGED /* its chunk cannot be read or its checksum is wrong */ };
+enum { MESSAGE_CONTINUES = 64 }; /* in queue_message.flags, together with enum message_flags: the body is only the first fragment */
 struct queue_message { uint64_t offset; struct stream_id id; uint8_t flags; slice_t body; }; /* body: borrowed until the next call */
 enum queue_log_got queue_log_get(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *out);
 

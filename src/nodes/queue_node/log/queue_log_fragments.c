@@ -6,8 +6,7 @@
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 enum {
-    MESSAGE_CONTINUES = 64, /* This flag is stored together with enum message_flags. */
-    FRAGMENT_CHUNKS = 8,    /* the size of a fragment, in units of chunk_bytes */
+    FRAGMENT_CHUNKS = 8, /* the size of a fragment, in units of chunk_bytes */
     FRAGMENTS_MAX = 4095,
 };
 
