@@ -176,7 +176,8 @@ static uint64_t new_request(struct sim *s, struct sim_client *c, enum form form,
     const struct sim_node *n = &s->nodes[c->node];
     if (form == FORM_RANGE && n->up && node_cluster_version(n->node) >= FEATURE_LONG_COMMANDS &&
         cluster_uses_engine(n->node)) {
-        o->ttl_ms = (uint32_t)(op % READ_PATHS);
+        /* The final reads must succeed, and a full memory refuses COPY. */
+        o->ttl_ms = (uint32_t)(op % (s->healed ? READ_COPY : READ_PATHS));
     }
     TRACE(s, "client %u op %llu asks n%u: form %d of %s", c->index, (unsigned long long)op, c->node + 1, (int)form,
           name_of(name));

@@ -125,9 +125,6 @@ enum {
     LIMIT_TOPIC_FENCE_BYTES = 8 * 1024 * 1024,     /* fencing tokens that a Raft group remembers for its topics */
     LIMIT_STREAM_RESERVE_BYTES = 4 * 1024 * 1024,  /* of all consumer groups of a Raft group's streams, even when memory is full */
     LIMIT_STREAM_ALLOWANCE_BYTES = 256 * 1024,     /* likewise for the pending entries of one consumer group, and for its consumers */
-    LIMIT_XREAD_STREAMS = 64,                      /* in one XREAD or XREADGROUP */
-    LIMIT_XREAD_DEFAULT_COUNT = 1000,              /* entries from each stream, without COUNT */
-    LIMIT_XCLAIM_REPLY_BYTES = 16 * 1024 * 1024,   /* further entries are claimed but not returned */
 
     /* Keys, scripts and pub/sub. */
     LIMIT_MEMORY_RESERVE_BYTES = 256 * 1024 * 1024, /* what scripts may store beyond a full group's memory, plus a quarter of it */

@@ -10,7 +10,7 @@ ON_PBFT = """
     test_locks test_lists_and_sets test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
-    test_status test_stream_keys test_stream_storage test_stream_transactions test_streams
+    test_status test_stream_keys test_stream_sizes test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
     test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
@@ -25,6 +25,7 @@ IN_REDIS = """
     test_lists_and_sets test_locks test_members test_pubsub test_pubsub_faults test_queue test_queue_crash test_queue_fence
     test_script_calls test_script_table test_stream_transactions test_streams test_transactions
     test_collection_storage.test_collections_survive_a_backup
+    test_stream_sizes.test_entries_on_disk_are_replayed_transferred_and_backed_up
 """.split()
 
 # These run under --tls. They connect through resp.Client or Node.http_connection(), and pass Node.tls_options() to programs.
@@ -141,6 +142,9 @@ FULL_ONLY = [
     'test_random_commands.test_long_run_with_write_back',
     'test_random_commands.test_long_run_with_write_back_and_three_cached_copies',
     'test_streams.test_streams_pending_that_are_many',
+    'test_stream_sizes.test_every_command_reads_the_largest_entry',
+    'test_stream_sizes.test_entries_on_disk_are_replayed_transferred_and_backed_up',
+    'test_stream_sizes.test_a_page_of_entries_fits_a_frame_before_the_upgrade',
     'test_stream_storage.test_streams_go_through_snapshots_and_a_backup',
     'test_stream_storage.test_streams_are_adopted_while_clients_write',
     'test_streams_random',
