@@ -4,6 +4,7 @@
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/engine_machine.h"
 #include "nodes/keyspace/unit.h"
 #include "nodes/keyspace/wait_request.h"
 #include "nodes/node_state.h"
@@ -268,14 +269,56 @@ static void the_work_of_a_batch_is_bounded(void **state)
     assert_has(four_ask(f, 0, 0, "SETRANGE big 499999 x"), ":500000");
     put_repeated(f, &batch, LIMIT_BATCH_UNITS + 1, 1, append, 3);
     assert_refused(f, &batch, true);
-    put_repeated(f, &batch, 1, LIMIT_TRANSACTION_COMMANDS + 1, append, 3);
-    assert_refused(f, &batch, false);
-    put_repeated(f, &batch, 3, LIMIT_TRANSACTION_COMMANDS, append, 3);
-    assert_refused(f, &batch, false);
     assert_int_equal(string_length(f), BIG);
     put_repeated(f, &batch, LIMIT_BATCH_UNITS, 1, append, 3);
     assert_refused(f, &batch, false);
     assert_in_range(string_length(f), BIG + 1, BIG + 200);
+    buf_fini(&batch);
+    assert_agreement_and_stop(f);
+}
+
+static void forge_upload(struct four *f, int owner, uint8_t flags, struct upload_part part, bool refused)
+{
+    struct buf batch = {0};
+    buf_put_u8(&batch, SERVICE_ENGINE);
+    batch_put_head(&batch, &(struct batch){.req = {four_node(f, owner)->origin, FIRST_SEQ}, .flags = flags});
+    upload_part_put(&batch, &part);
+    assert_refused(f, &batch, refused);
+    buf_fini(&batch);
+}
+
+static void an_upload_is_executed_once_and_only_when_complete(void **state)
+{
+    (void)state;
+    enum { SPLIT = 10 };
+    const slice_t append[] = {SLICE_LIT("APPEND"), SLICE_LIT("big"), SLICE_LIT("x")};
+    struct four *f = start();
+    const struct upload_table *uploads = &engine_machine(&four_node(f, HONEST)->groups[0])->uploads;
+    struct buf batch = {0};
+    struct batch b;
+    put_repeated(f, &batch, 1, 3, append, 3);
+    assert_true(batch_decode_head(slice_of(batch.ptr + 1, batch.len - 1), &b));
+    struct upload_part first = {5, 0, slice_of(b.units.ptr, SPLIT)}, whole = {5, b.units.len, SLICE_NONE},
+                       second = {5, SPLIT, slice_of(b.units.ptr + SPLIT, b.units.len - SPLIT)};
+    forge_upload(f, HONEST, BATCH_PART, first, true);
+    forge_upload(f, LIAR, BATCH_PART, second, false);
+    assert_int_equal(uploads->bytes, 0);
+
+    /* A newer upload replaces the older one, which cannot come back. */
+    forge_upload(f, LIAR, BATCH_PART, (struct upload_part){4, 0, b.units}, false);
+    forge_upload(f, LIAR, BATCH_PART, first, false);
+    forge_upload(f, LIAR, BATCH_PART, first, false);
+    forge_upload(f, LIAR, BATCH_PART, (struct upload_part){4, 0, b.units}, false);
+    assert_int_equal(uploads->bytes, SPLIT);
+
+    forge_upload(f, LIAR, BATCH_UPLOADED, whole, false);
+    forge_upload(f, LIAR, BATCH_UPLOADED, (struct upload_part){5, SPLIT, SLICE_NONE}, true);
+    assert_int_equal(string_length(f), 0);
+    forge_upload(f, LIAR, BATCH_PART, second, false);
+    forge_upload(f, LIAR, BATCH_UPLOADED, whole, false);
+    forge_upload(f, LIAR, BATCH_UPLOADED, whole, false);
+    assert_int_equal(string_length(f), 3);
+    assert_int_equal(uploads->bytes, 0);
     buf_fini(&batch);
     assert_agreement_and_stop(f);
 }
@@ -330,6 +373,7 @@ int main(void)
         cmocka_unit_test(damaged_waiter_messages_are_survived),
         cmocka_unit_test(damaged_pubsub_messages_are_survived),
         cmocka_unit_test(the_work_of_a_batch_is_bounded),
+        cmocka_unit_test(an_upload_is_executed_once_and_only_when_complete),
         cmocka_unit_test(random_batches_are_survived),
         cmocka_unit_test(random_replies_are_survived),
     };

@@ -40,6 +40,7 @@ BY_TLS = """
 # The default tier leaves these out. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and another test in the
 # default tier covers its feature. run.py prints both times.
 FULL_ONLY = [
+    'test_large_units.test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing',
     'test_cache_track.test_a_read_that_overlaps_a_write_is_invalidated_in_time',
     'test_cache_track.test_a_write_between_the_batches_of_an_mget_is_invalidated',
     'test_cache_track.test_an_invalidation_follows_a_reply_that_waited_behind_a_large_value',

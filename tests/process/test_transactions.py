@@ -147,17 +147,18 @@ def test_replies_may_exceed_a_frame():
             assert len(together(client, *[('GET', '{a}large')] * 3, *short)) == 1203
 
 
-def test_a_transaction_above_the_work_limit_is_refused():
-    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+def test_a_transaction_stops_at_the_ceiling():
+    with Cluster(1, env={'WORK_CEILING': '10'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
+        retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
         client.cmd('SET', '{a}1', 'x' * 1000000)
-        for commands in ([('BITCOUNT', '{a}1')], [('APPEND', '{a}1', 'x')], [('SETBIT', '{a}1', 7, 1), ('SETBIT', '{a}1', 7, 0)],
-                         [('COPY', '{a}1', '{a}2', 'REPLACE')]):
-            before = client.cmd('MGET', '{a}1', '{a}2')
-            got = together(client, *commands * 300)
-            assert isinstance(got, RespError) and got.word == 'LIMIT', got
-            assert client.cmd('MGET', '{a}1', '{a}2') == before
-            assert len(together(client, *commands * 10)) == 10 * len(commands)
+        reads = [('BITCOUNT', '{a}1')] * 3000
+        got = together(client, *reads, ('DEL', '{a}1'))
+        assert isinstance(got, RespError) and got.word == 'LIMIT' and 'nothing was done' in got.text, got
+        got = together(client, ('INCR', '{a}n'), *reads, ('DEL', '{a}1'))
+        assert isinstance(got, RespError) and got.word == 'LIMIT' and 'earlier writes remain' in got.text, got
+        assert client.cmd('EXISTS', '{a}n', '{a}1') == 2
+        assert len(together(client, *reads[:10])) == 10
 
 
 def test_a_long_bitmap_needs_its_room_once():
@@ -173,9 +174,10 @@ def test_a_long_bitmap_needs_its_room_once():
 
 
 def test_numbers_of_thousands_of_digits_do_not_hold_up_the_cluster():
-    with Cluster(1, env={'REQUEST_TIMEOUT': str(int(3000 * SLOW))}) as cluster:
+    with Cluster(1, env={'WORK_CEILING': '30'}) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
+        retry(client.cmd, 'EVAL', 'return 1', 0)
         client.cmd('SET', '{a}long', '1e4900')
         for commands in ([('INCRBYFLOAT', '{a}long', '1')] * 9000, [('SET', '{a}new', '1e4900')] + [('INCRBYFLOAT', '{a}new', '1')] * 9000,
                          [('INCRBYFLOAT', '{a}none', '1e4000')] * 9000):
