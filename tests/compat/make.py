@@ -353,6 +353,8 @@ def main() -> None:
     if len(sys.argv) < 2 or sys.argv[1] not in RELEASES or not set(sys.argv[2:]) <= set(MAKERS):
         sys.exit(__doc__)
     harness.BINARY = harness.released(sys.argv[1])
+    # Message IDs are remembered for two minutes of log time, and opening a data set uses up one. Writing it must be quick.
+    harness.Cluster.place = '/dev/shm'
     folder = os.path.join(HERE, sys.argv[1])
     os.makedirs(folder, exist_ok=True)
     names, backed_up = RELEASES[sys.argv[1]]

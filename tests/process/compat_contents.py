@@ -1,7 +1,7 @@
 """Defines the compatibility data sets: records of every service in every state, and the commands that check them.
 
 Everything is written twice. The `early` records end up in snapshots, and the `late` ones only in the log. TTLs have
-their maximum length and run on log time, which does not advance while a cluster is stopped. Keys expire in decades.
+their maximum length and run on log time, which advances by at most a minute while a cluster is stopped. Keys expire in decades.
 """
 from typing import Any, Callable
 

@@ -14,7 +14,7 @@ import tarfile
 
 from harness import CALM, ROOT, Cluster, retry, take_port, wait_for
 from redis_state import RedisState
-from resp import RespError
+from resp import RespError, encode
 
 FOLDER = os.path.join(ROOT, 'tests', 'compat')
 ELAPSED = ('ttl_ms', 'held_ms', 'waited_ms', 'ttl_left_ms', 'heard_ms', 'oldest_ms', 'idle', 'inactive')
@@ -72,8 +72,10 @@ def snapshot_each_node(say, nodes):
             elif 'queue_node' in services_of(node):
                 say('XADD', 'filler', 'MAXLEN', 0, '*', 'text', 'x' * 200000)
             else:
-                for _ in range(20):
-                    say('LOCK.RELEASE', 'filler', say('LOCK.ACQUIRE', 'filler', 'EXCLUSIVE', 'META', 'x' * 4096)['lock_id'])
+                with node.client(timeout=30) as client:
+                    client.send(b''.join(encode('LOCK.ACQUIRE', f'filler {number}', 'SHARED', 'TTL', 100, 'META', 'x' * 4096) for number in range(200)))
+                    for _ in range(200):
+                        client.read()
 
 
 def split_database(command):

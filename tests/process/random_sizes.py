@@ -37,7 +37,8 @@ ON_ALL_PATHS = [
 # These run as one pipeline, because they depend on their connection or are costly.
 IN_ONE_PIPELINE = [
     ('CLIENT SETNAME blob; CLIENT GETNAME', [63]),
-    ('WATCH numbers; SET size value / GET size; MULTI; INCR a; EXEC', [1023, 200_000]),
+    ('WATCH numbers; SET size value / GET size; MULTI; INCR a; EXEC', [1023]),
+    ('WATCH pieces; MSET pieces / MGET pieces; MULTI; INCR a; EXEC; DEL pieces', [MIB]),
     ('MULTI; increments; EXEC', [10_000]),
     ('MULTI; RPUSH a half; RPUSH a half; LPOP a; LPOP a; EXEC', [2 * MIB, 3 * MIB]),
     ('SET a blob; MULTI; SET a value; GET a; EXEC', [16 * MIB]),
