@@ -66,7 +66,8 @@ def command(port: str, *arguments: str) -> str:
 
 
 def cpu_ms(port: str) -> float:
-    pid = command(port, 'INFO', 'server').split('process_id:')[1].split()[0]
+    listener = subprocess.check_output(['ss', '-Hltnp', f'sport = :{port}'], text=True)
+    pid = listener.split('pid=')[1].split(',')[0]
     with open(f'/proc/{pid}/schedstat') as statistics:
         return int(statistics.read().split()[0]) / 1e6
 

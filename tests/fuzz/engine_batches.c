@@ -15,6 +15,7 @@ static struct one_node nodes[2];
 /* A check after every event would take much of the time, so the nodes are checked after each round instead. */
 static void configure(struct node_options *options)
 {
+    options->work_ceiling_ms = 10;
     options->sim_checks = false;
 }
 

@@ -26,6 +26,7 @@ static void configure(struct node_options *options)
     options->groups = 1;
     options->version_max = version;
     options->cache_memory_bytes = KEY_MEMORY_BYTES;
+    options->work_ceiling_ms = 10;
     options->sim_checks = false; /* A check after every event would take most of the time. */
 }
 

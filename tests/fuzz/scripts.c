@@ -9,15 +9,22 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 /* The engines are shared by all inputs, to check that no script leaves state that the next one can see. */
 static struct scripts *scripts[2];
 
-/* Runs the script as cluster version 8 does, and checks that the next run would see no trace of it. */
-static void run_from_image(slice_t text, const slice_t args[2])
+/* Runs the script as the command engine does, and checks that the next run would see no trace of it. */
+static void run_from_image(slice_t text, const slice_t args[2], struct ceiling ceiling)
 {
     char sha[SCRIPT_SHA_BYTES + 1];
     struct fake_host host = {0};
     struct buf reply = {0};
+    int64_t work = ceiling.work > 0 ? ceiling.work : SCRIPT_WORK;
     script_sha(text, sha);
-    struct script_request request = {
-        .text = text, .keys = args, .n_keys = 1, .args = args + 1, .n_args = 1, .sha = sha};
+    struct script_request request = {.text = text,
+                                     .keys = args,
+                                     .n_keys = 1,
+                                     .args = args + 1,
+                                     .n_args = 1,
+                                     .sha = sha,
+                                     .work = &work,
+                                     .ceiling = ceiling};
     scripts_run(scripts[0], &request, &(struct script_host){&host, fake_host_call}, &reply);
     scripts_check_restore(scripts[0], sha);
     fake_host_fini(&host);
@@ -37,7 +44,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         fake_host_fini(&host);
     }
     syn_assert(slice_eq(buf_slice(&reply[0]), buf_slice(&reply[1])));
-    run_from_image(text, args);
+    run_from_image(text, args, (struct ceiling){0});
+    run_from_image(text, args, (struct ceiling){SCRIPT_WORK / 8, SCRIPT_MEMORY_BYTES});
     bool compiles = scripts_compile(scripts[0], text, &error);
     syn_assert(compiles == (error.len == 0));
     syn_assert(compiles || slice_eq(buf_slice(&error), buf_slice(&reply[0])));

@@ -4,7 +4,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/scripts/scripts.h"
+#include "nodes/keyspace/ceiling.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,7 +14,8 @@
 
 enum { CLIENTS = 12, LOCKER = CLIENTS + 1 };
 
-#define ENDLESS "\"redis.call('INCR', KEYS[1]) while true do end\""
+/* Each client has a text of its own, so that no script is restrained. */
+#define ENDLESS "\"redis.call('INCR', KEYS[1]) while true do end -- %d\""
 
 static struct one_node o;
 static uint64_t last_turn, scripts_run_batch, most_in_a_turn, scripts_run_so_far, work_seen, scripts_before_lock;
@@ -53,7 +54,7 @@ static void commit_scripts_then_lock(bool in_transactions)
     o.slow_disk = true;
     for (conn_id_t id = 1; id <= CLIENTS; id++) {
         snprintf(text, sizeof text, "%sEVAL " ENDLESS " 1 k%d\r\n%s", in_transactions ? "MULTI\r\n" : "", (int)id,
-                 in_transactions ? "EXEC\r\n" : "");
+                 (int)id, in_transactions ? "EXEC\r\n" : "");
         one_send(&o, id, text);
     }
     one_run(&o, 10);
@@ -68,7 +69,8 @@ static void assert_each_ran_once(void)
     char text[32];
     assert_non_null(strstr(one_take(&o, LOCKER), "token"));
     for (conn_id_t id = 1; id <= CLIENTS; id++) {
-        assert_non_null(strstr(one_take(&o, id), "the script was ended"));
+        const char *reply = one_take(&o, id);
+        assert_true(strstr(reply, "the script was ended") != NULL || strstr(reply, "earlier writes remain") != NULL);
         snprintf(text, sizeof text, "GET k%d", (int)id);
         assert_string_equal(one_ask(&o, id, text), "$1\r\n1\r\n");
     }
@@ -76,11 +78,16 @@ static void assert_each_ran_once(void)
     assert_int_equal(most_in_a_turn, 1);
 }
 
+static void low_ceiling(struct node_options *n)
+{
+    n->work_ceiling_ms = SCRIPT_WORK / CEILING_WORK_PER_MS;
+}
+
 static void test_a_lock_waits_for_one_script_per_group(void **state)
 {
     (void)state;
     for (int in_transactions = 0; in_transactions < 2; in_transactions++) {
-        begin(NULL);
+        begin(low_ceiling);
         commit_scripts_then_lock(in_transactions);
         assert_each_ran_once();
         assert_in_range(scripts_before_lock, 1, o.options.groups);
@@ -108,12 +115,15 @@ static void test_an_older_cluster_keeps_the_order(void **state)
 static void test_compiling_is_spread_over_turns(void **state)
 {
     (void)state;
-    enum { TEXTS = 6, TEXT_BYTES = 60000 };
+    enum { TEXTS = 6, TERMS = 3000 };
     begin(NULL);
     struct buf all = {0};
     for (int i = 0; i < TEXTS; i++) {
-        buf_printf(&all, "*3\r\n$6\r\nSCRIPT\r\n$4\r\nLOAD\r\n$%d\r\nreturn %d%*s\r\n", TEXT_BYTES, i, TEXT_BYTES - 8,
-                   "");
+        buf_append_str(&all, "SCRIPT LOAD \"return ");
+        for (int k = 0; k < TERMS; k++) {
+            buf_append_str(&all, "a or ");
+        }
+        buf_printf(&all, "%d\"\r\n", i);
     }
     buf_put_u8(&all, 0);
     uint64_t turn = o.node->turn_no;
@@ -125,12 +135,37 @@ static void test_compiling_is_spread_over_turns(void **state)
     one_stop(&o);
 }
 
+static void test_a_snapshot_holds_the_ceiling_and_its_restraints(void **state)
+{
+    (void)state;
+    begin(low_ceiling);
+    one_ask(&o, 1, "EVAL \"while true do end\" 0");
+    one_run(&o, 100);
+    uint32_t restraining = 0;
+    for (uint32_t i = 0; i < o.options.groups; i++) {
+        struct engine_machine *m = engine_machine(&o.node->groups[i]), *copy = ENGINE_MACHINE.create(o.node, i);
+        struct buf piece = {0};
+        uint8_t id = 0;
+        ENGINE_MACHINE.snapshot_begin(m, FEATURE_LONG_COMMANDS, NULL, NULL);
+        ENGINE_MACHINE.snapshot_step(m, LIMIT_FRAME_BYTES, &piece, &id);
+        assert_true(ENGINE_MACHINE.restore_piece(copy, id, buf_slice(&piece)) && ENGINE_MACHINE.restore_end(copy));
+        assert_int_equal(copy->ceiling.chosen.work_ms, o.options.work_ceiling_ms);
+        assert_int_equal(ENGINE_MACHINE.digest(copy), ENGINE_MACHINE.digest(m));
+        restraining += runaways_exist(&copy->ceiling, copy->now_ms);
+        ENGINE_MACHINE.free(copy);
+        buf_fini(&piece);
+    }
+    assert_int_equal(restraining, 1);
+    one_stop(&o);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_lock_waits_for_one_script_per_group),
         cmocka_unit_test(test_an_older_cluster_keeps_the_order),
         cmocka_unit_test(test_compiling_is_spread_over_turns),
+        cmocka_unit_test(test_a_snapshot_holds_the_ceiling_and_its_restraints),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,7 +13,7 @@ ON_PBFT = """
     test_status test_stream_keys test_stream_sizes test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
-    test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
+    test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_pubsub test_pubsub_faults test_keyspace_events
     test_cli_data.test_queues_are_listed_and_purged
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
@@ -41,6 +41,7 @@ BY_TLS = """
 # default tier covers its feature. run.py prints both times.
 FULL_ONLY = [
     'test_large_units.test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing',
+    'test_ceiling.test_ordinary_scripts_wait_for_a_long_one',
     'test_cache_track.test_a_read_that_overlaps_a_write_is_invalidated_in_time',
     'test_cache_track.test_a_write_between_the_batches_of_an_mget_is_invalidated',
     'test_cache_track.test_an_invalidation_follows_a_reply_that_waited_behind_a_large_value',

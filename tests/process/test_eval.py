@@ -183,7 +183,7 @@ def test_errors_of_script_commands():
 
 
 def test_what_a_script_may_not_do():
-    with Cluster(3, HEAVY, sharded=True) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, {**HEAVY, 'WORK_CEILING': '20'}, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', 'k', 1)
         if not PBFT:  # PBFT has only one group.
@@ -204,9 +204,9 @@ def test_what_a_script_may_not_do():
 
 def test_long_values_count_as_work():
     """Commands on a 1 MB value count towards the work limit by its size. A million of them would take minutes."""
-    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(1, env={'WORK_CEILING': '20'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
-        client.cmd('SET', 'k', 'x' * VALUE_BYTES_MAX)
+        client.cmd('SET', 'k', 'x' * 1000000)
         for command in ("'SETBIT', KEYS[1], i, 1", "'BITCOUNT', KEYS[1]", "'COPY', KEYS[1], KEYS[2], 'REPLACE'", "'STRLEN', KEYS[1]"):
             refused('more work', client.cmd, 'EVAL', f"for i = 1, 1e6 do redis.call({command}) end", 2, 'k', '{k}2')
 
@@ -438,15 +438,16 @@ def test_a_script_without_keys_runs_where_locks_are():
 
 
 def test_the_scripts_of_a_transaction_share_one_work_limit():
-    """A transaction's scripts share one work limit, or 10,000 endless ones would stall replicas for 15 minutes."""
-    with Cluster(1) as cluster, cluster.nodes[0].client(timeout=30) as client:
+    """A transaction's scripts share one work limit, or 10,000 endless ones would stall replicas for a day."""
+    needs_one_program('before cluster version 9, the transaction continues')
+    with Cluster(1, env={'WORK_CEILING': '20'}) as cluster, cluster.nodes[0].client(timeout=30) as client:
         wait_raised(cluster)
         client.cmd('MULTI')
         for _ in range(1000):
             client.cmd('EVAL', 'while true do end', 0)
         client.cmd('SET', 'k', 'v')
-        *ended, last = client.cmd('EXEC')
-        assert last == 'OK' and all('more work' in error.text for error in ended)
+        refused('nothing was done', client.cmd, 'EXEC')
+        assert client.cmd('GET', 'k') is None
 
 
 def test_scripts_are_there_after_all_nodes_restart():

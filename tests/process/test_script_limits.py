@@ -52,14 +52,15 @@ def test_a_node_that_could_not_run_scripts_does_not_start():
 
 def test_endless_scripts_run_once_each_and_locks_go_on():
     endless = "redis.call('INCR', KEYS[1]) while true do end"
-    with Cluster(3, env={**CALM, 'REQUEST_TIMEOUT': str(int(60000 * SLOW))}) as cluster:
+    with Cluster(3, env={**CALM, 'WORK_CEILING': '20', 'REQUEST_TIMEOUT': str(int(60000 * SLOW))}) as cluster:
         wait_raised(cluster)
         clients = [cluster.nodes[i % 3].client(timeout=60) for i in range(12)]
         for i, client in enumerate(clients):
-            script = encode('EVAL', endless, 1, f'k{i}')
+            script = encode('EVAL', f'{endless} -- {i}', 1, f'k{i}')  # Different scripts are not restrained.
             client.send(script if i % 2 else encode('MULTI') + script + encode('EXEC'))
         acquire(cluster.nodes[1].client(timeout=60), 'report')
         for i, client in enumerate(clients):
-            reply = client.read() if i % 2 else [client.read() for _ in range(3)][2][0]
-            assert isinstance(reply, RespError) and 'the script was ended' in reply.text, reply
+            reply = client.read() if i % 2 else [client.read() for _ in range(3)][2]
+            reply = reply[0] if isinstance(reply, list) else reply  # Before cluster version 9, EXEC continues.
+            assert isinstance(reply, RespError) and ('wrote stays' in reply.text or 'writes remain' in reply.text), reply
             assert client.cmd('GET', f'k{i}') == '1'

@@ -101,6 +101,14 @@ slice_t fake_run(struct scripts *s, struct fake_host *h, slice_t text, const sli
                                      .n_keys = n_keys,
                                      .args = n_args > 0 ? args + n_keys : NULL,
                                      .n_args = n_args - n_keys};
+    char sha[SCRIPT_SHA_BYTES + 1];
+    int64_t work = h->ceiling.work;
+    if (work > 0) {
+        script_sha(text, sha);
+        request.sha = sha;
+        request.work = &work;
+        request.ceiling = h->ceiling;
+    }
     buf_clear(reply);
     scripts_run(s, &request, &host, reply);
     return buf_slice(reply);

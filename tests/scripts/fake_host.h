@@ -10,6 +10,7 @@ enum { FAKE_KEYS = 64 };
 
 /* The host's keys and values. A zeroed struct is an empty host. */
 struct fake_host {
+    struct ceiling ceiling; /* If this is zero, fake_run() follows the cluster versions before 8. */
     struct {
         struct buf key, value;
         bool exists;

@@ -70,16 +70,15 @@ static bool begins(slice_t s, const char *with)
     return s.len >= strlen(with) && memcmp(s.ptr, with, strlen(with)) == 0;
 }
 
-static void test_endless(void **state)
+static void assert_all_end(const char *const *texts, size_t count)
 {
-    (void)state;
     struct buf text = {0};
-    for (size_t i = 0; i < sizeof endless / sizeof endless[0]; i++) {
+    for (size_t i = 0; i < count; i++) {
         buf_clear(&text);
-        buf_printf(&text, "redis.call('set', 'count', %zu) %s", i, endless[i]);
+        buf_printf(&text, "redis.call('set', 'count', %zu) %s", i, texts[i]);
         slice_t got = fake_run(scripts, &host, buf_slice(&text), NULL, 0, 0, &reply);
         if (!begins(got, "-ERR the script was ended: it ")) {
-            fail_msg("%s\n  gave %.*s", endless[i], (int)got.len, (const char *)got.ptr);
+            fail_msg("%s\n  gave %.*s", texts[i], (int)got.len, (const char *)got.ptr);
         }
         got = fake_run(scripts, &host, SLICE_LIT("return tonumber(redis.call('get', 'count'))"), NULL, 0, 0, &reply);
         buf_clear(&text);
@@ -87,6 +86,12 @@ static void test_endless(void **state)
         assert_true(slice_eq(got, buf_slice(&text)));
     }
     buf_fini(&text);
+}
+
+static void test_endless(void **state)
+{
+    (void)state;
+    assert_all_end(endless, sizeof endless / sizeof endless[0]);
 }
 
 /* Lua stops these deeply nested or oversized operations itself, with an error that a script can catch. */
@@ -148,10 +153,51 @@ static void test_garbage(void **state)
     assert_true(slice_eq(got, SLICE_LIT(":1\r\n")));
 }
 
+static void test_under_a_ceiling(void **state)
+{
+    static const char *const more[] = {
+        "local s = string.rep(' ', 1e6) while true do local x = tonumber(s) end",
+        "local s = '1' .. string.rep(' ', 1e6) while true do local x = s + 1 end",
+        "local s = string.rep(' ', 1e6) while true do struct.size(s) end",
+        "local s = string.rep('a', 1e6) .. '.' while true do string.find('', s) end",
+        "local s = string.rep('\\n', 1e6) while true do redis.error_reply(s) end",
+        "local f = loadstring('local a ' .. string.rep('a = 1 ', 3e4) .. 'a()') while true do pcall(f) end",
+        "loadstring('return ' .. string.rep('a or ', 6e4) .. 'a')",
+        "loadstring('if a then ' .. string.rep('elseif a then ', 3e4) .. 'end')",
+    };
+    host.ceiling = (struct ceiling){SCRIPT_WORK / 4, SCRIPT_MEMORY_BYTES};
+    test_endless(state);
+    assert_all_end(more, sizeof more / sizeof more[0]);
+    host.ceiling.work = 10 * SCRIPT_WORK;
+    test_depth(state);
+    test_garbage(state);
+}
+
+/* A ceiling replaces the search for plain text and the buffers of Lua's libraries, which must not change a result. */
+static void test_a_ceiling_changes_no_string(void **state)
+{
+    (void)state;
+    slice_t text = SLICE_LIT(
+        "local r = {} for _, n in ipairs{0, 1, 31, 32, 63, 64, 65, 8191, 8192, 8193, 20000} do "
+        "local s = (('x'):rep(n) .. 'a'):rep(3) .. 'b' "
+        "for _, p in ipairs{'', 'a', 'ab', 'abc', 'ba', 'xab', 'z'} do r[#r + 1] = s:find(p, 2, true) or 0 end "
+        "r[#r + 1] = s:gsub('a', function() pcall(table.concat, {s, s, {}}) return s:upper():reverse() end) "
+        "r[#r + 1] = string.format('%d%s%q%s', n, s, s, tostring(s == s:lower() and s < s .. 'a')) end "
+        "return redis.sha1hex(table.concat(r, ','))");
+    struct buf expected = {0};
+    host.ceiling = (struct ceiling){0};
+    assert_true(begins(fake_run(scripts, &host, text, NULL, 0, 0, &expected), "$40"));
+    host.ceiling = (struct ceiling){SCRIPT_WORK, SCRIPT_MEMORY_BYTES};
+    assert_true(slice_eq(fake_run(scripts, &host, text, NULL, 0, 0, &reply), buf_slice(&expected)));
+    buf_fini(&expected);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_endless), cmocka_unit_test(test_depth),
-                                       cmocka_unit_test(test_replies), cmocka_unit_test(test_garbage)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_endless),         cmocka_unit_test(test_depth),
+        cmocka_unit_test(test_replies),         cmocka_unit_test(test_garbage),
+        cmocka_unit_test(test_under_a_ceiling), cmocka_unit_test(test_a_ceiling_changes_no_string)};
     scripts = scripts_new(NULL);
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     scripts_free(scripts);

@@ -98,16 +98,18 @@ static void test_earlier_scripts_leave_no_trace(void **state)
     buf_fini(&ignored);
 }
 
-/* Runs a script as cluster version 8 does. Its reply, the work left and the work of compiling replace `out`. */
+static struct ceiling ceiling;
+
+/* Runs a script as the command engine does. Its reply, the work left and the work of compiling replace `out`. */
 static bool run_by_sha(struct scripts *s, slice_t text, struct buf *out)
 {
     char sha[SCRIPT_SHA_BYTES + 1];
     struct fake_host empty = {0};
-    int64_t work = SCRIPT_WORK / 4;
+    int64_t work = ceiling.work > 0 ? ceiling.work : SCRIPT_WORK / 4;
     script_sha(text, sha);
     buf_clear(out);
     struct script_outcome outcome =
-        scripts_run(s, &(struct script_request){.text = text, .work = &work, .sha = sha, .seed = 7},
+        scripts_run(s, &(struct script_request){.text = text, .work = &work, .sha = sha, .seed = 7, .ceiling = ceiling},
                     &(struct script_host){&empty, fake_host_call}, out);
     assert_true(outcome.compiled);
     buf_put_u64(out, (uint64_t)work);
@@ -170,6 +172,15 @@ static void test_field_names_survive_a_collection(void **state)
     assert_memory_equal(reply[0].ptr, "$4\r\nPONG\r\n", 10);
 }
 
+/* The images that the earlier tests have left are of cluster version 8, and must not be used. */
+static void test_the_same_holds_under_a_ceiling(void **state)
+{
+    ceiling = (struct ceiling){SCRIPT_WORK / 8, SCRIPT_MEMORY_BYTES};
+    test_an_image_changes_no_result_and_no_price(state);
+    test_a_repeated_script_starts_from_its_image(state);
+    test_field_names_survive_a_collection(state);
+}
+
 static void test_the_cache_of_images_is_bounded(void **state)
 {
     (void)state;
@@ -190,6 +201,7 @@ int main(void)
                                        cmocka_unit_test(test_an_image_changes_no_result_and_no_price),
                                        cmocka_unit_test(test_a_repeated_script_starts_from_its_image),
                                        cmocka_unit_test(test_field_names_survive_a_collection),
+                                       cmocka_unit_test(test_the_same_holds_under_a_ceiling),
                                        cmocka_unit_test(test_the_cache_of_images_is_bounded)};
     for (int i = 0; i < 2; i++) {
         scripts[i] = scripts_new(NULL);

@@ -31,7 +31,7 @@ UNREACHED = {'abort', 'assert_fail', 'errno_location', 'exit', 'fclose', 'feof',
              'strerror', 'ungetc', 'vfprintf', 'vsnprintf'}
 CORE = ('luaH_get', 'luaH_getnum', 'luaH_getstr', 'luaH_set', 'luaH_setnum', 'luaH_setstr', 'luaH_next', 'luaH_getn', 'luaS_newlstr',
         'luaD_precall', 'luaD_throw', 'luaD_poscall', 'luaL_addlstring', 'luaL_prepbuffer', 'lua_pcall', 'lua_resume', 'lua_tointeger', 'lua_checkstack',
-        'lua_setmetatable', 'luaL_addvalue', 'luaL_pushresult', 'luaC_step', 'luaK_concat', 'luaK_infix')
+        'lua_setmetatable', 'luaL_addvalue', 'luaL_pushresult', 'luaC_step', 'luaD_call', 'luaK_concat', 'luaK_infix')
 # cjson scans every string that it fetches, so its calls to these functions are metered too.
 JSON = ('lua_tolstring', 'luaL_checklstring')
 # The libraries that give access to files, processes and clocks are not linked at all.

@@ -281,6 +281,14 @@ groups:
           description: Writes will be answered with -OOM. Delete keys, give them times to live, or raise CACHE_MEMORY.
           runbook_url: *runbook
 
+      - alert: SynaxisCeilingReached
+        expr: max by (cluster, namespace, job) (increase(synaxis_ceiling_reached_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: a script or transaction in cluster {{ or $labels.cluster $labels.job }} was stopped, and may be half done
+          description: The log event "ceiling" names the script. Check its keys, and fix it or raise WORK_CEILING or SCRIPT_MEMORY.
+          runbook_url: *runbook
+
       - alert: SynaxisMemoryNearLimit
         expr: process_resident_memory_bytes / on (cluster, namespace, job, instance) (synaxis_memory_limit_bytes > 0) > 0.9
         for: 5m

@@ -365,6 +365,20 @@ tests:
           - {labels: '{job="x"}', value: 1}
           - {labels: '{job="y"}', value: 1}
 
+  - name: a script that all replicas stop raises one alert, which ends
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_ceiling_reached_total{cluster="a",instance="n1"}', values: 0+0x5 1+0x30}
+      - {series: 'synaxis_ceiling_reached_total{cluster="a",instance="n2"}', values: 0+0x5 1+0x30}
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing",alertname="SynaxisCeilingReached"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{}', value: 1}
+      - expr: count(ALERTS{alertname="SynaxisCeilingReached"})
+        eval_time: 30m
+        exp_samples: []
+
   - name: a backlog that shrinks while its partitions move to another leader
     interval: 1m
     input_series:

@@ -93,7 +93,7 @@ static bool is_in_set(uint8_t c, const uint8_t *set, const uint8_t *end)
     const uint8_t *last = end - 1;
     bool is_in = set[1] != '^';
     for (const uint8_t *p = set + (is_in ? 1 : 2); p < last;) {
-        meter_charge(1);
+        meter_charge_by_version(1, 2);
         if (*p == '%') {
             if (is_of_class(c, p[1])) {
                 return is_in;
@@ -113,7 +113,7 @@ static bool is_in_set(uint8_t c, const uint8_t *set, const uint8_t *end)
 
 static bool item_matches(const struct matcher *m, const uint8_t *s, const uint8_t *item, const uint8_t *end)
 {
-    meter_charge(WORK_ITEM);
+    meter_charge_by_version(WORK_ITEM, 2 * WORK_ITEM);
     if (s >= m->text_end) {
         return false;
     }
@@ -208,7 +208,7 @@ static const uint8_t *match_balanced(const struct matcher *m, const uint8_t *s, 
         return NULL;
     }
     for (size_t open = 1; ++s < m->text_end;) {
-        meter_charge(1);
+        meter_charge_by_version(1, 2);
         if (*s == delimiters[1]) {
             if (--open == 0) {
                 return s + 1;
@@ -261,7 +261,7 @@ static const uint8_t *match_rest(struct matcher *m, const uint8_t *s, const uint
 {
     const uint8_t *found = NULL;
     while (*p != 0) {
-        meter_charge(WORK_ITEM);
+        meter_charge_by_version(WORK_ITEM, 2 * WORK_ITEM);
         if (*p == '(') {
             return p[1] == ')' ? open_capture(m, s, p + 2, POSITION) : open_capture(m, s, p + 1, OPEN);
         }

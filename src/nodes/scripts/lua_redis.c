@@ -48,7 +48,7 @@ static bool collect_args(lua_State *L, slice_t *argv, int n)
         argv[i - 1] = slice_of(argument + 1, argument->size);
         bytes += argument->size;
     }
-    meter_charge(bytes / 4 + (uint64_t)n * WORK_CALL);
+    meter_charge((meter->has_ceiling ? bytes / 32 : bytes / 4) + (uint64_t)n * WORK_CALL);
     return true;
 }
 
@@ -56,7 +56,7 @@ static bool collect_args(lua_State *L, slice_t *argv, int n)
 static void charge_command(struct scripts *s)
 {
     if (s->meter.has_ceiling) {
-        meter_charge(WORK_COMMAND + s->reply.len / 4 + s->host_work * METER_UNITS_PER_WORK);
+        meter_charge(WORK_COMMAND / 2 + s->reply.len / 4 + s->host_work * METER_UNITS_PER_WORK);
         return;
     }
     uint64_t work = WORK_COMMAND + s->reply.len / 4 + s->host_work;
@@ -131,7 +131,7 @@ static int redis_error_reply(lua_State *L)
         const char *text = lua_tostring(L, 1);
         text += text[0] == '-';
         size_t size = strlen(text);
-        meter_charge(meter->has_ceiling ? size : 0);
+        meter_charge_by_version(0, size);
         while (size > 0 && (text[size - 1] == '\n' || text[size - 1] == '\r')) {
             size--;
         }

@@ -35,12 +35,36 @@ static size_t start_arg(lua_State *L, size_t size)
     return at <= 0 ? 0 : (size_t)at - 1 > size ? size : (size_t)at - 1;
 }
 
+/* Works like memmem() for a needle that is not empty, and charges for the bytes before the match. Skipping to the
+ * needle's first byte is much faster if that byte is rare. */
+static const uint8_t *find_bytes(const uint8_t *from, const uint8_t *end, slice_t needle)
+{
+    enum { SKIPPED_BYTES_PER_WORK = 24, RARE_BYTES = 64 };
+    for (size_t skipped = RARE_BYTES; skipped >= RARE_BYTES; from++) {
+        const uint8_t *first = memchr(from, needle.ptr[0], (size_t)(end - from));
+        skipped = (size_t)((first != NULL ? first : end) - from);
+        meter_charge(WORK_CALL + (skipped + needle.len) / SKIPPED_BYTES_PER_WORK);
+        if (first == NULL || (size_t)(end - first) < needle.len) {
+            return NULL;
+        }
+        if (memcmp(first, needle.ptr, needle.len) == 0) {
+            return first;
+        }
+        from = first;
+    }
+    const uint8_t *found = memmem(from, (size_t)(end - from), needle.ptr, needle.len);
+    meter_charge((size_t)((found != NULL ? found : end) - from) / 2);
+    return found;
+}
+
 static int find_plain(lua_State *L, slice_t text, slice_t needle, size_t start)
 {
-    const uint8_t *found =
-        needle.len == 0 ? text.ptr + start : memmem(text.ptr + start, text.len - start, needle.ptr, needle.len);
-    size_t end = found != NULL && meter->has_ceiling ? (size_t)(found - text.ptr) : text.len;
-    meter_charge(WORK_CALL + (end - start) / (meter->has_ceiling && needle.len == 1 ? 16 : 2) + needle.len);
+    const uint8_t *found = text.ptr + start;
+    meter_charge_by_version(WORK_CALL + (text.len - start) / 2 + needle.len, 0);
+    if (needle.len > 0) {
+        found = meter->has_ceiling ? find_bytes(found, text.ptr + text.len, needle)
+                                   : memmem(found, text.len - start, needle.ptr, needle.len);
+    }
     if (found == NULL) {
         lua_pushnil(L);
         return 1;
@@ -54,7 +78,7 @@ static int search(lua_State *L, bool is_find)
 {
     slice_t text = text_arg(L, 1), pattern_text = text_arg(L, 2);
     size_t start = start_arg(L, text.len);
-    meter_charge(meter->has_ceiling ? pattern_text.len : 0);
+    meter_charge_by_version(0, pattern_text.len);
     if (is_find && (lua_toboolean(L, 4) || strpbrk((const char *)pattern_text.ptr, "^$*+?.([%-") == NULL)) {
         return find_plain(L, text, pattern_text, start);
     }

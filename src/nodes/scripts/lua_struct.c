@@ -108,7 +108,7 @@ static struct format format_of(lua_State *L)
 {
     size_t size = 0;
     const char *options = luaL_checklstring(L, 1, &size);
-    meter_charge(meter->has_ceiling ? size * WORK_CALL : 0);
+    meter_charge_by_version(0, size * WORK_CALL);
     return (struct format){L, options, false, 1};
 }
 

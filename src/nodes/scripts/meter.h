@@ -51,6 +51,12 @@ static inline void meter_charge(uint64_t work)
     }
 }
 
+/* Charges `work` under a ceiling, and otherwise the price that earlier cluster versions have fixed. */
+static inline void meter_charge_by_version(uint64_t earlier_work, uint64_t work)
+{
+    meter_charge(meter->has_ceiling ? work : earlier_work);
+}
+
 /* Under a ceiling, this many units of the meter count as one unit of a command's work, so that an endless script
  * pauses a node for about as long whether it computes or calls commands. */
 enum { METER_UNITS_PER_WORK = 2 };

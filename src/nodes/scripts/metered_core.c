@@ -19,7 +19,7 @@
 
 /* Collision chains are charged only in tables with at least 2^CHAINS_FROM hash slots (Lua's "nodes"), and rehashing
  * only from 2^GROWS_FROM. In smaller tables both are cheap. WORK_HOP is the charge for one step along a chain. */
-enum { CHAINS_FROM = 4, GROWS_FROM = 8, WORK_HOP = 2, WORK_PER_BYTE = 4 };
+enum { CHAINS_FROM = 4, GROWS_FROM = 8, WORK_HOP = 2, WORK_PER_BYTE = 4, WORK_NEXT = 48, WORK_NESTED_CALL = 64 };
 
 /* Returns the index of the node at which a key's collision chain starts, as mainposition() in Lua's ltable.c does. */
 static uint32_t main_position(uint32_t log2_nodes, uint64_t key, int32_t type)
@@ -137,7 +137,7 @@ static void charge_growth(const struct lua_table *t, uint32_t log2_nodes)
 /* Works like charge_growth(), but counts exactly, because its estimate is far off for millions of keys. */
 static void charge_exact_growth(const struct lua_table *t, uint32_t log2_nodes)
 {
-    enum { WORK_NODE = 32 };
+    enum { WORK_NODE = 128 };
     uint32_t *used = xcalloc((size_t)1 << log2_nodes, sizeof *used);
     uint64_t pairs = 0, nodes = UINT64_C(1) << t->log2_nodes;
     for (uint64_t i = 0; i < nodes; i++) {
@@ -244,7 +244,7 @@ int luaH_next(struct lua_State *L, struct lua_table *t, struct lua_value *key)
     uint64_t from = index_of(t, key);
     int found = core_luaH_next(L, t, key);
     uint64_t to = found ? index_of(t, key) : (uint64_t)t->array_size + (1ULL << t->log2_nodes);
-    meter_charge(WORK_CALL + (to > from ? to - from : 0));
+    meter_charge((meter->has_ceiling ? WORK_NEXT : WORK_CALL) + (to > from ? to - from : 0));
     return found;
 }
 
@@ -259,6 +259,7 @@ int luaH_getn(struct lua_table *t)
         }
     }
     int n = core_luaH_getn(t);
+    meter_charge_by_version(0, (uint64_t)(31 - __builtin_clz((unsigned)n | 1)) * WORK_HOP * 2); /* a binary search */
     meter_charge(WORK_CALL + (tried > INT_MAX ? (uint64_t)n * WORK_CALL : 0));
     return n;
 }
@@ -275,6 +276,13 @@ int luaD_precall(struct lua_State *L, struct lua_value *function, int results)
 {
     charge_values(L, function);
     return core_luaD_precall(L, function, results);
+}
+
+/* Lua calls the iterator of a `for` loop, a metamethod or a comparison this way, which bypasses the wrapper above. */
+void luaD_call(struct lua_State *L, struct lua_value *function, int results)
+{
+    meter_charge_by_version(0, WORK_NESTED_CALL);
+    core_luaD_call(L, function, results);
 }
 
 int luaD_poscall(struct lua_State *L, struct lua_value *first)

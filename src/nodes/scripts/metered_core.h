@@ -32,11 +32,13 @@ int luaH_getn(struct lua_table *t);
 struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size);
 int luaD_precall(struct lua_State *L, struct lua_value *function, int results);
 int luaD_poscall(struct lua_State *L, struct lua_value *first);
+void luaD_call(struct lua_State *L, struct lua_value *function, int results);
 void luaC_step(struct lua_State *L);
 void luaK_concat(struct lua_compilation *function, int *list, int other);
 void luaK_infix(struct lua_compilation *function, int operation, struct lua_expression *left);
 
 /* Lua's original functions, which the wrappers call. */
+extern void core_luaD_call(struct lua_State *L, struct lua_value *function, int results);
 extern void core_luaC_step(struct lua_State *L);
 extern void core_luaK_concat(struct lua_compilation *function, int *list, int other);
 extern void core_luaK_infix(struct lua_compilation *function, int operation, struct lua_expression *left);

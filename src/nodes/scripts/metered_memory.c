@@ -47,7 +47,7 @@ static struct lua_string *intern_long_string(lua_State *L, const char *bytes, si
  * string with its whole chain. */
 struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size)
 {
-    enum { LARGE_BYTES = 4096 };
+    enum { LARGE_BYTES = 4096, CACHED_STRINGS = 64 * 1024, WORK_CACHE_MISS = 64 };
     if (size >= LONG_STRING_BYTES && meter->has_ceiling) {
         return intern_long_string(L, bytes, size);
     }
@@ -60,7 +60,9 @@ struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t s
         at = at->next;
         hops++;
     }
-    meter_charge(WORK_CALL + hops * WORK_TEXT);
+    /* A table of strings that exceeds the processor's caches makes every step much slower. */
+    bool is_slow = all->strings_size > CACHED_STRINGS && meter->has_ceiling;
+    meter_charge(is_slow ? (hops + 1) * WORK_CACHE_MISS : WORK_CALL + hops * WORK_TEXT);
     if (size >= LARGE_BYTES && arena_used(meter->arena) > meter->collect_at) {
         /* Garbage is collected in the instruction hook, which normally runs every 50 instructions. Run it at the next
          * one, because a few more large strings could fill the arena. */
@@ -104,7 +106,7 @@ void luaL_addlstring(luaL_Buffer *b, const char *bytes, size_t size)
 
 char *luaL_prepbuffer(luaL_Buffer *b)
 {
-    meter_charge(LUAL_BUFFERSIZE);
+    meter_charge_by_version(LUAL_BUFFERSIZE, 2 * LUAL_BUFFERSIZE);
     if (!meter->has_ceiling) {
         return core_luaL_prepbuffer(b);
     }

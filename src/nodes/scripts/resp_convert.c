@@ -144,7 +144,7 @@ static slice_t text_at(lua_State *L, int index)
 /* Charges for `more` bytes of the reply, and returns true if there is room for them. */
 static bool fits(const struct writer *w, size_t more)
 {
-    meter_charge(meter->has_ceiling ? more : 0);
+    meter_charge_by_version(0, more);
     return w->out->len + more + 32 <= w->end;
 }
 
