@@ -32,6 +32,7 @@ WORKDIR /var/lib/synaxis
 VOLUME /var/lib/synaxis
 EXPOSE 7379 7380 8000
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=5s --start-period=60s CMD ["synaxis", "healthcheck"]
+# The retries outlast a command that blocks the node until the default WORK_CEILING.
+HEALTHCHECK --interval=5s --timeout=5s --retries=8 --start-period=60s CMD ["synaxis", "healthcheck"]
 ENTRYPOINT ["synaxis"]
 CMD ["server"]

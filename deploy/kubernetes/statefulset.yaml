@@ -52,6 +52,7 @@ spec:
             - name: SYNAXIS_CLUSTER_NODES
               value: synaxis-0.synaxis-nodes:7380,synaxis-1.synaxis-nodes:7380,synaxis-2.synaxis-nodes:7380
             - {name: SYNAXIS_RESP_PORT, value: "7379"}
+            - {name: SYNAXIS_PROBE_PORT, value: "8001"}
             - {name: SYNAXIS_DATA_DIR, value: /var/lib/synaxis/data}
             - {name: SYNAXIS_REQUIREPASS_FILE, value: /etc/synaxis/secrets/requirepass}
             - {name: SYNAXIS_PEER_SECRET_FILE, value: /etc/synaxis/secrets/peer-secret}
@@ -62,19 +63,20 @@ spec:
             - {name: resp, containerPort: 7379}
             - {name: peers, containerPort: 7380}
             - {name: http, containerPort: 8000}
+            - {name: probes, containerPort: 8001}
           # Reading the log after a start may take minutes.
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: probes}
             periodSeconds: 2
             failureThreshold: 300
           # Healthy nodes fail /readyz during an election, and restarting them would prolong it.
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: probes}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: probes}
             periodSeconds: 2
             timeoutSeconds: 2
           # The Service stops sending clients to the pod before SIGTERM makes the node hand over its leaderships.

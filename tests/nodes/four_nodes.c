@@ -28,6 +28,7 @@ struct four_node {
     bool up, cut, paused, log_stalled;
     enum four_disk disk;
     int64_t wall_ahead_ms;
+    uint64_t busy_since_ms; /* 0 if the node is not busy. */
     struct node *node;
     struct files_mem *mem;
     struct files files;
@@ -482,6 +483,38 @@ void four_pause(struct four *f, int n, bool paused)
         if (l->node[0] == n || l->node[1] == n) {
             deliver(f, l, l->node[0] == n);
         }
+    }
+}
+
+static void send_busy_frames(struct four *f)
+{
+    for (link_id_t id = 1; id <= 2 * (link_id_t)f->n_links; id++) {
+        struct four_link *l = &f->links[(id - 1) / 2];
+        const struct four_node *x = &f->nodes[l->node[(id - 1) % 2]];
+        struct frame_mac mac;
+        if (x->busy_since_ms != 0 && f->now_ms % node_busy_interval_ms(x->node) == 0 &&
+            node_busy_link(x->node, id, &mac)) {
+            struct busy_frame frame = node_busy_frame(x->node, f->now_ms - x->busy_since_ms);
+            busy_frame_put(&l->sent[(id - 1) % 2], &frame, &mac);
+        }
+    }
+}
+
+void four_run_busy(struct four *f, unsigned nodes, uint64_t ms)
+{
+    for (int n = 0; n < FOUR; n++) {
+        struct four_node *x = &f->nodes[n];
+        x->paused = (nodes >> n & 1) != 0;
+        if (x->paused && x->busy_since_ms == 0) {
+            x->busy_since_ms = f->now_ms;
+        } else if (!x->paused && x->busy_since_ms != 0) {
+            node_was_busy(x->node, (struct busy_period){x->busy_since_ms, f->now_ms});
+            x->busy_since_ms = 0;
+        }
+    }
+    for (uint64_t end = f->now_ms + ms; f->now_ms < end;) {
+        send_busy_frames(f);
+        tick(f);
     }
 }
 

@@ -67,6 +67,10 @@ void four_cut(struct four *f, int n, bool off);
  * first reads the frames that have arrived. */
 void four_pause(struct four *f, int n, bool paused);
 
+/* Runs the cluster for `ms` while a long command blocks the nodes whose bits are set in `nodes`. They stay paused
+ * afterwards, without sending BUSY frames, until a call in which their bits are clear. */
+void four_run_busy(struct four *f, unsigned nodes, uint64_t ms);
+
 /* What a node's disk does with snapshots and backlog files. By default it never completes their reads and writes. */
 enum four_disk { FOUR_DISK_LOG_ONLY, FOUR_DISK_WORKS, FOUR_DISK_FAILS_SNAPSHOTS };
 

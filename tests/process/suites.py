@@ -6,7 +6,7 @@ ON_PBFT = """
     test_cache_scripts test_can_stop test_client_unblock test_clients test_cluster_lifecycle test_combined
     test_command_keys test_console_browser test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_engine_services test_eval
     test_events test_eviction test_http test_http_usability test_idempotency_ids test_import test_inspect test_keyspace_layout test_large_values
-    test_lock_owners
+    test_lock_owners test_long_commands.test_a_long_script_causes_no_election_expiry_or_timeout
     test_locks test_lists_and_sets test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
@@ -66,6 +66,7 @@ FULL_ONLY = [
     'test_manifests.test_compose_pbft_takes_a_redis_url_with_a_query',
     'test_monitoring_failures',
     'test_scale_out',
+    'test_long_commands.test_a_long_script_causes_no_election_expiry_or_timeout',
     'test_queue_watches.test_a_publish_wakes_the_consumer_after_a_node_has_died',
     'test_queue_watches.test_silent_watches_do_not_count_as_empty_partitions',
     'test_queue_watches.test_claims_follow_the_leaders',

@@ -69,6 +69,7 @@ securityContext:
 - name: SYNAXIS_CLUSTER_NODES
   value: {{ join "," $members }}
 - {name: SYNAXIS_RESP_PORT, value: "7379"}
+- {name: SYNAXIS_PROBE_PORT, value: "8001"}
 - {name: SYNAXIS_DATA_DIR, value: /var/lib/synaxis/data}
 - {name: SYNAXIS_REQUIREPASS_FILE, value: /etc/synaxis/secrets/requirepass}
 - {name: SYNAXIS_PEER_SECRET_FILE, value: /etc/synaxis/secrets/peer-secret}
@@ -82,7 +83,6 @@ securityContext:
 - {name: SYNAXIS_TLS_CA, value: /etc/synaxis/tls/ca.crt}
 - {name: SYNAXIS_TLS_AUTH_CLIENTS, value: {{ ternary "yes" "no" .Values.tls.authClients | quote }}}
 - {name: SYNAXIS_TLS_PLAIN, value: {{ ternary "all" "none" .Values.tls.allowPlain }}}
-- {name: SYNAXIS_PROBE_PORT, value: "8001"}
 {{- else if .Values.tls.authClients }}
 {{- fail "tls.authClients needs TLS: set tls.secret" }}
 {{- end }}

@@ -27,7 +27,5 @@ spec:
     - ports: [{port: 8000}]
       from: {{ toJson . }}
     {{- end }}
-    {{- if .Values.tls.secret }}
     - ports: [{port: 8001}]
-    {{- end }}
 {{- end }}

@@ -1,6 +1,5 @@
 {{- if not .Values.restore.file }}
-{{- $name := include "synaxis.name" . }}
-{{- $probePort := ternary "http" "probes" (empty .Values.tls.secret) -}}
+{{- $name := include "synaxis.name" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -47,22 +46,20 @@ spec:
             - {name: resp, containerPort: 7379}
             - {name: peers, containerPort: 7380}
             - {name: http, containerPort: 8000}
-            {{- if .Values.tls.secret }}
             - {name: probes, containerPort: 8001}
-            {{- end }}
           # Reading the log after a start may take minutes.
           startupProbe:
-            httpGet: {path: /livez, port: {{ $probePort }}}
+            httpGet: {path: /livez, port: probes}
             periodSeconds: 2
             failureThreshold: 300
           # Healthy nodes fail /readyz during an election, and restarting them would prolong it.
           livenessProbe:
-            httpGet: {path: /livez, port: {{ $probePort }}}
+            httpGet: {path: /livez, port: probes}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: {{ $probePort }}}
+            httpGet: {path: /readyz, port: probes}
             periodSeconds: 2
             timeoutSeconds: 2
           # The Service stops sending clients to the pod before SIGTERM makes the node hand over its leaderships.
