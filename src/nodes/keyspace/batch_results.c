@@ -48,7 +48,7 @@ static bool refused_for_others(const struct open_batch *b, const struct pending_
 {
     enum error_word word;
     bool others = u->route.reads_only ? b->class != CLASS_READS : u->route.frees && !(b->flags & BATCH_FREES);
-    return others && error.kind == REPLY_REFUSED && error_find(error.bytes, &word) &&
+    return others && !u->route.needs_log && error.kind == REPLY_REFUSED && error_find(error.bytes, &word) &&
            (word == ERROR_FULL || word == ERROR_BUSY);
 }
 
@@ -246,6 +246,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
                        SLICE_LIT("-BUSY long scripts or evictions keep the group busy: nothing was done, retry\r\n")));
         finish_unit(u);
     } else {
+        u->route.needs_log |= result->status == UNIT_NEEDS_LOG;
         q->awaits_budget |= result->status == UNIT_AWAITS_BUDGET;
         /* A read that found no room has had its turn, and must not hold up the clients behind it again. */
         q->passed_over &= result->status != UNIT_AWAITS_ROOM;

@@ -257,7 +257,7 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
 
 static bool needs_space(const struct unit_route *route)
 {
-    return !route->reads_only && !route->frees;
+    return (!route->reads_only && !route->frees) || route->needs_log;
 }
 
 /* Returns how many of the queue's first units may be in flight together, and sets *class for their batches. */
@@ -275,7 +275,7 @@ static uint32_t sendable_units(struct client_queue *q, enum batch_class *class)
         if (count > 0 && ((!one_group && !one_kind) || goes_alone(first_unit(&q->waiting)) || differs)) {
             break;
         }
-        writes |= !route->reads_only;
+        writes |= !route->reads_only || route->needs_log;
         count++;
     }
     *class = q->awaits_budget ? CLASS_AWAITS_BUDGET : !writes ? CLASS_READS : apart ? CLASS_FREES : CLASS_WRITES;

@@ -87,6 +87,7 @@ struct unit_route {
     uint32_t group;
     enum unit_order order;
     bool reads_only;
+    bool needs_log;     /* see UNIT_NEEDS_LOG */
     bool frees;         /* see BATCH_FREES */
     bool service_ops;   /* see BATCH_SERVICE_OPS */
     uint32_t followers; /* the number of UNIT_CONTINUES after it, for which its batch must have room */

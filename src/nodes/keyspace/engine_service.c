@@ -189,6 +189,7 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
     cache_commands_end(x->n, x->g);
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
     costly_add_work(x->n, work + (reply->len > UNIT_REPLY_BYTES ? reply->len : 0));
+    work += 4 * (b->units.len + reply->len); /* These bytes are copied and hashed outside the meter. */
     if (work >= BUSY_LONG_WORK) {
         group_clock_on_long_entry(x->g, e);
         space_on_long_entry(x->g, work);
@@ -340,6 +341,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     bool is_bft = consensus_is_bft(n->opt.protocol);
     struct execution x = {.n = n, .g = g, .requester_is_full = !reply_transfers_have_room(n, rd->from)};
     if (is_bft) {
+        x.must_be_short = g->cluster_version >= FEATURE_LONG_COMMANDS && group_ceiling(g).work > LIMIT_UNIT_WORK;
         x.now_ms = g->applied_time;
         x.wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms;
     } else {

@@ -433,6 +433,10 @@ static enum unit_status run_unit(struct execution *x, const struct batch *b, enu
         out->len = body;
         status = UNIT_AWAITS_BUDGET;
     }
+    if (x->must_be_short && u->exhausted == EXHAUSTED_WORK) {
+        out->len = body;
+        status = UNIT_NEEDS_LOG;
+    }
     out->ptr[start] = (uint8_t)status;
     le32_put(out->ptr + start + 1, (uint32_t)(out->len - body));
     if (u->unit->flags & UNIT_LINE) {
@@ -496,7 +500,8 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     bool batch_full = streams_await_adoption(x->g) || (x->entry != NULL && x->requester_is_full);
     bool fits_frame = !execution_limits(x)->runs_to_end, client_waits = false, has_lines = false;
     uint32_t prefetched = prefetch_keys(x, r);
-    int64_t unit_work = execution_limits(x)->runs_to_end ? group_ceiling(x->g).work : LIMIT_UNIT_WORK;
+    int64_t unit_work =
+        execution_limits(x)->runs_to_end && !x->must_be_short ? group_ceiling(x->g).work : LIMIT_UNIT_WORK;
     *work = 0;
     for (struct unit u; batch_next_unit(&r, &u);) {
         size_t at = results->len;

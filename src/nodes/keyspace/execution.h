@@ -87,6 +87,9 @@ struct execution {
     uint32_t scripts_run; /* by the whole batch */
     /* The requesting node has yet to take earlier long replies. Its long reads, and all its units in an entry, wait. */
     bool requester_is_full;
+    /* The batch is read outside the log under PBFT, where peers would take a replica that is busy alone for faulty. A
+     * unit that needs more than LIMIT_UNIT_WORK ends as UNIT_NEEDS_LOG. */
+    bool must_be_short;
     bool long_read_waits; /* a read of the batch has been deferred for lack of room for its long reply */
     struct undo_log undo;
     struct buf split_strings; /* the keys of the ordinary strings that the current unit holds in parts */
