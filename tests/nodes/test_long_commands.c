@@ -2,6 +2,7 @@
 #include "four_nodes.h"
 #include "sim.h"
 
+#include "consensus/protocol.h"
 #include "nodes/base_node/snapshots/snapshot_policy.h"
 #include "nodes/node_state.h"
 
