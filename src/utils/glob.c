@@ -36,14 +36,31 @@ static bool element_matches(slice_t p, size_t *pi, uint8_t c)
     }
 }
 
+/* Returns true if the pattern has no special character from `at` on. */
+static bool ends_in_plain_text(slice_t p, size_t at)
+{
+    while (at < p.len && p.ptr[at] != '*' && p.ptr[at] != '?' && p.ptr[at] != '[' && p.ptr[at] != '\\') {
+        at++;
+    }
+    return at == p.len;
+}
+
+size_t glob_repeated_bytes(slice_t pattern)
+{
+    const uint8_t *star = pattern.len > 0 ? memchr(pattern.ptr, '*', pattern.len) : NULL;
+    size_t after = star != NULL ? (size_t)(star - pattern.ptr) + 1 : pattern.len;
+    return ends_in_plain_text(pattern, after) ? 0 : pattern.len - after;
+}
+
 bool glob_match(slice_t p, slice_t s)
 {
     size_t pi = 0, si = 0, star = SIZE_MAX, mark = 0;
     while (si < s.len) {
         size_t next = pi;
         if (pi < p.len && p.ptr[pi] == '*') {
-            if (pi + 1 == p.len) {
-                return true;
+            if (ends_in_plain_text(p, pi + 1)) {
+                size_t tail = p.len - pi - 1;
+                return tail == 0 || (tail <= s.len - si && memcmp(p.ptr + pi + 1, s.ptr + s.len - tail, tail) == 0);
             }
             star = pi++;
             mark = si;

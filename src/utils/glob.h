@@ -7,4 +7,7 @@
 /* In time proportional to the product of both lengths at most, without recursion. */
 bool glob_match(slice_t pattern, slice_t s);
 
+/* Returns how many bytes of the pattern glob_match() may have to try at every position of a text. */
+size_t glob_repeated_bytes(slice_t pattern);
+
 #endif

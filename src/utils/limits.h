@@ -133,7 +133,11 @@ enum {
     LIMIT_BLOCKED_POP_BYTES = 64 * 1024 * 1024,    /* blocking pops that wait at one leader */
     LIMIT_FILL_LEASES = 65536,                     /* per Raft group */
     LIMIT_TRACKED_KEYS = 1000000,                  /* per node, for CLIENT TRACKING */
-    LIMIT_TRACKING_PREFIXES = 1024,                /* per connection */
+    LIMIT_TRACKING_PREFIXES = 10000,               /* per connection; every write is compared with each */
+    LIMIT_TRACKING_PREFIX_BYTES = 2 * 1024 * 1024, /* of all of them */
+    LIMIT_NOTIFIED_BYTES = 128 * 1024 * 1024,      /* unread invalidations or lines of MONITOR; a million keys fit */
+    LIMIT_BACKLOG_FACTOR = 16,                     /* times BOUND_BACKLOG_BYTES, with the messages of large entries */
+    LIMIT_LISTING_WORK = 64 * 1000 * 1000,         /* of PUBSUB CHANNELS at one node */
     LIMIT_LOADED_SCRIPTS = 10000,                  /* stored by SCRIPT LOAD, per Raft group */
     LIMIT_LOADED_SCRIPT_BYTES = 64 * 1024 * 1024,
     LIMIT_EVAL_SCRIPTS = 2000,                     /* stored by EVAL, per Raft group */

@@ -113,7 +113,7 @@ def test_reserved_and_oversized_channels_are_refused():
         for words in ['SUBSCRIBE', 'short'], ['PSUBSCRIBE'], ['PUBSUB', 'NUMSUB'], ['PUBSUB', 'CHANNELS']:
             expect_error('LIMIT', client.cmd, *words, 'c' * 17409)
         expect_error('LIMIT', client.cmd, 'PUBLISH', 'c' * 17409, 'm')
-        expect_error('LIMIT', client.cmd, 'EVAL', "return redis.call('PUBLISH', 'c', string.rep('x', 1048577))", 0)
+        expect_error('LIMIT', client.cmd, 'EVAL', "return redis.call('PUBLISH', 'c', string.rep('x', 64 * 2^20 + 1))", 0)
         assert client.cmd('PING') == 'PONG', 'it is not subscribed'
 
 
@@ -123,10 +123,10 @@ def test_the_work_of_listing_channels_is_bounded():
     with Cluster(1) as cluster, cluster.nodes[0].client() as subscriber, cluster.nodes[0].client() as client:
         for count, channel in enumerate(channels, 1):
             assert subscriber.cmd('SUBSCRIBE', channel) == ['subscribe', channel, count]
-        assert 'too much work' in expect_error('LIMIT', client.cmd, 'PUBSUB', 'CHANNELS', '*' + 'b' * 2047)
+        assert 'too much work' in expect_error('LIMIT', client.cmd, 'PUBSUB', 'CHANNELS', '*?' + 'b' * 2046)
         assert client.cmd('PUBSUB', 'CHANNELS', '07*') == [channels[7]]
         # Each of these commands needs two thirds of the limit, and a short pipeline runs in one turn.
-        costly = ('PUBSUB', 'CHANNELS', '*' + 'b' * 1000)
+        costly = ('PUBSUB', 'CHANNELS', '*?' + 'b' * 999)
         client.send(encode(*costly) * 3)
         first, second, third = (client.read(20 * SLOW) for _ in range(3))
         assert first == second == [] and str(third).startswith('BUSY'), third
@@ -134,7 +134,7 @@ def test_the_work_of_listing_channels_is_bounded():
 
 
 def test_the_cost_of_patterns_is_bounded_in_sum():
-    costly = [f'*{i}'.ljust(2048, 'a') for i in range(8)]
+    costly = [f'*?{i}'.ljust(2048, 'a') for i in range(8)]
     with Cluster(1) as cluster, contextlib.ExitStack() as stack:
         first, second, publisher = (stack.enter_context(cluster.nodes[0].client()) for _ in range(3))
         expect_error('LIMIT', first.cmd, 'PSUBSCRIBE', *costly)

@@ -161,8 +161,8 @@ static void handle_hello(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK, handle_ping, "connection", "Returns PONG, or the message.", "[message]", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
-    {"ECHO", 2, CMD_TXN_OK | CMD_FAST, handle_echo, "connection", "Returns the message.", "message", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
+    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK | CMD_MANY_BYTES, handle_ping, "connection", "Returns PONG, or the message.", "[message]", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
+    {"ECHO", 2, CMD_TXN_OK | CMD_FAST | CMD_MANY_BYTES, handle_echo, "connection", "Returns the message.", "message", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
     {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Selects the protocol version, and optionally authenticates and names the connection.",
      "[protover [AUTH username password] [SETNAME clientname]]", "0.1.0", NO_NAMES},
     {"AUTH", -2, CMD_FAST | CMD_NO_AUTH, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", NO_NAMES},

@@ -266,29 +266,28 @@ static uint32_t place_again(const struct doors *d, const struct conn *c, slice_t
     return last != NULL && slice_ieq(name, last->name) ? c->last_table_index : place_of(d, name);
 }
 
-/* What is beyond the bounds of most commands. True: of this one, too. */
-static bool refuse_large(struct call *c)
+bool call_size_ok(struct call *c, const struct version_limits *limits)
 {
     size_t bytes = 0;
-    if (command_takes_any_size(c->n, c->cmd)) {
-        return false;
+    if (command_takes_any_size(limits, c->cmd)) {
+        return true;
     }
     for (uint32_t i = 0; i < c->argc; i++) {
         if (c->argv[i].len > LIMIT_VALUE_BYTES) {
             call_error(c, "LIMIT", "an argument of %s has more than %d bytes: nothing was done", c->cmd->name, LIMIT_VALUE_BYTES);
-            return true;
+            return false;
         }
         bytes += c->argv[i].len;
     }
     if (c->cmd->flags & CMD_MANY_BYTES || ((c->cmd->flags & CMD_MANY_ARGS || c->argc <= LIMIT_COMMAND_ARGS) && bytes <= LIMIT_COMMAND_BYTES)) {
-        return false;
+        return true;
     }
     if (bytes > LIMIT_COMMAND_BYTES) {
         call_error(c, "LIMIT", "%s of %zu bytes: the most is %d", c->cmd->name, bytes, LIMIT_COMMAND_BYTES);
     } else {
         call_error(c, "LIMIT", "%s of %u words: the most is %d", c->cmd->name, c->argc, LIMIT_COMMAND_ARGS);
     }
-    return true;
+    return false;
 }
 
 bool command_resolve(struct call *c)
@@ -303,7 +302,8 @@ bool command_resolve(struct call *c)
     } else if (c->cmd != NULL && c->cmd->cluster_version != 0 && !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version)) {
         return false;
     }
-    return c->cmd != NULL && (c->cmd->subcommands == NULL || command_subcommand(c->cmd, c->argv, c->argc, c->reply) >= 0);
+    return c->cmd != NULL && (c->cmd->subcommands == NULL || command_subcommand(c->cmd, c->argv, c->argc, c->reply) >= 0) &&
+           (!c->large || call_size_ok(c, doors_limits(c->n)));
 }
 
 /* From here on its answer is what it came to. */
@@ -324,7 +324,7 @@ bool command_execute(struct call *c)
     c->slot = conn_alloc_slot(conn);
     n->doors->total_commands++;
     conn->commands++;
-    if (!command_resolve(c) || (c->large && refuse_large(c))) {
+    if (!command_resolve(c)) {
         conn->multi_refused = true;
     } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c))) {
         begin(c);

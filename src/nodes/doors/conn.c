@@ -183,24 +183,6 @@ void conn_bytes(struct node *n, struct conn *c, slice_t bytes)
     conn_touch(n, c);
 }
 
-void conn_notify(struct node *n, struct conn *c, slice_t resp3)
-{
-    if (!c->closing) {
-        c->notified_bytes += resp3.len;
-        resp_convert(c->partial_reply ? &c->held_pushes : &c->out, resp3, c->proto);
-        conn_touch(n, c);
-    }
-}
-
-void conn_push(struct node *n, struct conn *c, slice_t resp3)
-{
-    if (c->proto == 3 && !c->closing) {
-        c->notified_bytes += resp3.len;
-        buf_append_slice(c->partial_reply ? &c->held_pushes : &c->out, resp3);
-        conn_touch(n, c);
-    }
-}
-
 void conn_close(struct node *n, struct conn *c)
 {
     if (!c->closing) {

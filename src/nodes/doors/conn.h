@@ -158,11 +158,15 @@ struct conn {
     uint64_t login_answer_ms;
     uint64_t login_slot;
     uint64_t commands;
-    uint64_t output_max;     /* no command begins while this many bytes are unread */
-    uint64_t unsent_bytes;   /* handed to the driver, and not yet reported as sent */
-    uint64_t written_bytes;  /* the output that the driver has sent, until the client hung up */
-    uint64_t notified_bytes; /* bytes of push messages since all output was last sent */
-    uint64_t held_bytes;     /* replies, or parts of a reply, that wait for an earlier one */
+    uint64_t output_max;    /* no command begins while this many bytes are unread */
+    uint64_t unsent_bytes;  /* handed to the driver, and not yet reported as sent */
+    uint64_t written_bytes; /* the output that the driver has sent, until the client hung up */
+    /* The bytes of push messages since all output was last sent. Each counts with at most LIMIT_VALUE_BYTES, so that a
+     * long one does not make its reader look slow. */
+    uint64_t notified_bytes;
+    uint64_t unflushed_push_bytes; /* the push messages in `out` and `held_pushes`; part of long_bytes */
+    bool was_notified;             /* conn_notify() has been called, so more push messages may be unread */
+    uint64_t held_bytes;           /* replies, or parts of a reply, that wait for an earlier one */
     /* The number of CMD_BIG_REPLY commands in flight, and the estimated size of one of their replies. */
     uint64_t n_big_replies, big_reply_bytes;
     bool big_reply_measured; /* big_reply_bytes is based on actual replies */

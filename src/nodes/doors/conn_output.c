@@ -27,6 +27,7 @@ enum {
     /* The lowest estimate for a big reply. LIMIT_PIPELINE replies of this size add up to OUTPUT_BYTES. */
     BIG_REPLY_BYTES_MIN = 1024,
     OWED_TIMES = 8,
+    FEW_PUSHES_BYTES = 4096,
     KEEP_BYTES = 128 * 1024, /* A buffer that has grown larger is freed after use. */
     /* After a turn has used up its budget for copying large values, no more are copied for up to this long while log
      * entries are being replicated. Copying would delay their commit. */
@@ -276,6 +277,45 @@ void doors_client_stalled(struct node *n, conn_id_t id)
     conn_resume(n, c);
 }
 
+/* --- Push messages */
+
+/* Returns the buffer for a push message, or NULL if the connection is closing. CLIENT_MEMORY is enforced at the end of
+ * a turn, but one command can push to every client. Those that would take the sum far beyond it are closed here. */
+static struct buf *push_output(struct node *n, struct conn *c, size_t bytes)
+{
+    uint64_t bound = n->opt.client_memory_bytes;
+    if (!c->closing && bound != 0 && n->doors->owed_bytes + bytes > 2 * bound &&
+        c->unflushed_push_bytes + bytes > FEW_PUSHES_BYTES) {
+        metrics_refused(&n->metrics, REFUSED_OUTPUT);
+        conn_end(n, c);
+    }
+    if (c->closing) {
+        return NULL;
+    }
+    c->notified_bytes += bytes < LIMIT_VALUE_BYTES ? bytes : LIMIT_VALUE_BYTES;
+    c->unflushed_push_bytes += bytes;
+    conn_holds_long(n, c, (int64_t)bytes);
+    conn_touch(n, c);
+    return c->partial_reply ? &c->held_pushes : &c->out;
+}
+
+void conn_notify(struct node *n, struct conn *c, slice_t resp3)
+{
+    struct buf *out = push_output(n, c, resp3.len);
+    if (out != NULL) {
+        c->was_notified = true;
+        resp_convert(out, resp3, c->proto);
+    }
+}
+
+void conn_push(struct node *n, struct conn *c, slice_t resp3)
+{
+    struct buf *out = c->proto == 3 ? push_output(n, c, resp3.len) : NULL;
+    if (out != NULL) {
+        buf_append_slice(out, resp3);
+    }
+}
+
 /* --- Accounting and flushing */
 
 uint64_t conn_held(const struct conn *c)
@@ -326,7 +366,11 @@ static void conn_flush(struct node *n, struct conn *c)
     if (c->slots_cap > 2 * LIMIT_PIPELINE && c->first_slot == c->next_slot) {
         conn_free_slots(c); /* A transaction needs a slot for each of its commands. */
     }
-    uint64_t pushed = c->notified_bytes > c->held_pushes.len ? c->notified_bytes : c->held_pushes.len;
+    if (c->unflushed_push_bytes > 0) {
+        conn_holds_long(n, c, (int64_t)c->held_pushes.len - (int64_t)c->unflushed_push_bytes);
+        c->unflushed_push_bytes = c->held_pushes.len;
+    }
+    uint64_t pushed = c->notified_bytes;
     if (pushed > LIMIT_OUTPUT_BYTES && pushed > subscriptions_output_limit(c) && c->close_ms == 0) {
         metrics_refused(&n->metrics, REFUSED_OUTPUT);
         c->closing = true;

@@ -83,6 +83,7 @@ void transaction_add_request(struct call *c, struct request *r)
 {
     slice_t payload = buf_slice(&r->payload);
     syn_assert(payload.len > 1);
+    c->transaction->prepared_bytes += sizeof *r + payload.len;
     r->slot = c->slot;
     request_detach(c->n, r);
     r->done = service_by_id(payload.ptr[0])->txn_ops->reply_format == NULL ? door_done : r->done;
@@ -330,6 +331,7 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
         transaction_abort(t, reply);
     }
     if (!c.later && !c.again) {
+        t->prepared_bytes += c.reply->len;
         conn_reply(c.n, c.conn, c.slot, buf_slice(c.reply));
     }
     return !c.again;
@@ -349,6 +351,11 @@ static bool run_all(struct call *c, struct transaction *t, const struct multi_st
     bool all = true;
     for (uint32_t i = 0; i < m->n && all; i++) {
         all = run_one(c, t, m, &r, argv);
+        if (t->prepared_bytes > LIMIT_UNIT_BYTES) {
+            transaction_abort(t, SLICE_LIT("-LIMIT the transaction's messages, lock operations or replies are too "
+                                           "large: nothing was done\r\n"));
+            break;
+        }
     }
     if (argv != few) {
         free(argv);

@@ -27,6 +27,7 @@ static bool add_command(struct http_call *h, struct multi_state *m, slice_t args
         argv[i] = reader_bytes(&r);
     }
     c.argv = argv;
+    c.large = n > LIMIT_COMMAND_ARGS;
     buf_clear(c.reply);
     bool ok = command_resolve(&c) && !access_refuses(&c) && multi_state_add(&c, m);
     free(argv);
@@ -50,7 +51,7 @@ static void http_txn(struct http_call *h)
     for (size_t i = 0; i < n && ok && accepted; i++) {
         uint32_t count;
         buf_clear(&args);
-        ok = json_list_args(&in, "commands", i, LIMIT_COMMAND_ARGS, &args, &count);
+        ok = json_list_args(&in, "commands", i, UINT32_MAX, &args, &count);
         accepted = !ok || add_command(h, &m, buf_slice(&args), count);
     }
     if (read && !ok) {

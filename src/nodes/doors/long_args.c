@@ -36,7 +36,7 @@ size_t long_arg_begin(struct call *c, size_t used)
     buf_clear(c->reply);
     const struct long_arg_ops *ops = ops_of(c->cmd);
     bool streams = ops != NULL && ops->accepts(c, conn->resp.long_left);
-    if ((!streams || conn->multi) && command_takes_any_size(c->n, c->cmd)) {
+    if ((!streams || conn->multi) && command_takes_any_size(doors_limits(c->n), c->cmd)) {
         resp_long_keep(&conn->resp);
         return 0;
     }

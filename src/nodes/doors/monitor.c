@@ -6,20 +6,26 @@
 
 #include "utils/limits.h"
 
+/* Appends an argument in quotes. A long one is shortened, in the notation of Redis' SLOWLOG. */
 static void put_arg(struct buf *b, slice_t s)
 {
     static const char special[] = "\n\r\t\a\b\\\"", escapes[] = "nrtab\\\"";
     buf_append_str(b, " \"");
-    for (size_t i = 0; i < s.len; i++) {
+    for (size_t i = 0; i < s.len && i < LIMIT_VALUE_BYTES; i++) {
         const char *at = s.ptr[i] != 0 ? strchr(special, s.ptr[i]) : NULL;
         if (at != NULL) {
             buf_put_u8(b, '\\');
             buf_put_u8(b, (uint8_t)escapes[at - special]);
         } else if (s.ptr[i] < ' ' || s.ptr[i] > '~') {
-            buf_printf(b, "\\x%02x", s.ptr[i]);
+            static const char digits[] = "0123456789abcdef";
+            const char escaped[] = {'\\', 'x', digits[s.ptr[i] / 16], digits[s.ptr[i] % 16]};
+            buf_append(b, escaped, sizeof escaped);
         } else {
             buf_put_u8(b, s.ptr[i]);
         }
+    }
+    if (s.len > LIMIT_VALUE_BYTES) {
+        buf_printf(b, "... (%zu more bytes)", s.len - LIMIT_VALUE_BYTES);
     }
     buf_put_u8(b, '"');
 }
@@ -41,6 +47,10 @@ void monitors_feed(const struct call *c, uint32_t database)
     buf_printf(&line, "+%llu.%06llu [%u %s]", (unsigned long long)c->n->wall_ms / 1000,
                (unsigned long long)(c->n->wall_ms % 1000) * 1000, database, c->conn != NULL ? c->conn->remote : "lua");
     for (uint32_t i = 0; i < c->argc; i++) {
+        if (line.len > LIMIT_ELEMENT_BYTES) {
+            buf_printf(&line, " \"... (%u more arguments)\"", c->argc - i);
+            break;
+        }
         put_arg(&line, is_secret(c, i) ? SLICE_LIT("(redacted)") : c->argv[i]);
     }
     buf_append_str(&line, "\r\n");
@@ -49,6 +59,9 @@ void monitors_feed(const struct call *c, uint32_t database)
         /* The rights are checked for every line, because they may have changed since MONITOR. */
         if (!to->mute && access_may_push(c->n, to, "MONITOR", NULL)) {
             conn_notify(c->n, to, buf_slice(&line));
+        }
+        if (to->closing) {
+            list_remove(it);
         }
     }
     buf_fini(&line);

@@ -24,6 +24,9 @@ struct transaction {
     uint64_t first; /* the reply slot of the first command; the others follow it */
     uint64_t began_ms;
     uint32_t commands;
+    /* The size of the lock and queue requests and of the immediate replies, which can far exceed that of their
+     * commands. */
+    uint64_t prepared_bytes;
     uint32_t group; /* the group of all operations; valid if has_ops */
     /* The connection's database before EXEC. It is restored on failure, so that a SELECT takes effect only on commit.
      */

@@ -427,6 +427,16 @@ static bool was_applied(const struct node_group *g, struct request_id req)
     return dedup_find(dedup, req) != NULL || dedup_too_old(dedup, req);
 }
 
+static bool has_scripts(const struct batch *b)
+{
+    struct reader units = reader_of(b->units);
+    bool found = false;
+    for (struct unit u; !found && batch_next_unit(&units, &u);) {
+        found = u.flags & UNIT_SCRIPTS;
+    }
+    return found;
+}
+
 static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *st)
 {
@@ -457,6 +467,8 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
         *st = FORWARD_BUSY;
         return true;
     }
+    /* A script may append messages too, so it must not outrun the disk either. */
+    waits = waits || (node_memory_above(n, 4) && has_scripts(&b));
     waits = waits || streams_await_adoption(g) || (group_cache(g)->eviction.holds_writes && !(b.flags & BATCH_FREES));
     if (!waits && n->opt.cache_back) {
         put_declared_keys(&b, 0, &scratch);

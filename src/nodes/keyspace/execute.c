@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/ceiling.h"
+#include "nodes/doors/overload.h"
 #include "nodes/keyspace/handover.h"
 #include "nodes/keyspace/reply_limits.h"
 #include "nodes/keyspace/memory_admission.h"
@@ -73,13 +74,27 @@ void execute_command(struct command_context *c)
     }
 }
 
+/* A lock or a message may keep the command's arguments in memory, outside CACHE_MEMORY. Charging for them lets the
+ * ceiling bound what one script can store. */
+static uint64_t held_arguments_work(const struct command_context *c)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 1; i < c->argc && c->cmd->flags & CMD_WRITE; i++) {
+        bytes += c->argv[i].len;
+    }
+    return bytes * HELD_BYTE_WORK;
+}
+
 void command_run_handler(struct command_context *c)
 {
     struct buf reply = {0};
-    if (command_charge(c, HANDLER_WORK)) {
-        c->cmd->fn(&(struct call){.cmd = c->cmd, .argc = c->argc, .argv = c->argv, .reply = &reply, .script = c});
-        buf_append_slice(c->reply, buf_slice(&reply));
+    struct call call = {.cmd = c->cmd, .argc = c->argc, .argv = c->argv, .reply = &reply, .script = c};
+    bool checks_size = execution_version(c->run) >= FEATURE_LONG_COMMANDS;
+    if (command_charge(c, HANDLER_WORK) &&
+        (!checks_size || (call_size_ok(&call, command_limits(c)) && command_charge(c, held_arguments_work(c))))) {
+        c->cmd->fn(&call);
     }
+    buf_append_slice(c->reply, buf_slice(&reply));
     buf_fini(&reply);
 }
 

@@ -24,7 +24,8 @@ struct script_caller {
     uint64_t user;
     struct access_rights *rights; /* NULL if the user may do everything */
     size_t rule_bytes;
-    bool is_local; /* The client is connected to this node. This must not influence a result. */
+    uint64_t lock_ttl_ms; /* the LOCK_TTL of the client's node, or 0 for LOCK_TTL_MS_DEFAULT */
+    bool is_local;        /* The client is connected to this node. This must not influence a result. */
 };
 
 /* What the engine knows about the unit that it is executing. It is reset for each unit. */

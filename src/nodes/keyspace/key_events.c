@@ -20,8 +20,8 @@ static void publish(struct node_group *g, const char *prefix, uint32_t db, slice
     struct buf channel = {0};
     buf_printf(&channel, "__%s@%u__:", prefix, db);
     buf_append_slice(&channel, suffix);
-    message_backlog_add(group_cache(g)->n, g, &(struct message){SUBSCRIPTION_CHANNEL, buf_slice(&channel), payload},
-                        undoable);
+    message_backlog_add(group_cache(g)->n, g,
+                        &(struct message){SUBSCRIPTION_CHANNEL, buf_slice(&channel), payload, false}, undoable);
     buf_fini(&channel);
 }
 

@@ -5,26 +5,22 @@
 #include "nodes/keyspace/scripting.h"
 
 #include "nodes/access/accounts.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/engine_door.h"
 #include "nodes/keyspace/engine_machine.h"
+#include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
 
-/* Appends the head of a unit's script_info, unless the call's transaction has it already. The user's password hashes
- * are left out, because they must not reach other groups' logs. */
-static void put_caller(const struct call *c, struct buf *out)
+/* Appends the user's rules. Password hashes are left out, because they must not reach other groups' logs. */
+static void put_rules(const struct call *c, struct buf *out)
 {
-    if (c->transaction != NULL && c->transaction->script_info.len > 0) {
-        return;
-    }
-    buf_put_u8(out, 0);
-    buf_put_u64(out, access_id_user(c));
     if (access_is_unrestricted(c->conn)) {
         buf_put_bytes(out, SLICE_NONE);
         return;
@@ -40,6 +36,21 @@ static void put_caller(const struct call *c, struct buf *out)
     }
     buf_put_bytes(out, buf_slice(&rules));
     buf_fini(&rules);
+}
+
+/* Appends the head of a unit's script_info, unless the call's transaction has it already. */
+static void put_caller(const struct call *c, struct buf *out)
+{
+    if (c->transaction != NULL && c->transaction->script_info.len > 0) {
+        return;
+    }
+    bool has_ttl = c->n->opt.lock_ttl_ms != LOCK_TTL_MS_DEFAULT && c->n->cluster_version >= FEATURE_LONG_COMMANDS;
+    buf_put_u8(out, has_ttl ? SCRIPT_INFO_LOCK_TTL : 0);
+    buf_put_u64(out, access_id_user(c));
+    put_rules(c, out);
+    if (has_ttl) {
+        buf_put_u64(out, c->n->opt.lock_ttl_ms);
+    }
 }
 
 static uint32_t group_of_database(const struct call *c)

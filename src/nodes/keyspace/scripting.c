@@ -3,6 +3,7 @@
 #include "nodes/keyspace/scripting.h"
 
 #include "nodes/access/accounts.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/absent_commands.h"
@@ -123,6 +124,10 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
     caller->is_local = x->n->doors != NULL && origin_is(b->req.origin, x->n->origin);
     slice_t rules = reader_bytes(&r);
     caller->rule_bytes = rules.len;
+    if (flags & SCRIPT_INFO_LOCK_TTL && execution_version(x) >= FEATURE_LONG_COMMANDS) {
+        caller->lock_ttl_ms = reader_u64(&r);
+        r.ok = r.ok && caller->lock_ttl_ms <= LIMIT_TTL_MS;
+    }
     bool valid = r.ok && x->entry != NULL && (rules.len == 0 || compile_rules(x, rules));
     while (valid && reader_left(&r) > 0) {
         slice_t text = reader_bytes(&r);

@@ -2,8 +2,8 @@
  * script_door.c has the handlers that run on the client's node.
  *
  * The `script_info` of a unit with UNIT_SCRIPTS holds u8 flags, u64 user (access_id_user) and `bytes` rules, which are
- * empty for an unrestricted user. Any number of texts follow, each as `bytes`. The group stores them before it runs the
- * unit. */
+ * empty for an unrestricted user. SCRIPT_INFO_LOCK_TTL adds a u64. Any number of texts follow, each as `bytes`. The
+ * group stores them before it runs the unit. */
 #ifndef SYN_NODES_KEYSPACE_SCRIPTING_H
 #define SYN_NODES_KEYSPACE_SCRIPTING_H
 
@@ -15,6 +15,8 @@ enum script_info_flags {
     /* The node has looked for the unit's missing scripts in the other groups, so EVALSHA may answer NOSCRIPT. */
     SCRIPT_INFO_SEARCHED = 1,
     SCRIPT_INFO_FLUSHES = 2, /* The unit has a SCRIPT FLUSH, so the EVALs after it carry their texts. */
+    /* The LOCK_TTL of the client's node follows the rules. It is left out if it is LOCK_TTL_MS_DEFAULT. */
+    SCRIPT_INFO_LOCK_TTL = 128,
 };
 
 /* The body of UNIT_NEEDS_SCRIPTS lists at most this many SHAs. */

@@ -6,6 +6,7 @@
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/group_queue.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/script_commands.h"
 #include "nodes/legacy/script_host_call.h"
 #include "utils/hash.h"
@@ -100,6 +101,9 @@ static void put_refusal(enum publish_status st, struct buf *reply)
         resp_error(reply, "FENCED",
                    "a newer token than that of FENCE was seen: the lock was lost, and it was not published");
         break;
+    case PUBLISH_TOO_LARGE:
+        resp_error(reply, "LIMIT", "the message is too large: it was not published");
+        break;
     case PUBLISH_IS_STRING:
         buf_append_str(reply, "-" IS_STRING "\r\n");
         break;
@@ -112,6 +116,10 @@ static void put_refusal(enum publish_status st, struct buf *reply)
 static void publish(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
                     const struct publish_item *it, bool stream, struct buf *reply)
 {
+    if (it->body.len > LIMIT_COMMAND_BYTES && g->cluster_version >= FEATURE_LONG_COMMANDS) {
+        put_refusal(PUBLISH_TOO_LARGE, reply);
+        return;
+    }
     struct buf op = {0}, answers = {0};
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_PUBLISH, .wall_ms = c->wall_ms});
     queue_put_publish(&op, 1);

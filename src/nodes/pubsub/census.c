@@ -1,6 +1,7 @@
 /* Implements the census of subscribers (census.h). Under PBFT a faulty node can falsify its own share of the result. */
 #include "nodes/pubsub/pubsub_state.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -9,13 +10,24 @@
 #include <stdlib.h>
 
 enum {
-    RECEIVERS_WAIT_MS = 500,       /* PUBLISH does not wait longer than this for a node's count. */
-    NAMES_BYTES_MAX = 1024 * 1024, /* the limit on the names in one node's answer */
+    RECEIVERS_WAIT_MS = 500,  /* PUBLISH does not wait longer than this for a node's count. */
+    PAGE_BYTES = 1024 * 1024, /* the names in one query or answer between nodes */
+};
+
+#define BUSY_ERROR "-BUSY a node is listing channels for too many commands at once: retry\r\n"
+
+/* The part of a census that a node has been asked for. The next page is requested when it has answered. */
+struct page {
+    uint32_t first, count; /* the names of the query that the page has */
+    size_t end;            /* the offset in census.query after them */
+    uint64_t cursor;       /* see subscriptions_list() */
+    bool is_last;
 };
 
 struct asked_peer {
     uint32_t slot; /* in node.peers */
     link_id_t link;
+    struct page page;
 };
 
 struct census {
@@ -25,7 +37,9 @@ struct census {
     struct list link;
     uint64_t id, until_ms;
     enum census_question question;
-    struct buf query;
+    enum subscription_kind kind;
+    uint64_t bytes;   /* its part of censuses.bytes */
+    struct buf query; /* the channels or the pattern, each with a length prefix */
     struct asked_peer *awaited;
     uint32_t n_awaited, cap_awaited;
     uint32_t n_counts;
@@ -46,27 +60,44 @@ static bool asks_for_names(enum census_question question)
 
 /* --- Answering */
 
+/* Appends a page of matching names. A node of cluster version 8 sends no cursor, and accepts only one page. */
+static void put_listing(struct node *n, enum subscription_kind kind, slice_t pattern, struct reader *query,
+                        size_t max_bytes, struct buf *out)
+{
+    bool has_cursor = reader_left(query) > 0;
+    uint64_t cursor = has_cursor ? reader_u64(query) : 0;
+    struct buf names = {0};
+    enum listing_status status = subscriptions_list(n, kind, pattern, &cursor, max_bytes, &names);
+    status = status == LISTING_CONTINUES && !has_cursor ? LISTING_TOO_LARGE : status;
+    buf_put_u8(out, (uint8_t)status);
+    if (status == LISTING_CONTINUES) {
+        buf_put_u64(out, cursor);
+    }
+    buf_append_slice(out, buf_slice(&names));
+    buf_fini(&names);
+}
+
 /* Appends this node's answer to a query. Returns false if the query is malformed. */
-static bool put_answer(struct node *n, struct reader *query, struct buf *out)
+static bool put_answer(struct node *n, struct reader *query, size_t page_bytes, struct buf *out)
 {
     enum census_question question = reader_u8(query);
     enum subscription_kind kind = reader_u8(query);
-    size_t start = out->len;
     if (!query->ok || question >= CENSUS_QUESTIONS || kind >= SUBSCRIPTION_KINDS) {
         return false;
     }
-    buf_put_u8(out, LISTING_COMPLETE);
+    if (!asks_for_names(question)) {
+        buf_put_u8(out, LISTING_COMPLETE);
+    }
     do {
         slice_t name = reader_bytes(query);
         if (!query->ok || name.len > LIMIT_CHANNEL_BYTES) {
             return false;
         }
-        if (!asks_for_names(question)) {
+        if (asks_for_names(question)) {
+            put_listing(n, kind, name, query, page_bytes, out);
+        } else {
             bool patterns = question == CENSUS_RECEIVERS && kind == SUBSCRIPTION_CHANNEL;
             buf_put_u32(out, (uint32_t)subscriptions_count(n, kind, name, patterns));
-        } else {
-            enum listing_status status = subscriptions_list(n, kind, name, start + NAMES_BYTES_MAX, out);
-            out->ptr[start] = (uint8_t)status;
         }
     } while (question == CENSUS_SUBSCRIBERS && reader_left(query) > 0);
     return reader_done(query);
@@ -76,7 +107,7 @@ bool census_on_query(struct node *n, struct node_peer *from, struct reader *r)
 {
     struct buf *out = pubsub_begin(n, PUBSUB_ANSWER);
     buf_put_u64(out, reader_u64(r));
-    bool valid = put_answer(n, r, out);
+    bool valid = put_answer(n, r, PAGE_BYTES, out) && out->len <= LIMIT_FRAME_BYTES - PAGE_BYTES;
     if (valid) {
         pubsub_send(n, from);
     }
@@ -85,30 +116,80 @@ bool census_on_query(struct node *n, struct node_peer *from, struct reader *r)
 
 /* --- Asking */
 
-/* Adds an answer to the result. Returns false, and adds nothing, if it is malformed. */
-static bool merge_answer(struct census *s, struct reader *r)
+static bool has_failed(const struct census *s)
 {
-    enum listing_status status = reader_u8(r);
-    slice_t rest = slice_of(r->p, reader_left(r));
-    if (!asks_for_names(s->question)) {
-        bool valid = r->ok && rest.len == s->n_counts * sizeof(uint32_t);
-        for (uint32_t i = 0; valid && i < s->n_counts; i++) {
-            s->counts[i] += reader_u32(r);
-        }
-        return valid;
+    return s->join.g.error.len > 0;
+}
+
+/* Accounts for names that the census is about to hold. Returns false if it has failed, now or earlier. */
+static bool reserve(struct census *s, uint64_t bytes)
+{
+    if (s->bytes + bytes > LIMIT_UNIT_BYTES) {
+        gather_fail(&s->join.g, SLICE_LIT("-LIMIT the reply would be too large: ask for fewer channels\r\n"));
+    } else if (s->table->bytes + bytes > LIMIT_UNIT_BYTES) {
+        gather_fail(&s->join.g, SLICE_LIT(BUSY_ERROR));
+    } else if (!has_failed(s)) {
+        s->bytes += bytes;
+        s->table->bytes += bytes;
     }
+    return !has_failed(s);
+}
+
+/* Advances to the next page, and appends its query. */
+static void put_query(const struct node *n, const struct census *s, struct page *page, struct buf *out)
+{
+    size_t start = asks_for_names(s->question) ? 0 : page->end;
+    struct reader r = reader_of(slice_of(s->query.ptr + start, s->query.len - start));
+    page->first += page->count;
+    page->end = start;
+    for (page->count = 0; reader_left(&r) > 0 && page->end - start < PAGE_BYTES; page->count++) {
+        page->end += sizeof(uint32_t) + reader_bytes(&r).len;
+    }
+    page->is_last = reader_left(&r) == 0;
+    buf_put_u8(out, (uint8_t)s->question);
+    buf_put_u8(out, (uint8_t)s->kind);
+    buf_append(out, s->query.ptr + start, page->end - start);
+    if (asks_for_names(s->question) && n->cluster_version >= FEATURE_LONG_COMMANDS) {
+        buf_put_u64(out, page->cursor);
+    }
+}
+
+static bool merge_names(struct census *s, struct page *page, enum listing_status status, struct reader *r)
+{
+    uint64_t cursor = status == LISTING_CONTINUES ? reader_u64(r) : 0;
+    slice_t names = slice_of(r->p, reader_left(r));
     while (r->ok && reader_left(r) > 0) {
         reader_bytes(r);
     }
-    if (r->ok && status == LISTING_BUSY) {
-        gather_fail(&s->join.g, SLICE_LIT("-BUSY a node is listing channels for too many commands at once: retry\r\n"));
-    } else if (r->ok && status != LISTING_COMPLETE) {
-        gather_fail(&s->join.g, SLICE_LIT("-LIMIT the matching names have more than 1 MiB at one node, or finding them "
+    if (!r->ok) {
+        return false;
+    }
+    page->cursor = cursor;
+    page->is_last = status != LISTING_CONTINUES;
+    if (status == LISTING_BUSY) {
+        gather_fail(&s->join.g, SLICE_LIT(BUSY_ERROR));
+    } else if (status != LISTING_COMPLETE && status != LISTING_CONTINUES) {
+        gather_fail(&s->join.g, SLICE_LIT("-LIMIT a node has too many matching names, or finding them "
                                           "takes too much work: give PUBSUB CHANNELS a narrower pattern, with less "
                                           "text after its first *\r\n"));
+    } else if (reserve(s, names.len)) {
+        buf_append_slice(&s->names, names);
     }
-    buf_append_slice(&s->names, r->ok ? rest : SLICE_NONE);
-    return r->ok;
+    return true;
+}
+
+/* Adds the answer for a page to the result. Returns false, and adds nothing, if it is malformed. */
+static bool merge_answer(struct census *s, struct page *page, struct reader *r)
+{
+    enum listing_status status = reader_u8(r);
+    if (asks_for_names(s->question)) {
+        return merge_names(s, page, status, r);
+    }
+    bool valid = r->ok && reader_left(r) == page->count * sizeof(uint32_t);
+    for (uint32_t i = 0; valid && i < page->count; i++) {
+        s->counts[page->first + i] += reader_u32(r);
+    }
+    return valid;
 }
 
 static int compare_names(const void *left, const void *right)
@@ -152,7 +233,6 @@ static void census_end(struct node *n, struct gather *g, struct buf *reply)
         resp_u64(reply, s->counts[0]);
     } else {
         struct reader r = reader_of(buf_slice(&s->query));
-        reader_u16(&r); /* the question and the kind */
         resp_array(reply, 2 * s->n_counts);
         for (uint32_t i = 0; i < s->n_counts; i++) {
             resp_bulk(reply, reader_bytes(&r));
@@ -176,6 +256,7 @@ static void census_fini(struct gather *g)
         map_remove(&s->table->by_id, &s->by_id);
         list_remove(&s->link);
     }
+    s->table->bytes -= s->bytes;
     buf_fini(&s->query);
     buf_fini(&s->names);
     free(s->awaited);
@@ -185,6 +266,31 @@ static void census_fini(struct gather *g)
 static const struct gather_kind CENSUS = {
     .size = sizeof(struct census), .take = take_engine_reply, .end = census_end, .fini = census_fini};
 
+/* Builds the message that asks for the next page. */
+static void begin_query(struct node *n, const struct census *s, struct page *page)
+{
+    struct buf *out = pubsub_begin(n, PUBSUB_QUERY);
+    buf_put_u64(out, s->id);
+    put_query(n, s, page, out);
+}
+
+/* This node's own answer is not sent, so it need not fit into a frame. */
+static void ask_self(struct node *n, struct census *s)
+{
+    struct buf *encoded = &s->table->own_query, *own = &pubsub_of(n)->outgoing;
+    for (struct page page = {0}; !page.is_last && !has_failed(s);) {
+        put_query(n, s, &page, encoded);
+        buf_clear(own);
+        struct reader query = reader_of(buf_slice(encoded));
+        bool valid = put_answer(n, &query, LIMIT_UNIT_BYTES, own);
+        struct reader answer = reader_of(buf_slice(own));
+        valid = valid && merge_answer(s, &page, &answer);
+        syn_assert(valid);
+        door_buf_used(encoded);
+        door_buf_used(own);
+    }
+}
+
 static void ask_peers(struct node *n, struct census *s)
 {
     bool hurries = s->question == CENSUS_RECEIVERS;
@@ -192,13 +298,12 @@ static void ask_peers(struct node *n, struct census *s)
     s->until_ms = n->now_ms + (hurries ? RECEIVERS_WAIT_MS : n->opt.request_timeout_ms);
     map_insert(&s->table->by_id, &s->by_id, hash_u64(s->id));
     list_push_back(&s->table->all, &s->link);
-    struct buf *out = pubsub_begin(n, PUBSUB_QUERY);
-    buf_put_u64(out, s->id);
-    buf_append_slice(out, buf_slice(&s->query));
+    struct page first = {0};
+    begin_query(n, s, &first);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         if (peer_linked(p) && !(hurries && s->table->overdue[i] == p->link)) {
-            *array_push(s->awaited, s->n_awaited, s->cap_awaited) = (struct asked_peer){i, p->link};
+            *array_push(s->awaited, s->n_awaited, s->cap_awaited) = (struct asked_peer){i, p->link, first};
             pubsub_send(n, p);
         }
     }
@@ -213,18 +318,14 @@ struct cache_join *census_begin(struct call *c, enum census_question question, e
     s->question = question;
     s->n_counts = n_names;
     s->counts = xcalloc(n_names, sizeof *s->counts);
-    buf_put_u8(&s->query, (uint8_t)question);
-    buf_put_u8(&s->query, (uint8_t)kind);
+    s->kind = kind;
     for (uint32_t i = 0; i < n_names; i++) {
         buf_put_bytes(&s->query, names[i]);
     }
-    struct buf *own = pubsub_begin(c->n, PUBSUB_ANSWER);
-    struct reader query = reader_of(buf_slice(&s->query));
-    bool valid = put_answer(c->n, &query, own);
-    struct reader answer = reader_of(slice_of(own->ptr + 1, own->len - 1));
-    valid = valid && merge_answer(s, &answer);
-    syn_assert(valid);
-    if (c->transaction == NULL) {
+    if (question != CENSUS_SUBSCRIBERS || reserve(s, s->query.len + n_names * sizeof *s->counts)) {
+        ask_self(c->n, s);
+    }
+    if (c->transaction == NULL && !has_failed(s)) {
         ask_peers(c->n, s);
     }
     return &s->join;
@@ -244,8 +345,14 @@ bool census_on_answer(struct node *n, const struct node_peer *from, struct reade
     table->overdue[from - n->peers] = 0;
     for (uint32_t i = 0; s != NULL && i < s->n_awaited; i++) {
         if (s->awaited[i].link == from->link) {
-            if (!merge_answer(s, r)) {
+            struct page *page = &s->awaited[i].page;
+            if (!merge_answer(s, page, r)) {
                 return false;
+            }
+            if (!page->is_last && !has_failed(s)) {
+                begin_query(n, s, page);
+                pubsub_send(n, &n->peers[s->awaited[i].slot]);
+                return true;
             }
             s->awaited[i] = s->awaited[--s->n_awaited];
             gather_cancel(n, &s->join.g, 1);

@@ -10,6 +10,8 @@ struct censuses {
     struct map by_id;
     struct list all;
     uint64_t last_id;
+    struct buf own_query; /* scratch space */
+    uint64_t bytes;       /* the names that all censuses of PUBSUB hold */
     /* By index in node.peers: the link on which an answer is overdue, or 0. PUBLISH does not wait for such a peer. */
     link_id_t overdue[NODE_PEERS_MAX];
 };

@@ -11,7 +11,6 @@
 #include "nodes/keyspace/execution.h"
 #include "nodes/legacy/legacy.h"
 
-/* The charge for a byte limits the messages of a unit to 16 MB, which fits into the backlog. */
 enum { MESSAGE_WORK = 500, MESSAGE_BYTE_WORK = 4 };
 
 #define CHANNEL_TOO_LONG_TEXT "a channel or pattern has %zu bytes, the most is %u: nothing was done"
@@ -26,9 +25,9 @@ static bool message_is_valid(struct command_context *c, const struct version_lim
     if (m->channel.len > limits->channel_bytes) {
         return command_error(c, "LIMIT", CHANNEL_TOO_LONG_TEXT, m->channel.len, limits->channel_bytes);
     }
-    if (m->payload.len > LIMIT_VALUE_BYTES) {
-        return command_error(c, "LIMIT", "the message has %zu bytes, the most is %d: nothing was published",
-                             m->payload.len, LIMIT_VALUE_BYTES);
+    if (m->payload.len > limits->element_bytes) {
+        return command_error(c, "LIMIT", "the message has %zu bytes, the most is %u: nothing was published",
+                             m->payload.len, limits->element_bytes);
     }
     return !channel_is_reserved(m->kind, m->channel) ||
            command_error(c, "ERR", "only the nodes publish on '%.*s': nothing was published, choose another channel",
@@ -37,7 +36,7 @@ static bool message_is_valid(struct command_context *c, const struct version_lim
 
 static void publish_command(struct command_context *c)
 {
-    struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2]};
+    struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2], false};
     if (message_is_valid(c, command_limits(c), &m) &&
         command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
         message_backlog_add(c->run->n, c->run->g, &m, true);
@@ -55,7 +54,7 @@ static bool engine_is_available(struct call *c)
 
 static void handle_publish(struct call *c)
 {
-    struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2]};
+    struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2], false};
     /* With write-back, an earlier write of the connection may be waiting for its key outside the client's queue. */
     if (!engine_is_available(c) ||
         !message_is_valid(&(struct command_context){.reply = c->reply}, doors_limits(c->n), &m) ||
@@ -141,7 +140,7 @@ static const struct command ROWS[] = {
     {"SPUBLISH", 3, KEY_WRITE | CMD_FAST, handle_publish, "pubsub",
      "Sends a message to the subscribers of a shard channel, and replies as PUBLISH does.", "shardchannel message",
      "0.6.0", NO_NAMES, publish_command},
-    {"PUBSUB", -2, CMD_MANY_ARGS, handle_pubsub, "pubsub", "Lists channels and counts subscribers, over all nodes.",
+    {"PUBSUB", -2, CMD_MANY_BYTES, handle_pubsub, "pubsub", "Lists channels and counts subscribers, over all nodes.",
      "<CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel ...]>",
      "0.6.0", NO_NAMES, .subcommands = PUBSUB_SUBCOMMANDS},
 };

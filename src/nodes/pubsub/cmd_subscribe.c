@@ -3,6 +3,7 @@
 #include "nodes/pubsub/pubsub_state.h"
 
 #include "nodes/access/freshness.h"
+#include "nodes/doors/overload.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/legacy/legacy.h"
 
@@ -50,10 +51,16 @@ static bool names_are_valid(struct call *c, enum subscription_kind kind)
             return false;
         }
     }
+    if (subscriptions_bytes(c->argv + 1, c->argc - 1) > client_memory_per_request(c->n)) {
+        call_error(c, "LIMIT",
+                   "the subscriptions need more memory than one client may use (CLIENT_MEMORY): nothing was "
+                   "subscribed to");
+        return false;
+    }
     if (kind == SUBSCRIPTION_PATTERN && !subscriptions_have_room_for_patterns(c->n, c->argv + 1, c->argc - 1)) {
         call_error(c, "LIMIT",
                    "this node's patterns would take too long to match: nothing was subscribed to, use fewer patterns, "
-                   "or ones whose only * is at the end");
+                   "or ones whose only wildcard is one *");
         return false;
     }
     return true;
@@ -129,7 +136,7 @@ static void handle_unsubscribe(struct call *c)
     }
 }
 
-#define SUBSCRIBES (CMD_FAST | CMD_ALONE | CMD_SUBSCRIBED_OK | CMD_MANY_ARGS)
+#define SUBSCRIBES (CMD_FAST | CMD_ALONE | CMD_SUBSCRIBED_OK | CMD_MANY_BYTES)
 
 static const struct command ROWS[] = {
     {"SUBSCRIBE", -2, SUBSCRIBES, handle_subscribe, "pubsub",

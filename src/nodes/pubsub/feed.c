@@ -29,6 +29,7 @@ void feed_fini(struct feed *f, uint32_t groups)
 {
     for (uint32_t i = 0; i < groups; i++) {
         buf_fini(&f->groups[i].inbox);
+        buf_fini(&f->groups[i].fragments);
         free(f->groups[i].parked);
     }
     free(f->groups);
@@ -147,6 +148,7 @@ static void stop(struct node *n, const char *why)
         fg->delivered = 0;
         fg->fetch_link = 0;
         buf_fini(&fg->inbox);
+        buf_fini(&fg->fragments);
     }
     subscriptions_close_fed(n, why);
 }
@@ -301,6 +303,22 @@ static void send_fetch(struct node *n, const struct node_group *g, struct feed_g
     fg->fetch_ms = n->now_ms;
 }
 
+/* Delivers a message, or keeps a fragment until its message is complete. Returns the work that this took. */
+static uint64_t deliver_or_collect(struct node *n, struct feed_group *fg, struct message m)
+{
+    if (!m.continues && fg->fragments.len == 0) {
+        return subscriptions_deliver(n, &m);
+    }
+    uint64_t work = m.payload.len;
+    buf_append_slice(&fg->fragments, m.payload);
+    if (!m.continues) {
+        m.payload = buf_slice(&fg->fragments);
+        work += subscriptions_deliver(n, &m);
+        buf_fini(&fg->fragments);
+    }
+    return work;
+}
+
 /* Delivers from the inbox while the turn has work left. Returns true if the inbox is empty afterwards. */
 static bool drain_inbox(struct node *n, struct feed_group *fg, uint64_t *work)
 {
@@ -309,7 +327,7 @@ static bool drain_inbox(struct node *n, struct feed_group *fg, uint64_t *work)
     }
     struct reader r = reader_of(slice_of(fg->inbox.ptr + fg->delivered, fg->inbox.len - fg->delivered));
     for (struct message m; *work < TURN_WORK && message_next(&r, &m);) {
-        *work += subscriptions_deliver(n, &m);
+        *work += deliver_or_collect(n, fg, m);
     }
     fg->delivered = fg->inbox.len - reader_left(&r);
     if (reader_left(&r) == 0) {

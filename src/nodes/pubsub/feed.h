@@ -20,6 +20,7 @@ struct feed_group {
     struct message_position cursor; /* the messages up to here have been put into the inbox */
     struct buf inbox;               /* the messages that wait for delivery, from the offset `delivered` on */
     size_t delivered;
+    struct buf fragments; /* the beginning of a long message's payload */
     uint64_t heard_ms;    /* when a backlog was last found to cover the cursor */
     link_id_t fetch_link; /* the link on which a fetch is outstanding, or 0 */
     uint64_t fetch_ms;

@@ -9,6 +9,8 @@
 enum {
     READ_BYTES = 1024 * 1024,
     MESSAGE_HEAD_BYTES = 1 + 2 * sizeof(uint32_t),
+    KIND_CONTINUES = 0x80,
+    ENTRY_LAG_SHARE = 16,  /* An entry counts as lag with at most about this fraction of the limit. */
     ALLOCATION_BYTES = 32, /* an estimate of malloc's overhead and the pointer in the array */
 };
 
@@ -16,7 +18,7 @@ struct recorded_message {
     struct message_position position;
     uint64_t recorded_ms;
     uint32_t len;
-    bool undoable;
+    bool undoable, is_lag;
     uint8_t bytes[]; /* as message_next() reads them */
 };
 
@@ -25,7 +27,9 @@ bool message_next(struct reader *r, struct message *m)
     if (reader_left(r) == 0) {
         return false;
     }
-    m->kind = reader_u8(r);
+    uint8_t kind = reader_u8(r);
+    m->kind = kind % KIND_CONTINUES;
+    m->continues = kind & KIND_CONTINUES;
     m->channel = reader_bytes(r);
     m->payload = reader_bytes(r);
     r->ok = r->ok && (m->kind == SUBSCRIPTION_CHANNEL || m->kind == SUBSCRIPTION_SHARD);
@@ -42,10 +46,18 @@ static uint64_t cost_of(const struct recorded_message *m)
     return sizeof *m + m->len + ALLOCATION_BYTES;
 }
 
+/* Updates the accounts for a message that is added (1) or removed (-1). */
+static void count_message(struct node *n, struct message_backlog *b, const struct recorded_message *m, int change)
+{
+    for (int account = BACKLOG_ALL; account <= (m->is_lag ? BACKLOG_LAG : BACKLOG_ALL); account++) {
+        b->bytes[account] += (uint64_t)change * cost_of(m);
+        pubsub_of(n)->backlog_bytes[account] += (uint64_t)change * cost_of(m);
+    }
+}
+
 static void free_message(struct node *n, struct message_backlog *b, struct recorded_message *m)
 {
-    b->bytes -= cost_of(m);
-    pubsub_of(n)->backlog_bytes -= cost_of(m);
+    count_message(n, b, m, -1);
     free(m);
 }
 
@@ -82,18 +94,39 @@ void message_backlog_reset(struct node *n, uint32_t group)
 }
 
 /* Frees an eighth of the limit at a time, so that the largest backlog is not searched for after every message. */
-static void enforce_limit(struct node *n)
+static void enforce_limit(struct node *n, enum backlog_account account, uint64_t factor)
 {
     struct pubsub *p = pubsub_of(n);
-    while (bound_reached(n->opt.bounds, BOUND_BACKLOG_BYTES, p->backlog_bytes)) {
+    while (bound_reached(n->opt.bounds, BOUND_BACKLOG_BYTES, p->backlog_bytes[account] / factor)) {
         struct message_backlog *largest = p->backlogs;
         for (uint32_t i = 1; i < n->opt.groups; i++) {
-            largest = p->backlogs[i].bytes > largest->bytes ? &p->backlogs[i] : largest;
+            largest = p->backlogs[i].bytes[account] > largest->bytes[account] ? &p->backlogs[i] : largest;
         }
-        for (uint64_t target = largest->bytes - largest->bytes / 8 - 1; largest->bytes > target;) {
+        const uint64_t *bytes = &largest->bytes[account];
+        for (uint64_t target = *bytes - *bytes / 8 - 1; *bytes > target;) {
             drop_oldest(n, largest);
         }
     }
+}
+
+static void record(struct node *n, struct message_backlog *b, uint64_t index, const struct message *m, bool undoable)
+{
+    size_t len = MESSAGE_HEAD_BYTES + m->channel.len + m->payload.len;
+    struct recorded_message *r = xmalloc(sizeof *r + len);
+    b->entry_bytes = b->last.index == index ? b->entry_bytes : 0;
+    bool is_lag = b->entry_bytes < bound_of(n->opt.bounds, BOUND_BACKLOG_BYTES) / ENTRY_LAG_SHARE;
+    b->last = (struct message_position){index, b->last.index == index ? b->last.ordinal + 1 : 1};
+    *r = (struct recorded_message){b->last, n->now_ms, (uint32_t)len, undoable, is_lag};
+    struct buf in_place = {.ptr = r->bytes, .cap = len};
+    buf_put_u8(&in_place, (uint8_t)(m->kind | (m->continues ? KIND_CONTINUES : 0)));
+    buf_put_bytes(&in_place, m->channel);
+    buf_put_bytes(&in_place, m->payload);
+    *array_push(b->items, b->end, b->cap) = r;
+    b->unit_messages += undoable || b->unit_messages > 0;
+    b->entry_bytes += cost_of(r);
+    count_message(n, b, r, 1);
+    enforce_limit(n, BACKLOG_LAG, 1);
+    enforce_limit(n, BACKLOG_ALL, LIMIT_BACKLOG_FACTOR);
 }
 
 void message_backlog_add(struct node *n, const struct node_group *g, const struct message *m, bool undoable)
@@ -102,20 +135,15 @@ void message_backlog_add(struct node *n, const struct node_group *g, const struc
     if (b == NULL || !b->open) {
         return;
     }
-    uint64_t index = g->applied + 1;
-    size_t len = MESSAGE_HEAD_BYTES + m->channel.len + m->payload.len;
-    struct recorded_message *r = xmalloc(sizeof *r + len);
-    b->last = (struct message_position){index, b->last.index == index ? b->last.ordinal + 1 : 1};
-    *r = (struct recorded_message){b->last, n->now_ms, (uint32_t)len, undoable};
-    struct buf in_place = {.ptr = r->bytes, .cap = len};
-    buf_put_u8(&in_place, (uint8_t)m->kind);
-    buf_put_bytes(&in_place, m->channel);
-    buf_put_bytes(&in_place, m->payload);
-    *array_push(b->items, b->end, b->cap) = r;
-    b->unit_messages += undoable || b->unit_messages > 0;
-    b->bytes += cost_of(r);
-    pubsub_of(n)->backlog_bytes += cost_of(r);
-    enforce_limit(n);
+    /* No message of cluster version 8 is longer than this, so a node of that version never receives a fragment. */
+    size_t size = bound_of(n->opt.bounds, BOUND_VALUE_BYTES);
+    struct message rest = *m;
+    while (rest.payload.len > size) {
+        struct message fragment = {.kind = m->kind, .payload = slice_of(rest.payload.ptr, size), .continues = true};
+        record(n, b, g->applied + 1, &fragment, undoable);
+        rest.payload = slice_of(rest.payload.ptr + size, rest.payload.len - size);
+    }
+    record(n, b, g->applied + 1, &rest, undoable);
 }
 
 void message_backlog_end_unit(struct node *n, const struct node_group *g, bool undone)
@@ -173,10 +201,11 @@ bool message_backlog_has_more(const struct node *n, const struct node_group *g, 
 struct message_position message_backlog_read(const struct node *n, const struct node_group *g,
                                              struct message_position after, uint64_t index, struct buf *out)
 {
-    const struct message_backlog *b = backlog_of(n, g->id);
+    struct message_backlog *b = backlog_of(n, g->id);
     size_t start = out->len;
     for (uint32_t i = find_after(b, after); i < b->end && b->items[i]->position.index <= index; i++) {
         if (out->len - start >= READ_BYTES) {
+            b->lagged_ms = n->now_ms;
             return after;
         }
         buf_append(out, b->items[i]->bytes, b->items[i]->len);
@@ -189,7 +218,8 @@ void message_backlogs_expire(struct node *n, uint64_t age_ms)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct message_backlog *b = backlog_of(n, i);
-        while (b->first < b->end && busy_waited_ms(n, b->items[b->first]->recorded_ms) > age_ms) {
+        bool is_read = b->lagged_ms != 0 && busy_waited_ms(n, b->lagged_ms) <= age_ms;
+        while (!is_read && b->first < b->end && busy_waited_ms(n, b->items[b->first]->recorded_ms) > age_ms) {
             drop_oldest(n, b);
         }
         if (b->end == 0) {

@@ -9,6 +9,8 @@
 struct message {
     enum subscription_kind kind; /* SUBSCRIPTION_CHANNEL or SUBSCRIPTION_SHARD */
     slice_t channel, payload;
+    /* A long message is recorded in fragments, each with a position of its own. This is set in all but the last. */
+    bool continues;
 };
 
 /* Reads the next message of those that message_backlog_read() has appended. Returns false after the last one, and also
@@ -32,6 +34,10 @@ static inline bool position_before(struct message_position a, struct message_pos
     return a.index != b.index ? a.index < b.index : a.ordinal < b.ordinal;
 }
 
+/* Each account has its own limit. No node can read an entry's messages before all are recorded, so only the first ones
+ * of a large entry count as lag. */
+enum backlog_account { BACKLOG_ALL, BACKLOG_LAG, BACKLOG_ACCOUNTS };
+
 struct message_backlog {
     bool open;                       /* messages are being recorded */
     struct message_position floor;   /* the backlog has every message after this position */
@@ -39,7 +45,9 @@ struct message_backlog {
     struct recorded_message **items; /* those from `first` to `end` are in use */
     uint32_t first, end, cap;
     uint32_t unit_messages; /* how many of the last items message_backlog_end_unit() must look at */
-    uint64_t bytes;
+    uint64_t bytes[BACKLOG_ACCOUNTS];
+    uint64_t entry_bytes; /* what the entry of `last` has recorded */
+    uint64_t lagged_ms;   /* when a read last had to leave messages for the next one, or 0 */
 };
 
 /* Starts recording after the replica's last applied entry, unless the backlog is open already. */
@@ -67,7 +75,7 @@ bool message_backlog_has_more(const struct node *n, const struct node_group *g, 
 struct message_position message_backlog_read(const struct node *n, const struct node_group *g,
                                              struct message_position after, uint64_t index, struct buf *out);
 
-/* Drops the messages of all groups that were recorded more than `age_ms` ago. */
+/* Drops the messages of all groups that were recorded more than `age_ms` ago, unless a node is catching up. */
 void message_backlogs_expire(struct node *n, uint64_t age_ms);
 
 #endif

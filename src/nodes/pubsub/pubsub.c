@@ -24,6 +24,7 @@ void pubsub_free(struct node *n)
     subscriptions_fini(&p->subscriptions);
     feed_fini(&p->feed, n->opt.groups);
     map_fini(&p->censuses.by_id);
+    buf_fini(&p->censuses.own_query);
     buf_fini(&p->outgoing);
     free(p->backlogs);
     free(p);

@@ -10,8 +10,8 @@
 
 struct pubsub {
     struct subscriptions subscriptions;
-    struct message_backlog *backlogs; /* one for each group */
-    uint64_t backlog_bytes;           /* the size of all of them */
+    struct message_backlog *backlogs;         /* one for each group */
+    uint64_t backlog_bytes[BACKLOG_ACCOUNTS]; /* the size of all of them */
     struct feed feed;
     struct censuses censuses;
     struct buf outgoing; /* the message to a peer that is being built */

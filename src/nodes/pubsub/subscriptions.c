@@ -12,6 +12,7 @@
 
 enum {
     STEP_WORK = 64, /* the work of a lookup, or of visiting one subscriber or pattern */
+    LISTING_STEP_WORK = 16,
 };
 
 /* A channel, a shard channel or a pattern that has subscribers. */
@@ -19,6 +20,7 @@ struct channel {
     struct map_node by_name;
     struct list link;
     struct list subscriptions;
+    uint64_t number; /* ascends in the order of creation */
     enum subscription_kind kind;
     bool fed;      /* its messages come from the feed */
     bool sentinel; /* it is, or matches, a channel of Redis Sentinel */
@@ -130,18 +132,10 @@ slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind)
 
 /* --- Subscribing and unsubscribing */
 
-/* Returns the number of bytes after the pattern's first star, or 0 if it has none. */
-static uint64_t bytes_after_star(slice_t pattern)
-{
-    const uint8_t *star = pattern.len > 0 ? memchr(pattern.ptr, '*', pattern.len) : NULL;
-    return star != NULL ? (uint64_t)(pattern.ptr + pattern.len - star - 1) : 0;
-}
-
-/* Returns the most work that matching a channel against the pattern can take. The part after the first star may be
- * tried at every position of the channel. */
+/* Returns the most work that matching a channel of LIMIT_PATTERN_POSITIONS bytes against the pattern can take. */
 static uint64_t pattern_work(slice_t pattern)
 {
-    return STEP_WORK + pattern.len + bytes_after_star(pattern) * LIMIT_PATTERN_POSITIONS;
+    return STEP_WORK + pattern.len + glob_repeated_bytes(pattern) * LIMIT_PATTERN_POSITIONS;
 }
 
 bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *patterns, uint32_t count)
@@ -170,7 +164,8 @@ static struct subscriber *subscriber_of(struct node *n, struct conn *c)
 static struct channel *add_channel(struct node *n, enum subscription_kind kind, slice_t name)
 {
     struct channel *ch = xmalloc(sizeof *ch + name.len);
-    *ch = (struct channel){.kind = kind,
+    *ch = (struct channel){.number = ++table_of(n)->channels_created,
+                           .kind = kind,
                            .fed = !channel_is_reserved(kind, name),
                            .sentinel = kind != SUBSCRIPTION_SHARD && sentinel_event(name, kind == SUBSCRIPTION_PATTERN),
                            .len = (uint32_t)name.len};
@@ -184,7 +179,16 @@ static struct channel *add_channel(struct node *n, enum subscription_kind kind, 
     return ch;
 }
 
-/* Updates all counts for a subscription that is added (1) or removed (-1). Each pays for its channel in full. */
+uint64_t subscriptions_bytes(const slice_t *names, uint32_t count)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += sizeof(struct subscription) + sizeof(struct channel) + names[i].len;
+    }
+    return bytes;
+}
+
+/* Updates all counts for a subscription that is added (1) or removed (-1). */
 static void count_subscription(struct node *n, const struct subscription *s, int change)
 {
     struct channel *ch = s->channel;
@@ -194,7 +198,8 @@ static void count_subscription(struct node *n, const struct subscription *s, int
     c->n_sentinel_subscriptions += ch->sentinel ? (uint32_t)change : 0;
     c->subscriber->n_fed += ch->fed ? (uint32_t)change : 0;
     table_of(n)->n_fed += ch->fed ? (uint64_t)change : 0;
-    conn_holds_long(n, c, change * (int64_t)(sizeof *s + sizeof *ch + ch->len));
+    slice_t name = name_of(ch);
+    conn_holds_long(n, c, change * (int64_t)subscriptions_bytes(&name, 1));
 }
 
 void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
@@ -309,7 +314,9 @@ bool subscriptions_are_allowed(const struct conn *c)
 
 uint64_t subscriptions_output_limit(const struct conn *c)
 {
-    return c->subscriber != NULL && c->subscriber->n_fed > 0 ? LIMIT_SUBSCRIBER_BYTES : LIMIT_OUTPUT_BYTES;
+    return c->subscriber != NULL && c->subscriber->n_fed > 0 ? LIMIT_SUBSCRIBER_BYTES
+           : c->was_notified                                 ? LIMIT_NOTIFIED_BYTES
+                                                             : LIMIT_OUTPUT_BYTES;
 }
 
 /* --- Delivering */
@@ -324,7 +331,6 @@ struct delivery {
 static void encode(struct buf *out, const struct channel *ch, const struct message *m)
 {
     static const char *const NAMES[SUBSCRIPTION_KINDS] = {"message", "pmessage", "smessage"};
-    door_buf_used(out);
     resp_push(out, ch->kind == SUBSCRIPTION_PATTERN ? 4 : 3);
     resp_bulk_str(out, NAMES[ch->kind]);
     if (ch->kind == SUBSCRIPTION_PATTERN) {
@@ -332,16 +338,6 @@ static void encode(struct buf *out, const struct channel *ch, const struct messa
     }
     resp_bulk(out, m->channel);
     resp_bulk(out, m->payload);
-}
-
-/* CLIENT_MEMORY is enforced only at the end of a turn, so the copies of one message must be limited here. */
-static bool has_room(struct node *n, const struct delivery *d)
-{
-    bool room = n->opt.client_memory_bytes == 0 || d->bytes < n->opt.client_memory_bytes;
-    if (!room) {
-        metrics_refused(&n->metrics, REFUSED_OUTPUT);
-    }
-    return room;
 }
 
 static void deliver_to_channel(struct node *n, const struct channel *ch, struct delivery *d)
@@ -354,7 +350,7 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
         if (c->close_ms != 0) {
             continue;
         }
-        if (d->from_feed && !(c->authenticated && admission_allows_push(n, c) && has_room(n, d))) {
+        if (d->from_feed && !(c->authenticated && admission_allows_push(n, c))) {
             conn_end(n, c);
             continue;
         }
@@ -362,6 +358,7 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
         conn_notify(n, c, buf_slice(encoded));
         d->bytes += encoded->len;
     }
+    door_buf_used(encoded);
 }
 
 static uint64_t deliver(struct node *n, const struct message *m, bool from_feed)
@@ -391,7 +388,7 @@ uint64_t subscriptions_deliver(struct node *n, const struct message *m)
 
 void subscriptions_publish_here(struct node *n, const char *channel, const char *payload)
 {
-    deliver(n, &(struct message){SUBSCRIPTION_CHANNEL, slice_str(channel), slice_str(payload)}, false);
+    deliver(n, &(struct message){SUBSCRIPTION_CHANNEL, slice_str(channel), slice_str(payload), false}, false);
 }
 
 /* --- Counting */
@@ -409,21 +406,26 @@ uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_
     return count;
 }
 
-enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, size_t max_bytes,
-                                       struct buf *out)
+enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, uint64_t *cursor,
+                                       size_t max_bytes, struct buf *out)
 {
     struct subscriptions *table = table_of(n);
     if (table->listing_turn != n->turn_no) {
         table->listing_turn = n->turn_no;
         table->listing_work = 0;
     }
-    if (table->listing_work > LIMIT_UNIT_WORK) {
+    if (table->listing_work > LIMIT_LISTING_WORK) {
         return LISTING_BUSY;
     }
-    uint64_t work_max = table->listing_work + LIMIT_UNIT_WORK, after_star = bytes_after_star(pattern);
+    uint64_t work_max = table->listing_work + LIMIT_LISTING_WORK, repeated = glob_repeated_bytes(pattern);
     list_each (it, &table->channel_lists[kind]) {
-        slice_t name = name_of(CONTAINER_OF(it, struct channel, link));
-        table->listing_work += STEP_WORK + pattern.len + after_star * name.len;
+        const struct channel *ch = CONTAINER_OF(it, struct channel, link);
+        slice_t name = name_of(ch);
+        table->listing_work += LISTING_STEP_WORK;
+        if (ch->number <= *cursor) {
+            continue;
+        }
+        table->listing_work += pattern.len + repeated * name.len;
         if (table->listing_work > work_max) {
             return LISTING_TOO_LARGE;
         }
@@ -431,7 +433,8 @@ enum listing_status subscriptions_list(struct node *n, enum subscription_kind ki
             continue;
         }
         if (out->len + sizeof(uint32_t) + name.len > max_bytes) {
-            return LISTING_TOO_LARGE;
+            *cursor = ch->number - 1;
+            return LISTING_CONTINUES;
         }
         buf_put_bytes(out, name);
     }

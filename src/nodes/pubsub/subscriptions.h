@@ -14,6 +14,7 @@ struct subscriptions {
     uint64_t pattern_work; /* the most work that matching one channel against all patterns can take */
     uint64_t listing_work; /* the work of subscriptions_list in the turn listing_turn */
     uint64_t listing_turn;
+    uint64_t channels_created;
     struct buf encoded; /* the message that is being delivered */
 };
 
@@ -34,6 +35,9 @@ void subscriptions_remove(struct node *n, struct conn *c, enum subscription_kind
  * until that subscription is removed. */
 slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind);
 
+/* Returns what subscriptions to these names count towards CLIENT_MEMORY. Each pays for its channel in full. */
+uint64_t subscriptions_bytes(const slice_t *names, uint32_t count);
+
 /* Pauses the call until the feed is ready or a while has passed, and then runs it again. Returns false instead if the
  * connection has waited for feed_timeout_ms() since subscriptions_add() was last called for it. */
 bool subscriptions_wait(struct call *c);
@@ -53,14 +57,15 @@ uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_
 
 /* The outcome of subscriptions_list. The values are sent to peers. */
 enum listing_status {
-    LISTING_TOO_LARGE, /* The names exceed max_bytes, or matching them exceeds LIMIT_UNIT_WORK. */
+    LISTING_TOO_LARGE, /* Matching the names exceeds LIMIT_LISTING_WORK, or they do not fit into the answer. */
     LISTING_COMPLETE,
-    LISTING_BUSY, /* Earlier listings of this turn have together exceeded LIMIT_UNIT_WORK. */
+    LISTING_BUSY,      /* Earlier listings of this turn have together exceeded LIMIT_LISTING_WORK. */
+    LISTING_CONTINUES, /* There are more names after the cursor. */
 };
 
-/* Appends the names of a kind that have subscribers and match `pattern`, each with a length prefix. `out` does not grow
- * beyond max_bytes. */
-enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, size_t max_bytes,
-                                       struct buf *out);
+/* Appends the names of a kind that have subscribers and match `pattern`, each with a length prefix. It starts after
+ * *cursor, which is 0 at first, and advances it. `out` does not grow beyond max_bytes. */
+enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, uint64_t *cursor,
+                                       size_t max_bytes, struct buf *out);
 
 #endif

@@ -25,12 +25,14 @@ static void put_cache(struct node *n, struct buf *b)
 
 const struct view CACHE_VIEW = {.name = "cache", .command = "CACHE.STATS", .kind = VIEW_EACH, .put = put_cache};
 
+enum { TRACED_KEY_BYTES = 1024 };
+
 void cache_trace_line(struct node *n, uint32_t group, slice_t key, const struct cache_step *s)
 {
     struct buf *b = n->trace.on ? trace_begin(n, "line", NULL) : NULL;
     if (b != NULL) {
         buf_append_str(b, ",\"key\":");
-        json_put_string(b, key);
+        json_put_string(b, slice_of(key.ptr, key.len < TRACED_KEY_BYTES ? key.len : TRACED_KEY_BYTES));
         buf_printf(b, ",\"from\":\"%s\",\"to\":\"%s\",\"bus\":", MESI_STATE_NAMES[s->from], MESI_STATE_NAMES[s->to]);
         buf_append_str(b, s->bus != NULL ? "\"" : "null");
         buf_append_str(b, s->bus != NULL ? s->bus : "");

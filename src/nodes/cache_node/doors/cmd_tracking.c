@@ -122,7 +122,8 @@ static const char *conflict(const struct cache_conn *k, const struct tracking *t
     if (t->redirect == 0 && k->conn->proto < 3) {
         return "CLIENT TRACKING needs RESP3, or REDIRECT to a connection that has it or has sent SUBSCRIBE " TRACK_CHANNEL;
     }
-    return t->n_prefixes + k->n_prefixes > LIMIT_TRACKING_PREFIXES ? "too many prefixes: the most is 1024" : NULL;
+    bool fit = t->n_prefixes + k->n_prefixes <= LIMIT_TRACKING_PREFIXES && t->prefixes.len + k->prefixes.len <= LIMIT_TRACKING_PREFIX_BYTES;
+    return fit ? NULL : "too many prefixes: the most is 10000, with 2 MiB in total";
 }
 
 /* Into its place: they are shown in order. */
@@ -178,6 +179,7 @@ static void tracking_on(struct call *c, const struct tracking *t)
         resp_simple(c->reply, "OK");
         return;
     }
+    size_t before = k->prefixes.len;
     struct reader r = reader_of(buf_slice(&t->prefixes));
     for (uint32_t i = 0; i < t->n_prefixes; i++) {
         prefix_insert(k, reader_bytes(&r));
@@ -186,6 +188,7 @@ static void tracking_on(struct call *c, const struct tracking *t)
         buf_put_bytes(&k->prefixes, SLICE_NONE);
         k->n_prefixes = 1;
     }
+    conn_holds_long(c->n, c->conn, (int64_t)(k->prefixes.len - before));
     bcast_begin(c);
 }
 

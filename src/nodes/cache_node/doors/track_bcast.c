@@ -93,7 +93,8 @@ void bcast_end(struct node *n, struct conn *c)
             cacher_listen(cache_here(n)->cacher, false);
         }
     }
-    buf_clear(&k->prefixes);
+    conn_holds_long(n, c, -(int64_t)k->prefixes.len);
+    buf_fini(&k->prefixes);
     k->n_prefixes = 0;
 }
 

@@ -268,6 +268,7 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
         struct execution *x = c->script->run;
         snprintf(owner, sizeof owner, "script:%llu/%u", (unsigned long long)x->entry->index, ++x->serial);
         op.owner = o.owner.len > 0 ? o.owner : slice_str(owner);
+        op.ttl_ms = o.ttl_ms != 0 ? o.ttl_ms : x->current.caller.lock_ttl_ms;
         apply_in_script(c, &op, o.session != 0 || o.connection || o.key.len > 0);
         return;
     }

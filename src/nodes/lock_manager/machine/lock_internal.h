@@ -16,7 +16,6 @@
 #include "utils/map.h"
 #include "utils/mutant.h"
 
-enum { LOCK_TTL_MS_DEFAULT = 30000 }; /* of locks and sessions whose entry has none: doors of 3d04532 wrote them */
 
 enum { PACKED_OWNER_BYTES_MAX = 512 + LOCK_KEY_BYTES }; /* its key is part of them */
 enum due_kind { DUE_HOLDER = 1, DUE_WAITER, DUE_SESSION };

@@ -13,6 +13,8 @@
 #include "utils/buf.h"
 #include "utils/slice.h"
 
+enum { LOCK_TTL_MS_DEFAULT = 30000 }; /* the TTL of a lock or session whose entry has none */
+
 enum lock_mode { LOCK_SHARED = 1, LOCK_EXCLUSIVE = 2 };
 
 enum lock_op_kind {

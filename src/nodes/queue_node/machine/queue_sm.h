@@ -99,7 +99,7 @@ struct publish_item {
     slice_t body;
 };
 
-enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */ };
+enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */, PUBLISH_TOO_LARGE };
 
 enum settle_kind { SETTLE_ACK = 1, SETTLE_NACK, SETTLE_EXTEND };
 enum nack_mode { NACK_FAIL = 0, NACK_SILENT, NACK_FATAL }; /* counts as a delivery; does not count; dead at once */
