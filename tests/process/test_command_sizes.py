@@ -148,6 +148,12 @@ def test_a_lock_lasts_the_lock_ttl_of_the_node_that_received_the_script():
                 assert [as_map(grant)['ttl_ms'] for grant in grants] == [ttl_ms, ttl_ms, 5000]
 
 
+def test_a_long_string_is_read_over_http():
+    with upgraded_cluster(1) as cluster, cluster.nodes[0].client() as client:
+        client.cmd('SET', 'key', 'x' * 100_000)
+        assert cluster.nodes[0].request('POST', '/read', {'commands': [['GETRANGE', 'key', '0', '2']]}) == (200, {'results': ['xxx']})
+
+
 def check_replayed_scripts(node):
     with node.client(timeout=60 * SLOW) as client:
         largest, duplicate, aborted = retry(client.cmd, 'MGET', 'largest', 'duplicate', 'aborted', timeout=60 * SLOW)

@@ -182,6 +182,10 @@ void conn_note_ready(struct node *n, struct conn *c)
 
 bool conn_can_reply_now(const struct node *n, const struct conn *c, uint64_t slot, bool part, size_t bytes)
 {
+    /* The slot of a gather's part cannot wait to become the oldest, because an older one waits for it. */
+    if (!part && c->slots[slot & (c->slots_cap - 1)].part_of != NULL) {
+        return true;
+    }
     bool room =
         part || (c->n_deferred == 0 && slot == c->first_slot && c->unsent_bytes + c->out.len < owed_limit(n, c));
     return room && doors_turn_has_room(n, bytes);
