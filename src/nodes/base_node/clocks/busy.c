@@ -120,17 +120,17 @@ static void pause_consensus(struct node *n, uint64_t ms, uint64_t now_ms)
 static uint64_t peers_busy_until_ms(const struct node *n, uint64_t at_ms)
 {
     uint64_t earliest_ms = UINT64_MAX, latest_ms = 0;
-    uint32_t claims = 0;
+    uint32_t n_busy = 0;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         if (peer_linked(p) && p->busy_until_ms > at_ms) {
-            claims++;
+            n_busy++;
             earliest_ms = min_u64(earliest_ms, p->busy_until_ms);
             latest_ms = max_u64(latest_ms, p->busy_until_ms);
         }
     }
     if (consensus_is_bft(n->opt.protocol)) {
-        uint64_t agreed_ms = claims > (n->opt.n_members - 1) / 3 ? earliest_ms : 0;
+        uint64_t agreed_ms = n_busy > (n->opt.n_members - 1) / 3 ? earliest_ms : 0;
         latest_ms = max_u64(agreed_ms, min_u64(latest_ms, n->busy.credit_until_ms));
     }
     return latest_ms > at_ms ? latest_ms : 0;

@@ -27,8 +27,10 @@ enum {
     /* Under PBFT, entries follow each other faster than this while a deadline is pending, so a longer gap means that
      * the cluster was down. */
     PBFT_STEP_MS_MAX = 2000,
-    /* After a pause, PBFT's log time runs PBFT_SLOWDOWN times slower for as long again, up to PBFT_SLOW_MS_MAX. */
+    /* After a pause, PBFT's log time runs PBFT_SLOWDOWN times slower for as long again plus PBFT_SLOW_MS_MIN, up to
+       PBFT_SLOW_MS_MAX. */
     PBFT_SLOWDOWN = 8,
+    PBFT_SLOW_MS_MIN = 500,
     PBFT_SLOW_MS_MAX = 30000,
     PAUSE_ENTRY_MS = 200, /* An idle Raft leader records a pause after this time. */
 };
@@ -312,18 +314,19 @@ void group_clock_on_long_entry(struct node_group *g, const struct applied_op *e)
 }
 
 /* Returns how much of a step of PBFT's clock counts as log time after a long entry. The batches that directly follow
- * that entry may have been stamped before it was applied, so the pause is the first step that is long enough. */
+ * that entry may have been stamped before it was applied, so the pause is the first step that is long enough. If that
+ * step was only a slow batch, the pause begins while log time runs slowly, and hardly counts either. */
 static uint64_t step_after_long_entry(struct group_clock *c, uint64_t step)
 {
     if (c->expects_pause && step >= BUSY_PAUSE_MS) {
         c->expects_pause = false;
-        c->slow_ms = step > c->slow_ms ? (uint32_t)min_u64(step, PBFT_SLOW_MS_MAX) : c->slow_ms;
+        uint32_t slow_ms = (uint32_t)min_u64(step + PBFT_SLOW_MS_MIN, PBFT_SLOW_MS_MAX);
+        c->slow_ms = slow_ms > c->slow_ms ? slow_ms : c->slow_ms;
         return BUSY_PAUSE_MS / PBFT_SLOWDOWN;
     }
     uint32_t before = c->slow_ms;
     c->slow_ms -= (uint32_t)min_u64(step, before);
-    uint64_t slowed = min_u64(before / PBFT_SLOWDOWN - c->slow_ms / PBFT_SLOWDOWN, BUSY_PAUSE_MS);
-    return min_u64(step - (before - c->slow_ms) + slowed, PBFT_STEP_MS_MAX);
+    return min_u64(before / PBFT_SLOWDOWN - c->slow_ms / PBFT_SLOWDOWN, BUSY_PAUSE_MS);
 }
 
 /* Under PBFT every entry carries two times. e->wall_ms is a Unix time that a quorum has checked. `entry_ms` is the
