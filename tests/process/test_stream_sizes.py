@@ -147,6 +147,17 @@ def test_a_page_of_entries_fits_a_frame_before_the_upgrade():
             assert [len(say('XREAD', 'STREAMS', 's', after)['s']) for after in (0, 2)] == [2, 1]
 
 
+def test_many_readers_of_a_large_entry_take_turns():
+    with started(3, env={'REQUEST_TIMEOUT': '60000'}) as cluster:
+        node = cluster.followers()[0]
+        readers = [connect(cluster, node) for _ in range(24)]
+        for reader in readers:
+            reader.send(encode('XREAD', 'BLOCK', 0, 'STREAMS', 's', 0))
+        wait_for('all to block', lambda: blocked(node) == len(readers))
+        entries = add_entries(speaker(node), [5 * MIB])
+        assert all(reader.cmd_reply() == [['s', entries]] for reader in readers)
+
+
 def test_long_names():
     with started(1) as cluster, connect(cluster) as client:
         key, group, consumer = (letter * 16384 for letter in 'kgc')

@@ -21,7 +21,7 @@ enum {
     /* A staging key that an interrupted import leaves behind expires after this time. */
     STAGING_TTL_MS = 60 * 60 * 1000,
     /* The commands for a stream's consumer groups wait in memory until its entries are written. */
-    GROUP_COMMANDS_BYTES = 128 * 1024 * 1024,
+    GROUP_COMMANDS_BYTES = 1024 * 1024 * 1024,
     ATTEMPTS_MIN = 5,
     HASH_SLOTS = 16384,
 };

@@ -11,7 +11,7 @@ enum {
     INLINE_BYTES_MAX = 2 * 1024 * 1024,
     OLD_INLINE_PENDING_ROWS_MAX = 10000,
     /* The work of beginning to read a large stream. It is charged whether or not this replica has to load a chunk. */
-    SEEK_WORK = 8000,
+    SEEK_WORK = 4000,
     ENTRY_FRAMING_BYTES = 20, /* the least that RESP adds to a stored entry */
 };
 

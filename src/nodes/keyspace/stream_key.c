@@ -3,6 +3,8 @@
 
 #include "nodes/base_node/replica/settled_index.h"
 #include "nodes/cache_node/command_writes.h"
+#include "nodes/cache_node/memory_policy.h"
+#include "nodes/keyspace/ceiling.h"
 #include "nodes/keyspace/execution.h"
 #include "nodes/keyspace/stream_state.h"
 #include "nodes/queue_node/group_queue.h"
@@ -158,11 +160,11 @@ void stream_modified(struct command_context *c, struct stream *s)
 }
 
 /* Entries stay in memory until their log entry has been applied, and only a script or COPY stores more than a unit. */
-bool stream_charge_stored(struct command_context *c, uint64_t bytes)
+bool stream_charge_stored(struct command_context *c, uint64_t bytes, uint64_t cheap_bytes)
 {
     struct queue_machine *m = queue_machine(c->run->g);
     uint64_t total = bytes + RECORD_BYTES + (m->stored_index == c->run->entry->index ? m->stored_bytes : 0);
-    if (!command_charge(c, total > LIMIT_UNIT_BYTES ? (bytes + RECORD_BYTES) * HELD_BYTE_WORK : bytes / 2)) {
+    if (!command_charge(c, total > cheap_bytes ? (bytes + RECORD_BYTES) * HELD_BYTE_WORK : bytes / 2)) {
         return false;
     }
     m->stored_index = c->run->entry->index;
@@ -250,7 +252,8 @@ static bool may_copy(struct command_context *c, const struct stream *s)
         return command_error(c, "BUSY", TOO_MANY_CHUNKS);
     }
     return command_has_room(c, p->small.len + part_group_bytes(p)) &&
-           command_charge(c, (part_live(p) + p->erased.len) * ENTRY_WORK) && stream_charge_stored(c, stored);
+           command_charge(c, (part_live(p) + p->erased.len) * ENTRY_WORK) &&
+           stream_charge_stored(c, stored, group_ceiling(c->run->g).memory_bytes);
 }
 
 static bool copy_messages(struct command_context *c, const struct stream *from, uint64_t to)
@@ -315,7 +318,10 @@ bool stream_may_lack_key(void *group)
 
 bool stream_has_room(void *group, uint64_t bytes)
 {
-    return cache_sm_has_room(cache_machine(group), bytes, 0);
+    const struct node_group *g = group;
+    /* A provisional bound is about to be raised, and says nothing about CACHE_MEMORY. */
+    return cache_sm_has_room(cache_machine(g), bytes, 0) ||
+           (g->cluster_version >= FEATURE_LONG_COMMANDS && cache_sm_bound_is_provisional(cache_machine(g)));
 }
 
 uint64_t stream_key_root(void *group, slice_t name)

@@ -34,8 +34,9 @@ void stream_apply(struct command_context *c, const struct stream *s, enum queue_
 /* Records that the stream has changed, for WATCH and CLIENT TRACKING. It cannot fail. */
 void stream_modified(struct command_context *c, struct stream *s);
 
-/* Charges for storing this many bytes of entries. Returns false as command_charge() does. */
-bool stream_charge_stored(struct command_context *c, uint64_t bytes);
+/* Charges for storing this many bytes of entries. Once the log entry has stored `cheap_bytes`, further ones cost
+ * HELD_BYTE_WORK. Returns false as command_charge() does. */
+bool stream_charge_stored(struct command_context *c, uint64_t bytes, uint64_t cheap_bytes);
 
 #define TOO_MANY_CHUNKS                                                                                                \
     "the nodes keep as many messages as they can prove to each other: nothing was done, consume or delete some and "   \

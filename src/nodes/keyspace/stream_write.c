@@ -164,7 +164,7 @@ static bool charge_entry(struct command_context *c, uint32_t first, uint64_t oth
         return command_charge(c, ENTRY_WORK + bytes / 2 + other_work);
     }
     return command_charge(c, ENTRY_WORK + other_work) &&
-           stream_charge_stored(c, bytes + (c->argc - first) * sizeof(uint32_t));
+           stream_charge_stored(c, bytes + (c->argc - first) * sizeof(uint32_t), LIMIT_UNIT_BYTES);
 }
 
 static void xadd_command(struct command_context *c)

@@ -120,7 +120,7 @@ static void check_cache(const struct queue_log *q)
         syn_assert(!CONTAINER_OF(it, struct load, link)->ready);
         waiting++;
     }
-    syn_assert(used == q->cache_used && (used <= q->o.cache_bytes || ready == 1));
+    syn_assert(used == q->cache_used && (used <= cache_limit(q) || ready == 1));
     syn_assert(waiting == q->n_loads && waiting <= LOADS_MAX && ready + waiting == q->loads_by_place.count);
 }
 

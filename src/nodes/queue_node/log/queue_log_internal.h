@@ -6,7 +6,7 @@
  *   L1 chunks of a partition ascend and do not overlap; only its last one may be OPEN
  *   L2 young_bytes is the sum of the encoded bytes of all chunks that are not STORED
  *   L3 a file's live bytes are those of the chunks STORED in it and of the writes to it on their way
- *   L4 the cache holds at most cache_bytes, or one chunk; at most LOADS_MAX reads are on their way, never two of one place
+ *   L4 the cache holds at most cache_limit(), or one chunk; at most LOADS_MAX reads are on their way, never two of one place
  *   L5 every place of a file is handed to write at most once; a chunk leaves memory only when its write succeeded, or nobody needs it */
 #ifndef SYN_NODES_QUEUE_QUEUE_LOG_INTERNAL_H
 #define SYN_NODES_QUEUE_QUEUE_LOG_INTERNAL_H
@@ -144,6 +144,7 @@ struct queue_log {
     struct list loads, cache;
     uint32_t n_loads;                  /* on their way */
     uint64_t cache_used;
+    bool has_blocked;                  /* There has been a blocking read since the last queue_log_tidy. */
     struct list moves;
     uint32_t n_moves;
     struct part *sweep_part;           /* where the next sweep goes on; NULL: from the first partition */
@@ -203,6 +204,9 @@ void move_loaded(struct queue_log *q, struct part *p, struct chunk *c, const str
 void move_written(struct queue_log *q, struct part *p, struct chunk *c, const struct write *w, bool ok);
 
 /* queue_log_read.c: the cache. */
+/* The cache is larger for a short time after a blocking read, because each miss of a script pauses the whole node. */
+static inline uint64_t cache_limit(const struct queue_log *q) { return q->o.cache_bytes * (q->has_blocked ? 16 : 1); }
+void cache_evict(struct queue_log *q);
 uint64_t place_hash(uint64_t file, uint64_t at);
 struct load *load_find(struct queue_log *q, uint64_t file, uint64_t at);
 bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, uint32_t max); /* false: so many are on their way */

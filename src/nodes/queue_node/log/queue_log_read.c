@@ -87,9 +87,9 @@ static struct chunk *load_chunk(struct queue_log *q, const struct load *l, struc
     return c != NULL && c->state == CHUNK_STORED && c->file->number == l->file && c->at == l->at ? c : NULL;
 }
 
-static void cache_evict(struct queue_log *q)
+void cache_evict(struct queue_log *q)
 {
-    while (q->cache_used > q->o.cache_bytes && q->cache.next != q->cache.prev) {
+    while (q->cache_used > cache_limit(q) && q->cache.next != q->cache.prev) {
         load_free(q, CONTAINER_OF(q->cache.prev, struct load, link));
     }
 }
@@ -152,6 +152,7 @@ static void load_now(struct queue_log *q, const struct part *p, struct chunk *c)
         load_new(q, p, c);
     }
     c->damaged = 0;
+    q->has_blocked = true;
     bool ok = q->o.read_now(q->o.arg, c->file->number, c->at, c->bytes, &bytes);
     queue_log_loaded(q, c->file->number, c->at, buf_slice(&bytes), ok);
     buf_fini(&bytes);

@@ -111,6 +111,8 @@ static uint32_t sweep(struct queue_log *q, struct part *p, uint32_t max)
 
 void queue_log_tidy(struct queue_log *q)
 {
+    q->has_blocked = false;
+    cache_evict(q);
     q->may_retry = true;
     log_spill(q);
     uint32_t looked = 0;
