@@ -14,7 +14,6 @@ ON_PBFT = """
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
     test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
-    test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_command_sizes test_huge_arguments test_pubsub_sizes
     test_pubsub test_pubsub_faults test_keyspace_events
     test_cli_data.test_queues_are_listed_and_purged
@@ -153,7 +152,9 @@ FULL_ONLY = [
     'test_stream_storage.test_streams_go_through_snapshots_and_a_backup',
     'test_stream_storage.test_streams_are_adopted_while_clients_write',
     'test_streams_random',
-    'test_command_sizes.test_long_keys_survive_write_back_and_snapshots',
+    'test_command_sizes.test_long_keys_survive_a_snapshot',
+    'test_command_sizes.test_long_keys_with_write_back',
+    'test_command_sizes.test_the_copies_of_headers_are_bounded_in_a_transaction',
     'test_huge_arguments.test_every_command_with_larger_arguments',
     'test_huge_arguments.test_every_command_with_write_back',
     'test_pubsub_sizes.test_the_longest_message_reaches_every_node',

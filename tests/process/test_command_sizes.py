@@ -78,9 +78,14 @@ def test_keys_have_long_names_in_every_database():
             use_long_keys(cluster, database)
 
 
-def test_long_keys_survive_write_back_and_snapshots():
+def test_long_keys_with_write_back():
     needs_raft('there are no cached copies')
     with upgraded_cluster(CACHE_WRITE_POLICY='back') as cluster:
+        use_long_keys(cluster, 0)
+
+
+def test_long_keys_survive_a_snapshot():
+    with upgraded_cluster() as cluster:
         use_long_keys(cluster, 0)
         say = speaker(cluster.nodes[0])
         make_snapshots(say, cluster.nodes, tags_of(say, 1))
@@ -109,7 +114,7 @@ def test_long_keys_are_tracked_announced_and_evicted():
         wait_for('keys to be evicted', lambda: writer.cmd('DBSIZE') < 600)
 
 
-def test_a_cluster_without_the_engine_refuses_instead_of_aborting():
+def test_a_cluster_without_the_engine_keeps_its_limit_on_keys():
     needs_raft('all nodes serve the same')
     with typed({'n1': 'queue_node', 'n2': 'cache_node', 'n3': 'lock_manager'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
@@ -135,6 +140,14 @@ def test_queue_limits_apply_alone_in_transactions_and_in_scripts():
         # Each message of a batch has a copy of the headers.
         expect_error('LIMIT', client.cmd, 'QUEUE.PUBLISHBATCH', 'topic', 65, *['x'] * 65, 'HEADER', 'h', 'x' * MIB)
         assert client.cmd('QUEUE.PEEK', 'topic', 0, 3) == []
+
+
+def test_the_copies_of_headers_are_bounded_in_a_transaction():
+    with upgraded_cluster(1) as cluster, cluster.nodes[0].client(timeout=120 * SLOW) as client:
+        client.cmd('QUEUE.CREATE', 'topic', 'PARTITIONS', 1)
+        batch = ('QUEUE.PUBLISHBATCH', 'topic', 500, *['x'] * 500, 'HEADER', 'h', 'x' * 50_000)
+        expect_error('LIMIT', transaction, client, ('SET', 'key', 1), *[batch] * 200)
+        assert client.cmd('GET', 'key') is None and client.cmd('QUEUE.PEEK', 'topic', 0, 0) == []
 
 
 def test_a_lock_lasts_the_lock_ttl_of_the_node_that_received_the_script():
