@@ -145,8 +145,8 @@ static void run_job(void *store, struct store_job *job)
 enum store_status node_restore(struct node *n, struct store *s, const struct store_recovery *rec, struct buf *error)
 {
     struct restoring r = {.n = n, .s = s, .error = error};
-    n->fx = &r.fx;
     node_set_blocking_disk(n, (struct blocking_disk){run_job, s});
+    n->fx = &r.fx;
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         r.g = &n->groups[i];
         if (r.g->hosted && rec->groups[i].snapshot_index > 0) {

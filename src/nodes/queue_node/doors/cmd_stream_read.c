@@ -323,7 +323,8 @@ static void ask_end(struct multi *m, uint32_t i)
     e->topic_id = e->topic->state == TOPIC_KNOWN ? e->topic->id : 0;
     uint32_t group = topics_group(m->n);
     if (e->topic_id != 0) {
-        q = (struct queue_query){.kind = QQ_INFO, .topic = e->topic_id};
+        /* Naming any consumer group keeps all the others out of the reply. */
+        q = (struct queue_query){.kind = QQ_INFO, .topic = e->topic_id, .name = SLICE_LIT("$")};
         group = e->topic->groups[0];
     } else if (!e->no_key) { /* The key's own group is asked before the directory. */
         q.kind = QQ_STREAM;
