@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 
-from harness import CALM, SLOW, Cluster, acquire, blocked, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, acquire, blocked, needs_one_program, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client, as_map, encode
 from test_partition import namespaces
 
@@ -37,6 +37,19 @@ def test_a_half_closed_client_gets_its_replies():
         answer = ask(other.http, http('GET', '/cache/z') * 2 + http('GET', '/livez'))
         assert answer.count(b'HTTP/1.1 200 ') == 3, answer
         wait_for('their connections to end', lambda: len(first.client().cmd('CLIENT', 'LIST').splitlines()) == 1)
+
+
+def test_a_half_close_ends_blocking_pops():
+    """When a BullMQ worker closes, ioredis half-closes its connection and waits for the server to close it."""
+    needs_one_program('blocking pops need cluster version 8')
+    with Cluster(3, env=CALM) as cluster:
+        wait_raised(cluster)
+        for node in cluster.nodes:
+            with node.client() as worker:
+                worker.send(encode('BZPOPMIN', 'marker', 0) + encode('BRPOP', 'jobs', 0))
+                wait_for('the pop to wait', lambda: blocked(node))
+                worker.sock.shutdown(socket.SHUT_WR)
+                assert (worker.cmd_reply(), worker.cmd_reply()) == (None, None) and worker.closed_by_server(20 * SLOW)
 
 
 def test_a_half_closed_client_gets_the_reply_to_a_blocked_command():

@@ -14,6 +14,7 @@
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/multi.h"
+#include "nodes/keyspace/blocking.h"
 #include "nodes/pubsub/pubsub.h"
 
 #include "utils/hash.h"
@@ -431,6 +432,7 @@ bool doors_input_ended(struct node *n, conn_id_t id)
         return false;
     }
     c->hung_up = true;
+    blocked_clients_input_ended(n, c);
     if (c->paused && c->seen_bytes > 0 && !c->closing) {
         c->input_ended = true;
         return true; /* The commands that have not begun may block. */

@@ -360,6 +360,9 @@ void blocked_clients_handle(struct call *c)
                                  .began_wall_ms = n->wall_ms,
                                  /* The clock counts whole milliseconds, and the wait must not be too short. */
                                  .end_ms = pop.timeout_ms != 0 ? n->now_ms + pop.timeout_ms + 1 : UINT64_MAX};
+    if (c->conn->hung_up) {
+        b->end_ms = n->now_ms;
+    }
     step_put_command(&b->command, c->conn->db, 0, c->argv, c->argc);
     if (n->opt.cache_back) {
         blocking_pop_put_keys(&pop, &b->declared_keys);
@@ -384,6 +387,15 @@ bool blocked_clients_unblock(struct node *n, const struct conn *c, uint64_t slot
         answer(n, b, how == UNBLOCK_ERROR ? UNBLOCKED_REPLY : nil_reply(b));
     }
     return true;
+}
+
+void blocked_clients_input_ended(struct node *n, const struct conn *c)
+{
+    struct blocked_client *b = find_client(n, c->id);
+    if (b != NULL && !b->withdrawn && b->end_ms > n->now_ms) {
+        b->end_ms = n->now_ms;
+        wake_at(n, b, n->now_ms);
+    }
 }
 
 void blocked_clients_conn_closed(struct node *n, const struct conn *c)
