@@ -116,6 +116,7 @@ FULL_ONLY = [
     'test_eviction.test_writes_that_outrun_eviction_wait_instead_of_failing',
     'test_import.test_large_keys_are_copied_in_bounded_memory',
     'test_job_queues.test_bullmq_with_many_jobs',
+    'test_job_sizes.test_rq_dependents',
     'test_job_sizes_failover',
     'test_many_keys.test_a_million_keys',
     'test_full_memory.test_the_reserve_bounds_the_sum_of_scripts',
@@ -277,7 +278,7 @@ START_FIRST = [
 # These need more than a minute of CPU time, or wait for each other's ports, so they get a longer time limit.
 LONG = """
     test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
-    test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths
+    test_job_sizes test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths
     test_compat_layouts test_compat_data.test_stored_by_a_cluster_whose_members_changed
 """.split()
 

@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 
-from harness import CALM, SLOW, Cluster, acquire, blocked, needs_one_program, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, acquire, blocked, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client, as_map, encode
 from test_partition import namespaces
 

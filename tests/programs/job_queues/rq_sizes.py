@@ -5,13 +5,23 @@ from datetime import datetime, timezone
 
 from redis import Redis
 from rq import Queue, SimpleWorker
-from rq.job import JobStatus
+from rq.job import Job, JobStatus
 from rq.scheduler import RQScheduler
 
 from common import URL
 
 redis = Redis.from_url(URL, socket_timeout=3600)
 queue = Queue(connection=redis)
+
+
+class QuickJob(Job):
+    """RQ checks each dependent with several small round trips, which take minutes in all and do not affect its transaction.
+    Only the first 3,000 are checked."""
+    checks = 0
+
+    def dependencies_are_met(self, *args, **kwargs):
+        QuickJob.checks += 1
+        return QuickJob.checks > 3000 or super().dependencies_are_met(*args, **kwargs)
 
 
 def check_queued(jobs, result):
@@ -37,7 +47,7 @@ def scheduled(job_bytes):
 
 def dependents(count):
     """A worker enqueues all dependents of a job in the transaction that finishes the job."""
-    parents = Queue('parents', connection=redis)
+    parents = Queue('parents', connection=redis, job_class=QuickJob)
     parent = parents.enqueue(len, '', job_timeout=3600)
     jobs = [queue.create_job(len, args=('text',), depends_on=parent, status=JobStatus.DEFERRED) for _ in range(count)]
     # This does what enqueue() does for a dependent, without its several round trips.
@@ -50,7 +60,7 @@ def dependents(count):
                 pipeline.execute()
         pipeline.execute()
     redis.echo('prepared')
-    SimpleWorker([parents], connection=redis).work(burst=True)
+    SimpleWorker([parents], connection=redis, job_class=QuickJob).work(burst=True)
     assert parent.get_status() == JobStatus.FINISHED and queue.deferred_job_registry.count == 0
     check_queued(jobs, 4)
 
