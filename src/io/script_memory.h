@@ -6,7 +6,7 @@
 #include "utils/buf.h"
 
 /* Maps the memory of the Lua state, and checks that the limits of the process leave room for the stack and the buffers
- * of the largest script. It raises the soft limit of the stack if that helps. Returns false and appends the reason to
+ * of scripts. It raises the soft limit of the stack if that helps. Returns false and appends the reason to
  * `why` if scripts could not run. Call it on the main thread. */
 bool script_memory_reserve(struct buf *why);
 

@@ -115,7 +115,7 @@ static void test_an_older_cluster_keeps_the_order(void **state)
 static void test_compiling_is_spread_over_turns(void **state)
 {
     (void)state;
-    enum { TEXTS = 6, TERMS = 3000 };
+    enum { TEXTS = 6, TERMS = 4500 };
     begin(NULL);
     struct buf all = {0};
     for (int i = 0; i < TEXTS; i++) {
@@ -159,12 +159,31 @@ static void test_a_snapshot_holds_the_ceiling_and_its_restraints(void **state)
     one_stop(&o);
 }
 
+static void test_a_persistent_runaway_is_refused_for_longer(void **state)
+{
+    (void)state;
+    const slice_t argv[] = {SLICE_LIT("queue"), SLICE_LIT("everything")};
+    const struct script_call runaway = {"sha", argv, 1, 2}, ordinary = {"sha", argv, 1, 1};
+    static const uint64_t seconds[] = {30, 60, 120, 240, 240};
+    struct ceiling_state s = {0};
+    uint64_t now_ms = 1;
+    runaways_add(&s, &runaway, now_ms);
+    for (size_t i = 0; i < sizeof seconds / sizeof seconds[0]; i++) {
+        runaways_add(&s, &runaway, now_ms);
+        assert_int_not_equal(runaways_restraint(&s, &ordinary, now_ms), RESTRAINT_REFUSE);
+        now_ms += seconds[i] * 1000;
+        assert_int_equal(runaways_restraint(&s, &runaway, now_ms - 1), RESTRAINT_REFUSE);
+        assert_false(runaways_exist(&s, now_ms));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_lock_waits_for_one_script_per_group),
         cmocka_unit_test(test_an_older_cluster_keeps_the_order),
         cmocka_unit_test(test_compiling_is_spread_over_turns),
+        cmocka_unit_test(test_a_persistent_runaway_is_refused_for_longer),
         cmocka_unit_test(test_a_snapshot_holds_the_ceiling_and_its_restraints),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

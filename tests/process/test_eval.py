@@ -300,7 +300,7 @@ def test_a_pipeline_is_done_in_its_order():
 def test_a_rejected_command_among_pipelined_scripts_gets_its_own_error():
     add = ('EVAL', "return redis.call('INCR', KEYS[1])", 1, 'n')
     refused_ones = (('NOSUCH',), ('GET',), ('EVAL', 'return 1', 'x'), ('EVAL', 'return 1', 5), ('EVAL', 'wrong(', 0), ('EVALSHA', 'x', 0),
-                    ('EVAL', 'return 1', 1, 'x' * 2000), ('DEL', 'n' * 2000))
+                    ('EVAL', 'return 1', 1, 'x' * 20000), ('DEL', 'n' * 20000))
     with Cluster(1) as cluster, cluster.nodes[0].client() as client, cluster.nodes[0].client() as other:
         wait_raised(cluster)
         for at, words in enumerate(refused_ones):

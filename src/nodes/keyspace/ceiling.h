@@ -72,6 +72,6 @@ void runaways_add(struct ceiling_state *s, const struct script_call *call, uint6
 enum restraint runaways_restraint(const struct ceiling_state *s, const struct script_call *call, uint64_t now_ms);
 
 /* Appends the error for a call that was refused or given up. */
-void runaways_put_error(const struct ceiling_state *s, const char *sha, struct buf *out);
+void runaways_put_error(const char *sha, struct buf *out);
 
 #endif

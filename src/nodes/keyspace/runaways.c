@@ -9,8 +9,9 @@
 
 enum { SAME_CALL, SAME_KEYS, SAME_ARGUMENTS, SAME_SCRIPT, SIGNATURES };
 
-/* A record lasts for this many times WORK_CEILING, and at least for RESTRAINT_MS_MIN. */
-enum { RESTRAINT_CEILINGS = 6, RESTRAINT_MS_MIN = 2000 };
+/* A record lasts for this many times WORK_CEILING, and at least for RESTRAINT_MS_MIN. That time doubles if calls
+ * that were refused run away again soon after the record has expired. */
+enum { RESTRAINT_CEILINGS = 6, RESTRAINT_MS_MIN = 2000, DOUBLINGS_MAX = 3 };
 
 /* The number of runaways with a signature from which each restraint applies. */
 static const struct {
@@ -64,11 +65,15 @@ void runaways_add(struct ceiling_state *s, const struct script_call *call, uint6
 {
     uint64_t signatures[SIGNATURES];
     sign(call, signatures);
-    s->restrains_until_ms = now_ms + restraint_ms(s);
     for (size_t i = 0; i < SIGNATURES; i++) {
-        uint32_t count = count_of(s, signatures[i], now_ms) + 1;
-        s->runaways[find_record(s, signatures[i])] =
-            (struct runaway_record){signatures[i], s->restrains_until_ms, count};
+        struct runaway_record *record = &s->runaways[find_record(s, signatures[i])];
+        uint32_t threshold = THRESHOLDS[i].refuse;
+        uint64_t remembered_ms = record->until_ms + (record->count >= threshold ? restraint_ms(s) : 0);
+        uint32_t count = record->signature == signatures[i] && now_ms < remembered_ms ? record->count + 1 : 1;
+        count = count < threshold + DOUBLINGS_MAX ? count : threshold + DOUBLINGS_MAX;
+        uint64_t until_ms = now_ms + (restraint_ms(s) << (count > threshold ? count - threshold : 0));
+        *record = (struct runaway_record){signatures[i], until_ms, count};
+        s->restrains_until_ms = until_ms > s->restrains_until_ms ? until_ms : s->restrains_until_ms;
     }
     ceiling_state_changed(s);
 }
@@ -88,10 +93,10 @@ enum restraint runaways_restraint(const struct ceiling_state *s, const struct sc
     return restraint;
 }
 
-void runaways_put_error(const struct ceiling_state *s, const char *sha, struct buf *out)
+void runaways_put_error(const char *sha, struct buf *out)
 {
     resp_error(out, "BUSY",
-               "similar calls of this script have just reached WORK_CEILING or SCRIPT_MEMORY: nothing was done, retry "
-               "in %u s. script: %s",
-               (unsigned)((restraint_ms(s) + 999) / 1000), sha);
+               "similar calls of this script have recently reached WORK_CEILING or SCRIPT_MEMORY: nothing was done, "
+               "retry later. script: %s",
+               sha);
 }

@@ -94,7 +94,7 @@ static bool refuse_runaways(struct execution *x, struct buf *out)
                   parse_call(args.argv, s.argc, sha, &call) &&
                   runaways_restraint(state, &call, x->now_ms) == RESTRAINT_REFUSE;
         if (refused) {
-            runaways_put_error(state, sha, out);
+            runaways_put_error(sha, out);
         }
         step_arguments_fini(&args);
     }
@@ -372,7 +372,7 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
     struct execution *x = c->run;
     struct ceiling_state *state = &engine_machine(x->g)->ceiling;
     if (why == SCRIPT_INTERRUPTED) {
-        runaways_put_error(state, call->sha, c->reply);
+        runaways_put_error(call->sha, c->reply);
     } else if (why != SCRIPT_PANICKED && execution_limits(x)->runs_to_end) {
         x->current.exhausted = EXHAUSTED_WORK; /* This ends the script's transaction too. */
         runaways_add(state, call, x->now_ms);

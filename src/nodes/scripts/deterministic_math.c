@@ -11,7 +11,7 @@
 #include "nodes/scripts/metered_libc.h"
 
 /* Under a ceiling, every function costs what the C library's costs in Redis, although these are slower. */
-enum { WORK_REAL = 500, WORK_REAL_IN_REDIS = 100 };
+enum { WORK_REAL = 500, WORK_REAL_IN_REDIS = 80 };
 
 /* A double-double number, whose value is high + low. */
 struct pair {

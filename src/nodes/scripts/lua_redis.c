@@ -48,7 +48,7 @@ static bool collect_args(lua_State *L, slice_t *argv, int n)
         argv[i - 1] = slice_of(argument + 1, argument->size);
         bytes += argument->size;
     }
-    meter_charge((meter->has_ceiling ? bytes / 32 : bytes / 4) + (uint64_t)n * WORK_CALL);
+    meter_charge((meter->has_ceiling ? bytes / 64 : bytes / 4) + (uint64_t)n * WORK_CALL);
     return true;
 }
 
