@@ -112,24 +112,36 @@ static void test_an_older_cluster_keeps_the_order(void **state)
     one_stop(&o);
 }
 
+static void count_compiled(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+{
+    (void)arg, (void)index, (void)term, (void)payload, (void)digest;
+    uint64_t stored = engine_machine(&o.node->groups[group])->scripts.by_sha.count;
+    if (stored > scripts_run_so_far) {
+        assert_true(stored == scripts_run_so_far + 1 && o.node->turn_no != last_turn);
+        scripts_run_so_far = stored;
+        last_turn = o.node->turn_no;
+    }
+}
+
 static void test_compiling_is_spread_over_turns(void **state)
 {
     (void)state;
-    enum { TEXTS = 6, TERMS = 4500 };
+    enum { TEXTS = 6, TERMS = 3000 };
     begin(NULL);
     struct buf all = {0};
     for (int i = 0; i < TEXTS; i++) {
-        buf_append_str(&all, "SCRIPT LOAD \"return ");
+        buf_printf(&all, "*3\r\n$6\r\nSCRIPT\r\n$4\r\nLOAD\r\n$%d\r\nreturn ", 8 + 5 * TERMS);
         for (int k = 0; k < TERMS; k++) {
             buf_append_str(&all, "a or ");
         }
-        buf_printf(&all, "%d\"\r\n", i);
+        buf_printf(&all, "%d\r\n", i);
     }
     buf_put_u8(&all, 0);
-    uint64_t turn = o.node->turn_no;
+    last_turn = 0;
+    node_observe(o.node, &(struct node_observer){.applied = count_compiled});
     one_send(&o, 1, (const char *)all.ptr);
-    assert_true(o.node->turn_no - turn >= TEXTS - 1 || o.conns[1].in.len > 0);
     one_run(&o, 1000);
+    assert_int_equal(scripts_run_so_far, TEXTS);
     assert_int_equal(strlen(one_take(&o, 1)), TEXTS * (sizeof "$40\r\n\r\n" - 1 + 40));
     buf_fini(&all);
     one_stop(&o);

@@ -5,7 +5,7 @@ import threading
 from harness import HEAVY, MEMORY_SLACK, PBFT, SLOW, Cluster, Skip, acquire, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
 from streams_compare import Redis
-from test_cache import VALUE_BYTES_MAX, Bytes
+from test_cache import Bytes
 
 
 # Each line is `script @ keys @ arguments`, with one letter per key. The scripts run in order on the same keys.

@@ -90,7 +90,8 @@ void command_run_handler(struct command_context *c)
     struct buf reply = {0};
     struct call call = {.cmd = c->cmd, .argc = c->argc, .argv = c->argv, .reply = &reply, .script = c};
     bool checks_size = execution_version(c->run) >= FEATURE_LONG_COMMANDS;
-    if (command_charge(c, HANDLER_WORK) &&
+    bool is_cheap = command_limits(c)->runs_to_end && !(c->cmd->flags & (CMD_READ | CMD_WRITE)); /* such as TIME */
+    if (command_charge(c, is_cheap ? HANDLER_WORK / 8 : HANDLER_WORK) &&
         (!checks_size || (call_size_ok(&call, command_limits(c)) && command_charge(c, held_arguments_work(c))))) {
         c->cmd->fn(&call);
     }

@@ -162,7 +162,6 @@ struct invocation {
     uint32_t n_keys;
     bool read_only;
     bool lacked_memory;               /* its last command was refused with OOM */
-    bool has_effects;                 /* it has written or published, so it can no longer be given up */
     slice_t *sorted_keys;             /* the declared keys with their prefix; NULL until a name is looked up */
     struct buf names, argv, stripped; /* for the database prefix */
     struct buf last_error;            /* of the last command, until it is counted in INFO errorstats */
@@ -323,7 +322,9 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
     bool allowed = may_call(v, &c);
     if (allowed) {
         execute_call(v, &c);
-        v->has_effects |= x->current.changed || c.cmd->flags & CMD_WRITE;
+        if (x->current.changed || c.cmd->flags & CMD_WRITE) {
+            scripts_end_trial(v->lua);
+        }
     }
     /* A command that cannot pay ends the script. No limit that a script meets takes its transaction back. */
     v->lacked_memory = x->current.exhausted == EXHAUSTED_MEMORY;
@@ -409,7 +410,6 @@ static void run_script(struct command_context *c, struct stored_script *s)
     if (runaways_exist(state, c->now_ms) && !c->nested &&
         runaways_restraint(state, &call, c->now_ms) != RESTRAINT_NONE) {
         request.trial_work = group_ceiling(c->run->g).work / TRIAL_SHARE;
-        request.has_written = &v.has_effects;
     }
     enum script_abort_reason aborted = run_stored(c, s, request, &(struct script_host){&v, call_command}).aborted;
     if (aborted != SCRIPT_NOT_ABORTED) {

@@ -17,7 +17,8 @@ struct lua_table;
 
 /* The work and memory accounting of one run. */
 struct meter {
-    /* The remaining work is the sum of these two. meter_refill() is called when `left` becomes negative. */
+    /* The remaining work is the sum of these two. The run is aborted when `left` becomes negative. `reserve` is
+     * withheld until scripts_end_trial(). */
     int64_t left, reserve;
     bool has_ceiling; /* the run follows cluster version 9 (script_request.ceiling) */
     struct arena *arena;
@@ -37,9 +38,6 @@ extern _Thread_local struct meter *meter;
 /* Aborts the current run by jumping to meter->abort_jump. */
 __attribute__((noreturn, cold)) void meter_abort(enum script_abort_reason why);
 
-/* Ends a trial (script_request.trial_work) by moving the reserve to `left`, or aborts the run. */
-__attribute__((cold)) void meter_refill(void);
-
 /* Enlarges the arena for a block of `bytes`, or aborts the run if it may have no more memory. */
 __attribute__((cold)) void meter_grow_arena(size_t bytes);
 
@@ -47,7 +45,7 @@ __attribute__((cold)) void meter_grow_arena(size_t bytes);
 static inline void meter_charge(uint64_t work)
 {
     if (__builtin_expect((meter->left -= (int64_t)work) < 0, 0)) {
-        meter_refill();
+        meter_abort(SCRIPT_OUT_OF_WORK);
     }
 }
 

@@ -37,16 +37,28 @@ static uint32_t main_position(uint32_t log2_nodes, uint64_t key, int32_t type)
     return half % (last | 1);
 }
 
+/* Lua sets only the lower half of a boolean. The rest is whatever the memory held, which must not affect a charge. */
+__attribute__((noinline, cold)) static const struct lua_node *find_boolean(const struct lua_table *t, uint32_t key)
+{
+    const struct lua_node *n = &t->nodes[main_position(t->log2_nodes, key, LUA_TBOOLEAN)];
+    for (; n != NULL && (n->key_type != LUA_TBOOLEAN || (uint32_t)n->key != key); n = n->next) {
+        meter_charge(WORK_HOP);
+    }
+    return n;
+}
+
 /* Finds a key's node and charges for each node before it in the collision chain. Returns NULL if the key is absent. */
 static inline const struct lua_node *walk_chain(const struct lua_table *t, uint64_t key, int32_t type)
 {
+    if (type == LUA_TBOOLEAN && meter->has_ceiling) {
+        return find_boolean(t, (uint32_t)key);
+    }
     if (type == LUA_TNUMBER && key << 1 == 0) {
         key = 0; /* -0 and +0 are the same key */
     }
     const struct lua_node *n = &t->nodes[main_position(t->log2_nodes, key, type)];
-    /* Lua sets only the lower half of a boolean. The rest is whatever the memory held before. */
-    uint64_t hops = 0, mask = type == LUA_TBOOLEAN && meter->has_ceiling ? UINT32_MAX : UINT64_MAX;
-    while (n != NULL && (((n->key ^ key) & mask) != 0 || (n->key_type != type && n->key_type != LUA_DEAD_KEY_TYPE))) {
+    uint64_t hops = 0;
+    while (n != NULL && (n->key != key || (n->key_type != type && n->key_type != LUA_DEAD_KEY_TYPE))) {
         n = n->next;
         if ((++hops & 1023) == 0) {
             meter_charge(1024 * WORK_HOP);

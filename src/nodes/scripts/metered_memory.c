@@ -14,7 +14,7 @@ enum { WORK_TEXT = 4, HASHED_BYTES_PER_WORK = 2 };
 
 /* Interns a string under a hash of all its bytes. Lua's own hash samples about 32 of them, so jobs that differ only in
  * their ID would share one chain, here and in every table that has them as keys. */
-static struct lua_string *intern_long_string(lua_State *L, const char *bytes, size_t size)
+__attribute__((noinline)) static struct lua_string *intern_long_string(lua_State *L, const char *bytes, size_t size)
 {
     struct lua_global_state *global = ((struct lua_thread *)L)->global;
     meter_charge(WORK_CALL + size / HASHED_BYTES_PER_WORK);

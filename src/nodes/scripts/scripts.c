@@ -22,7 +22,7 @@ static _Thread_local struct script_memory *shared;
 
 void meter_abort(enum script_abort_reason why)
 {
-    longjmp(meter->abort_jump, (int)why);
+    longjmp(meter->abort_jump, why == SCRIPT_OUT_OF_WORK && meter->reserve > 0 ? SCRIPT_INTERRUPTED : (int)why);
 }
 
 static void set_work_left(struct meter *m, int64_t work)
@@ -31,16 +31,10 @@ static void set_work_left(struct meter *m, int64_t work)
     m->reserve = 0;
 }
 
-void meter_refill(void)
+void scripts_end_trial(struct scripts *s)
 {
-    if (meter->reserve > 0 && !*script_running()->request->has_written) {
-        meter_abort(SCRIPT_INTERRUPTED);
-    }
-    meter->left += meter->reserve;
-    meter->reserve = 0;
-    if (meter->left < 0) {
-        meter_abort(SCRIPT_OUT_OF_WORK);
-    }
+    s->meter.left += s->meter.reserve;
+    s->meter.reserve = 0;
 }
 
 void meter_grow_arena(size_t bytes)

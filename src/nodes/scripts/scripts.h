@@ -34,6 +34,9 @@ struct script_host {
  * script is aborted after the command returns. */
 void scripts_add_work(struct scripts *s, uint64_t work);
 
+/* Lifts script_request.trial_work. The host calls this once the running script has had an effect. */
+void scripts_end_trial(struct scripts *s);
+
 /* These two describe the running script to its host: its remaining work, and the version chosen by redis.setresp. */
 int64_t scripts_work_left(const struct scripts *s);
 int scripts_resp_version(const struct scripts *s);
@@ -70,9 +73,8 @@ struct script_request {
     /* Zero before cluster version 9. Otherwise the ceiling replaces the fixed limits below, `sha` and `work` are
      * required, and `command_work` is not used. Compiling has all of the ceiling's work to itself. */
     struct ceiling ceiling;
-    /* If this is not 0, the script is given up, without a reply, if *has_written is false after this much work. */
+    /* If this is not 0, the script is given up, without a reply, after this much work (scripts_end_trial). */
     int64_t trial_work;
-    const bool *has_written;
 };
 
 /* The reason why a run was aborted. */
