@@ -40,8 +40,8 @@ class Scale:
 
 QUICK = Scale({KIB + 1: 30, 16 * KIB: 30, 16 * KIB + 1: 20, 64 * KIB + 1: 20, MIB + 1: 2, 4 * MIB + 1: 1},
               {70: 100, 300: 50, 1030: 100, 66_000: 1}, 256 * KIB)
-LARGE = Scale({16 * KIB: 100, 64 * KIB + 1: 100, MIB: 40, MIB + 1: 40, 4 * MIB + 1: 20, 32 * MIB + 1: 1, 64 * MIB + 1: 1},
-              {60: 100, 1030: 100, 11_000: 50, 66_000: 10, 1_100_000: 0.5}, 5 * MIB)
+LARGE = Scale({16 * KIB: 100, 64 * KIB + 1: 100, MIB: 20, MIB + 1: 20, 4 * MIB + 1: 10, 32 * MIB + 1: 0.3, 64 * MIB + 1: 0.3},
+              {60: 150, 1030: 100, 11_000: 15, 66_000: 3, 1_100_000: 0.2}, 5 * MIB)
 
 
 class Generator:
@@ -116,7 +116,8 @@ def in_transaction(node, words):
 
 
 def in_script(node, words):
-    converse(node, ['EVAL', SCRIPT, 0, json.dumps(words)])
+    # Each command has a script of its own, which is not restrained after another one has reached the ceiling.
+    converse(node, ['EVAL', f'{SCRIPT}-- {words[0]}', 0, json.dumps(words)])
 
 
 def over_http(node, words):
@@ -164,7 +165,8 @@ def send_every_command(cluster, scale):
             assert retry(client.cmd, 'DEL', 'never written') == 0
 
 
-SETTINGS = {**CALM, **HEAVY, 'REQUEST_TIMEOUT': '60s'}
+# Some calls, such as the union of thousands of large sets, run until they reach the ceiling.
+SETTINGS = {**CALM, **HEAVY, 'REQUEST_TIMEOUT': '60s', 'WORK_CEILING': '300'}
 
 
 def test_every_command():

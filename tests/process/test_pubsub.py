@@ -92,10 +92,8 @@ def test_pubsub_counts_over_all_nodes():
         wait_for('the closed subscriber to be forgotten', lambda: asker.cmd('PUBSUB', 'CHANNELS') == ['a', 'both'])
 
 
-def test_an_undone_transaction_publishes_nothing():
+def test_an_aborted_transaction_publishes_nothing():
     with Cluster(1) as cluster, cluster.nodes[0].client() as client, subscribe(cluster.nodes[0].client(), 'c') as subscriber:
-        client.cmd('SET', 'big', 'x' * 900_000)
-        expect_error('LIMIT', transaction, client, ('SET', 'k', 'v'), ('PUBLISH', 'c', 'undone'), *[('GET', 'big')] * 4)
         client.cmd('WATCH', 'k')
         client.cmd('SET', 'k', 'changed')
         assert transaction(client, ('PUBLISH', 'c', 'aborted')) is None

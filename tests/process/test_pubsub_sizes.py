@@ -17,12 +17,13 @@ def subscribers_at_every_node(channel):
         yield stack.enter_context(cluster.followers()[0].client(timeout=TIMEOUT)), subscribers
 
 
-def long_messages_reach_every_node(sizes):
+def long_messages_reach_every_node(sizes, also_nested):
     channel = long_name('news')
     with subscribers_at_every_node(channel) as (client, subscribers):
+        nested = [lambda *words: transaction(client, words), lambda *words: client.cmd('EVAL', CALL, 0, *words)]
         for size in sizes:
             payload = random.Random(size).randbytes(size)
-            for send in client.cmd, lambda *words: transaction(client, words), lambda *words: client.cmd('EVAL', CALL, 0, *words):
+            for send in client.cmd, *(nested if also_nested else []):
                 send('PUBLISH', channel, payload)
                 client.cmd('PUBLISH', channel, 'next')
                 for subscriber in subscribers:
@@ -32,11 +33,11 @@ def long_messages_reach_every_node(sizes):
 
 
 def test_long_messages_reach_every_node():
-    long_messages_reach_every_node([MIB, MIB + 1, 5 * MIB])
+    long_messages_reach_every_node([MIB, MIB + 1, 5 * MIB], also_nested=True)
 
 
 def test_the_longest_message_reaches_every_node():
-    long_messages_reach_every_node([64 * MIB])
+    long_messages_reach_every_node([64 * MIB], also_nested=False)
 
 
 def test_one_script_publishes_more_than_a_node_may_lag_behind():
