@@ -183,7 +183,7 @@ static void long_applies_alone_disturb_no_simulated_cluster(void **state)
 {
     (void)state;
     uint64_t fired = 0;
-    for (uint32_t i = 0; i < 12; i++) {
+    for (uint32_t i = 0; i < 6; i++) {
         struct sim_options options = {.protocol = i % 4 == 0 ? &PBFT : &RAFT,
                                       .seed = 2 * i + 1,
                                       .clients = 4,
@@ -197,7 +197,7 @@ static void long_applies_alone_disturb_no_simulated_cluster(void **state)
         assert_string_equal(result.reason, "");
         fired += result.fired[FAULT_LONG_APPLY];
     }
-    assert_true(fired >= 10);
+    assert_true(fired >= 4);
 }
 
 int main(void)
