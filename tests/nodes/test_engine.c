@@ -190,6 +190,23 @@ static void test_aborted_transaction_keeps_events_of_earlier_pop(void **state)
     assert_non_null(strstr(one_take(o, 2), "{a}list"));
 }
 
+static void stay_at_version_8(struct node_options *o)
+{
+    o->version_max = FEATURE_ENGINE;
+}
+
+static int begin_with_undo_log(void **state)
+{
+    static struct one_node node;
+    one_options = stay_at_version_8;
+    one_start(&node, 1);
+    one_options = NULL;
+    one_set_version(&node, FEATURE_ENGINE);
+    one_open(&node, 1, DOOR_RESP);
+    *state = &node;
+    return 0;
+}
+
 /* The first changes go into the undo log without an index, so it holds some keys several times. */
 static void test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly(void **state)
 {
@@ -269,8 +286,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_units_returned_by_two_groups_reach_a_client_at_its_output_limit, begin,
                                         end),
         cmocka_unit_test_setup_teardown(test_aborted_transaction_keeps_events_of_earlier_pop, begin, end),
-        cmocka_unit_test_setup_teardown(test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly, begin,
-                                        end),
+        cmocka_unit_test_setup_teardown(test_transaction_over_a_limit_restores_keys_that_it_changed_repeatedly,
+                                        begin_with_undo_log, end),
         cmocka_unit_test_setup_teardown(test_watch_notices_a_key_that_was_created_overwritten_and_flushed, begin, end),
         cmocka_unit_test_setup_teardown(test_a_batch_whose_keys_are_prefetched_in_several_steps, begin, end),
     };

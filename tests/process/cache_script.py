@@ -151,7 +151,7 @@ SCENARIOS = {
         SETRANGE a x x
         SETRANGE none 3 ""
         EXISTS none
-        SETRANGE a 1048576 v
+        SETRANGE a 536870912 v
         APPEND none ""
         EXISTS none
         SETEX c 100 v
@@ -593,7 +593,7 @@ SCENARIOS = {
         LCS n m
         LCS n m IDX WITHMATCHLEN
         SETRANGE long 510 x
-        SETRANGE longer 511 x
+        SETRANGE longer 262144 x
         LCS long long LEN
         LCS long longer LEN
         LCS longer long

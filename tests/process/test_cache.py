@@ -128,7 +128,6 @@ def compare(proto, env=None):
     wrong, steps = [], 0
     with Redis() as redis, Cluster(3, env=env) as cluster:
         with Replies([redis.port], proto) as theirs, Replies([n.resp for n in cluster.nodes], proto) as ours:
-            theirs.next().cmd('CONFIG', 'SET', 'proto-max-bulk-len', VALUE_BYTES_MAX)
             for name, script in SCENARIOS.items():
                 for server in (theirs, ours):
                     server.next().cmd('FLUSHALL')
@@ -174,7 +173,6 @@ def test_cache_as_redis_in_pipelines():
         wrong = []
         with Redis() as redis, Cluster(3, env=env) as cluster:
             with Replies([redis.port], 3) as theirs, Replies([n.resp for n in cluster.nodes], 3) as ours:
-                theirs.next().cmd('CONFIG', 'SET', 'proto-max-bulk-len', VALUE_BYTES_MAX)
                 for name, script in SCENARIOS.items():
                     for run, single in runs_of(steps_of('FLUSHALL\n' + script)):
                         raw = b''.join(encode(*shlex.split(line)) for line, _, _ in run)
@@ -304,9 +302,9 @@ def test_cache_sizes():
         assert one.cmd('SET', key, value) == 'OK'
         other.send(encode('GET', key))
         assert other.read() == value
-        expect_error('ERR', one.cmd, 'SET', key + 'k', 'v')
-        expect_error('ERR', one.cmd, 'GET', key + 'k')
-        expect_error('ERR', one.cmd, 'APPEND', key, 'v')
+        expect_error('ERR', one.cmd, 'SET', key * 16 + 'k', 'v')
+        expect_error('ERR', one.cmd, 'GET', key * 16 + 'k')
+        expect_error('ERR', one.cmd, 'SETRANGE', key, 64 * VALUE_BYTES_MAX, 'v')
         assert other.cmd('STRLEN', key) == VALUE_BYTES_MAX
         many = [f'm{i}' for i in range(511)]
         assert one.cmd('MSET', *(word for k in many for word in (k, k))) == 'OK' and other.cmd('MGET', *many) == many

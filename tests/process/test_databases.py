@@ -38,7 +38,6 @@ def compare(proto, env=None):
     with Redis() as redis, Cluster(3, env=env) as cluster:
         wait_raised(cluster)
         with Replies([redis.port], proto, 5) as theirs, Replies([node.resp for node in cluster.nodes], proto, 5) as ours:
-            theirs.next().cmd('CONFIG', 'SET', 'proto-max-bulk-len', test_cache.VALUE_BYTES_MAX)
             for name, script in SCENARIOS.items():
                 for server in (theirs, ours):
                     server.next().cmd('FLUSHDB')

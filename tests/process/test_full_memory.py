@@ -87,6 +87,7 @@ def test_the_reserve_bounds_the_sum_of_scripts():
         for text in ALLOW_OOM + STORE, "redis.call('DEL', 'counter') " + STORE:
             expect_error('OOM', client.cmd, 'EVAL', text, 0)
         assert transaction(client, [('DEL', 'counter'), ('EVAL', STORE, 0)]).startswith('OOM')
+        assert transaction(client, [('DEL', 'counter'), ('XADD', 'new', '*', 'a', 1)]).startswith('OOM')
         assert client.cmd('EVAL', "return redis.call('GET', 'counter')", 0) == '100'
         client.cmd('DEL', 0)
         assert client.cmd('EVAL', ALLOW_OOM + STORE, 0) == 1

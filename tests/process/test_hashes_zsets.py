@@ -177,14 +177,15 @@ def test_sources_need_read_access_and_destinations_write_access():
 
 
 def test_large_requests_are_refused_and_change_nothing():
-    with cluster_with_engine(1) as cluster:
+    with cluster_with_engine(1, env={**CALM, 'WORK_CEILING': '20'}) as cluster:
         say, large = speaker(cluster.nodes[0]), 'x' * 500000
+        say('EVAL', 'return 1', 0)  # A script waits until the ceiling is in force.
         for i in range(8):
             say('HSET', 'h', i, large)
             say('ZADD', 'z', i, f'{i}{large}')
         say('ZADD', 'small', *(word for i in range(1000) for word in (i, i)))
         for command in (('HMGET', 'h', *[0] * 50000), ('HRANDFIELD', 'h', -2 ** 61),
-                        ('ZRANDMEMBER', 'small', -2 ** 61, 'WITHSCORES'), ('ZPOPMIN', 'z', 2 ** 62), ('ZMPOP', 1, 'z', 'MAX', 'COUNT', 8),
+                        ('ZRANDMEMBER', 'small', -2 ** 61, 'WITHSCORES'),
                         ('HEXPIRE', 'h', HOUR, 'FIELDS', 50000, *[0] * 50000),
                         ('ZINTERCARD', 50000, *['small'] * 50000), ('ZUNIONSTORE', 'h', 5000, *['small'] * 5000)):
             expect_error('LIMIT', say, *command)

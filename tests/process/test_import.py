@@ -58,7 +58,7 @@ def add_collections(client):
         ('ZADD', 'zset', '-inf', 'a', 'inf', 'b', 0.1, BINARY_TEXT, '1e-300', 'c', 2**53 + 2, 'd', '-0', 'e'),
         ('RPUSH', 'long list', *many), ('EXPIRE', 'long list', 4 * HOUR), ('SADD', 'long set', *many),
         ('HSET', 'long hash', *many), ('ZADD', 'long zset', *(word for i, m in enumerate(many) for word in (i / 7, m))),
-        ('RPUSH', 'wide list', 'w' * MIB), ('SELECT', 3), ('RPUSH', 'list', *many), ('SELECT', 0)])
+        ('RPUSH', 'wide list', 'w' * 5 * MIB), ('SELECT', 3), ('RPUSH', 'list', *many), ('SELECT', 0)])
 
 
 def add_everything(client):
@@ -88,7 +88,7 @@ def test_a_synaxis_is_copied_with_the_ttls_of_hash_fields():
     with Cluster(1) as source, Cluster(1) as target, source.nodes[0].client() as old, target.nodes[0].client() as new:
         wait_raised(source)
         add_everything(old)
-        # The first page of this list is sized by the average item, and exceeds the limit of a reply.
+        # The first page of this list is sized by the average item, and exceeds a frame.
         pipeline(old, [*[('RPUSH', 'uneven', 'u' * MIB)] * 4, *[('RPUSH', 'uneven', *'u' * 1000)] * 20])
         fields = {'hash': '', 'long hash': 'element 2000'}
         for key, field in fields.items():
@@ -173,9 +173,9 @@ def test_databases_can_be_chosen():
 
 def test_what_cannot_be_copied_is_reported():
     with servers() as (redis, cluster, old, new):
-        pipeline(old, [('SET', 'n' * 16385, 1), ('RPUSH', 'wide', *range(3000), 'x' * (MIB + 1)), ('SADD', 'module', 1),
-                       ('XADD', 'wide entry', '*', 'a', 'x' * (MIB + 1)), ('SET', '{db#1}reserved', 1),
-                       ('XGROUP', 'CREATE', 'long group', 'g' * 200, 0, 'MKSTREAM'),
+        pipeline(old, [('SET', 'n' * 16385, 1), ('RPUSH', 'wide', *range(3000), 'x' * (64 * MIB + 1)), ('SADD', 'module', 1),
+                       ('XADD', 'wide entry', '*', 'a', 'x' * (64 * MIB + 1)), ('SET', '{db#1}reserved', 1),
+                       ('XGROUP', 'CREATE', 'long group', 'g' * 16385, 0, 'MKSTREAM'),
                        ('PFADD', 'visitors', 'a'), ('GEOADD', 'places', 13.4, 52.5, 'Berlin')])
         new.cmd('SET', 'wide', 'before')
         with Tap(redis.port, rewrite=lambda data: data.replace(b'+set\r\n', b'+ReJSON-RL\r\n')) as tap:
@@ -183,7 +183,7 @@ def test_what_cannot_be_copied_is_reported():
         assert counts == {'copied': 2, 'verified': 2, 'hyperloglog': 1, 'not_copied': 6}, named
         reasons = named['not_copied']
         assert '16385 bytes' in reasons['n' * 16385] and 'ReJSON-RL' in reasons['module']
-        assert all(f'{MIB + 1} bytes' in reasons[key] for key in ('wide', 'wide entry'))
+        assert all(f'{64 * MIB + 1} bytes' in reasons[key] for key in ('wide', 'wide entry'))
         assert 'the target answered: LIMIT' in reasons['long group'] and 'database 1' in reasons['{db#1}reserved']
         assert list(named['hyperloglog']) == ['visitors']
         assert new.cmd('GET', 'wide') == 'before' and sorted(new.cmd('KEYS', '*')) == ['places', 'visitors', 'wide']

@@ -82,6 +82,16 @@ def test_the_longest_element():
         expect_error('LIMIT', client.cmd, 'RPUSH', 'other', 'x' * (64 * MIB + 1))
 
 
+def test_a_pop_whose_reply_is_too_long_removes_nothing():
+    push = "local item = string.rep(ARGV[1], 1024) for i = 1, 256 do redis.call('RPUSH', 'list', item) end"
+    with Cluster(1, {**CALM, **HEAVY}) as cluster, cluster.nodes[0].client(timeout=120) as client:
+        prepare(cluster)
+        client.cmd('EVAL', push, 0, 'x' * 1024)
+        expect_error('LIMIT', client.cmd, 'LPOP', 'list', 256)
+        expect_error('LIMIT', client.cmd, 'BLMPOP', 0, 1, 'list', 'LEFT', 'COUNT', 256)
+        assert client.cmd('LLEN', 'list') == 256
+
+
 def test_a_script_that_has_written_may_store_a_longer_element():
     push = "return redis.call('RPUSH', 'list', string.rep(string.rep('x', 1024), 65537))"
     with Cluster(1, CALM) as cluster, cluster.nodes[0].client(timeout=120) as client:

@@ -73,53 +73,27 @@ def test_sscan_returns_each_lasting_member_once():
         assert len(pages) > 10 and sorted(sum(pages, [])) == sorted(lasting)
 
 
-def test_replies_beyond_the_limit_remove_nothing():
+def test_replies_may_exceed_a_frame():
     with started(1) as (_, client):
-        items = [f'{i:03}' + 'x' * 20000 for i in range(200)]
-        for at in range(0, 200, 50):
-            client.cmd('RPUSH', 'l', *items[at:at + 50])
-            client.cmd('SADD', 's', *items[at:at + 50])
-        for words in (['LPOP', 'l', 10 ** 9], ['LMPOP', 1, 'l', 'RIGHT', 'COUNT', 200], ['SPOP', 's', 199], ['SPOP', 's', 10 ** 9],
-                      ['SORT', 'l', 'ALPHA']):
-            expect_error('LIMIT', client.cmd, *words)
-        # A read by itself may have a longer reply than a write.
-        assert client.cmd('LRANGE', 'l', 0, -1) == client.cmd('SORT_RO', 'l', 'ALPHA') == items
+        items = [f'{i:03}' + 'x' * 25000 for i in range(200)]
+        client.cmd('RPUSH', 'l', *items)
+        client.cmd('SADD', 's', *items)
+        assert client.cmd('LRANGE', 'l', 0, -1) == client.cmd('SORT', 'l', 'ALPHA') == items
         assert sorted(client.cmd('SMEMBERS', 's')) == sorted(client.cmd('SUNION', 's', 's')) == items
         assert sorted(sum(scan_all(client, 's', 'COUNT', 10 ** 9), [])) == items
-        assert client.cmd('LPOP', 'l', 100) == items[:100]
-
-
-def test_a_transaction_pops_nothing_that_it_cannot_return():
-    with started(1) as (_, client):
-        items = [str(i) * 1000000 for i in range(5)]
-        for item in items:
-            client.cmd('RPUSH', 'l', item)
-        client.cmd('SADD', 's', 'member' * 50000)
-        for words in (['MULTI'], *[['LPOP', 'l']] * 4, ['SPOP', 's'], ['LMOVE', 'l', 'm', 'LEFT', 'LEFT'], ['RPUSH', 'n', 'x']):
-            client.cmd(*words)
-        replies = client.cmd('EXEC')
-        assert replies[:3] == items[:3] and replies[6] == 1
-        assert all(isinstance(reply, RespError) and 'was not executed' in str(reply) for reply in replies[3:6]), replies[3:6]
-        assert client.cmd('LRANGE', 'l', 0, -1) == items[3:] and client.cmd('SCARD', 's') == 1
-
-
-def test_a_script_cannot_store_an_element_above_the_limit():
-    with started(1) as (_, client):
-        push = "return redis.call('RPUSH', 'l', 'first', string.rep('x', ARGV[1]))"
-        expect_error('LIMIT', client.cmd, 'EVAL', push, 0, 2 ** 20 + 1)
-        assert client.cmd('EVAL', push, 0, 2 ** 20) == 2
-        assert client.cmd('LPOP', 'l', 2) == ['first', 'x' * 2 ** 20]
+        assert client.cmd('LPOP', 'l', 10 ** 9) == sorted(client.cmd('SPOP', 's', 10 ** 9)) == items
 
 
 def test_huge_counts_and_offsets_are_bounded():
-    with started(1) as (_, client):
+    with started(1, {**CALM, 'WORK_CEILING': '20'}) as (_, client):
+        client.cmd('EVAL', 'return 1', 0)  # A script waits until the ceiling is in force.
         client.cmd('SADD', 's', '')
         assert 'out of range' in expect_error('ERR', client.cmd, 'SRANDMEMBER', 's', -2 ** 63)
         expect_error('LIMIT', client.cmd, 'SRANDMEMBER', 's', 1 - 2 ** 63)
         expect_error('LIMIT', client.cmd, 'SRANDMEMBER', 's', -2 ** 32)
-        for offset in (2 ** 23, 2 ** 23 - 1, 2 ** 63 - 1, f'#{2 ** 61}'):
+        for offset in (2 ** 29, 2 ** 29 - 1, 2 ** 63 - 1, f'#{2 ** 61}'):
             expect_error('ERR', client.cmd, 'BITFIELD', 'b', 'SET', 'u8', 0, 1, 'SET', 'u8', offset, 1)
-        expect_error('LIMIT', client.cmd, 'BITFIELD', 'b', *['GET', 'u1', 0] * 100001)
+        expect_error('LIMIT', client.cmd, 'BITFIELD', 'b', *['GET', 'u1', 0] * 150000)
         assert client.cmd('EXISTS', 'b') == 0
         assert client.cmd('BITFIELD', 'b', 'SET', 'u8', 2 ** 23 - 8, 1) == [0]
         expect_error('LIMIT', client.cmd, 'BITOP', 'OR', 'c', *['b'] * 1000)

@@ -7,7 +7,7 @@
 #include <string.h>
 
 enum { SOURCE_KEY_WORK = 200 }; /* the work of opening one source of BITOP */
-enum { BITS_PER_WORK = 32, BITS_PER_WORK_V8 = 8 };
+enum { BITS_PER_WORK = 160, BITS_PER_WORK_V8 = 8 };
 
 static int bit_at(slice_t value, int64_t at)
 {
@@ -112,14 +112,15 @@ static bool take_piece(const struct command_context *c, const struct key *key, s
 static int64_t count_bits(slice_t value, int64_t at, int64_t last)
 {
     int64_t count = 0;
-    for (uint64_t word; at <= last;) {
-        if (at % 8 == 0 && at + 63 <= last) {
-            memcpy(&word, value.ptr + at / 8, sizeof word);
-            count += __builtin_popcountll(word);
-            at += 64;
-        } else {
-            count += bit_at(value, at++);
-        }
+    while (at <= last && at % 8 != 0) {
+        count += bit_at(value, at++);
+    }
+    for (uint64_t word; at + 63 <= last; at += 64) {
+        memcpy(&word, value.ptr + (uint64_t)at / 8, sizeof word);
+        count += __builtin_popcountll(word);
+    }
+    while (at <= last) {
+        count += bit_at(value, at++);
     }
     return count;
 }
@@ -154,9 +155,12 @@ static void bitcount_command(struct command_context *c)
 
 static int64_t find_bit(slice_t value, int bit, int64_t at, int64_t last)
 {
+    uint64_t other = bit ? 0 : UINT64_MAX;
     while (at <= last && bit_at(value, at) != bit) {
-        bool skips_word = at % 8 == 0 && at + 63 <= last && le64_get(value.ptr + at / 8) == (bit ? 0 : UINT64_MAX);
-        at += skips_word ? 64 : at % 8 == 0 && value.ptr[at / 8] == (bit ? 0 : 0xff) ? 8 : 1;
+        at++;
+        while (at % 8 == 0 && at + 63 <= last && memcmp(value.ptr + (uint64_t)at / 8, &other, sizeof other) == 0) {
+            at += 64;
+        }
     }
     return at <= last ? at : -1;
 }
@@ -204,25 +208,36 @@ static uint64_t apply_operation(enum bit_operation operation, uint64_t a, uint64
     return operation == BIT_AND ? a & b : operation == BIT_OR ? a | b : operation == BIT_XOR ? a ^ b : ~b;
 }
 
-/* Combines a string with the result so far. The shorter of the two counts as padded with zeros. */
-static void combine_bits(enum bit_operation operation, struct buf *result, slice_t value)
+static void combine_piece(enum bit_operation operation, uint8_t *result, slice_t piece)
 {
-    if (value.len > result->len) {
-        memset(buf_reserve(result, value.len - result->len), 0, value.len - result->len);
-        result->len = value.len;
-    }
     size_t at = 0;
-    for (uint64_t a, b; at + sizeof a <= value.len; at += sizeof a) {
-        memcpy(&a, result->ptr + at, sizeof a);
-        memcpy(&b, value.ptr + at, sizeof b);
+    for (uint64_t a, b; at + sizeof a <= piece.len; at += sizeof a) {
+        memcpy(&a, result + at, sizeof a);
+        memcpy(&b, piece.ptr + at, sizeof b);
         a = apply_operation(operation, a, b);
-        memcpy(result->ptr + at, &a, sizeof a);
+        memcpy(result + at, &a, sizeof a);
     }
-    for (; at < value.len; at++) {
-        result->ptr[at] = (uint8_t)apply_operation(operation, result->ptr[at], value.ptr[at]);
+    for (; at < piece.len; at++) {
+        result[at] = (uint8_t)apply_operation(operation, result[at], piece.ptr[at]);
     }
-    if (operation == BIT_AND && at < result->len) {
-        memset(result->ptr + at, 0, result->len - at);
+}
+
+/* Combines a string with the result so far. The shorter of the two counts as padded with zeros. */
+static void combine_bits(const struct command_context *c, enum bit_operation operation, struct buf *result,
+                         const struct key *key)
+{
+    size_t len = string_length(key);
+    if (len > result->len) {
+        memset(buf_reserve(result, len - result->len), 0, len - result->len);
+        result->len = len;
+    }
+    for (size_t at = 0; at < len;) {
+        slice_t piece = string_piece(c, key, at, len);
+        combine_piece(operation, result->ptr + at, piece);
+        at += piece.len;
+    }
+    if (operation == BIT_AND && len < result->len) {
+        memset(result->ptr + len, 0, result->len - len);
     }
 }
 
@@ -259,21 +274,20 @@ static void bitop_command(struct command_context *c)
     bool ok = (operation < BIT_OPERATIONS || command_syntax_error(c)) &&
               (operation != BIT_NOT || c->argc == 4 ||
                command_error(c, "ERR", "BITOP NOT must be called with a single source key."));
-    struct buf result = {0}, joined = {0};
+    struct buf result = {0};
+    uint64_t bytes_per_work = command_limits(c)->runs_to_end ? 32 : 8;
     for (uint32_t i = 3; i < c->argc && ok; i++) {
         struct key key;
-        slice_t value;
-        ok = key_open_read(c, c->argv[i], KEY_STRING, &key) && string_join(c, &key, &joined, &value) &&
-             command_charge(c, SOURCE_KEY_WORK + (result.len + value.len) / 8);
+        ok = key_open_read(c, c->argv[i], KEY_STRING, &key) && string_open_bytes(c, &key) &&
+             command_charge(c, SOURCE_KEY_WORK + (result.len + string_length(&key)) / bytes_per_work);
         if (ok) {
-            combine_bits(i == 3 && operation == BIT_AND ? BIT_OR : operation, &result, value);
+            combine_bits(c, i == 3 && operation == BIT_AND ? BIT_OR : operation, &result, &key);
         }
     }
     if (ok) {
         store_bits(c, buf_slice(&result));
     }
     buf_fini(&result);
-    buf_fini(&joined);
 }
 
 static const struct command ROWS[] = {

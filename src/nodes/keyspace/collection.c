@@ -7,13 +7,17 @@
 #include "utils/mutant.h"
 
 /* Prices in units of work. They depend on the elements alone, and not on the shape of a tree. */
-enum {
-    LOOKUP_WORK = 250,
-    CHANGE_WORK = 400,
-    VISIT_WORK = 30,
-    BYTES_PER_WORK = 2,
-    ELEMENT_OVERHEAD_BYTES = 16,
+struct collection_prices {
+    uint64_t lookup, packed_lookup, seek, visit, change;
+    uint64_t trim;       /* for each element of a range that is removed from a list */
+    unsigned size_shift; /* turns bytes into work */
 };
+static const struct collection_prices PRICES = {
+    .lookup = 60, .packed_lookup = 20, .seek = 25, .visit = 15, .change = 130, .trim = 1, .size_shift = 2};
+static const struct collection_prices PRICES_V8 = {
+    .lookup = 250, .packed_lookup = 250, .seek = 250, .visit = 30, .change = 400, .trim = 30, .size_shift = 1};
+
+enum { ELEMENT_OVERHEAD_BYTES = 16 };
 
 _Static_assert(KEY_LIST - KEY_STRING == CACHE_TYPE_LIST && KEY_ZSET - KEY_LIST == KIND_ZSET &&
                    KEY_ZSET - KEY_STRING == CACHE_TYPE_MAX,
@@ -26,9 +30,14 @@ static struct cache_sm *store_of(const struct command_context *c)
     return cache_machine(c->run->g);
 }
 
-static uint64_t size_work(const struct element *e)
+static uint64_t byte_work(const struct collection *col, size_t bytes)
 {
-    return (e->member.len + e->value.len) / BYTES_PER_WORK;
+    return bytes >> col->prices->size_shift;
+}
+
+static uint64_t size_work(const struct collection *col, const struct element *e)
+{
+    return byte_work(col, e->member.len + e->value.len);
 }
 
 /* Returns false if the command must stop. One that has changed a key goes on, and leaves its unit in debt. */
@@ -72,7 +81,7 @@ bool collection_charge(struct collection *col, uint64_t work)
 
 bool collection_can_change(struct collection *col, uint64_t changes)
 {
-    return can_afford(col->c, (changes < UINT32_MAX ? changes : UINT32_MAX) * CHANGE_WORK);
+    return can_afford(col->c, (changes < UINT32_MAX ? changes : UINT32_MAX) * col->prices->change);
 }
 
 /* --- Expired fields. The store keeps expiry times in key time. */
@@ -104,6 +113,7 @@ static void load(struct command_context *c, enum key_type type, bool for_writing
     enum collection_kind kind = (enum collection_kind)(type - KEY_LIST);
     col->type = type;
     col->c = c;
+    col->prices = version_limits(c->run->g->cluster_version) == &LIMITS_OF_VERSION_8 ? &PRICES_V8 : &PRICES;
     col->changed = col->temporary = false;
     cache_sm_open_collection(store_of(c), kind, col->key.type == type ? col->key.value : SLICE_NONE, for_writing,
                              &col->data);
@@ -173,7 +183,7 @@ static void write_key(struct collection *col)
         key->expire_ms = 0;
     } else if (box->indexed == NULL) {
         key->value = container_packed(box);
-        charge(col->c, key->value.len / BYTES_PER_WORK);
+        charge(col->c, byte_work(col, key->value.len));
     } else if (box->owns_indexed) {
         cache_sm_add_collection(store_of(col->c), box->indexed, col->handle);
         box->owns_indexed = false;
@@ -246,8 +256,8 @@ uint64_t collection_count(const struct collection *col)
 
 static bool find(struct collection *col, slice_t member, struct element *e)
 {
-    return charge(col->c, LOOKUP_WORK + member.len / BYTES_PER_WORK) && container_find(&col->data, member, e) &&
-           reveal(col, e);
+    uint64_t work = col->data.indexed != NULL ? col->prices->lookup : col->prices->packed_lookup;
+    return charge(col->c, work + byte_work(col, member.len)) && container_find(&col->data, member, e) && reveal(col, e);
 }
 
 bool collection_find(struct collection *col, slice_t member, struct element *found)
@@ -256,7 +266,7 @@ bool collection_find(struct collection *col, slice_t member, struct element *fou
     bool exists = find(col, member, &e);
     if (exists && found != NULL) {
         *found = e;
-        charge(col->c, e.value.len / BYTES_PER_WORK);
+        charge(col->c, byte_work(col, e.value.len));
     }
     return exists;
 }
@@ -267,26 +277,27 @@ uint64_t collection_value_length(struct collection *col, slice_t field)
     if (!find(col, field, &e)) {
         return 0;
     }
-    charge(col->c, command_limits(col->c)->runs_to_end ? 0 : e.value.len / BYTES_PER_WORK);
+    charge(col->c, command_limits(col->c)->runs_to_end ? 0 : byte_work(col, e.value.len));
     return e.value.len;
 }
 
 uint64_t collection_rank(struct collection *col, uint64_t score, slice_t member)
 {
-    charge(col->c, LOOKUP_WORK + member.len / BYTES_PER_WORK);
+    charge(col->c, col->prices->lookup + byte_work(col, member.len));
     return container_rank(&col->data, score, member);
 }
 
 void collection_seek(struct collection *col, uint64_t position, bool reverse, struct collection_cursor *cursor)
 {
-    charge(col->c, LOOKUP_WORK);
+    charge(col->c, col->prices->seek);
     cursor->col = col;
     container_seek(&col->data, position, reverse, &cursor->at);
 }
 
 bool collection_next(struct collection_cursor *cursor, struct element *element)
 {
-    while (container_next(&cursor->at, element) && charge(cursor->col->c, VISIT_WORK + size_work(element))) {
+    while (container_next(&cursor->at, element) &&
+           charge(cursor->col->c, cursor->col->prices->visit + size_work(cursor->col, element))) {
         if (reveal(cursor->col, element)) {
             return true;
         }
@@ -315,7 +326,8 @@ bool collection_next_equals(struct collection_cursor *cursor, slice_t value, boo
         return false;
     }
     uint64_t work = compare_items(item.member, value, equal);
-    return charge(c, VISIT_WORK + (version_limits(c->run->g->cluster_version)->runs_to_end ? work : size_work(&item)));
+    return charge(c,
+                  cursor->col->prices->visit + (cursor->col->prices == &PRICES ? work : size_work(cursor->col, &item)));
 }
 
 /* The expired field with rank r in the order of expiry passes its position on to the stored field at collection_count()
@@ -325,7 +337,7 @@ bool collection_at(struct collection *col, uint64_t position, struct element *el
     struct collection_cursor cursor;
     for (;;) {
         collection_seek(col, position, false, &cursor);
-        if (!container_next(&cursor.at, element) || !charge(col->c, VISIT_WORK + size_work(element))) {
+        if (!container_next(&cursor.at, element) || !charge(col->c, col->prices->visit + size_work(col, element))) {
             return false;
         }
         uint64_t stored_score = element->score;
@@ -348,7 +360,7 @@ static bool visit_for_page(void *arg, const struct element *stored)
     enum { PAGE_BYTES = 512 * 1024, PAGE_ELEMENTS = 20000 };
     struct scan_page *page = arg;
     struct element e = *stored;
-    if (!charge(page->col->c, VISIT_WORK + size_work(&e))) {
+    if (!charge(page->col->c, page->col->prices->visit + size_work(page->col, &e))) {
         return false;
     }
     if (reveal(page->col, &e)) {
@@ -362,7 +374,7 @@ static bool visit_for_page(void *arg, const struct element *stored)
 uint64_t collection_scan(struct collection *col, uint64_t cursor, uint64_t count,
                          void (*visit)(void *arg, const struct element *element), void *arg)
 {
-    charge(col->c, LOOKUP_WORK);
+    charge(col->c, col->prices->lookup);
     return container_scan(&col->data, cursor, visit_for_page, &(struct scan_page){col, count, 0, visit, arg});
 }
 
@@ -378,7 +390,7 @@ bool collection_put(struct collection *col, const struct element *element)
 {
     struct element e = *element;
     bool was_changed = col->changed;
-    if (!begin_change(col, CHANGE_WORK * (e.score != 0 ? 2 : 1) + size_work(&e))) {
+    if (!begin_change(col, col->prices->change * (e.score != 0 ? 2 : 1) + size_work(col, &e))) {
         return false;
     }
     bool was_expired = has_expired(col, e.member);
@@ -390,13 +402,13 @@ bool collection_put(struct collection *col, const struct element *element)
 
 bool collection_remove(struct collection *col, slice_t member)
 {
-    return collection_find(col, member, &(struct element){0}) && begin_change(col, CHANGE_WORK) &&
+    return collection_find(col, member, &(struct element){0}) && begin_change(col, col->prices->change) &&
            container_remove(&col->data, member);
 }
 
 void collection_insert(struct collection *col, uint64_t position, slice_t item)
 {
-    if (begin_change(col, CHANGE_WORK + item.len / BYTES_PER_WORK)) {
+    if (begin_change(col, col->prices->change + byte_work(col, item.len))) {
         container_insert(&col->data, position, item);
     }
 }
@@ -415,7 +427,7 @@ static uint64_t ranges_work(struct collection *col, const struct range ranges[2]
     for (int i = 0; i < 2 && (int64_t)work <= col->c->run->current.work_left; i++) {
         container_seek(&col->data, ranges[i].position, false, &cursor);
         for (uint64_t left = ranges[i].count; left > 0 && container_next(&cursor, &e); left--) {
-            work += size_work(&e);
+            work += size_work(col, &e);
         }
     }
     return work;
@@ -451,8 +463,8 @@ static void rebuild(struct collection *col, const struct range kept[2])
 static void remove_or_keep(struct collection *col, const struct range removed[2], const struct range kept[2])
 {
     uint64_t removed_count = removed[0].count + removed[1].count, kept_count = kept[0].count + kept[1].count;
-    uint64_t put_work = col->type == KEY_ZSET ? 2 * CHANGE_WORK : CHANGE_WORK;
-    uint64_t remove_work = col->type == KEY_ZSET ? CHANGE_WORK : VISIT_WORK;
+    uint64_t put_work = col->type == KEY_ZSET ? 2 * col->prices->change : col->prices->change;
+    uint64_t remove_work = col->type == KEY_ZSET ? col->prices->change : col->prices->trim;
     if (removed_count == 0) {
         return;
     }
@@ -460,7 +472,7 @@ static void remove_or_keep(struct collection *col, const struct range removed[2]
         if (begin_change(col, ranges_work(col, kept, put_work))) {
             rebuild(col, kept);
         }
-    } else if (begin_change(col, CHANGE_WORK + ranges_work(col, removed, remove_work))) {
+    } else if (begin_change(col, col->prices->change + ranges_work(col, removed, remove_work))) {
         container_remove_range(&col->data, removed[1].position, removed[1].count);
         container_remove_range(&col->data, removed[0].position, removed[0].count);
     }

@@ -17,6 +17,7 @@ struct collection {
     enum key_type type;
     struct command_context *c;
     /* The remaining fields are private. */
+    const struct collection_prices *prices;
     struct container data;
     bool changed, temporary;
     uint8_t handle[COLLECTION_HANDLE_BYTES];

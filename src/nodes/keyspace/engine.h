@@ -113,7 +113,7 @@ bool command_charge(struct command_context *c, uint64_t work);
 
 /* The work for a byte that no memory limit covers. It lets the work ceiling stop a runaway before it exhausts a node.
  */
-enum { HELD_BYTE_WORK = 32 };
+enum { HELD_BYTE_WORK = 16 };
 
 /* Returns true if the command's reply may grow by this many bytes. Otherwise the command must return without a change,
  * and the engine replaces its reply with an error. */

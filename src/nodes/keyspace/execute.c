@@ -313,7 +313,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
     struct cache_sm *store = cache_machine(x->g);
     uint32_t services = 0, commands = 0;
     uint64_t growth = 0;
-    bool changed = false, fenced = false;
+    bool changed = false, fenced = false, grows_streams = false;
     steps->count = 0;
     for (const struct checked_step *next; (next = decode_step(x, &r, steps, steps->count)) != NULL;) {
         const struct step *s = &next->step;
@@ -329,6 +329,8 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         } else if (cmd != NULL) {
             fenced = fenced ||
                      (cmd->names[1].no_db_prefix && s->argc > (uint32_t)cmd->names[1].first && is_fenced(x, cmd, s));
+            grows_streams |=
+                cmd->names[0].kind == NAME_STREAM && cmd->flags & CMD_WRITE && !(cmd->traits & TRAIT_FREES);
             growth += cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY ? s->bytes.len : 0;
         } else if (s->kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && x->entry != NULL && step_service(s)) {
             services |= 1u << s->service;
@@ -348,7 +350,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
                       "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
                       "was done");
     }
-    return memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
+    return memory_admits_transaction(x, growth, grows_streams) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
 }
 
 /* --- Units */

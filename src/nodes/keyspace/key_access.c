@@ -114,6 +114,7 @@ bool command_scan(struct command_context *c, struct store_scan *scan)
     cache_sm_scan(cache_machine(c->run->g), c->now_ms, scan);
     c->run->saw_expiry |= c->run->checks_expiry;
     uint64_t work = scan->steps * SCAN_STEP_WORK + (scan->keys->len - before) * LISTED_BYTE_WORK;
+    work /= command_limits(c)->runs_to_end ? 2 : 1;
     if (command_charge(c, work)) {
         return true;
     }

@@ -46,12 +46,13 @@ static bool refuse(struct command_context *c)
     return command_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
 }
 
-bool memory_admits_transaction(struct execution *x, uint64_t growth)
+bool memory_admits_transaction(struct execution *x, uint64_t growth, bool grows_streams)
 {
     if (growth > 0) {
         return has_room(x, growth);
     }
-    return !(x->current.unit->flags & UNIT_SCRIPTS) || !execution_limits(x)->runs_to_end || has_reserve(x);
+    return !(grows_streams || x->current.unit->flags & UNIT_SCRIPTS) || !execution_limits(x)->runs_to_end ||
+           has_reserve(x);
 }
 
 static bool admits_script(struct command_context *c, bool needs_room)
@@ -68,13 +69,21 @@ bool memory_admits_script(struct command_context *c, bool allows_oom)
     return admitted;
 }
 
+static bool needs_memory(const struct command_context *c)
+{
+    if (c->cmd->subcommands != NULL && strcmp(c->cmd->name, "XGROUP") == 0) {
+        return slice_ieq(c->argv[1], "CREATE") || slice_ieq(c->argv[1], "CREATECONSUMER");
+    }
+    return c->cmd->traits & TRAIT_GROWS;
+}
+
 /* As in Redis, a command such as DEL counts as the first write even if it finds nothing to do, and PUBLISH does not. */
 bool memory_admits_call(struct command_context *c)
 {
     if (strcmp(c->cmd->group, "pubsub") == 0) {
         return true;
     }
-    bool grows = c->cmd->traits & TRAIT_GROWS, admitted = admits_script(c, grows);
+    bool grows = needs_memory(c), admitted = admits_script(c, grows);
     c->run->current.memory_granted |= admitted && !grows;
     return admitted;
 }

@@ -5,8 +5,9 @@
 
 #include "nodes/keyspace/execution.h"
 
-/* Returns true if a transaction may begin whose growing commands have `growth` bytes of arguments. */
-bool memory_admits_transaction(struct execution *x, uint64_t growth);
+/* Returns true if a transaction may begin whose growing commands have `growth` bytes of arguments.
+ * `grows_streams` says that it may add streams, consumer groups or pending entries. */
+bool memory_admits_transaction(struct execution *x, uint64_t growth, bool grows_streams);
 
 /* Returns true if a script that has a "#!lua" line and may write can begin. Otherwise the reply has an error. */
 bool memory_admits_script(struct command_context *c, bool allows_oom);

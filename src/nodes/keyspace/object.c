@@ -126,7 +126,7 @@ static void memory_command(struct command_context *c)
 
 static void lcs_command(struct command_context *c)
 {
-    enum { WORK_PER_PAIR = 4 };
+    uint64_t pair_work = command_limits(c)->runs_to_end ? 2 : 4;
     struct lcs_options options;
     struct key a, b;
     if (!key_open_read(c, c->argv[1], KEY_ANY, &a) || !key_open_read(c, c->argv[2], KEY_ANY, &b)) {
@@ -142,7 +142,7 @@ static void lcs_command(struct command_context *c)
     slice_t first, second;
     if (lcs_options_of(c->argv + 3, c->argc - 3, &options, c->reply) && string_open_bytes(c, &a) &&
         string_open_bytes(c, &b) &&
-        command_charge(c, pairs <= most || pairs <= LIMIT_VALUE_BYTES ? pairs * WORK_PER_PAIR : 0) &&
+        command_charge(c, pairs <= most || pairs <= LIMIT_VALUE_BYTES ? pairs * pair_work : 0) &&
         lcs_fits(pairs, command_limits(c), c->reply) && string_join(c, &a, &joined[0], &first) &&
         string_join(c, &b, &joined[1], &second)) {
         lcs_reply(first, second, &options, command_limits(c), c->reply);

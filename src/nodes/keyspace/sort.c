@@ -47,6 +47,7 @@ struct sort {
     struct sort_item *items;
     uint32_t n_items, items_cap;
     struct buf texts, joined;
+    uint64_t copied_bytes;
     struct buf name, value; /* the key and the value that were looked up last */
 };
 
@@ -154,9 +155,10 @@ static enum lookup look_up(struct sort *s, const struct pattern *p, slice_t elem
 /* --- Sorting */
 
 /* A pattern can name the same long value any number of times, so this charge must bound the memory of the copies. */
-static bool charge_copy(const struct sort *s, size_t bytes)
+static bool charge_copy(struct sort *s, size_t bytes)
 {
-    return collection_charge(s->source, bytes * (command_limits(s->c)->runs_to_end ? HELD_BYTE_WORK : 1));
+    s->copied_bytes += bytes;
+    return collection_charge(s->source, bytes * (s->copied_bytes > LIMIT_UNIT_BYTES ? HELD_BYTE_WORK : 1));
 }
 
 /* Parses s->value as strtod does. Trailing text, NaN and numbers beyond the range of a double are errors. */
@@ -222,7 +224,8 @@ static bool sort_items(struct sort *s)
     struct collection *col = s->source;
     struct collection_cursor cursor;
     uint64_t count = collection_count(col), bytes = 0, rounds = count > 1 ? 64 - (uint64_t)__builtin_clzll(count) : 0;
-    if (!collection_charge(s->source, count * rounds * COMPARISON_WORK)) {
+    uint64_t comparison_work = command_limits(s->c)->runs_to_end ? COMPARISON_WORK / 4 : COMPARISON_WORK;
+    if (!collection_charge(s->source, count * rounds * comparison_work)) {
         return false;
     }
     buf_reserve(&s->texts, 1);

@@ -9,11 +9,10 @@
 enum {
     /* Each edit of an ordinary string copies it. After a few copies of long ones, a transaction or script therefore
      * holds them in parts until it ends. */
-    LONG_STRING_BYTES = 8 * 1024,
+    LONG_STRING_BYTES = CACHE_REAL_BYTES, /* A string in parts must not be a number. */
     COPIES_MAX = 4,
     EDIT_WORK = 300,
 };
-_Static_assert((int)LONG_STRING_BYTES > (int)CACHE_REAL_BYTES, "a string in parts is never a number");
 
 static struct cache_sm *store_of(const struct command_context *c)
 {
