@@ -36,35 +36,43 @@ static bool element_matches(slice_t p, size_t *pi, uint8_t c)
     }
 }
 
-/* Returns true if the pattern has no special character from `at` on. */
-static bool ends_in_plain_text(slice_t p, size_t at)
+/* Returns the position of the first special character from `at` on, or the pattern's length. */
+static size_t plain_text_end(slice_t p, size_t at)
 {
     while (at < p.len && p.ptr[at] != '*' && p.ptr[at] != '?' && p.ptr[at] != '[' && p.ptr[at] != '\\') {
         at++;
     }
-    return at == p.len;
+    return at;
 }
 
 size_t glob_repeated_bytes(slice_t pattern)
 {
     const uint8_t *star = pattern.len > 0 ? memchr(pattern.ptr, '*', pattern.len) : NULL;
     size_t after = star != NULL ? (size_t)(star - pattern.ptr) + 1 : pattern.len;
-    return ends_in_plain_text(pattern, after) ? 0 : pattern.len - after;
+    return plain_text_end(pattern, after) == pattern.len ? 0 : pattern.len - after;
 }
 
 bool glob_match(slice_t p, slice_t s)
 {
+    return glob_match_metered(p, s, &(int64_t){INT64_MAX});
+}
+
+bool glob_match_metered(slice_t p, slice_t s, int64_t *work)
+{
     size_t pi = 0, si = 0, star = SIZE_MAX, mark = 0;
-    while (si < s.len) {
+    while (si < s.len && *work >= 0) {
         size_t next = pi;
-        if (pi < p.len && p.ptr[pi] == '*') {
-            if (ends_in_plain_text(p, pi + 1)) {
+        bool is_star = pi < p.len && p.ptr[pi] == '*', matches = pi < p.len && !is_star && element_matches(p, &next, s.ptr[si]);
+        next = is_star ? plain_text_end(p, pi + 1) : next;
+        *work -= 1 + (int64_t)(next - pi);
+        if (is_star) {
+            if (next == p.len) {
                 size_t tail = p.len - pi - 1;
                 return tail == 0 || (tail <= s.len - si && memcmp(p.ptr + pi + 1, s.ptr + s.len - tail, tail) == 0);
             }
             star = pi++;
             mark = si;
-        } else if (pi < p.len && element_matches(p, &next, s.ptr[si])) {
+        } else if (matches) {
             pi = next;
             si++;
         } else if (star != SIZE_MAX) {
@@ -76,6 +84,7 @@ bool glob_match(slice_t p, slice_t s)
     }
     while (pi < p.len && p.ptr[pi] == '*') {
         pi++;
+        --*work;
     }
     return pi == p.len;
 }

@@ -4,6 +4,10 @@
 
 #include "utils/slice.h"
 
+/* Works like glob_match(), and subtracts the bytes of the pattern that it examines from *work. If that becomes negative,
+ * the result is meaningless. */
+bool glob_match_metered(slice_t pattern, slice_t s, int64_t *work);
+
 /* In time proportional to the product of both lengths at most, without recursion. */
 bool glob_match(slice_t pattern, slice_t s);
 

@@ -1,6 +1,7 @@
 /* Implements SSCAN, HSCAN and ZSCAN (collection_scan.h). */
 #include "nodes/keyspace/collection_scan.h"
 
+#include "nodes/keyspace/execution.h"
 #include "nodes/keyspace/reply_format.h"
 #include "nodes/keyspace/scan.h"
 
@@ -39,12 +40,23 @@ static bool parse_options(struct command_context *c, enum key_type type, struct 
     return true;
 }
 
+static bool matches(const struct page *page, slice_t member)
+{
+    const struct command_context *c = page->col->c;
+    if (!command_limits(c)->runs_to_end) {
+        /* At worst, matching compares each byte of the pattern with each byte of the member. */
+        return collection_charge(page->col, (uint64_t)page->pattern.len * (member.len + 1)) &&
+               scan_matches(page->pattern, member, &(int64_t){INT64_MAX});
+    }
+    int64_t budget = c->run->current.work_left, left = budget;
+    bool found = scan_matches(page->pattern, member, &left);
+    return collection_charge(page->col, (uint64_t)(budget - left)) && found;
+}
+
 static void add_element(void *arg, const struct element *element)
 {
     struct page *page = arg;
-    /* At worst, matching compares each byte of the pattern with each byte of the member. */
-    if (page->has_pattern && (!collection_charge(page->col, (uint64_t)page->pattern.len * (element->member.len + 1)) ||
-                              !scan_matches(page->pattern, element->member))) {
+    if (page->has_pattern && !matches(page, element->member)) {
         return;
     }
     resp_bulk(page->reply, element->member);

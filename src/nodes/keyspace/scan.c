@@ -27,7 +27,8 @@ struct listing {
     slice_t pattern;
     uint64_t random; /* decides which key RANDOMKEY takes from a page */
     uint64_t found;
-    struct buf keys; /* the found keys as RESP */
+    int64_t work_left; /* for matching */
+    struct buf keys;   /* the found keys as RESP */
 };
 
 /* --- Arguments */
@@ -107,6 +108,7 @@ static const char *listing_init(struct listing *l, const struct node *n, uint32_
                           .group = groups.first,
                           .groups_left = groups.count,
                           .page = {.count = PAGE_KEYS, .database = db, .types = UINT8_MAX},
+                          .work_left = INT64_MAX,
                           .pattern = SLICE_LIT("*")};
     if (slice_ieq(argv[0], "SCAN")) {
         l->kind = LIST_SCAN;
@@ -130,9 +132,9 @@ static void start_at_random(struct listing *l, uint64_t random)
 /* --- Pages */
 
 /* As in Redis, the empty key matches "*" and the empty pattern, but not "**". */
-bool scan_matches(slice_t pattern, slice_t name)
+bool scan_matches(slice_t pattern, slice_t name, int64_t *work)
 {
-    return glob_match(pattern, name) && (name.len > 0 || pattern.len <= 1);
+    return glob_match_metered(pattern, name, work) && (name.len > 0 || pattern.len <= 1);
 }
 
 static bool is_complete(const struct listing *l)
@@ -145,8 +147,9 @@ static bool take_page(struct listing *l, struct reader keys)
 {
     for (uint32_t i = 0; i < l->page.found; i++) {
         slice_t key = reader_bytes(&keys);
-        if (l->kind == LIST_RANDOM ? i == l->random % l->page.found
-                                   : scan_matches(l->pattern, l->page.database != 0 ? database_name(key) : key)) {
+        if (l->kind == LIST_RANDOM
+                ? i == l->random % l->page.found
+                : scan_matches(l->pattern, l->page.database != 0 ? database_name(key) : key, &l->work_left)) {
             resp_bulk(&l->keys, key);
             l->found++;
         }
@@ -191,6 +194,7 @@ static void list_command(struct command_context *c)
     struct buf page = {0};
     const char *error = listing_init(&l, x->n, c->db, c->argv, c->argc);
     bool ok = (error == NULL || command_error(c, "ERR", "%s", error)) && command_has_database(c, c->db);
+    bool is_metered = command_limits(c)->runs_to_end; /* Cluster version 8 charges for the worst case. */
     l.page.keys = &page;
     if (l.kind == LIST_RANDOM) {
         x->serial++;
@@ -200,9 +204,11 @@ static void list_command(struct command_context *c)
         l.groups_left = 0;
     }
     for (bool more = !is_complete(&l); ok && more; buf_clear(&page)) {
-        ok = command_scan(c, &l.page) && command_charge(c, matching_work(&l));
+        ok = command_scan(c, &l.page) && command_charge(c, is_metered ? 0 : matching_work(&l));
+        int64_t budget = l.work_left = is_metered ? x->current.work_left : INT64_MAX;
         more = ok && take_page(&l, reader_of(buf_slice(&page)));
-        ok = ok && command_reply_fits(c, l.keys.len);
+        ok = ok && (!is_metered || command_charge(c, (uint64_t)(budget - l.work_left))) &&
+             command_reply_fits(c, l.keys.len);
     }
     if (ok) {
         put_reply(&l, x->n->opt.groups, c->reply);
