@@ -83,13 +83,13 @@ def test_the_longest_element():
 
 
 def test_a_pop_whose_reply_is_too_long_removes_nothing():
-    push = "local item = string.rep(ARGV[1], 1024) for i = 1, 256 do redis.call('RPUSH', 'list', item) end"
+    push = "local item = string.rep(ARGV[1], 1024) for i = 1, 300 do redis.call('RPUSH', 'list', item) end"
     with Cluster(1, {**CALM, **HEAVY}) as cluster, cluster.nodes[0].client(timeout=120) as client:
         prepare(cluster)
         client.cmd('EVAL', push, 0, 'x' * 1024)
-        expect_error('LIMIT', client.cmd, 'LPOP', 'list', 256)
-        expect_error('LIMIT', client.cmd, 'BLMPOP', 0, 1, 'list', 'LEFT', 'COUNT', 256)
-        assert client.cmd('LLEN', 'list') == 256
+        expect_error('LIMIT', client.cmd, 'LPOP', 'list', 300)
+        expect_error('LIMIT', client.cmd, 'BLMPOP', 0, 1, 'list', 'LEFT', 'COUNT', 300)
+        assert client.cmd('LLEN', 'list') == 300
 
 
 def test_a_script_that_has_written_may_store_a_longer_element():

@@ -128,6 +128,8 @@ def test_repeated_edits_copy_nothing_and_leave_nothing_behind():
             assert client.cmd('EVAL', loop, 1, key, edits) == edits
         assert pipeline(client, [('APPEND', 'a', 'x')] * 100)[-1] == 16 * MIB + 100
         client.cmd('EVAL', "for i = 1, 50 do redis.call('SET', KEYS[1], ARGV[1]) end", 1, 'c', 'x' * 2 * MIB)
+        rename = "for i = 1, 30000 do redis.call('RENAME', 'b', 'd') redis.call('RENAME', 'd', 'b') end return 1"
+        assert client.cmd('EVAL', rename, 0) == 1 and client.cmd('BITCOUNT', 'b') == edits
         wait_for('only the three values to use memory',
                  lambda: 19 * MIB < cluster.nodes[0].metric('synaxis_cache_memory_bytes') < 20 * MIB)
         client.cmd('CACHE.LEASE', 'b')  # This command refuses a string that is still in parts.

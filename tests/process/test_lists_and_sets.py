@@ -100,7 +100,7 @@ def test_huge_counts_and_offsets_are_bounded():
         assert client.cmd('RPUSH', 'l', *range(20000)) == 20000
         expect_error('LIMIT', client.cmd, 'SORT', 'l', *['GET', 'x'] * 500)
         client.cmd('SADD', 'long', 'a' * 500000)
-        expect_error('LIMIT', client.cmd, 'SSCAN', 'long', 0, 'MATCH', '*' + 'a' * 100000 + 'b')
+        expect_error('LIMIT', client.cmd, 'SSCAN', 'long', 0, 'MATCH', '*' + 'a' * 100000 + 'b*')
 
 
 def test_a_full_memory_refuses_pushes_and_loses_nothing():

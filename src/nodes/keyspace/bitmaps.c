@@ -7,7 +7,7 @@
 #include <string.h>
 
 enum { SOURCE_KEY_WORK = 200 }; /* the work of opening one source of BITOP */
-enum { BITS_PER_WORK = 160, BITS_PER_WORK_V8 = 8 };
+enum { BITS_PER_WORK = 128, BITS_PER_WORK_V8 = 8 };
 
 static int bit_at(slice_t value, int64_t at)
 {

@@ -13,7 +13,7 @@ struct collection_prices {
     unsigned size_shift; /* turns bytes into work */
 };
 static const struct collection_prices PRICES = {
-    .lookup = 60, .packed_lookup = 20, .seek = 25, .visit = 15, .change = 130, .trim = 1, .size_shift = 2};
+    .lookup = 80, .packed_lookup = 20, .seek = 25, .visit = 15, .change = 130, .trim = 1, .size_shift = 2};
 static const struct collection_prices PRICES_V8 = {
     .lookup = 250, .packed_lookup = 250, .seek = 250, .visit = 30, .change = 400, .trim = 30, .size_shift = 1};
 

@@ -436,8 +436,9 @@ static bool modify_store(struct command_context *c, struct key *key)
 
 bool key_modified(struct command_context *c, struct key *key)
 {
-    if (key->value.len > bound_of(c->run->n->opt.bounds, BOUND_STRING_BYTES) && key->type == KEY_STRING &&
-        !key->large && command_limits(c)->runs_to_end) {
+    bool is_long =
+        key->value.len > LONG_STRING_BYTES || key->value.len > bound_of(c->run->n->opt.bounds, BOUND_STRING_BYTES);
+    if (is_long && key->type == KEY_STRING && !key->large && string_needs_parts(c, key)) {
         return string_store_split(c, key);
     }
     if (c->run->line == NULL) {

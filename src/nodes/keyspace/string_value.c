@@ -9,7 +9,6 @@
 enum {
     /* Each edit of an ordinary string copies it. After a few copies of long ones, a transaction or script therefore
      * holds them in parts until it ends. */
-    LONG_STRING_BYTES = CACHE_REAL_BYTES, /* A string in parts must not be a number. */
     COPIES_MAX = 4,
     EDIT_WORK = 300,
 };
@@ -184,6 +183,13 @@ static void store_parts(struct command_context *c, struct key *key, const struct
     cache_sm_has_room(store_of(c), 1, 0); /* The replaced value gives way if memory is short. */
     cache_sm_read(store_of(c), key->name, c->now_ms, &item, &key->position);
     key->value = item.value;
+}
+
+/* EXPIRE and RENAME copy an ordinary string as an edit does. */
+bool string_needs_parts(struct command_context *c, const struct key *key)
+{
+    return (key->value.len > whole_bytes_max(c->run) || !(c->cmd->traits & TRAIT_GROWS)) &&
+           string_edits_parts(c, key, key->value.len);
 }
 
 bool string_store_split(struct command_context *c, struct key *key)

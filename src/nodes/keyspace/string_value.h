@@ -58,7 +58,13 @@ uint64_t string_growth(const struct command_context *c, slice_t name, uint64_t l
 
 /* --- For key_access.c */
 
-/* Works like key_modified() for a string that is too long to be stored whole. */
+/* A unit may hold a longer string in parts until it ends. Such a string is never a number. */
+enum { LONG_STRING_BYTES = CACHE_REAL_BYTES };
+
+/* Returns true if the command must store this ordinary string in parts. */
+bool string_needs_parts(struct command_context *c, const struct key *key);
+
+/* Works like key_modified() for such a string. */
 bool string_store_split(struct command_context *c, struct key *key);
 
 /* Must be called after a key has received a large value. */
