@@ -199,7 +199,7 @@ static void test_i17_names_have_an_end(void **state)
     assert_begins(one_ask(o, 1, "LOCK.ACQUIRE b EXCLUSIVE TTL 60000"), "*");
 }
 
-/* Words of a few bytes each have many more as an entry of the log, which has to fit a frame to other nodes. */
+/* Words of a few bytes each have many more as an entry of the log, which then exceeds a frame and is sent in parts. */
 static void test_many_small_words(void **state)
 {
     enum { PAIRS = 250000 };
@@ -213,7 +213,7 @@ static void test_many_small_words(void **state)
     buf_put_u8(&b, 0);
     one_send(o, 1, (const char *)b.ptr);
     one_run(o, 20);
-    assert_begins(one_take(o, 1), "-LIMIT ");
+    assert_begins(one_take(o, 1), ":1");
     assert_begins(one_ask(o, 1, "PING"), "+PONG");
     buf_fini(&b);
 }

@@ -80,7 +80,8 @@ def test_keys_have_long_names_in_every_database():
 
 def test_long_keys_with_write_back():
     needs_raft('there are no cached copies')
-    with upgraded_cluster(CACHE_WRITE_POLICY='back') as cluster:
+    # A node that stalls for longer than its lease may lose writes.
+    with upgraded_cluster(CACHE_WRITE_POLICY='back', CACHE_LEASE='30s') as cluster:
         use_long_keys(cluster, 0)
 
 

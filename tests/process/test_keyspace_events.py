@@ -57,11 +57,12 @@ def test_each_expired_key_is_reported_once_at_every_node():
                 assert messages_until(subscriber, 'last') == [('__keyevent@2__:expired', 'short')] * expired
 
 
-def test_an_undone_transaction_has_no_events():
+def test_an_aborted_transaction_has_no_events():
     with Cluster(1, {'NOTIFY_KEYSPACE_EVENTS': 'EAn'}) as cluster, cluster.nodes[0].client() as client:
-        client.cmd('SET', 'big', 'x' * 900_000)
+        client.cmd('WATCH', 'k')
+        client.cmd('SET', 'k', 'changed')
         with subscribe(cluster.nodes[0].client(), '__key*', command='PSUBSCRIBE') as subscriber:
-            expect_error('LIMIT', transaction, client, ('SET', 'k', 'v'), *[('GET', 'big')] * 4)
+            assert transaction(client, ('SET', 'k', 'v')) is None
             client.cmd('SET', 'last', 'v')
             assert messages_until(subscriber, 'last') == []
 
