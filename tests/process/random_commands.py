@@ -104,16 +104,16 @@ class Commands(Words):
 
     def offset(self):
         """Returns an offset that is small or invalid. random_sizes.py has the large values."""
-        return self.pick('-1', 'x', '', '67108865') if self.random.random() < 0.05 else str(self.random.randint(0, 30))
+        return self.pick('-1', 'x', '', '536870913') if self.random.random() < 0.05 else str(self.random.randint(0, 30))
 
     def place(self):
-        return self.pick('-1', 'x', '', '536870912') if self.random.random() < 0.05 else str(self.random.randint(0, 200))
+        return self.pick('-1', 'x', '', '4294967296') if self.random.random() < 0.05 else str(self.random.randint(0, 200))
 
     def last_offset(self):
-        return self.pick('1048570', '1048575', '1048576', '67108864', '4294967296', '9223372036854775807', '9223372036854775808')
+        return self.pick('1048570', '1048575', '1048576', '4294967296', '9223372036854775807', '9223372036854775808')
 
     def last_bit(self):
-        return self.pick('8388600', '8388607', '8388608', '536870912', '4294967296', '9223372036854775807')
+        return self.pick('8388600', '8388607', '8388608', '4294967296', '9223372036854775807')
 
     def database(self):
         return self.pick('0', '16', '-1', 'x', self.other_database, self.other_database)

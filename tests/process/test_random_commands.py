@@ -15,7 +15,7 @@ from harness import CALM, HEAVY, PBFT, SLOW, Cluster, Skip, needs_one_program, n
 from random_commands import NAMES, OWN_NAMES, Commands, templates
 from random_hashes_zsets import HashesAndSortedSets, portable_scores, repeatable_hash_or_zset
 from random_lists import EDGE_CASES, ListCommands
-from random_sizes import IN_ONE_PIPELINE, MIB, ON_ALL_PATHS, SizedCommands
+from random_sizes import IN_ONE_PIPELINE, ON_ALL_PATHS, SizedCommands
 from resp import Client, as_map, encode
 from streams_compare import Redis
 from test_cache_coherence import BACK
@@ -276,7 +276,6 @@ class Comparison:
         self.write_back, self.newer_redis = write_back, redis.version != '7.0'
         self.servers = {proto: (Server([redis.port] * 2, proto, True), Server([node.resp for node in cluster.nodes], proto, False))
                         for proto in (2, 3)}
-        self.servers[2][0].client().one('CONFIG', 'SET', 'proto-max-bulk-len', str(64 * MIB))
         with cluster.nodes[0].client() as client:
             groups = [client.cmd('SELECT', number) and as_map(client.cmd('CACHE.STATE', 'a'))['group'] for number in range(16)]
         # MOVE and COPY reach only the databases that are in the same group.
