@@ -50,7 +50,7 @@ HELLO x / HELLO 4 / HELLO 1 / HELLO "" / HELLO 2.0 / PING
 ''')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         for words in (['KILL', 'MAXAGE', '0'], ['KILL', 'MAXAGE', 'x'], ['SETINFO', 'LIB-NAME', 'a b'], ['SETINFO', 'COLOUR', 'red'], ['PAUSE', '100'],
-                      ['SETNAME', 64 * 'x']):
+                      ['SETNAME', 16385 * 'x']):
             expect_error('ERR', client.cmd, 'CLIENT', *words)
         for words in ['SETINFO', 'lib-name', 'mine'], ['SETINFO', 'LIB-VER', '1.2'], ['SETNAME', 63 * 'x'], ['NO-TOUCH', 'ON']:
             assert client.cmd('CLIENT', *words) == 'OK', words

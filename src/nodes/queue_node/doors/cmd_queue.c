@@ -402,15 +402,7 @@ static void handle_queue_publishbatch(struct call *c)
         call_error(c, "ERR", "ID names one message: a batch takes KEY, DELAY, HEADER and FENCE");
         return;
     }
-    uint64_t header_bytes = 0;
-    for (uint32_t i = 0; i < 2 * o.n_headers; i++) {
-        header_bytes += o.headers[i].len;
-    }
-    if (count * header_bytes > LIMIT_ELEMENT_BYTES) {
-        call_error(c, "LIMIT", "the copies of the headers would have more than %d MiB: nothing was published, send fewer payloads", LIMIT_ELEMENT_BYTES >> 20);
-        return;
-    }
-    struct topic_ref *t = call_topic(c, c->argv[1], WANT_OR_CREATE);
+    struct topic_ref *t = publish_headers_fit(c, o.headers, o.n_headers, count) ? call_topic(c, c->argv[1], WANT_OR_CREATE) : NULL;
     if (t == NULL) {
         return;
     }

@@ -176,6 +176,8 @@ const struct topic *script_topic(struct call *c);
 /* Publishes a script's message and replies. Without a key or an ID, it goes to a partition of the script's group. */
 void publish_in_script(struct call *c, struct publish_item *it, const slice_t *key);
 void publish_flush(struct node *n);
+/* Returns false, with an error in c->reply, if a copy of the headers for each message would take too much memory. */
+bool publish_headers_fit(struct call *c, const slice_t *names_values, uint32_t n_headers, uint64_t messages);
 void publish_timers(struct node *n);
 void queue_publish_fini(struct queue_doors *d);
 

@@ -185,6 +185,19 @@ void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, e
     batch_full(n, b);
 }
 
+bool publish_headers_fit(struct call *c, const slice_t *names_values, uint32_t n_headers, uint64_t messages)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < 2 * n_headers; i++) {
+        bytes += names_values[i].len;
+    }
+    if (messages * bytes > LIMIT_ELEMENT_BYTES) {
+        call_error(c, "LIMIT", "the copies of the headers would have more than %d MiB: nothing was published, send fewer payloads", LIMIT_ELEMENT_BYTES >> 20);
+        return false;
+    }
+    return true;
+}
+
 void publish_flush(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
