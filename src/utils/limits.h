@@ -32,8 +32,6 @@ enum {
     LIMIT_RESP_STALL_MS = 60 * 1000,               /* a command begun, and not a byte more: its sender is gone; its buffer is freed */
     LIMIT_SMALL_STREAM_BYTES = 32 * 1024,          /* entries that a stream keeps in the replicated state */
     LIMIT_BATCH_UNITS = 4096,                      /* commands and transactions in one entry, so that their results fit a frame */
-    LIMIT_ATOMIC_KEYS = 10 * 1000,                 /* MSET or DEL of more keys runs in portions, so that others are served in between */
-    LIMIT_TRANSACTION_COMMANDS = 10 * 1000,        /* one entry: some 5 ms of applying, on every replica */
     LIMIT_PIPELINE = 1024,                         /* per connection and turn: no client starves another of the loop */
     LIMIT_REPLY_BYTES = 256 * 1024 * 1024,        /* one answer, as of MGET or KEYS: it is made as a whole */
     LIMIT_OUTPUT_BYTES = 4 * 1024 * 1024,          /* unread pushes, which no client asks for one by one; beyond it the connection closes */

@@ -531,7 +531,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
                       (x->entry != NULL ? bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, at - start)
                                         : at - start > UNIT_REPLY_BYTES);
         enum unit_status status = UNIT_DONE;
-        bool continues = (u.flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && *work <= LIMIT_UNIT_WORK &&
+        bool continues = (u.flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && *work <= (uint64_t)unit_work &&
                          at - start <= (x->requester_is_full ? UNIT_REPLY_BYTES : execution_limits(x)->reply_bytes) -
                                            LIMIT_VALUE_BYTES;
         if (client_waits ||
