@@ -199,7 +199,8 @@ static void count_subscription(struct node *n, const struct subscription *s, int
     c->subscriber->n_fed += ch->fed ? (uint32_t)change : 0;
     table_of(n)->n_fed += ch->fed ? (uint64_t)change : 0;
     slice_t name = name_of(ch);
-    conn_holds_long(n, c, change * (int64_t)subscriptions_bytes(&name, 1));
+    int64_t bytes = (int64_t)subscriptions_bytes(&name, 1);
+    conn_holds_long(n, c, change > 0 ? bytes : -bytes);
 }
 
 void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
