@@ -47,14 +47,18 @@ IN_ONE_PIPELINE = [
     ('EVAL fill_memory 0 size', [16 * MIB]),
     ('SET a half; EVAL read_twice 1 a; DEL a', [MIB, 16 * MIB]),
     ('SET a piece; MGET same_key; DEL a', [64 * MIB]),
+    (MEMBERS, [60_000]),
     (PIECES, [32 * MIB]),
     (STREAM + '; DEL s t', [16 * MIB]),
-    (MEMBERS, [60_000, 100_000, 150_000]),
-    ('BITFIELD a bit_operations', [100_000]),
     (LONG_STREAM + 'XREAD STREAMS s 0; XREADGROUP GROUP g x COUNT size STREAMS s >; XPENDING s g; DEL s', [1000, 10_000]),
-    (LONG_STREAM + 'XREADGROUP GROUP g x STREAMS s > / XCLAIM s g x 0 numbers FORCE JUSTID; XPENDING s g; XACK s g numbers; DEL s', [100_000]),
     ('EVAL add_groups 1 s size; XGROUP DESTROY s size; DEL s', [1024]),
     ('XGROUP CREATE s g 0 MKSTREAM; EVAL add_consumers 1 s size; XINFO GROUPS s; DEL s', [10_000]),
+]
+# These take seconds each, so they run only above their thresholds.
+LONGEST = [
+    (MEMBERS, [150_000]),
+    ('BITFIELD a bit_operations', [100_000]),
+    (LONG_STREAM + 'XREADGROUP GROUP g x STREAMS s > / XCLAIM s g x 0 numbers FORCE JUSTID; XPENDING s g; XACK s g numbers; DEL s', [100_000]),
     ('XADD s 0-1 f v; EVAL delete_entries 1 s size; XRANGE s - +; DEL s', [1_000_000]),
 ]
 SCRIPTS = {

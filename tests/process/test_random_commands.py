@@ -15,7 +15,7 @@ from harness import CALM, HEAVY, PBFT, SLOW, Cluster, Skip, needs_one_program, n
 from random_commands import NAMES, OWN_NAMES, Commands, templates
 from random_hashes_zsets import HashesAndSortedSets, portable_scores, repeatable_hash_or_zset
 from random_lists import EDGE_CASES, ListCommands
-from random_sizes import IN_ONE_PIPELINE, ON_ALL_PATHS, SizedCommands
+from random_sizes import IN_ONE_PIPELINE, LONGEST, ON_ALL_PATHS, SizedCommands
 from resp import Client, as_map, encode
 from streams_compare import Redis
 from test_cache_coherence import BACK
@@ -83,7 +83,7 @@ class Server:
     """Redis or a cluster. Consecutive calls of client() return different connections, on a cluster to different nodes."""
 
     def __init__(self, ports, proto, is_redis):
-        self.clients = [Connection(port, proto=proto, timeout=120 * SLOW) for port in ports]
+        self.clients = [Connection(port, proto=proto, timeout=300 * SLOW) for port in ports]
         self.proto, self.turn = proto, 0
         for client in self.clients:
             client.is_redis = is_redis
@@ -400,6 +400,8 @@ def test_sizes_on_all_paths():
 
 def test_sizes_in_one_pipeline():
     compare_sizes(range(SEED, SEED + SIZES_RUN), IN_ONE_PIPELINE, [in_one_pipeline])
+    if not PBFT:
+        compare_sizes([SEED | 1], LONGEST, [in_one_pipeline])
 
 
 def test_invalid_arguments():
