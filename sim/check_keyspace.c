@@ -257,7 +257,7 @@ static void check_cached_copies(struct sim *s, uint32_t group, const struct grou
         if (n->up && node_cache_group(n->node, name) == group) {
             node_cache_line(n->node, name, sim_node_mono_ms(s, n), &line);
         }
-        struct cache_large_ref ref; /* No text of markers decodes as a reference. */
+        struct cache_large_ref ref = {0}; /* No text of markers decodes as a reference. */
         bool fits = !line.readable, is_large = line.value.len > 0 && cache_get_large_ref(line.value, &ref);
         for (uint32_t position = h->seen; position < h->n && !fits; position++) {
             const struct model_key *k = &h->states[position].keys[i % MODEL_KEYS];

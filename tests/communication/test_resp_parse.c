@@ -8,7 +8,7 @@
 
 #include <hiredis/sds.h>
 
-static const struct resp_limits LIMITS = {1024, LIMIT_VALUE_BYTES, LIMIT_INLINE_BYTES, LIMIT_COMMAND_BYTES, 0};
+static const struct resp_limits LIMITS = {1024, LIMIT_VALUE_BYTES, LIMIT_INLINE_BYTES, LIMIT_COMMAND_BYTES, 0, 0, 0};
 
 /* Parses one command at the start of in, which is copied to memory of exactly its size: a byte read beyond it is seen by the
  * sanitizers, and an argument kept from the last call is seen by everybody. Writes what came of it to `log`. */
@@ -234,7 +234,7 @@ static void i8_inline_without_end(void **state)
 static void i9_strangers_are_held_to_little(void **state)
 {
     (void)state;
-    const struct resp_limits preauth = {LIMIT_PREAUTH_ARGS, LIMIT_PREAUTH_ARG_BYTES, LIMIT_PREAUTH_ARG_BYTES, LIMIT_PREAUTH_BYTES, 0};
+    const struct resp_limits preauth = {LIMIT_PREAUTH_ARGS, LIMIT_PREAUTH_ARG_BYTES, LIMIT_PREAUTH_ARG_BYTES, LIMIT_PREAUTH_BYTES, 0, 0, 0};
     expect_limits(&preauth, SLICE_LIT("*9\r\n"), "BAD invalid multibulk length(4 left)");
     expect_limits(&preauth, SLICE_LIT("*2\r\n$4\r\nAUTH\r\n$1025\r\n"), "BAD invalid bulk length(21 left)");
     expect_limits(&preauth, SLICE_LIT("*8\r\n$1\r\na\r\n"), "(11 left)");
@@ -251,7 +251,7 @@ static void i9_strangers_are_held_to_little(void **state)
 static void a_command_is_bounded_as_a_whole(void **state)
 {
     (void)state;
-    const struct resp_limits small = {8, 100, 64, 120, 0};
+    const struct resp_limits small = {8, 100, 64, 120, 0, 0, 0};
     expect_limits(&small, SLICE_LIT("*2\r\n$4\r\nECHO\r\n$100\r\n"), "(20 left)");
     expect_limits(&small, SLICE_LIT("*3\r\n$4\r\nECHO\r\n$5\r\nhello\r\n$100\r\n"), "BAD invalid bulk length(31 left)");
 }
@@ -260,7 +260,7 @@ static void a_command_is_bounded_as_a_whole(void **state)
 static void what_is_too_long_is_skipped(void **state)
 {
     (void)state;
-    const struct resp_limits skips = {100, 10, 64, 70, 1000};
+    const struct resp_limits skips = {100, 10, 64, 70, 1000, 0, 0};
     expect_limits(&skips, SLICE_LIT("*2\r\n$3\r\nSET\r\n$11\r\n12345678901\r\n*1\r\n$4\r\nPING\r\n"),
                   "SKIPPED an argument of more than 10 bytes: it was skipped, and nothing was done;4:PING;");
     expect_limits(&skips, SLICE_LIT("*4\r\n$11\r\n\r\n$345678$\r\r\n$0\r\n\r\n$12\r\n123456789012\r\n$1\r\nx\r\nPING\r\n"),
@@ -487,7 +487,7 @@ static void run_long(slice_t in, size_t step, bool wanted, struct buf *log)
 {
     struct resp_parser p;
     const char *reason = NULL;
-    resp_parser_init(&p, &(struct resp_limits){8, 10, 100, 1000, 1000});
+    resp_parser_init(&p, &(struct resp_limits){8, 10, 100, 1000, 1000, 0, 0});
     p.accepts_long = true;
     for (size_t done = 0, there = 0, used; done < in.len;) {
         slice_t input = slice_of(in.ptr + done, there - done);

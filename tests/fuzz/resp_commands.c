@@ -8,10 +8,10 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const struct resp_limits OPEN = {1024, LIMIT_VALUE_BYTES, LIMIT_INLINE_BYTES, LIMIT_COMMAND_BYTES, 0};
-static const struct resp_limits SKIPS = {1024, 20, LIMIT_INLINE_BYTES, 400, 1000};
-static const struct resp_limits LONG_ARGUMENTS = {1024, 20, LIMIT_INLINE_BYTES, 400, 1000};
-static const struct resp_limits STRANGER = {LIMIT_PREAUTH_ARGS, 64, 128, 512, 0};
+static const struct resp_limits OPEN = {1024, LIMIT_VALUE_BYTES, LIMIT_INLINE_BYTES, LIMIT_COMMAND_BYTES, 0, 0, 0};
+static const struct resp_limits SKIPS = {1024, 20, LIMIT_INLINE_BYTES, 400, 1000, 0, 200};
+static const struct resp_limits LONG_ARGUMENTS = {1024, 20, LIMIT_INLINE_BYTES, 400, 1000, 0, 0};
+static const struct resp_limits STRANGER = {LIMIT_PREAUTH_ARGS, 64, 128, 512, 0, 0, 0};
 
 /* The bytes are copied for each call: an argument that outlived its input is then a use after free. */
 static void run(const struct resp_limits *limits, slice_t in, size_t first, struct buf *log)

@@ -193,13 +193,13 @@ def test_a_no_evict_client_is_closed_last():
             kept.close()
 
 
-def test_a_reply_above_64_mib_is_refused():
+def test_a_reply_above_256_mib_is_refused():
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
         retry(client.cmd, 'SET', 'v', b'v' * MIB)
         try:
-            client.cmd('MGET', *['v'] * 65)
+            client.cmd('MGET', *['v'] * 257)
         except RespError as error:
-            assert error.word == 'LIMIT' and '64 MiB' in error.text, error.text
+            assert error.word == 'LIMIT' and '256 MiB' in error.text, error.text
         else:
-            raise AssertionError('an answer of 65 MiB')
+            raise AssertionError('an answer of 257 MiB')
         assert client.cmd('PING') == 'PONG'
