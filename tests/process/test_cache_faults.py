@@ -287,3 +287,17 @@ def test_cache_writes_that_wait_for_room_end_together():
         for node in cluster.nodes[1:]:
             node.signal(signal.SIGCONT)
         wait_for('writes to go on', lambda: retry(client.cmd, 'SET', 'after', '2', timeout=30) == 'OK', 40)
+
+
+def test_deleting_other_keys_does_not_lose_the_unflushed_write_of_a_new_key():
+    """The store keeps 32,768 tombstones, and each further deletion raises the version of all absent keys."""
+    def create_and_delete(first):
+        keys = [f'other{number}' for number in range(first, first + 2000)]
+        retry(client.cmd, 'EVAL', "for _, key in ipairs(KEYS) do redis.call('SET', key, 1) redis.call('DEL', key) end", len(keys), *keys)
+
+    with Cluster(1, env={'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '600000', 'CACHE_LEASE': '30s'}) as cluster, cluster.nodes[0].client() as client:
+        for first in range(0, 34000, 2000):
+            create_and_delete(first)
+        client.cmd('SET', 'new', 'value')
+        create_and_delete(34000)
+        assert retry(client.cmd, 'EVAL', "return redis.call('GET', KEYS[1])", 1, 'new') == 'value'

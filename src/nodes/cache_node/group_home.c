@@ -27,6 +27,16 @@ static void send_held_data(struct node *n, uint64_t to, slice_t bytes)
     cache_send(n, (node_id_t)to, &m);
 }
 
+/* Returns the version with which a new owner will flush a key. An absent key has that of the merged tombstones, which
+ * rises whenever other keys are deleted. Its owner gets the applied index instead, so that the flush does not look late. */
+static uint64_t owner_version(struct node_group *g, const struct cache_msg *m)
+{
+    struct cache_item item;
+    struct store_position position;
+    cache_sm_read(cache_machine(g), m->key, 0, &item, &position);
+    return position.cell == NULL && g->applied > m->version ? g->applied : m->version;
+}
+
 /* A value leaves once the entry that wrote it is settled. The protocol tolerates late and lost messages, so when too
  * much is held the value is dropped, and the cacher asks again. */
 static void home_send(void *arg, node_id_t to, const struct cache_msg *m)
@@ -34,6 +44,12 @@ static void home_send(void *arg, node_id_t to, const struct cache_msg *m)
     struct group_cache *q = arg;
     struct node_group *g = cache_group_of(q);
     uint64_t reveals = m->item.exists || m->version > q->absence_changed ? m->version : q->absence_changed;
+    struct cache_msg grant;
+    if (m->kind == CACHE_MSG_DATA && m->grant == CACHE_GRANT_M && !m->item.exists) {
+        grant = *m;
+        grant.version = owner_version(g, m);
+        m = &grant;
+    }
     if (m->kind != CACHE_MSG_DATA || settled_covers(q->n, g, reveals) || MUTANT("SETTLED_VALUE")) {
         cache_send(q->n, to, m);
     } else if (g->settled.held_bytes < HELD_BYTES_MAX) {
