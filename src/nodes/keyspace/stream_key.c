@@ -324,6 +324,13 @@ bool stream_has_room(void *group, uint64_t bytes)
            (g->cluster_version >= FEATURE_LONG_COMMANDS && cache_sm_bound_is_provisional(cache_machine(g)));
 }
 
+bool stream_has_free_room(void *group, uint64_t bytes)
+{
+    const struct cache_sm *store = cache_machine(group);
+    return cache_sm_bound(store) == 0 || cache_sm_bound_is_provisional(store) ||
+           cache_sm_usage(store).bytes + bytes <= cache_sm_bound(store);
+}
+
 uint64_t stream_key_root(void *group, slice_t name)
 {
     const struct node_group *g = group;

@@ -60,6 +60,7 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
                                  .has_string = has_string,
                                  .key_stream = stream_key_root,
                                  .has_room = stream_has_room,
+                                 .has_free_room = stream_has_free_room,
                                  .lock_arg = &n->groups[group],
                                  .assigned_arg = &n->groups[group]};
     o.assigned = consensus_is_bft(n->opt.protocol) ? topic_assigned : NULL;

@@ -282,7 +282,9 @@ struct queue_sm_options {
     uint64_t (*key_stream)(void *arg, slice_t name);
     /* May be NULL. Returns true if this many more bytes fit within the group's memory limit for keys. */
     bool (*has_room)(void *arg, uint64_t bytes);
-    void *lock_arg; /* of these four */
+    /* Like has_room, but it frees nothing to make room, so the leader may also call it outside an entry. */
+    bool (*has_free_room)(void *arg, uint64_t bytes);
+    void *lock_arg; /* of these five */
     /* Where replicas may lie; else NULL. The partition of a queue topic is this consumer's since that generation (topics_assigned): others get nothing there. */
     bool (*assigned)(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation, uint64_t *since);
     void *assigned_arg;
