@@ -161,7 +161,7 @@ struct invocation {
     struct scripts *lua;
     uint32_t n_keys;
     bool read_only;
-    bool lacked_memory;               /* its last command was refused with OOM */
+    enum exhausted last_limit;        /* the limit at which its last command was refused, if any */
     slice_t *sorted_keys;             /* the declared keys with their prefix; NULL until a name is looked up */
     struct buf names, argv, stripped; /* for the database prefix */
     struct buf last_error;            /* of the last command, until it is counted in INFO errorstats */
@@ -327,7 +327,7 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
         }
     }
     /* A command that cannot pay ends the script. No limit that a script meets takes its transaction back. */
-    v->lacked_memory = x->current.exhausted == EXHAUSTED_MEMORY;
+    v->last_limit = x->current.exhausted;
     bool out_of_work =
         x->current.exhausted == EXHAUSTED_WORK ||
         (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && execution_limits(x)->runs_to_end);
@@ -421,8 +421,9 @@ static void run_script(struct command_context *c, struct stored_script *s)
         count_last_error(&v);
     }
     /* A transaction must not go on to write after its script has been refused. */
-    if (v.lacked_memory && reply.ptr[0] == '-' && command_limits(c)->runs_to_end) {
-        c->run->current.exhausted = EXHAUSTED_MEMORY;
+    if ((v.last_limit == EXHAUSTED_MEMORY || v.last_limit == EXHAUSTED_REPLY) && reply.ptr[0] == '-' &&
+        command_limits(c)->runs_to_end) {
+        c->run->current.exhausted = v.last_limit;
     }
     free(stripped_keys);
     free(v.sorted_keys);

@@ -48,6 +48,10 @@ static bool collect_args(lua_State *L, slice_t *argv, int n)
         argv[i - 1] = slice_of(argument + 1, argument->size);
         bytes += argument->size;
     }
+    /* The arguments may all be one string, which the command would copy for each of them. */
+    if (meter->has_ceiling && bytes > script_running()->buffer_bytes_max) {
+        meter_abort(SCRIPT_OUT_OF_MEMORY);
+    }
     meter_charge((meter->has_ceiling ? bytes / 64 : bytes / 4) + (uint64_t)n * WORK_CALL);
     return true;
 }

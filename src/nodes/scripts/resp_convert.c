@@ -151,7 +151,8 @@ static bool fits(const struct writer *w, size_t more)
 static bool put_line(struct writer *w, char type)
 {
     slice_t s = text_at(w->L, -1);
-    s.len = strnlen((const char *)s.ptr, SCRIPT_ERROR_BYTES); /* Redis also truncates it at a NUL */
+    s.len = strnlen((const char *)s.ptr,
+                    meter->has_ceiling ? s.len : SCRIPT_ERROR_BYTES); /* Redis also truncates it at a NUL */
     if (!fits(w, s.len)) {
         return false;
     }
