@@ -492,7 +492,7 @@ static void read_at_leader(struct call *c, bool gets)
     }
 }
 
-/* Returns true if an MSET or DEL fits a unit of cluster version 8. */
+/* Returns true if a command on several keys fits a unit of cluster version 8, which is never uploaded. */
 static bool fits_one_entry(const struct call *c)
 {
     size_t bytes = 0;
@@ -510,8 +510,8 @@ void engine_handle_keys(struct call *c)
     struct command_keys keys = find_keys(c->n, &e, NULL);
     bool values = c->cmd->key_step == 2, gets = strcmp(c->cmd->name, "MGET") == 0;
     bool any_size = c->n->cluster_version >= FEATURE_LONG_COMMANDS;
-    bool atomic =
-        !c->n->opt.cache_back && (c->cmd->flags & CMD_WRITE ? any_size || fits_one_entry(c) : any_size && c->large);
+    bool atomic = !c->n->opt.cache_back && (c->cmd->flags & CMD_WRITE ? any_size || fits_one_entry(c)
+                                                                      : any_size && (c->large || !fits_one_entry(c)));
     bool reads_at_once = c->cmd->flags & CMD_READ && !c->n->opt.cache_back && !keys.several_groups && keys.n > 1 &&
                          !c->large && keys.n <= bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
     if (!keys.several_groups && (c->transaction != NULL || atomic || (keys.n == 1 && !gets))) {

@@ -439,7 +439,9 @@ static enum unit_status run_unit(struct execution *x, const struct batch *b, enu
     status = has_scripts ? scripts_begin_unit(x, b, out) : status;
     if (status == UNIT_DONE) {
         status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, out);
-        if (out->len - body > UNIT_REPLY_BYTES || u->exhausted == EXHAUSTED_REPLY) {
+        /* A blocking pop limits its own reply, which its result wraps in another format. */
+        if ((out->len - body > UNIT_REPLY_BYTES || u->exhausted == EXHAUSTED_REPLY) &&
+            u->unit->steps.ptr[0] != STEP_HANDOVER) {
             status = unit_limit_reply(x, status, out, body);
         }
         finish_services(x);
