@@ -23,7 +23,9 @@ static bool link_eq(const struct map_node *m, const void *key)
 
 static struct peer_link *link_find(struct shell *s, link_id_t id)
 {
+    uv_mutex_lock(&s->monitor.mutex); /* A lookup also advances a resize of the map. */
     struct map_node *m = map_find(&s->links, hash_u64(id), &id, link_eq);
+    uv_mutex_unlock(&s->monitor.mutex);
     return m != NULL ? CONTAINER_OF(m, struct peer_link, by_id) : NULL;
 }
 

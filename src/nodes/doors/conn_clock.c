@@ -28,7 +28,7 @@ void conn_clock_opened(struct node *n, struct conn *c)
     if (c->kind == DOOR_HTTP) {
         doors_wake(n, n->now_ms + HTTP_TIMER_MS);
     } else if (!c->authenticated) {
-        doors_wake(n, busy_deadline_ms(n, c->unauthenticated_since_ms, LIMIT_PREAUTH_MS));
+        doors_wake(n, c->unauthenticated_since_ms + LIMIT_PREAUTH_MS);
     }
 }
 
@@ -39,7 +39,7 @@ static uint64_t overdue_ms(const struct node *n, const struct conn *c)
         return UINT64_MAX;
     }
     if (!c->authenticated) {
-        return c->unauthenticated_since_ms + LIMIT_PREAUTH_MS;
+        return busy_deadline_ms(n, c->unauthenticated_since_ms, LIMIT_PREAUTH_MS);
     }
     bool begun = c->seen_bytes > 0 || !resp_parser_is_idle(&c->resp); /* of what is skipped nothing is kept */
     return begun && !c->paused && !c->input_unparsed ? busy_deadline_ms(n, c->last_ms, LIMIT_RESP_STALL_MS) : UINT64_MAX;

@@ -6,6 +6,7 @@
  * that is not notified would continue as if it held the locks. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
+#include "nodes/base_node/peers/peer_table.h"
 #include "communication/resp.h"
 
 enum { TTL_MS = 10000 };
@@ -114,7 +115,8 @@ void conn_session_timers(struct node *n, struct conn *c)
     }
     /* The session's TTL stands still during a pause, but a node that is cut off cannot rely on that. */
     uint64_t until_ms = session_of(c)->valid_until_ms;
-    if (n->now_ms >= until_ms && group_reachable_leader(n, &n->groups[0]) != 0) {
+    if (n->now_ms >= until_ms && group_reachable_leader(n, &n->groups[0]) != 0 &&
+        members_linked(n) >= members_quorum(n)) {
         until_ms = busy_extended_ms(n, until_ms, TTL_MS);
         doors_wake(n, n->now_ms + n->opt.election_ms_max);
     }
