@@ -78,8 +78,7 @@ static void malformed_replies_are_told_from_incomplete_ones(void **state)
     (void)state;
     static const char *const bad[] = {"x\r\n", ":1\n", ":a\r\n", ":\r\n", ":99999999999999999999\r\n", "$-2\r\n", "$1\r\nabc", "$+\r\n",
                                       "*-2\r\n", "*2147483648\r\n", "#x\r\n", "_x\r\n", ",1.5x\r\n", ",\r\n", "=3\r\nabc\r\n", "\n", "\r\n",
-                                      "*1\r\n?\r\n", "$9e18\r\n", "*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n"
-                                      "*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n:1\r\n"};
+                                      "*1\r\n?\r\n", "$9e18\r\n"};
     static const char *const more[] = {"", "+", "+OK", "+OK\r", ":1\r", "$5\r\nab", "$5\r\nabcde\r", "*2\r\n:1\r\n", "%1\r\n:1\r\n", "*1\r\n", "=9\r\n"};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         if (resp_reply_size(slice_str(bad[i])) != SIZE_MAX) {

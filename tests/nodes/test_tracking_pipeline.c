@@ -15,6 +15,9 @@
 /* Connection numbers. TARGET receives redirected invalidations. Writes are sent to the leader. */
 enum { READER = 1, WRITER = 2, TARGET = 3 };
 
+/* A BCAST client's prefix counts as its memory. That is less than any record of an unsent key. */
+enum { PREFIX_BYTES_MAX = 5 };
+
 #define PUSH ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n"
 #define NULL_PUSH ">2\r\n$10\r\ninvalidate\r\n_\r\n"
 #define MESSAGE "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n*1\r\n$1\r\nk\r\n"
@@ -64,7 +67,7 @@ static uint64_t held_bytes(struct scene *s)
 static void stop(struct scene *s)
 {
     four_close(s->f, s->node, TARGET); /* Its subscription holds memory too. */
-    assert_int_equal(held_bytes(s), 0);
+    assert_in_range(held_bytes(s), 0, PREFIX_BYTES_MAX);
     four_stop(s->f);
 }
 
