@@ -32,13 +32,12 @@ static slice_t operation(slice_t payload)
 
 /* --- Finding commands */
 
+/* The length and four letters tell nearly all commands apart. A name has at least two letters. */
 static uint32_t name_slot(slice_t name)
 {
-    uint32_t hash = 0;
-    for (size_t i = 0; i < name.len; i++) {
-        hash = hash * 31 + (name.ptr[i] | 0x20u);
-    }
-    return hash % ENGINE_COMMAND_SLOTS;
+    const uint8_t letters[] = {name.ptr[0], name.ptr[1], name.ptr[name.len / 2], name.ptr[name.len - 1]};
+    return (((le32_get(letters) | 0x20202020u) + (uint32_t)name.len * 0x1f3u) * 0x9e3779b1u >> 16) %
+           ENGINE_COMMAND_SLOTS;
 }
 
 /* The index is built on first use, because entries are replayed before the service is opened. */
@@ -55,7 +54,7 @@ const struct command *engine_find_command(struct node *n, slice_t name)
         e->commands[at] = cmd->exec != NULL ? cmd : NULL;
     }
     e->indexed = true;
-    uint32_t at = name.len <= COMMAND_NAME_MAX ? name_slot(name) : 0;
+    uint32_t at = name.len >= 2 ? name_slot(name) : 0;
     while (e->commands[at] != NULL && !slice_ieq(name, e->commands[at]->name)) {
         at = (at + 1) % ENGINE_COMMAND_SLOTS;
     }
@@ -71,8 +70,8 @@ struct received_batch {
     struct upload *upload;   /* the owner of the units of a BATCH_UPLOADED, or NULL */
 };
 
-/* Decodes a batch under a cluster version. Returns false if it is malformed. */
-static bool receive_batch(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)
+/* Finds the units of a batch under a cluster version, without checking them. Returns false if its head is malformed. */
+static inline bool locate_units(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)
 {
     struct batch *b = &in->b;
     in->upload = NULL;
@@ -95,7 +94,14 @@ static bool receive_batch(const struct node_group *g, uint32_t version, slice_t 
         in->upload = u;
         b->units = buf_slice(&u->bytes);
     }
-    return batch_units_are_valid(b, version_limits(version));
+    return true;
+}
+
+/* Decodes a batch under a cluster version. Returns false if it is malformed. */
+static bool receive_batch(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)
+{
+    return locate_units(g, version, op, in) && ((in->b.flags & (BATCH_PART | BATCH_UPLOADED) && in->upload == NULL) ||
+                                                batch_units_are_valid(&in->b, version_limits(version)));
 }
 
 /* --- The parts of a batch that other services look at */
@@ -491,7 +497,7 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
         legacy_transaction_proposed(n, g, a);
         return;
     }
-    bool valid = receive_batch(g, cluster_version_of(n, g), operation(a->payload), &in);
+    bool valid = locate_units(g, cluster_version_of(n, g), operation(a->payload), &in);
     syn_assert(valid);
     const struct batch b = in.b;
     if (in.upload != NULL && n->opt.cache_back) {

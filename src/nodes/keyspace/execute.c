@@ -20,19 +20,6 @@ enum {
     HANDLER_WORK = 3000, /* about the cost of an operation on a lock or a queue */
 };
 
-uint32_t execution_version(const struct execution *x)
-{
-    /* A group learns a new version only with its next entry, for which a read outside the log need not wait. */
-    return x->entry != NULL ? x->g->cluster_version
-           : x->g != NULL   ? cluster_version_of(x->n, x->g)
-                            : x->n->cluster_version;
-}
-
-const struct version_limits *execution_limits(const struct execution *x)
-{
-    return version_limits(execution_version(x));
-}
-
 const struct version_limits *command_limits(const struct command_context *c)
 {
     return execution_limits(c->run);

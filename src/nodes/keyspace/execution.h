@@ -4,8 +4,10 @@
 #ifndef SYN_NODES_KEYSPACE_EXECUTION_H
 #define SYN_NODES_KEYSPACE_EXECUTION_H
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/engine.h"
 #include "nodes/keyspace/unit.h"
+#include "nodes/node_state.h"
 #include "nodes/service.h"
 #include "utils/list.h"
 #include "utils/map.h"
@@ -107,8 +109,18 @@ struct execution {
 const struct command *engine_find_command(struct node *n, slice_t name);
 
 /* Returns the cluster version that decides how the execution behaves, and the limits of that version. */
-uint32_t execution_version(const struct execution *x);
-const struct version_limits *execution_limits(const struct execution *x);
+static inline uint32_t execution_version(const struct execution *x)
+{
+    /* A group learns a new version only with its next entry, for which a read outside the log need not wait. */
+    return x->entry != NULL ? x->g->cluster_version
+           : x->g != NULL   ? cluster_version_of(x->n, x->g)
+                            : x->n->cluster_version;
+}
+
+static inline const struct version_limits *execution_limits(const struct execution *x)
+{
+    return version_limits(execution_version(x));
+}
 
 /* Works like engine_find_command(), but returns NULL for a row that is newer than execution_version(). */
 const struct command *execution_find_command(const struct execution *x, slice_t name);

@@ -208,7 +208,7 @@ static void note_key(struct buf *list, slice_t name)
     }
 }
 
-static void note_write(struct execution *x, slice_t name)
+static inline void note_write(struct execution *x, slice_t name)
 {
     buf_put_bytes(x->current.unit->flags & UNIT_LINE ? &x->line_writes : &x->other_writes, name);
     /* Only a script can write more names than a unit holds. */
