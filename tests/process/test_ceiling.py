@@ -159,3 +159,20 @@ def test_a_restraint_spares_ordinary_calls_and_expires():
         for size, expected in ((1e12, 'ERR'), (1e6, 4)):
             client.cmd('SET', 'size', size)
             assert outcome(client, 'EVAL', writer, 0) == expected
+
+
+def test_the_arguments_of_one_call_count_against_script_memory():
+    repeats = "local s, t = string.rep('x', 2^20), {} for i = 1, 100 do t[i] = s end return redis.call('SREM', 'set', unpack(t))"
+    with cluster_with(1, SCRIPT_MEMORY='64mb') as cluster, connect(cluster) as client:
+        assert 'SCRIPT_MEMORY' in expect_error('ERR', client.cmd, 'EVAL', repeats, 0)
+        assert client.cmd('EVAL', "return {ok = string.rep('x', 100000)}", 0) == 'x' * 100000
+
+
+def test_a_transaction_ends_when_the_read_of_its_script_is_refused():
+    with cluster_with(1) as cluster, connect(cluster) as client:
+        client.cmd('SADD', 'set', 'member')
+        client.cmd('MULTI')
+        client.cmd('EVAL', "return redis.call('SRANDMEMBER', 'set', -100000000)", 0)
+        client.cmd('DEL', 'set')
+        assert 'nothing was done' in expect_error('LIMIT', client.cmd, 'EXEC')
+        assert client.cmd('EXISTS', 'set') == 1

@@ -1,5 +1,5 @@
 """Tests Redis' rule for a full memory: a script or transaction is refused before its first write, or not at all."""
-from harness import CALM, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client
 from streams_compare import Redis
 from test_large_strings import MIB, pipeline, transaction
@@ -99,3 +99,19 @@ def test_writes_after_a_large_one_wait_for_eviction():
         retry(client.cmd, 'SETRANGE', 'probe', 20 * MIB, 'x', words=('OOM',))
         commands = [('SETRANGE', key, 50 * MIB, 'x') for key in range(3)] + [('EVAL', GROW, 1, 'last', 50 * MIB)]
         assert pipeline(client, commands) == [50 * MIB + 1] * 4
+
+
+def test_a_refused_stream_read_frees_no_memory_outside_the_log():
+    """The deleted large value stays in memory for a minute. If only the leader dropped it, the replicas would differ."""
+    with Cluster(1, {**CALM, 'CACHE_MEMORY': '12mb', 'GROUPS': '1'}) as cluster, cluster.nodes[0].client(timeout=60) as client:
+        needs_raft('the leader checks a read before it proposes it')
+        prepare(cluster)
+        client.cmd('SET', 'large', 'x' * 2 * MIB)
+        client.cmd('EVAL', """for i = 1, 20010 do redis.call('XADD', 's', '*', 'a', 'b') end
+                              redis.call('XGROUP', 'CREATE', 's', 'g', 0)
+                              redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', 20000, 'STREAMS', 's', '>')
+                              for i = 1, 20 do redis.call('SET', i, string.rep('x', 500000)) end""", 0)
+        client.cmd('DEL', 'large')
+        used = cluster.nodes[0].metric('synaxis_cache_memory_bytes')
+        pipeline(client, [('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', '>')])
+        assert cluster.nodes[0].metric('synaxis_cache_memory_bytes') >= used
