@@ -27,7 +27,7 @@ KNOWN = {
     'back': ('`CACHE_WRITE_POLICY=back`', None),
     'pbft': ('`CONSENSUS_TYPE=pbft`', None),
     'apart': ('`NODE_TYPE`', None),
-    'parts': ('Commands on very many keys', None),
+    'parts': ('KEYS', None),
     'pipeline': ('Pipelines', None),
     'transaction': ('Transactions', None),
     'past': ('SET with an expiry in the past', None),

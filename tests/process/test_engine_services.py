@@ -1,7 +1,7 @@
 """Locks, queues and whole-database commands in transactions and scripts, and reads of several keys at one moment."""
 import contextlib
 
-from harness import PBFT, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, PBFT, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import as_map, encode
 from test_transactions import together
 
@@ -123,12 +123,23 @@ def test_flushdb_in_a_transaction_invalidates_copies_and_spares_other_databases(
                 assert pipeline(client, [('SELECT', database), ('GET', 'a'), ('SELECT', 0)])[1] == str(database)
 
 
-def test_a_database_too_large_for_one_entry_is_flushed_only_by_itself():
+def fill_database(client):
+    client.cmd('SELECT', 3)
+    for first in range(0, 70000, 1000):
+        retry(client.cmd, 'EVAL', "for i = ARGV[1], ARGV[1] + 999 do redis.call('SET', 'k' .. i, 1) end", 0, first)
+
+
+def test_a_large_database_is_flushed_in_a_transaction():
     with new_cluster() as cluster, connect(cluster) as client:
-        client.cmd('SELECT', 3)
-        for first in range(0, 70000, 5000):
-            client.cmd('EVAL', "for i = ARGV[1], ARGV[1] + 4999 do redis.call('SET', 'k' .. i, 1) end", 0, first)
-        assert together(client, ('SET', 'a', 1), ('FLUSHDB',)).word == 'LIMIT' and client.cmd('DBSIZE') == 70000
+        fill_database(client)
+        assert together(client, ('SET', 'a', 1), ('FLUSHDB',), ('DBSIZE',)) == ['OK', 'OK', 0]
+
+
+def test_a_database_too_large_for_one_entry_is_flushed_only_by_itself():
+    needs_one_program('older nodes have no WORK_CEILING')
+    with Cluster(1, {**CALM, 'WORK_CEILING': '10'}) as cluster, connect(cluster) as client:
+        fill_database(client)
+        assert together(client, ('FLUSHDB',), ('SET', 'a', 1)).word == 'LIMIT' and client.cmd('DBSIZE') == 70000
         assert client.cmd('FLUSHDB', timeout=30 * SLOW) == 'OK' and client.cmd('DBSIZE') == 0
 
 
