@@ -94,6 +94,8 @@ def test_pubsub_counts_over_all_nodes():
 
 def test_an_aborted_transaction_publishes_nothing():
     with Cluster(1) as cluster, cluster.nodes[0].client() as client, subscribe(cluster.nodes[0].client(), 'c') as subscriber:
+        client.cmd('SADD', 'set', 'member')
+        assert 'nothing was done' in expect_error('LIMIT', transaction, client, ('PUBLISH', 'c', 'undone'), ('SRANDMEMBER', 'set', -10 ** 9))
         client.cmd('WATCH', 'k')
         client.cmd('SET', 'k', 'changed')
         assert transaction(client, ('PUBLISH', 'c', 'aborted')) is None
