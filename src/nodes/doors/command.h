@@ -176,8 +176,8 @@ struct command {
     uint32_t traits; /* a combination of enum command_traits */
     /* The subcommands that are checked together with the arity, before MULTI queues the command; or NULL. */
     const struct subcommand_spec *subcommands;
-    /* The cluster version that added the row, or 0 if it is as old as the engine. Below that version, replicas treat the
-     * command as unknown, as the older release does, and clients get LOADING. */
+    /* The cluster version that added the row, or 0 if it is as old as the engine. Below that version, replicas treat
+     * the command as unknown, as the older release does, and clients get LOADING. */
     uint32_t cluster_version;
 };
 
