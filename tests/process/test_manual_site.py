@@ -11,7 +11,10 @@ from harness import ROOT, Skip
 REPOSITORY = pathlib.Path(ROOT)
 # These constants of limits.h are not on docs/limits.md, because no request can exceed them or another one states them.
 UNLISTED_LIMITS = set('''BATCH_UNITS DEADLOCK_NAMES DUE_PER_ENTRY ERROR_ECHO_BYTES FRAME_BYTES LOG_LINE_BYTES
-    LOG_LINES_PER_SECOND LOOSE_LOCKS PARTS_PER_CLAIM REQUEST_BYTES TERM_JUMP TTL_MS_MAX TTL_MS_MIN WAIT_MS_MAX'''.split())
+    LOG_LINES_PER_SECOND LOOSE_LOCKS PARTS_PER_CLAIM REQUEST_BYTES TERM_JUMP TTL_MS_MAX TTL_MS_MIN WAIT_MS_MAX
+    REPLY_BYTES SCRIPT_MEMORY_MIB SMALL_STREAM_BYTES STORED_KEY_BYTES WORK_CEILING_MS'''.split())
+# Redis' commands meet these only in a cluster that has not been upgraded, or that does not run the command engine.
+UNLISTED_LIMITS |= {'CONSUMERS_PER_POSITION', 'ERASED_PER_PARTITION', 'GROUPS_PER_PARTITION', 'MANY_BYTES', 'UNDO_BYTES', 'UNIT_WORK'}
 
 
 def build_site(root, site):
