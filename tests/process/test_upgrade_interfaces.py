@@ -14,7 +14,8 @@ def missing(old, new, where=''):
                 for place in (missing(value, new[name], f'{where}/{name}') if name in new else [f'{where}/{name}'])]
     if isinstance(old, list) and isinstance(new, list):
         return [f'{where}: {item}' for item in old if not any(missing(item, other) == [] for other in new)]
-    return [] if old == new else [f'{where}: {old} is now {new}']
+    raised = where.endswith('/maxLength') and new > old
+    return [] if old == new or raised else [f'{where}: {old} is now {new}']
 
 
 def required(http):
