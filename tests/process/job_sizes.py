@@ -19,6 +19,7 @@ from test_programs import leader_of_database_0, need_php
 
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
 SECONDS = 600
+RESEND_SECONDS = 59
 EVAL, EXEC, RPUSH, ZADD = b'\neval', b'\nexec\r', b'\nrpush\r', b'\nzadd\r'
 PUSH_LAST_TASK = b'\nlpush\r\n$4\r\nlast\r'
 
@@ -161,9 +162,16 @@ def check_finishes(action, kill=False):
     with cluster_for(action) as cluster:
         leader, follower = roles(cluster)
         with paused_program(follower.resp, action) as finish:
+            began = time.monotonic()
             if kill:
                 kill_at_work(leader, action)
-            finish()
+            try:
+                finish()
+            except AssertionError as failure:
+                # A write is not resent after a minute, which the largest actions can take on a busy machine.
+                if not (kill and '-UNCERTAIN' in str(failure) and time.monotonic() - began > RESEND_SECONDS):
+                    raise
+                retry(is_done, follower.resp, action)  # This asserts that it was done whole or not at all.
 
 
 def check_whole_or_nothing(action):
