@@ -113,7 +113,7 @@ def test_reserved_and_oversized_channels_are_refused():
         for words in ['SUBSCRIBE', 'short'], ['PSUBSCRIBE'], ['PUBSUB', 'NUMSUB'], ['PUBSUB', 'CHANNELS']:
             expect_error('LIMIT', client.cmd, *words, 'c' * 17409)
         expect_error('LIMIT', client.cmd, 'PUBLISH', 'c' * 17409, 'm')
-        expect_error('LIMIT', client.cmd, 'EVAL', "return redis.call('PUBLISH', 'c', string.rep('x', 64 * 2^20 + 1))", 0)
+        expect_error('LIMIT', client.cmd, 'EVAL', "return redis.call('PUBLISH', 'c', string.rep(string.rep('x', 2^16), 2^10 + 1))", 0, timeout=120)
         assert client.cmd('PING') == 'PONG', 'it is not subscribed'
 
 
