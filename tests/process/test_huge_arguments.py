@@ -48,18 +48,18 @@ class Generator:
     """Makes variants of a valid call. An int among their words stands for an argument of that length."""
 
     def __init__(self, seed, scale):
-        self.dice, self.scale = random.Random(seed), scale
+        self.rng, self.scale = random.Random(seed), scale
 
     def draw(self, weights):
-        return self.dice.choices(list(weights), list(weights.values()))[0]
+        return self.rng.choices(list(weights), list(weights.values()))[0]
 
     def with_option(self, call):
         """Sometimes adds an option that the command's syntax has, followed by its values."""
         options = re.findall(r'\b([A-Z]{2,})((?: [a-z][\w-]*)+)', call.syntax)
         options = [option for option in options if option[0] not in ('BLOCK', 'WAIT')]
-        if not options or '|' in call.name or self.dice.random() < 0.5:
+        if not options or '|' in call.name or self.rng.random() < 0.5:
             return list(call.words), 0
-        name, values = self.dice.choice(options)
+        name, values = self.rng.choice(options)
         return [*call.words, name, *['1'] * len(values.split())], 1 + len(values.split())
 
     def huge(self, call, bytes_max, _count_max):
@@ -68,9 +68,9 @@ class Generator:
         size = min(self.draw(self.scale.sizes), bytes_max)
         if first == len(words):
             return [*words, size]
-        at = self.dice.randrange(first, len(words))
+        at = self.rng.randrange(first, len(words))
         is_number = words[at].lstrip('-').isdigit() and not call.flags & {'admin', 'blocking'} and call.name[:4] != 'wait'
-        words[at] = str(self.dice.choice(NUMBERS)) if is_number and self.dice.random() < 0.7 else size
+        words[at] = str(self.rng.choice(NUMBERS)) if is_number and self.rng.random() < 0.7 else size
         return words
 
     def many(self, call, bytes_max, count_max):
@@ -78,14 +78,14 @@ class Generator:
         first, count = len(call.name.split('|')), min(self.draw(self.scale.counts), count_max)
         if first == len(words) or 'admin' in call.flags:
             return words + ['x'] * count
-        width = added or self.dice.randint(1, min(2, len(words) - first))
-        at = len(words) - width if added or self.dice.random() < 0.5 else self.dice.randint(first, len(words) - width)
+        width = added or self.rng.randint(1, min(2, len(words) - first))
+        at = len(words) - width if added or self.rng.random() < 0.5 else self.rng.randint(first, len(words) - width)
         group, copies = words[at:at + width], count // width
         # A number before a list may be its length.
         counted = [i for i in range(first, at) if words[i].isdigit()]
         if counted and re.search(r'\bnum|count', call.syntax) and not added and 'blocking' not in call.flags:
             words[counted[-1]] = str(int(words[counted[-1]]) + copies)
-        style = self.dice.choices(['same', 'distinct', 'long', 'empty'], [3, 3, 1, 1])[0]
+        style = self.rng.choices(['same', 'distinct', 'long', 'empty'], [3, 3, 1, 1])[0]
         last = {'same': group[-1], 'long': min(bytes_max, self.scale.bytes_max) // count, 'empty': ''}.get(style)
         repeated = [word for i in range(copies) for word in (*group[:-1], f'x{i}' if last is None else last)]
         return words[:at] + repeated + words[at:]
