@@ -101,7 +101,8 @@ tour_deadlock() {
 
 tour_kill() {
     local leader number other
-    leader=$(leader_name 1) number=${leader#n}
+    leader=$(wait_for_node leader_name 1) || exit 1
+    number=${leader#n}
     other=$((number % 3 + 1))
     heading "7. Kill the leader, $leader, with -9 and go on. The lock and its token are still there."
     printf '  $ kill -9 %s\n' "$(pid_of "$number")"
@@ -167,7 +168,8 @@ tour_queue_kill() {
     receipt=$(answer_field receipt)
     partition=${receipt%%-*}
     group=$(group_of_partition "$partition")
-    leader=$(group_leader "$group") number=${leader#n}
+    leader=$(wait_for_node group_leader "$group") || exit 1
+    number=${leader#n}
     other=$((number % 3 + 1))
     heading "12. Kill -9 the node that leads its partition, $leader: nothing is lost, the receipt is still good."
     printf '  $ kill -9 %s\n' "$(pid_of "$number")"
@@ -192,7 +194,8 @@ key_leader() {
 tour_job_list() {
     local leader number other third
     wait_places
-    leader=$(key_leader tour-jobs) number=${leader#n}
+    leader=$(wait_for_node key_leader tour-jobs) || exit 1
+    number=${leader#n}
     other=$((number % 3 + 1)) third=$(((number + 1) % 3 + 1))
     heading "13. Celery, Sidekiq, RQ and BullMQ keep jobs in Redis lists. Push a job at the leader, $leader, and kill it with -9."
     cli "$number" LPUSH tour-jobs "send invoice 7"

@@ -22,7 +22,8 @@ tour_agree() {
 
 tour_primary() {
     local primary number other
-    primary=$(primary_of 1) number=${primary#n}
+    primary=$(wait_for_node primary_of 1) || exit 1
+    number=${primary#n}
     other=$((number % 4 + 1))
     heading "3. Kill -9 the primary, $primary: the others notice that nothing is done any more, and agree on the next one."
     show curl -s "http://127.0.0.1:$(http_of $other)/consensus/state"
