@@ -258,7 +258,7 @@ PBFT_SAMPLE = [
 # The default tier selects only these under --beside, which is how ./test --full runs src/nodes/legacy/ on mixed clusters.
 BESIDE_SAMPLE = """
     test_cache test_cache_coherence test_cache_lease test_cache_scripts test_cache_track test_databases test_eval test_large_values
-    test_locks test_queue_fence test_stream_keys test_streams test_transactions test_transactions_drivers
+    test_locks test_queue_fence test_released_limits test_stream_keys test_streams test_transactions test_transactions_drivers
 """.split()
 
 # These take longest, so they start first and the run does not end with one test running alone.

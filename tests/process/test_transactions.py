@@ -133,6 +133,7 @@ def test_an_invalid_transaction_is_refused_and_changes_nothing():
 
 
 def test_replies_may_exceed_a_frame():
+    needs_one_program('test_released_limits.py checks its limits')
     with Cluster(3) as cluster:
         wait_raised(cluster)
         retry(cluster.nodes[0].client().cmd, 'SET', '{a}large', 'x' * 1000000)
@@ -148,6 +149,7 @@ def test_replies_may_exceed_a_frame():
 
 
 def test_a_transaction_stops_at_the_ceiling():
+    needs_one_program('test_released_limits.py checks its limits')
     with Cluster(1, env={'WORK_CEILING': '10'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
@@ -162,6 +164,7 @@ def test_a_transaction_stops_at_the_ceiling():
 
 
 def test_a_long_bitmap_needs_its_room_once():
+    needs_one_program('test_released_limits.py checks its limits')
     with Cluster(1, env={'GROUPS': '1', 'CACHE_MEMORY': '4mb'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         for key in ('{a}new', '{a}new', '{a}other'):
@@ -234,6 +237,7 @@ def test_an_absent_key_is_watched_past_flushall():
 
 
 def test_what_a_connection_watches_is_bounded():
+    needs_one_program('test_released_limits.py checks its limits')
     with Cluster(1, env={'CLIENT_MEMORY': '8mb'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         many = ['{a}' + 'x' * 900] * 300
