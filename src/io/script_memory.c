@@ -5,7 +5,7 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 #include "utils/assert.h"
 
 enum {

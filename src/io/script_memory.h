@@ -11,7 +11,7 @@
 bool script_memory_reserve(struct buf *why);
 
 /* Returns the memory of the Lua state. It begins at a multiple of 4 GiB, because Lua hashes the low 32 bits of
- * addresses, and all replicas must get the same hashes (nodes/scripts/arena.h). The process has one such region, which
+ * addresses, and all replicas must get the same hashes (lua/arena.h). The process has one such region, which
  * this resizes in place to `bytes`. Shrinking it returns the rest to the system. Like xmalloc, this ends the process
  * if the system refuses the memory. */
 void *script_memory(size_t bytes);

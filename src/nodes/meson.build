@@ -2,8 +2,6 @@ dedup_files = files('state_machine/counts.c', 'state_machine/snapshot_writer.c',
 dedup_files += files('legacy/snapshots/dedup_v1.c')
 dedup_lib = static_library('dedup', dedup_files, include_directories : src_inc)
 dedup_dep = declare_dependency(link_with : dedup_lib, include_directories : src_inc, dependencies : [utils_dep])
-subdir('scripts')
-subdir('collections')
 # Each service adds its files to these, but for those that know no node.
 service_files = []
 subdir('lock_manager')

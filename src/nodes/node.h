@@ -207,7 +207,7 @@ struct node_options {
     uint16_t resp_port, http_port;
     const struct node_acl_file *acl_file; /* NULL: none. Outlives the node */
     void (*entropy)(void *out, size_t bytes); /* that nobody can foresee, for salts and passwords; NULL: they follow from the seed */
-    void *(*script_memory)(size_t bytes);  /* see nodes/scripts/scripts.h; NULL: malloc is searched */
+    void *(*script_memory)(size_t bytes);  /* see lua/scripts.h; NULL: malloc is searched */
     uint64_t script_fingerprint;      /* scripts_fingerprint; peers with another one are refused */
     char requirepass[256];            /* empty: no password */
     char requirepass_old[256];        /* as good as that one; empty: none */

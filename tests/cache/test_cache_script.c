@@ -6,9 +6,9 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include "lua/scripts.h"
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/legacy/cache_entries.h"
-#include "nodes/scripts/scripts.h"
 #include "utils/prng.h"
 
 #include <stdio.h>

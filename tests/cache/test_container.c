@@ -1,7 +1,7 @@
 /* Compares collections of every kind with a plain array under random changes, across both of their forms. */
 #include "../utils/test.h"
 
-#include "nodes/collections/container.h"
+#include "collections/container.h"
 #include "utils/alloc.h"
 #include "utils/prng.h"
 

@@ -1,9 +1,9 @@
 /* Speeds up the fuzz targets that start a node for each input. Every start builds the same tables of commands, which
  * takes longer under the sanitizers than most inputs do. The linker sends the calls here (meson.build), where the first
  * result is reused. The results depend on nothing but the program, so the inputs remain independent. */
+#include "lua/scripts.h"
 #include "nodes/access/command_catalogue.h"
 #include "nodes/legacy/legacy.h"
-#include "nodes/scripts/scripts.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 

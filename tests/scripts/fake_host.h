@@ -3,7 +3,7 @@
 #ifndef SYN_TESTS_SCRIPTS_FAKE_HOST_H
 #define SYN_TESTS_SCRIPTS_FAKE_HOST_H
 
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 
 /* The number of distinct keys that one host can be asked about. One more fails an assertion. */
 enum { FAKE_KEYS = 64 };

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "nodes/scripts/arena.h"
+#include "lua/arena.h"
 #include "utils/prng.h"
 
 enum { BYTES = 1 << 20, BLOCKS = 300 };

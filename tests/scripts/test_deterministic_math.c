@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "nodes/scripts/meter.h"
-#include "nodes/scripts/metered_libc.h"
+#include "lua/meter.h"
+#include "lua/metered_libc.h"
 #include "utils/prng.h"
 
 /* STEPS_MAX is the largest distance allowed from the C library's result, in units in the last place. Neither result

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "nodes/scripts/script_format.h"
-#include "nodes/scripts/metered_libc.h"
+#include "lua/script_format.h"
+#include "lua/metered_libc.h"
 #include "scripts/fake_host.h"
 #include "utils/decimal.h"
 #include "utils/prng.h"

@@ -3,7 +3,7 @@
 Usage: metered_lua.py OUTPUT.a INPUT.a...
 
 Calls to C library functions that can be slow, or whose results can differ between machines, are redirected to
-metered_<name> (src/nodes/scripts/metered_libc.c). The Lua core functions in CORE are renamed to core_<name> in the
+metered_<name> (src/lua/metered_libc.c). The Lua core functions in CORE are renamed to core_<name> in the
 object file that defines them. The rest of Lua therefore calls the wrappers of metered_core.h, which have the original
 names, count the work, and call core_<name>.
 

@@ -34,14 +34,16 @@ ARROWS = {
     'communication': {'communication', 'utils'},
     'consensus': {'consensus', 'communication', 'utils'},
     'storage': {'storage', 'communication', 'utils'},
-    'nodes': {'nodes', 'consensus', 'storage', 'communication', 'utils'},
+    'collections': {'collections', 'utils'},
+    'lua': {'lua', 'communication', 'utils'},
+    'nodes': {'nodes', 'collections', 'lua', 'consensus', 'storage', 'communication', 'utils'},
     'dns': {'dns', 'utils'},
     'tls': {'tls', 'utils'},
-    'io': {'io', 'dns', 'tls', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
+    'io': {'io', 'lua', 'dns', 'tls', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
     'client': {'client', 'communication', 'utils'},
     'cli': {'cli', 'client', 'dns', 'tls', 'communication', 'utils'},
     'main': {'main', 'cli', 'tls', 'sim', 'client', 'io', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
-    'sim': {'sim', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
+    'sim': {'sim', 'lua', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
 }
 OPEN_HEADERS = {'consensus/consensus.h': {'communication', 'storage'}}
 # The node, its drivers and the simulator know a store by its table (storage/store.h): a particular one only where it is chosen, and in its tests.
@@ -49,7 +51,7 @@ STORES = ('src/storage/embedded/', 'src/storage/redis/')
 STORE_CHOSEN = {'src/io/server.c', 'src/io/store_backend.c', 'src/io/store_backend.h', 'src/io/redis_link.h', 'src/io/redis_witness.h', 'src/io/offline_node.c', 'sim/sim_storage.c', 'tests/nodes/four_nodes.c', 'tests/nodes/one_node.c'}
 STORE_TESTS = ('tests/storage/', 'tests/fuzz/')
 PROTOCOL = re.compile('src/consensus/[^/]+/')
-PURE = {'utils', 'communication', 'consensus', 'storage', 'nodes'}
+PURE = {'utils', 'communication', 'consensus', 'storage', 'collections', 'lua', 'nodes'}
 NODE_PARTS = ('lock_manager', 'queue_node', 'cache_node')
 # The public headers of services, each with the other services that may include it. Their PARTS_OF_THEIR_OWN still may not.
 SERVICE_ARROWS = {

@@ -20,7 +20,7 @@
 #include "nodes/legacy/cache_writes.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/legacy/stream_adoption.h"
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 #include "nodes/services.h"
 
 enum { CHECK_TURNS = 97, FLUSH_MS_MIN = 300 };

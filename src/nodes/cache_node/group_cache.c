@@ -11,9 +11,9 @@
 #include "nodes/cache_node/command_writes.h"
 
 
+#include "lua/scripts.h"
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/legacy/cache_writes.h"
-#include "nodes/scripts/scripts.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

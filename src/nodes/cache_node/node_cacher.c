@@ -9,7 +9,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/line_command.h"
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 
 #include "communication/resp.h"
 #include "nodes/legacy/cache_writes.h"

@@ -1,7 +1,7 @@
 /* Encodes and checks a group's state of the ceiling (ceiling_state.h). */
 #include "nodes/keyspace/ceiling_state.h"
 
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 

@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_KEYSPACE_SCRIPT_TABLE_H
 #define SYN_NODES_KEYSPACE_SCRIPT_TABLE_H
 
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "utils/map.h"
 #include "utils/version_limits.h"

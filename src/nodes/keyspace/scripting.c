@@ -2,6 +2,7 @@
  * that the client's node also reports the called commands to MONITOR and INFO. */
 #include "nodes/keyspace/scripting.h"
 
+#include "lua/shebang.h"
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
@@ -11,7 +12,6 @@
 #include "nodes/keyspace/ceiling.h"
 #include "nodes/keyspace/memory_admission.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
-#include "nodes/scripts/shebang.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"

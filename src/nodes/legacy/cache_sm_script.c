@@ -5,10 +5,10 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
+#include "lua/scripts.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/cache_sm_entries.h"
 #include "nodes/legacy/script_host_call.h"
-#include "nodes/scripts/scripts.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"

@@ -6,7 +6,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "nodes/legacy/cache_sm_entries.h"
 
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 
 /* No further script starts once the replies have reached this size. The last reply may exceed it. */
 enum { REPLIES_BYTES_MAX = LIMIT_FRAME_BYTES / 2 };

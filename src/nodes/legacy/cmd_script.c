@@ -6,7 +6,7 @@
 #include "nodes/legacy/script_calls.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/legacy/cache_ops_door.h"
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 #include "nodes/keyspace/scripting.h"
 #include "nodes/access/accounts.h"
 #include "utils/database.h"

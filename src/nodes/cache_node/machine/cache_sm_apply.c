@@ -9,7 +9,7 @@
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/cache_sm_entries.h"
-#include "nodes/scripts/scripts.h"
+#include "lua/scripts.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 #include "utils/mutant.h"

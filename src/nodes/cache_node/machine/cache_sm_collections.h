@@ -5,7 +5,7 @@
 #ifndef SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_COLLECTIONS_H
 #define SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_COLLECTIONS_H
 
-#include "nodes/collections/container.h"
+#include "collections/container.h"
 
 struct cache_sm;
 struct released_collections;

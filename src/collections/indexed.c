@@ -1,0 +1,158 @@
+/* Keeps the trees, the digest and the size of a large collection consistent (indexed.h). */
+#include "collections/indexed.h"
+
+#include "utils/alloc.h"
+#include "utils/hash.h"
+
+static const uint64_t DIGEST_KEY = 0x656c656d656e7473u;
+
+struct indexed *indexed_new(enum collection_kind kind, uint64_t secret)
+{
+    struct indexed *x = xmalloc(sizeof *x);
+    *x = (struct indexed){.kind = kind,
+                          .secret = secret,
+                          .elements = {.tag_bytes = kind == KIND_LIST ? 0 : sizeof(uint32_t)},
+                          .by_score = {.tag_bytes = sizeof(uint64_t)}};
+    return x;
+}
+
+struct indexed *indexed_copy(const struct indexed *x)
+{
+    struct indexed *copy = xmalloc(sizeof *copy);
+    *copy = *x;
+    copy->elements = btree_copy(&x->elements);
+    copy->by_score = btree_copy(&x->by_score);
+    return copy;
+}
+
+void indexed_free(struct indexed *x)
+{
+    if (x != NULL) {
+        btree_free(&x->elements);
+        btree_free(&x->by_score);
+        free(x);
+    }
+}
+
+static uint64_t tag_of(const struct indexed *x, slice_t member)
+{
+    return hash_bytes(x->secret, member) >> 32;
+}
+
+/* Adds an element to the digest and the size if `sign` is 1, and subtracts it if `sign` is -1. */
+static void account(struct indexed *x, const struct element *e, int sign)
+{
+    uint64_t hash = hash_bytes(DIGEST_KEY ^ e->score, e->member), bytes = x->elements.tag_bytes + element_size(e);
+    bytes += e->score != 0 ? x->by_score.tag_bytes + 1 + e->member.len : 0;
+    x->digest += (uint64_t)sign * (e->value.len > 0 ? hash_bytes(hash, e->value) : hash);
+    x->bytes += (uint64_t)sign * (bytes + bytes / 8); /* The eighth stands for the nodes and the allocator. */
+}
+
+uint64_t indexed_rank(const struct indexed *x, uint64_t score, slice_t member)
+{
+    uint64_t position;
+    btree_search(&x->by_score, score, member, &position, &(struct element){0});
+    return position;
+}
+
+static void move_score(struct indexed *x, slice_t member, uint64_t from, uint64_t to)
+{
+    if (from != to && from != 0) {
+        btree_remove(&x->by_score, indexed_rank(x, from, member), 1);
+    }
+    if (from != to && to != 0) {
+        btree_insert(&x->by_score, indexed_rank(x, to, member), to, &(struct element){.member = member});
+    }
+}
+
+bool indexed_find(const struct indexed *x, slice_t member, struct element *found)
+{
+    uint64_t position;
+    return btree_search(&x->elements, tag_of(x, member), member, &position, found);
+}
+
+bool indexed_put(struct indexed *x, const struct element *e)
+{
+    struct element old;
+    uint64_t position, tag = tag_of(x, e->member);
+    bool exists = btree_search(&x->elements, tag, e->member, &position, &old);
+    if (exists) {
+        account(x, &old, -1);
+    }
+    account(x, e, 1);
+    move_score(x, e->member, exists ? old.score : 0, e->score);
+    (exists ? btree_replace : btree_insert)(&x->elements, position, tag, e);
+    return !exists;
+}
+
+/* Removes a member from `elements` only. Its score is stored in *score. */
+static bool remove_element(struct indexed *x, slice_t member, uint64_t *score)
+{
+    struct element old;
+    uint64_t position;
+    if (!btree_search(&x->elements, tag_of(x, member), member, &position, &old)) {
+        return false;
+    }
+    *score = old.score;
+    account(x, &old, -1);
+    btree_remove(&x->elements, position, 1);
+    return true;
+}
+
+bool indexed_remove(struct indexed *x, slice_t member)
+{
+    uint64_t score = 0;
+    bool existed = remove_element(x, member, &score);
+    move_score(x, member, score, 0);
+    return existed;
+}
+
+void indexed_insert(struct indexed *x, uint64_t position, slice_t item)
+{
+    struct element e = {.member = item};
+    account(x, &e, 1);
+    btree_insert(&x->elements, position, 0, &e);
+}
+
+void indexed_remove_range(struct indexed *x, uint64_t position, uint64_t count)
+{
+    struct btree_cursor cursor;
+    btree_cursor_init(&cursor, &x->elements);
+    for (uint64_t i = 0; i < count; i++) {
+        struct element e;
+        btree_cursor_read(&cursor, position + i, &e);
+        account(x, &e, -1);
+    }
+    btree_remove(&x->elements, position, count);
+}
+
+void indexed_remove_by_score(struct indexed *x, uint64_t position, uint64_t count)
+{
+    struct btree_cursor cursor;
+    btree_cursor_init(&cursor, &x->by_score);
+    for (uint64_t i = 0; i < count; i++) {
+        struct element e;
+        btree_cursor_read(&cursor, position + i, &e);
+        remove_element(x, e.member, &e.score);
+    }
+    btree_remove(&x->by_score, position, count);
+}
+
+void indexed_check(const struct indexed *x)
+{
+    struct indexed seen = {.elements.tag_bytes = x->elements.tag_bytes, .by_score.tag_bytes = x->by_score.tag_bytes};
+    struct btree_cursor cursor;
+    btree_check(&x->elements);
+    btree_check(&x->by_score);
+    btree_cursor_init(&cursor, &x->elements);
+    for (uint64_t i = 0, at; i < x->elements.count; i++) {
+        struct element e, found;
+        btree_cursor_read(&cursor, i, &e);
+        account(&seen, &e, 1);
+        seen.by_score.count += e.score != 0;
+        syn_assert(x->kind == KIND_LIST ||
+                   (btree_search(&x->elements, tag_of(x, e.member), e.member, &at, &found) && at == i));
+        syn_assert(e.score == 0 || btree_search(&x->by_score, e.score, e.member, &at, &found));
+    }
+    syn_assert(seen.digest == x->digest && seen.bytes == x->bytes && seen.by_score.count == x->by_score.count);
+}

@@ -1,0 +1,21 @@
+# Lua's own libraries, in a copy whose functions count their work (tools/codegen/metered_lua.py).
+lua_dep = dependency('lua5.1')
+lua_folder = lua_dep.get_variable(pkgconfig : 'libdir')
+lua_archives = [lua_folder / 'liblua5.1.a', lua_folder / 'liblua5.1-cjson.a', lua_folder / 'liblua5.1-bitop.a']
+foreach archive : lua_archives
+  if not fs.exists(archive)
+    error(archive + ' is missing. The build needs the static Lua libraries of Debian 12 or 13: run tools/setup.sh run.',
+      'On other systems, use the container image (docs/containers.md).')
+  endif
+endforeach
+metered_lua = custom_target('metered_lua', output : 'libmetered_lua.a',
+  input : lua_archives,
+  depend_files : files('../../tools/codegen/metered_lua.py'),
+  command : [find_program('python3'), files('../../tools/codegen/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
+scripts_files = files('arena.c', 'ascii_ctype.c', 'lua_base.c', 'lua_fields.c', 'fingerprint.c', 'image_cache.c', 'shebang.c', 'state_reset.c', 'script_format.c', 'exact_math.c',
+  'lua_libraries.c', 'lua_cmsgpack.c', 'lua_struct.c', 'metered_core.c', 'metered_libc.c', 'metered_memory.c', 'lua_patterns.c', 'lua_random.c', 'deterministic_math.c', 'lua_redis.c', 'scripts.c', 'lua_string.c', 'resp_convert.c')
+scripts_lib = static_library('scripts',
+  scripts_files,
+  c_args : ['-ffp-contract=off', '-fno-math-errno'], include_directories : src_inc, dependencies : lua_dep.partial_dependency(compile_args : true, includes : true))
+scripts_dep = declare_dependency(link_with : [scripts_lib, metered_lua], include_directories : src_inc,
+  dependencies : [communication_dep, utils_dep, dependency('libcrypto'), cc.find_library('m', required : false)])
