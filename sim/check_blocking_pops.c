@@ -2,8 +2,8 @@
  * clients' sockets (docs/internals/simulator.md, "Blocking pops"). */
 #include "check_keyspace.h"
 
-#include "nodes/keyspace/handover.h"
-#include "nodes/keyspace/handover_table.h"
+#include "nodes/keyspace/blocking/handover.h"
+#include "nodes/keyspace/blocking/handover_table.h"
 #include "utils/array.h"
 
 #include <stdio.h>

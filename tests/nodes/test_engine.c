@@ -6,7 +6,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
-#include "nodes/keyspace/client_queue.h"
+#include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>

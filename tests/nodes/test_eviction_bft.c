@@ -2,7 +2,7 @@
 #include "../utils/test.h"
 #include "four_nodes.h"
 
-#include "nodes/eviction/eviction_internal.h"
+#include "nodes/keyspace/eviction/eviction_internal.h"
 
 enum { LIMIT_BYTES = 1024 * 1024, FAULTY = 3 };
 

@@ -4,11 +4,11 @@
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/keyspace/engine_machine.h"
-#include "nodes/keyspace/unit.h"
-#include "nodes/keyspace/wait_request.h"
+#include "nodes/keyspace/blocking/wait_request.h"
+#include "nodes/keyspace/engine/engine_machine.h"
+#include "nodes/keyspace/engine/unit.h"
+#include "nodes/keyspace/pubsub/pubsub_state.h"
 #include "nodes/node_state.h"
-#include "nodes/pubsub/pubsub_state.h"
 #include "utils/prng.h"
 
 #include <setjmp.h>

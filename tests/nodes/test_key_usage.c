@@ -1,7 +1,7 @@
 /* Tests the table in which a node records the uses of keys for eviction. */
 #include "../utils/test.h"
 
-#include "nodes/eviction/key_usage.h"
+#include "nodes/keyspace/eviction/key_usage.h"
 #include "utils/hash.h"
 
 enum { START_MS = 100000, MINUTE_MS = 60000 };

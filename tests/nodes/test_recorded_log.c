@@ -9,8 +9,8 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/replica/apply.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine_service.h"
-#include "nodes/keyspace/execution.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>

@@ -8,7 +8,7 @@
 #include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/cache_node/memory_sharing.h"
 #include "nodes/base_node/replica/leader_entry.h"
-#include "nodes/eviction/eviction.h"
+#include "nodes/keyspace/eviction/eviction.h"
 #include "nodes/node_state.h"
 #include "utils/list.h"
 

@@ -9,7 +9,7 @@
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/directory_cost.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/keyspace/ceiling.h"
+#include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/cache_node/memory_policy.h"
 
 enum {

@@ -65,7 +65,7 @@ static uint8_t state_set_by(const struct call *c)
 }
 
 /* Status commands describe this node or the connection. They neither read nor change anything that clients store.
- * A subscription to published messages waits for current access rules by itself (pubsub/feed.h). */
+ * A subscription to published messages waits for current access rules by itself (keyspace/pubsub/feed.h). */
 static bool is_status_command(const struct call *c)
 {
     static const char *const commands[] = {

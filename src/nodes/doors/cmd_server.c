@@ -2,7 +2,7 @@
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/keyspace/engine.h"
+#include "nodes/keyspace/engine/engine.h"
 #include "utils/number.h"
 
 #include <stdio.h>

@@ -103,7 +103,7 @@ enum command_traits {
      * keys are in one group. */
     TRAIT_WHOLE_DATABASE = 1 << 14,
     TRAIT_ALL_DATABASES = 1 << 15,
-    /* Outside transactions and scripts the command waits for an element, like BLPOP (keyspace/blocking.h). */
+    /* Outside transactions and scripts the command waits for an element, like BLPOP (keyspace/blocking/blocking.h). */
     TRAIT_BLOCKING_POP = 1 << 20,
 };
 
@@ -171,7 +171,8 @@ struct command {
      * below. */
     int first_key, last_key, key_step;
     struct name_spec names[2];
-    /* The function with which the command engine executes the command (keyspace/engine.h), or NULL if it does not. */
+    /* The function with which the command engine executes the command (keyspace/engine/engine.h), or NULL if it does
+     * not. */
     void (*exec)(struct command_context *c);
     uint32_t traits; /* a combination of enum command_traits */
     /* The subcommands that are checked together with the arity, before MULTI queues the command; or NULL. */

@@ -14,8 +14,8 @@
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/multi.h"
-#include "nodes/keyspace/blocking.h"
-#include "nodes/pubsub/pubsub.h"
+#include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/pubsub/pubsub.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"

@@ -8,7 +8,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/pubsub/pubsub.h"
+#include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
 

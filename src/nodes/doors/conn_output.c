@@ -18,7 +18,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
-#include "nodes/pubsub/pubsub.h"
+#include "nodes/keyspace/pubsub/pubsub.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"

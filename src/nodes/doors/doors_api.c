@@ -2,7 +2,7 @@
  * server. It also iterates over the APIs of all services. */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
-#include "nodes/pubsub/pubsub.h"
+#include "nodes/keyspace/pubsub/pubsub.h"
 
 static const struct command_table *const COMMANDS[] = {
     &cmd_acl_rows,      &cmd_cluster_rows, &cmd_sentinel_rows, &subscribe_rows,  &cmd_backup_rows,

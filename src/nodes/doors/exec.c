@@ -18,7 +18,7 @@
 #include <stdlib.h>
 
 enum {
-    STEP_HEAD_BYTES = 3, /* what a step has beyond its queued command (keyspace/unit.h) */
+    STEP_HEAD_BYTES = 3, /* what a step has beyond its queued command (keyspace/engine/unit.h) */
     FEW_ARGUMENTS = 16,
 };
 

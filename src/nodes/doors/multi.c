@@ -8,7 +8,7 @@
 #include "nodes/doors/absent_commands.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/overload.h"
-#include "nodes/keyspace/engine_door.h"
+#include "nodes/keyspace/routing/route_command.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 

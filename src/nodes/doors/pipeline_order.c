@@ -17,7 +17,8 @@ enum { REROUTED_MS = 1000 };
 enum lane {
     LANE_NONE,   /* uses no shared state, like PING */
     LANE_ALONE,  /* may depend on anything, like INFO, ACL or SCAN */
-    LANE_ENGINE, /* commands and transactions that the command engine keeps in order (keyspace/client_queue.h) */
+    LANE_ENGINE, /* commands and transactions that the command engine keeps in order (keyspace/routing/client_queue.h)
+                  */
     /* Other key commands and stream commands. Their service itself orders the commands on each key or stream. */
     LANE_KEYS,
     LANE_STREAMS,

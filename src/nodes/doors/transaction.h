@@ -43,7 +43,7 @@ struct transaction {
     uint32_t n_parts, cap_parts;
     struct multi_state multi_state; /* kept if the transaction may be retried, otherwise empty */
 
-    /* The unit that the command engine is building (keyspace/unit.h). */
+    /* The unit that the command engine is building (keyspace/engine/unit.h). */
     struct buf keys, script_info, steps;
     struct buf omitted_scripts; /* see struct unit_route */
     uint8_t unit_flags;

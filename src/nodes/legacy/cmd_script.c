@@ -7,7 +7,7 @@
 #include "nodes/doors/access_check.h"
 #include "nodes/legacy/cache_ops_door.h"
 #include "lua/scripts.h"
-#include "nodes/keyspace/scripting.h"
+#include "nodes/keyspace/engine/scripting.h"
 #include "nodes/access/accounts.h"
 #include "utils/database.h"
 

@@ -3,8 +3,8 @@
 
 #include "communication/resp.h"
 #include "nodes/doors/gather.h"
-#include "nodes/keyspace/client_queue.h"
 #include "nodes/keyspace/engine_service.h"
+#include "nodes/keyspace/routing/client_queue.h"
 #include "utils/alloc.h"
 
 enum {

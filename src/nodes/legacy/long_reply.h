@@ -6,7 +6,7 @@
 #ifndef SYN_NODES_LEGACY_LONG_REPLY_H
 #define SYN_NODES_LEGACY_LONG_REPLY_H
 
-#include "nodes/keyspace/stream_fetch.h"
+#include "nodes/keyspace/routing/stream_fetch.h"
 
 enum { LONG_REPLY_BYTES_MAX = 32 * 1024 * 1024 };
 

@@ -2,8 +2,8 @@
  * services that own other key types (struct key_type_ops in legacy/other_types.h).
  *
  * Each command waits until its client's earlier commands on that name are answered, which preserves pipeline order. */
-#include "nodes/keyspace/engine_door.h"
-#include "nodes/keyspace/execution.h"
+#include "nodes/keyspace/routing/route_command.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "nodes/legacy/legacy.h"
 #include "utils/database.h"
 #include "nodes/cache_node/doors/cache_door.h"

@@ -10,7 +10,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/keyspace/stream_key.h"
+#include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/legacy/queue_keys.h"
 #include "nodes/legacy/topics_keys.h"

@@ -3,7 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/engine_door.h"
+#include "nodes/keyspace/routing/route_command.h"
 #include "nodes/legacy/cache_ops_door.h"
 #include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/queue_sim_probes.h"

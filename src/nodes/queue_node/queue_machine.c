@@ -8,7 +8,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/other_types.h"
-#include "nodes/keyspace/stream_key.h"
+#include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/legacy/snapshots/v1.h"
 #include "nodes/legacy/topics_keys.h"

@@ -1,10 +1,10 @@
 /* Registers the cache's commands, HTTP routes and connection hooks with the client-facing layer (struct
  * service_api). */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/blocking.h"
-#include "nodes/keyspace/client_queue.h"
-#include "nodes/keyspace/command_tables.h"
-#include "nodes/keyspace/http_read.h"
+#include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/commands/command_tables.h"
+#include "nodes/keyspace/routing/client_queue.h"
+#include "nodes/keyspace/routing/http_read.h"
 #include "nodes/legacy/cache_ops_door.h"
 
 static const struct command_table *const COMMANDS[] = {KEY_COMMAND_TABLES,    &cmd_cache_lease_rows, &cmd_cache_rows,

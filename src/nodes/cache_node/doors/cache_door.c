@@ -3,9 +3,9 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/doors/audit.h"
-#include "nodes/keyspace/engine_door.h"
-#include "nodes/keyspace/execution.h"
-#include "nodes/keyspace/line_command.h"
+#include "nodes/keyspace/routing/route_command.h"
+#include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/line_command.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/legacy/cache_ops_door.h"
 #include "utils/limits.h"

@@ -9,7 +9,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
-#include "nodes/keyspace/script_table.h"
+#include "nodes/keyspace/engine/script_table.h"
 #include "utils/hash_ring.h"
 
 /* One command's answers, from several keys, groups or nodes. */
@@ -121,7 +121,7 @@ struct key_filter {
 /* What is kept of a connection. */
 struct cache_conn {
     struct conn *conn;
-    struct client_queue *queue;  /* its commands for the leaders (keyspace/client_queue.h); NULL: it has sent none */
+    struct client_queue *queue;  /* its commands for the leaders (keyspace/routing/client_queue.h); NULL: it has sent none */
     uint64_t stalled_bytes;      /* what those count against CLIENT_MEMORY while the client does not read */
     uint64_t lines_end;          /* the slot after its newest command that waits for a line */
     struct key_filter deferred;   /* The keys of its deferred reads (cache_defer.c). */

@@ -1,6 +1,6 @@
 /* Reports the cache's statistics in INFO and /metrics. */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/blocking.h"
+#include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/state_machine/counts.h"
 #include "nodes/legacy/other_types.h"
 #include "utils/database.h"

@@ -3,8 +3,8 @@
  * Not here: who waits for a right (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
 #include "nodes/doors/door.h"
-#include "nodes/keyspace/engine_door.h"
-#include "nodes/keyspace/execution.h"
+#include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/routing/route_command.h"
 #include "nodes/legacy/cache_ops_door.h"
 
 #include "utils/limits.h"

@@ -5,7 +5,7 @@
  * transaction or a script the node fetches it afterwards, and pushes an invalidation if it is newer than what the
  * client saw. */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/client_queue.h"
+#include "nodes/keyspace/routing/client_queue.h"
 
 /* Returns true if a cached copy in this state has no local changes, so that it equals the replicated value of the same
  * version. */

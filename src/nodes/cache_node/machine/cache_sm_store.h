@@ -1,4 +1,5 @@
-/* Direct access to a group's key-value store, for the command engine (keyspace/key_access.c). All times are log time.
+/* Direct access to a group's key-value store, for the command engine (keyspace/engine/key_access.c). All times are log
+ * time.
  */
 #ifndef SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_STORE_H
 #define SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_STORE_H

@@ -4,7 +4,7 @@
  * other, whatever connection they came from (connection pools; docs/internals/decisions/002-owner-of-a-lock.md). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/access_check.h"
-#include "nodes/keyspace/execution.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"

@@ -3,7 +3,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/access_check.h"
-#include "nodes/keyspace/execution.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "nodes/legacy/legacy.h"
 #include "utils/hash.h"
 

@@ -3,10 +3,10 @@
  * XREAD with BLOCK first puts ids in the place of $, then looks at all keys, then has the leader of each key's group keep the question until there is
  * something; it is asked anew before a request's time is over. Nothing is made for who reads: of a name that no stream has, the group where one would be
  * keeps the question until one is. XREADGROUP with > is a claim like QUEUE.CONSUME's; with an id, and in transactions, the engine executes it
- * (keyspace/stream_read.c). */
+ * (keyspace/commands/streams/stream_read.c). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/overload.h"
-#include "nodes/keyspace/engine.h"
+#include "nodes/keyspace/engine/engine.h"
 #include "nodes/legacy/streams/streams.h"
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"

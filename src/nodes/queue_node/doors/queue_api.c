@@ -2,7 +2,7 @@
  * (doors/service_api.h). */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/keyspace/command_tables.h"
+#include "nodes/keyspace/commands/command_tables.h"
 
 static const struct command_table *const COMMANDS[] = {
     &cmd_queue_rows, &cmd_queue_settle_rows, &cmd_queue_fence_rows, &cmd_queue_query_rows, STREAM_COMMAND_TABLES, NULL};

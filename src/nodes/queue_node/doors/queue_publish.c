@@ -6,7 +6,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/multi.h"
-#include "nodes/keyspace/execution.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "utils/array.h"
 
 enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_MESSAGES_MAX = 8192 };

@@ -1,4 +1,4 @@
-/* Inside the queue state machine: its records, shared by the files of this room. The stream commands (keyspace/stream_state.h) also read them.
+/* Inside the queue state machine: its records, shared by the files of this room. The stream commands (keyspace/commands/streams/stream_state.h) also read them.
  *
  * A topic has partitions; a partition has offsets [start, end) and positions; a position (a consumer group at a partition) has pends,
  * one for each message that was taken up and is not done: in flight, available again, waiting, behind its key, or dead.

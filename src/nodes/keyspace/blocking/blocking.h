@@ -1,0 +1,98 @@
+/* The parts of blocking pops that are not replicated (docs/internals/blocking.md): the clients that wait at a node, the
+ * waiters at a leader, and the reports that end handovers. */
+#ifndef SYN_NODES_KEYSPACE_BLOCKING_BLOCKING_H
+#define SYN_NODES_KEYSPACE_BLOCKING_BLOCKING_H
+
+#include "nodes/doors/door.h"
+#include "nodes/keyspace/blocking/handover.h"
+#include "nodes/keyspace/blocking/wait_request.h"
+
+/* --- Blocked clients (blocked_clients.c) */
+
+struct blocked_clients *blocked_clients_new(const struct node *n);
+void blocked_clients_free(struct blocked_clients *take_b);
+
+/* The handler of the commands with TRAIT_BLOCKING_POP. */
+void blocked_clients_handle(struct call *c);
+
+/* Implements service_api.unblock. */
+bool blocked_clients_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
+
+/* Lets the pop of a client that has closed its sending side time out now, because it can receive no element. */
+void blocked_clients_input_ended(struct node *n, const struct conn *c);
+
+/* Withdraws the pop of a connection that has closed, and reports the replies that were written to it. */
+void blocked_clients_conn_closed(struct node *n, const struct conn *c);
+
+/* Handles timeouts and retries. It must be called by the time that blocked_clients_deadline() returns. */
+void blocked_clients_turn(struct node *n);
+uint64_t blocked_clients_deadline(const struct node *n);
+
+/* Returns true if stopping the node now could leave a handover to expire. */
+bool blocked_clients_delay_shutdown(const struct node *n);
+
+/* --- Waiters (waiters.c) */
+
+struct waiters *waiters_new(void);
+void waiters_free(struct waiters *take_w);
+
+/* Handles WAIT at the leader. After FORWARD_OK the request is answered later, with a struct pop_result. */
+enum forward_status waiters_admit(struct node *n, struct node_group *g, const struct leader_request *a);
+
+/* Handles END: withdraws the waiter, unless it is being served or its client can still get an element. */
+void waiters_end(struct node *n, struct request_id id, bool client_gone);
+
+/* Handles the payload of PEER_WAITER, which is a WAIT or END of another node under PBFT. */
+void waiters_on_peer(struct node *n, node_id_t from, slice_t payload);
+
+/* Notes that an entry has changed these keys, each of which has a length prefix. */
+void waiters_keys_changed(struct node *n, slice_t keys);
+
+/* Makes the next waiters_cron() check all keys, because any of them may have changed. */
+void waiters_recheck(struct node *n);
+void waiters_cron(struct node *n);
+
+/* Queues the pops of the waiters for which there are elements. waiters_have_work() says whether there may be any. */
+void waiters_turn(struct node *n);
+bool waiters_have_work(const struct node *n);
+
+/* Drop the waiters of a group whose leader has changed, and those of a peer that is no longer connected. */
+void waiters_leader_changed(struct node *n, struct node_group *g);
+void waiters_forget_peer(struct node *n, node_id_t peer);
+
+/* --- Reports (receipts.c) */
+
+struct receipts *receipts_new(void);
+void receipts_free(struct receipts *take_r);
+
+/* Names the handover of one pop. */
+struct pop_receipt {
+    uint32_t group;
+    struct request_id id;
+    uint64_t index;
+};
+
+/* Confirms a handover once all output that the connection has now is written to its socket, and the client has sent
+ * another command, has closed the connection, or has had a second to record the element. */
+void receipts_await_write(struct node *n, const struct conn *c, const struct pop_receipt *receipt);
+
+/* Confirms the handovers whose replies a connection that has closed did get. The others are left to expire. */
+void receipts_conn_closed(struct node *n, const struct conn *c);
+
+/* Puts back the elements of a handover whose reply was not sent. `keys` are declared for that unit. */
+void receipts_return(struct node *n, const struct pop_receipt *receipt, slice_t keys);
+
+/* Queues the reports that are due, or that can join a batch. It must be called by receipts_deadline(). */
+void receipts_turn(struct node *n);
+uint64_t receipts_deadline(const struct node *n);
+
+/* Returns true if a delivery or a return has not been recorded in the log yet. */
+bool receipts_pending(const struct node *n);
+
+/* On a leader, proposes the expiry of the handovers whose lease has ended. */
+void receipts_expire(struct node *n, struct node_group *g);
+
+/* Returns the number of handovers in the groups that this node has replicas of. */
+uint64_t receipts_open_handovers(const struct node *n);
+
+#endif

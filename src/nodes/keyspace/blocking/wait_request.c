@@ -1,0 +1,61 @@
+/* Encodes and decodes WAIT and END (wait_request.h). They begin like a batch whose origin is 0, which is invalid. */
+#include "nodes/keyspace/blocking/wait_request.h"
+
+#include "nodes/keyspace/blocking/handover.h"
+#include "nodes/keyspace/engine/unit.h"
+
+enum { HEADER_BYTES = 1 + sizeof(uint64_t) };
+
+static void put_header(struct buf *payload, struct request_id id)
+{
+    buf_put_u8(payload, SERVICE_ENGINE);
+    buf_put_u64(payload, 0);
+    pop_id_put(payload, id);
+}
+
+static struct reader read_header(slice_t payload, struct request_id *id)
+{
+    struct reader r = reader_of(is_wait_or_end_request(payload) ? payload : SLICE_NONE);
+    reader_take(&r, HEADER_BYTES);
+    *id = pop_id_read(&r);
+    return r;
+}
+
+bool is_wait_or_end_request(slice_t payload)
+{
+    return payload.len > HEADER_BYTES && payload.ptr[0] == SERVICE_ENGINE && le64_get(payload.ptr + 1) == 0;
+}
+
+void wait_request_put(struct buf *payload, const struct wait_request *request)
+{
+    put_header(payload, request->id);
+    buf_put_u32(payload, request->group);
+    buf_put_u64(payload, request->since_ms);
+    buf_put_u8(payload, request->client);
+    buf_put_u8(payload, request->flags);
+    buf_append_slice(payload, request->command);
+}
+
+bool wait_request_decode(slice_t payload, struct wait_request *request)
+{
+    struct reader r = read_header(payload, &request->id);
+    request->group = reader_u32(&r);
+    request->since_ms = reader_u64(&r);
+    request->client = reader_u8(&r);
+    request->flags = reader_u8(&r);
+    request->command = slice_of(r.p, reader_left(&r));
+    return r.ok;
+}
+
+void end_request_put(struct buf *payload, struct request_id id, bool client_gone)
+{
+    put_header(payload, id);
+    buf_put_u8(payload, client_gone);
+}
+
+bool end_request_decode(slice_t payload, struct request_id *id, bool *client_gone)
+{
+    struct reader r = read_header(payload, id);
+    *client_gone = reader_u8(&r) != 0;
+    return reader_done(&r);
+}

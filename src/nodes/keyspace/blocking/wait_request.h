@@ -1,0 +1,28 @@
+/* The two requests with which a node waits for an element at the leader (docs/internals/blocking.md, "Formats"). WAIT
+ * is a write that never enters the log, and END is a read. */
+#ifndef SYN_NODES_KEYSPACE_BLOCKING_WAIT_REQUEST_H
+#define SYN_NODES_KEYSPACE_BLOCKING_WAIT_REQUEST_H
+
+#include "nodes/state_machine/dedup.h"
+
+struct wait_request {
+    struct request_id id;
+    uint32_t group;
+    uint64_t since_ms; /* the Unix time at which the client began to wait */
+    uint8_t client;    /* tells clients apart for the write pacer */
+    uint8_t flags;     /* enum pop_flags */
+    slice_t command;   /* a step */
+};
+
+/* The encoders append to `payload`. A decoder returns false for anything but its request, and its result points into
+ * the payload. */
+void wait_request_put(struct buf *payload, const struct wait_request *request);
+bool wait_request_decode(slice_t payload, struct wait_request *request);
+
+void end_request_put(struct buf *payload, struct request_id id, bool client_gone);
+bool end_request_decode(slice_t payload, struct request_id *id, bool *client_gone);
+
+/* Returns true if a payload is one of these requests, and not a batch. */
+bool is_wait_or_end_request(slice_t payload);
+
+#endif

@@ -1,0 +1,39 @@
+/* Expiry arguments, as SET, GETEX and the EXPIRE family take them (expire.c). */
+#ifndef SYN_NODES_KEYSPACE_COMMANDS_KEYS_EXPIRY_H
+#define SYN_NODES_KEYSPACE_COMMANDS_KEYS_EXPIRY_H
+
+#include "nodes/keyspace/engine/engine.h"
+
+/* The bits that say how a command gives or returns a time. */
+enum time_form { IN_MILLISECONDS = 0, IN_SECONDS = 1, AS_UNIX_TIME = 2 };
+
+/* Converts a time to live, or a Unix time if `form` says so, into a deadline on the clock of the context. */
+int64_t expiry_deadline(const struct command_context *c, unsigned form, int64_t ms);
+
+/* Replies that the command's expiry time is invalid. Always returns false. */
+bool expiry_invalid_time(struct command_context *c);
+
+/* The expiry option of SET or GETEX. */
+struct expiry_option {
+    enum { EXPIRY_OMITTED, EXPIRY_EX, EXPIRY_PX, EXPIRY_EXAT, EXPIRY_PXAT, EXPIRY_KEEPTTL, EXPIRY_PERSIST } kind;
+    slice_t amount;
+    int64_t deadline_ms; /* set by expiry_option_resolve(), on the clock of the context; 0 if there is no amount */
+};
+
+/* Consumes the option at argv[*i] and its amount. Returns false if it is no expiry option, lacks its amount, or
+ * contradicts an earlier one. */
+bool expiry_option_parse(const struct command_context *c, uint32_t *i, struct expiry_option *e);
+
+/* Checks the amount and computes the deadline. Returns false with an error in the reply. */
+bool expiry_option_resolve(struct command_context *c, struct expiry_option *e);
+
+/* Gives the key this deadline, or makes it absent if the deadline has passed. The caller calls key_modified(). */
+void key_set_deadline(const struct command_context *c, struct key *key, int64_t deadline_ms);
+
+/* Records the keyspace notification for a key that was stored after key_set_deadline(). */
+void key_deadline_event(struct command_context *c, const struct key *key);
+
+/* Removes the expiry of an opened key, if it has one, and stores the key. */
+void key_persist(struct command_context *c, struct key *key);
+
+#endif

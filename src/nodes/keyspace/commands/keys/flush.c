@@ -1,0 +1,149 @@
+/* Implements FLUSHALL and FLUSHDB. Each group that has keys of the database deletes them atomically, in one entry. That
+ * takes constant time for FLUSHALL, and for database 0 if the group has no other keys. Otherwise the keys are deleted
+ * one by one. If they are too many for one entry, the client's node deletes them in portions (cache_many.c). */
+#include "nodes/keyspace/engine/execution.h"
+
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/engine/engine_machine.h"
+#include "nodes/keyspace/engine/stream_key.h"
+#include "nodes/keyspace/routing/route_command.h"
+#include "utils/database.h"
+#include "utils/errors.h"
+
+enum { DELETION_WORK = 800, PAGE_KEYS = 1000 };
+
+static bool options_are_valid(const slice_t *argv, uint32_t argc)
+{
+    return argc == 1 || (argc == 2 && (slice_ieq(argv[1], "ASYNC") || slice_ieq(argv[1], "SYNC")));
+}
+
+/* All keys are listed and paid for before the first is deleted. */
+static bool delete_each_key(struct command_context *c, uint64_t n_keys)
+{
+    struct buf names = {0};
+    struct store_scan scan = {.count = PAGE_KEYS, .database = c->db, .types = UINT8_MAX, .keys = &names};
+    struct key key;
+    bool ok = command_charge(c, n_keys * DELETION_WORK);
+    do {
+        ok = ok && command_scan(c, &scan);
+    } while (ok && scan.cursor != 0);
+    for (struct reader r = reader_of(buf_slice(&names)); ok && reader_left(&r) > 0;) {
+        ok = key_open_write(c, reader_bytes(&r), KEY_ANY, &key) && key_delete(c, &key);
+    }
+    buf_fini(&names);
+    return ok;
+}
+
+static void flush_keys(struct command_context *c)
+{
+    const struct cache_sm *store = cache_machine(c->run->g);
+    uint32_t database = c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->db;
+    uint64_t n_keys = cache_sm_database(store, c->db).keys;
+    struct cache_sm_stats all;
+    cache_sm_stats(store, &all);
+    if (!options_are_valid(c->argv, c->argc)) {
+        command_syntax_error(c);
+    } else if (c->nested && !command_has_database(c, database)) {
+        return;
+    } else if (database == DATABASES || (database == 0 && n_keys == all.keys && !stream_may_lack_key(c->run->g))) {
+        command_clear_group(c);
+        resp_simple(c->reply, "OK");
+    } else if (c->run->current.unit->flags & UNIT_DECLARED_ONLY) {
+        command_error(c, "LIMIT",
+                      "with CACHE_WRITE_POLICY=back, this database cannot be flushed atomically: nothing was deleted, "
+                      "send FLUSHDB by itself");
+    } else if (command_can_afford(c, n_keys * DELETION_WORK + (n_keys > 0 ? all.keys : 0) * SCAN_STEP_WORK) &&
+               delete_each_key(c, n_keys)) {
+        resp_simple(c->reply, "OK");
+    }
+}
+
+/* Elements that blocking pops have not delivered yet must not come back. A command that is sent alone and runs into a
+ * limit also counts, because its node goes on to delete the keys in portions. */
+static void flush_command(struct command_context *c)
+{
+    flush_keys(c);
+    bool flushes = c->reply->ptr[c->reply_start] != '-' || (!c->nested && options_are_valid(c->argv, c->argc));
+    if (flushes && handover_table_flush(&engine_machine(c->run->g)->handovers,
+                                        c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->db)) {
+        c->run->current.changed = true;
+        c->run->current.reversible = false;
+    }
+}
+
+/* --- Sent alone */
+
+struct flush {
+    struct cache_join join; /* Only its gather is used. The number of a part is its group. */
+    const struct command *cmd;
+    uint8_t database;
+    struct buf too_large; /* the groups (u32 each) whose keys must be deleted in portions */
+};
+
+static void flush_take(struct node *n, struct gather *g, uint32_t group, slice_t reply)
+{
+    enum error_word word;
+    (void)n;
+    if (reply.ptr[0] == '-' && error_find(reply, &word) && word == ERROR_LIMIT) {
+        buf_put_u32(&((struct flush *)g)->too_large, group);
+    } else if (reply.ptr[0] == '-') {
+        gather_fail(g, reply);
+    }
+}
+
+static void flush_end(struct node *n, struct gather *g, struct buf *reply)
+{
+    const struct flush *f = (const struct flush *)g;
+    if (f->too_large.len == 0) {
+        resp_simple(reply, "OK");
+    } else {
+        cache_many_clear(n, conn_find(n, g->conn),
+                         &(struct cache_clear){f->cmd, g->slot, f->database, buf_slice(&f->too_large)});
+        gather_leave(g);
+    }
+}
+
+static void flush_fini(struct gather *g)
+{
+    buf_fini(&((struct flush *)g)->too_large);
+}
+
+static const struct gather_kind FLUSH = {
+    .size = sizeof(struct flush), .take = flush_take, .end = flush_end, .fini = flush_fini};
+
+static void send_to_groups(struct call *c, struct group_span groups)
+{
+    struct flush *f = gather_new(c->n, &FLUSH, c);
+    struct buf step = {0};
+    f->cmd = c->cmd;
+    f->database = c->conn->db;
+    step_put_command(&step, c->conn->db, 0, c->argv, c->argc);
+    gather_expect(&f->join.g, groups.count);
+    for (uint32_t g = groups.first; g < groups.first + groups.count; g++) {
+        struct unit unit = {.flags = c->n->opt.cache_back ? UNIT_DECLARED_ONLY : 0, .steps = buf_slice(&step)};
+        uint64_t cookie = cache_ask_new(c->n, c->conn->id, c->slot, true, &f->join, g);
+        client_queue_add(c->n, c->conn->id, &unit,
+                         &(struct unit_route){.group = g, .order = ORDER_KEYS, .frees = true, .cookie = cookie});
+    }
+    buf_fini(&step);
+    gather_go(c->n, &f->join.g);
+}
+
+static void handle_flush(struct call *c)
+{
+    if (!options_are_valid(c->argv, c->argc)) {
+        call_error(c, "ERR", "syntax error");
+    } else if (c->transaction == NULL) {
+        send_to_groups(c, engine_groups_of(c));
+    } else {
+        engine_handle(c);
+    }
+}
+
+static const struct command ROWS[] = {
+    {"FLUSHALL", -1, KEY_WRITE | CMD_ALONE, handle_flush, "server", "Deletes all keys of all databases.",
+     "[ASYNC | SYNC]", "0.3.0", NO_NAMES, flush_command, TRAIT_OWN_HANDLER | TRAIT_FREES | TRAIT_ALL_DATABASES},
+    {"FLUSHDB", -1, KEY_WRITE | CMD_ALONE, handle_flush, "server", "Deletes all keys of this database.",
+     "[ASYNC | SYNC]", "0.3.0", NO_NAMES, flush_command, TRAIT_OWN_HANDLER | TRAIT_FREES | TRAIT_WHOLE_DATABASE},
+};
+const struct command_table flush_rows = COMMAND_TABLE(ROWS);

@@ -1,0 +1,91 @@
+/* The arguments and replies of stream commands: entry IDs, the options of XREAD and XREADGROUP, and entries. The
+ * command functions share these with the handlers that block (queue_node/doors/cmd_stream_read.c). */
+#ifndef SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_FORMAT_H
+#define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_FORMAT_H
+
+#include "nodes/keyspace/engine/reply_format.h"
+#include "nodes/queue_node/log/queue_log.h"
+
+struct call;
+struct command_context;
+struct version_limits;
+
+#define INVALID_ID "Invalid stream ID specified as stream command argument"
+#define STREAM_ID_MAX ((struct stream_id){UINT64_MAX, UINT64_MAX})
+
+/* Parses an unsigned decimal number, which may have leading zeros. */
+bool stream_number(slice_t s, uint64_t *out);
+
+/* Parses "ms-seq", or "ms" with `no_seq` as its sequence number. */
+bool get_stream_id(slice_t s, uint64_t no_seq, struct stream_id *id);
+
+/* Steps to the next or the previous possible ID. Returns false if there is none. */
+bool stream_id_next(struct stream_id *id);
+bool stream_id_before(struct stream_id *id);
+
+static inline bool stream_id_less(struct stream_id a, struct stream_id b)
+{
+    return a.ms < b.ms || (a.ms == b.ms && a.seq < b.seq);
+}
+
+/* --- Arguments. The functions that return false have put an error in the reply. */
+
+/* Parses "ms-seq" or "ms". */
+bool stream_arg_id(struct command_context *c, slice_t arg, struct stream_id *id);
+
+/* Parses the start or the end of an interval: "-", "+", an ID, or "(" and an ID that is excluded. */
+bool stream_arg_bound(struct command_context *c, slice_t arg, bool start, struct stream_id *id);
+
+/* Parses a signed number. `error` is the text of the error if it is none. */
+bool stream_arg_int(struct command_context *c, slice_t arg, const char *error, int64_t *out);
+
+/* Checks the length of the name of a consumer group or a consumer. `what` describes it in the error. */
+bool stream_arg_name(struct command_context *c, slice_t name, const char *what);
+
+/* The options of XREAD and XREADGROUP. The keys are argv[keys_at] and following, and their IDs come after them. */
+struct read_options {
+    uint32_t count;
+    bool block, no_ack;
+    uint64_t block_ms;
+    uint32_t keys_at, n_keys;
+    slice_t group, consumer; /* empty for XREAD */
+};
+
+/* Parses the options of XREADGROUP if `grouped` is true, and otherwise those of XREAD. It does not check the IDs. */
+bool stream_read_options(struct command_context *c, const struct version_limits *limits, bool grouped,
+                         struct read_options *o);
+
+/* Parses the ID after which stream number `i` is read. *only_new is set for "$" in XREAD and ">" in XREADGROUP. */
+bool stream_read_id(struct command_context *c, const struct read_options *o, uint32_t i, struct stream_id *after,
+                    bool *only_new);
+
+/* The handlers of XREAD and XREADGROUP, and the names in their rows. `skipped` becomes name_spec.options. */
+void handle_xread(struct call *c);
+void handle_xreadgroup(struct call *c);
+#define STREAMS_AFTER(skipped)                                                                                         \
+    NAMES(0, 0, 0,                                                                                                     \
+          {.kind = NAME_STREAM,                                                                                        \
+           .first = 1,                                                                                                 \
+           .keyword = "STREAMS",                                                                                       \
+           .options = skipped,                                                                                         \
+           .first_half = true,                                                                                         \
+           .reply_names = REPLY_NAMES_STREAMS})
+
+/* --- Replies */
+
+void put_stream_id(struct buf *b, struct stream_id id);
+
+/* Appends [id, [field, value ...]]. The fields of a message of QUEUE.PUBLISH are its payload, key and headers. */
+void put_stream_entry(struct buf *b, const struct queue_message *m);
+
+/* Appends [id, null], which stands for a pending entry that has been deleted. */
+void put_deleted_entry(struct buf *b, int proto, struct stream_id id);
+
+/* Appends one row of the extended form of XPENDING. */
+void put_pending_entry(struct buf *b, const struct pending_info *p);
+
+/* XREAD and XREADGROUP reply with a map of keys in RESP3, and with an array of pairs in RESP2. */
+void put_streams_head(struct buf *b, int proto, uint32_t n);
+void put_streams_key(struct buf *b, int proto, slice_t key);
+
+#endif

@@ -1,0 +1,295 @@
+/* The commands that read a stream: XLEN, XRANGE, XREVRANGE, XREAD and XREADGROUP. The functions for the last two never
+ * block. Their handlers do, outside transactions and scripts (queue_node/doors/cmd_stream_read.c). */
+#include "nodes/keyspace/commands/streams/stream_state.h"
+
+#include "nodes/keyspace/engine/execution.h"
+
+static void xlen_command(struct command_context *c)
+{
+    struct stream s;
+    if (stream_open(c, c->argv[1], &s)) {
+        resp_int(c->reply, (int64_t)stream_length(&s));
+    }
+}
+
+static void read_range(struct command_context *c, bool reverse)
+{
+    struct stream_range range = {.reverse = reverse};
+    struct stream s;
+    int64_t count = UINT32_MAX;
+    bool valid = stream_arg_bound(c, c->argv[reverse ? 3 : 2], true, &range.first) &&
+                 stream_arg_bound(c, c->argv[reverse ? 2 : 3], false, &range.last);
+    for (uint32_t i = 4; valid && i < c->argc; i += 2) {
+        valid = i + 1 < c->argc && slice_ieq(c->argv[i], "COUNT") ? command_int(c, c->argv[i + 1], &count)
+                                                                  : command_syntax_error(c);
+    }
+    if (!valid || !stream_open(c, c->argv[1], &s)) {
+        return;
+    }
+    range.count = count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
+    if (s.topic == 0) {
+        resp_array(c->reply, 0);
+    } else if (count <= 0) {
+        put_null_array(c->reply, c->proto);
+    } else if (stream_may_return_entries(c, &s)) {
+        stream_put_range(c, &s, &range);
+    }
+}
+
+static void xrange_command(struct command_context *c)
+{
+    read_range(c, false);
+}
+
+static void xrevrange_command(struct command_context *c)
+{
+    read_range(c, true);
+}
+
+/* --- XREAD and XREADGROUP */
+
+/* One of the streams that the command names. */
+struct source {
+    struct stream s;
+    const struct position *group; /* NULL for XREAD */
+    struct stream_id after;
+    bool only_new;
+};
+
+static bool open_source(struct command_context *c, const struct read_options *o, uint32_t i, struct source *from)
+{
+    from->group = NULL;
+    if (!stream_open(c, c->argv[o->keys_at + i], &from->s)) {
+        return false;
+    }
+    if (o->group.len > 0) {
+        from->group = stream_need_key_and_group(c, &from->s, o->group, " in XREADGROUP with GROUP option");
+    }
+    return (o->group.len == 0 || from->group != NULL) && stream_read_id(c, o, i, &from->after, &from->only_new);
+}
+
+static struct queue_claim claim_of(const struct source *from, const struct read_options *o)
+{
+    static const uint8_t PARTITION_0[sizeof(uint32_t) + sizeof(uint64_t)] = {0};
+    return (struct queue_claim){.topic = from->s.topic,
+                                .group = o->group,
+                                .consumer = o->consumer,
+                                .count = o->count,
+                                .no_ack = o->no_ack,
+                                .n_parts = 1,
+                                .parts = slice_of(PARTITION_0, sizeof PARTITION_0)};
+}
+
+/* Selects the consumer's pending entries after the given ID. */
+static struct pending_filter history_of(const struct command_context *c, const struct source *from,
+                                        const struct read_options *o)
+{
+    struct pending_filter f = {
+        .consumer = consumer_find(from->s.sm, from->group, o->consumer), .first = from->after, .last = STREAM_ID_MAX};
+    f.count = f.consumer != NULL && stream_id_next(&f.first) ? stream_capped_count(c, &from->s, o->count) : 0;
+    return f;
+}
+
+/* What XREADGROUP needs for the streams that it has checked so far. */
+struct read_needs {
+    uint64_t reply_bytes, pend_bytes;
+};
+
+/* Checks the reply and the memory for n new entries. When memory is full, this lowers COUNT to what a group may have
+ * in any case, so that a consumer can drain the stream. */
+static bool new_entries_fit(struct command_context *c, const struct source *from, struct read_options *o, uint64_t n,
+                            struct read_needs *needs)
+{
+    const struct unit_state *u = &c->run->current;
+    uint64_t each = o->no_ack ? 0 : STREAM_PEND_BYTES + pend_name_bytes(o->consumer.len),
+             held = from->group->pend_bytes;
+    needs->pend_bytes += n * each;
+    bool has_allowance = position_has_allowance(from->s.sm, from->group, needs->pend_bytes, 0);
+    if (!has_allowance && each > 0 && n > 0 && !u->changed && !u->memory_granted &&
+        !stream_has_room(c->run->g, needs->pend_bytes)) {
+        uint64_t allowed =
+            held + each < LIMIT_STREAM_ALLOWANCE_BYTES ? (LIMIT_STREAM_ALLOWANCE_BYTES - held) / each : 1;
+        o->count = allowed < o->count ? (uint32_t)allowed : o->count;
+        n = n < allowed ? n : allowed;
+    }
+    const struct partition *p = from->group->part;
+    struct size_bound bound = {0};
+    uint64_t at = position_next_unread(from->group);
+    for (uint64_t i = 0; i < n && bound.bytes <= u->reply_limit && (at = stream_next_entry(p, at)) < p->end; i++) {
+        size_bound_add(&bound, p, at++);
+    }
+    /* The bound may include up to a mark of other entries at each end, which must not add up over many streams. */
+    needs->reply_bytes += bound.bytes > UINT64_C(2) * MARK_BYTES ? bound.bytes - UINT64_C(2) * MARK_BYTES : 0;
+    return command_reply_fits(c, needs->reply_bytes) &&
+           stream_group_has_room(c, &from->s, from->group, o->consumer, n * each);
+}
+
+/* Checks and charges everything that XREADGROUP does with one stream, so that it cannot fail halfway. */
+static bool prepare_group_read(struct command_context *c, const struct source *from, struct read_options *o,
+                               struct read_needs *needs)
+{
+    bool by_memory = part_bounded_by_memory(from->s.sm, from->group->part);
+    struct pending_filter history = history_of(c, from, o);
+    if (history.consumer == NULL && !by_memory &&
+        bound_reached(from->s.sm->opt.bounds, BOUND_CONSUMERS, from->group->n_consumers)) {
+        return command_error(c, "LIMIT", "too many consumers of a group");
+    }
+    if (!from->only_new && !stream_has_old_limits(c)) {
+        return stream_group_has_room(c, &from->s, from->group, o->consumer, 0);
+    }
+    if (!from->only_new) {
+        uint64_t n =
+            history.count == 0 || history.count < history.consumer->n_pends ? history.count : history.consumer->n_pends;
+        return n == 0 ||
+               command_charge(c, stream_pending_work(c, from->group, &history) + stream_list_work(&from->s, n));
+    }
+    if (stream_is_queue(&from->s)) {
+        return command_error(c, "ERR",
+                             "XREADGROUP cannot take new messages of a queue topic in a transaction or script: send "
+                             "it by itself");
+    }
+    struct queue_claim claim = claim_of(from, o);
+    const char *limit = by_memory && from->group->n_dead == 0 ? NULL : queue_sm_held_up(from->s.sm, &claim);
+    if (limit != NULL && from->group->n_available == 0) {
+        return command_error(c, "LIMIT", "too many %s", limit);
+    }
+    uint64_t n = position_lag(from->group) + from->group->n_available;
+    return (!by_memory || n == 0 || new_entries_fit(c, from, o, n < o->count ? n : o->count, needs)) &&
+           command_charge(c, 2 * stream_list_work(&from->s, n < o->count ? n : o->count));
+}
+
+/* Delivers entries that the group has not read yet. */
+static bool claim_new_entries(struct command_context *c, const struct source *from, const struct read_options *o,
+                              struct entry_list *list)
+{
+    struct queue_claim claim = claim_of(from, o);
+    struct buf op = {0};
+    struct reader result;
+    queue_put_claim(&op, &claim);
+    bool done = stream_change(c, &from->s, QUEUE_OP_CLAIM, &op, &result);
+    stream_list_deliveries(&result, done ? reader_u32(&result) : 0, list);
+    buf_fini(&op);
+    return done;
+}
+
+/* Lists the consumer's pending entries. As in Redis, this creates the consumer, and counts a delivery of each entry
+ * that still exists. The deliveries of a queue are left alone, because they decide when a message is dead. */
+static bool read_history(struct command_context *c, const struct source *from, const struct read_options *o,
+                         struct entry_list *list)
+{
+    const struct stream *s = &from->s;
+    struct pending_filter history = history_of(c, from, o);
+    struct buf op = {0}, offsets = {0};
+    if (history.count > 0) {
+        stream_list_pending(c, from->group, &history, list);
+    }
+    if (!stream_list_fits(c, s, list, true)) {
+        return false;
+    }
+    if (stream_is_queue(s)) {
+        return true;
+    }
+    if (history.consumer == NULL) {
+        queue_put_group(
+            &op, &(struct queue_group){
+                     .topic = s->topic, .group = o->group, .consumer = o->consumer, .action = GROUP_CREATE_CONSUMER});
+        return stream_change_count(c, s, QUEUE_OP_GROUP, &op) >= 0;
+    }
+    struct queue_again again = {.topic = s->topic, .group = o->group, .consumer = o->consumer};
+    for (uint32_t i = 0; i < list->n; i++) {
+        if (!part_deleted(from->group->part, list->items[i].offset)) {
+            buf_put_u64(&offsets, list->items[i].offset);
+            again.n++;
+        }
+    }
+    again.offsets = buf_slice(&offsets);
+    queue_put_again(&op, &again);
+    buf_fini(&offsets);
+    return stream_change_count(c, s, QUEUE_OP_AGAIN, &op) >= 0;
+}
+
+/* Implements read_source() for XREAD. */
+static bool read_after(struct command_context *c, const struct source *from, uint32_t count, uint32_t *found)
+{
+    const struct partition *p = stream_partition(&from->s);
+    struct stream_range range = {.first = from->after, .last = STREAM_ID_MAX, .count = count};
+    uint64_t offset = part_offset_after(p, from->after);
+    if (stream_next_entry(p, offset) == p->end) {
+        return !stream_has_old_limits(c) ||
+               command_charge(c, (p->erased.len - part_erased_from(p, offset)) * STEP_WORK);
+    }
+    stream_id_next(&range.first);
+    put_streams_key(c->reply, c->proto, from->s.key.name);
+    ++*found;
+    return stream_put_range(c, &from->s, &range);
+}
+
+/* Appends the stream's name and entries if it is part of the reply, and then increments *found. */
+static bool read_source(struct command_context *c, const struct source *from, const struct read_options *o,
+                        uint32_t *found)
+{
+    const struct stream *s = &from->s;
+    if (from->group == NULL) {
+        return s->topic == 0 || read_after(c, from, o->count, found);
+    }
+    struct entry_list list = {0};
+    bool done = from->only_new ? claim_new_entries(c, from, o, &list) : read_history(c, from, o, &list);
+    if (done && (list.n > 0 || !from->only_new)) {
+        put_streams_key(c->reply, c->proto, s->key.name);
+        ++*found;
+        done = stream_put_list(c, s, &list);
+    }
+    free(list.items);
+    return done;
+}
+
+static void read_streams(struct command_context *c, bool grouped)
+{
+    struct read_options o;
+    struct source from;
+    struct read_needs needs = {0};
+    uint32_t found = 0;
+    bool ok = stream_read_options(c, command_limits(c), grouped, &o) &&
+              command_charge(c, (uint64_t)o.n_keys * 2 * ENTRY_WORK);
+    for (uint32_t i = 0; ok && i < o.n_keys; i++) {
+        ok = open_source(c, &o, i, &from) && stream_may_return_entries(c, &from.s) &&
+             (!grouped || prepare_group_read(c, &from, &o, &needs));
+    }
+    for (uint32_t i = 0; ok && i < o.n_keys; i++) {
+        ok = open_source(c, &o, i, &from) && read_source(c, &from, &o, &found);
+    }
+    if (ok && found > 0) {
+        insert_aggregate_head(c->reply, c->reply_start, c->proto == 3, found);
+    } else if (ok) {
+        put_null_array(c->reply, c->proto);
+    }
+}
+
+static void xread_command(struct command_context *c)
+{
+    read_streams(c, false);
+}
+
+static void xreadgroup_command(struct command_context *c)
+{
+    read_streams(c, true);
+}
+
+static const struct command ROWS[] = {
+    {"XLEN", 2, STREAM_READ | CMD_FAST, engine_handle, "stream", "Counts the entries of a stream.", "key", "0.2.0",
+     ONE_STREAM, xlen_command},
+    {"XRANGE", -4, STREAM_READ | CMD_BIG_REPLY, engine_handle, "stream", "Reads the entries between two IDs.",
+     "key start end [COUNT count]", "0.2.0", ONE_STREAM, xrange_command},
+    {"XREVRANGE", -4, STREAM_READ | CMD_BIG_REPLY, engine_handle, "stream",
+     "Reads the entries between two IDs, newest first.", "key end start [COUNT count]", "0.2.0", ONE_STREAM,
+     xrevrange_command},
+    {"XREAD", -4, CMD_READ | CMD_TXN_OK | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread, "stream",
+     "Reads the entries of streams after the given IDs, and can wait for them.",
+     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("COUNT BLOCK"),
+     xread_command, TRAIT_OWN_HANDLER},
+    {"XREADGROUP", -7, STREAM_WRITE(CONSUME) | CMD_BIG_REPLY | CMD_BLOCKING, handle_xreadgroup, "stream",
+     "Reads new entries for a member of a consumer group, or that consumer's pending entries.",
+     "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0",
+     STREAMS_AFTER("GROUP GROUP COUNT BLOCK"), xreadgroup_command, TRAIT_OWN_HANDLER | TRAIT_FREES},
+};
+const struct command_table stream_read_rows = COMMAND_TABLE(ROWS);

@@ -1,0 +1,154 @@
+/* What the stream commands share. They read the records of the queue machine directly, and change them only with its
+ * operations. In that machine a stream is a partition, an entry has an offset, a consumer group is a `struct position`,
+ * and a pending entry is a `struct pend`. The functions that return false or NULL have put an error in the reply. */
+#ifndef SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_STATE_H
+#define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_STATE_H
+
+#include "nodes/keyspace/commands/streams/stream_format.h"
+#include "nodes/keyspace/engine/stream_key.h"
+#include "nodes/queue_node/machine/queue_internal.h"
+#include "utils/array.h"
+
+/* The usual flags and names of a stream command's row. */
+#define STREAM_READ (CMD_READ | CMD_TXN_OK | CMD_METRIC(QUEUE_READ))
+#define STREAM_WRITE(metric) (CMD_WRITE | CMD_TXN_OK | CMD_METRIC(metric))
+#define ONE_STREAM PLAIN_NAMES(NAME_STREAM, 1, 1, 1)
+
+/* The work of finding, changing or returning one entry, and of passing over an element of a list. */
+enum { ENTRY_WORK = 300, STEP_WORK = 4 };
+
+/* Returns true if the command runs under cluster version 8, whose limits and charges must stay as they were. */
+static inline bool stream_has_old_limits(const struct command_context *c)
+{
+    return !command_limits(c)->runs_to_end;
+}
+
+/* --- Streams and consumer groups (stream_state.c) */
+
+/* Opens a stream, for writing if the command is a write. */
+bool stream_open(struct command_context *c, slice_t name, struct stream *s);
+
+/* Returns the partition of a stream that exists. */
+static inline const struct partition *stream_partition(const struct stream *s)
+{
+    return topic_part(topic_find(s->sm, s->topic), 0);
+}
+
+/* Returns true if the stream, which exists, is a topic of QUEUE.CREATE. */
+static inline bool stream_is_queue(const struct stream *s)
+{
+    return !stream_partition(s)->topic->config.stream;
+}
+
+/* Returns the number of entries, which is 0 if the stream does not exist. */
+uint64_t stream_length(const struct stream *s);
+
+/* Returns a consumer group. If it or the stream does not exist, this returns NULL and leaves the reply alone. */
+const struct position *stream_find_group(const struct stream *s, slice_t name);
+
+/* Redis has two errors for a missing group. The first names both possible causes, and ends with `suffix`. */
+const struct position *stream_need_key_and_group(struct command_context *c, const struct stream *s, slice_t name,
+                                                 const char *suffix);
+const struct position *stream_need_group(struct command_context *c, const struct stream *s, slice_t name);
+
+/* Applies the operation in `op`, and replaces it by its result. *result reads what follows the result's code. */
+bool stream_change(struct command_context *c, const struct stream *s, enum queue_op_kind kind, struct buf *op,
+                   struct reader *result);
+
+/* Applies an operation whose result is a number, and frees it. Returns the number, or -1 after an error. */
+int64_t stream_change_count(struct command_context *c, const struct stream *s, enum queue_op_kind kind,
+                            struct buf *take_op);
+
+/* Checks that there is memory for so many bytes of pending entries, and for the consumer if the group lacks it. */
+bool stream_group_has_room(struct command_context *c, const struct stream *s, const struct position *group,
+                           slice_t consumer, uint64_t pend_bytes);
+
+/* Sets the last delivered ID of a consumer group that exists. */
+bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id);
+
+/* Replies that a subcommand of XGROUP or XINFO has invalid options. Always returns false. */
+bool stream_subcommand_syntax_error(struct command_context *c);
+
+/* --- Finding entries (stream_state.c) */
+
+/* Returns the offset of the first entry at or after `offset`, or p->end. */
+uint64_t stream_next_entry(const struct partition *p, uint64_t offset);
+
+/* Returns the offset of the last entry before `end`, plus one. Returns p->floor if there is none. */
+uint64_t stream_entries_end(const struct partition *p, uint64_t end);
+
+/* Returns the ID at an offset from p->floor on. */
+static inline struct stream_id stream_id_at(const struct partition *p, uint64_t offset)
+{
+    return ids_get(&p->ids, &(struct id_cursor){0}, offset);
+}
+
+/* A list of entries. Only their offsets and IDs are set, unless they come from stream_list_pending(). */
+struct entry_list {
+    struct pending_info *items; /* the caller frees it */
+    uint32_t n, cap;
+};
+
+/* Parses the n IDs from argv[first] on, and lists those whose offsets are known, in the same order. These include some
+ * deleted entries, and all that are pending in `group` unless that is NULL. It charges for processing each of them. */
+bool stream_list_ids(struct command_context *c, const struct stream *s, const struct position *group, uint32_t first,
+                     uint32_t n, struct entry_list *list);
+
+/* Appends the n deliveries that come next in the result of a CLAIM or TAKE operation. */
+void stream_list_deliveries(struct reader *result, uint32_t n, struct entry_list *list);
+
+struct pending_filter {
+    const struct consumer *consumer; /* NULL for all of them */
+    struct stream_id first, last;
+    uint64_t min_idle_ms, count;
+    bool unassigned; /* also lists the entries that no consumer holds, such as those that were given back */
+};
+
+/* Lists the pending entries of a group in the order of their IDs. The caller charges stream_pending_work() first.
+ * Unless the old limits apply, that covers only the search, and the entries that are visited are charged here. */
+void stream_list_pending(const struct command_context *c, const struct position *group, const struct pending_filter *f,
+                         struct entry_list *list);
+uint64_t stream_pending_work(const struct command_context *c, const struct position *group,
+                             const struct pending_filter *f);
+
+/* Returns the milliseconds since a log time. */
+uint64_t stream_elapsed_ms(const struct command_context *c, uint64_t since_ms);
+
+/* Returns the consumers of a group, sorted by name. The caller frees the array. */
+const struct consumer **stream_sorted_consumers(const struct position *group);
+/* --- Replying with entries (stream_entries.c). Where the entries are not at hand, these functions leave a placeholder,
+ * which the client's node replaces (stream_fetch.h). */
+
+/* Checks that the command can return entries of this stream. Under the old limits, a transaction or script can only if
+ * the stream is small. */
+bool stream_may_return_entries(struct command_context *c, const struct stream *s);
+
+/* Returns the work of returning n entries with stream_put_list(). */
+uint64_t stream_list_work(const struct stream *s, uint64_t n);
+
+/* Returns `count`, or under the old limits the number of entries of average size that fit into a page, if that is less.
+ */
+uint32_t stream_capped_count(const struct command_context *c, const struct stream *s, uint32_t count);
+
+/* Checks, before a command changes anything, that its reply has room for the listed entries. If `may_shorten` is true,
+ * a command outside transactions and scripts shortens the list instead of failing. */
+bool stream_list_fits(struct command_context *c, const struct stream *s, struct entry_list *list, bool may_shorten);
+
+/* Appends an array of the listed entries. */
+bool stream_put_list(struct command_context *c, const struct stream *s, const struct entry_list *list);
+
+struct stream_range {
+    struct stream_id first, last;
+    uint32_t count;
+    bool reverse;
+    bool single; /* replies with the first or last entry of the stream, or null, instead of an array */
+};
+
+/* Appends the entries of a range, and charges for them. */
+bool stream_put_range(struct command_context *c, const struct stream *s, const struct stream_range *range);
+
+/* Appends the array of the extended form of XPENDING. `list` has the entries that `f` selects. */
+void stream_put_pending(struct command_context *c, const struct position *group, const struct pending_filter *f,
+                        const struct entry_list *list);
+
+#endif

@@ -1,0 +1,65 @@
+/* Encodes and checks a group's state of the ceiling (ceiling_state.h). */
+#include "nodes/keyspace/engine/ceiling_state.h"
+
+#include "lua/scripts.h"
+#include "utils/hash.h"
+#include "utils/limits.h"
+
+bool ceiling_setting_is_valid(struct ceiling_setting setting)
+{
+    return setting.work_ms <= LIMIT_WORK_CEILING_MS &&
+           (setting.memory_bytes == 0 || (setting.memory_bytes >= SCRIPT_MEMORY_BYTES &&
+                                          setting.memory_bytes <= (uint32_t)LIMIT_SCRIPT_MEMORY_MIB << 20));
+}
+
+static void put_setting(struct buf *out, struct ceiling_setting setting)
+{
+    buf_put_u32(out, setting.work_ms);
+    buf_put_u32(out, setting.memory_bytes);
+}
+
+static void read_setting(struct reader *r, struct ceiling_setting *setting)
+{
+    setting->work_ms = reader_u32(r);
+    setting->memory_bytes = reader_u32(r);
+    r->ok = r->ok && ceiling_setting_is_valid(*setting);
+}
+
+void ceiling_state_encode(const struct ceiling_state *s, struct buf *out)
+{
+    put_setting(out, s->chosen);
+    for (size_t i = 0; i < CEILING_VOTERS; i++) {
+        put_setting(out, s->votes[i]);
+    }
+    for (size_t i = 0; i < RUNAWAY_RECORDS; i++) {
+        buf_put_u64(out, s->runaways[i].signature);
+        buf_put_u64(out, s->runaways[i].until_ms);
+        buf_put_u32(out, s->runaways[i].count);
+    }
+    buf_put_u64(out, s->restrains_until_ms);
+}
+
+bool ceiling_state_decode(slice_t body, struct ceiling_state *s)
+{
+    struct reader r = reader_of(body);
+    read_setting(&r, &s->chosen);
+    for (size_t i = 0; i < CEILING_VOTERS; i++) {
+        read_setting(&r, &s->votes[i]);
+    }
+    for (size_t i = 0; i < RUNAWAY_RECORDS; i++) {
+        s->runaways[i].signature = reader_u64(&r);
+        s->runaways[i].until_ms = reader_u64(&r);
+        s->runaways[i].count = reader_u32(&r);
+    }
+    s->restrains_until_ms = reader_u64(&r);
+    ceiling_state_changed(s);
+    return reader_done(&r);
+}
+
+void ceiling_state_changed(struct ceiling_state *s)
+{
+    struct buf encoded = {0};
+    ceiling_state_encode(s, &encoded);
+    s->digest = hash_bytes(0, buf_slice(&encoded)) | 1;
+    buf_fini(&encoded);
+}

@@ -1,0 +1,29 @@
+/* Helpers for the replies of commands (reply_format.h). */
+#include "nodes/keyspace/engine/reply_format.h"
+
+#include "communication/resp.h"
+#include "utils/assert.h"
+
+#include <string.h>
+
+void put_null_array(struct buf *b, int proto)
+{
+    buf_append_str(b, proto == 3 ? "_\r\n" : "*-1\r\n");
+}
+
+void insert_aggregate_head(struct buf *b, size_t at, bool is_map, uint32_t n)
+{
+    size_t end = b->len;
+    (is_map ? resp_map : resp_array)(b, n);
+    move_tail_to(b, end, at);
+}
+
+void move_tail_to(struct buf *b, size_t tail, size_t at)
+{
+    uint8_t head[64];
+    size_t len = b->len - tail;
+    syn_assert(len <= sizeof head);
+    memcpy(head, b->ptr + tail, len);
+    memmove(b->ptr + at + len, b->ptr + at, tail - at);
+    memcpy(b->ptr + at, head, len);
+}

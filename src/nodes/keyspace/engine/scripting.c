@@ -1,0 +1,482 @@
+/* Executes EVAL, EVALSHA, SCRIPT and redis.call on a replica (scripting.h). Everything here is deterministic, except
+ * that the client's node also reports the called commands to MONITOR and INFO. */
+#include "nodes/keyspace/engine/scripting.h"
+
+#include "lua/shebang.h"
+#include "nodes/access/accounts.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/doors/absent_commands.h"
+#include "nodes/doors/command_stats.h"
+#include "nodes/keyspace/engine/ceiling.h"
+#include "nodes/keyspace/engine/memory_admission.h"
+#include "nodes/lock_manager/lock_sim_probes.h"
+#include "utils/alloc.h"
+#include "utils/database.h"
+#include "utils/hash.h"
+
+#include <stdlib.h>
+
+/* The work of looking up one name, and of compiling one byte of a user's rules. */
+enum { WORK_NAME = 100, WORK_RULE_BYTE = 32 };
+
+static struct script_table *table_of(const struct execution *x)
+{
+    return &engine_machine(x->g)->scripts;
+}
+
+uint64_t script_user(const struct command_context *c)
+{
+    return c->run->current.caller.user;
+}
+
+/* --- Units */
+
+static bool lists_sha(slice_t list, slice_t sha)
+{
+    for (size_t at = 0; at < list.len; at += sha.len) {
+        if (memcmp(list.ptr + at, sha.ptr, sha.len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Appends the SHAs that the unit's EVALSHA commands name and the group lacks. Returns true if there are any. */
+static bool put_missing_scripts(struct execution *x, size_t count_max, struct buf *out)
+{
+    struct reader steps = reader_of(x->current.unit->steps);
+    size_t start = out->len;
+    for (struct step s; out->len - start < count_max * SCRIPT_SHA_BYTES && step_next(&steps, &s);) {
+        struct reader args = reader_of(s.bytes);
+        const struct command *cmd = s.kind == STEP_COMMAND ? engine_find_command(x->n, reader_bytes(&args)) : NULL;
+        slice_t sha = cmd != NULL && cmd->exec == evalsha_command ? reader_bytes(&args) : SLICE_NONE;
+        if (sha.len == SCRIPT_SHA_BYTES && script_table_find(table_of(x), sha) == NULL &&
+            !lists_sha(slice_of(out->ptr + start, out->len - start), sha)) {
+            buf_append_slice(out, sha);
+        }
+    }
+    return out->len > start;
+}
+
+/* Reads the arguments of EVAL: its name, the script, the number of keys, the keys and the script's other arguments. */
+static bool parse_call(const slice_t *argv, uint32_t argc, const char *sha, struct script_call *call)
+{
+    uint64_t n_keys;
+    if (argc < 3 || !digits_u64(argv[2], &n_keys) || n_keys > argc - 3) {
+        return false;
+    }
+    *call = (struct script_call){sha, argv + 3, (uint32_t)n_keys, argc - 3};
+    return true;
+}
+
+/* Returns true, and appends the error, if the unit has a call that may not run. This is decided before the unit begins,
+ * so that a transaction is refused as a whole. */
+static bool refuse_runaways(struct execution *x, struct buf *out)
+{
+    const struct ceiling_state *state = &engine_machine(x->g)->ceiling;
+    struct reader steps = reader_of(x->current.unit->steps);
+    bool refused = false;
+    for (struct step s; !refused && step_next(&steps, &s);) {
+        const struct command *cmd = s.kind == STEP_COMMAND && s.argc > 1 ? engine_find_command(x->n, s.few[0]) : NULL;
+        if (cmd == NULL || !(cmd->traits & TRAIT_RUNS_SCRIPT)) {
+            continue;
+        }
+        char sha[SCRIPT_SHA_BYTES + 1];
+        struct step_arguments args;
+        struct script_call call;
+        step_arguments_init(&args, &s);
+        if (cmd->exec == eval_command) {
+            script_sha(args.argv[1], sha);
+        }
+        refused = (cmd->exec == eval_command || script_sha_parse(args.argv[1], sha)) &&
+                  parse_call(args.argv, s.argc, sha, &call) &&
+                  runaways_restraint(state, &call, x->now_ms) == RESTRAINT_REFUSE;
+        if (refused) {
+            runaways_put_error(sha, out);
+        }
+        step_arguments_fini(&args);
+    }
+    return refused;
+}
+
+static bool compile_rules(struct execution *x, slice_t rules)
+{
+    struct access_user user;
+    access_user_init(&user);
+    bool valid = access_user_parse(&user, rules, NULL) == NULL;
+    x->current.caller.rights = xmalloc(sizeof *x->current.caller.rights);
+    access_rights_compile(x->current.caller.rights, &user, access_catalogue_of(x->n));
+    access_user_fini(&user);
+    x->current.work_left -= (int64_t)rules.len * WORK_RULE_BYTE;
+    cache_sm_charge_scripts(cache_machine(x->g), rules.len * WORK_RULE_BYTE);
+    return valid;
+}
+
+enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, struct buf *out)
+{
+    const struct version_limits *limits = execution_limits(x);
+    struct script_caller *caller = &x->current.caller;
+    struct reader r = reader_of(x->current.unit->script_info);
+    uint8_t flags = reader_u8(&r);
+    caller->user = reader_u64(&r);
+    caller->is_local = x->n->doors != NULL && origin_is(b->req.origin, x->n->origin);
+    slice_t rules = reader_bytes(&r);
+    caller->rule_bytes = rules.len;
+    if (flags & SCRIPT_INFO_LOCK_TTL && execution_version(x) >= FEATURE_LONG_COMMANDS) {
+        caller->lock_ttl_ms = reader_u64(&r);
+        r.ok = r.ok && caller->lock_ttl_ms <= LIMIT_TTL_MS;
+    }
+    bool valid = r.ok && x->entry != NULL && (rules.len == 0 || compile_rules(x, rules));
+    while (valid && reader_left(&r) > 0) {
+        slice_t text = reader_bytes(&r);
+        valid = r.ok && text.len <= limits->script_text_bytes && script_table_add(table_of(x), text) != NULL;
+    }
+    if (!valid) {
+        resp_error(out, "ERR", "the script request is malformed: nothing was done");
+        return UNIT_REFUSED;
+    }
+    if (runaways_exist(&engine_machine(x->g)->ceiling, x->now_ms) && refuse_runaways(x, out)) {
+        return UNIT_REFUSED;
+    }
+    size_t missing_max = limits->runs_to_end ? SCRIPTS_MISSING_MAX : SCRIPTS_MISSING_MAX_OF_VERSION_8;
+    return !(flags & SCRIPT_INFO_SEARCHED) && put_missing_scripts(x, missing_max, out) ? UNIT_NEEDS_SCRIPTS : UNIT_DONE;
+}
+
+void scripts_end_unit(struct execution *x)
+{
+    if (x->current.caller.rights != NULL) {
+        access_rights_fini(x->current.caller.rights);
+        free(x->current.caller.rights);
+    }
+    script_table_trim(table_of(x), execution_limits(x));
+}
+
+/* --- redis.call */
+
+/* One run of a script. */
+struct invocation {
+    struct command_context *eval;
+    struct scripts *lua;
+    uint32_t n_keys;
+    bool read_only;
+    enum exhausted last_limit;        /* the limit at which its last command was refused, if any */
+    slice_t *sorted_keys;             /* the declared keys with their prefix; NULL until a name is looked up */
+    struct buf names, argv, stripped; /* for the database prefix */
+    struct buf last_error;            /* of the last command, until it is counted in INFO errorstats */
+};
+
+static int compare_names(const void *left, const void *right)
+{
+    const slice_t *a = left, *b = right;
+    return a->len != b->len ? (a->len > b->len) - (a->len < b->len) : a->len == 0 ? 0 : memcmp(a->ptr, b->ptr, a->len);
+}
+
+static bool is_declared(struct invocation *v, slice_t name)
+{
+    if (v->sorted_keys == NULL) {
+        v->sorted_keys = xmalloc((v->n_keys + 1) * sizeof name);
+        memcpy(v->sorted_keys, v->eval->argv + 3, v->n_keys * sizeof name);
+        qsort(v->sorted_keys, v->n_keys, sizeof name, compare_names);
+        scripts_add_work(v->lua, (uint64_t)v->n_keys * WORK_NAME);
+    }
+    return bsearch(&name, v->sorted_keys, v->n_keys, sizeof name, compare_names) != NULL;
+}
+
+/* Checks a name that has its database prefix. */
+static bool may_use_name(struct invocation *v, struct command_context *c, enum name_kind kind, slice_t name)
+{
+    const struct execution *x = c->run;
+    int shown = shown_length(name);
+    if (x->current.unit->flags & UNIT_DECLARED_ONLY && !is_declared(v, name)) {
+        return command_error(c, "ERR",
+                             "Script attempted to access a key that is not among its KEYS, '%.*s': with "
+                             "CACHE_WRITE_POLICY=back, name all keys that it reads or writes when you call it",
+                             shown, (const char *)name.ptr);
+    }
+    if (database_of(name) != c->db && !is_declared(v, name)) {
+        return command_error(c, "ERR",
+                             "Script attempted to access '%.*s', which belongs to another database: SELECT that "
+                             "database before you call the script",
+                             shown, (const char *)name.ptr);
+    }
+    return node_name_group(x->n, kind == NAME_RESOURCE ? SERVICE_LOCKS : SERVICE_CACHE, name) == x->g->id ||
+           command_error(c, "CROSSGROUP", "the script runs in another group than '%.*s'. " CROSSGROUP_HINT, shown,
+                         (const char *)name.ptr);
+}
+
+static bool may_use_names(struct invocation *v, struct command_context *c)
+{
+    struct name_range range = {0};
+    while (command_next_names(c->cmd, c->argv, c->argc, &range)) {
+        for (uint32_t i = 0; i < range.n && !range.no_db_prefix; i++) {
+            slice_t name = c->argv[range.at + i * range.step];
+            /* An empty topic or resource name has no prefix, and the command refuses it. */
+            if (!command_charge(c, WORK_NAME + name.len) ||
+                ((name.len > 0 || range.kind == NAME_KEY) && !may_use_name(v, c, range.kind, name))) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* Checks the command, whose arguments are as the script wrote them. Most error texts are those of Redis. */
+static bool may_call(const struct invocation *v, struct command_context *c)
+{
+    const struct script_caller *caller = &c->run->current.caller;
+    const struct command *cmd = c->cmd;
+    struct access_refusal refusal;
+    if (cmd == NULL || cmd->traits & TRAIT_RUNS_SCRIPT || cmd->flags & CMD_ADMIN || cmd->exec == script_command) {
+        bool too_new = cmd == NULL && engine_find_command(c->run->n, c->argv[0]) != NULL;
+        bool exists = !too_new && access_command_id(access_catalogue_of(c->run->n), c->argv[0]) != UINT32_MAX;
+        const char *reason = absent_command_reason(c->argv[0]);
+        return command_error(c, "ERR", "%s: '%.*s'%s%s",
+                             exists ? "This Redis command is not allowed from script"
+                                    : "Unknown Redis command called from script",
+                             shown_length(c->argv[0]), (const char *)c->argv[0].ptr, reason != NULL ? " - " : "",
+                             reason != NULL ? reason : "");
+    }
+    int sub =
+        command_arity_ok(cmd, c->argc) ? command_subcommand(cmd, c->argv, c->argc, c->reply) : SUBCOMMAND_WRONG_ARITY;
+    if (sub == SUBCOMMAND_UNKNOWN) {
+        return command_error(c, "ERR", "Unknown Redis command called from script: '%s %.*s'", cmd->name,
+                             shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
+    }
+    if (sub == SUBCOMMAND_WRONG_ARITY) {
+        return command_error(c, "ERR", "Wrong number of args calling Redis command from script");
+    }
+    if (caller->rights != NULL && !command_charge(c, (uint64_t)caller->rule_bytes * c->argc)) {
+        return false;
+    }
+    if (caller->rights != NULL &&
+        !access_rights_allow(caller->rights, access_catalogue_of(c->run->n), cmd, c->argv, c->argc, &refusal)) {
+        return command_error(c, "ERR", "The user executing the script can't %s",
+                             refusal.verdict == ACCESS_NO_COMMAND ? "run this command or subcommand"
+                             : refusal.verdict == ACCESS_NO_CHANNEL
+                                 ? "publish to the channel mentioned in the command"
+                                 : "access at least one of the keys mentioned in the command arguments");
+    }
+    return !(v->read_only && cmd->flags & CMD_WRITE) ||
+           command_error(c, "ERR", "Write commands are not allowed from read-only scripts.");
+}
+
+static void execute_call(struct invocation *v, struct command_context *c)
+{
+    if (c->db != 0) {
+        c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->db, &v->names, &v->argv);
+    }
+    if (may_use_names(v, c) && (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
+        execute_command(c);
+    }
+    if (c->db != 0) {
+        slice_t reply = database_strip_reply(c->db, c->cmd->names[0].reply_names, buf_slice(c->reply), &v->stripped);
+        if (reply.ptr != c->reply->ptr) {
+            buf_swap(c->reply, &v->stripped);
+        }
+    }
+}
+
+static void count_last_error(struct invocation *v)
+{
+    if (v->last_error.len > 0) {
+        error_stats_record(v->eval->run->n->doors, buf_slice(&v->last_error));
+        buf_clear(&v->last_error);
+    }
+}
+
+static void report_call(struct invocation *v, const struct command_context *c, const slice_t *argv, bool allowed)
+{
+    struct node *n = c->run->n;
+    bool failed = c->reply->ptr[0] == '-';
+    count_last_error(v);
+    if (failed) {
+        buf_append(&v->last_error, c->reply->ptr, c->reply->len - strlen("\r\n"));
+    }
+    if (allowed && command_find(n->doors, argv[0]) != NULL) {
+        struct command_stats *stats = command_stats_of(n->doors, argv[0]);
+        stats->calls++;
+        stats->failed += failed;
+        monitors_feed(&(struct call){.n = n, .cmd = c->cmd, .argv = argv, .argc = c->argc}, c->db);
+    }
+}
+
+/* Implements script_host.call. One command may cost as much as the script has left. */
+static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct buf *reply)
+{
+    struct invocation *v = arg;
+    struct execution *x = v->eval->run;
+    struct command_context c = {.cmd = execution_find_command(x, argv[0]),
+                                .argv = argv,
+                                .argc = argc,
+                                .reply = reply,
+                                .db = v->eval->db,
+                                .proto = scripts_resp_version(v->lua),
+                                .nested = true,
+                                .in_script = true,
+                                .run = x};
+    int64_t budget = x->current.work_left = scripts_work_left(v->lua);
+    x->current.exhausted = EXHAUSTED_NOTHING;
+    x->current.calls++;
+    bool allowed = may_call(v, &c);
+    if (allowed) {
+        execute_call(v, &c);
+        if (x->current.changed || c.cmd->flags & CMD_WRITE) {
+            scripts_end_trial(v->lua);
+        }
+    }
+    /* A command that cannot pay ends the script. No limit that a script meets takes its transaction back. */
+    v->last_limit = x->current.exhausted;
+    bool out_of_work =
+        x->current.exhausted == EXHAUSTED_WORK ||
+        (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && execution_limits(x)->runs_to_end);
+    scripts_add_work(v->lua, (uint64_t)(out_of_work ? budget + 1 : budget - x->current.work_left));
+    x->current.exhausted = EXHAUSTED_NOTHING;
+    if (x->current.caller.is_local) {
+        report_call(v, &c, argv, allowed);
+    }
+}
+
+/* --- The commands */
+
+/* Runs the script, or only compiles it if `host` is NULL, and charges the unit and the group. */
+static struct script_outcome run_stored(struct command_context *c, struct stored_script *s,
+                                        struct script_request request, const struct script_host *host)
+{
+    struct execution *x = c->run;
+    /* The transaction's other commands keep the work that they need to store their own arguments. */
+    int64_t reserve = (int64_t)x->current.unit->steps.len / 4, budget = x->current.work_left - reserve, left = budget;
+    request.text = s->text;
+    request.sha = s->sha;
+    request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ x->entry->index) + x->scripts_run++);
+    request.work = &left;
+    if (execution_limits(x)->runs_to_end) {
+        request.ceiling = group_ceiling(x->g);
+    }
+    request.command_work = &x->current.script_command_work;
+    uint64_t commands_before = *request.command_work;
+    struct script_outcome outcome = scripts_run(cache_scripts(x->n), &request, host, c->reply);
+    if (outcome.compile_work > 0) {
+        bool loads = host == NULL || s->class == SCRIPTS_LOADED;
+        script_table_use(table_of(x), s, !outcome.compiled ? SCRIPTS_INVALID : loads ? SCRIPTS_LOADED : s->class);
+        left -= script_table_pays_compiling(table_of(x), s) ? (int64_t)outcome.compile_work : 0;
+        costly_add_work(x->n, outcome.from_image ? 0 : outcome.compile_work);
+    }
+    x->current.work_left = budget <= 0 ? budget + reserve : (left > 0 ? left : 0) + reserve;
+    cache_sm_charge_scripts(cache_machine(x->g), (uint64_t)(budget - left) + *request.command_work - commands_before);
+    return outcome;
+}
+
+static void on_abort(struct command_context *c, const struct script_call *call, enum script_abort_reason why)
+{
+    struct execution *x = c->run;
+    struct ceiling_state *state = &engine_machine(x->g)->ceiling;
+    if (why == SCRIPT_INTERRUPTED) {
+        runaways_put_error(call->sha, c->reply);
+    } else if (why != SCRIPT_PANICKED && execution_limits(x)->runs_to_end) {
+        x->current.exhausted = EXHAUSTED_WORK; /* This ends the script's transaction too. */
+        runaways_add(state, call, x->now_ms);
+        ceiling_report(x, why == SCRIPT_OUT_OF_WORK ? "WORK_CEILING" : "SCRIPT_MEMORY", call->sha);
+    }
+}
+
+static void run_script(struct command_context *c, struct stored_script *s)
+{
+    struct script_call call;
+    if (!parse_call(c->argv, c->argc, s->sha, &call)) {
+        command_syntax_error(c);
+        return;
+    }
+    unsigned flags = shebang_flags(s->text);
+    uint32_t n_keys = call.n_keys;
+    struct invocation v = {.eval = c,
+                           .lua = cache_scripts(c->run->n),
+                           .n_keys = n_keys,
+                           .read_only = c->cmd->flags & CMD_READ || flags & SHEBANG_NO_WRITES};
+    if (flags != 0 && !v.read_only && !memory_admits_script(c, flags & SHEBANG_ALLOW_OOM)) {
+        return;
+    }
+    slice_t *stripped_keys = c->db != 0 ? xmalloc((n_keys + 1) * sizeof *stripped_keys) : NULL;
+    for (uint32_t i = 0; i < n_keys && c->db != 0; i++) {
+        stripped_keys[i] = database_name(c->argv[3 + i]);
+    }
+    struct script_request request = {.keys = c->db != 0 ? stripped_keys : c->argv + 3,
+                                     .n_keys = v.n_keys,
+                                     .args = c->argv + 3 + n_keys,
+                                     .n_args = c->argc - 3 - v.n_keys};
+    /* A script in a transaction gets no trial, because the other commands would run without it. */
+    const struct ceiling_state *state = &engine_machine(c->run->g)->ceiling;
+    if (runaways_exist(state, c->now_ms) && !c->nested &&
+        runaways_restraint(state, &call, c->now_ms) != RESTRAINT_NONE) {
+        request.trial_work = group_ceiling(c->run->g).work / TRIAL_SHARE;
+    }
+    enum script_abort_reason aborted = run_stored(c, s, request, &(struct script_host){&v, call_command}).aborted;
+    if (aborted != SCRIPT_NOT_ABORTED) {
+        on_abort(c, &call, aborted);
+    }
+    /* An error that ends the script is counted as the script's reply. */
+    slice_t reply = slice_of(c->reply->ptr + c->reply_start, c->reply->len - c->reply_start);
+    if (reply.len < v.last_error.len || !slice_eq(slice_of(reply.ptr, v.last_error.len), buf_slice(&v.last_error))) {
+        count_last_error(&v);
+    }
+    /* A transaction must not go on to write after its script has been refused. */
+    if ((v.last_limit == EXHAUSTED_MEMORY || v.last_limit == EXHAUSTED_REPLY) && reply.ptr[0] == '-' &&
+        command_limits(c)->runs_to_end) {
+        c->run->current.exhausted = v.last_limit;
+    }
+    free(stripped_keys);
+    free(v.sorted_keys);
+    buf_fini(&v.names);
+    buf_fini(&v.argv);
+    buf_fini(&v.stripped);
+    buf_fini(&v.last_error);
+}
+
+void eval_command(struct command_context *c)
+{
+    if (!scripts_is_too_long(c->argv[1], command_limits(c)->script_text_bytes, c->reply)) {
+        run_script(c, script_table_add(table_of(c->run), c->argv[1]));
+    }
+}
+
+void evalsha_command(struct command_context *c)
+{
+    struct stored_script *s = script_table_find(table_of(c->run), c->argv[1]);
+    if (s != NULL) {
+        run_script(c, s);
+    } else {
+        command_error(c, "NOSCRIPT", "No matching script. Please use EVAL.");
+    }
+}
+
+void script_command(struct command_context *c)
+{
+    struct execution *x = c->run;
+    struct script_table *table = table_of(x);
+    bool may_write = x->current.unit->flags & UNIT_SCRIPTS;
+    if (slice_ieq(c->argv[1], "EXISTS")) {
+        resp_array(c->reply, c->argc - 1);
+        resp_int(c->reply, x->g->id);
+        for (uint32_t i = 2; i < c->argc; i++) {
+            resp_int(c->reply, script_table_find(table, c->argv[i]) != NULL);
+        }
+    } else if (slice_ieq(c->argv[1], "SHOW") && c->argc == 3) {
+        const struct stored_script *s = script_table_find(table, c->argv[2]);
+        s != NULL ? resp_bulk(c->reply, s->text) : resp_null(c->reply);
+    } else if (slice_ieq(c->argv[1], "FLUSH") && may_write) {
+        script_table_clear(table);
+        scripts_forget(x->n);
+        x->current.changed = true;
+        x->current.reversible = false;
+        resp_array(c->reply, 1);
+        resp_int(c->reply, x->g->id);
+    } else if (!slice_ieq(c->argv[1], "LOAD") || c->argc != 3 || !may_write) {
+        command_syntax_error(c);
+    } else if (!scripts_is_too_long(c->argv[2], command_limits(c)->script_text_bytes, c->reply)) {
+        struct stored_script *s = script_table_add(table, c->argv[2]);
+        if (run_stored(c, s, (struct script_request){0}, NULL).compiled) {
+            resp_bulk_str(c->reply, s->sha);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+/* Helpers for commands on strings, which hide the difference between ordinary and large values (string_value.c). */
+#ifndef SYN_NODES_KEYSPACE_ENGINE_STRING_VALUE_H
+#define SYN_NODES_KEYSPACE_ENGINE_STRING_VALUE_H
+
+#include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/cache_node/ops/cache_real.h"
+#include "nodes/keyspace/engine/engine.h"
+
+/* Copying and hashing a value costs one unit of work for this many bytes. */
+enum { COPY_BYTES_PER_WORK = 4 };
+
+/* --- Reading. Unless stated otherwise, false means that the reply has an error and the command must return. */
+
+/* Returns the length of a string, or 0 for an absent key. */
+uint64_t string_length(const struct key *key);
+
+/* Sets *equal if the key is a string with these bytes. */
+bool string_compare(struct command_context *c, const struct key *key, slice_t bytes, bool *equal);
+
+/* Appends the string to the reply, or a null if the key is absent. */
+bool string_reply(struct command_context *c, const struct key *key);
+
+/* Appends a range that lies within the string. */
+bool string_reply_range(struct command_context *c, const struct key *key, uint64_t from, uint64_t bytes);
+
+/* Checks that the command can access the string's bytes, which the next two functions require. */
+bool string_open_bytes(struct command_context *c, const struct key *key);
+
+/* Returns the contiguous bytes at `from`, which must lie within the string, up to `end` at most. */
+slice_t string_piece(const struct command_context *c, const struct key *key, uint64_t from, uint64_t end);
+
+/* Copies `len` bytes. Those beyond the end of the string are 0. */
+void string_read(const struct command_context *c, const struct key *key, uint64_t from, uint64_t len, uint8_t *out);
+
+/* Provides the whole string in *bytes. A large one is copied to `scratch`, which the caller frees. */
+bool string_join(struct command_context *c, const struct key *key, struct buf *scratch, slice_t *bytes);
+
+/* Returns true if a string can have a bit at this offset. It writes no error. */
+bool string_bit_offset_fits(const struct command_context *c, uint64_t offset);
+
+/* --- Editing */
+
+/* Writes `bytes` at `offset`, after padding the string with zeros up to there, and keeps its expiry. */
+bool string_write_at(struct command_context *c, struct key *key, uint64_t offset, slice_t bytes);
+
+/* Checks that the string may be changed in place, and may have `end` bytes. */
+bool string_may_edit(struct command_context *c, const struct key *key, uint64_t end);
+
+/* Returns true if an edit that leaves `len` bytes must use string_begin_edit(), and false if it stores a copy. */
+bool string_edits_parts(struct command_context *c, const struct key *key, uint64_t len);
+
+/* Pads the string to `len` bytes, records the key as modified, and pays for overwriting `written` bytes. Returns the
+ * value for cache_large_write(), or NULL with an error in the reply. The key can still be read afterwards. */
+struct cache_large *string_begin_edit(struct command_context *c, struct key *key, uint64_t len, uint64_t written);
+
+/* Returns the memory that the store needs to replace the value of a key with a string of `len` bytes. */
+uint64_t string_growth(const struct command_context *c, slice_t name, uint64_t len);
+
+/* --- For key_access.c */
+
+/* A unit may hold a longer string in parts until it ends. Such a string is never a number. */
+enum { LONG_STRING_BYTES = CACHE_REAL_BYTES };
+
+/* Returns true if the command must store this ordinary string in parts. */
+bool string_needs_parts(struct command_context *c, const struct key *key);
+
+/* Works like key_modified() for such a string. */
+bool string_store_split(struct command_context *c, struct key *key);
+
+/* Must be called after a key has received a large value. */
+void string_parts_stored(struct execution *x, const struct key *key);
+
+/* Joins the ordinary strings that the unit has held in parts. */
+void strings_end_unit(struct execution *x);
+
+/* --- Numbers (strings.c) */
+
+/* Parses a number for INCRBYFLOAT or HINCRBYFLOAT. Returns false with an error in the reply, which is `-ERR message` if
+ * the text is no number. */
+bool string_parse_float(struct command_context *c, slice_t text, const char *message, struct real *out);
+
+/* Appends the text of a sum to `sum`. Returns false, with an error in the reply, if the sum is not finite. */
+bool string_add_floats(struct command_context *c, struct real value, struct real increment, struct buf *sum);
+
+#endif

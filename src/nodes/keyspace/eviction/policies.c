@@ -1,0 +1,317 @@
+/* Replicates the eviction policies (docs/internals/eviction.md, "Policies").
+ *
+ * The first group of the cache decides every change. Each other group stores a copy, so that its replicas can check an
+ * eviction against their own state. CONFIG SET updates the copies before it replies, and leaders repair those that it
+ * missed. Nodes that host no such group learn the table from announcements. */
+#include "nodes/keyspace/eviction/eviction_internal.h"
+
+#include "nodes/doors/door.h"
+#include "nodes/doors/gather.h"
+#include "nodes/keyspace/eviction/key_usage.h"
+#include "nodes/legacy/legacy.h"
+#include "utils/hash.h"
+
+#include <string.h>
+
+enum { ANNOUNCE_INTERVAL_MS = 1000 };
+
+/* --- The table */
+
+enum eviction_policy policy_table_lookup(const struct policy_table *t, uint32_t database)
+{
+    const uint8_t choices[] = {t->overrides.of[database], t->configured.of[database],
+                               t->overrides.of[POLICY_OF_CLUSTER], t->configured.of[POLICY_OF_CLUSTER]};
+    for (size_t i = 0; i < sizeof choices; i++) {
+        if (choices[i] != POLICY_DEFAULT) {
+            return choices[i];
+        }
+    }
+    return POLICY_NOEVICTION;
+}
+
+void policy_table_encode(const struct policy_table *t, struct buf *out)
+{
+    buf_put_u64(out, t->version);
+    buf_append(out, t->configured.of, sizeof t->configured.of);
+    buf_append(out, t->overrides.of, sizeof t->overrides.of);
+    buf_put_u32(out, t->key_events);
+}
+
+/* Reads one set of choices over `choices`. Returns false if a value is no policy. */
+static bool read_choices(struct reader *r, struct policy_choices *choices)
+{
+    for (size_t i = 0; i < sizeof choices->of; i++) {
+        uint8_t policy = reader_u8(r);
+        choices->of[i] = policy != POLICY_UNCHANGED ? policy : choices->of[i];
+        if (choices->of[i] >= POLICY_COUNT) {
+            return false;
+        }
+    }
+    return r->ok;
+}
+
+/* Reads the choices of the setting and of CONFIG SET over those in the table. Returns false if they are malformed. */
+static bool read_changes(struct reader *r, struct policy_table *t)
+{
+    bool valid = read_choices(r, &t->configured) && read_choices(r, &t->overrides);
+    uint32_t key_events = reader_u32(r);
+    t->key_events = key_events & EVENTS_CHOSEN ? key_events : t->key_events;
+    return valid && reader_done(r);
+}
+
+bool policy_table_decode(slice_t bytes, struct policy_table *t)
+{
+    struct reader r = reader_of(bytes);
+    struct policy_table decoded = {.version = reader_u64(&r)};
+    bool valid = read_changes(&r, &decoded);
+    *t = valid ? decoded : *t;
+    return valid;
+}
+
+uint64_t policy_table_hash(const struct policy_table *t)
+{
+    uint64_t hash =
+        hash_bytes(hash_u64(t->version) ^ t->key_events, slice_of(t->configured.of, sizeof t->configured.of));
+    return t->version != 0 ? hash_bytes(hash, slice_of(t->overrides.of, sizeof t->overrides.of)) : 0;
+}
+
+static bool same_choices(const struct policy_choices *a, const struct policy_choices *b)
+{
+    return memcmp(a->of, b->of, sizeof a->of) == 0;
+}
+
+/* --- What this node knows */
+
+static void learn(struct node *n, const struct policy_table *t)
+{
+    struct eviction_node *e = eviction_here(n);
+    if (t->version <= e->policies.version) {
+        return;
+    }
+    e->policies = *t;
+    e->evicts = false;
+    e->tracked_databases = 0;
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        enum eviction_policy policy = policy_table_lookup(t, database);
+        e->evicts |= policy != POLICY_NOEVICTION;
+        e->tracked_databases |= (uint32_t)(policy_is_lru(policy) || policy_is_lfu(policy)) << database;
+    }
+    e->wake_ms = n->now_ms;
+}
+
+/* A replica can also get its table from a snapshot, without executing a command. */
+static void learn_from_replicas(struct node *n)
+{
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        if (engine_machine(&n->groups[i]) != NULL) {
+            learn(n, &engine_machine(&n->groups[i])->policies);
+        }
+    }
+}
+
+enum eviction_policy eviction_policy_of(struct node *n, uint32_t database)
+{
+    learn_from_replicas(n);
+    return policy_table_lookup(&eviction_here(n)->policies, database);
+}
+
+uint32_t eviction_key_events(struct node *n)
+{
+    learn_from_replicas(n);
+    return policy_table_key_events(&eviction_here(n)->policies, n->opt.key_events);
+}
+
+bool eviction_receive(struct node *n, const struct cache_msg *m)
+{
+    struct key_usage *usage = eviction_here(n)->usage;
+    struct policy_table table = {0};
+    if (m->kind == CACHE_MSG_USED) {
+        return usage == NULL || key_usage_merge(usage, m->key, n->now_ms);
+    }
+    bool valid = policy_table_decode(m->key, &table);
+    learn(n, &table);
+    return valid;
+}
+
+/* --- The replicated commands */
+
+static bool decides_policies(const struct node *n, const struct node_group *g)
+{
+    return g->id == node_groups_of(n, SERVICE_CACHE).first;
+}
+
+void change_policies_command(struct command_context *c)
+{
+    struct policy_table *table = &engine_machine(c->run->g)->policies, changed = *table;
+    struct reader r = reader_of(c->argv[1]);
+    struct buf encoded = {0};
+    if (!decides_policies(c->run->n, c->run->g) || !read_changes(&r, &changed)) {
+        command_syntax_error(c);
+        return;
+    }
+    if (!same_choices(&changed.configured, &table->configured) ||
+        !same_choices(&changed.overrides, &table->overrides) || changed.key_events != table->key_events) {
+        /* After a restore, another group's copy can be ahead of this table. The clock makes a change overtake it. */
+        changed.version = c->wall_ms > table->version ? c->wall_ms : table->version + 1;
+        *table = changed;
+        learn(c->run->n, table);
+    }
+    policy_table_encode(table, &encoded);
+    resp_bulk(c->reply, buf_slice(&encoded));
+    buf_fini(&encoded);
+}
+
+void copy_policies_command(struct command_context *c)
+{
+    struct policy_table *table = &engine_machine(c->run->g)->policies, copy = {0};
+    if (decides_policies(c->run->n, c->run->g) || !policy_table_decode(c->argv[1], &copy)) {
+        command_syntax_error(c);
+        return;
+    }
+    if (copy.version > table->version) {
+        *table = copy;
+        learn(c->run->n, table);
+    }
+    resp_simple(c->reply, "OK");
+}
+
+/* Submits a change of the choices that are not NULL, and of `key_events` if it has EVENTS_CHOSEN. */
+static void submit_change(struct node *n, struct request *r, const struct policy_choices *configured,
+                          const struct policy_choices *overrides, uint32_t key_events)
+{
+    struct policy_choices unchanged;
+    struct buf argument = {0};
+    memset(&unchanged, POLICY_UNCHANGED, sizeof unchanged);
+    buf_append(&argument, configured != NULL ? configured->of : unchanged.of, sizeof unchanged.of);
+    buf_append(&argument, overrides != NULL ? overrides->of : unchanged.of, sizeof unchanged.of);
+    buf_put_u32(&argument, key_events);
+    eviction_request_fill(n, r, EVICTION_CHANGE_POLICIES, buf_slice(&argument), SLICE_NONE);
+    buf_fini(&argument);
+    request_submit(n, r);
+}
+
+static void submit_copy(struct node *n, struct request *r)
+{
+    struct buf argument = {0};
+    policy_table_encode(&eviction_here(n)->policies, &argument);
+    eviction_request_fill(n, r, EVICTION_COPY_POLICIES, buf_slice(&argument), SLICE_NONE);
+    buf_fini(&argument);
+    request_submit(n, r);
+}
+
+/* --- CONFIG SET. The number of a request in the gather is its group. */
+
+static struct request *gather_write(struct node *n, struct gather *g, uint32_t group)
+{
+    struct request *r = request_new(n, group, REQUEST_WRITE, false, gather_done);
+    gather_await(g, r, group);
+    return r;
+}
+
+static void set_refused(struct node *n, struct gather *g, uint32_t group, slice_t error)
+{
+    gather_fail(g, decides_policies(n, &n->groups[group])
+                       ? error
+                       : SLICE_LIT("-UNCERTAIN the setting was changed, but a group has not confirmed it and may still "
+                                   "follow the old one: repeat the command\r\n"));
+}
+
+static void set_answered(struct node *n, struct gather *g, uint32_t group, slice_t result)
+{
+    struct group_span groups = node_groups_of(n, SERVICE_CACHE);
+    slice_t reply = eviction_request_reply(result);
+    struct reader r = reader_of(reply);
+    struct resp_value value;
+    struct policy_table table = {0};
+    if (reply.ptr[0] == '-') {
+        set_refused(n, g, group, reply);
+    } else if (group == groups.first) {
+        if (!resp_next(&r, &value) || value.type != RT_BULK || !policy_table_decode(value.str, &table)) {
+            gather_fail(g, reply_malformed().bytes);
+            return;
+        }
+        learn(n, &table);
+        for (uint32_t other = groups.first + 1; other < groups.first + groups.count; other++) {
+            submit_copy(n, gather_write(n, g, other));
+        }
+    }
+}
+
+static void set_done(struct node *n, struct gather *g, struct buf *reply)
+{
+    (void)n, (void)g;
+    resp_simple(reply, "OK");
+}
+
+static const struct gather_kind SET_POLICIES = {
+    .size = sizeof(struct gather), .take = set_answered, .refused = set_refused, .end = set_done, .counted = true};
+
+void eviction_set_policies(struct call *c, const struct policy_choices *changes, uint32_t key_events)
+{
+    struct gather *g = gather_new(c->n, &SET_POLICIES, c);
+    submit_change(c->n, gather_write(c->n, g, node_groups_of(c->n, SERVICE_CACHE).first), NULL, changes, key_events);
+    gather_go(c->n, g);
+}
+
+/* --- The duties of leaders */
+
+static void update_done(struct node *n, struct request *r, struct reply a)
+{
+    (void)a;
+    group_cache(&n->groups[r->group])->eviction.updating_policies = false;
+}
+
+/* Brings a group's table in line with this node's setting, or with the newest table that the node knows. */
+static void update_group(struct node *n, struct node_group *g)
+{
+    const struct policy_table *table = &engine_machine(g)->policies;
+    struct eviction_group *state = &group_cache(g)->eviction;
+    bool decides = decides_policies(n, g);
+    bool is_current = decides ? same_choices(&table->configured, &n->opt.eviction_policies)
+                              : table->version >= eviction_here(n)->policies.version;
+    if (is_current || state->updating_policies) {
+        return;
+    }
+    struct request *r = request_new(n, g->id, REQUEST_WRITE, false, update_done);
+    state->updating_policies = true;
+    if (decides) {
+        submit_change(n, r, &n->opt.eviction_policies, NULL, 0);
+    } else {
+        submit_copy(n, r);
+    }
+}
+
+/* Tells the other nodes of a change. A node without a replica of the deciding group is reminded regularly. */
+static void announce(struct node *n, const struct node_group *g)
+{
+    struct eviction_node *e = eviction_here(n);
+    struct buf encoded = {0};
+    bool reminds = g->placement.count <= n->n_peers && n->now_ms >= e->announce_ms;
+    if (e->policies.version != 0 && (e->policies.version != e->announced_version || reminds)) {
+        e->announced_version = e->policies.version;
+        e->announce_ms = n->now_ms + ANNOUNCE_INTERVAL_MS;
+        policy_table_encode(&e->policies, &encoded);
+        eviction_broadcast(n, CACHE_MSG_POLICIES, buf_slice(&encoded));
+        buf_fini(&encoded);
+    }
+}
+
+void eviction_update(struct node *n)
+{
+    struct group_span groups = node_groups_of(n, SERVICE_CACHE);
+    learn_from_replicas(n);
+    eviction_here(n)->wake_ms = 0;
+    usage_update(n);
+    if (!cluster_uses_engine(n)) {
+        return;
+    }
+    for (uint32_t i = groups.first; i < groups.first + groups.count; i++) {
+        struct node_group *g = &n->groups[i];
+        if (group_is_primary(g) && g->ready) {
+            update_group(n, g);
+            if (decides_policies(n, g) && !cache_here(n)->is_bft) {
+                announce(n, g);
+            }
+        }
+    }
+}

@@ -1,0 +1,393 @@
+/* Implements the census of subscribers (census.h). Under PBFT a faulty node can falsify its own share of the result. */
+#include "nodes/keyspace/pubsub/pubsub_state.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/doors/cache_door.h"
+#include "utils/array.h"
+#include "utils/hash.h"
+#include "utils/slice_order.h"
+
+#include <stdlib.h>
+
+enum {
+    RECEIVERS_WAIT_MS = 500,  /* PUBLISH does not wait longer than this for a node's count. */
+    PAGE_BYTES = 1024 * 1024, /* the names in one query or answer between nodes */
+};
+
+#define BUSY_ERROR "-BUSY a node is listing channels for too many commands at once: retry\r\n"
+
+/* The part of a census that a node has been asked for. The next page is requested when it has answered. */
+struct page {
+    uint32_t first, count; /* the names of the query that the page has */
+    size_t end;            /* the offset in census.query after them */
+    uint64_t cursor;       /* see subscriptions_list() */
+    bool is_last;
+};
+
+struct asked_peer {
+    uint32_t slot; /* in node.peers */
+    link_id_t link;
+    struct page page;
+};
+
+struct census {
+    struct cache_join join; /* Only its gather is used. */
+    struct censuses *table;
+    struct map_node by_id; /* this and `link` are in use if `id` is not 0 */
+    struct list link;
+    uint64_t id, until_ms;
+    enum census_question question;
+    enum subscription_kind kind;
+    uint64_t bytes;   /* its part of censuses.bytes */
+    struct buf query; /* the channels or the pattern, each with a length prefix */
+    struct asked_peer *awaited;
+    uint32_t n_awaited, cap_awaited;
+    uint32_t n_counts;
+    uint64_t *counts; /* the sums for each name of the query */
+    struct buf names; /* the names from all answers, each with a length prefix */
+};
+
+void censuses_init(struct censuses *c)
+{
+    map_init(&c->by_id);
+    list_init(&c->all);
+}
+
+static bool asks_for_names(enum census_question question)
+{
+    return question >= CENSUS_NAMES;
+}
+
+/* --- Answering */
+
+/* Appends a page of matching names. A node of cluster version 8 sends no cursor, and accepts only one page. */
+static void put_listing(struct node *n, enum subscription_kind kind, slice_t pattern, struct reader *query,
+                        size_t max_bytes, struct buf *out)
+{
+    bool has_cursor = reader_left(query) > 0;
+    uint64_t cursor = has_cursor ? reader_u64(query) : 0;
+    struct buf names = {0};
+    enum listing_status status = subscriptions_list(n, kind, pattern, &cursor, max_bytes, &names);
+    status = status == LISTING_CONTINUES && !has_cursor ? LISTING_TOO_LARGE : status;
+    buf_put_u8(out, (uint8_t)status);
+    if (status == LISTING_CONTINUES) {
+        buf_put_u64(out, cursor);
+    }
+    buf_append_slice(out, buf_slice(&names));
+    buf_fini(&names);
+}
+
+/* Appends this node's answer to a query. Returns false if the query is malformed. */
+static bool put_answer(struct node *n, struct reader *query, size_t page_bytes, struct buf *out)
+{
+    enum census_question question = reader_u8(query);
+    enum subscription_kind kind = reader_u8(query);
+    if (!query->ok || question >= CENSUS_QUESTIONS || kind >= SUBSCRIPTION_KINDS) {
+        return false;
+    }
+    if (!asks_for_names(question)) {
+        buf_put_u8(out, LISTING_COMPLETE);
+    }
+    do {
+        slice_t name = reader_bytes(query);
+        if (!query->ok || name.len > LIMIT_CHANNEL_BYTES) {
+            return false;
+        }
+        if (asks_for_names(question)) {
+            put_listing(n, kind, name, query, page_bytes, out);
+        } else {
+            bool patterns = question == CENSUS_RECEIVERS && kind == SUBSCRIPTION_CHANNEL;
+            buf_put_u32(out, (uint32_t)subscriptions_count(n, kind, name, patterns));
+        }
+    } while (question == CENSUS_SUBSCRIBERS && reader_left(query) > 0);
+    return reader_done(query);
+}
+
+bool census_on_query(struct node *n, struct node_peer *from, struct reader *r)
+{
+    struct buf *out = pubsub_begin(n, PUBSUB_ANSWER);
+    buf_put_u64(out, reader_u64(r));
+    bool valid = put_answer(n, r, PAGE_BYTES, out) && out->len <= LIMIT_FRAME_BYTES - PAGE_BYTES;
+    if (valid) {
+        pubsub_send(n, from);
+    }
+    return valid;
+}
+
+/* --- Asking */
+
+static bool has_failed(const struct census *s)
+{
+    return s->join.g.error.len > 0;
+}
+
+/* Accounts for names that the census is about to hold. Returns false if it has failed, now or earlier. */
+static bool reserve(struct census *s, uint64_t bytes)
+{
+    if (s->bytes + bytes > LIMIT_UNIT_BYTES) {
+        gather_fail(&s->join.g, SLICE_LIT("-LIMIT the reply would be too large: ask for fewer channels\r\n"));
+    } else if (s->table->bytes + bytes > LIMIT_UNIT_BYTES) {
+        gather_fail(&s->join.g, SLICE_LIT(BUSY_ERROR));
+    } else if (!has_failed(s)) {
+        s->bytes += bytes;
+        s->table->bytes += bytes;
+    }
+    return !has_failed(s);
+}
+
+/* Advances to the next page, and appends its query. */
+static void put_query(const struct node *n, const struct census *s, struct page *page, struct buf *out)
+{
+    size_t start = asks_for_names(s->question) ? 0 : page->end;
+    struct reader r = reader_of(slice_of(s->query.ptr + start, s->query.len - start));
+    page->first += page->count;
+    page->end = start;
+    for (page->count = 0; reader_left(&r) > 0 && page->end - start < PAGE_BYTES; page->count++) {
+        page->end += sizeof(uint32_t) + reader_bytes(&r).len;
+    }
+    page->is_last = reader_left(&r) == 0;
+    buf_put_u8(out, (uint8_t)s->question);
+    buf_put_u8(out, (uint8_t)s->kind);
+    buf_append(out, s->query.ptr + start, page->end - start);
+    if (asks_for_names(s->question) && n->cluster_version >= FEATURE_LONG_COMMANDS) {
+        buf_put_u64(out, page->cursor);
+    }
+}
+
+static bool merge_names(struct census *s, struct page *page, enum listing_status status, struct reader *r)
+{
+    uint64_t cursor = status == LISTING_CONTINUES ? reader_u64(r) : 0;
+    slice_t names = slice_of(r->p, reader_left(r));
+    while (r->ok && reader_left(r) > 0) {
+        reader_bytes(r);
+    }
+    if (!r->ok) {
+        return false;
+    }
+    page->cursor = cursor;
+    page->is_last = status != LISTING_CONTINUES;
+    if (status == LISTING_BUSY) {
+        gather_fail(&s->join.g, SLICE_LIT(BUSY_ERROR));
+    } else if (status != LISTING_COMPLETE && status != LISTING_CONTINUES) {
+        gather_fail(&s->join.g, SLICE_LIT("-LIMIT a node has too many matching names, or finding them "
+                                          "takes too much work: give PUBSUB CHANNELS a narrower pattern, with less "
+                                          "text after its first *\r\n"));
+    } else if (reserve(s, names.len)) {
+        buf_append_slice(&s->names, names);
+    }
+    return true;
+}
+
+/* Adds the answer for a page to the result. Returns false, and adds nothing, if it is malformed. */
+static bool merge_answer(struct census *s, struct page *page, struct reader *r)
+{
+    enum listing_status status = reader_u8(r);
+    if (asks_for_names(s->question)) {
+        return merge_names(s, page, status, r);
+    }
+    bool valid = r->ok && reader_left(r) == page->count * sizeof(uint32_t);
+    for (uint32_t i = 0; valid && i < page->count; i++) {
+        s->counts[page->first + i] += reader_u32(r);
+    }
+    return valid;
+}
+
+static int compare_names(const void *left, const void *right)
+{
+    return slice_compare(*(const slice_t *)left, *(const slice_t *)right);
+}
+
+static void reply_names(const struct census *s, struct buf *reply)
+{
+    slice_t *names = NULL;
+    uint32_t count = 0, cap = 0, distinct = 0;
+    for (struct reader r = reader_of(buf_slice(&s->names)); reader_left(&r) > 0;) {
+        *array_push(names, count, cap) = reader_bytes(&r);
+    }
+    if (count > 0) {
+        qsort(names, count, sizeof *names, compare_names);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (distinct == 0 || !slice_eq(names[i], names[distinct - 1])) {
+            names[distinct++] = names[i];
+        }
+    }
+    if (s->question == CENSUS_NAME_COUNT) {
+        resp_int(reply, distinct);
+    } else {
+        resp_array(reply, distinct);
+        for (uint32_t i = 0; i < distinct; i++) {
+            resp_bulk(reply, names[i]);
+        }
+    }
+    free(names);
+}
+
+static void census_end(struct node *n, struct gather *g, struct buf *reply)
+{
+    const struct census *s = (const struct census *)g;
+    (void)n;
+    if (asks_for_names(s->question)) {
+        reply_names(s, reply);
+    } else if (s->question == CENSUS_RECEIVERS) {
+        resp_u64(reply, s->counts[0]);
+    } else {
+        struct reader r = reader_of(buf_slice(&s->query));
+        resp_array(reply, 2 * s->n_counts);
+        for (uint32_t i = 0; i < s->n_counts; i++) {
+            resp_bulk(reply, reader_bytes(&r));
+            resp_u64(reply, s->counts[i]);
+        }
+    }
+}
+
+static void take_engine_reply(struct node *n, struct gather *g, uint32_t number, slice_t reply)
+{
+    (void)n, (void)number;
+    if (reply.ptr[0] == '-') {
+        gather_fail(g, reply);
+    }
+}
+
+static void census_fini(struct gather *g)
+{
+    struct census *s = (struct census *)g;
+    if (s->id != 0) {
+        map_remove(&s->table->by_id, &s->by_id);
+        list_remove(&s->link);
+    }
+    s->table->bytes -= s->bytes;
+    buf_fini(&s->query);
+    buf_fini(&s->names);
+    free(s->awaited);
+    free(s->counts);
+}
+
+static const struct gather_kind CENSUS = {
+    .size = sizeof(struct census), .take = take_engine_reply, .end = census_end, .fini = census_fini};
+
+/* Builds the message that asks for the next page. */
+static void begin_query(struct node *n, const struct census *s, struct page *page)
+{
+    struct buf *out = pubsub_begin(n, PUBSUB_QUERY);
+    buf_put_u64(out, s->id);
+    put_query(n, s, page, out);
+}
+
+/* This node's own answer is not sent, so it need not fit into a frame. */
+static void ask_self(struct node *n, struct census *s)
+{
+    struct buf *encoded = &s->table->own_query, *own = &pubsub_of(n)->outgoing;
+    for (struct page page = {0}; !page.is_last && !has_failed(s);) {
+        put_query(n, s, &page, encoded);
+        buf_clear(own);
+        struct reader query = reader_of(buf_slice(encoded));
+        bool valid = put_answer(n, &query, LIMIT_UNIT_BYTES, own);
+        struct reader answer = reader_of(buf_slice(own));
+        valid = valid && merge_answer(s, &page, &answer);
+        syn_assert(valid);
+        door_buf_used(encoded);
+        door_buf_used(own);
+    }
+}
+
+static void ask_peers(struct node *n, struct census *s)
+{
+    bool hurries = s->question == CENSUS_RECEIVERS;
+    s->id = ++s->table->last_id;
+    s->until_ms = n->now_ms + (hurries ? RECEIVERS_WAIT_MS : n->opt.request_timeout_ms);
+    map_insert(&s->table->by_id, &s->by_id, hash_u64(s->id));
+    list_push_back(&s->table->all, &s->link);
+    struct page first = {0};
+    begin_query(n, s, &first);
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        struct node_peer *p = &n->peers[i];
+        if (peer_linked(p) && !(hurries && s->table->overdue[i] == p->link)) {
+            *array_push(s->awaited, s->n_awaited, s->cap_awaited) = (struct asked_peer){i, p->link, first};
+            pubsub_send(n, p);
+        }
+    }
+    gather_expect(&s->join.g, s->n_awaited);
+}
+
+struct cache_join *census_begin(struct call *c, enum census_question question, enum subscription_kind kind,
+                                const slice_t *names, uint32_t n_names)
+{
+    struct census *s = gather_new(c->n, &CENSUS, c);
+    s->table = &pubsub_of(c->n)->censuses;
+    s->question = question;
+    s->n_counts = n_names;
+    s->counts = xcalloc(n_names, sizeof *s->counts);
+    s->kind = kind;
+    for (uint32_t i = 0; i < n_names; i++) {
+        buf_put_bytes(&s->query, names[i]);
+    }
+    if (question != CENSUS_SUBSCRIBERS || reserve(s, s->query.len + n_names * sizeof *s->counts)) {
+        ask_self(c->n, s);
+    }
+    if (c->transaction == NULL && !has_failed(s)) {
+        ask_peers(c->n, s);
+    }
+    return &s->join;
+}
+
+static bool census_has_id(const struct map_node *node, const void *id)
+{
+    return CONTAINER_OF(node, struct census, by_id)->id == *(const uint64_t *)id;
+}
+
+bool census_on_answer(struct node *n, const struct node_peer *from, struct reader *r)
+{
+    struct censuses *table = &pubsub_of(n)->censuses;
+    uint64_t id = reader_u64(r);
+    struct map_node *node = map_find(&table->by_id, hash_u64(id), &id, census_has_id);
+    struct census *s = node != NULL ? CONTAINER_OF(node, struct census, by_id) : NULL;
+    table->overdue[from - n->peers] = 0;
+    for (uint32_t i = 0; s != NULL && i < s->n_awaited; i++) {
+        if (s->awaited[i].link == from->link) {
+            struct page *page = &s->awaited[i].page;
+            if (!merge_answer(s, page, r)) {
+                return false;
+            }
+            if (!page->is_last && !has_failed(s)) {
+                begin_query(n, s, page);
+                pubsub_send(n, &n->peers[s->awaited[i].slot]);
+                return true;
+            }
+            s->awaited[i] = s->awaited[--s->n_awaited];
+            gather_cancel(n, &s->join.g, 1);
+            return true;
+        }
+    }
+    return r->ok;
+}
+
+/* Returns the number of peers that the census no longer waits for. A node that is not linked is taken to have no
+ * subscribers: it is down, or about to close their connections. */
+static uint32_t give_up_on_peers(struct node *n, struct census *s)
+{
+    uint32_t before = s->n_awaited;
+    uint64_t until_ms = busy_extended_ms(
+        n, s->until_ms, s->question == CENSUS_RECEIVERS ? RECEIVERS_WAIT_MS : n->opt.request_timeout_ms);
+    for (uint32_t i = s->n_awaited; i-- > 0;) {
+        struct asked_peer asked = s->awaited[i];
+        bool linked = n->peers[asked.slot].link == asked.link;
+        if (linked && n->now_ms < until_ms) {
+            continue;
+        }
+        if (linked && s->question != CENSUS_RECEIVERS) {
+            gather_fail(&s->join.g, SLICE_LIT("-BUSY a node did not report its subscribers in time: retry\r\n"));
+        }
+        s->table->overdue[asked.slot] = asked.link;
+        s->awaited[i] = s->awaited[--s->n_awaited];
+    }
+    return before - s->n_awaited;
+}
+
+void censuses_cron(struct node *n)
+{
+    list_each_safe (it, &pubsub_of(n)->censuses.all) {
+        struct census *s = CONTAINER_OF(it, struct census, link);
+        gather_cancel(n, &s->join.g, give_up_on_peers(n, s));
+    }
+}

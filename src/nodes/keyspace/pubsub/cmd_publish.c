@@ -1,0 +1,147 @@
+/* Implements PUBLISH, SPUBLISH and PUBSUB.
+ *
+ * A publication is a write in the log of its database's group, or of its transaction's or script's group. Replicas do
+ * not know the subscribers, so its replicated reply is 0. That is what a script sees. For a client, its node replaces
+ * the reply with the result of a census. */
+#include "nodes/keyspace/pubsub/pubsub_state.h"
+
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/routing/route_command.h"
+#include "nodes/legacy/legacy.h"
+
+enum { MESSAGE_WORK = 500, MESSAGE_BYTE_WORK = 4 };
+
+#define CHANNEL_TOO_LONG_TEXT "a channel or pattern has %zu bytes, the most is %u: nothing was done"
+
+static enum subscription_kind kind_of(const struct command *cmd)
+{
+    return cmd->name[0] == 'S' ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL;
+}
+
+static bool message_is_valid(struct command_context *c, const struct version_limits *limits, const struct message *m)
+{
+    if (m->channel.len > limits->channel_bytes) {
+        return command_error(c, "LIMIT", CHANNEL_TOO_LONG_TEXT, m->channel.len, limits->channel_bytes);
+    }
+    if (m->payload.len > limits->element_bytes) {
+        return command_error(c, "LIMIT", "the message has %zu bytes, the most is %u: nothing was published",
+                             m->payload.len, limits->element_bytes);
+    }
+    return !channel_is_reserved(m->kind, m->channel) ||
+           command_error(c, "ERR", "only the nodes publish on '%.*s': nothing was published, choose another channel",
+                         shown_length(m->channel), (const char *)m->channel.ptr);
+}
+
+static void publish_command(struct command_context *c)
+{
+    struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2], false};
+    if (message_is_valid(c, command_limits(c), &m) &&
+        command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
+        message_backlog_add(c->run->n, c->run->g, &m, true);
+        resp_int(c->reply, 0);
+    }
+}
+
+static bool engine_is_available(struct call *c)
+{
+    if (!c->n->doors->use_engine) {
+        engine_refuse_unavailable(c);
+    }
+    return c->n->doors->use_engine;
+}
+
+static void handle_publish(struct call *c)
+{
+    struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2], false};
+    /* With write-back, an earlier write of the connection may be waiting for its key outside the client's queue. */
+    if (!engine_is_available(c) ||
+        !message_is_valid(&(struct command_context){.reply = c->reply}, doors_limits(c->n), &m) ||
+        !(c->n->opt.cache_back ? call_alone(c) : engine_may_split(c))) {
+        return;
+    }
+    struct engine_call e = engine_call_of(c);
+    e.any_group = true;
+    e.join = census_begin(c, CENSUS_RECEIVERS, m.kind, &m.channel, 1);
+    gather_expect(&e.join->g, 1);
+    engine_submit(c, &e);
+    gather_go(c->n, &e.join->g);
+}
+
+/* --- PUBSUB */
+
+enum { PUBSUB_CHANNELS, PUBSUB_SHARDCHANNELS, PUBSUB_NUMSUB, PUBSUB_SHARDNUMSUB, PUBSUB_NUMPAT, PUBSUB_HELP };
+static const struct subcommand_spec PUBSUB_SUBCOMMANDS[] = {
+    {"channels", -2}, {"shardchannels", -2}, {"numsub", -2}, {"shardnumsub", -2}, {"numpat", 2}, {"help", 2}, {0}};
+
+static void pubsub_help(struct call *c)
+{
+    static const char *const LINES[] = {
+        "CHANNELS [<pattern>]",
+        "    List the channels that have subscribers at any node.",
+        "NUMPAT",
+        "    Count the different patterns that have subscribers at any node.",
+        "NUMSUB [<channel> ...]",
+        "    Count the subscribers of each channel at all nodes, without those of patterns.",
+        "SHARDCHANNELS [<pattern>]",
+        "    List the shard channels that have subscribers at any node.",
+        "SHARDNUMSUB [<shardchannel> ...]",
+        "    Count the subscribers of each shard channel at all nodes.",
+    };
+    command_help(c->reply, "PUBSUB", LINES, sizeof LINES / sizeof LINES[0]);
+}
+
+static bool names_fit(struct call *c)
+{
+    for (uint32_t i = 2; i < c->argc; i++) {
+        if (c->argv[i].len > doors_limits(c->n)->channel_bytes) {
+            call_error(c, "LIMIT", CHANNEL_TOO_LONG_TEXT, c->argv[i].len, doors_limits(c->n)->channel_bytes);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void handle_pubsub(struct call *c)
+{
+    const slice_t any = SLICE_LIT("*");
+    int sub = command_subcommand(c->cmd, c->argv, c->argc, c->reply);
+    bool counts = sub == PUBSUB_NUMSUB || sub == PUBSUB_SHARDNUMSUB;
+    enum subscription_kind kind = sub == PUBSUB_NUMPAT                                       ? SUBSCRIPTION_PATTERN
+                                  : sub == PUBSUB_SHARDCHANNELS || sub == PUBSUB_SHARDNUMSUB ? SUBSCRIPTION_SHARD
+                                                                                             : SUBSCRIPTION_CHANNEL;
+    enum census_question question = counts                 ? CENSUS_SUBSCRIBERS
+                                    : sub == PUBSUB_NUMPAT ? CENSUS_NAME_COUNT
+                                                           : CENSUS_NAMES;
+    if (sub == PUBSUB_HELP) {
+        pubsub_help(c);
+    } else if (!counts && c->argc > 3) {
+        call_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try PUBSUB HELP.",
+                   shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
+    } else if (!engine_is_available(c) || !names_fit(c)) {
+        return;
+    } else if (counts && c->argc == 2) {
+        resp_array(c->reply, 0);
+    } else if (members_linked(c->n) < members_quorum(c->n)) {
+        route_no_leader(c->n, c->reply);
+    } else {
+        bool has_names = c->argc > 2;
+        gather_go(c->n,
+                  &census_begin(c, question, kind, has_names ? c->argv + 2 : &any, has_names ? c->argc - 2 : 1)->g);
+    }
+}
+
+static const struct command ROWS[] = {
+    {"PUBLISH", 3, KEY_WRITE | CMD_FAST, handle_publish, "pubsub",
+     "Sends a message to the subscribers of a channel at all nodes, and returns their number. In a transaction it "
+     "counts only those at this node, and in a script it returns 0.",
+     "channel message", "0.6.0", NO_NAMES, publish_command},
+    {"SPUBLISH", 3, KEY_WRITE | CMD_FAST, handle_publish, "pubsub",
+     "Sends a message to the subscribers of a shard channel, and replies as PUBLISH does.", "shardchannel message",
+     "0.6.0", NO_NAMES, publish_command},
+    {"PUBSUB", -2, CMD_MANY_BYTES, handle_pubsub, "pubsub", "Lists channels and counts subscribers, over all nodes.",
+     "<CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel ...]>",
+     "0.6.0", NO_NAMES, .subcommands = PUBSUB_SUBCOMMANDS},
+};
+const struct command_table publish_rows = COMMAND_TABLE(ROWS);

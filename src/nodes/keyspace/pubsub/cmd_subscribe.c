@@ -1,0 +1,158 @@
+/* Implements SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE and their UNSUBSCRIBE forms. They write nothing to the log. Messages do
+ * not wait for replies, so these commands run alone: a confirmation then precedes the messages that it announces. */
+#include "nodes/keyspace/pubsub/pubsub_state.h"
+
+#include "nodes/access/freshness.h"
+#include "nodes/doors/overload.h"
+#include "nodes/doors/sentinel.h"
+#include "nodes/legacy/legacy.h"
+
+static enum subscription_kind kind_of(const struct call *c)
+{
+    const char *name = c->cmd->name;
+    return name[0] == 'P'                                     ? SUBSCRIPTION_PATTERN
+           : name[0] == 'U' || strcmp(name, "SUBSCRIBE") == 0 ? SUBSCRIPTION_CHANNEL
+                                                              : SUBSCRIPTION_SHARD;
+}
+
+/* Appends a confirmation up to the count, which put_count() adds. `name` may be NULL. */
+static void begin_confirmation(struct call *c, const slice_t *name)
+{
+    char command[COMMAND_NAME_MAX + 1];
+    command_lower_name(c->cmd, command);
+    /* The confirmation counts as a message, so it is sent even after CLIENT REPLY OFF. */
+    conn_slot(c->conn, c->slot)->silent = false;
+    c->conn->proto < 3 ? resp_array(c->reply, 3) : resp_push(c->reply, 3);
+    resp_bulk_str(c->reply, command);
+    name != NULL ? resp_bulk(c->reply, *name) : resp_null(c->reply);
+}
+
+/* As in Redis, shard channels are counted apart from channels and patterns. */
+static void put_count(struct call *c, enum subscription_kind kind)
+{
+    const uint32_t *counts = c->conn->n_subscriptions;
+    resp_int(c->reply, kind == SUBSCRIPTION_SHARD ? counts[SUBSCRIPTION_SHARD]
+                                                  : counts[SUBSCRIPTION_CHANNEL] + counts[SUBSCRIPTION_PATTERN]);
+}
+
+static bool names_are_valid(struct call *c, enum subscription_kind kind)
+{
+    for (uint32_t i = 1; i < c->argc; i++) {
+        if (c->argv[i].len > doors_limits(c->n)->channel_bytes) {
+            call_error(c, "LIMIT", "a channel or pattern has %zu bytes, the most is %u: nothing was subscribed to",
+                       c->argv[i].len, doors_limits(c->n)->channel_bytes);
+            return false;
+        }
+        if (kind == SUBSCRIPTION_CHANNEL && consensus_is_bft(c->n->opt.protocol) &&
+            slice_eq(c->argv[i], SLICE_LIT(TRACK_CHANNEL))) {
+            call_error(c, "ERR",
+                       "there is no CLIENT TRACKING with CONSENSUS_TYPE=pbft, so " TRACK_CHANNEL
+                       " has no messages: read keys when you need them");
+            return false;
+        }
+    }
+    if (subscriptions_bytes(c->argv + 1, c->argc - 1) > client_memory_per_request(c->n)) {
+        call_error(c, "LIMIT",
+                   "the subscriptions need more memory than one client may use (CLIENT_MEMORY): nothing was "
+                   "subscribed to");
+        return false;
+    }
+    if (kind == SUBSCRIPTION_PATTERN && !subscriptions_have_room_for_patterns(c->n, c->argv + 1, c->argc - 1)) {
+        call_error(c, "LIMIT",
+                   "this node's patterns would take too long to match: nothing was subscribed to, use fewer patterns, "
+                   "or ones whose only wildcard is one *");
+        return false;
+    }
+    return true;
+}
+
+/* Returns true if the subscriptions must wait for the feed. Sentinel clients subscribe to patterns such as *, which
+ * must also work without the feed: in an older cluster, and on a node that is down and will close the connection. */
+static bool needs_feed(struct call *c, enum subscription_kind kind)
+{
+    bool needed = false;
+    for (uint32_t i = 1; i < c->argc && !needed; i++) {
+        bool sentinel = kind == SUBSCRIPTION_PATTERN && sentinel_event(c->argv[i], true);
+        needed =
+            sentinel ? c->n->doors->use_engine && sentinel_is_master(c->n) : !channel_is_reserved(kind, c->argv[i]);
+    }
+    return needed;
+}
+
+/* Returns true if the feed is ready. Otherwise the call waits, or has an error. */
+static bool await_feed(struct call *c)
+{
+    struct node *n = c->n;
+    if (n->doors->use_engine) {
+        feed_want(n);
+    } else if (freshness_use(n)) {
+        call_error(c, "ERR", "%s", engine_unavailable_text(n));
+        return false;
+    }
+    if (feed_is_ready(n)) {
+        return true;
+    }
+    if (!subscriptions_wait(c)) {
+        /* Libraries subscribe again after they have reconnected, but few do after an error. */
+        route_no_leader(n, c->reply);
+        conn_close(n, c->conn);
+    }
+    return false;
+}
+
+static void handle_subscribe(struct call *c)
+{
+    enum subscription_kind kind = kind_of(c);
+    if (!names_are_valid(c, kind) || (needs_feed(c, kind) && !await_feed(c))) {
+        return;
+    }
+    for (uint32_t i = 1; i < c->argc; i++) {
+        subscriptions_add(c->n, c->conn, kind, c->argv[i]);
+        begin_confirmation(c, &c->argv[i]);
+        put_count(c, kind);
+    }
+    sentinel_check_subscriber(c->n, c->conn);
+}
+
+static void unsubscribe(struct call *c, enum subscription_kind kind, slice_t name)
+{
+    begin_confirmation(c, &name);
+    subscriptions_remove(c->n, c->conn, kind, name);
+    put_count(c, kind);
+}
+
+static void handle_unsubscribe(struct call *c)
+{
+    enum subscription_kind kind = kind_of(c);
+    for (uint32_t i = 1; i < c->argc; i++) {
+        unsubscribe(c, kind, c->argv[i]);
+    }
+    while (c->argc == 1 && c->conn->n_subscriptions[kind] > 0) {
+        unsubscribe(c, kind, subscriptions_oldest(c->conn, kind));
+    }
+    if (c->reply->len == 0) {
+        begin_confirmation(c, NULL);
+        put_count(c, kind);
+    }
+}
+
+#define SUBSCRIBES (CMD_FAST | CMD_ALONE | CMD_SUBSCRIBED_OK | CMD_MANY_BYTES)
+
+static const struct command ROWS[] = {
+    {"SUBSCRIBE", -2, SUBSCRIBES, handle_subscribe, "pubsub",
+     "Receives the messages that are published to these channels, at any node and in any database.",
+     "channel [channel ...]", "0.3.0", NO_NAMES},
+    {"UNSUBSCRIBE", -1, SUBSCRIBES, handle_unsubscribe, "pubsub", "Unsubscribes from these channels, or from all.",
+     "[channel [channel ...]]", "0.3.0", NO_NAMES},
+    {"PSUBSCRIBE", -2, SUBSCRIBES, handle_subscribe, "pubsub",
+     "Receives the messages of all channels that match these glob patterns.", "pattern [pattern ...]", "0.4.0",
+     NO_NAMES},
+    {"PUNSUBSCRIBE", -1, SUBSCRIBES, handle_unsubscribe, "pubsub", "Unsubscribes from these patterns, or from all.",
+     "[pattern [pattern ...]]", "0.4.0", NO_NAMES},
+    {"SSUBSCRIBE", -2, SUBSCRIBES, handle_subscribe, "pubsub",
+     "Receives the messages that SPUBLISH sends to these shard channels, at any node.",
+     "shardchannel [shardchannel ...]", "0.6.0", NO_NAMES},
+    {"SUNSUBSCRIBE", -1, SUBSCRIBES, handle_unsubscribe, "pubsub",
+     "Unsubscribes from these shard channels, or from all.", "[shardchannel [shardchannel ...]]", "0.6.0", NO_NAMES},
+};
+const struct command_table subscribe_rows = COMMAND_TABLE(ROWS);

@@ -1,0 +1,96 @@
+/* Passes the node's events on to the parts of pub/sub (pubsub.h). */
+#include "nodes/keyspace/pubsub/pubsub_state.h"
+
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+struct pubsub *pubsub_new(const struct node *n)
+{
+    struct pubsub *p = xcalloc(1, sizeof *p);
+    p->backlogs = xcalloc(n->opt.groups, sizeof *p->backlogs);
+    subscriptions_init(&p->subscriptions);
+    feed_init(&p->feed, n->opt.groups);
+    censuses_init(&p->censuses);
+    return p;
+}
+
+void pubsub_free(struct node *n)
+{
+    struct pubsub *p = pubsub_of(n);
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        message_backlog_reset(n, i);
+    }
+    subscriptions_fini(&p->subscriptions);
+    feed_fini(&p->feed, n->opt.groups);
+    map_fini(&p->censuses.by_id);
+    buf_fini(&p->censuses.own_query);
+    buf_fini(&p->outgoing);
+    free(p->backlogs);
+    free(p);
+}
+
+void pubsub_turn(struct node *n)
+{
+    feed_turn(n);
+    if (!list_empty(&pubsub_of(n)->subscriptions.waiting) && feed_is_ready(n)) {
+        subscriptions_resume_waiting(n);
+    }
+}
+
+bool pubsub_has_pending_work(const struct node *n)
+{
+    return pubsub_of(n)->feed.has_pending_work;
+}
+
+void pubsub_cron(struct node *n)
+{
+    feed_cron(n);
+    message_backlogs_expire(n, 2 * feed_timeout_ms(n));
+    censuses_cron(n);
+    subscriptions_resume_waiting(n);
+}
+
+void pubsub_entries_applied(struct node *n, struct node_group *g)
+{
+    if (n->doors != NULL) {
+        message_backlog_open(n, g);
+    }
+}
+
+void pubsub_replica_reset(struct node *n, struct node_group *g)
+{
+    if (n->doors != NULL) {
+        message_backlog_reset(n, g->id);
+    }
+}
+
+struct buf *pubsub_begin(struct node *n, enum pubsub_peer_kind kind)
+{
+    struct buf *out = &pubsub_of(n)->outgoing;
+    door_buf_used(out);
+    buf_put_u8(out, (uint8_t)kind);
+    return out;
+}
+
+void pubsub_send(struct node *n, struct node_peer *to)
+{
+    if (to != NULL && peer_linked(to)) {
+        links_send(n, to, &(struct peer_msg){.kind = PEER_PUBSUB, .u.pubsub = {buf_slice(&pubsub_of(n)->outgoing)}});
+    }
+}
+
+void pubsub_on_peer(struct node *n, struct node_peer *from, slice_t payload)
+{
+    struct reader r = reader_of(payload);
+    uint8_t kind = reader_u8(&r);
+    /* Under PBFT a peer may be faulty, so each node takes the messages from its own replica. */
+    bool fetches = !consensus_is_bft(n->opt.protocol);
+    bool valid = (kind == PUBSUB_FETCH && fetches && feed_on_fetch(n, from, &r)) ||
+                 (kind == PUBSUB_MESSAGES && fetches && feed_on_messages(n, &r)) ||
+                 (kind == PUBSUB_QUERY && census_on_query(n, from, &r)) ||
+                 (kind == PUBSUB_ANSWER && census_on_answer(n, from, &r));
+    if (!valid) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+    }
+}

@@ -1,0 +1,34 @@
+/* A node's state for pub/sub. None of it is replicated. */
+#ifndef SYN_NODES_KEYSPACE_PUBSUB_PUBSUB_STATE_H
+#define SYN_NODES_KEYSPACE_PUBSUB_PUBSUB_STATE_H
+
+#include "nodes/keyspace/pubsub/message_backlog.h"
+#include "nodes/keyspace/pubsub/census.h"
+#include "nodes/keyspace/pubsub/feed.h"
+#include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/keyspace/pubsub/subscriptions.h"
+
+struct pubsub {
+    struct subscriptions subscriptions;
+    struct message_backlog *backlogs;         /* one for each group */
+    uint64_t backlog_bytes[BACKLOG_ACCOUNTS]; /* the size of all of them */
+    struct feed feed;
+    struct censuses censuses;
+    struct buf outgoing; /* the message to a peer that is being built */
+};
+
+static inline struct pubsub *pubsub_of(const struct node *n)
+{
+    return n->doors->pubsub;
+}
+
+/* The first byte of a PEER_PUBSUB payload (docs/internals/pubsub.md, "Formats"). */
+enum pubsub_peer_kind { PUBSUB_FETCH = 1, PUBSUB_MESSAGES, PUBSUB_QUERY, PUBSUB_ANSWER };
+
+/* Starts a message to a peer, and returns the buffer to which the caller appends the rest of it. */
+struct buf *pubsub_begin(struct node *n, enum pubsub_peer_kind kind);
+
+/* Sends the message that was begun last. It is dropped if the peer is NULL or not linked. */
+void pubsub_send(struct node *n, struct node_peer *to);
+
+#endif

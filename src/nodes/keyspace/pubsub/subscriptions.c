@@ -1,0 +1,460 @@
+/* Implements the table of subscriptions (subscriptions.h). Its memory counts against CLIENT_MEMORY. */
+#include "nodes/keyspace/pubsub/pubsub_state.h"
+
+#include "nodes/access/accounts.h"
+#include "nodes/doors/admission.h"
+#include "nodes/doors/sentinel.h"
+#include "utils/alloc.h"
+#include "utils/glob.h"
+#include "utils/hash.h"
+
+#include <stdlib.h>
+
+enum {
+    STEP_WORK = 64, /* the work of a lookup, or of visiting one subscriber or pattern */
+    LISTING_STEP_WORK = 16,
+};
+
+/* A channel, a shard channel or a pattern that has subscribers. */
+struct channel {
+    struct map_node by_name;
+    struct list link;
+    struct list subscriptions;
+    uint64_t number; /* ascends in the order of creation */
+    enum subscription_kind kind;
+    bool fed;      /* its messages come from the feed */
+    bool sentinel; /* it is, or matches, a channel of Redis Sentinel */
+    uint32_t count;
+    uint32_t len;
+    uint8_t name[];
+};
+
+struct subscription {
+    struct map_node by_pair;
+    struct list of_channel, of_conn;
+    struct channel *channel;
+    struct conn *conn;
+};
+
+/* A connection has this from its first SUBSCRIBE until it closes or is reset. */
+struct subscriber {
+    struct list link;
+    struct list waiting;
+    struct conn *conn;
+    struct list subscriptions[SUBSCRIPTION_KINDS];
+    uint32_t n_fed;
+    uint64_t wait_until_ms; /* 0 if no SUBSCRIBE is waiting */
+};
+
+static struct subscriptions *table_of(const struct node *n)
+{
+    return &pubsub_of(n)->subscriptions;
+}
+
+void subscriptions_init(struct subscriptions *s)
+{
+    for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
+        map_init(&s->channels[kind]);
+        list_init(&s->channel_lists[kind]);
+    }
+    map_init(&s->by_pair);
+    list_init(&s->subscribers);
+    list_init(&s->waiting);
+}
+
+void subscriptions_fini(struct subscriptions *s)
+{
+    for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
+        map_fini(&s->channels[kind]);
+    }
+    map_fini(&s->by_pair);
+    buf_fini(&s->encoded);
+}
+
+bool channel_is_reserved(enum subscription_kind kind, slice_t name)
+{
+    return kind == SUBSCRIPTION_CHANNEL && (slice_eq(name, SLICE_LIT(TRACK_CHANNEL)) || sentinel_event(name, false));
+}
+
+/* --- Looking up */
+
+static slice_t name_of(const struct channel *ch)
+{
+    return slice_of(ch->name, ch->len);
+}
+
+static bool channel_has_name(const struct map_node *node, const void *name)
+{
+    return slice_eq(name_of(CONTAINER_OF(node, struct channel, by_name)), *(const slice_t *)name);
+}
+
+static struct channel *find_channel(const struct node *n, enum subscription_kind kind, slice_t name)
+{
+    struct map_node *node =
+        map_find(&table_of(n)->channels[kind], hash_bytes(n->hash_key, name), &name, channel_has_name);
+    return node != NULL ? CONTAINER_OF(node, struct channel, by_name) : NULL;
+}
+
+static uint64_t pair_hash(const struct conn *c, const struct channel *ch)
+{
+    return hash_u64(ch->by_name.hash ^ c->id);
+}
+
+struct pair {
+    const struct conn *conn;
+    const struct channel *channel;
+};
+
+static bool subscription_has_pair(const struct map_node *node, const void *key)
+{
+    const struct subscription *s = CONTAINER_OF(node, struct subscription, by_pair);
+    const struct pair *pair = key;
+    return s->conn == pair->conn && s->channel == pair->channel;
+}
+
+static struct subscription *find_subscription(const struct node *n, const struct conn *c, const struct channel *ch)
+{
+    struct map_node *node =
+        ch != NULL ? map_find(&table_of(n)->by_pair, pair_hash(c, ch), &(struct pair){c, ch}, subscription_has_pair)
+                   : NULL;
+    return node != NULL ? CONTAINER_OF(node, struct subscription, by_pair) : NULL;
+}
+
+bool subscriptions_include(struct node *n, const struct conn *c, slice_t channel)
+{
+    return find_subscription(n, c, find_channel(n, SUBSCRIPTION_CHANNEL, channel)) != NULL;
+}
+
+slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind)
+{
+    return name_of(CONTAINER_OF(c->subscriber->subscriptions[kind].next, struct subscription, of_conn)->channel);
+}
+
+/* --- Subscribing and unsubscribing */
+
+/* Returns the most work that matching a channel of LIMIT_PATTERN_POSITIONS bytes against the pattern can take. */
+static uint64_t pattern_work(slice_t pattern)
+{
+    return STEP_WORK + pattern.len + glob_repeated_bytes(pattern) * LIMIT_PATTERN_POSITIONS;
+}
+
+bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *patterns, uint32_t count)
+{
+    uint64_t work = table_of(n)->pattern_work;
+    for (uint32_t i = 0; i < count; i++) {
+        work += find_channel(n, SUBSCRIPTION_PATTERN, patterns[i]) == NULL ? pattern_work(patterns[i]) : 0;
+    }
+    return work <= LIMIT_PATTERN_WORK;
+}
+
+static struct subscriber *subscriber_of(struct node *n, struct conn *c)
+{
+    if (c->subscriber == NULL) {
+        struct subscriber *s = c->subscriber = xcalloc(1, sizeof *s);
+        s->conn = c;
+        list_init(&s->waiting);
+        for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
+            list_init(&s->subscriptions[kind]);
+        }
+        list_push_back(&table_of(n)->subscribers, &s->link);
+    }
+    return c->subscriber;
+}
+
+static struct channel *add_channel(struct node *n, enum subscription_kind kind, slice_t name)
+{
+    struct channel *ch = xmalloc(sizeof *ch + name.len);
+    *ch = (struct channel){.number = ++table_of(n)->channels_created,
+                           .kind = kind,
+                           .fed = !channel_is_reserved(kind, name),
+                           .sentinel = kind != SUBSCRIPTION_SHARD && sentinel_event(name, kind == SUBSCRIPTION_PATTERN),
+                           .len = (uint32_t)name.len};
+    if (name.len > 0) {
+        memcpy(ch->name, name.ptr, name.len);
+    }
+    table_of(n)->pattern_work += kind == SUBSCRIPTION_PATTERN ? pattern_work(name) : 0;
+    list_init(&ch->subscriptions);
+    list_push_back(&table_of(n)->channel_lists[kind], &ch->link);
+    map_insert(&table_of(n)->channels[kind], &ch->by_name, hash_bytes(n->hash_key, name));
+    return ch;
+}
+
+uint64_t subscriptions_bytes(const slice_t *names, uint32_t count)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += sizeof(struct subscription) + sizeof(struct channel) + names[i].len;
+    }
+    return bytes;
+}
+
+/* Updates all counts for a subscription that is added (1) or removed (-1). */
+static void count_subscription(struct node *n, const struct subscription *s, int change)
+{
+    struct channel *ch = s->channel;
+    struct conn *c = s->conn;
+    ch->count += (uint32_t)change;
+    c->n_subscriptions[ch->kind] += (uint32_t)change;
+    c->n_sentinel_subscriptions += ch->sentinel ? (uint32_t)change : 0;
+    c->subscriber->n_fed += ch->fed ? (uint32_t)change : 0;
+    table_of(n)->n_fed += ch->fed ? (uint64_t)change : 0;
+    slice_t name = name_of(ch);
+    int64_t bytes = (int64_t)subscriptions_bytes(&name, 1);
+    conn_holds_long(n, c, change > 0 ? bytes : -bytes);
+}
+
+void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
+{
+    struct subscriber *subscriber = subscriber_of(n, c);
+    struct channel *ch = find_channel(n, kind, name);
+    subscriber->wait_until_ms = 0;
+    if (find_subscription(n, c, ch) == NULL) {
+        struct subscription *s = xmalloc(sizeof *s);
+        *s = (struct subscription){.channel = ch != NULL ? ch : add_channel(n, kind, name), .conn = c};
+        map_insert(&table_of(n)->by_pair, &s->by_pair, pair_hash(c, s->channel));
+        list_push_back(&s->channel->subscriptions, &s->of_channel);
+        list_push_back(&subscriber->subscriptions[kind], &s->of_conn);
+        count_subscription(n, s, 1);
+    }
+}
+
+static void free_subscription(struct node *n, struct subscription *s)
+{
+    struct channel *ch = s->channel;
+    count_subscription(n, s, -1);
+    map_remove(&table_of(n)->by_pair, &s->by_pair);
+    list_remove(&s->of_channel);
+    list_remove(&s->of_conn);
+    free(s);
+    if (ch->count == 0) {
+        table_of(n)->pattern_work -= ch->kind == SUBSCRIPTION_PATTERN ? pattern_work(name_of(ch)) : 0;
+        map_remove(&table_of(n)->channels[ch->kind], &ch->by_name);
+        list_remove(&ch->link);
+        free(ch);
+    }
+}
+
+void subscriptions_remove(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
+{
+    struct subscription *s = find_subscription(n, c, find_channel(n, kind, name));
+    if (s != NULL) {
+        free_subscription(n, s);
+    }
+}
+
+void subscriptions_end(struct node *n, struct conn *c)
+{
+    struct subscriber *s = c->subscriber;
+    if (s == NULL) {
+        return;
+    }
+    for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
+        list_each_safe (it, &s->subscriptions[kind]) {
+            free_subscription(n, CONTAINER_OF(it, struct subscription, of_conn));
+        }
+    }
+    list_remove(&s->link);
+    list_remove(&s->waiting);
+    free(s);
+    c->subscriber = NULL;
+}
+
+bool subscriptions_wait(struct call *c)
+{
+    struct subscriber *s = subscriber_of(c->n, c->conn);
+    s->wait_until_ms = s->wait_until_ms != 0 ? s->wait_until_ms : c->n->now_ms + feed_timeout_ms(c->n);
+    if (c->n->now_ms >= busy_extended_ms(c->n, s->wait_until_ms, feed_timeout_ms(c->n))) {
+        return false;
+    }
+    list_remove(&s->waiting);
+    list_push_back(&table_of(c->n)->waiting, &s->waiting);
+    c->conn->alone = false; /* Otherwise the connection would be resumed as soon as it has no unanswered command. */
+    c->again = true;
+    return true;
+}
+
+void subscriptions_resume_waiting(struct node *n)
+{
+    list_each_safe (it, &table_of(n)->waiting) {
+        struct conn *c = CONTAINER_OF(it, struct subscriber, waiting)->conn;
+        list_remove(it);
+        c->retry = false;
+        conn_resume(n, c);
+    }
+}
+
+/* --- Closing subscribers. A graceful close could wait for a blocked command, while messages are lost unnoticed. */
+
+void subscriptions_close_fed(struct node *n, const char *why)
+{
+    uint64_t closed = 0;
+    list_each (it, &table_of(n)->subscribers) {
+        const struct subscriber *s = CONTAINER_OF(it, struct subscriber, link);
+        if (s->n_fed > 0 && s->conn->close_ms == 0) {
+            conn_end(n, s->conn);
+            closed++;
+        }
+    }
+    if (closed > 0) {
+        node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED), "closing %llu subscribers, which may miss messages: %s",
+                 (unsigned long long)closed, why);
+    }
+}
+
+bool subscriptions_are_allowed(const struct conn *c)
+{
+    bool allowed = true;
+    for (int kind = 0; c->subscriber != NULL && c->account != NULL && kind < SUBSCRIPTION_KINDS; kind++) {
+        list_each (it, &c->subscriber->subscriptions[kind]) {
+            slice_t name = name_of(CONTAINER_OF(it, struct subscription, of_conn)->channel);
+            allowed = allowed && access_rights_allow_channel(&c->account->rights, name, kind == SUBSCRIPTION_PATTERN);
+        }
+    }
+    return allowed;
+}
+
+uint64_t subscriptions_output_limit(const struct conn *c)
+{
+    return c->subscriber != NULL && c->subscriber->n_fed > 0 ? LIMIT_SUBSCRIBER_BYTES
+           : c->was_notified                                 ? LIMIT_NOTIFIED_BYTES
+                                                             : LIMIT_OUTPUT_BYTES;
+}
+
+/* --- Delivering */
+
+struct delivery {
+    const struct message *message;
+    bool from_feed;
+    uint64_t bytes; /* that were added to the output of connections */
+    uint64_t steps;
+};
+
+static void encode(struct buf *out, const struct channel *ch, const struct message *m)
+{
+    static const char *const NAMES[SUBSCRIPTION_KINDS] = {"message", "pmessage", "smessage"};
+    resp_push(out, ch->kind == SUBSCRIPTION_PATTERN ? 4 : 3);
+    resp_bulk_str(out, NAMES[ch->kind]);
+    if (ch->kind == SUBSCRIPTION_PATTERN) {
+        resp_bulk(out, name_of(ch));
+    }
+    resp_bulk(out, m->channel);
+    resp_bulk(out, m->payload);
+}
+
+static void deliver_to_channel(struct node *n, const struct channel *ch, struct delivery *d)
+{
+    struct buf *encoded = &table_of(n)->encoded;
+    encode(encoded, ch, d->message);
+    list_each (it, &ch->subscriptions) {
+        struct conn *c = CONTAINER_OF(it, struct subscription, of_channel)->conn;
+        d->steps++;
+        if (c->close_ms != 0) {
+            continue;
+        }
+        if (d->from_feed && !(c->authenticated && admission_allows_push(n, c))) {
+            conn_end(n, c);
+            continue;
+        }
+        encoded->ptr[0] = c->proto < 3 ? '*' : '>';
+        conn_notify(n, c, buf_slice(encoded));
+        d->bytes += encoded->len;
+    }
+    door_buf_used(encoded);
+}
+
+static uint64_t deliver(struct node *n, const struct message *m, bool from_feed)
+{
+    struct delivery d = {.message = m, .from_feed = from_feed, .steps = 1};
+    const struct channel *named = find_channel(n, m->kind, m->channel);
+    uint64_t matching_work = 0;
+    if (named != NULL) {
+        deliver_to_channel(n, named, &d);
+    }
+    if (m->kind == SUBSCRIPTION_CHANNEL) {
+        list_each (it, &table_of(n)->channel_lists[SUBSCRIPTION_PATTERN]) {
+            const struct channel *pattern = CONTAINER_OF(it, struct channel, link);
+            matching_work += STEP_WORK + (uint64_t)pattern->len * m->channel.len / 4;
+            if (glob_match(name_of(pattern), m->channel)) {
+                deliver_to_channel(n, pattern, &d);
+            }
+        }
+    }
+    return d.bytes + d.steps * STEP_WORK + matching_work;
+}
+
+uint64_t subscriptions_deliver(struct node *n, const struct message *m)
+{
+    return deliver(n, m, true);
+}
+
+void subscriptions_publish_here(struct node *n, const char *channel, const char *payload)
+{
+    deliver(n, &(struct message){SUBSCRIPTION_CHANNEL, slice_str(channel), slice_str(payload), false}, false);
+}
+
+/* --- Counting */
+
+uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_t name, bool patterns)
+{
+    const struct channel *named = find_channel(n, kind, name);
+    uint64_t count = named != NULL ? named->count : 0;
+    if (patterns) {
+        list_each (it, &table_of(n)->channel_lists[SUBSCRIPTION_PATTERN]) {
+            const struct channel *pattern = CONTAINER_OF(it, struct channel, link);
+            count += glob_match(name_of(pattern), name) ? pattern->count : 0;
+        }
+    }
+    return count;
+}
+
+enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, uint64_t *cursor,
+                                       size_t max_bytes, struct buf *out)
+{
+    struct subscriptions *table = table_of(n);
+    if (table->listing_turn != n->turn_no) {
+        table->listing_turn = n->turn_no;
+        table->listing_work = 0;
+    }
+    if (table->listing_work > LIMIT_LISTING_WORK) {
+        return LISTING_BUSY;
+    }
+    uint64_t work_max = table->listing_work + LIMIT_LISTING_WORK, repeated = glob_repeated_bytes(pattern);
+    list_each (it, &table->channel_lists[kind]) {
+        const struct channel *ch = CONTAINER_OF(it, struct channel, link);
+        slice_t name = name_of(ch);
+        table->listing_work += LISTING_STEP_WORK;
+        if (ch->number <= *cursor) {
+            continue;
+        }
+        table->listing_work += pattern.len + repeated * name.len;
+        if (table->listing_work > work_max) {
+            return LISTING_TOO_LARGE;
+        }
+        if (!glob_match(pattern, name)) {
+            continue;
+        }
+        if (out->len + sizeof(uint32_t) + name.len > max_bytes) {
+            *cursor = ch->number - 1;
+            return LISTING_CONTINUES;
+        }
+        buf_put_bytes(out, name);
+    }
+    return LISTING_COMPLETE;
+}
+
+void subscriptions_info_clients(const struct node *n, struct buf *out)
+{
+    uint64_t count = 0;
+    list_each (it, &table_of(n)->subscribers) {
+        count += conn_is_subscriber(CONTAINER_OF(it, struct subscriber, link)->conn);
+    }
+    buf_printf(out, "pubsub_clients:%llu\r\n", (unsigned long long)count);
+}
+
+void subscriptions_info_stats(const struct node *n, struct buf *out)
+{
+    const struct map *channels = table_of(n)->channels;
+    buf_printf(out, "pubsub_channels:%zu\r\npubsub_patterns:%zu\r\npubsubshard_channels:%zu\r\n",
+               channels[SUBSCRIPTION_CHANNEL].count, channels[SUBSCRIPTION_PATTERN].count,
+               channels[SUBSCRIPTION_SHARD].count);
+}

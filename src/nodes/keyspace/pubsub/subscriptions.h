@@ -1,0 +1,71 @@
+/* The subscriptions of this node's connections, and the delivery of messages to them. Other nodes do not know them. */
+#ifndef SYN_NODES_KEYSPACE_PUBSUB_SUBSCRIPTIONS_H
+#define SYN_NODES_KEYSPACE_PUBSUB_SUBSCRIPTIONS_H
+
+#include "nodes/keyspace/pubsub/message_backlog.h"
+
+struct subscriptions {
+    struct map channels[SUBSCRIPTION_KINDS];       /* the channels or patterns that have subscribers, by name */
+    struct list channel_lists[SUBSCRIPTION_KINDS]; /* the channels or patterns in the order of their creation */
+    struct map by_pair;                            /* all subscriptions, by connection and channel */
+    struct list subscribers;                       /* the connections that have a struct subscriber */
+    struct list waiting;                           /* those among them that wait for the feed */
+    uint64_t n_fed;                                /* the number of subscriptions that depend on the feed */
+    uint64_t pattern_work; /* the most work that matching one channel against all patterns can take */
+    uint64_t listing_work; /* the work of subscriptions_list in the turn listing_turn */
+    uint64_t listing_turn;
+    uint64_t channels_created;
+    struct buf encoded; /* the message that is being delivered */
+};
+
+void subscriptions_init(struct subscriptions *s);
+void subscriptions_fini(struct subscriptions *s);
+
+/* Returns true for a channel on which only the node itself publishes: TRACK_CHANNEL and those of Redis Sentinel. */
+bool channel_is_reserved(enum subscription_kind kind, slice_t name);
+
+/* Returns true if the node can add these patterns and still match a message against all patterns in bounded time. */
+bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *patterns, uint32_t count);
+
+/* Each of these does nothing if the connection already is, or is not, subscribed. */
+void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name);
+void subscriptions_remove(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name);
+
+/* Returns the name of the connection's oldest subscription of a kind, of which it must have one. The name is valid
+ * until that subscription is removed. */
+slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind);
+
+/* Returns what subscriptions to these names count towards CLIENT_MEMORY. Each pays for its channel in full. */
+uint64_t subscriptions_bytes(const slice_t *names, uint32_t count);
+
+/* Pauses the call until the feed is ready or a while has passed, and then runs it again. Returns false instead if the
+ * connection has waited for feed_timeout_ms() since subscriptions_add() was last called for it. */
+bool subscriptions_wait(struct call *c);
+
+/* Resumes all calls that subscriptions_wait() has paused. */
+void subscriptions_resume_waiting(struct node *n);
+
+/* Sends a message from the feed to its subscribers. Returns the work that this took, in units of a copied byte. */
+uint64_t subscriptions_deliver(struct node *n, const struct message *m);
+
+/* Closes the connections that depend on the feed, because they may miss messages, and logs the reason. */
+void subscriptions_close_fed(struct node *n, const char *why);
+
+/* Returns the number of subscribers of a channel. With `patterns`, each subscription to a matching pattern counts too.
+ */
+uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_t name, bool patterns);
+
+/* The outcome of subscriptions_list. The values are sent to peers. */
+enum listing_status {
+    LISTING_TOO_LARGE, /* Matching the names exceeds LIMIT_LISTING_WORK, or they do not fit into the answer. */
+    LISTING_COMPLETE,
+    LISTING_BUSY,      /* Earlier listings of this turn have together exceeded LIMIT_LISTING_WORK. */
+    LISTING_CONTINUES, /* There are more names after the cursor. */
+};
+
+/* Appends the names of a kind that have subscribers and match `pattern`, each with a length prefix. It starts after
+ * *cursor, which is 0 at first, and advances it. `out` does not grow beyond max_bytes. */
+enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, uint64_t *cursor,
+                                       size_t max_bytes, struct buf *out);
+
+#endif

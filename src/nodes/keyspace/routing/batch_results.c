@@ -1,0 +1,314 @@
+/* Handles the reply to a batch: delivers the result of each unit, or returns the unit to its client's queue. */
+#include "nodes/keyspace/routing/client_queue_internal.h"
+
+#include "nodes/doors/transaction.h"
+#include "nodes/keyspace/engine/line_command.h"
+#include "nodes/keyspace/engine/scripting.h"
+#include "nodes/keyspace/routing/stream_fetch.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static void return_unit(struct pending_unit *u)
+{
+    u->bytes[0] &= (uint8_t)~UNIT_LINE;
+    list_push_back(&u->queue->returned, &u->link);
+    change_work(u->queue, (int64_t)unit_work(u));
+    client_queue_unit_landed(u->queue);
+}
+
+static void finish_unit(struct pending_unit *u)
+{
+    struct client_queue *q = u->queue;
+    q->passed_over = false;
+    pending_unit_free(u);
+    client_queue_unit_landed(q);
+}
+
+static void send_error(struct node *n, const struct pending_unit *u, struct reply error)
+{
+    if (u->route.done != NULL) {
+        u->route.done(n, u->route.arg, error);
+    } else if (u->route.transaction != NULL) {
+        transaction_finish(u->route.transaction, error, false);
+    } else {
+        doors_cache_reply(n, u->route.cookie, error.bytes);
+    }
+}
+
+static struct unit unit_of(const struct pending_unit *u)
+{
+    struct unit unit;
+    unit_decode(slice_of(u->bytes, u->len), &unit);
+    return unit;
+}
+
+/* Returns true if the batch may have been refused only because other units in it need space on disk or in memory. */
+static bool refused_for_others(const struct open_batch *b, const struct pending_unit *u, struct reply error)
+{
+    enum error_word word;
+    bool others = u->route.reads_only ? b->class != CLASS_READS : u->route.frees && !(b->flags & BATCH_FREES);
+    return others && !u->route.needs_log && error.kind == REPLY_REFUSED && error_find(error.bytes, &word) &&
+           (word == ERROR_FULL || word == ERROR_BUSY);
+}
+
+/* Handles a unit whose request has failed. */
+static void fail_unit(struct node *n, const struct open_batch *b, struct pending_unit *u, struct reply error)
+{
+    struct buf no_leader = {0};
+    struct unit unit = unit_of(u);
+    bool uncertain = error.kind == REPLY_UNCERTAIN;
+    if (refused_for_others(b, u, error)) {
+        if (unit.flags & UNIT_LINE) {
+            line_write_failed(n, b->group, &unit, false);
+        }
+        u->queue->refused = true;
+        return_unit(u);
+        return;
+    }
+    if (uncertain && u->route.reads_only) {
+        route_no_leader(n, &no_leader);
+        error = (struct reply){REPLY_REFUSED, buf_slice(&no_leader)};
+    }
+    if (unit.flags & UNIT_LINE && uncertain) {
+        line_write_notify(n, &unit, 0);
+    }
+    send_error(n, u, error);
+    if (unit.flags & UNIT_LINE) {
+        line_write_failed(n, b->group, &unit, uncertain);
+    }
+    buf_fini(&no_leader);
+    finish_unit(u);
+}
+
+/* Tracks the keys that a unit has read. The units of an MGET are tracked after the last one, so that an invalidation
+ * does not precede their common reply. Each keeps its own index, because a large MGET is read in several batches. */
+static void track_unit(struct node *n, const struct pending_unit *u, slice_t keys, uint64_t index, uint64_t slot)
+{
+    struct client_queue *q = u->queue;
+    struct conn *c = conn_find(n, q->conn);
+    buf_put_u64(&q->keys_read, index);
+    buf_put_bytes(&q->keys_read, keys);
+    if (u->route.followers > 0) {
+        return;
+    }
+    bool fetched_first = has_ask(&u->route) && u->route.reads_only && !n->opt.cache_back;
+    for (struct reader r = reader_of(buf_slice(&q->keys_read)); c != NULL && reader_left(&r) > 0;) {
+        uint64_t read_at = reader_u64(&r);
+        slice_t read = reader_bytes(&r);
+        track_unsent_keys(n, c, slot, read);
+        (fetched_first ? track_copied_keys : track_keys_read)(n, c, read, read_at);
+    }
+    buf_fini(&q->keys_read);
+}
+
+/* Returns the last reply slot that the unit fills, or 0 if no client waits for it. */
+static uint64_t last_slot_of(struct node *n, const struct pending_unit *u)
+{
+    const struct transaction *t = u->route.transaction;
+    if (t != NULL) {
+        return t->first + t->commands - 1;
+    }
+    const struct cache_ask *ask = has_ask(&u->route) ? cache_ask_find(cache_doors(n), u->route.cookie) : NULL;
+    return ask != NULL ? ask->slot : 0;
+}
+
+static void deliver_result(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index)
+{
+    struct client_queue *q = u->queue;
+    bool tracks = result->keys_read.len > 0 || q->keys_read.len > 0;
+    uint64_t slot = tracks ? last_slot_of(n, u) : 0;
+    q->progress_ms = n->now_ms;
+    if (result->status == UNIT_REFUSED) {
+        send_error(n, u, (struct reply){REPLY_REFUSED, result->body});
+    } else if (u->route.done != NULL) {
+        u->route.done(n, u->route.arg, reply_result(result->body));
+    } else if (u->route.transaction != NULL) {
+        transaction_finish(u->route.transaction, reply_result(result->body), result->status == UNIT_WATCH_FAILED);
+    } else {
+        doors_cache_reply(n, u->route.cookie, result->body);
+    }
+    if (tracks) {
+        track_unit(n, u, result->keys_read, index, slot);
+    }
+}
+
+/* Replaces a unit with one that carries these scripts and has no omitted ones. */
+static struct pending_unit *add_scripts(struct pending_unit *take_u, slice_t texts)
+{
+    struct unit unit = unit_of(take_u);
+    struct unit_route route = take_u->route;
+    struct buf info = {0};
+    buf_append_slice(&info, unit.script_info);
+    buf_append_slice(&info, texts);
+    unit.script_info = buf_slice(&info);
+    route.omitted_scripts = SLICE_NONE;
+    struct pending_unit *u = pending_unit_new(take_u->queue, &unit, &route);
+    u->number = take_u->number;
+    buf_fini(&info);
+    pending_unit_free(take_u);
+    return u;
+}
+
+/* Lets the first returned unit answer NOSCRIPT. The calls of the same script after it need no search of their own. */
+static void mark_searched(struct client_queue *q)
+{
+    struct unit first = unit_of(first_unit(&q->returned));
+    /* The step of a single EVALSHA has the SHA within this many bytes. */
+    size_t compared = 3 + 3 * sizeof(uint32_t) + strlen("EVALSHA") + SCRIPT_SHA_BYTES;
+    list_each (it, &q->returned) {
+        struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, link);
+        struct unit unit = unit_of(u);
+        if (!(unit.flags & UNIT_SCRIPTS)) {
+            continue;
+        }
+        if (it != q->returned.next &&
+            ((unit.flags | first.flags) & UNIT_TRANSACTION || u->route.omitted_scripts.len > 0 ||
+             unit.steps.len < compared || first.steps.len < compared ||
+             memcmp(unit.steps.ptr, first.steps.ptr, compared) != 0)) {
+            return;
+        }
+        u->bytes[unit.script_info.ptr - u->bytes] |= SCRIPT_INFO_SEARCHED;
+    }
+}
+
+void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool some_unknown)
+{
+    struct pending_unit *u = first_unit(&q->returned);
+    list_remove(&u->link);
+    change_work(q, -(int64_t)unit_work(u));
+    u = add_scripts(u, texts);
+    list_push_front(&q->returned, &u->link);
+    change_work(q, (int64_t)unit_work(u));
+    if (some_unknown) {
+        mark_searched(q);
+    }
+    client_queue_unit_landed(q);
+}
+
+/* Sends a unit again with the scripts that its group lacks. A search for them counts as a request in flight. */
+static void find_scripts(struct pending_unit *u, slice_t shas)
+{
+    struct client_queue *q = u->queue;
+    if (u->route.omitted_scripts.len > 0) {
+        return_unit(add_scripts(u, u->route.omitted_scripts));
+        return;
+    }
+    q->in_flight++;
+    return_unit(u);
+    scripts_search(q->n, u->route.group, shas, q);
+}
+
+void client_queue_finish(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index)
+{
+    list_remove(&u->link);
+    if (result->body.len == 0) {
+        list_push_front(&u->queue->returned, &u->link);
+        change_work(u->queue, (int64_t)unit_work(u));
+        client_queue_unit_landed(u->queue);
+        return;
+    }
+    deliver_result(n, u, result, index);
+    finish_unit(u);
+}
+
+/* Handles the result of one unit. `grant` says whether the leader has made this node the owner of a UNIT_LINE's key. */
+static void complete_unit(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index,
+                          const struct line_grant *grant)
+{
+    struct client_queue *q = u->queue;
+    struct unit unit = u->bytes[0] & UNIT_LINE ? unit_of(u) : (struct unit){.flags = u->bytes[0]};
+    bool executed = result->status < UNIT_DEFERRED;
+    if (result->status == UNIT_NEEDS_ENTRIES && !(unit.flags & (UNIT_LINE | UNIT_TRANSACTION))) {
+        struct incomplete_unit of = {u, u->route.group, index, unit.flags & UNIT_RESP3 ? 3 : 2, u->route.reads_only};
+        list_push_back(&q->fetching, &u->link);
+        if (!long_reply_fetch(n, &of, result)) {
+            stream_fetch_begin(n, &of, result);
+        }
+        return;
+    }
+    if (unit.flags & UNIT_LINE && result->before != result->version) {
+        line_write_notify(n, &unit, u->route.cookie);
+    }
+    if (executed) {
+        deliver_result(n, u, result, index);
+    }
+    if (unit.flags & UNIT_LINE) {
+        line_write_done(n, u->route.group, &unit, result, grant);
+    }
+    if (executed) {
+        finish_unit(u);
+    } else if (result->status == UNIT_NEEDS_SCRIPTS) {
+        find_scripts(u, result->body);
+    } else if (result->status == UNIT_AWAITS_BUDGET && busy_waited_ms(n, q->progress_ms) >= n->opt.request_timeout_ms) {
+        send_error(n, u,
+                   reply_from_resp(
+                       SLICE_LIT("-BUSY long scripts or evictions keep the group busy: nothing was done, retry\r\n")));
+        finish_unit(u);
+    } else {
+        u->route.needs_log |= result->status == UNIT_NEEDS_LOG;
+        q->awaits_budget |= result->status == UNIT_AWAITS_BUDGET;
+        /* A read that found no room has had its turn, and must not hold up the clients behind it again. */
+        q->passed_over &= result->status != UNIT_AWAITS_ROOM;
+        return_unit(u);
+    }
+}
+
+/* Returns true if `body` is exactly one RESP value. Most writes reply with OK, which needs no parsing. */
+static bool is_one_value(slice_t body)
+{
+    return slice_eq(body, SLICE_LIT("+OK\r\n")) || (body.len > 0 && resp_reply_size(body) == body.len);
+}
+
+/* Returns true if the reply has a well-formed result for each unit, and a grant for each UNIT_LINE. */
+static bool reply_is_valid(const struct open_batch *b, struct reader results, size_t grant_bytes)
+{
+    size_t lines = 0;
+    list_each (it, (struct list *)&b->units) {
+        const struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, link);
+        struct unit_result r;
+        if (!unit_result_next(&results, u->bytes[0], &r)) {
+            return false;
+        }
+        bool is_resp = r.status == UNIT_REFUSED || (r.status < UNIT_DEFERRED && has_ask(&u->route));
+        if (is_resp && !is_one_value(r.body)) {
+            return false;
+        }
+        if (r.status == UNIT_NEEDS_SCRIPTS &&
+            (!(u->bytes[0] & UNIT_SCRIPTS) || r.body.len > SCRIPTS_MISSING_MAX * SCRIPT_SHA_BYTES)) {
+            return false;
+        }
+        lines += (u->bytes[0] & UNIT_LINE) != 0;
+    }
+    return reader_done(&results) && grant_bytes == lines * LINE_GRANT_BYTES;
+}
+
+void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent)
+{
+    struct reader in = reader_of(a.bytes);
+    uint64_t index = reader_u64(&in);
+    struct reader results = reader_of(reader_bytes(&in));
+    if (a.kind == REPLY_RESULT && (!in.ok || !reply_is_valid(b, results, reader_left(&in)))) {
+        metrics_refused(&n->metrics, REFUSED_ANSWER);
+        a = reply_malformed();
+    }
+    while (!list_empty(&b->units)) {
+        struct pending_unit *u = first_unit(&b->units);
+        struct unit_result result;
+        struct line_grant grant = {0};
+        list_remove(&u->link);
+        if (a.kind != REPLY_RESULT) {
+            fail_unit(n, b, u, a);
+            continue;
+        }
+        unit_result_next(&results, u->bytes[0], &result);
+        if (u->bytes[0] & UNIT_LINE) {
+            /* The leader treats a resent request as a new write, which invalidates this node's copy. */
+            grant = line_grant_read(&in);
+            grant.owned = grant.owned && !resent;
+        }
+        complete_unit(n, u, &result, index, &grant);
+    }
+    list_remove(&b->link);
+    free(b);
+}

@@ -1,0 +1,442 @@
+/* Implements the client queues (client_queue.h), and builds batches from them. batch_results.c handles the replies. */
+#include "nodes/keyspace/routing/client_queue_internal.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/doors/transaction.h"
+#include "nodes/keyspace/blocking/blocking.h"
+#include "utils/alloc.h"
+#include "utils/mutant.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* --- Queues */
+
+static bool is_busy(const struct client_queue *q)
+{
+    return q->in_flight > 0 || !list_empty(&q->waiting);
+}
+
+bool client_queue_is_busy(const struct conn *c)
+{
+    return cache_conn(c)->queue != NULL && is_busy(cache_conn(c)->queue);
+}
+
+static void free_if_abandoned(struct client_queue *q)
+{
+    if (q->conn == 0 && !is_busy(q)) {
+        list_remove(&q->link);
+        buf_fini(&q->keys_read);
+        free(q);
+    }
+}
+
+void client_queue_leave(struct conn *c)
+{
+    struct client_queue *q = cache_conn(c)->queue;
+    if (q != NULL) {
+        cache_conn(c)->queue = NULL;
+        q->conn = 0;
+        free_if_abandoned(q);
+    }
+}
+
+static void make_ready(struct client_queue *q)
+{
+    struct engine_node *e = engine_node(q->n);
+    if (q->in_flight == 0 && !q->stalled && list_empty(&q->ready) && !list_empty(&q->waiting)) {
+        list_push_back(&e->ready, &q->ready);
+        /* The pacer waits for clients that it has seen before, and must not count the node itself as one. */
+        const struct unit_route *route = &first_unit(&q->waiting)->route;
+        bool paced = !cache_here(q->n)->is_bft && (route->done == NULL || route->paced);
+        q->wave = paced ? pacer_add(&e->pacer, route->paced ? route->client : q->conn, q->n->now_ms) : 0;
+        e->offered = false;
+    }
+}
+
+static struct client_queue *queue_of(struct node *n, conn_id_t id)
+{
+    struct conn *c = conn_find(n, id);
+    if (c != NULL && cache_conn(c)->queue != NULL) {
+        return cache_conn(c)->queue;
+    }
+    struct client_queue *q = xcalloc(1, sizeof *q);
+    q->n = n;
+    list_init(&q->ready);
+    list_init(&q->waiting);
+    list_init(&q->returned);
+    list_init(&q->fetching);
+    list_push_back(&engine_node(n)->queues, &q->link);
+    if (c != NULL) {
+        q->conn = id;
+        cache_conn(c)->queue = q;
+    }
+    return q;
+}
+
+/* Small units are allocated in one size and reused. Hundreds of them are freed together, which is more than malloc's
+ * fast path holds. */
+enum { SMALL_UNIT_BYTES = 192, SPARE_UNITS_MAX = 2048 };
+
+struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit *unit, const struct unit_route *route)
+{
+    struct engine_node *e = engine_node(q->n);
+    size_t len = unit_size(unit), bytes = len + route->omitted_scripts.len;
+    struct pending_unit *u;
+    if (bytes <= SMALL_UNIT_BYTES && e->n_spare_units > 0) {
+        u = first_unit(&e->spare_units);
+        list_remove(&u->link);
+        e->n_spare_units--;
+    } else {
+        u = xmalloc(sizeof *u + (bytes > SMALL_UNIT_BYTES ? bytes : SMALL_UNIT_BYTES));
+    }
+    u->queue = q;
+    u->route = *route;
+    u->len = len;
+    /* The units that must share their batch with others, or with a cached copy's state, always fit an entry. */
+    u->is_large = bound_reached(q->n->opt.bounds, BOUND_WHOLE_UNIT_BYTES, len) &&
+                  q->n->cluster_version >= FEATURE_LONG_COMMANDS && !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) &&
+                  route->followers == 0 && route->done == NULL;
+    if (u->is_large) {
+        q->n->doors->large_unit_bytes += len;
+    }
+    unit_write(u->bytes, unit);
+    if (route->omitted_scripts.len > 0) {
+        memcpy(u->bytes + len, route->omitted_scripts.ptr, route->omitted_scripts.len);
+    }
+    u->route.omitted_scripts.ptr = u->bytes + len;
+    return u;
+}
+
+void pending_unit_free(struct pending_unit *take_u)
+{
+    struct engine_node *e = engine_node(take_u->queue->n);
+    if (take_u->is_large) {
+        take_u->queue->n->doors->large_unit_bytes -= take_u->len;
+    }
+    if (take_u->len + take_u->route.omitted_scripts.len <= SMALL_UNIT_BYTES && e->n_spare_units < SPARE_UNITS_MAX) {
+        list_push_front(&e->spare_units, &take_u->link);
+        e->n_spare_units++;
+    } else {
+        free(take_u);
+    }
+}
+
+void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route)
+{
+    struct client_queue *q = queue_of(n, conn);
+    struct pending_unit *u = pending_unit_new(q, unit, route);
+    u->number = q->added++;
+    q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;
+    list_push_back(&q->waiting, &u->link);
+    change_work(q, (int64_t)unit_work(u));
+    if (has_ask(route)) {
+        cache_ask_set_work(n, cache_ask_find(cache_doors(n), route->cookie), 0);
+    }
+    make_ready(q);
+}
+
+void client_queue_add_handover(struct node *n, slice_t op, slice_t declared_keys, const struct unit_route *route)
+{
+    struct buf step = {0};
+    step_put_handover(&step, op);
+    client_queue_add(n, 0, &(struct unit){.keys = declared_keys, .steps = buf_slice(&step)}, route);
+    buf_fini(&step);
+}
+
+bool client_queues_will_write(const struct node *n, uint32_t group)
+{
+    list_each (it, &engine_node(n)->ready) {
+        const struct unit_route *route = &first_unit(&CONTAINER_OF(it, struct client_queue, ready)->waiting)->route;
+        if (route->group == group && !route->reads_only) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* --- Clients that do not read their replies */
+
+static void set_stalled(struct client_queue *q, bool stalled)
+{
+    /* A stalled queue must not throttle other clients, so it counts against CLIENT_MEMORY instead. */
+    struct conn *c = conn_find(q->n, q->conn);
+    int64_t work = stalled ? (int64_t)q->work : -(int64_t)q->work;
+    q->n->pending_work -= (uint64_t)work;
+    q->stalled = stalled;
+    if (c != NULL) {
+        int64_t bytes = (int64_t)q->work * WORK_UNIT_BYTES;
+        conn_holds_long(q->n, c, stalled ? bytes : -(int64_t)cache_conn(c)->stalled_bytes);
+        cache_conn(c)->stalled_bytes = stalled ? (uint64_t)bytes : 0;
+    }
+}
+
+static void resume_queue(struct node *n, struct deferred_reply *take_d)
+{
+    struct client_queue *q = CONTAINER_OF(take_d, struct client_queue, resume);
+    set_stalled(q, false);
+    q->progress_ms = n->now_ms;
+    make_ready(q);
+}
+
+/* Holds the queue back if the client has too much unread output for the reply to its first unit. */
+static void stall_if_full(struct client_queue *q)
+{
+    struct conn *c = conn_find(q->n, q->conn);
+    const struct unit_route *route = &first_unit(&q->waiting)->route;
+    const struct cache_ask *ask = has_ask(route) ? cache_ask_find(cache_doors(q->n), route->cookie) : NULL;
+    if (c == NULL || conn_has_room(c) || (ask != NULL && (ask->join != NULL || ask->since != 0))) {
+        return;
+    }
+    uint64_t slot = ask != NULL ? ask->slot : route->transaction->slot;
+    /* Reads that their cached copies redirect arrive in any order, so an earlier one may be queued after this one. */
+    if (slot >= cache_conn(c)->lines_end && !conn_can_reply_now(q->n, c, slot, false, q->n->doors->large_min)) {
+        set_stalled(q, true);
+        q->resume = (struct deferred_reply){.make = resume_queue, .discard = resume_queue};
+        conn_defer(q->n, c, slot, false, &q->resume);
+    }
+}
+
+static bool added_before(const struct list *a, const struct list *b)
+{
+    return CONTAINER_OF(a, struct pending_unit, link)->number < CONTAINER_OF(b, struct pending_unit, link)->number;
+}
+
+void client_queue_unit_landed(struct client_queue *q)
+{
+    if (--q->in_flight > 0) {
+        return;
+    }
+    pacer_on_done(&engine_node(q->n)->pacer, q->wave, 1);
+    /* Groups return their units in any order. If the queue stalled for a later reply, it would never send the unit
+     * of an earlier one, which that reply has to follow. */
+    if (!list_empty(&q->returned)) {
+        list_sort(&q->returned, added_before);
+    }
+    while (!list_empty(&q->returned)) {
+        struct list *last = q->returned.prev;
+        list_remove(last);
+        (MUTANT("ENGINE_DEFERRED") ? list_push_back : list_push_front)(&q->waiting, last);
+    }
+    if (!list_empty(&q->waiting)) {
+        stall_if_full(q);
+    }
+    make_ready(q);
+    free_if_abandoned(q);
+}
+
+/* --- Batches */
+
+static bool goes_alone(const struct pending_unit *u)
+{
+    return u->route.service_ops || u->is_large;
+}
+
+/* Returns the batch that takes a unit, or NULL if the unit must wait because its client has units in a full batch. */
+static struct open_batch *batch_for(struct node *n, const struct pending_unit *u, enum batch_class class,
+                                    struct list *all)
+{
+    struct open_batch **filling = &engine_group(n, u->route.group)->filling[class], *b = *filling;
+    if (b != NULL && !goes_alone(u) && b->n + u->route.followers < LIMIT_BATCH_UNITS &&
+        (u->bytes[0] & UNIT_CONTINUES || !bound_reached(n->opt.bounds, BOUND_BATCH_BYTES, b->bytes + u->len))) {
+        return b;
+    }
+    if (u->queue->in_flight > 0 && (b != NULL || goes_alone(u))) {
+        return NULL;
+    }
+    b = xmalloc(sizeof *b);
+    *b = (struct open_batch){.group = u->route.group, .class = class, .flags = BATCH_FREES};
+    b->flags |=
+        (u->route.service_ops ? BATCH_SERVICE_OPS : 0) | (class == CLASS_AWAITS_BUDGET ? BATCH_AWAITS_BUDGET : 0);
+    list_init(&b->units);
+    list_push_back(all, &b->link);
+    *filling = goes_alone(u) ? *filling : b;
+    return b;
+}
+
+static bool needs_space(const struct unit_route *route)
+{
+    return (!route->reads_only && !route->frees) || route->needs_log;
+}
+
+/* Returns how many of the queue's first units may be in flight together, and sets *class for their batches. */
+static uint32_t sendable_units(struct client_queue *q, enum batch_class *class)
+{
+    const struct unit_route *first = &first_unit(&q->waiting)->route;
+    bool one_group = true, one_kind = first->order != ORDER_STRICT, writes = false;
+    bool apart = q->refused && !needs_space(first);
+    uint32_t count = 0;
+    list_each (it, &q->waiting) {
+        const struct unit_route *route = &CONTAINER_OF(it, struct pending_unit, link)->route;
+        one_group = one_group && route->group == first->group;
+        one_kind = one_kind && route->order == first->order;
+        bool differs = apart && (needs_space(route) || route->reads_only != first->reads_only);
+        if (count > 0 && ((!one_group && !one_kind) || goes_alone(first_unit(&q->waiting)) || differs)) {
+            break;
+        }
+        writes |= !route->reads_only || route->needs_log;
+        count++;
+    }
+    *class = q->awaits_budget ? CLASS_AWAITS_BUDGET : !writes ? CLASS_READS : apart ? CLASS_FREES : CLASS_WRITES;
+    q->awaits_budget = q->refused = false;
+    return count;
+}
+
+static void take_units(struct client_queue *q, struct list *all)
+{
+    enum batch_class class;
+    struct open_batch *b;
+    list_remove(&q->ready);
+    list_init(&q->ready);
+    q->passed_over = true;
+    for (uint32_t left = sendable_units(q, &class); left > 0; left--) {
+        struct pending_unit *u = first_unit(&q->waiting);
+        if ((b = batch_for(q->n, u, class, all)) == NULL) {
+            return;
+        }
+        bool follows = b->n > 0 && CONTAINER_OF(b->units.prev, struct pending_unit, link)->queue == q;
+        u->bytes[0] = (uint8_t)((u->bytes[0] & ~UNIT_NEW_CLIENT) | (follows ? 0 : UNIT_NEW_CLIENT));
+        b->flags |= u->bytes[0] & UNIT_SCRIPTS ? BATCH_SCRIPTS : 0;
+        b->flags &= u->route.frees ? UINT8_MAX : (uint8_t)~BATCH_FREES;
+        b->bytes += u->len;
+        b->n++;
+        list_remove(&u->link);
+        list_push_back(&b->units, &u->link);
+        change_work(q, -(int64_t)unit_work(u));
+        q->in_flight++;
+    }
+}
+
+struct request *batch_request_new(struct node *n, uint32_t group, enum request_kind kind, uint8_t flags,
+                                  request_done_fn done)
+{
+    struct request *r = request_new(n, group, kind, false, done);
+    struct batch head = {request_id_of(n, r), request_low(n, group, false), n->wall_ms, flags, SLICE_NONE};
+    r->metric = kind == REQUEST_READ ? METRIC_REQUEST_READ : METRIC_REQUEST_WRITE;
+    buf_put_u8(&r->payload, SERVICE_ENGINE);
+    batch_put_head(&r->payload, &head);
+    return r;
+}
+
+static void batch_done(struct node *n, struct request *r, struct reply a)
+{
+    batch_finish(n, (struct open_batch *)(uintptr_t)r->arg, a, r->tries > 0);
+}
+
+static void submit_batch(struct node *n, struct open_batch *b)
+{
+    list_remove(&b->link);
+    list_push_back(&engine_node(n)->batches, &b->link);
+    if (first_unit(&b->units)->is_large) {
+        unit_upload_add(n, b);
+        return;
+    }
+    struct request *r =
+        batch_request_new(n, b->group, b->class == CLASS_READS ? REQUEST_READ : REQUEST_WRITE, b->flags, batch_done);
+    r->arg = (uintptr_t)b;
+    r->items = b->n;
+    buf_reserve(&r->payload, b->bytes + b->n * sizeof(uint32_t));
+    list_each (it, &b->units) {
+        const struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, link);
+        buf_put_bytes(&r->payload, slice_of(u->bytes, u->len));
+    }
+    request_submit(n, r);
+}
+
+bool engine_flush(struct node *n)
+{
+    struct engine_node *e = engine_node(n);
+    struct list all;
+    blocked_clients_turn(n);
+    waiters_turn(n);
+    receipts_turn(n);
+    e->offered = true;
+    if (list_empty(&e->ready) || !pacer_try_flush(&e->pacer, n->opt.bounds, n->now_ms)) {
+        return false;
+    }
+    list_init(&all);
+    /* One client can use up a batch's budget. Those that were behind it go first, or they would be deferred again. */
+    list_each_safe (it, &e->ready) {
+        struct client_queue *q = CONTAINER_OF(it, struct client_queue, ready);
+        if (q->passed_over) {
+            take_units(q, &all);
+        }
+    }
+    while (!list_empty(&e->ready)) {
+        take_units(CONTAINER_OF(e->ready.next, struct client_queue, ready), &all);
+    }
+    /* A request may fail at once and make queues ready again, so all batches are closed before the first is sent. */
+    list_each (it, &all) {
+        const struct open_batch *b = CONTAINER_OF(it, struct open_batch, link);
+        engine_group(n, b->group)->filling[b->class] = NULL;
+    }
+    while (!list_empty(&all)) {
+        submit_batch(n, CONTAINER_OF(all.next, struct open_batch, link));
+    }
+    return true;
+}
+
+/* --- The node */
+
+void client_queues_open(struct node *n)
+{
+    struct engine_node *e = engine_node(n);
+    list_init(&e->queues);
+    list_init(&e->ready);
+    list_init(&e->batches);
+    list_init(&e->spare_units);
+    e->blocked = blocked_clients_new(n);
+    e->waiters = waiters_new();
+    e->receipts = receipts_new();
+}
+
+static void free_units(struct list *units)
+{
+    list_each_safe (it, units) {
+        free(CONTAINER_OF(it, struct pending_unit, link));
+    }
+}
+
+void client_queues_close(struct node *n)
+{
+    struct engine_node *e = engine_node(n);
+    list_each_safe (it, &e->batches) {
+        struct open_batch *b = CONTAINER_OF(it, struct open_batch, link);
+        free_units(&b->units);
+        free(b);
+    }
+    list_each_safe (it, &e->queues) {
+        struct client_queue *q = CONTAINER_OF(it, struct client_queue, link);
+        free_units(&q->waiting);
+        free_units(&q->returned);
+        free_units(&q->fetching);
+        buf_fini(&q->keys_read);
+        free(q);
+    }
+    for (uint32_t group = 0; group < n->opt.groups; group++) {
+        buf_fini(&engine_group(n, group)->upload.error);
+        buf_fini(&engine_group(n, group)->proposed_uploads);
+    }
+    free_units(&e->spare_units);
+    long_replies_expire(n, true);
+    blocked_clients_free(e->blocked);
+    waiters_free(e->waiters);
+    receipts_free(e->receipts);
+    buf_fini(&e->keys);
+    buf_fini(&e->steps);
+    buf_fini(&e->line_op);
+    buf_fini(&e->scratch);
+}
+
+uint64_t client_queues_deadline(const struct node *n)
+{
+    const struct engine_node *e = engine_node(n);
+    if (waiters_have_work(n) || (!list_empty(&e->ready) && !e->offered)) {
+        return n->now_ms;
+    }
+    uint64_t at_ms = list_empty(&e->ready) ? UINT64_MAX : pacer_deadline_ms(&e->pacer);
+    uint64_t clients_ms = blocked_clients_deadline(n), receipts_ms = receipts_deadline(n);
+    at_ms = clients_ms < at_ms ? clients_ms : at_ms;
+    return receipts_ms < at_ms ? receipts_ms : at_ms;
+}

@@ -1,0 +1,91 @@
+/* What client_queue.c and batch_results.c share. */
+#ifndef SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_INTERNAL_H
+#define SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_INTERNAL_H
+
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/routing/client_queue.h"
+
+struct pending_unit {
+    struct list link; /* in a list of its queue, or in its batch */
+    struct client_queue *queue;
+    struct unit_route route;
+    uint64_t number; /* its position among all units that were added to its queue */
+    bool is_large;   /* it is uploaded in parts, as a batch of its own */
+    size_t len;
+    uint8_t bytes[]; /* the encoded unit, whose first byte holds its flags; then route.omitted_scripts */
+};
+
+struct client_queue {
+    struct list link;     /* in engine_node.queues */
+    struct list ready;    /* in engine_node.ready, or in no list */
+    conn_id_t conn;       /* 0 if the client has gone */
+    struct list waiting;  /* the units that have not been sent */
+    struct list returned; /* the units that were sent and not executed, which go before `waiting` */
+    struct list fetching; /* the units in flight whose replies stream_fetch.c is completing */
+    uint32_t in_flight;
+    uint64_t added;       /* the number of units that were ever added */
+    uint64_t wave;        /* the pacer's number for the requests in flight */
+    uint64_t progress_ms; /* when the queue was last empty or had a unit answered */
+    uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
+    bool awaits_budget;   /* the first unit is a script that the group has turned away */
+    bool refused;         /* the leading units that need no space are sent without the others, which were refused */
+    bool passed_over;     /* none of the units that were sent last has been answered */
+    bool stalled;         /* nothing is sent until the client has read its replies */
+    struct buf keys_read; /* the index and keys of each answered unit of an unfinished MGET, for CLIENT TRACKING */
+    struct deferred_reply resume;
+    struct node *n;
+};
+
+struct open_batch {
+    struct list link; /* in engine_node.batches */
+    struct list units;
+    uint32_t group, n;
+    enum batch_class class;
+    uint8_t flags;
+    size_t bytes;
+    struct open_batch *next_upload;
+};
+
+static inline struct pending_unit *first_unit(const struct list *units)
+{
+    return CONTAINER_OF(units->next, struct pending_unit, link);
+}
+
+static inline bool has_ask(const struct unit_route *route)
+{
+    return route->transaction == NULL && route->done == NULL;
+}
+
+static inline uint64_t unit_work(const struct pending_unit *u)
+{
+    /* A large unit counts against CLIENT_MEMORY instead, so that it does not throttle all other clients. */
+    return u->is_large ? 1 : 1 + (u->len + u->route.omitted_scripts.len) / WORK_UNIT_BYTES;
+}
+
+static inline void change_work(struct client_queue *q, int64_t change)
+{
+    q->work += (uint64_t)change;
+    q->n->pending_work += q->stalled ? 0 : (uint64_t)change;
+}
+
+/* Allocates a copy of a unit for a queue. The copy is in no list. */
+struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit *unit, const struct unit_route *route);
+
+/* Frees a unit that is in no list. Its queue must still exist. */
+void pending_unit_free(struct pending_unit *take_u);
+
+/* Notes that one of the queue's units is no longer in flight. After the last one, the queue sends its next units, or is
+ * freed if it has none and its client has gone. */
+void client_queue_unit_landed(struct client_queue *q);
+
+/* Creates a request whose payload so far is the head of a batch. */
+struct request *batch_request_new(struct node *n, uint32_t group, enum request_kind kind, uint8_t flags,
+                                  request_done_fn done);
+
+/* Sends a batch whose only unit is large, and then calls batch_finish(). */
+void unit_upload_add(struct node *n, struct open_batch *b);
+
+/* Handles the reply to a batch, and frees the batch. `resent` says whether its request was sent more than once. */
+void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent);
+
+#endif

@@ -1,0 +1,535 @@
+/* Routes clients' commands and transactions into the engine (route_command.h). */
+#include "nodes/keyspace/routing/route_command.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/doors/audit.h"
+#include "nodes/doors/transaction.h"
+#include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/line_command.h"
+#include "nodes/legacy/legacy.h"
+#include "utils/database.h"
+#include "utils/mutant.h"
+
+#include <string.h>
+
+/* --- Where a command runs */
+
+/* The keys among a command's arguments. */
+struct command_keys {
+    uint32_t n;
+    slice_t first;
+    uint32_t group; /* that of the first key, or of the database if there is none */
+    bool several_groups;
+    slice_t too_long; /* a key that exceeds version_limits.key_bytes, or empty */
+};
+
+static void add_key(const struct node *n, struct command_keys *keys, slice_t key, struct buf *declared)
+{
+    uint32_t group = cache_group(n, key);
+    if (keys->n++ == 0) {
+        keys->first = key;
+        keys->group = group;
+    }
+    keys->several_groups |= group != keys->group;
+    keys->too_long = !KEY_FITS(doors_limits(n), key) ? key : keys->too_long;
+    if (declared != NULL) {
+        buf_put_bytes(declared, key);
+    }
+}
+
+/* Finds the command's keys, and appends them to `declared` unless that is NULL. */
+static struct command_keys find_keys(const struct node *n, const struct engine_call *e, struct buf *declared)
+{
+    struct command_keys keys = {0};
+    struct name_range range = {0};
+    while (command_next_names(e->cmd, e->argv, e->argc, &range)) {
+        for (uint32_t i = 0; i < range.n && range.kind != NAME_RESOURCE; i++) {
+            add_key(n, &keys, e->argv[range.at + i * range.step], declared);
+        }
+    }
+    if (e->extra_key != NULL) {
+        add_key(n, &keys, *e->extra_key, declared);
+    }
+    if (keys.n == 0) {
+        uint8_t prefix[DATABASE_PREFIX_MAX];
+        keys.group = cache_group(n, slice_of(prefix, database_prefix(e->db, prefix)));
+    }
+    return keys;
+}
+
+/* Returns true if the leader must know the command's keys before it proposes the command. With write-back it must take
+ * them from their owners, even for a read. Otherwise declaring them only lets invalidation start earlier. */
+static bool declares_keys(const struct node *n, const struct command *cmd)
+{
+    bool writes = cmd->flags & CMD_WRITE, strings = cmd->names[0].kind == NAME_KEY;
+    return !cache_here(n)->is_bft && (n->opt.cache_back ? writes || strings : writes && strings);
+}
+
+/* Appends the keys that the command declares. `keys` is the result of find_keys(). */
+static void declare_keys(const struct node *n, const struct engine_call *e, const struct command_keys *keys,
+                         struct buf *declared)
+{
+    if (declares_keys(n, e->cmd) && keys->n == 1) {
+        buf_put_bytes(declared, keys->first);
+    } else if (declares_keys(n, e->cmd)) {
+        find_keys(n, e, declared);
+    }
+}
+
+static bool reads_only(const struct node *n, const struct command *cmd)
+{
+    return !(cmd->flags & CMD_WRITE) && !(cmd->traits & TRAIT_RUNS_SCRIPT) && !declares_keys(n, cmd);
+}
+
+static uint8_t unit_flags_of(const struct node *n, const struct command *cmd)
+{
+    return (cmd->traits & TRAIT_RUNS_SCRIPT ? UNIT_SCRIPTS : 0) | (n->opt.cache_back ? UNIT_DECLARED_ONLY : 0);
+}
+
+static uint8_t client_flags(const struct conn *c)
+{
+    return (c->proto == 3 ? UNIT_RESP3 : 0) | (track_wants(c) ? UNIT_TRACKED : 0);
+}
+
+/* Records the keys of a read or script of a BCAST client, whose invalidations may arrive at any time from here on. */
+static void record_broadcast_read(struct call *c, const struct engine_call *e)
+{
+    if (cache_conn(c->conn)->track_bcast && (e->cmd->flags & CMD_READ || e->cmd->traits & TRAIT_RUNS_SCRIPT)) {
+        struct buf keys = {0};
+        find_keys(c->n, e, &keys);
+        track_unsent_keys(c->n, c->conn, c->slot, buf_slice(&keys));
+        buf_fini(&keys);
+    }
+}
+
+/* --- Transactions */
+
+struct group_span engine_groups_of(const struct call *c)
+{
+    return database_groups(c->n, SERVICE_CACHE, c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->conn->db);
+}
+
+bool engine_fits_transaction(struct call *c, const char *word)
+{
+    /* If the command failed only in EXEC, the rest of the transaction would take effect without it. */
+    if (!c->n->doors->use_engine && c->cmd->exec != NULL && c->cmd->names[0].kind == NAME_KEY) {
+        engine_refuse_unavailable(c);
+        return false;
+    }
+    if (c->cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES) && engine_groups_of(c).count > 1) {
+        call_error(c, word, SPREAD_DATABASE_TEXT, c->cmd->name);
+        return false;
+    }
+    return true;
+}
+
+static void add_to_transaction(struct call *c, const struct engine_call *e, const struct command_keys *keys)
+{
+    struct transaction *t = c->transaction;
+    record_broadcast_read(c, e);
+    declare_keys(c->n, e, keys, &t->keys);
+    buf_append_slice(&t->script_info, e->script_info);
+    buf_append_slice(&t->omitted_scripts, e->omitted_scripts);
+    step_put_command(&t->steps, e->db, 0, e->argv, e->argc);
+    t->unit_flags |= unit_flags_of(c->n, e->cmd) | client_flags(c->conn);
+    t->writes |= !reads_only(c->n, e->cmd);
+    c->later = true;
+    bool any_group = e->any_group || (keys->n == 0 && e->cmd->traits & TRAIT_RUNS_SCRIPT);
+    transaction_join(t, &(struct transaction_step){.service = SERVICE_ENGINE,
+                                                   .group = keys->group,
+                                                   .any_group = any_group,
+                                                   .slot = c->slot,
+                                                   .join = e->join != NULL ? &e->join->g : NULL,
+                                                   .number = e->part});
+}
+
+static void transaction_add_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t was)
+{
+    step_put_watch(&t->steps, key, index, was);
+    if (t->n->opt.cache_back) {
+        buf_put_bytes(&t->keys, key);
+        t->unit_flags |= UNIT_DECLARED_ONLY;
+        t->writes = true;
+    }
+}
+
+static bool transaction_add_step(struct transaction *t, const struct transaction_step *s)
+{
+    if (s->service == SERVICE_ENGINE) {
+        return true;
+    }
+    step_put_service_op(&t->steps, s->service, s->query, s->op);
+    t->writes = t->service_ops = true;
+    return step_service(&(struct step){.service = s->service}) != NULL &&
+           service_by_id(s->service)->txn_ops->add_op(t->n, &t->all[s->service], s->query, s->op);
+}
+
+static void transaction_submit(struct call *c, struct transaction *t)
+{
+    struct unit unit = {t->unit_flags | UNIT_TRANSACTION, buf_slice(&t->keys), buf_slice(&t->script_info),
+                        buf_slice(&t->steps)};
+    struct unit_route route = {.group = t->group,
+                               .reads_only = !t->writes,
+                               .service_ops = t->service_ops,
+                               .omitted_scripts = buf_slice(&t->omitted_scripts),
+                               .transaction = t};
+    c->later = true;
+    /* The queue copies the unit, so the transaction need not hold these buffers while it waits. */
+    struct buf keys = t->keys, steps = t->steps;
+    t->keys = t->steps = (struct buf){0};
+    client_queue_add(c->n, c->conn->id, &unit, &route);
+    buf_fini(&keys);
+    buf_fini(&steps);
+}
+
+/* Returns true if no command of the connection waits for a cached copy. Otherwise it sets c->again, because a command
+ * that goes to the leader could overtake that one. */
+static bool lines_are_done(struct call *c)
+{
+    return cache_conn(c->conn)->lines_end <= c->conn->first_slot || MUTANT("ENGINE_OVERTAKE") || call_alone(c);
+}
+
+const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = lines_are_done,
+                                                       .add_watch = transaction_add_watch,
+                                                       .add_step = transaction_add_step,
+                                                       .submit = transaction_submit};
+
+/* --- Single commands */
+
+static void enqueue(struct node *n, const struct engine_call *e, const struct command_keys *keys, slice_t step,
+                    uint64_t cookie, uint8_t flags)
+{
+    struct buf *declared = &engine_node(n)->keys;
+    buf_clear(declared);
+    declare_keys(n, e, keys, declared);
+    bool is_script = e->cmd->traits & TRAIT_RUNS_SCRIPT, is_stream = e->cmd->names[0].kind == NAME_STREAM;
+    struct unit unit = {flags | unit_flags_of(n, e->cmd), buf_slice(declared), e->script_info, step};
+    struct unit_route route = {.group = keys->group,
+                               .order = is_script || keys->n != 1 ? ORDER_STRICT
+                                        : is_stream               ? ORDER_STREAMS
+                                                                  : ORDER_KEYS,
+                               .reads_only = reads_only(n, e->cmd),
+                               .frees = e->cmd->traits & TRAIT_FREES,
+                               .omitted_scripts = e->omitted_scripts,
+                               .followers = e->together && e->join != NULL ? e->join->n - e->part - 1 : 0,
+                               .cookie = cookie};
+    unit.flags |= e->together && e->part > 0 ? UNIT_CONTINUES : 0;
+    /* The hits and misses of read_at_leader() are counted by the copies that it fetches. */
+    if (e->cmd->traits & TRAIT_CACHED && (!e->together || cache_here(n)->is_bft)) {
+        *(e->cmd->flags & CMD_WRITE ? &cache_here(n)->writes : &cache_here(n)->reads) += 1;
+    }
+    client_queue_add(n, cache_asker(cache_doors(n), cookie), &unit, &route);
+}
+
+void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, uint64_t cookie, uint8_t flags)
+{
+    struct command_keys keys = find_keys(n, e, NULL);
+    enqueue(n, e, &keys, step, cookie, flags);
+}
+
+static slice_t encode_step(struct node *n, const struct engine_call *e, uint32_t large_arg)
+{
+    struct buf *step = &engine_node(n)->steps;
+    door_buf_used(step);
+    step_put_command(step, e->db, large_arg, e->argv, e->argc);
+    return buf_slice(step);
+}
+
+/* The operation is encoded into a buffer of its own, because the cacher may reply, and so run other commands, before it
+ * has finished with the operation. */
+static void run_on_line(struct node *n, const struct command *cmd, struct cache_place at, slice_t key, slice_t step,
+                        uint64_t cookie)
+{
+    struct buf op = {0};
+    buf_swap(&op, &engine_node(n)->line_op);
+    line_command_encode(&op, cmd, step);
+    cacher_op_at(cache_here(n)->cacher, at, key, buf_slice(&op), cmd->flags & CMD_WRITE ? CACHE_WRITES : CACHE_READS,
+                 cookie);
+    door_buf_used(&op);
+    buf_swap(&op, &engine_node(n)->line_op);
+    buf_fini(&op);
+}
+
+void engine_read(struct node *n, const char *command, slice_t key, uint64_t cookie)
+{
+    const slice_t argv[] = {slice_str(command), key};
+    struct engine_call e = {.cmd = engine_find_command(n, argv[0]), .argv = argv, .argc = 2};
+    slice_t step = encode_step(n, &e, 0);
+    if (cache_here(n)->is_bft) {
+        engine_enqueue(n, &e, step, cookie, 0);
+    } else {
+        run_on_line(n, e.cmd, cache_place(n, key), key, step, cookie);
+    }
+}
+
+/* Runs a command without keys that needs no group, such as OBJECT HELP. */
+static void run_here(struct call *c, const struct engine_call *e)
+{
+    struct execution x = {.n = c->n, .line = &(struct cache_item){0}};
+    execute_command(&(struct command_context){
+        .cmd = e->cmd, .argv = e->argv, .argc = e->argc, .reply = c->reply, .db = e->db, .proto = 3, .run = &x});
+}
+
+/* Returns true if the command's path leads through the line of its key. */
+static bool uses_line(const struct call *c, const struct engine_call *e, struct cache_place at, slice_t key)
+{
+    const struct cacher *lines = cache_here(c->n)->cacher;
+    /* A line holds no long value, and a write through it must fit an entry. An MSET may have been split into SETs. */
+    if ((e->join == NULL ? c->large : e->argv[e->argc - 1].len > LIMIT_VALUE_BYTES) &&
+        c->n->cluster_version >= FEATURE_LONG_COMMANDS) {
+        return false;
+    }
+    if (c->n->opt.cache_back) {
+        return c->long_at == 0; /* A large value is never dirty in a line. */
+    }
+    if (e->cmd->flags & CMD_WRITE) {
+        /* Only a read makes the node cache a key. The exception is for NOLOOP, which needs the line to tell the
+         * client's own writes from those of others (cacher_listen.c). */
+        return cache_conn(c->conn)->track_noloop ? !cacher_has_waiters(lines, at, key)
+                                                 : cacher_has_copy(lines, at, key);
+    }
+    /* A read does not wait for the writes of other clients, of which a hot key always has some. CACHE.GET does, because
+     * it reports on the line. */
+    return engine_may_use_line(c) &&
+           ((e->join != NULL && e->join->kind == JOIN_ENTRY) || !cacher_is_writing(lines, at, key));
+}
+
+/* Returns true if a command that is executed on a line (write-back) or by the leader may begin now. */
+static bool may_begin(struct call *c, bool on_line)
+{
+    if (!on_line) {
+        return lines_are_done(c);
+    }
+    if (!c->n->opt.cache_back) {
+        return true;
+    }
+    if (c->cmd->flags & CMD_WRITE && c->n->stopping) {
+        call_error(c, "LOADING", "this node is shutting down: nothing was done, ask another node");
+        return false;
+    }
+    return (!client_queue_is_busy(c->conn) || call_alone(c)) && !cache_has_no_room(c);
+}
+
+/* Returns true if a command that goes to the leader may begin as far as CLIENT TRACKING is concerned. Otherwise it sets
+ * c->again. */
+static bool tracked_copies_are_here(struct call *c, const struct engine_call *e)
+{
+    if (!track_wants(c->conn) || c->large || c->n->opt.cache_back || !reads_only(c->n, e->cmd)) {
+        return true;
+    }
+    struct buf keys = {0};
+    find_keys(c->n, e, &keys);
+    bool here = track_await_copies(c, buf_slice(&keys));
+    buf_fini(&keys);
+    return here;
+}
+
+bool engine_may_split(struct call *c)
+{
+    return c->transaction != NULL ||
+           may_begin(c, c->n->opt.cache_back || (!(c->cmd->flags & CMD_WRITE) && !client_queue_is_busy(c->conn)));
+}
+
+/* Checks that a command like MSET has a value for each key, without which a value could be taken for a key. */
+static bool has_whole_pairs(struct call *c, const struct engine_call *e)
+{
+    return e->cmd->key_step != 2 || e->argc % 2 == 1 ||
+           command_arity_error(&(struct command_context){.cmd = e->cmd, .reply = c->reply});
+}
+
+static bool keys_are_valid(struct call *c, const struct engine_call *e, const struct command_keys *keys)
+{
+    if (keys->several_groups && keys->too_long.len == 0) {
+        call_error(c, "CROSSGROUP", "the keys%s live in different groups: nothing was done. %s",
+                   e->cmd->traits & TRAIT_RUNS_SCRIPT ? " of this script" : "",
+                   e->extra_key != NULL ? "Read the value, and write it to the other database" : CROSSGROUP_HINT);
+    }
+    return cache_key_ok(c, keys->too_long) && !keys->several_groups;
+}
+
+bool engine_find_group(struct call *c, uint32_t *group)
+{
+    struct engine_call e = engine_call_of(c);
+    struct command_keys keys = find_keys(c->n, &e, NULL);
+    *group = keys.group;
+    return keys_are_valid(c, &e, &keys);
+}
+
+static void start(struct call *c, const struct engine_call *e, const struct command_keys *keys, struct cache_place at,
+                  bool via_line)
+{
+    struct node *n = c->n;
+    bool writes = e->cmd->flags & CMD_WRITE;
+    uint64_t cookie = cache_ask_new(n, c->conn->id, c->slot, writes, e->join, e->part);
+    struct cache_ask *ask = cache_ask_find(cache_doors(n), cookie);
+    ask->operation = (uint8_t)command_operation(e->cmd);
+    ask->audit = e->cmd->flags & CMD_AUDITED ? audit_begin(c) : NULL;
+    c->later = true;
+    record_broadcast_read(c, e);
+    slice_t step = encode_step(n, e, c->long_at);
+    if (c->long_at > 0) {
+        large_upload_sent(c->conn);
+    }
+    if (!via_line) {
+        enqueue(n, e, keys, step, cookie, client_flags(c->conn));
+        if (c->large) {
+            door_buf_used(&engine_node(n)->steps);
+            door_buf_used(&engine_node(n)->keys);
+        }
+        return;
+    }
+    ask->key_hash = at.hash;
+    if (writes) {
+        conn_writes(c->conn, c->slot, at.hash);
+        cache_ask_set_work(n, ask, 1 + (uint32_t)(step.len / WORK_UNIT_BYTES));
+    } else {
+        ask->large = c->cmd->flags & (CMD_BIG_REPLY | CMD_DEFERS_REPLY);
+        if (track_wants(c->conn)) {
+            cache_ask_keep_key(ask, keys->first);
+        }
+    }
+    if (!writes || n->opt.cache_back) {
+        cache_conn(c->conn)->lines_end = c->slot + 1;
+    }
+    cache_doors(n)->writer = c->conn->id;
+    run_on_line(n, e->cmd, at, keys->first, step, cookie);
+    cache_doors(n)->writer = 0;
+}
+
+void engine_submit(struct call *c, const struct engine_call *e)
+{
+    struct node *n = c->n;
+    struct command_keys keys = find_keys(n, e, NULL);
+    if (!n->doors->use_engine) {
+        engine_refuse_unavailable(c);
+    } else if (!has_whole_pairs(c, e) || !keys_are_valid(c, e, &keys)) {
+        syn_assert(e->join == NULL);
+    } else if (keys.n == 0 && e->cmd->traits & TRAIT_CACHED) {
+        run_here(c, e);
+    } else if (c->transaction != NULL) {
+        /* A SELECT may have changed the database since the command was queued. */
+        if (engine_fits_transaction(c, "CROSSGROUP")) {
+            add_to_transaction(c, e, &keys);
+        }
+    } else {
+        bool cached = e->cmd->traits & TRAIT_CACHED && keys.n == 1 && !e->skip_line && !cache_here(n)->is_bft;
+        struct cache_place at = {0};
+        if (cached) {
+            at = c->placed && keys.first.ptr == c->argv[1].ptr ? call_place(c) : cache_place(n, keys.first);
+        }
+        bool via_line = cached && uses_line(c, e, at, keys.first);
+        bool on_line = via_line && (n->opt.cache_back || !(e->cmd->flags & CMD_WRITE));
+        if (e->join != NULL || (may_begin(c, on_line) && (via_line || tracked_copies_are_here(c, e)))) {
+            start(c, e, &keys, at, via_line);
+        }
+    }
+}
+
+void engine_handle(struct call *c)
+{
+    struct engine_call e = engine_call_of(c);
+    engine_submit(c, &e);
+}
+
+void engine_handle_get(struct call *c)
+{
+    if (!engine_may_use_line(c) || !cache_get_hit(c)) {
+        engine_handle(c);
+    }
+}
+
+/* --- Commands on any number of keys */
+
+/* Returns true if cached copies can answer for all keys within this call. They then show one moment, because no copy of
+ * a new value is granted until all copies that its entry replaced are gone. */
+static bool all_keys_are_cached(const struct call *c)
+{
+    const struct cacher *lines = cache_here(c->n)->cacher;
+    const struct doors *d = c->n->doors;
+    struct cache_item item;
+    uint64_t large_bytes = 0;
+    if (!engine_may_use_line(c)) {
+        return false;
+    }
+    for (uint32_t i = 1; i < c->argc; i++) {
+        if (!cacher_peek(lines, cache_place(c->n, c->argv[i]), c->argv[i], &item) || (!item.exists && item.other)) {
+            return false;
+        }
+        struct cache_large_ref ref;
+        if (item.large && cache_get_large_ref(item.value, &ref) && !cache_large_is_streamed(&ref)) {
+            return false; /* Only a replica has the bytes. */
+        }
+        large_bytes += item.value.len >= d->large_min ? item.value.len : 0;
+    }
+    /* Large values beyond this turn's allowance are read later. If they are too many for the leader to read at once
+     * either, the copies are the cheaper source. */
+    return large_bytes == 0 || d->turn_bytes + large_bytes < d->turn_max || large_bytes > 2 * LIMIT_VALUE_BYTES;
+}
+
+/* Reads several keys of one group at one moment at the leader, and fetches their copies for the next time. MGET is sent
+ * as one GET for each key, so that the size of its reply is not limited. */
+static void read_at_leader(struct call *c, bool gets)
+{
+    struct engine_call e = engine_call_of(c);
+    e.skip_line = e.together = true;
+    if (gets) {
+        e.cmd = engine_find_command(c->n, SLICE_LIT("GET"));
+        slice_t argv[2] = {SLICE_LIT("GET")};
+        e.argv = argv;
+        e.argc = 2;
+        e.join = cache_join_new(c, JOIN_ARRAY, c->argc - 1);
+        for (; e.part < c->argc - 1; e.part++) {
+            argv[1] = c->argv[e.part + 1];
+            engine_submit(c, &e);
+        }
+    } else {
+        engine_submit(c, &e);
+    }
+    for (uint32_t i = 1; i < c->argc && !cache_here(c->n)->is_bft; i++) {
+        cache_fetch(c->n, gets ? "STRLEN" : c->cmd->name, c->argv[i]);
+    }
+}
+
+/* Returns true if a command on several keys fits a unit of cluster version 8, which is never uploaded. */
+static bool fits_one_entry(const struct call *c)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 1; i < c->argc; i++) {
+        bytes += 2 * (sizeof(uint32_t) + c->argv[i].len);
+    }
+    return c->argc <= LIMITS_OF_VERSION_8.unit_commands && bytes <= LIMITS_OF_VERSION_8.unit_bytes;
+}
+
+/* A command on keys of one group is atomic, unless the node uses write-back. Otherwise each key is handled by itself.
+ */
+void engine_handle_keys(struct call *c)
+{
+    struct engine_call e = engine_call_of(c);
+    struct command_keys keys = find_keys(c->n, &e, NULL);
+    bool values = c->cmd->key_step == 2, gets = strcmp(c->cmd->name, "MGET") == 0;
+    bool any_size = c->n->cluster_version >= FEATURE_LONG_COMMANDS;
+    bool atomic = !c->n->opt.cache_back && (c->cmd->flags & CMD_WRITE ? any_size || fits_one_entry(c)
+                                                                      : any_size && (c->large || !fits_one_entry(c)));
+    bool reads_at_once = c->cmd->flags & CMD_READ && !c->n->opt.cache_back && !keys.several_groups && keys.n > 1 &&
+                         !c->large && keys.n <= bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
+    if (!keys.several_groups && (c->transaction != NULL || atomic || (keys.n == 1 && !gets))) {
+        engine_submit(c, &e);
+    } else if (!has_whole_pairs(c, &e) || !cache_key_ok(c, keys.too_long) ||
+               (c->transaction == NULL && !tracked_copies_are_here(c, &e))) {
+        return;
+    } else if (reads_at_once && !lines_are_done(c)) {
+        return; /* Even if its own keys are cached, it must not overtake a read that waits for a copy. */
+    } else if (reads_at_once && !all_keys_are_cached(c)) {
+        read_at_leader(c, gets);
+    } else if (engine_may_split(c)) {
+        cache_each_key(c,
+                       gets     ? JOIN_ARRAY
+                       : values ? JOIN_OK
+                                : JOIN_SUM,
+                       gets     ? "GET"
+                       : values ? "SET"
+                                : c->cmd->name);
+    }
+}
