@@ -1,5 +1,5 @@
 dedup_files = files('state_machine/counts.c', 'state_machine/snapshot_writer.c', 'state_machine/dedup.c', 'state_machine/idem.c', 'state_machine/snapshot_records.c')
-dedup_files += files('legacy/snapshots/dedup_v1.c')
+dedup_files += files('legacy/replay/snapshots/dedup_v1.c')
 dedup_lib = static_library('dedup', dedup_files, include_directories : src_inc)
 dedup_dep = declare_dependency(link_with : dedup_lib, include_directories : src_inc, dependencies : [utils_dep])
 # Each service adds its files to these, but for those that know no node.
@@ -9,11 +9,11 @@ subdir('queue_node')
 subdir('cache_node')
 service_files += files('doors/pipeline_order.c', 'base_node/recovery/backup_notice.c')
 subdir('keyspace')
-service_files += files('legacy/switch.c', 'legacy/exec.c', 'legacy/cmd_keys.c', 'legacy/cmd_set.c', 'legacy/submit_op.c')
-service_files += files('legacy/other_types.c', 'legacy/stream_adoption.c', 'legacy/stream_keys.c', 'legacy/streams_clear.c')
-service_files += files('legacy/stream_queries.c', 'legacy/old_peers.c')
-service_files += files('legacy/script_locks.c', 'legacy/script_queues.c', 'legacy/atomic_entries.c')
-service_files += files('legacy/transaction_codec.c',  'legacy/transactions.c')
+service_files += files('legacy/handlers/switch.c', 'legacy/handlers/exec.c', 'legacy/handlers/cmd_keys.c', 'legacy/handlers/cmd_set.c', 'legacy/handlers/submit_op.c')
+service_files += files('legacy/handlers/other_types.c', 'legacy/replay/stream_adoption.c', 'legacy/handlers/stream_keys.c', 'legacy/handlers/streams_clear.c')
+service_files += files('legacy/handlers/stream_queries.c', 'legacy/handlers/old_peers.c')
+service_files += files('legacy/replay/script_locks.c', 'legacy/replay/script_queues.c', 'legacy/handlers/atomic_entries.c')
+service_files += files('legacy/replay/transaction_codec.c',  'legacy/replay/transactions.c')
 openapi_c = custom_target('openapi', input : '../../share/openapi.json', output : 'openapi_json.c',
   command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'openapi_json', meson.project_version()])
 # The page for people, with the manual in it.

@@ -13,7 +13,7 @@
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_service.h"
-#include "nodes/legacy/transactions.h"
+#include "nodes/legacy/replay/transactions.h"
 #include "nodes/legacy/legacy.h"
 
 static bool belongs_to(slice_t payload, uint8_t service_id)

@@ -2,7 +2,7 @@
 #include "fake_ops.h"
 
 #include "communication/resp.h"
-#include "nodes/legacy/ops/cache_op.h"
+#include "nodes/legacy/replay/ops/cache_op.h"
 
 void fake_op(struct buf *out, enum fake_kind kind, uint64_t number, slice_t bytes)
 {

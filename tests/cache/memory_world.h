@@ -6,7 +6,7 @@
 
 #include "fake_ops.h"
 #include "nodes/cache_node/machine/cache_sm.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 #include "utils/prng.h"
 
 #include "../utils/test.h"

@@ -3,7 +3,7 @@
  * What a node does beside cachers and homes is here as cache_node/group_cache.c does it: a home begins when the log of its predecessors is applied, writes that were not
  * answered are asked again at the next home and done once, a command over several keys waits until nobody owns them. */
 #include "mesi_world.h"
-#include "nodes/legacy/ops/cache_op.h"
+#include "nodes/legacy/replay/ops/cache_op.h"
 
 #include "arena.h"
 #include "utils/assert.h"

@@ -3,7 +3,7 @@
 #include "nodes/cache_node/ops/cache_ops.h"
 
 #include "communication/resp.h"
-#include "nodes/legacy/ops/cache_op.h"
+#include "nodes/legacy/replay/ops/cache_op.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 

@@ -4,7 +4,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 #include "utils/limits.h"
 
 #include <stdio.h>

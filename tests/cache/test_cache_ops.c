@@ -1,7 +1,7 @@
 /* What is not in Redis 7.0, or cannot be seen through a client: IFEQ, IFNE, DELEX, fencing tokens, changes beside replies, clocks, bytes that are no ops, and the
  * arithmetic of INCRBYFLOAT against the processor's own. All else is compared with Redis: tests/process/test_cache_ops.py. */
-#include "nodes/legacy/ops/cache_op_internal.h"
-#include "nodes/legacy/ops/cache_op.h"
+#include "nodes/legacy/replay/ops/cache_op_internal.h"
+#include "nodes/legacy/replay/ops/cache_op.h"
 #include "utils/limits.h"
 #include "utils/prng.h"
 

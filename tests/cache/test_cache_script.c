@@ -8,7 +8,7 @@
 
 #include "lua/scripts.h"
 #include "nodes/cache_node/machine/cache_sm.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 #include "utils/prng.h"
 
 #include <stdio.h>

@@ -3,7 +3,7 @@
  * The model is told of every entry and says what each key then has. A second replica with another hash key applies the same, and is now and then replaced by one
  * restored from a snapshot that was taken in slices while entries went on (MC8, R5, R15, K12). */
 #include "memory_world.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #include "utils/database.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Rights to fill and last values in the cache's memory (cache_sm_fill.c), on two replicas whose tables differ; with a naive model of rights. */
 #include "memory_world.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 
 #include <stdlib.h>
 

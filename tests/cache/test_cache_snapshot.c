@@ -6,7 +6,7 @@
 #include "memory_world.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 
 enum { RUNS = 40, STEPS_BEFORE = 600, STEPS_LATER = 300, KEYS = 90, FILL_MS = 50, HASH_KEY = 21 };
 

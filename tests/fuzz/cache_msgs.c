@@ -2,7 +2,7 @@
  * messages of any sense, made from the input, to a cacher that has ops under way and to a home that has transactions. Whatever a peer says, both stay whole. */
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
-#include "nodes/legacy/ops/cache_op.h"
+#include "nodes/legacy/replay/ops/cache_op.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 

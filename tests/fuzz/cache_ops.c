@@ -2,7 +2,7 @@
  * bytes, and leaves one whole reply and a change that fits it. The same run again is the same. */
 #include "communication/resp.h"
 #include "nodes/cache_node/ops/cache_ops.h"
-#include "nodes/legacy/ops/cache_op.h"
+#include "nodes/legacy/replay/ops/cache_op.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 

@@ -8,7 +8,7 @@
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/queue_sim_probes.h"
-#include "nodes/legacy/transactions.h"
+#include "nodes/legacy/replay/transactions.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

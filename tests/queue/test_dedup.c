@@ -1,6 +1,6 @@
 /* The table of answered requests: what is remembered, for how long, and that it survives a snapshot (R15, K10, S47). */
 #include "nodes/state_machine/dedup.h"
-#include "nodes/legacy/snapshots/v1.h"
+#include "nodes/legacy/replay/snapshots/v1.h"
 #include "utils/limits.h"
 #include "utils/prng.h"
 

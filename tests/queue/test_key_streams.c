@@ -1,6 +1,6 @@
 /* Tests the streams that belong to keys in the queue machine: small streams, snapshots, flushing and adoption. */
 #include "nodes/queue_node/machine/queue_key_streams.h"
-#include "nodes/legacy/queue_keys.h"
+#include "nodes/legacy/replay/queue_keys.h"
 #include "queue_world.h"
 #include "utils/limits.h"
 

@@ -4,8 +4,8 @@
 #include "topic_world.h"
 
 #include "../utils/test.h"
-#include "nodes/legacy/queue_keys.h"
-#include "nodes/legacy/topics_keys.h"
+#include "nodes/legacy/replay/queue_keys.h"
+#include "nodes/legacy/replay/topics_keys.h"
 #include "test_cluster_version.h"
 #include "utils/database.h"
 #include "utils/hash_ring.h"

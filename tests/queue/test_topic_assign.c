@@ -7,7 +7,7 @@
  * change and stays without; two replicas agree. Then topic_assign alone, from any assignment whatever. */
 #include "topic_world.h"
 
-#include "nodes/legacy/snapshots/v1.h"
+#include "nodes/legacy/replay/snapshots/v1.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/prng.h"

@@ -4,8 +4,8 @@
  *
  * test_topic_chaos [SEED [STEPS]] */
 #include "test_cluster_version.h"
-#include "nodes/legacy/snapshots/v1.h"
-#include "nodes/legacy/topics_keys.h"
+#include "nodes/legacy/replay/snapshots/v1.h"
+#include "nodes/legacy/replay/topics_keys.h"
 #include "topic_world.h"
 
 #include "utils/assert.h"

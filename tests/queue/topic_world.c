@@ -1,7 +1,7 @@
 /* See topic_world.h. Asserts itself that replies are well formed and that invariants hold; what they should say is the tests' business. */
 #include "topic_world.h"
 
-#include "nodes/legacy/snapshots/v1.h"
+#include "nodes/legacy/replay/snapshots/v1.h"
 #include "test_cluster_version.h"
 #include "utils/assert.h"
 

@@ -8,7 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/admission.h"
 #include "nodes/node_state.h"
-#include "nodes/legacy/old_peers.h"
+#include "nodes/legacy/handlers/old_peers.h"
 
 enum { LEASE_MIN_MS = 5000, LEASE_ELECTIONS = 10, RETRY_MS = 50 };
 

@@ -9,7 +9,7 @@
 
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/machine/cache_sm.h"
-#include "nodes/legacy/cache_entries.h"
+#include "nodes/legacy/replay/cache_entries.h"
 
 static const uint8_t KINDS[CACHE_ENTRY_MAX] = {
     [CACHE_ENTRY_BATCH] = CACHE_ALLOW_CLIENT,

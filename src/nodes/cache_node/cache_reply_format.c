@@ -3,7 +3,7 @@
 #include "nodes/cache_node/cache_reply_format.h"
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/legacy/cache_writes.h"
+#include "nodes/legacy/handlers/cache_writes.h"
 
 enum { HEAD_BYTES = 1 + 3 * 8 };
 

@@ -4,7 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/legacy/cache_writes.h"
+#include "nodes/legacy/handlers/cache_writes.h"
 
 uint32_t node_cache_group(const struct node *n, slice_t key)
 {

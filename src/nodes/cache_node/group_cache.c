@@ -13,7 +13,7 @@
 
 #include "lua/scripts.h"
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/legacy/cache_writes.h"
+#include "nodes/legacy/handlers/cache_writes.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

@@ -12,7 +12,7 @@
 #include "lua/scripts.h"
 
 #include "communication/resp.h"
-#include "nodes/legacy/cache_writes.h"
+#include "nodes/legacy/handlers/cache_writes.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/legacy/cache_writes.h"
+#include "nodes/legacy/handlers/cache_writes.h"
 #include "nodes/legacy/legacy.h"
 
 #include "communication/resp.h"

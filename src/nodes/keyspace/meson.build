@@ -30,7 +30,7 @@ service_files += files(
   'engine/line_command.c',
   'commands/lists/list_pops.c',
   'commands/lists/lists.c',
-  '../legacy/long_reply.c',
+  '../legacy/handlers/long_reply.c',
   'engine/reply_limits.c',
   'routing/unit_upload.c',
   'engine/upload_table.c',

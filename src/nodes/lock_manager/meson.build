@@ -1,7 +1,7 @@
 locks_files = files('machine/lock_batch.c', 'machine/lock_codec.c', 'machine/lock_holder_index.c', 'machine/lock_deadlines.c', 'machine/lock_dedup.c', 'machine/lock_due.c',
         'machine/lock_graph.c', 'machine/lock_signature.c', 'machine/lock_owner.c', 'machine/lock_pack.c', 'machine/lock_query.c', 'machine/lock_restore.c', 'machine/lock_session.c', 'machine/lock_summary.c',
         'machine/lock_origin_timeout.c', 'machine/lock_sm.c', 'machine/lock_snapshot.c', 'machine/lock_table.c', 'machine/lock_txn.c', 'machine/lock_wait.c', 'machine/deadlock_query.c', 'lock_authorize.c', 'deadlock_graph.c')
-locks_files += files('../legacy/lock_due_v1.c', '../legacy/snapshots/locks_v1.c')
+locks_files += files('../legacy/replay/lock_due_v1.c', '../legacy/replay/snapshots/locks_v1.c')
 locks_lib = static_library('locks',
   locks_files,
   include_directories : src_inc)

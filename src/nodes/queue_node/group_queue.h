@@ -29,7 +29,7 @@ struct queue_machine {
 struct group_queue {
     uint32_t logs_made;         /* numbers of backlog files differ between them */
     struct leader_entry due, topics_due; /* TICK */
-    struct leader_entry adoption; /* legacy/stream_adoption.c, as the next */
+    struct leader_entry adoption; /* legacy/replay/stream_adoption.c, as the next */
     bool adoption_asks;
     uint64_t tidy_ms;
     struct list parked;         /* leader: claims that found nothing, or are in the log (queue_node/claims.c) */
@@ -82,10 +82,10 @@ enum {
  *   SEEK       u64 offset
  *   PENDING    u32 n rows    CONSUMERS  u32 n rows    RESOLVE  u32 n, u64 offsets (UINT64_MAX: no such id)
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
- *   KEY, KEYS, KEY_COUNT, EXPIRY  see legacy/stream_queries.h
+ *   KEY, KEYS, KEY_COUNT, EXPIRY  see legacy/handlers/stream_queries.h
  *   HELD       u8 1 when all of these deliveries are still in flight
  *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
- *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/stream_adoption.c */
+ *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/replay/stream_adoption.c */
 enum queue_query_kind {
     QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK, QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
     QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */

@@ -11,8 +11,8 @@ queue_files = files('machine/queue_authorize.c', 'machine/queue_check.c', 'machi
         'machine/offset_set.c', 'machine/queue_stream_limits.c',
         'machine/queue_txn.c', 'machine/queue_topic.c', 'machine/queue_tree.c', 'machine/topic_assign.c', 'machine/topics.c', 'machine/topics_codec.c',
         'machine/topics_snapshot_write.c', 'machine/topics_snapshot_load.c', 'machine/topics_members.c', 'machine/topics_save.c')
-queue_files += files('../legacy/queue_keys.c', '../legacy/topics_keys.c', '../legacy/snapshots/queue_v1.c', '../legacy/snapshots/topics_v1.c')
-queue_files += files('../legacy/snapshots/queue_v1_write.c')
+queue_files += files('../legacy/replay/queue_keys.c', '../legacy/replay/topics_keys.c', '../legacy/replay/snapshots/queue_v1.c', '../legacy/replay/snapshots/topics_v1.c')
+queue_files += files('../legacy/replay/snapshots/queue_v1_write.c')
 queue_lib = static_library('queue',
   queue_files,
   include_directories : src_inc)
@@ -23,5 +23,5 @@ service_files += files('claims.c', 'message_replies.c', 'group_log.c', 'group_qu
         'doors/queue_deferred_call.c', 'doors/queue_console.c', 'doors/queue_consume.c', 'doors/queue_consume_claims.c', 'doors/queue_api.c', 'doors/queue_metrics.c', 'doors/queue_prefetch.c', 'doors/queue_topic_metrics.c',
         'doors/local_members.c', 'doors/queue_multi.c', 'doors/queue_publish.c', 'doors/queue_topics.c', 'doors/queue_view.c')
 service_files += files('doors/queue_settle_by_id.c', 'doors/queue_subscription.c', 'doors/queue_watches.c')
-service_files += files('../legacy/streams/cmd_stream.c', '../legacy/streams/cmd_stream_claim.c', '../legacy/streams/cmd_stream_group.c',
-        '../legacy/streams/cmd_stream_info.c', '../legacy/streams/stream_ids.c', '../legacy/streams/stream_replies.c')
+service_files += files('../legacy/handlers/streams/cmd_stream.c', '../legacy/handlers/streams/cmd_stream_claim.c', '../legacy/handlers/streams/cmd_stream_group.c',
+        '../legacy/handlers/streams/cmd_stream_info.c', '../legacy/handlers/streams/stream_ids.c', '../legacy/handlers/streams/stream_replies.c')

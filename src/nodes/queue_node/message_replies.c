@@ -11,7 +11,7 @@
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/legacy/stream_queries.h"
+#include "nodes/legacy/handlers/stream_queries.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 

@@ -1,10 +1,10 @@
 /* Queries of the queue, answered by a group's leader after a confirmed read: how they travel, and those that need no message.
  *
  * What reads messages (RANGE, DEAD, SEEK, RESOLVE) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
-#include "nodes/legacy/other_types.h"
-#include "nodes/legacy/stream_adoption.h"
-#include "nodes/legacy/stream_queries.h"
-#include "nodes/legacy/topics_keys.h"
+#include "nodes/legacy/handlers/other_types.h"
+#include "nodes/legacy/handlers/stream_queries.h"
+#include "nodes/legacy/replay/stream_adoption.h"
+#include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 

@@ -3,7 +3,7 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/reads.h"
-#include "nodes/legacy/stream_adoption.h"
+#include "nodes/legacy/replay/stream_adoption.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_authorize.h"

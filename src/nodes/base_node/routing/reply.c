@@ -9,7 +9,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy/old_peers.h"
+#include "nodes/legacy/handlers/old_peers.h"
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 

@@ -4,7 +4,7 @@
  * A value that came after a snoop it does not know of is used once, for those that asked before the snoop (S57). Ops on a line are done in their order: behind
  * one that waits, all wait, so that a client reads what it wrote before in its pipeline, and nothing of what it writes after. */
 #include "nodes/cache_node/coherence/cacher_internal.h"
-#include "nodes/legacy/ops/cache_op.h"
+#include "nodes/legacy/replay/ops/cache_op.h"
 
 #include "utils/hash.h"
 #include "utils/mutant.h"

@@ -5,7 +5,7 @@
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/keyspace/routing/http_read.h"
-#include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/handlers/cache_ops_door.h"
 
 static const struct command_table *const COMMANDS[] = {KEY_COMMAND_TABLES,    &cmd_cache_lease_rows, &cmd_cache_rows,
                                                        &cmd_cache_watch_rows, &cmd_cache_flush_rows, &script_rows,

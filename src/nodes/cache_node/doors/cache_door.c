@@ -7,7 +7,7 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/line_command.h"
 #include "nodes/legacy/legacy.h"
-#include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/handlers/cache_ops_door.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>

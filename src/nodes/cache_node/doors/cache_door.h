@@ -46,9 +46,9 @@ struct cache_ask {
     struct audit *audit;        /* of a CMD_AUDITED command, else NULL */
     struct cache_join *join;
     struct right_wait *right;   /* who is told instead (fill_right.c); NULL: nobody */
-    struct key_ask *renamed;    /* the same (legacy/other_keys.c) */
+    struct key_ask *renamed;    /* the same (legacy/handlers/other_keys.c) */
     uint32_t part;
-    struct key_args *args;    /* of a command for keys of any type (legacy/other_keys.c), else NULL; owned */
+    struct key_args *args;    /* of a command for keys of any type (legacy/handlers/other_keys.c), else NULL; owned */
     uint64_t since;             /* it has no reply place: its key was read before, when the group had applied this entry (track_txn.c); 0: it has */
     uint8_t *key;               /* of a read that is tracked, else NULL; owned */
     uint32_t key_len;

@@ -2,7 +2,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/state_machine/counts.h"
-#include "nodes/legacy/other_types.h"
+#include "nodes/legacy/handlers/other_types.h"
 #include "utils/database.h"
 
 _Static_assert((int)METRIC_STATE_COUNT == (int)MESI_STATES, "every state has a label");

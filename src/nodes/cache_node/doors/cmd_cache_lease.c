@@ -5,7 +5,7 @@
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
-#include "nodes/legacy/cache_ops_door.h"
+#include "nodes/legacy/handlers/cache_ops_door.h"
 
 #include "utils/limits.h"
 #include "utils/number.h"

@@ -6,7 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/directory_cost.h"
-#include "nodes/legacy/cache_sm_entries.h"
+#include "nodes/legacy/replay/cache_sm_entries.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #include "communication/resp.h"
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy/cache_sm_entries.h"
+#include "nodes/legacy/replay/cache_sm_entries.h"
 #include "lua/scripts.h"
 #include "utils/hash.h"
 #include "utils/limits.h"

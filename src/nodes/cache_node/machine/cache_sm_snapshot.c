@@ -5,7 +5,7 @@
  * its order, which restoring does not mind: a snapshot of many gigabytes under heavy writes must not hold the half of them twice. Where replicas may lie it must,
  * because they compare the bytes. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
-#include "nodes/legacy/cache_sm_entries.h"
+#include "nodes/legacy/replay/cache_sm_entries.h"
 
 #include "utils/limits.h"
 

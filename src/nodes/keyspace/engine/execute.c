@@ -10,7 +10,7 @@
 #include "nodes/keyspace/engine/reply_limits.h"
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/scripting.h"
-#include "nodes/legacy/stream_adoption.h"
+#include "nodes/legacy/replay/stream_adoption.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 

@@ -49,7 +49,7 @@ struct unit_state {
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
     bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
-    bool has_long_reply;     /* see legacy/long_reply.h */
+    bool has_long_reply;     /* see legacy/handlers/long_reply.h */
     bool large_stored;       /* the command's large argument became the value of a key */
     uint64_t version;        /* the version that the key of a UNIT_LINE had */
     size_t replied_bytes;    /* the size of the replies to the transaction's earlier steps */

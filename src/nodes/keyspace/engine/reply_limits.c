@@ -2,7 +2,7 @@
  * written continues up to LIMIT_REPLY_CEILING_BYTES. In cluster version 8, the replies of an entry must fit a frame. */
 #include "nodes/keyspace/engine/reply_limits.h"
 
-#include "nodes/legacy/long_reply.h"
+#include "nodes/legacy/handlers/long_reply.h"
 
 enum {
     SHORT_REPLY_BYTES = 60, /* A transaction keeps a reply of this size even beyond its limit. */

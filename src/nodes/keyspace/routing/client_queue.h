@@ -5,7 +5,7 @@
 #define SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_H
 
 #include "nodes/base_node/routing/write_pacer.h"
-#include "nodes/legacy/long_reply.h"
+#include "nodes/legacy/handlers/long_reply.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/node_state.h"
 

@@ -3,7 +3,7 @@
  * A DUE entry stands behind what the leader had read when it was time: who renewed in time is not late because the leader was. When nobody could
  * renew for a while, since there was no leader or it stood still, every TTL runs in full again (lead_ms).
  *
- * Under CLUSTER_VERSION_FIRST the leader names what ends (legacy/lock_due_v1.c). */
+ * Under CLUSTER_VERSION_FIRST the leader names what ends (legacy/replay/lock_due_v1.c). */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "utils/hash.h"

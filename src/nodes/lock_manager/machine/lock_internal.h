@@ -343,7 +343,7 @@ void due_clear(struct lock_sm *sm, struct due *d);
 struct due *due_first(struct lock_sm *sm, uint64_t now_ms);         /* NULL: nothing is due */
 void due_moved(struct lock_sm *sm, struct due_mark *mark);          /* it is a copy of the one that was armed */
 void deadlines_check(const struct lock_sm *sm);
-/* legacy/lock_due_v1.c */
+/* legacy/replay/lock_due_v1.c */
 void lock_op_due(struct lock_sm *sm, slice_t items);
 /* lock_due.c */
 uint64_t maxhold_at(const struct holder *h); /* UINT64_MAX without MAXHOLD */

@@ -2,7 +2,7 @@
  *
  * Waiters come before the resources that queue them. By rules 1 resources came in any order, and LOCK.LIST walks them by serial: they are sorted then. */
 #include "nodes/lock_manager/machine/lock_snapshot_records.h"
-#include "nodes/legacy/snapshots/v1.h"
+#include "nodes/legacy/replay/snapshots/v1.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"

@@ -4,7 +4,7 @@
  * An object's own record is complete once it was written or copied; the holders of a resource are objects of their own, so that one that thousands
  * share is written in steps, too. By rules 1 they are part of the resource's record, and so is its queue. */
 #include "nodes/lock_manager/machine/lock_snapshot_records.h"
-#include "nodes/legacy/snapshots/v1.h"
+#include "nodes/legacy/replay/snapshots/v1.h"
 #include "nodes/state_machine/snapshot_records.h"
 
 enum { LOOKS_PER_STEP = 4096, LAST_VERSION_NESTED = 1 /* the last that has holders within their resource's record */ };

@@ -6,8 +6,8 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/multi.h"
+#include "nodes/legacy/handlers/stream_queries.h"
 #include "nodes/legacy/legacy.h"
-#include "nodes/legacy/stream_queries.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 

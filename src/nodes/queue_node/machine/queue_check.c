@@ -2,7 +2,7 @@
  * one live delivery, Q8 dead is dead and nothing else, Q12 the floor of a queue topic is behind every position. O(everything). */
 #include "nodes/queue_node/machine/queue_internal.h"
 
-#include "nodes/legacy/queue_keys.h"
+#include "nodes/legacy/replay/queue_keys.h"
 #include "utils/hash.h"
 
 static void check_tree(struct pend *root, uint32_t n, uint8_t state)

@@ -1,7 +1,7 @@
 /* Creates, renames, copies and deletes the streams that belong to keys (queue_key_streams.h). */
 #include "nodes/queue_node/machine/queue_internal.h"
 
-#include "nodes/legacy/queue_keys.h"
+#include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/queue_node/machine/topics.h"
 #include "utils/hash.h"
 

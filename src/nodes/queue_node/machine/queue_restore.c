@@ -1,7 +1,7 @@
 /* Restoring the queue state machine from a snapshot's records; queue_snapshot_load.c has those of partitions by the newest rules. What is malformed is refused whole and never asserts: every number
  * is checked against the invariants before anything relies on it. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
-#include "nodes/legacy/snapshots/v1.h"
+#include "nodes/legacy/replay/snapshots/v1.h"
 #include "utils/alloc.h"
 
 static bool load_head(struct queue_sm *sm, struct reader *r)

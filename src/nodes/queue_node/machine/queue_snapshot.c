@@ -4,7 +4,7 @@
  * The state hash is that of these records: what is written is all there is. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
-#include "nodes/legacy/snapshots/v1.h"
+#include "nodes/legacy/replay/snapshots/v1.h"
 #include "utils/hash.h"
 
 enum { LAST_VERSION_WHOLE = 1 /* the last that writes partitions whole */ };

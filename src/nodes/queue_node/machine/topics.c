@@ -4,7 +4,7 @@
  * twice; a partition never changes its group (Q11); a deleted topic is remembered until every group has confirmed that it dropped it. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
-#include "nodes/legacy/topics_keys.h"
+#include "nodes/legacy/replay/topics_keys.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 

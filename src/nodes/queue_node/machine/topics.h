@@ -50,7 +50,7 @@ void topic_put_member(struct buf *out, const struct topic_member *m);  /* LEAVE,
  *                      One generation for all that joined; malformed: LIMIT alone, and nobody has joined
  *   LEAVE              as one member of JOIN: what it had
  *   FORGET             nothing
- *   END, EXPIRE, RENAME  see legacy/topics_keys.h */
+ *   END, EXPIRE, RENAME  see legacy/replay/topics_keys.h */
 enum topic_code { TOPIC_DONE = 0, TOPIC_UNKNOWN, TOPIC_EXISTS /* with another config */, TOPIC_BAD_CHANGE /* of what may not change */,
                   TOPIC_LIMIT, TOPIC_NO_GROUP, TOPIC_HAS_MEMBERS, TOPIC_NO_MEMBER };
 

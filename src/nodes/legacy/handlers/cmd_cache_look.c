@@ -1,0 +1,94 @@
+/* Commands that look at values: OBJECT, MEMORY USAGE, and LCS, which looks at two, each by itself as MGET does. */
+#include "nodes/cache_node/doors/cache_door.h"
+
+#include "communication/resp.h"
+#include "nodes/legacy/handlers/cache_ops_door.h"
+
+#include <stdio.h>
+
+void cache_help(struct call *c, const char *name, const char *const *lines, uint32_t n)
+{
+    char first[128];
+    snprintf(first, sizeof first, "%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", name);
+    resp_array(c->reply, n + 3);
+    resp_simple(c->reply, first);
+    for (uint32_t i = 0; i < n; i++) {
+        resp_simple(c->reply, lines[i]);
+    }
+    resp_simple(c->reply, "HELP");
+    resp_simple(c->reply, "    Prints this help.");
+}
+
+static void object_help(struct call *c)
+{
+    static const char *const lines[] = {
+        "ENCODING <key>",
+        "    Return the kind of internal representation used in order to store the value",
+        "    associated with a <key>.",
+        "FREQ <key>",
+        "    Return the access frequency index of the <key>. The returned integer is",
+        "    proportional to the logarithm of the recent access frequency of the key.",
+        "IDLETIME <key>",
+        "    Return the idle time of the <key>, that is the approximated number of",
+        "    seconds elapsed since the last access to the key.",
+        "REFCOUNT <key>",
+        "    Return the number of references of the value associated with the specified",
+        "    <key>.",
+    };
+    if (c->argc == 2) {
+        cache_help(c, "OBJECT", lines, sizeof lines / sizeof lines[0]);
+    } else {
+        call_error(c, "ERR", "wrong number of arguments for 'object|help' command");
+    }
+}
+
+/* The seconds are this node's: they are known here, and go with the op, which knows whether there is such a key. */
+static void object_idletime(struct call *c)
+{
+    char idle[16];
+    int n = snprintf(idle, sizeof idle, "%u", cacher_idle_s(cache_here(c->n)->cacher, cache_group(c->n, c->argv[2]), c->argv[2]));
+    const slice_t argv[] = {c->argv[0], c->argv[1], c->argv[2], slice_of(idle, (size_t)n)};
+    cache_submit(c, argv, 4, NULL, 0);
+}
+
+static void handle_cache_object(struct call *c)
+{
+    bool idle = slice_ieq(c->argv[1], "IDLETIME");
+    if (slice_ieq(c->argv[1], "HELP")) {
+        object_help(c);
+    } else if (idle && c->argc != 3) {
+        call_error(c, "ERR", "wrong number of arguments for 'object|idletime' command");
+    } else if (c->argc < 3 || cache_key_ok(c, c->argv[2])) { /* of too few words, what is missing is said there */
+        idle ? object_idletime(c) : cache_submit(c, c->argv, c->argc, NULL, 0);
+    }
+}
+
+static void handle_memory(struct call *c)
+{
+    static const char *const lines[] = {
+        "DOCTOR",
+        "    Return memory problems reports.",
+        "PURGE",
+        "    Attempt to purge dirty pages for reclamation by the allocator.",
+        "USAGE <key> [SAMPLES <count>]",
+        "    Return memory in bytes used by <key> and its value. Nested values are",
+        "    sampled up to <count> times (default: 5, 0 means sample all).",
+    };
+    if (slice_ieq(c->argv[1], "DOCTOR") && c->argc == 2) {
+        resp_bulk_str(c->reply, "Nothing to report.");
+    } else if (slice_ieq(c->argv[1], "PURGE") && c->argc == 2) {
+        resp_simple(c->reply, "OK"); /* the allocator gives back by itself */
+    } else if (slice_ieq(c->argv[1], "HELP") && c->argc == 2) {
+        cache_help(c, "MEMORY", lines, sizeof lines / sizeof lines[0]);
+    } else if (c->argc < 3 || cache_key_ok(c, c->argv[2])) {
+        cache_submit(c, c->argv, c->argc, NULL, 0);
+    }
+}
+
+static const struct command ROWS[] = {
+    {"LCS", -3, CMD_READ | CMD_METRIC(CACHE_READ), cache_join_lcs, "string", "Finds the longest common subsequence of two values, each read by itself.",
+     "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1)},
+    {"OBJECT", -2, CMD_READ | CMD_ANY_TYPE | CMD_METRIC(CACHE_READ), handle_cache_object, "generic", "Shows how a value is kept.", "<ENCODING | REFCOUNT | IDLETIME | FREQ> key | HELP", "0.3.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1)},
+    {"MEMORY", -2, CMD_READ | CMD_ANY_TYPE, handle_memory, "server", "Estimates what a key costs in memory.", "<USAGE key [SAMPLES count] | DOCTOR | PURGE | HELP>", "0.1.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1)},
+};
+const struct command_table cmd_cache_look_rows = COMMAND_TABLE(ROWS);

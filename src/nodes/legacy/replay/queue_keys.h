@@ -1,0 +1,55 @@
+/* The streams that the topic directory owns, as the group of their partition sees them. Such a stream counts as a key
+ * once it has had an entry, an ID or a consumer group. */
+#ifndef SYN_NODES_LEGACY_REPLAY_QUEUE_KEYS_H
+#define SYN_NODES_LEGACY_REPLAY_QUEUE_KEYS_H
+
+#include "nodes/queue_node/machine/queue_sm.h"
+
+struct topic;
+
+struct stream_key {
+    uint64_t id, bytes;
+    slice_t name;
+};
+
+/* Returns true if the name is a key. *out is also set for a stream that is no key yet. */
+bool queue_sm_key(const struct queue_sm *sm, slice_t name, struct stream_key *out);
+
+/* Calls fn for up to `count` keys of a database (DATABASES: of all) after `cursor`, which is 0 at first. Returns the
+ * next cursor, or 0 at the end. A key that exists from the first call to the last is listed at least once. With
+ * `empty`, streams that are no keys are listed too. */
+uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uint32_t database, bool empty,
+                       void (*fn)(void *arg, const struct stream_key *k), void *arg);
+
+/* Takes time in proportion to the partitions that have changed since the last call. */
+uint64_t queue_sm_key_count(struct queue_sm *sm, uint32_t database);
+
+/* --- Called by the queue state machine */
+
+/* These are called when a stream has got its name, and before it loses it. */
+void queue_keys_name(struct queue_sm *sm, struct topic *t);
+void queue_keys_unname(struct queue_sm *sm, struct topic *t);
+/* Applies an OPEN that carries a new ID and name. Blocked readers look up the former name again, and a stream that
+ * still has the new name is dropped. */
+void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o);
+/* Reports the name in queue_out.keys if its key has changed, so that cached copies are invalidated. */
+void queue_keys_notify(struct queue_sm *sm, struct topic *t);
+/* Returns true if the stream is no key and may not become one, because a string has its name. */
+bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t);
+/* Updates the number of keys after the stream may have become a key or ceased to be one. */
+void queue_keys_count(struct queue_sm *sm, struct topic *t);
+void queue_keys_check(const struct queue_sm *sm);
+
+/* --- Adoption (stream_adoption.c) */
+
+/* Returns the number of streams that the topic directory still owns. */
+uint64_t queue_sm_directory_streams(const struct queue_sm *sm);
+
+/* Appends the IDs of up to `count` of them, as u64. */
+void queue_sm_put_directory_streams(const struct queue_sm *sm, uint32_t count, struct buf *out);
+
+/* Turns one of them into an unattached stream, with the ID and name of its row, or drops it if `new_id` is 0. Returns
+ * false if the directory owns no stream with the ID `id`. */
+bool queue_sm_adopt_stream(struct queue_sm *sm, uint64_t id, uint64_t new_id, slice_t name);
+
+#endif

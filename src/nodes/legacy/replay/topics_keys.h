@@ -1,0 +1,49 @@
+/* The operations of the topic directory on the streams that it owns in a cluster without the command engine. */
+#ifndef SYN_NODES_LEGACY_REPLAY_TOPICS_KEYS_H
+#define SYN_NODES_LEGACY_REPLAY_TOPICS_KEYS_H
+
+#include "nodes/queue_node/machine/topics.h"
+
+struct topic;
+
+/* The flags of TOPIC_OP_EXPIRE: Redis' conditions on the stream's present TTL, and PERSIST. */
+enum { EXPIRE_NX = 1, EXPIRE_XX = 2, EXPIRE_GT = 4, EXPIRE_LT = 8, EXPIRE_NEVER = 16 };
+struct topic_expire {
+    uint64_t topic;
+    uint8_t flags;
+    uint64_t left_ms; /* 0 deletes the stream at once */
+    uint64_t unix_ms; /* the same time, as EXPIRETIME reports it */
+};
+
+/* The replies begin with a u8 topic_code, which is followed by:
+ *   END     u32 n, then the IDs of the deleted streams. Any other that was named had been deleted or renamed before.
+ *   EXPIRE  u8 enum expired
+ *   RENAME  u64 the stream that was replaced, or 0, then a topic row */
+enum expired { EXPIRE_REFUSED = 0, EXPIRE_SET, EXPIRE_GONE, EXPIRE_NONE /* no stream has that ID */ };
+void topic_put_end(struct buf *out, const uint64_t *topics, uint32_t n);
+void topic_put_expire(struct buf *out, const struct topic_expire *e);
+/* With `only_new`, the operation is refused if a stream other than `instead` already has the name. */
+void topic_put_rename(struct buf *out, uint64_t topic, slice_t name, bool only_new, uint64_t instead);
+
+/* These apply the three operations. `at` is the offset of the reply's code. */
+void topic_op_end(struct topics *t, struct reader *r, struct buf *reply);
+void topic_op_expire(struct topics *t, struct reader *r, struct buf *reply);
+void topic_op_rename(struct topics *t, struct reader *r, struct buf *reply, size_t at);
+
+/* Deletes up to `max` of the streams that have expired, the earliest first. */
+void streams_expire(struct topics *t, uint32_t max);
+/* Sets when a stream expires. An `end_ms` of 0 means never. */
+void stream_ends_at(struct topics *t, struct topic *x, uint64_t end_ms, uint64_t unix_ms);
+/* Gets a stream's remaining TTL in log time, and its expiry in Unix time. Returns false if it has none or is absent. */
+bool topics_expiry(const struct topics *t, uint64_t topic, uint64_t now_ms, uint64_t *left_ms, uint64_t *unix_ms);
+
+/* Freezes the rows of streams, which belong to keys from now on: they no longer end, expire or get renamed here. */
+void topics_freeze_streams(struct topics *t, bool frozen);
+bool topics_streams_are_frozen(const struct topics *t);
+bool topics_has_streams(const struct topics *t);
+/* Returns false if no stream has a row. Otherwise *group is the group of the oldest one. */
+bool topics_first_stream(const struct topics *t, uint32_t *group);
+/* Between entries: removes up to `max` rows of streams that `group` has adopted, without telling that group. */
+void topics_forget_streams(struct topics *t, uint32_t group, uint32_t max);
+
+#endif
