@@ -5,7 +5,7 @@
  *
  * Invariants: C1 a client waits for replies in the order of its requests. C2 whoever waits either gets a reply or loses the
  * connection; in phase two nobody gives up. */
-#include "operators.h"
+#include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 

@@ -1,8 +1,8 @@
 /* Requests as bytes, and what replies mean for the operation that waited for them.
  *
  * Every reply is read to its end; one that does not parse, comes unasked, or says what no such request can be told fails the seed. */
-#include "check_visibility.h"
-#include "operators.h"
+#include "checks/check_visibility.h"
+#include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 

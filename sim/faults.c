@@ -6,7 +6,7 @@
  *
  * Invariants: F1 at most one node ever loses its disk, so a majority of memories survives. F2 after faults_heal nothing new goes
  * wrong, and a quorum is whole; what is left broken stays so. */
-#include "operators.h"
+#include "faults/operators.h"
 #include "sim_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"

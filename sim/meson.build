@@ -3,15 +3,15 @@
 in_checkout = fs.exists(meson.project_source_root() / '.git')
 sim_commit_c = vcs_tag(input : 'commit.c.in', output : 'commit.c', fallback : 'unknown',
   command : in_checkout ? ['git', 'describe', '--always', '--dirty', '--exclude=*'] : ['false'])
-sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cache_history.c', 'check_history.c', 'check_locks.c', 'check_queue.c', 'check_queue_part.c', 'check_queue_seen.c', 'check_agreement.c', 'check_sessions.c', 'client.c', 'client_reply.c', 'cluster_state.c', 'event_heap.c', 'faults.c', 'byzantine_node.c', 'fake_crypto.c', 'tiny_limits.c', 'sim_storage.c', 'network.c', 'operators.c',
-        'check_divergence.c',
-        'operators_old_copy.c',
-        'check_clock.c', 'long_apply.c', 'check_placement.c',
-        'cost_scenario.c', 'failover_scenario.c', 'upgrade_scenario.c',
-        'keyspace_workload.c', 'keyspace_requests.c', 'keyspace_model.c', 'check_keyspace.c',
-        'check_blocking_pops.c', 'check_messages.c',
+sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cache_history.c', 'check_history.c', 'check_locks.c', 'check_queue.c', 'check_queue_part.c', 'check_queue_seen.c', 'check_agreement.c', 'checks/check_sessions.c', 'client.c', 'client_reply.c', 'checks/cluster_state.c', 'event_heap.c', 'faults.c', 'faults/byzantine_node.c', 'fakes/fake_crypto.c', 'faults/tiny_limits.c', 'fakes/sim_storage.c', 'network.c', 'faults/operators.c',
+        'checks/check_divergence.c',
+        'faults/operators_old_copy.c',
+        'checks/check_clock.c', 'faults/long_apply.c', 'checks/check_placement.c',
+        'scenarios/cost_scenario.c', 'scenarios/failover_scenario.c', 'scenarios/upgrade_scenario.c',
+        'workloads/keyspace_workload.c', 'workloads/keyspace_requests.c', 'workloads/keyspace_model.c', 'checks/check_keyspace.c',
+        'checks/check_blocking_pops.c', 'checks/check_messages.c',
         'queue_client.c', 'queue_work.c',
-        'sim_disk.c', 'node_types_scenario.c', 'sim_main.c', 'sim_node.c', 'sim_run.c', 'stream_workload.c', 'bank_workload.c', 'check_visibility.c', 'wgl.c', 'workload.c')
+        'sim_disk.c', 'scenarios/node_types_scenario.c', 'sim_main.c', 'sim_node.c', 'sim_run.c', 'workloads/stream_workload.c', 'workloads/bank_workload.c', 'checks/check_visibility.c', 'wgl.c', 'workload.c')
 sim_lib = static_library('sim',
   sim_files, sim_commit_c,
   include_directories : [src_inc, include_directories('.')],

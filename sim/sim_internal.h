@@ -7,11 +7,11 @@
 #define SYN_SIM_SIM_INTERNAL_H
 
 #include "event_heap.h"
-#include "long_apply.h"
+#include "faults/long_apply.h"
 #include "sim.h"
 #include "wgl.h"
 
-#include "sim_storage.h"
+#include "fakes/sim_storage.h"
 
 #include "communication/messages.h"
 #include "nodes/node.h"

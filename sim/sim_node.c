@@ -5,7 +5,7 @@
  *
  * Invariants: N1 no event reaches a node that is down, nor one of another life. N2 events to one node keep their order while it is
  * busy. N3 effects are carried out in list order, and what follows a death in the list never happens. */
-#include "operators.h"
+#include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 

@@ -1,6 +1,6 @@
 /* One seed from start to end: the calendar's loop, phase one, phase two, the verdict (docs/internals/simulator.md, "A run"). */
-#include "check_placement.h"
-#include "operators.h"
+#include "checks/check_placement.h"
+#include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 

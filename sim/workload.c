@@ -2,7 +2,7 @@
  *
  * Each lock guards a thing that checks fencing tokens (K3): its reader registers its token, a writer with an older token than the
  * newest seen is refused, and no accepted write may overwrite what its writer has not read. */
-#include "operators.h"
+#include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 

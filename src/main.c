@@ -1,8 +1,8 @@
 /* The `synaxis` program: the server, the simulator, or the command line tool. */
+#include "cli/backup/cli_offline.h"
 #include "cli/cli.h"
-#include "cli/cli_offline.h"
-#include "io/offline_node.h"
-#include "io/restore_backup.h"
+#include "io/offline/offline_node.h"
+#include "io/offline/restore_backup.h"
 #include "io/server.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "sim.h"

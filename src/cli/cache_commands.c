@@ -6,7 +6,7 @@
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
-#include "cli/quorum.h"
+#include "cli/connection/quorum.h"
 #include "communication/resp_fields.h"
 #include "utils/limits.h"
 

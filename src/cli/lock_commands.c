@@ -5,7 +5,7 @@
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
-#include "cli/lock_verify.h"
+#include "cli/locks/lock_verify.h"
 #include "communication/resp.h"
 #include "utils/text.h"
 

@@ -6,10 +6,10 @@
  *     somebody else can hold the lock. An alarm says so, not the thread: that may be waiting for an answer, or for a name server. */
 #include "cli/lock_keeper.h"
 
-#include "cli/alarm_fd.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
-#include "cli/lock_verify.h"
+#include "cli/locks/alarm_fd.h"
+#include "cli/locks/lock_verify.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
 

@@ -4,13 +4,13 @@
  * SYNAXIS_RESOURCE; renew on a thread of its own (lock_keeper.c); forward signals; release; end with the command's exit code.
  * When the lock is lost: TERM, then KILL after --grace or at the instant somebody else may hold it, whichever is first, unless the
  * lock was already taken away. The command also gets TERM when this process dies without a word (PR_SET_PDEATHSIG). */
-#include "cli/alarm_fd.h"
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/lock_keeper.h"
-#include "cli/lock_verify.h"
+#include "cli/locks/alarm_fd.h"
+#include "cli/locks/lock_verify.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
 #include "utils/limits.h"

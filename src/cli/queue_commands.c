@@ -5,7 +5,7 @@
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
-#include "cli/prompt.h"
+#include "cli/terminal/prompt.h"
 #include "communication/resp_fields.h"
 
 #include <strings.h>

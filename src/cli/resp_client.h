@@ -3,7 +3,7 @@
 #ifndef SYN_CLI_RESP_CLIENT_H
 #define SYN_CLI_RESP_CLIENT_H
 
-#include "cli/channel.h"
+#include "cli/connection/channel.h"
 
 #include <signal.h>
 #include <sys/socket.h>

@@ -2,9 +2,9 @@
  * of the cluster, and status_check.c implements --check. */
 #include "cli/cli.h"
 #include "cli/cli_output.h"
+#include "cli/cluster/survey.h"
+#include "cli/cluster/verdict.h"
 #include "cli/commands.h"
-#include "cli/survey.h"
-#include "cli/verdict.h"
 #include "communication/resp.h"
 
 #include <inttypes.h>

@@ -9,7 +9,7 @@
  * 74 the disk failed, 65 its files are damaged or another node's. */
 int server_main(int argc, char **argv);
 
-/* For those who open a data directory without running its node (io/offline_node.h). */
+/* For those who open a data directory without running its node (io/offline/offline_node.h). */
 struct config;
 struct node_options;
 struct buf;

@@ -2,7 +2,7 @@
  *
  * A turn ends in the check phase, right after poll, so everything that one poll delivered is one batch; and in the prepare
  * phase for what timers did. Nothing here blocks: the log and the snapshots have threads of their own. */
-#include "io/certs.h"
+#include "io/security/certs.h"
 #include "io/shell.h"
 
 #include "nodes/base_node/links.h"

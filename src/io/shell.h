@@ -7,9 +7,9 @@
 #define SYN_IO_SHELL_H
 
 #include "communication/peer_codec.h"
-#include "io/busy_monitor.h"
 #include "io/log_thread.h"
-#include "io/transport.h"
+#include "io/monitoring/busy_monitor.h"
+#include "io/network/transport.h"
 #include "nodes/node.h"
 #include "utils/list.h"
 #include "utils/log.h"

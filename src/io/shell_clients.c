@@ -2,7 +2,7 @@
  *
  * Bytes are read into one buffer of the shell and handed to the node in place; only what the node leaves (an incomplete
  * command) is copied into the connection. Replies go out with one uv_try_write; what the socket does not take is queued. */
-#include "io/certs.h"
+#include "io/security/certs.h"
 #include "io/shell.h"
 
 #include "utils/assert.h"

@@ -1,6 +1,6 @@
 /* Links to peers on libuv: accepting (peer_dial.c has the other way), cutting the stream into frames, sending what a turn has for a peer at once. */
-#include "io/certs.h"
-#include "io/node_keys.h"
+#include "io/security/certs.h"
+#include "io/security/node_keys.h"
 #include "io/shell.h"
 
 #include "utils/assert.h"

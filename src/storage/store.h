@@ -53,7 +53,7 @@ struct store_options {
     /* Looks at the next bytes of a backlog file that a peer sends; end: there are no more. False: they are damaged. NULL: not looked at. */
     bool (*backlog_check)(struct backlog_check *c, slice_t bytes, bool end);
     /* For a look at what is left (`synaxis inspect`, `synaxis rescue`): the place may be any node's, and damage ends neither the opening nor more of the log than it
-     * must: store_recovery.damage tells of it. Only over files on which nothing that is written stays (io/files_overlay.h). */
+     * must: store_recovery.damage tells of it. Only over files on which nothing that is written stays (io/offline/files_overlay.h). */
     bool salvage;
 };
 

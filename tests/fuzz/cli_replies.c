@@ -10,10 +10,10 @@
  * threads and fork() with the __wrap_ functions below (meson.build). */
 #include "fuzz_input.h"
 
-#include "cli/channel.h"
+#include "cli/backup/cli_offline.h"
 #include "cli/cli.h"
-#include "cli/cli_offline.h"
 #include "cli/commands.h"
+#include "cli/connection/channel.h"
 #include "cli/resp_client.h"
 #include "communication/resp.h"
 
@@ -114,8 +114,9 @@ static struct connection {
 } connections[FDS_MAX];
 static int fds_used;
 
-/* With --verify there is a thread for each node (cli/quorum.c). Real threads would read the replies in an unpredictable
- * order, so they run in turn on the main thread whenever that waits. A turn ends when the thread waits too. */
+/* With --verify there is a thread for each node (cli/connection/quorum.c). Real threads would read the replies in an
+ * unpredictable order, so they run in turn on the main thread whenever that waits. A turn ends when the thread waits
+ * too. */
 static struct threads {
     bool allowed, in_turn;
     void *(*run)(void *);

@@ -10,8 +10,8 @@
  * (meson.build), so no connection is opened. */
 #include "fuzz_input.h"
 
-#include "io/redis_link.h"
-#include "io/redis_witness.h"
+#include "io/redis_store/redis_link.h"
+#include "io/redis_store/redis_witness.h"
 
 #include <errno.h>
 #include <hiredis/hiredis.h>

@@ -3,7 +3,7 @@
  * (CASES). */
 #include "fuzz_input.h"
 
-#include "cli/backup_directory.h"
+#include "cli/backup/backup_directory.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/resp_client.h"
@@ -11,9 +11,9 @@
 #include "communication/cert_name_match.h"
 #include "communication/json_merge.h"
 #include "communication/peer_keys.h"
-#include "io/machine_memory.h"
-#include "io/redis_url.h"
-#include "io/systemd_notify.h"
+#include "io/memory/machine_memory.h"
+#include "io/monitoring/systemd_notify.h"
+#include "io/redis_store/redis_url.h"
 #include "nodes/access/access_change.h"
 #include "nodes/access/access_user.h"
 #include "nodes/base_node/membership/service_layout.h"

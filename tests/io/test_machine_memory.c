@@ -1,5 +1,5 @@
 /* The memory limit of cgroups, read from a directory that imitates their file system. */
-#include "io/machine_memory.h"
+#include "io/memory/machine_memory.h"
 
 #include "../utils/test.h"
 

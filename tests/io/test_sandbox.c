@@ -1,6 +1,6 @@
 /* Tests the process sandbox: the system calls that it blocks on all threads, the operations that must keep working, and
  * the disabling of core dumps. */
-#include "io/sandbox.h"
+#include "io/security/sandbox.h"
 
 #include <errno.h>
 #include <linux/filter.h>

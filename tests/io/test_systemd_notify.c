@@ -1,6 +1,6 @@
 /* Tests notifications to systemd. They work with both path and abstract socket names, and the start-up timeout is
  * extended only while the process is doing work. */
-#include "io/systemd_notify.h"
+#include "io/monitoring/systemd_notify.h"
 
 #include <poll.h>
 #include <setjmp.h>

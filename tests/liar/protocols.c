@@ -1,5 +1,5 @@
 /* The protocol list of the test program synaxis-liar, which replaces src/consensus/protocols.c. Its "pbft" is the
- * simulator's Byzantine replica (sim/byzantine_node.c). */
+ * simulator's Byzantine replica (sim/faults/byzantine_node.c). */
 #include "consensus/protocol.h"
 
 #include <time.h>

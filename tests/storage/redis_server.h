@@ -2,7 +2,7 @@
 #ifndef SYN_TESTS_STORAGE_REDIS_SERVER_H
 #define SYN_TESTS_STORAGE_REDIS_SERVER_H
 
-#include "io/redis_link.h"
+#include "io/redis_store/redis_link.h"
 
 #include <sys/types.h>
 

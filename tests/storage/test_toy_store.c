@@ -1,12 +1,13 @@
 /* Tests that nodes work with another store. Simulated clusters run on the toy store (toy_store.h), with crashes and
- * lost messages, and all checkers must pass. This file replaces the simulator's own storage (sim/sim_storage.c). */
+ * lost messages, and all checkers must pass. This file replaces the simulator's own storage (sim/fakes/sim_storage.c).
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "sim_storage.h"
+#include "fakes/sim_storage.h"
 #include "sim.h"
 #include "toy_store.h"
 

@@ -48,7 +48,7 @@ ARROWS = {
 OPEN_HEADERS = {'consensus/consensus.h': {'communication', 'storage'}}
 # The node, its drivers and the simulator know a store by its table (storage/store.h): a particular one only where it is chosen, and in its tests.
 STORES = ('src/storage/embedded/', 'src/storage/redis/')
-STORE_CHOSEN = {'src/io/server.c', 'src/io/store_backend.c', 'src/io/store_backend.h', 'src/io/redis_link.h', 'src/io/redis_witness.h', 'src/io/offline_node.c', 'sim/sim_storage.c', 'tests/nodes/four_nodes.c', 'tests/nodes/one_node.c'}
+STORE_CHOSEN = {'src/io/server.c', 'src/io/startup/store_backend.c', 'src/io/startup/store_backend.h', 'src/io/redis_store/redis_link.h', 'src/io/redis_store/redis_witness.h', 'src/io/offline/offline_node.c', 'sim/fakes/sim_storage.c', 'tests/nodes/four_nodes.c', 'tests/nodes/one_node.c'}
 STORE_TESTS = ('tests/storage/', 'tests/fuzz/')
 PROTOCOL = re.compile('src/consensus/[^/]+/')
 PURE = {'utils', 'communication', 'consensus', 'storage', 'collections', 'lua', 'nodes'}

@@ -19,7 +19,7 @@ CLEAN = {
     'src/storage/store.h': '#include "consensus/consensus.h"\n',
     'src/storage/embedded/embedded.h': '#include "storage/store.h"\n',
     'src/storage/embedded/open.c': HEAD + '#include "storage/embedded/embedded.h"\n',
-    'src/io/store_backend.c': HEAD + '#include "storage/embedded/embedded.h"\n',
+    'src/io/startup/store_backend.c': HEAD + '#include "storage/embedded/embedded.h"\n',
     'tests/storage/test_open.c': HEAD + '#include "storage/embedded/embedded.h"\n',
     'src/nodes/node.h': '#include "consensus/consensus.h"\n#include "storage/store.h"\n',
     'src/nodes/lock_manager/machine/lock_sm.h': '#include "utils/buf.h"\n',

@@ -20,7 +20,7 @@ DEFINED = re.compile(r'^(?!static\b)(?:[\w*]+[ *]+)+?(\w+)\(', re.M)
 FUNCTION = re.compile(r'^(?:static )?\w[\w *]*?\b(\w+)\(([^;{}]*)\)\n\{\n((?:.*\n)*?)\}\n', re.M)
 LABEL = re.compile(r'\b([A-Z]{1,2}\d{1,2})[a-z]?\b')
 EXPLAINED = re.compile(r'(?:^|[.:;*(\n]) *([A-Z]{1,2}\d{1,2}):? +(?=[a-z(])', re.M)
-KEYS = {'src/io/node_keys.c', 'src/io/node_keys.h'}  # may call a protocol, to pass it its keys
+KEYS = {'src/io/security/node_keys.c', 'src/io/security/node_keys.h'}  # may call a protocol, to pass it its keys
 PROTOCOL = re.compile('src/consensus/([^/]+)/')
 ANONYMOUS_ENUM = re.compile(r'^enum \{(.*?)\}', re.M | re.S)
 NO_LABELS = {'C11', 'C17', 'C99', 'F1'}  # C standards and a keyboard key

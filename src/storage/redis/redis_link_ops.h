@@ -1,5 +1,5 @@
-/* The interface through which the store talks to a Redis server. io/redis_link.c implements it with hiredis, and tests
- * provide a fake. */
+/* The interface through which the store talks to a Redis server. io/redis_store/redis_link.c implements it with
+ * hiredis, and tests provide a fake. */
 #ifndef SYN_STORAGE_REDIS_REDIS_LINK_OPS_H
 #define SYN_STORAGE_REDIS_REDIS_LINK_OPS_H
 

@@ -1,5 +1,5 @@
 /* Assembles the inspection report from a restored node's groups and services. The data directory is opened by
- * io/inspect_directory.c. */
+ * io/offline/inspect_directory.c. */
 #include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp_fields.h"

@@ -7,7 +7,7 @@
 
 /* The root of a stream's ID is FIRST_ROOT plus the group's number (10 bits) and a serial number. The directory's IDs
  * are log indexes, which never lie in that range: it is between the two scales of restored clusters
- * (io/reseed_common.c). */
+ * (io/offline/reseed_common.c). */
 enum { SERIAL_BITS = 36 };
 static const uint64_t FIRST_ROOT = UINT64_C(3) << 45;
 

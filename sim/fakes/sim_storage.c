@@ -1,0 +1,106 @@
+/* Implements a simulated node's disk as a directory of in-memory files with injectable faults, for use by the embedded
+ * store. */
+#include "fakes/sim_storage.h"
+
+#include "storage/embedded/embedded.h"
+#include "storage/embedded/files_mem.h"
+#include "utils/alloc.h"
+#include "utils/assert.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* Bit flips are limited to this many bytes at the start of a file, where most files have their content. */
+enum { FLIP_BYTES = 16384 };
+
+struct sim_storage {
+    struct files_mem *mem;
+    struct files files;
+};
+
+static struct sim_storage *sim_storage_of(struct files_mem *take_mem)
+{
+    struct sim_storage *m = xcalloc(1, sizeof *m);
+    *m = (struct sim_storage){take_mem, files_mem_table(take_mem)};
+    return m;
+}
+
+struct sim_storage *sim_storage_new(void)
+{
+    return sim_storage_of(files_mem_new());
+}
+struct sim_storage *sim_storage_copy(const struct sim_storage *m)
+{
+    return sim_storage_of(files_mem_clone(m->mem));
+}
+
+void sim_storage_free(struct sim_storage *m)
+{
+    files_mem_free(m->mem);
+    free(m);
+}
+
+struct store_location sim_storage_location(const struct sim_storage *m)
+{
+    return embedded_location(&m->files);
+}
+
+uint64_t sim_storage_bytes(const struct sim_storage *m)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; files_mem_name(m->mem, i) != NULL; i++) {
+        int64_t size = files_mem_size(m->mem, files_mem_name(m->mem, i));
+        sum += size > 0 ? (uint64_t)size : 0;
+    }
+    return sum;
+}
+
+bool sim_storage_is_empty(const struct sim_storage *m)
+{
+    return files_mem_name(m->mem, 0) == NULL;
+}
+void sim_storage_crash(struct sim_storage *m, struct prng *g)
+{
+    files_mem_crash(m->mem, g);
+}
+void sim_storage_kill(struct sim_storage *m)
+{
+    files_mem_kill(m->mem);
+}
+
+void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth)
+{
+    static const enum files_mem_op ops[] = {[SIM_STORAGE_READ] = FILES_MEM_PREAD,
+                                            [SIM_STORAGE_WRITE] = FILES_MEM_PWRITE,
+                                            [SIM_STORAGE_SYNC] = FILES_MEM_SYNC};
+    files_mem_fail(m->mem, ops[what], nth, EIO);
+}
+
+void sim_storage_limit(struct sim_storage *m, uint64_t bytes)
+{
+    files_mem_quota(m->mem, bytes);
+}
+
+void sim_storage_heal(struct sim_storage *m)
+{
+    files_mem_fail(m->mem, FILES_MEM_OPS, 0, 0);
+    files_mem_quota(m->mem, 0);
+}
+
+bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g)
+{
+    size_t count = 0;
+    while (files_mem_name(m->mem, count) != NULL) {
+        count++;
+    }
+    if (count == 0) {
+        return false;
+    }
+    const char *name = files_mem_name(m->mem, prng_below(g, count));
+    int64_t size = files_mem_size(m->mem, name);
+    if (size <= 0) {
+        return false;
+    }
+    uint64_t span = size < FLIP_BYTES ? (uint64_t)size : FLIP_BYTES;
+    return files_mem_flip(m->mem, name, prng_below(g, span), (unsigned)prng_below(g, 8));
+}

@@ -1,0 +1,77 @@
+/* Simulates an operator who restores a node from an earlier copy of its disk (docs/internals/raft.md, "An old copy").
+ *
+ * Nodes report the length of their log, in blocks, to their peers, and the cluster detects a restored disk only if the
+ * peers know of a longer log. The copy is therefore taken while no write is in progress, and restored only when every
+ * peer has recorded on disk that the node wrote more than LONELY_BLOCKS further blocks. The restored node cannot make
+ * up that difference in a few starts without reaching a peer. */
+#include "faults/operators.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "sim_internal.h"
+
+enum { LONELY_BLOCKS = 50, TRIES_MAX = 50 };
+
+static bool peers_saw_later_writes(const struct sim *s, const struct sim_node *n, bool on_disk)
+{
+    for (uint32_t i = 0; i < s->n_nodes; i++) {
+        const struct sim_node *o = &s->nodes[i];
+        /* At cluster version 1, nodes may not report the length of their log to their peers. */
+        bool reports_log_length = o->up && node_cluster_version(o->node) > CLUSTER_VERSION_FIRST;
+        if (o != n && !o->off &&
+            (!reports_log_length ||
+             node_peer_blocks(o->node, n->index + 1, on_disk) <= s->operators->copy_blocks + LONELY_BLOCKS)) {
+            return false;
+        }
+    }
+    return sim_others_whole(s, n);
+}
+
+bool operators_copy(struct sim *s, struct sim_node *n)
+{
+    struct operators *w = s->operators;
+    if (s->healed || !n->up || n->syncing || n->queue_count > 0) {
+        return s->healed;
+    }
+    if (w->copy != NULL) {
+        sim_storage_free(w->copy);
+    }
+    w->copy = sim_storage_copy(n->disk);
+    w->copy_blocks = store_handoff(n->store, STORE_BOTH)->blocks;
+    sim_storage_crash(w->copy, &w->prng);
+    return true;
+}
+
+static void start_again(struct sim *s, struct sim_node *n)
+{
+    n->off = false;
+    sim_at(s, s->now_us, SIM_START, n->index, 0, 0, NULL);
+}
+
+bool operators_restore(struct sim *s, struct sim_node *n)
+{
+    struct operators *w = s->operators;
+    if (!w->begun) {
+        if (s->healed || w->copy == NULL) {
+            return true;
+        }
+        if (n->up && peers_saw_later_writes(s, n, false)) {
+            w->begun = n->off = n->starting = true;
+            sim_node_die(s, n, DEATH_POWER);
+        }
+        return false;
+    }
+    bool known = peers_saw_later_writes(s, n, true);
+    if (!known && !s->healed && ++w->tries < TRIES_MAX) {
+        return false;
+    }
+    if (known) {
+        sim_storage_free(n->disk);
+        n->disk = sim_storage_copy(w->copy);
+        n->partial_at_death = true;
+        agreement_check_forget(n);
+    } else {
+        s->r->acts[SIM_ACT_OLD_COPY]--;
+    }
+    start_again(s, n);
+    return true;
+}

@@ -1,0 +1,26 @@
+/* The operations on data directories that the command-line client offers. They are implemented in src/io, which src/cli
+ * may not include, so src/main.c passes them in as function pointers. */
+#ifndef SYN_CLI_BACKUP_CLI_OFFLINE_H
+#define SYN_CLI_BACKUP_CLI_OFFLINE_H
+
+#include "utils/buf.h"
+
+#include <stdbool.h>
+
+/* Each function returns an exit code. On failure it appends a one-line message to `error`, unless it has written a
+ * `reply`. */
+struct cli_offline {
+    /* Describes a data directory or a backup file. `reply` receives a RESP map if anything could be read. */
+    int (*inspect)(const char *dir, struct buf *reply, struct buf *error);
+    /* Creates a data directory from a backup file. `settings` holds n command-line arguments of `synaxis server`.
+     * `cluster_time` is --cluster-time, or 0. `report` receives text to show to the user, even on failure. */
+    int (*restore)(const char *file, uint64_t cluster_time, int n, char *const *settings, struct buf *report,
+                   struct buf *error);
+    /* Creates a data directory from `old`, the directory of a surviving node. If `execute` is false, it only reports
+     * what would be recovered. The other parameters are those of `restore`. */
+    int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error);
+    /* The newest cluster version that the server in this program supports. */
+    uint32_t newest_cluster_version;
+};
+
+#endif

@@ -1,0 +1,160 @@
+/* Judges the health of a cluster (verdict.h). It is OK only if every node answered and nothing is wrong. */
+#include "cli/cluster/verdict.h"
+
+#include <inttypes.h>
+
+enum { PROBLEMS_SHOWN = 4 };
+
+/* The problems found so far. Only the first PROBLEMS_SHOWN reach the summary, so that it stays one line. */
+struct problems {
+    struct buf shown, rest;
+    uint32_t count;
+    bool degraded, unknown;
+};
+
+/* Returns the buffer to which the next problem is appended. */
+static struct buf *next_problem(struct problems *p, enum health health)
+{
+    struct buf *out = p->count++ < PROBLEMS_SHOWN ? &p->shown : &p->rest;
+    p->degraded |= health == HEALTH_DEGRADED;
+    p->unknown |= health == HEALTH_UNKNOWN;
+    buf_append_str(out, "; ");
+    return out;
+}
+
+static void describe_silence(const struct member *m, struct buf *out)
+{
+    slice_t word = m->attempt != NULL ? resp_error_word(buf_slice(&m->attempt->refusal)) : SLICE_NONE;
+    if (word.len > 0) {
+        bool denied = !resp_worth_retrying(buf_slice(&m->attempt->refusal));
+        buf_printf(out, "%s %s", m->id, denied ? "refuses this user or password" : "cannot check logins at present");
+    } else if (m->attempt != NULL && channel_is_tls_refusal(m->attempt->why)) {
+        buf_printf(out, "%s cannot be queried at %s", m->id, m->attempt->why);
+    } else if (m->resp.port != 0) {
+        buf_printf(out, "%s does not answer at %s:%u (if it has another address here, add that to --nodes)", m->id,
+                   m->resp.host, m->resp.port);
+    } else {
+        buf_printf(out, "the address of %s is not known (add it to --nodes)", m->id);
+    }
+}
+
+bool describe_node_problem(const struct member *m, struct buf *out)
+{
+    if (m->state == NODE_DOWN) {
+        buf_printf(out, "%s is down", m->id);
+    } else if (m->state == NODE_CUT_OFF) {
+        buf_printf(out, "%s is cut off from the other nodes", m->id);
+        /* A reason that names a group only repeats this. Any other, such as a diverged replica, may be the cause. */
+        if (m->not_ready[0] != '\0' && strncmp(m->not_ready, "group ", strlen("group ")) != 0) {
+            buf_printf(out, " (%s)", m->not_ready);
+        }
+    } else if (m->changing_view) {
+        buf_printf(out, "%s waits for a view and does not vote", m->id);
+    } else if (m->not_ready[0] != '\0' && !m->removed) {
+        buf_printf(out, "%s is not ready (%s)", m->id, m->not_ready);
+    } else if (m->report == NULL) {
+        describe_silence(m, out);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static bool is_in_use(const struct member *m)
+{
+    return !m->removed || m->replicas > 0;
+}
+
+/* Adds the problems of the nodes that are up, or of the others. */
+static void add_node_problems(const struct view *view, bool up, struct problems *p)
+{
+    struct buf text = {0};
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_nodes; m++) {
+        buf_clear(&text);
+        if (is_in_use(m) && (m->state == NODE_UP) == up && describe_node_problem(m, &text)) {
+            buf_append_slice(next_problem(p, up && m->report == NULL ? HEALTH_UNKNOWN : HEALTH_DEGRADED),
+                             buf_slice(&text));
+        }
+    }
+    buf_fini(&text);
+}
+
+static void add_link_problems(const struct view *view, struct problems *p)
+{
+    const struct member *end = view->nodes + view->n_members;
+    for (const struct member *a = view->nodes; a < end; a++) {
+        for (const struct member *b = a + 1; b < end; b++) {
+            if (a->state == NODE_UP && b->state == NODE_UP && view_link(view, a, b) == LINK_DOWN) {
+                buf_printf(next_problem(p, HEALTH_DEGRADED), "%s and %s cannot reach each other", a->id, b->id);
+            }
+        }
+    }
+}
+
+/* Adds the first problem that a replica on `m` has, for a node that has none as a whole. */
+static void add_replica_problem(const struct view *view, const struct member *m, struct problems *p)
+{
+    for (const struct group *g = view->groups; g < view->groups + view->n_groups; g++) {
+        const struct replica *r = group_replica(g, m);
+        if (r == NULL || !g->by_leader) {
+            continue;
+        }
+        if (r->voter && view_is_detached(view, g, m)) {
+            buf_printf(next_problem(p, HEALTH_DEGRADED), "%s does not follow %s, the leader of group %u", m->id,
+                       g->leader->id, g->id);
+            return;
+        }
+        if (r->behind) {
+            buf_printf(next_problem(p, HEALTH_DEGRADED), "%s is catching up in group %u", m->id, g->id);
+            return;
+        }
+    }
+}
+
+static void find_problems(const struct view *view, struct problems *p)
+{
+    add_node_problems(view, false, p);
+    add_link_problems(view, p);
+    add_node_problems(view, true, p);
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_nodes; m++) {
+        if (m->removed && m->replicas > 0) {
+            buf_printf(next_problem(p, HEALTH_OK), "%s was removed, and still has a replica of %u of %u groups", m->id,
+                       m->replicas, view->n_groups);
+        } else if (!m->removed && m->state == NODE_UP && m->not_ready[0] == '\0' && !m->changing_view) {
+            add_replica_problem(view, m, p);
+        }
+    }
+}
+
+enum health view_health(const struct view *view, struct buf *summary)
+{
+    struct problems p = {.unknown = view->worst_lag == VIEW_UNKNOWN};
+    uint32_t unknown = 0;
+    for (uint32_t i = 0; i < view->n_groups; i++) {
+        unknown += view->groups[i].unknown;
+    }
+    find_problems(view, &p);
+    buf_printf(summary, "%u of %u nodes up, %u of %u groups have a leader", view->n_up, view->n_members, view->n_led,
+               view->n_groups);
+    if (unknown > 0) {
+        buf_printf(summary, " (%u unknown)", unknown);
+    }
+    if (view->worst_lag == VIEW_UNKNOWN) {
+        buf_append_str(summary, ", largest lag unknown");
+    } else {
+        buf_printf(summary, ", largest lag %" PRIu64 " entries", view->worst_lag);
+    }
+    buf_append_slice(summary, buf_slice(&p.shown));
+    if (p.count > PROBLEMS_SHOWN) {
+        buf_printf(summary, "; and %u more", p.count - PROBLEMS_SHOWN);
+    }
+    buf_fini(&p.shown);
+    buf_fini(&p.rest);
+    if (view->n_led + unknown < view->n_groups) {
+        return HEALTH_NOT_SERVING;
+    }
+    if (p.degraded && unknown == 0) { /* DEGRADED promises that every group serves. */
+        return HEALTH_DEGRADED;
+    }
+    return p.unknown ? HEALTH_UNKNOWN : HEALTH_OK;
+}

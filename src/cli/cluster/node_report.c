@@ -1,0 +1,109 @@
+/* Fetches node reports (node_report.h). Each node gets a thread, so that the timeouts of unreachable nodes do not add
+ * up. */
+#include "cli/cluster/node_report.h"
+
+#include "communication/resp.h"
+#include "utils/alloc.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+struct query {
+    struct node_report *report;
+    struct resp_client client;
+    uint64_t deadline_ms;
+    pthread_t thread;
+    bool threaded;
+};
+
+/* Stores the array that `command` returns in `out`. Returns false after recording the cause of a failure. */
+static bool fetch_array(struct query *q, const char *command, struct buf *out)
+{
+    struct node_report *r = q->report;
+    slice_t word = slice_str(command), reply;
+    r->status = resp_call(&q->client, q->deadline_ms, &word, 1, &reply);
+    if (r->status == CALL_OK && reply.ptr[0] == '*') {
+        buf_append_slice(out, reply);
+        return true;
+    }
+    buf_append_slice(&r->refusal, r->status == CALL_OK ? reply : buf_slice(&q->client.refusal));
+    snprintf(r->why, sizeof r->why, "%s", q->client.why);
+    return false;
+}
+
+/* Returns false if the node stopped answering. An error reply, such as NOPERM, only leaves the section out. */
+static bool fetch_info(struct query *q, const char *section)
+{
+    struct node_report *r = q->report;
+    slice_t command[] = {SLICE_LIT("INFO"), slice_str(section)}, reply;
+    struct resp_value v;
+    r->status = resp_call(&q->client, q->deadline_ms, command, 2, &reply);
+    if (r->status != CALL_OK) {
+        snprintf(r->why, sizeof r->why, "%s", q->client.why);
+        return false;
+    }
+    struct reader in = reader_of(reply);
+    if (resp_next(&in, &v) && v.type != RT_ERROR) {
+        buf_append_slice(&r->info, v.str);
+    }
+    return true;
+}
+
+static void *run_query(void *arg)
+{
+    struct query *q = arg;
+    struct node_report *r = q->report;
+    r->answered = fetch_array(q, "CLUSTER.NODES", &r->nodes) && fetch_array(q, "CLUSTER.GROUPS", &r->groups) &&
+                  fetch_info(q, "server") && fetch_info(q, "synaxis");
+    resp_client_fini(&q->client);
+    return NULL;
+}
+
+void node_reports_fetch(struct node_report *reports, uint32_t n, struct resp_login login, uint64_t timeout_ms)
+{
+    struct query *queries = xcalloc(n, sizeof *queries);
+    for (uint32_t i = 0; i < n; i++) {
+        struct query *q = &queries[i];
+        q->report = &reports[i];
+        q->deadline_ms = now_ms() + timeout_ms;
+        resp_client_init(&q->client, &reports[i].endpoint, 1, login);
+        q->threaded = i + 1 < n && pthread_create(&q->thread, NULL, run_query, q) == 0;
+        if (!q->threaded) {
+            run_query(q);
+        }
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        if (queries[i].threaded) {
+            pthread_join(queries[i].thread, NULL);
+        }
+    }
+    free(queries);
+}
+
+void node_report_fini(struct node_report *r)
+{
+    buf_fini(&r->nodes);
+    buf_fini(&r->groups);
+    buf_fini(&r->info);
+    buf_fini(&r->refusal);
+}
+
+bool node_report_is_stopped(const struct node_report *r)
+{
+    return !r->answered && r->refusal.len == 0 && strstr(r->why, strerror(ECONNREFUSED)) != NULL;
+}
+
+slice_t node_report_info(const struct node_report *r, const char *name)
+{
+    char key[64];
+    size_t len = (size_t)snprintf(key, sizeof key, "\n%s:", name);
+    const uint8_t *at = r->info.len > 0 ? memmem(r->info.ptr, r->info.len, key, len) : NULL;
+    if (at == NULL) {
+        return SLICE_NONE;
+    }
+    at += len;
+    const uint8_t *end = memchr(at, '\r', (size_t)(r->info.ptr + r->info.len - at));
+    return end != NULL ? slice_of(at, (size_t)(end - at)) : SLICE_NONE;
+}

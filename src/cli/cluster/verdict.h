@@ -1,0 +1,30 @@
+/* Conclusions from a view of the cluster: how healthy it is, and whether a node may be stopped. */
+#ifndef SYN_CLI_CLUSTER_VERDICT_H
+#define SYN_CLI_CLUSTER_VERDICT_H
+
+#include "cli/cluster/cluster_view.h"
+
+/* The values are the exit codes of a Nagios plugin. */
+enum health {
+    HEALTH_OK = 0,
+    HEALTH_DEGRADED = 1,    /* Every group serves, but a node or a link is down, not ready, or behind. */
+    HEALTH_NOT_SERVING = 2, /* Some group has no leader. */
+    HEALTH_UNKNOWN = 3,     /* Nothing is known to be wrong, but some node could not be queried. */
+};
+
+/* Returns the cluster's health, and appends one line without a newline: the counts, and then what is wrong. */
+enum health view_health(const struct view *view, struct buf *summary);
+
+/* Appends a clause such as "n3 is down" and returns true if the node is down, cut off or not ready, or did not
+ * answer. */
+bool describe_node_problem(const struct member *m, struct buf *out);
+
+/* Returns true if it is certain that no group has a replica on the removed node `m`, or will get one. Otherwise
+ * appends the reason. */
+bool has_left(struct view *view, const struct member *m, struct buf *why);
+
+/* Returns true if no group would lose its quorum if node `m` stopped. Appends one line to `why` that begins with "yes"
+ * or "no" and gives the reason. */
+bool can_stop(struct view *view, const struct member *m, struct buf *why);
+
+#endif

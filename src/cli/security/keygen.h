@@ -1,0 +1,28 @@
+/* File helpers shared by `synaxis keygen` (keygen.c) and `synaxis keygen --tls` (keygen_tls.c). */
+#ifndef SYN_CLI_SECURITY_KEYGEN_H
+#define SYN_CLI_SECURITY_KEYGEN_H
+
+#include "cli/cli.h"
+#include "cli/cli_args.h"
+#include "utils/buf.h"
+
+#include <sys/types.h>
+
+/* The size of a buffer for the path of a key or certificate file. */
+enum { KEY_PATH_BYTES = 4096 };
+
+/* Writes "DIR/NAME" followed by `suffix` to `path`. */
+void key_path(const char *dir, const char *name, const char *suffix, char path[KEY_PATH_BYTES]);
+/* Writes `text` to a new file and syncs it. An existing file is an error unless `replace` is set, in which case it is
+ * replaced atomically. Returns an exit code, and prints the reason for a failure to c->err. */
+int key_file_write(const struct cli *c, const char *path, const struct buf *text, mode_t mode, bool replace);
+/* Prints an error about `path` to c->err, and returns CLI_FAILED. */
+int keygen_report_error(const struct cli *c, const char *path, const char *why);
+/* Creates the directory with mode 0700 unless it exists. Returns an exit code, and prints the reason for a failure to
+ * c->err. */
+int key_directory_create(const struct cli *c, const char *dir);
+
+/* Runs `synaxis keygen --tls`, and returns its exit code. */
+int keygen_tls(struct cli *c);
+
+#endif

@@ -1,0 +1,146 @@
+/* Watches the event loop from a thread of its own (busy_monitor.h). */
+#include "io/monitoring/busy_monitor.h"
+
+#include "io/monitoring/systemd_notify.h"
+#include "io/shell.h"
+#include "utils/assert.h"
+
+#include <pthread.h>
+
+enum {
+    /* A working loop may wait this long for a processor or a disk read. */
+    WAIT_MS_MAX = 100,
+    /* If two checks are further apart, the whole process was stopped, and the time between them does not count. */
+    GAP_MS_MAX = 1000,
+    PUBLISH_MS = 50,
+    STALLED_MS = 5000,
+    NS_PER_MS = 1000 * 1000,
+};
+
+/* Returns true if the loop has consumed processor time lately, but not more than any command can need. */
+static bool is_working(struct busy_monitor *m, const struct busy_frame *f, uint64_t now_ms)
+{
+    struct timespec ts;
+    if (clock_gettime(m->cpu_clock, &ts) != 0) {
+        return false;
+    }
+    uint64_t cpu_ns = (uint64_t)ts.tv_sec * 1000 * NS_PER_MS + (uint64_t)ts.tv_nsec;
+    m->progressed_ms = cpu_ns != m->cpu_ns ? now_ms : m->progressed_ms;
+    m->cpu_ns = cpu_ns;
+    if (m->busy_ms == 0 || f->group != m->entry.group || f->index != m->entry.index) {
+        m->entry = *f;
+        m->entry_cpu_ns = cpu_ns;
+    }
+    return now_ms - m->progressed_ms <= WAIT_MS_MAX &&
+           (cpu_ns - m->entry_cpu_ns) / NS_PER_MS < atomic_load(&m->cpu_limit_ms);
+}
+
+static void feed_watchdog(struct shell *s, uint64_t now_ms)
+{
+    if (s->notify != NULL && s->notify->watchdog_ms > 0 &&
+        now_ms - s->monitor.notified_ms >= s->notify->watchdog_ms / 4) {
+        s->monitor.notified_ms = now_ms;
+        notify_send(s->notify, "WATCHDOG=1");
+    }
+}
+
+static void on_check(uv_timer_t *timer)
+{
+    struct shell *s = timer->data;
+    struct busy_monitor *m = &s->monitor;
+    uint64_t since_ms = atomic_load(&m->working_since_ms);
+    uint64_t now_ms = shell_now_ms(s);
+    if (since_ms == 0 || now_ms - since_ms < m->interval_ms) {
+        return;
+    }
+    if (since_ms != m->iteration_ms) {
+        m->iteration_ms = m->checked_ms = since_ms;
+        m->busy_ms = 0;
+    }
+    uint64_t gap_ms = now_ms - m->checked_ms;
+    struct busy_frame frame = node_busy_frame(s->node, m->busy_ms + gap_ms);
+    m->checked_ms = now_ms;
+    if (gap_ms > GAP_MS_MAX || !is_working(m, &frame, now_ms)) {
+        return;
+    }
+    m->busy_ms += gap_ms;
+    uv_mutex_lock(&m->mutex);
+    m->period = (struct busy_period){now_ms - m->busy_ms, now_ms};
+    atomic_store(&m->unreported, true);
+    peers_send_busy(s, &frame);
+    uv_mutex_unlock(&m->mutex);
+    feed_watchdog(s, now_ms);
+}
+
+void monitor_report(struct shell *s, uint64_t now_ms)
+{
+    struct busy_monitor *m = &s->monitor;
+    uv_mutex_lock(&m->mutex);
+    struct busy_period period = m->period;
+    atomic_store(&m->unreported, false);
+    uv_mutex_unlock(&m->mutex);
+    /* The work went on for a while after the last check. */
+    period.until_ms = period.until_ms + WAIT_MS_MAX < now_ms ? period.until_ms + WAIT_MS_MAX : now_ms;
+    node_was_busy(s->node, period);
+}
+
+void monitor_publish(struct shell *s, uint64_t now_ms)
+{
+    struct busy_monitor *m = &s->monitor;
+    if (now_ms - atomic_load_explicit(&m->published_ms, memory_order_relaxed) >= PUBLISH_MS) {
+        atomic_store(&m->ready, s->serves_probes && node_is_ready(s->node));
+        atomic_store(&m->cpu_limit_ms, node_busy_limit_ms(s->node));
+        atomic_store(&m->published_ms, now_ms);
+    }
+}
+
+bool monitor_is_alive(const struct shell *s)
+{
+    uint64_t now_ms = shell_now_ms(s);
+    return now_ms < atomic_load(&s->monitor.published_ms) + STALLED_MS ||
+           now_ms < s->monitor.period.until_ms + STALLED_MS;
+}
+
+static void on_stop(uv_async_t *stop)
+{
+    uv_stop(stop->loop);
+}
+
+static void run(void *loop)
+{
+    uv_run(loop, UV_RUN_DEFAULT);
+}
+
+void monitor_init(struct shell *s)
+{
+    struct busy_monitor *m = &s->monitor;
+    bool ok = uv_mutex_init(&m->mutex) == 0 && uv_loop_init(&m->loop) == 0 &&
+              uv_async_init(&m->loop, &m->stop, on_stop) == 0 && uv_timer_init(&m->loop, &m->timer) == 0;
+    syn_assert(ok);
+    m->timer.data = s;
+}
+
+void monitor_start(struct shell *s)
+{
+    struct busy_monitor *m = &s->monitor;
+    m->interval_ms = node_busy_interval_ms(s->node);
+    atomic_store(&m->cpu_limit_ms, node_busy_limit_ms(s->node));
+    atomic_store(&m->published_ms, shell_now_ms(s));
+    uv_timer_start(&m->timer, on_check, m->interval_ms, m->interval_ms);
+    bool ok =
+        pthread_getcpuclockid(pthread_self(), &m->cpu_clock) == 0 && uv_thread_create(&m->thread, run, &m->loop) == 0;
+    syn_assert(ok);
+}
+
+void monitor_stop(struct shell *s)
+{
+    uv_async_send(&s->monitor.stop);
+    uv_thread_join(&s->monitor.thread);
+}
+
+void monitor_fini(struct shell *s)
+{
+    probes_close_all(s);
+    shell_close_loop(&s->monitor.loop);
+    uv_mutex_destroy(&s->monitor.mutex);
+}

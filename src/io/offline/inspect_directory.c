@@ -1,0 +1,30 @@
+/* Reads the data for `synaxis inspect`: it opens a data directory without changing it, and has the restored node
+ * describe its contents. cli/backup/inspect_command.c prints the result. */
+#include "io/offline/offline_node.h"
+
+#include "io/offline/restore_backup.h"
+#include "nodes/base_node/observability/inspection.h"
+
+#include <sys/stat.h>
+
+enum { EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
+
+int inspect_directory(const char *dir, struct buf *reply, struct buf *error)
+{
+    struct offline_node o;
+    struct stat s;
+    if (stat(dir, &s) == 0 && S_ISREG(s.st_mode)) {
+        return inspect_backup(dir, reply, error);
+    }
+    enum store_status st = offline_node_open(&o, dir, -1, NULL, error);
+    int code = st == STORE_OK                                ? 0
+               : st == STORE_LOCKED                          ? EXIT_UNAVAILABLE
+               : st == STORE_CORRUPT || st == STORE_MISMATCH ? EXIT_DATA
+                                                             : EXIT_IO;
+    if (code == 0) {
+        node_inspect(o.node, &o.recovered, reply);
+        code = o.recovered.damage.len > 0 ? EXIT_DATA : 0;
+    }
+    offline_node_close(&o);
+    return code;
+}

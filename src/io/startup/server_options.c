@@ -1,0 +1,123 @@
+/* Converts the settings into struct node_options, for `synaxis server` and for the commands that open a data directory
+ * offline. */
+#include "io/server.h"
+
+#include "io/memory/machine_memory.h"
+#include "io/memory/script_memory.h"
+
+#include "nodes/node.h"
+#include "utils/config.h"
+#include "utils/hash.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static const uint64_t MIB = 1024 * 1024;
+
+/* Returns a hash of the settings that must be equal on all nodes of a cluster. The member list is not included, because
+ * it can change. */
+uint64_t server_cluster_key(const struct config *c)
+{
+    uint64_t sum = hash_u64(config_number(c, SETTING_GROUPS));
+    sum = hash_u64(sum ^ config_number(c, SETTING_VIRTUAL_NODES));
+    /* CACHE_LEASE is how long a node may serve a cached value unconfirmed, and the other nodes rely on that time. */
+    sum = hash_u64(sum ^ config_number(c, SETTING_CACHE_LEASE));
+    sum = hash_bytes(sum, slice_str(config_text(c, SETTING_CACHE_WRITE_POLICY)));
+    return hash_bytes(sum, slice_str(config_text(c, SETTING_CONSENSUS_TYPE)));
+}
+
+/* Returns the length of the short leases that this node asks for (docs/internals/cache.md, "Short leases"), or 0 if it
+ * always asks for CACHE_LEASE. It does so if the operator chose that value, here or when the cluster was created, and
+ * under write-back, where an expired lease can lose writes. Longer election timeouts lengthen the short lease too. */
+static uint64_t short_lease_ms(const struct config *c)
+{
+    enum { DEFAULT_LEASE_MS = 2000, SHORT_LEASE_MS_MIN = 400 };
+    bool chosen = config_is_set(c, SETTING_CACHE_LEASE) || config_number(c, SETTING_CACHE_LEASE) != DEFAULT_LEASE_MS;
+    uint64_t lease_ms = config_number(c, SETTING_ELECTION_TIMEOUT_MAX) * 4 / 3;
+    if (chosen || lease_ms >= DEFAULT_LEASE_MS || strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0) {
+        return 0;
+    }
+    return lease_ms > SHORT_LEASE_MS_MIN ? lease_ms : SHORT_LEASE_MS_MIN;
+}
+
+/* Sets the memory budget for log entries and queue messages, which is 1 MiB per group and at least 80 MiB. Three uses
+ * are each meant to take a quarter of it, over all groups: entries since the last snapshot, older entries that are
+ * still kept, and messages that are not yet written to their files on disk. */
+static void set_memory_budget(struct node_options *o)
+{
+    uint64_t all = (uint64_t)o->groups * MIB > 80 * MIB ? (uint64_t)o->groups * MIB : 80 * MIB;
+    uint64_t share = all / 4 / o->groups;
+    o->held_bytes_max = all;
+    o->log_bytes_least = 64 * MIB;
+    o->queue_young_bytes = share < 4 * MIB ? share : 4 * MIB;
+}
+
+void server_node_options(const struct config *c, struct node_options *o)
+{
+    memset(o, 0, sizeof *o);
+    const struct config_member *self = config_self(c);
+    o->self = self->id;
+    o->seed = server_random();
+    o->script_memory = script_memory;
+    o->n_members = c->n_members;
+    for (uint32_t i = 0; i < c->n_members; i++) {
+        o->members[i].id = c->members[i].id;
+        memcpy(o->members[i].name, c->members[i].name, sizeof o->members[i].name);
+        memcpy(o->members[i].host, c->members[i].host, sizeof o->members[i].host);
+        o->members[i].peer_port = c->members[i].port;
+    }
+    o->groups = (uint32_t)config_number(c, SETTING_GROUPS);
+    o->keyspace = strcmp(config_text(c, SETTING_KEYSPACE), "single") == 0 ? KEYSPACE_SINGLE : KEYSPACE_SHARDED;
+    o->keyspace = c->values[SETTING_KEYSPACE].source == FROM_DEFAULT ? KEYSPACE_UNSET : o->keyspace;
+    o->replication_factor = (uint32_t)config_number(c, SETTING_REPLICATION_FACTOR);
+    o->virtual_nodes = (uint32_t)config_number(c, SETTING_VIRTUAL_NODES);
+    o->services = (uint32_t)config_number(c, SETTING_NODE_TYPE);
+    o->election_ms_min = (uint32_t)config_number(c, SETTING_ELECTION_TIMEOUT_MIN);
+    o->election_ms_max = (uint32_t)config_number(c, SETTING_ELECTION_TIMEOUT_MAX);
+    o->clock_slack_ms = (uint32_t)config_number(c, SETTING_CLOCK_SLACK);
+    o->protocol = consensus_protocol(config_text(c, SETTING_CONSENSUS_TYPE));
+    o->heartbeat_ms = (uint32_t)config_number(c, SETTING_HEARTBEAT_INTERVAL);
+    o->request_timeout_ms = (uint32_t)config_number(c, SETTING_REQUEST_TIMEOUT);
+    o->max_retries = (uint32_t)config_number(c, SETTING_MAX_RETRIES);
+    o->lock_ttl_ms = config_number(c, SETTING_LOCK_TTL);
+    o->loose_locks = LIMIT_LOOSE_LOCKS;
+    o->num_partitions = (uint32_t)config_number(c, SETTING_NUM_PARTITIONS);
+    o->max_deliver = (uint32_t)config_number(c, SETTING_MAX_DELIVERY_ATTEMPTS);
+    o->ack_timeout_ms = config_number(c, SETTING_ACK_TIMEOUT);
+    o->resp_port = (uint16_t)config_number(c, SETTING_RESP_PORT);
+    o->http_port = (uint16_t)config_number(c, SETTING_NODE_PORT);
+    set_memory_budget(o);
+    o->cache_back = strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0;
+    o->key_events = (uint32_t)config_number(c, SETTING_NOTIFY_KEYSPACE_EVENTS);
+    o->pops_aside = strcasecmp(config_text(c, SETTING_UNDELIVERED_POPS), "aside") == 0;
+    o->cache_s3fifo = strcmp(config_text(c, SETTING_CACHE_POLICY), "s3fifo") == 0;
+    uint64_t size = config_number(c, SETTING_CACHE_SIZE);
+    bool bytes = config_is_bytes(c, SETTING_CACHE_SIZE);
+    o->cache_bytes = bytes ? size : 0;
+    o->cache_entries = bytes ? 0 : size;
+    o->tcp_keepalive_ms = config_number(c, SETTING_TCP_KEEPALIVE);
+    const char *plain = config_text(c, SETTING_TLS_PLAIN);
+    o->clients_need_tls =
+        config_text(c, SETTING_TLS_CERT)[0] != '\0' && strcmp(plain, "clients") != 0 && strcmp(plain, "all") != 0;
+    o->memory_limit_bytes = machine_memory_bytes();
+    o->client_memory_bytes = config_number(c, SETTING_CLIENT_MEMORY);
+    policy_choices_parse(slice_str(config_text(c, SETTING_MAXMEMORY_POLICY)), &o->eviction_policies);
+    o->cache_memory_bytes = config_number(c, SETTING_CACHE_MEMORY);
+    o->work_ceiling_ms = (uint32_t)config_number(c, SETTING_WORK_CEILING);
+    o->script_memory_bytes = (uint32_t)config_number(c, SETTING_SCRIPT_MEMORY);
+    o->cache_lease_ms = config_number(c, SETTING_CACHE_LEASE);
+    o->cache_short_lease_ms = short_lease_ms(c);
+    o->cache_flush_ms = config_number(c, SETTING_CACHE_FLUSH_INTERVAL);
+    o->queue_cache_bytes = 2 * 1024 * 1024;
+    o->cluster_key = server_cluster_key(c);
+    struct buf created = {0};
+    config_fixed_lines(c, &created);
+    snprintf(o->creation_settings, sizeof o->creation_settings, "%.*s", (int)created.len, (const char *)created.ptr);
+    buf_fini(&created);
+    snprintf(o->client_host, sizeof o->client_host, "%s", self->host);
+    snprintf(o->requirepass, sizeof o->requirepass, "%s", config_text(c, SETTING_REQUIREPASS));
+    snprintf(o->requirepass_old, sizeof o->requirepass_old, "%s", config_text(c, SETTING_REQUIREPASS_OLD));
+    snprintf(o->peer_secret, sizeof o->peer_secret, "%s", config_text(c, SETTING_PEER_SECRET));
+    snprintf(o->peer_secret_old, sizeof o->peer_secret_old, "%s", config_text(c, SETTING_PEER_SECRET_OLD));
+    o->certificate_suffices = config_number(c, SETTING_TLS_PLAIN) & 2;
+}
