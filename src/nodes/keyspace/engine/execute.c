@@ -1,5 +1,5 @@
-/* Executes batches: checks the conditions of each unit, runs its steps in order, and enforces the budgets of a unit and
- * of the whole batch (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
+/* Executes one unit: checks its conditions, runs its steps in order, and enforces its budgets
+ * (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
 #include "nodes/keyspace/engine/execution.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -10,14 +10,12 @@
 #include "nodes/keyspace/engine/reply_limits.h"
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/scripting.h"
-#include "nodes/legacy/replay/stream_adoption.h"
-#include "utils/hash.h"
 #include "utils/mutant.h"
 
 enum {
-    WRITE_FILTER_BITS = 4096,
     KEPT_STEPS = 8,
-    HANDLER_WORK = 3000, /* about the cost of an operation on a lock or a queue */
+    RESULT_HEAD_BYTES = 1 + sizeof(uint32_t), /* the status, and the length of the body */
+    HANDLER_WORK = 3000,                      /* about the cost of an operation on a lock or a queue */
 };
 
 const struct version_limits *command_limits(const struct command_context *c)
@@ -414,16 +412,45 @@ static void finish_services(struct execution *x)
     }
 }
 
-/* Appends the result of a unit, and returns its status. The unit is executed only if `status` is UNIT_DONE. */
-static enum unit_status run_unit(struct execution *x, const struct batch *b, enum unit_status status, struct buf *out)
+/* Reserves the head of the current unit's result, and returns the offset of its body. */
+static inline size_t begin_result(struct execution *x, struct buf *out)
+{
+    buf_reserve(out, RESULT_HEAD_BYTES);
+    buf_clear(&x->keys_read);
+    return out->len += RESULT_HEAD_BYTES;
+}
+
+/* Completes the result whose body begins at the offset `body`. */
+static inline void end_result(const struct execution *x, enum unit_status status, struct buf *out, size_t body)
+{
+    const struct unit_state *u = &x->current;
+    out->ptr[body - RESULT_HEAD_BYTES] = (uint8_t)status;
+    le32_put(out->ptr + body - sizeof(uint32_t), (uint32_t)(out->len - body));
+    if (u->unit->flags & UNIT_LINE) {
+        bool repeatable = status == UNIT_DONE && out->len > body && out->ptr[body] != '-' && !u->needs_store;
+        buf_put_u8(out, !repeatable     ? LINE_OUTCOME_UNKNOWN
+                        : u->overwrites ? LINE_OUTCOME_OVERWRITE
+                                        : LINE_OUTCOME_REPEAT);
+        buf_put_u64(out, u->version);
+        buf_put_u64(out, u->changed ? x->entry->index : u->version);
+    }
+    if (u->unit->flags & UNIT_TRACKED) {
+        /* A single byte is no valid list. It makes the client's node invalidate everything. */
+        buf_put_bytes(out, x->keys_read.len <= KEYS_READ_BYTES ? buf_slice(&x->keys_read) : SLICE_LIT("*"));
+    }
+}
+
+void postpone_unit(struct execution *x, enum unit_status status, struct buf *out)
+{
+    end_result(x, status, out, begin_result(x, out));
+}
+
+enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out)
 {
     struct unit_state *u = &x->current;
-    size_t start = out->len, body = start + 1 + sizeof(uint32_t);
-    buf_reserve(out, body - start);
-    out->len = body;
-    buf_clear(&x->keys_read);
-    bool has_scripts = status == UNIT_DONE && u->unit->flags & UNIT_SCRIPTS;
-    status = has_scripts ? scripts_begin_unit(x, b, out) : status;
+    size_t body = begin_result(x, out);
+    bool has_scripts = u->unit->flags & UNIT_SCRIPTS;
+    enum unit_status status = has_scripts ? scripts_begin_unit(x, b, out) : UNIT_DONE;
     if (status == UNIT_DONE) {
         status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, out);
         /* A blocking pop limits its own reply, which its result wraps in another format. */
@@ -444,116 +471,6 @@ static enum unit_status run_unit(struct execution *x, const struct batch *b, enu
         out->len = body;
         status = UNIT_NEEDS_LOG;
     }
-    out->ptr[start] = (uint8_t)status;
-    le32_put(out->ptr + start + 1, (uint32_t)(out->len - body));
-    if (u->unit->flags & UNIT_LINE) {
-        bool repeatable = status == UNIT_DONE && out->len > body && out->ptr[body] != '-' && !u->needs_store;
-        buf_put_u8(out, !repeatable     ? LINE_OUTCOME_UNKNOWN
-                        : u->overwrites ? LINE_OUTCOME_OVERWRITE
-                                        : LINE_OUTCOME_REPEAT);
-        buf_put_u64(out, u->version);
-        buf_put_u64(out, u->changed ? x->entry->index : u->version);
-    }
-    if (u->unit->flags & UNIT_TRACKED) {
-        /* A single byte is no valid list. It makes the client's node invalidate everything. */
-        buf_put_bytes(out, x->keys_read.len <= KEYS_READ_BYTES ? buf_slice(&x->keys_read) : SLICE_LIT("*"));
-    }
+    end_result(x, status, out, body);
     return status;
-}
-
-/* All changes of an entry have the same version. A node therefore cannot compute a key's state from its own UNIT_LINE
- * writes if another unit of the entry changed that key too. This marks their results. */
-static void mark_shared_lines(const struct execution *x, const struct batch *b, struct buf *results, size_t start)
-{
-    uint64_t filter[WRITE_FILTER_BITS / 64] = {0};
-    for (struct reader r = reader_of(buf_slice(&x->other_writes)); reader_left(&r) > 0;) {
-        uint64_t bit = hash_bytes(0, reader_bytes(&r)) % WRITE_FILTER_BITS;
-        filter[bit / 64] |= UINT64_C(1) << bit % 64;
-    }
-    struct reader units = reader_of(b->units), r = reader_of(slice_of(results->ptr + start, results->len - start));
-    struct unit_result result;
-    for (struct unit u; batch_next_unit(&units, &u) && unit_result_next(&r, u.flags, &result);) {
-        struct reader keys = reader_of(u.keys);
-        uint64_t bit = u.flags & UNIT_LINE ? hash_bytes(0, reader_bytes(&keys)) % WRITE_FILTER_BITS : 0;
-        if (u.flags & UNIT_LINE && (x->cleared || filter[bit / 64] >> bit % 64 & 1)) {
-            results->ptr[result.body.ptr + result.body.len - results->ptr] = LINE_OUTCOME_UNKNOWN;
-        }
-    }
-}
-
-/* Prefetches the declared keys of the units that `r` reads next, and returns the number of these units.
- * Each key would otherwise wait twice for memory, first for its bucket and then for its cell. */
-static uint32_t prefetch_keys(const struct execution *x, struct reader r)
-{
-    slice_t keys[STORE_PREFETCH_KEYS];
-    uint32_t n_keys = 0, n_units = 0;
-    for (struct unit u; n_keys < STORE_PREFETCH_KEYS && batch_next_unit(&r, &u); n_units++) {
-        struct reader declared = reader_of(u.keys);
-        while (n_keys < STORE_PREFETCH_KEYS && reader_left(&declared) > 0) {
-            keys[n_keys++] = reader_bytes(&declared);
-        }
-    }
-    if (n_keys > 1) {
-        cache_sm_prefetch(cache_machine(x->g), keys, n_keys);
-    }
-    return n_units;
-}
-
-bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work)
-{
-    const struct bounds *bounds = x->n->opt.bounds;
-    struct reader r = reader_of(b->units);
-    size_t start = results->len, client_start = start;
-    bool batch_full = streams_await_adoption(x->g) || (x->entry != NULL && x->requester_is_full);
-    bool fits_frame = !execution_limits(x)->runs_to_end, client_waits = false, has_lines = false;
-    uint32_t prefetched = prefetch_keys(x, r);
-    int64_t unit_work =
-        execution_limits(x)->runs_to_end && !x->must_be_short ? group_ceiling(x->g).work : LIMIT_UNIT_WORK;
-    *work = 0;
-    for (struct unit u; batch_next_unit(&r, &u);) {
-        size_t at = results->len;
-        if (u.flags & UNIT_NEW_CLIENT) {
-            client_start = at;
-            client_waits = false;
-        }
-        batch_full |= bound_reached(bounds, BOUND_BATCH_WORK, *work) ||
-                      (x->entry != NULL ? bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, at - start)
-                                        : at - start > UNIT_REPLY_BYTES);
-        enum unit_status status = UNIT_DONE;
-        bool continues = (u.flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && *work <= (uint64_t)unit_work &&
-                         at - start <= (x->requester_is_full ? UNIT_REPLY_BYTES : execution_limits(x)->reply_bytes) -
-                                           LIMIT_VALUE_BYTES;
-        if (client_waits ||
-            (!continues && (batch_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, at - client_start)))) {
-            status = UNIT_DEFERRED;
-        } else if (u.flags & UNIT_SCRIPTS && !(b->flags & BATCH_UPLOADED) &&
-                   cache_sm_scripts_must_wait(cache_machine(x->g))) {
-            status = UNIT_AWAITS_BUDGET;
-        }
-        /* Storing the unit's own arguments is free, because the size of an entry limits them. */
-        x->current = (struct unit_state){.unit = &u, .work_left = unit_work + (int64_t)u.steps.len / 4};
-        status = run_unit(x, b, status, results);
-        if (status == UNIT_UNREGISTERED) {
-            return false;
-        }
-        if (fits_frame && x->entry == NULL && at > start && results->len - start > UNIT_REPLY_BYTES &&
-            status < UNIT_DEFERRED) {
-            results->len = at;
-            status = run_unit(x, b, UNIT_DEFERRED, results);
-            batch_full = true;
-        }
-        /* The client's later writes could delete the entries that its node has yet to fetch. */
-        client_waits =
-            status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && x->entry != NULL) || x->current.has_long_reply;
-        has_lines |= (u.flags & UNIT_LINE) != 0;
-        *work += x->current.work_left < unit_work ? (uint64_t)(unit_work - x->current.work_left) : 0;
-        *work += x->current.script_command_work;
-        if (--prefetched == 0) {
-            prefetched = prefetch_keys(x, r);
-        }
-    }
-    if (has_lines && (x->other_writes.len > 0 || x->cleared) && !MUTANT("ENGINE_SHARED")) {
-        mark_shared_lines(x, b, results, start);
-    }
-    return true;
 }

@@ -128,6 +128,12 @@ const struct command *execution_find_command(const struct execution *x, slice_t 
 /* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */
 void execute_command(struct command_context *c);
 
+/* Executes the current unit, appends its result, and returns its status. */
+enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out);
+
+/* Appends the result of a unit that is not executed now, and that its node will resend. */
+void postpone_unit(struct execution *x, enum unit_status status, struct buf *out);
+
 /* Executes the units of a batch in order, and appends their results. Returns false, having done nothing, if the batch
  * needs a session that the group does not know. *work receives the work that the commands have done. */
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work);

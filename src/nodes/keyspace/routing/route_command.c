@@ -3,27 +3,16 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/line_command.h"
+#include "nodes/keyspace/routing/route_internal.h"
 #include "nodes/legacy/legacy.h"
 #include "utils/database.h"
 #include "utils/mutant.h"
 
-#include <string.h>
-
 /* --- Where a command runs */
-
-/* The keys among a command's arguments. */
-struct command_keys {
-    uint32_t n;
-    slice_t first;
-    uint32_t group; /* that of the first key, or of the database if there is none */
-    bool several_groups;
-    slice_t too_long; /* a key that exceeds version_limits.key_bytes, or empty */
-};
 
 static void add_key(const struct node *n, struct command_keys *keys, slice_t key, struct buf *declared)
 {
@@ -39,8 +28,7 @@ static void add_key(const struct node *n, struct command_keys *keys, slice_t key
     }
 }
 
-/* Finds the command's keys, and appends them to `declared` unless that is NULL. */
-static struct command_keys find_keys(const struct node *n, const struct engine_call *e, struct buf *declared)
+struct command_keys route_find_keys(const struct node *n, const struct engine_call *e, struct buf *declared)
 {
     struct command_keys keys = {0};
     struct name_range range = {0};
@@ -67,14 +55,14 @@ static bool declares_keys(const struct node *n, const struct command *cmd)
     return !cache_here(n)->is_bft && (n->opt.cache_back ? writes || strings : writes && strings);
 }
 
-/* Appends the keys that the command declares. `keys` is the result of find_keys(). */
+/* Appends the keys that the command declares. `keys` is the result of route_find_keys(). */
 static void declare_keys(const struct node *n, const struct engine_call *e, const struct command_keys *keys,
                          struct buf *declared)
 {
     if (declares_keys(n, e->cmd) && keys->n == 1) {
         buf_put_bytes(declared, keys->first);
     } else if (declares_keys(n, e->cmd)) {
-        find_keys(n, e, declared);
+        route_find_keys(n, e, declared);
     }
 }
 
@@ -98,7 +86,7 @@ static void record_broadcast_read(struct call *c, const struct engine_call *e)
 {
     if (cache_conn(c->conn)->track_bcast && (e->cmd->flags & CMD_READ || e->cmd->traits & TRAIT_RUNS_SCRIPT)) {
         struct buf keys = {0};
-        find_keys(c->n, e, &keys);
+        route_find_keys(c->n, e, &keys);
         track_unsent_keys(c->n, c->conn, c->slot, buf_slice(&keys));
         buf_fini(&keys);
     }
@@ -184,14 +172,12 @@ static void transaction_submit(struct call *c, struct transaction *t)
     buf_fini(&steps);
 }
 
-/* Returns true if no command of the connection waits for a cached copy. Otherwise it sets c->again, because a command
- * that goes to the leader could overtake that one. */
-static bool lines_are_done(struct call *c)
+bool route_lines_are_done(struct call *c)
 {
     return cache_conn(c->conn)->lines_end <= c->conn->first_slot || MUTANT("ENGINE_OVERTAKE") || call_alone(c);
 }
 
-const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = lines_are_done,
+const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = route_lines_are_done,
                                                        .add_watch = transaction_add_watch,
                                                        .add_step = transaction_add_step,
                                                        .submit = transaction_submit};
@@ -225,7 +211,7 @@ static void enqueue(struct node *n, const struct engine_call *e, const struct co
 
 void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, uint64_t cookie, uint8_t flags)
 {
-    struct command_keys keys = find_keys(n, e, NULL);
+    struct command_keys keys = route_find_keys(n, e, NULL);
     enqueue(n, e, &keys, step, cookie, flags);
 }
 
@@ -272,7 +258,7 @@ static void run_here(struct call *c, const struct engine_call *e)
         .cmd = e->cmd, .argv = e->argv, .argc = e->argc, .reply = c->reply, .db = e->db, .proto = 3, .run = &x});
 }
 
-/* Returns true if the command's path leads through the line of its key. */
+/* Returns true if a command on one string goes through the line of its key. */
 static bool uses_line(const struct call *c, const struct engine_call *e, struct cache_place at, slice_t key)
 {
     const struct cacher *lines = cache_here(c->n)->cacher;
@@ -300,7 +286,7 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
 static bool may_begin(struct call *c, bool on_line)
 {
     if (!on_line) {
-        return lines_are_done(c);
+        return route_lines_are_done(c);
     }
     if (!c->n->opt.cache_back) {
         return true;
@@ -312,15 +298,13 @@ static bool may_begin(struct call *c, bool on_line)
     return (!client_queue_is_busy(c->conn) || call_alone(c)) && !cache_has_no_room(c);
 }
 
-/* Returns true if a command that goes to the leader may begin as far as CLIENT TRACKING is concerned. Otherwise it sets
- * c->again. */
-static bool tracked_copies_are_here(struct call *c, const struct engine_call *e)
+bool route_tracked_copies_are_here(struct call *c, const struct engine_call *e)
 {
     if (!track_wants(c->conn) || c->large || c->n->opt.cache_back || !reads_only(c->n, e->cmd)) {
         return true;
     }
     struct buf keys = {0};
-    find_keys(c->n, e, &keys);
+    route_find_keys(c->n, e, &keys);
     bool here = track_await_copies(c, buf_slice(&keys));
     buf_fini(&keys);
     return here;
@@ -332,8 +316,7 @@ bool engine_may_split(struct call *c)
            may_begin(c, c->n->opt.cache_back || (!(c->cmd->flags & CMD_WRITE) && !client_queue_is_busy(c->conn)));
 }
 
-/* Checks that a command like MSET has a value for each key, without which a value could be taken for a key. */
-static bool has_whole_pairs(struct call *c, const struct engine_call *e)
+bool route_has_whole_pairs(struct call *c, const struct engine_call *e)
 {
     return e->cmd->key_step != 2 || e->argc % 2 == 1 ||
            command_arity_error(&(struct command_context){.cmd = e->cmd, .reply = c->reply});
@@ -352,78 +335,133 @@ static bool keys_are_valid(struct call *c, const struct engine_call *e, const st
 bool engine_find_group(struct call *c, uint32_t *group)
 {
     struct engine_call e = engine_call_of(c);
-    struct command_keys keys = find_keys(c->n, &e, NULL);
+    struct command_keys keys = route_find_keys(c->n, &e, NULL);
     *group = keys.group;
     return keys_are_valid(c, &e, &keys);
 }
 
-static void start(struct call *c, const struct engine_call *e, const struct command_keys *keys, struct cache_place at,
-                  bool via_line)
+/* Returns true if the command can be routed. Otherwise it replies with an error. */
+static bool is_routable(struct call *c, const struct engine_call *e, const struct command_keys *keys)
 {
-    struct node *n = c->n;
-    bool writes = e->cmd->flags & CMD_WRITE;
-    uint64_t cookie = cache_ask_new(n, c->conn->id, c->slot, writes, e->join, e->part);
-    struct cache_ask *ask = cache_ask_find(cache_doors(n), cookie);
+    if (!c->n->doors->use_engine) {
+        engine_refuse_unavailable(c);
+        return false;
+    }
+    bool valid = route_has_whole_pairs(c, e) && keys_are_valid(c, e, keys);
+    syn_assert(valid || e->join == NULL);
+    return valid;
+}
+
+/* A command that has begun, and whose reply will arrive later. */
+struct begun_command {
+    uint64_t cookie;
+    struct cache_ask *ask;
+    slice_t step;
+};
+
+static inline struct begun_command begin_command(struct call *c, const struct engine_call *e)
+{
+    uint64_t cookie = cache_ask_new(c->n, c->conn->id, c->slot, e->cmd->flags & CMD_WRITE, e->join, e->part);
+    struct cache_ask *ask = cache_ask_find(cache_doors(c->n), cookie);
     ask->operation = (uint8_t)command_operation(e->cmd);
     ask->audit = e->cmd->flags & CMD_AUDITED ? audit_begin(c) : NULL;
     c->later = true;
     record_broadcast_read(c, e);
-    slice_t step = encode_step(n, e, c->long_at);
+    slice_t step = encode_step(c->n, e, c->long_at);
     if (c->long_at > 0) {
         large_upload_sent(c->conn);
     }
-    if (!via_line) {
-        enqueue(n, e, keys, step, cookie, client_flags(c->conn));
-        if (c->large) {
-            door_buf_used(&engine_node(n)->steps);
-            door_buf_used(&engine_node(n)->keys);
-        }
+    return (struct begun_command){cookie, ask, step};
+}
+
+static void submit_to_transaction(struct call *c, const struct engine_call *e, const struct command_keys *keys)
+{
+    /* A SELECT may have changed the database since the command was queued. */
+    if (engine_fits_transaction(c, "CROSSGROUP")) {
+        add_to_transaction(c, e, keys);
+    }
+}
+
+static void submit_to_line(struct call *c, const struct engine_call *e, struct cache_place at, slice_t key)
+{
+    struct node *n = c->n;
+    bool writes = e->cmd->flags & CMD_WRITE;
+    bool ends_on_line = !writes || n->opt.cache_back; /* With write-through, a write continues to the leader. */
+    if (e->join == NULL && !may_begin(c, ends_on_line)) {
         return;
     }
-    ask->key_hash = at.hash;
+    struct begun_command begun = begin_command(c, e);
+    begun.ask->key_hash = at.hash;
     if (writes) {
         conn_writes(c->conn, c->slot, at.hash);
-        cache_ask_set_work(n, ask, 1 + (uint32_t)(step.len / WORK_UNIT_BYTES));
+        cache_ask_set_work(n, begun.ask, 1 + (uint32_t)(begun.step.len / WORK_UNIT_BYTES));
     } else {
-        ask->large = c->cmd->flags & (CMD_BIG_REPLY | CMD_DEFERS_REPLY);
+        begun.ask->large = c->cmd->flags & (CMD_BIG_REPLY | CMD_DEFERS_REPLY);
         if (track_wants(c->conn)) {
-            cache_ask_keep_key(ask, keys->first);
+            cache_ask_keep_key(begun.ask, key);
         }
     }
-    if (!writes || n->opt.cache_back) {
+    if (ends_on_line) {
         cache_conn(c->conn)->lines_end = c->slot + 1;
     }
     cache_doors(n)->writer = c->conn->id;
-    run_on_line(n, e->cmd, at, keys->first, step, cookie);
+    run_on_line(n, e->cmd, at, key, begun.step, begun.cookie);
     cache_doors(n)->writer = 0;
+}
+
+static void submit_to_leader(struct call *c, const struct engine_call *e, const struct command_keys *keys)
+{
+    if (e->join == NULL && !(route_lines_are_done(c) && route_tracked_copies_are_here(c, e))) {
+        return;
+    }
+    struct begun_command begun = begin_command(c, e);
+    enqueue(c->n, e, keys, begun.step, begun.cookie, client_flags(c->conn));
+    if (c->large) {
+        door_buf_used(&engine_node(c->n)->steps);
+        door_buf_used(&engine_node(c->n)->keys);
+    }
+}
+
+enum command_path { PATH_HERE, PATH_TRANSACTION, PATH_LINE, PATH_LEADER };
+
+/* Decides where a command runs. For PATH_LINE, `at` receives the place of the line. */
+static enum command_path choose_path(struct call *c, const struct engine_call *e, const struct command_keys *keys,
+                                     struct cache_place *at)
+{
+    bool cacheable = e->cmd->traits & TRAIT_CACHED;
+    if (cacheable && keys->n == 0) {
+        return PATH_HERE;
+    }
+    if (c->transaction != NULL) {
+        return PATH_TRANSACTION;
+    }
+    if (!cacheable || keys->n != 1 || e->skip_line || cache_here(c->n)->is_bft) {
+        return PATH_LEADER;
+    }
+    *at = c->placed && keys->first.ptr == c->argv[1].ptr ? call_place(c) : cache_place(c->n, keys->first);
+    return uses_line(c, e, *at, keys->first) ? PATH_LINE : PATH_LEADER;
 }
 
 void engine_submit(struct call *c, const struct engine_call *e)
 {
-    struct node *n = c->n;
-    struct command_keys keys = find_keys(n, e, NULL);
-    if (!n->doors->use_engine) {
-        engine_refuse_unavailable(c);
-    } else if (!has_whole_pairs(c, e) || !keys_are_valid(c, e, &keys)) {
-        syn_assert(e->join == NULL);
-    } else if (keys.n == 0 && e->cmd->traits & TRAIT_CACHED) {
+    struct command_keys keys = route_find_keys(c->n, e, NULL);
+    struct cache_place at = {0};
+    if (!is_routable(c, e, &keys)) {
+        return;
+    }
+    switch (choose_path(c, e, &keys, &at)) {
+    case PATH_HERE:
         run_here(c, e);
-    } else if (c->transaction != NULL) {
-        /* A SELECT may have changed the database since the command was queued. */
-        if (engine_fits_transaction(c, "CROSSGROUP")) {
-            add_to_transaction(c, e, &keys);
-        }
-    } else {
-        bool cached = e->cmd->traits & TRAIT_CACHED && keys.n == 1 && !e->skip_line && !cache_here(n)->is_bft;
-        struct cache_place at = {0};
-        if (cached) {
-            at = c->placed && keys.first.ptr == c->argv[1].ptr ? call_place(c) : cache_place(n, keys.first);
-        }
-        bool via_line = cached && uses_line(c, e, at, keys.first);
-        bool on_line = via_line && (n->opt.cache_back || !(e->cmd->flags & CMD_WRITE));
-        if (e->join != NULL || (may_begin(c, on_line) && (via_line || tracked_copies_are_here(c, e)))) {
-            start(c, e, &keys, at, via_line);
-        }
+        break;
+    case PATH_TRANSACTION:
+        submit_to_transaction(c, e, &keys);
+        break;
+    case PATH_LINE:
+        submit_to_line(c, e, at, keys.first);
+        break;
+    case PATH_LEADER:
+        submit_to_leader(c, e, &keys);
+        break;
     }
 }
 
@@ -437,99 +475,5 @@ void engine_handle_get(struct call *c)
 {
     if (!engine_may_use_line(c) || !cache_get_hit(c)) {
         engine_handle(c);
-    }
-}
-
-/* --- Commands on any number of keys */
-
-/* Returns true if cached copies can answer for all keys within this call. They then show one moment, because no copy of
- * a new value is granted until all copies that its entry replaced are gone. */
-static bool all_keys_are_cached(const struct call *c)
-{
-    const struct cacher *lines = cache_here(c->n)->cacher;
-    const struct doors *d = c->n->doors;
-    struct cache_item item;
-    uint64_t large_bytes = 0;
-    if (!engine_may_use_line(c)) {
-        return false;
-    }
-    for (uint32_t i = 1; i < c->argc; i++) {
-        if (!cacher_peek(lines, cache_place(c->n, c->argv[i]), c->argv[i], &item) || (!item.exists && item.other)) {
-            return false;
-        }
-        struct cache_large_ref ref;
-        if (item.large && cache_get_large_ref(item.value, &ref) && !cache_large_is_streamed(&ref)) {
-            return false; /* Only a replica has the bytes. */
-        }
-        large_bytes += item.value.len >= d->large_min ? item.value.len : 0;
-    }
-    /* Large values beyond this turn's allowance are read later. If they are too many for the leader to read at once
-     * either, the copies are the cheaper source. */
-    return large_bytes == 0 || d->turn_bytes + large_bytes < d->turn_max || large_bytes > 2 * LIMIT_VALUE_BYTES;
-}
-
-/* Reads several keys of one group at one moment at the leader, and fetches their copies for the next time. MGET is sent
- * as one GET for each key, so that the size of its reply is not limited. */
-static void read_at_leader(struct call *c, bool gets)
-{
-    struct engine_call e = engine_call_of(c);
-    e.skip_line = e.together = true;
-    if (gets) {
-        e.cmd = engine_find_command(c->n, SLICE_LIT("GET"));
-        slice_t argv[2] = {SLICE_LIT("GET")};
-        e.argv = argv;
-        e.argc = 2;
-        e.join = cache_join_new(c, JOIN_ARRAY, c->argc - 1);
-        for (; e.part < c->argc - 1; e.part++) {
-            argv[1] = c->argv[e.part + 1];
-            engine_submit(c, &e);
-        }
-    } else {
-        engine_submit(c, &e);
-    }
-    for (uint32_t i = 1; i < c->argc && !cache_here(c->n)->is_bft; i++) {
-        cache_fetch(c->n, gets ? "STRLEN" : c->cmd->name, c->argv[i]);
-    }
-}
-
-/* Returns true if a command on several keys fits a unit of cluster version 8, which is never uploaded. */
-static bool fits_one_entry(const struct call *c)
-{
-    size_t bytes = 0;
-    for (uint32_t i = 1; i < c->argc; i++) {
-        bytes += 2 * (sizeof(uint32_t) + c->argv[i].len);
-    }
-    return c->argc <= LIMITS_OF_VERSION_8.unit_commands && bytes <= LIMITS_OF_VERSION_8.unit_bytes;
-}
-
-/* A command on keys of one group is atomic, unless the node uses write-back. Otherwise each key is handled by itself.
- */
-void engine_handle_keys(struct call *c)
-{
-    struct engine_call e = engine_call_of(c);
-    struct command_keys keys = find_keys(c->n, &e, NULL);
-    bool values = c->cmd->key_step == 2, gets = strcmp(c->cmd->name, "MGET") == 0;
-    bool any_size = c->n->cluster_version >= FEATURE_LONG_COMMANDS;
-    bool atomic = !c->n->opt.cache_back && (c->cmd->flags & CMD_WRITE ? any_size || fits_one_entry(c)
-                                                                      : any_size && (c->large || !fits_one_entry(c)));
-    bool reads_at_once = c->cmd->flags & CMD_READ && !c->n->opt.cache_back && !keys.several_groups && keys.n > 1 &&
-                         !c->large && keys.n <= bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
-    if (!keys.several_groups && (c->transaction != NULL || atomic || (keys.n == 1 && !gets))) {
-        engine_submit(c, &e);
-    } else if (!has_whole_pairs(c, &e) || !cache_key_ok(c, keys.too_long) ||
-               (c->transaction == NULL && !tracked_copies_are_here(c, &e))) {
-        return;
-    } else if (reads_at_once && !lines_are_done(c)) {
-        return; /* Even if its own keys are cached, it must not overtake a read that waits for a copy. */
-    } else if (reads_at_once && !all_keys_are_cached(c)) {
-        read_at_leader(c, gets);
-    } else if (engine_may_split(c)) {
-        cache_each_key(c,
-                       gets     ? JOIN_ARRAY
-                       : values ? JOIN_OK
-                                : JOIN_SUM,
-                       gets     ? "GET"
-                       : values ? "SET"
-                                : c->cmd->name);
     }
 }
