@@ -1,4 +1,4 @@
-/* The interface between the node and its services: locks, the queue, the cache, access control and transactions.
+/* The interface between the node and its services: locks, the queue, the cache, access control and the engine.
  *
  * A service consists of a replicated state machine in each group (struct machine_ops), private memory for each node and
  * each group, and the hooks of struct service, through which the node drives it. services.h lists the services. A
@@ -15,6 +15,7 @@
 #include "communication/messages.h"
 #include "consensus/consensus.h"
 #include "nodes/base_node/routing/reply.h"
+#include "nodes/service_ids.h"
 #include "utils/buf.h"
 #include "utils/hash_ring.h"
 #include "utils/slice.h"
@@ -31,10 +32,6 @@ struct pending_read;
 struct reseed;
 struct request;
 struct view;
-
-/* The first byte of an entry's operation, of a forwarded payload and of a snapshot piece identifies the service that
- * owns it. It is always below SERVICE_IDS. The values 2 and 3 are reserved for the node itself. */
-enum { SERVICE_META = 2, SERVICE_ADMIN = 3, SERVICE_IDS = 16 };
 
 struct transaction_entry;
 /* One operation of a service, taken from a committed log entry. */
@@ -149,7 +146,7 @@ enum txn_verdict {
     TXN_UNREGISTERED, /* The group does not know the client's session yet (txn_ops.register_missing). */
     TXN_DEFERRED      /* The budget for Lua scripts is used up, so the requesting node must resend the entry. */
 };
-/* How a service takes part in transactions (transactions/transactions.h). All commands that a transaction has for the
+/* How a service takes part in transactions (doors/exec.c). All commands that a transaction has for the
  * service are combined into one operation, its "part", which is passed as `all` or as e->op. The parts of all services
  * share one log entry. */
 struct txn_ops {

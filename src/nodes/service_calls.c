@@ -219,7 +219,7 @@ bool services_register_session(struct node *n, struct request *r)
     if (belongs_to(buf_slice(&r->payload), SERVICE_ENGINE)) {
         return engine_register_sessions(n, r);
     }
-    bool is_txn = belongs_to(buf_slice(&r->payload), SERVICE_TRANSACTIONS);
+    bool is_txn = belongs_to(buf_slice(&r->payload), SERVICE_OLD_TRANSACTION);
     return is_txn ? transaction_register_session(n, r) : route_attach(n, r);
 }
 

@@ -135,7 +135,8 @@ static void copy(void *arg, uint32_t group, uint64_t index, uint64_t term, slice
 {
     (void)group, (void)index, (void)term, (void)digest;
     struct copied *c = arg;
-    if (c->op.len == 0 && payload.len > ENTRY_TIME_BYTES + 1 && payload.ptr[ENTRY_TIME_BYTES] == SERVICE_TRANSACTIONS) {
+    if (c->op.len == 0 && payload.len > ENTRY_TIME_BYTES + 1 &&
+        payload.ptr[ENTRY_TIME_BYTES] == SERVICE_OLD_TRANSACTION) {
         buf_append(&c->op, payload.ptr + ENTRY_TIME_BYTES + 1, payload.len - ENTRY_TIME_BYTES - 1);
     }
 }
@@ -162,7 +163,7 @@ static void forge(struct four *f, const struct copied *c, struct lie lie, bool r
             le64_put(all[id].ptr + lie.at, lie.number);
         }
     }
-    buf_put_u8(&op, SERVICE_TRANSACTIONS);
+    buf_put_u8(&op, SERVICE_OLD_TRANSACTION);
     transaction_encode(&op, (struct request_id){lie.origin, 1000000}, 0, all);
     uint64_t before = metrics_get_at(&four_node(f, 1)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY);
     four_forge(f, LIAR, buf_slice(&op));
@@ -221,7 +222,7 @@ static void damaged_transactions(void **state)
     struct buf op = {0};
     for (size_t at = 0; at < c.op.len; at++) {
         buf_clear(&op);
-        buf_put_u8(&op, SERVICE_TRANSACTIONS);
+        buf_put_u8(&op, SERVICE_OLD_TRANSACTION);
         buf_append_slice(&op, at % 2 == 0 ? buf_slice(&c.op) : slice_of(c.op.ptr, at));
         op.ptr[at % 2 == 0 ? 1 + at : at] ^= 0xff;
         four_forge(f, LIAR, buf_slice(&op));

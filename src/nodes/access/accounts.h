@@ -8,14 +8,15 @@
 #include "nodes/access/access_machine.h"
 #include "nodes/access/rights.h"
 #include "nodes/node.h"
+#include "nodes/service_ids.h"
 #include "utils/list.h"
 
 struct node;
 struct node_group;
 
-/* SERVICE_ACCESS is the ID with which the service's entries and requests begin. ACCOUNT_MAC_BYTES is the size of a
- * password's keyed hash, and ACCOUNT_VERIFIED_MAX is how many verified passwords an account caches. */
-enum { SERVICE_ACCESS = 10, ACCOUNT_MAC_BYTES = 32, ACCOUNT_VERIFIED_MAX = 4 };
+/* ACCOUNT_MAC_BYTES is the size of a password's keyed hash, and ACCOUNT_VERIFIED_MAX is how many verified passwords an
+ * account caches. */
+enum { ACCOUNT_MAC_BYTES = 32, ACCOUNT_VERIFIED_MAX = 4 };
 
 /* The queries of the user table. ACCESS_READ returns the table. The other two carry a u64 version. ACCESS_NEXT returns
  * the table as soon as it has a different version. ACCESS_CONFIRM replies at once; if the table still has that version,

@@ -12,7 +12,6 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
-#include "nodes/keyspace/engine_service.h"
 #include "nodes/service_calls.h"
 
 #include "communication/resp.h"
@@ -143,7 +142,7 @@ static enum query_result read_execute(struct node *n, struct node_group *g, cons
 static uint64_t read_reveals(const struct node_group *g, const struct pending_read *rd)
 {
     const struct service *s = rd->query.len > 1 ? service_by_id(rd->query.ptr[0]) : NULL;
-    if (s == NULL || (s->txn_ops == NULL && s->id != SERVICE_TRANSACTIONS)) {
+    if (s == NULL || (s->txn_ops == NULL && s->id != SERVICE_ENGINE)) {
         return 0;
     }
     return services_query_reveals(g, buf_slice(&rd->query));

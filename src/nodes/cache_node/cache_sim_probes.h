@@ -2,12 +2,10 @@
 #ifndef SYN_NODES_CACHE_NODE_CACHE_SIM_PROBES_H
 #define SYN_NODES_CACHE_NODE_CACHE_SIM_PROBES_H
 
+#include "nodes/service_ids.h"
 #include "utils/slice.h"
 
 #include <stdint.h>
-
-/* The cache's service id (service.h). The output of its state machine is a struct cache_out. */
-enum { SERVICE_CACHE = 8 };
 
 struct buf;
 struct cache_item;

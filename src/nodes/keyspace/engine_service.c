@@ -325,7 +325,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     struct batch b;
     uint64_t work;
     (void)kind;
-    if (rd->query.ptr[0] == SERVICE_TRANSACTIONS) {
+    if (rd->query.ptr[0] == SERVICE_OLD_TRANSACTION) {
         return long_reply_query(n, operation(buf_slice(&rd->query)), reply) ? QUERY_DONE : QUERY_UNKNOWN;
     }
     struct request_id waiter;
@@ -545,9 +545,9 @@ static struct reply_format reply_format(bool query, slice_t request)
 }
 
 const struct service ENGINE_SERVICE = {
-    .name = "transactions",
-    .id = SERVICE_TRANSACTIONS,
-    .extra_ids = {SERVICE_ENGINE},
+    .name = "engine",
+    .id = SERVICE_ENGINE,
+    .extra_ids = {SERVICE_OLD_TRANSACTION},
     .machine = &ENGINE_MACHINE,
     .node_bytes = sizeof(struct engine_node),
     .group_bytes = sizeof(struct engine_group),

@@ -8,10 +8,6 @@ struct node;
 struct node_group;
 struct request;
 
-/* The service's own ID. Its other one is SERVICE_ENGINE. Before FEATURE_ENGINE it has only entries with this ID, which
- * are transactions in an older format (legacy/replay/transactions.h). */
-enum { SERVICE_TRANSACTIONS = 11 };
-
 /* What node_observer.on_output receives when a batch has been executed. */
 struct engine_output {
     slice_t units, results;

@@ -29,7 +29,7 @@ const struct command *legacy_command(const char *name);
 const struct transaction_format *transaction_format_of(const struct node *n);
 extern const struct transaction_format LEGACY_TRANSACTIONS;
 
-/* The hooks of struct service for entries and requests that begin with SERVICE_TRANSACTIONS (transactions.h). */
+/* The hooks of struct service for entries and requests that begin with SERVICE_OLD_TRANSACTION (transactions.h). */
 bool legacy_transaction_authorize(const struct node_group *g, const struct applied_op *e);
 void legacy_transaction_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 bool legacy_transaction_intercept(struct node *n, struct node_group *g, const struct leader_request *a,

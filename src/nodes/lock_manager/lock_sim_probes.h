@@ -2,11 +2,9 @@
 #ifndef SYN_NODES_LOCK_MANAGER_LOCK_SIM_PROBES_H
 #define SYN_NODES_LOCK_MANAGER_LOCK_SIM_PROBES_H
 
-#include <stdint.h>
+#include "nodes/service_ids.h"
 
-/* The lock service's ID, which is the first byte of its operations (service.h). The output that its state machine
- * passes to an observer is a struct lock_out. */
-enum { SERVICE_LOCKS = 1 };
+#include <stdint.h>
 
 struct lock_sm;
 struct node;

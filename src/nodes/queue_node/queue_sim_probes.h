@@ -2,15 +2,9 @@
 #ifndef SYN_NODES_QUEUE_NODE_QUEUE_SIM_PROBES_H
 #define SYN_NODES_QUEUE_NODE_QUEUE_SIM_PROBES_H
 
-#include <stdint.h>
+#include "nodes/service_ids.h"
 
-/* The queue service's IDs, which are the first byte of its operations and requests (service.h). */
-enum {
-    SERVICE_QUEUE = 4,        /* operations on partitions; their output is a struct queue_out */
-    SERVICE_TOPICS = 5,       /* operations on the topic directory; their output is a struct topics_out */
-    SERVICE_CLAIM = 6,        /* never in the log: a request for messages that may wait at the leader (claims.c) */
-    SERVICE_CLAIM_CANCEL = 7, /* never in the log: withdraws the claim whose u64 sequence number follows */
-};
+#include <stdint.h>
 
 struct node;
 struct queue_sm;

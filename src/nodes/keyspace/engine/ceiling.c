@@ -36,7 +36,7 @@ bool ceiling_vote_is_due(const struct node *n, const struct node_group *g)
 
 static struct engine_group *state_of(const struct node_group *g)
 {
-    return g->priv[SERVICE_TRANSACTIONS];
+    return g->priv[SERVICE_ENGINE];
 }
 
 static void vote_done(struct node *n, struct request *r, struct reply a)

@@ -110,7 +110,7 @@ static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t 
 {
     struct engine_machine *m = machine;
     struct snap_writer *writer = &m->snap_writer;
-    *id = SERVICE_TRANSACTIONS;
+    *id = SERVICE_ENGINE_SNAPSHOT;
     while (writer->active && (m->empty || write_table(m, bytes))) {
         if (m->table++ == UPLOAD_TABLE || m->empty) {
             if (!m->empty) {

@@ -39,7 +39,7 @@ extern const struct machine_ops ENGINE_MACHINE;
 
 static inline struct engine_machine *engine_machine(const struct node_group *g)
 {
-    return g->machine[SERVICE_TRANSACTIONS];
+    return g->machine[SERVICE_ENGINE];
 }
 
 #endif

@@ -11,7 +11,6 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/memory_admission.h"
-#include "nodes/lock_manager/lock_sim_probes.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"

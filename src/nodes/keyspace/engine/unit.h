@@ -4,12 +4,10 @@
 #ifndef SYN_NODES_KEYSPACE_ENGINE_UNIT_H
 #define SYN_NODES_KEYSPACE_ENGINE_UNIT_H
 
+#include "nodes/service_ids.h"
 #include "nodes/state_machine/dedup.h"
 #include "utils/buf.h"
 #include "utils/version_limits.h"
-
-/* The first byte of a batch, in the log and in a query. */
-enum { SERVICE_ENGINE = 12 };
 
 enum batch_flags {
     BATCH_SCRIPTS = 1,       /* Some unit has UNIT_SCRIPTS. */

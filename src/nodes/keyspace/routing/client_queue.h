@@ -44,7 +44,7 @@ struct engine_group {
 
 static inline struct engine_group *engine_group(const struct node *n, uint32_t group)
 {
-    return n->groups[group].priv[SERVICE_TRANSACTIONS];
+    return n->groups[group].priv[SERVICE_ENGINE];
 }
 
 /* Hashes of the pairs of a group and a script whose text the node has recently sent there. */
@@ -75,7 +75,7 @@ struct engine_node {
 
 static inline struct engine_node *engine_node(const struct node *n)
 {
-    return n->priv[SERVICE_TRANSACTIONS];
+    return n->priv[SERVICE_ENGINE];
 }
 
 /* With KEYSPACE=sharded, consecutive units of the same kind, other than ORDER_STRICT, may go to different groups at

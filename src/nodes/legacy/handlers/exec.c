@@ -72,7 +72,7 @@ static void submit(struct call *c, struct transaction *t)
     struct request *r = call_request(c, t->group, REQUEST_WRITE, false);
     r->done = exec_done;
     r->arg = (uint64_t)(uintptr_t)t;
-    buf_put_u8(&r->payload, SERVICE_TRANSACTIONS);
+    buf_put_u8(&r->payload, SERVICE_OLD_TRANSACTION);
     transaction_encode(&r->payload, request_id_of(c->n, r), request_low(c->n, t->group, false), t->all);
     call_submit(c, r);
 }

@@ -145,7 +145,7 @@ static void advance(struct node *n, struct gather *g, struct buf *unused)
         return;
     }
     struct request *r = gather_ask(n, g, f->of.group, 0);
-    buf_put_u8(&r->payload, SERVICE_TRANSACTIONS);
+    buf_put_u8(&r->payload, SERVICE_OLD_TRANSACTION);
     buf_put_u64(&r->payload, f->id);
     buf_put_u64(&r->payload, f->reply.len);
     request_submit(n, r);

@@ -63,7 +63,7 @@ static bool find_cache_op(slice_t payload, slice_t *op)
         return true;
     }
     struct transaction_entry txn;
-    if (!belongs_to(payload, SERVICE_TRANSACTIONS) ||
+    if (!belongs_to(payload, SERVICE_OLD_TRANSACTION) ||
         !transaction_decode(slice_of(payload.ptr + 1, payload.len - 1), &txn)) {
         return false;
     }
