@@ -3,7 +3,7 @@
 #include "checks/check_keyspace.h"
 
 #include "nodes/keyspace/blocking/handover.h"
-#include "nodes/keyspace/blocking/handover_table.h"
+#include "nodes/keyspace/machine/handover_table.h"
 #include "utils/array.h"
 
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
-#include "nodes/cache_node/memory_policy.h"
+#include "nodes/cache_node/machine/memory_policy.h"
 
 enum { GROUPS = 6, MIB = 1024 * 1024 };
 

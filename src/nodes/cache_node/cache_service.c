@@ -7,7 +7,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_reply_format.h"
 #include "nodes/cache_node/cache_service.h"
-#include "nodes/cache_node/directory_cost.h"
+#include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/cache_authorize.h"
 #include "nodes/legacy/handlers/other_types.h"

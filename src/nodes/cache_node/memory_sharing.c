@@ -7,10 +7,10 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
-#include "nodes/cache_node/directory_cost.h"
+#include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/ceiling.h"
-#include "nodes/cache_node/memory_policy.h"
+#include "nodes/cache_node/machine/memory_policy.h"
 
 enum {
     /* A report can be lost, so it is repeated even if nothing has changed. */

@@ -1,14 +1,14 @@
 /* This node's lines (cacher.h), and how they talk with the homes of their keys.
  *
  * Responsible for: carrying messages, many in one; clocks and timers of the cacher. Not for: what a message means (cacher.h, home.h), writes through
- * (keyspace/engine/line_command.c), nor for the groups' memories (cache_node/group_cache.c).
+ * (keyspace/routing/line_command.c), nor for the groups' memories (cache_node/group_cache.c).
  *
  * Invariant: C1 a message to this node itself is handled in the turn in which it was made. */
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/keyspace/engine/line_command.h"
+#include "nodes/keyspace/routing/line_command.h"
 #include "lua/scripts.h"
 
 #include "communication/resp.h"

@@ -28,7 +28,7 @@ enum cache_msg_kind {
     CACHE_MSG_NOTED,    /* cacher: seq: its clients were told */
     CACHE_MSG_USAGE,    /* follower, to the leader: version = bytes that its node uses outside this group, txn = how many of them may be evicted. Not before FEATURE_ENGINE */
     CACHE_MSG_USED,     /* any node to all, also under PBFT: key = reports of keys that were read (keyspace/eviction/key_usage.h). Not before FEATURE_ENGINE */
-    CACHE_MSG_POLICIES, /* leader, to all: key = the eviction policies (keyspace/eviction/policy_table.h). Not before FEATURE_ENGINE */
+    CACHE_MSG_POLICIES, /* leader, to all: key = the eviction policies (keyspace/machine/policy_table.h). Not before FEATURE_ENGINE */
     CACHE_MSG_MAX
 };
 

@@ -4,7 +4,7 @@
  * once, however often it answers: `waiting` is a set (MC7), and an answer names the snoop by its seq. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
-#include "nodes/cache_node/directory_cost.h"
+#include "nodes/cache_node/machine/directory_cost.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 

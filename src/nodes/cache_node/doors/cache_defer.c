@@ -6,8 +6,8 @@
  * older value. Commands that have not begun yet are held back by conn_has_room() and by the client's queue. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/keyspace/engine/line_command.h"
 #include "nodes/keyspace/routing/client_queue.h"
+#include "nodes/keyspace/routing/line_command.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include "nodes/doors/audit.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "nodes/keyspace/engine/line_command.h"
+#include "nodes/keyspace/routing/line_command.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "utils/limits.h"

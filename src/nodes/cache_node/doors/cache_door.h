@@ -9,7 +9,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
-#include "nodes/keyspace/engine/script_table.h"
+#include "nodes/keyspace/machine/script_table.h"
 #include "utils/hash_ring.h"
 
 /* One command's answers, from several keys, groups or nodes. */

@@ -5,7 +5,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/directory_cost.h"
+#include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/legacy/replay/cache_sm_entries.h"
 #include "utils/hash.h"
 

@@ -2,7 +2,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/memory_policy.h"
+#include "nodes/cache_node/machine/memory_policy.h"
 #include "utils/assert.h"
 
 void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)

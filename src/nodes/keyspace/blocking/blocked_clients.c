@@ -6,7 +6,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/keyspace/blocking/blocking_commands.h"
-#include "nodes/keyspace/blocking/handover_table.h"
+#include "nodes/keyspace/machine/handover_table.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "utils/array.h"
 #include "utils/database.h"

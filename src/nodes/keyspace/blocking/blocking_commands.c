@@ -3,10 +3,10 @@
 #include "nodes/keyspace/blocking/blocking_commands.h"
 
 #include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/commands/common/reply_helpers.h"
 #include "nodes/keyspace/commands/lists/list_pops.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_pops.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "nodes/keyspace/engine/reply_format.h"
 #include "utils/decimal.h"
 
 #include <math.h>

@@ -6,8 +6,8 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/blocking/blocking_commands.h"
-#include "nodes/keyspace/engine/engine_machine.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "utils/database.h"
 #include "utils/mutant.h"
 

@@ -4,8 +4,8 @@
 #ifndef SYN_NODES_KEYSPACE_ENGINE_CEILING_H
 #define SYN_NODES_KEYSPACE_ENGINE_CEILING_H
 
-#include "nodes/keyspace/engine/engine_machine.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 
 enum {
     /* The work that a millisecond of WORK_CEILING allows. bench/script_work.py compares it with Redis. */

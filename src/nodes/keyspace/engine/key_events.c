@@ -3,9 +3,9 @@
 #include "nodes/keyspace/engine/key_events.h"
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/keyspace/engine/engine_machine.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "nodes/keyspace/pubsub/message_backlog.h"
+#include "nodes/keyspace/engine/message_backlog.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "utils/database.h"
 #include "utils/key_event_classes.h"
 

@@ -3,7 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/cache_node/memory_policy.h"
+#include "nodes/cache_node/machine/memory_policy.h"
 
 #include <string.h>
 

@@ -3,8 +3,8 @@
 #define SYN_NODES_KEYSPACE_EVICTION_EVICTION_INTERNAL_H
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/keyspace/engine/engine_machine.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "utils/mutant.h"
 
 static inline struct eviction_node *eviction_here(const struct node *n)

@@ -2,7 +2,7 @@ service_files += files(
   'evict.c',
   'key_usage.c',
   'policies.c',
-  'requests.c',
+  'eviction_commands.c',
   'usage_reports.c',
   'victims.c',
 )

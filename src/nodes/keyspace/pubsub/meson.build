@@ -3,7 +3,7 @@ service_files += files(
   'cmd_publish.c',
   'cmd_subscribe.c',
   'feed.c',
-  'message_backlog.c',
+  '../engine/message_backlog.c',
   'pubsub.c',
   'subscriptions.c',
 )

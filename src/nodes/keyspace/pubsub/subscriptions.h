@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_KEYSPACE_PUBSUB_SUBSCRIPTIONS_H
 #define SYN_NODES_KEYSPACE_PUBSUB_SUBSCRIPTIONS_H
 
-#include "nodes/keyspace/pubsub/message_backlog.h"
+#include "nodes/keyspace/engine/message_backlog.h"
 
 struct subscriptions {
     struct map channels[SUBSCRIPTION_KINDS];       /* the channels or patterns that have subscribers, by name */

@@ -2,8 +2,8 @@
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
 #include "nodes/doors/transaction.h"
-#include "nodes/keyspace/engine/line_command.h"
 #include "nodes/keyspace/engine/scripting.h"
+#include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/stream_fetch.h"
 
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #include "nodes/doors/audit.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "nodes/keyspace/engine/line_command.h"
+#include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/route_internal.h"
 #include "nodes/legacy/legacy.h"
 #include "utils/database.h"

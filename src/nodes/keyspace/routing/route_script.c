@@ -9,7 +9,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/transaction.h"
-#include "nodes/keyspace/engine/engine_machine.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/alloc.h"

@@ -3,7 +3,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/directory_cost.h"
+#include "nodes/cache_node/machine/directory_cost.h"
 
 enum {
     BATCH_FETCH = 16,

@@ -18,7 +18,7 @@
 #include "nodes/node_state.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/keyspace/engine/engine_machine.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/queue_node/group_queue.h"
 

@@ -1,9 +1,9 @@
 /* Implements SSCAN, HSCAN and ZSCAN (collection_scan.h). */
 #include "nodes/keyspace/commands/common/collection_scan.h"
 
+#include "nodes/keyspace/commands/common/reply_helpers.h"
 #include "nodes/keyspace/commands/keys/scan.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "nodes/keyspace/engine/reply_format.h"
 
 enum { DEFAULT_COUNT = 10 };
 

@@ -2,7 +2,7 @@
  * and is on the same clock as those of keys (expire.c). */
 #include "nodes/keyspace/engine/collection.h"
 
-#include "nodes/keyspace/commands/keys/expiry.h"
+#include "nodes/keyspace/commands/keys/expire.h"
 
 /* The latest Unix time that Redis accepts for a field. */
 #define FIELD_TIME_MS_MAX ((INT64_C(1) << 46) - 1)

@@ -1,7 +1,7 @@
 /* Implements the commands that set and show the expiry of a key of any type. Deadlines are kept on the clock of the
  * context (docs/internals/time.md). A Unix time is converted by the difference between that clock and the wall clock.
  */
-#include "nodes/keyspace/commands/keys/expiry.h"
+#include "nodes/keyspace/commands/keys/expire.h"
 
 #include "nodes/keyspace/engine/string_value.h"
 

@@ -4,8 +4,8 @@
 #include "nodes/keyspace/engine/execution.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/engine/engine_machine.h"
 #include "nodes/keyspace/engine/stream_key.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "utils/database.h"
 #include "utils/errors.h"

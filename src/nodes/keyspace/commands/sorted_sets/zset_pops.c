@@ -1,9 +1,9 @@
 /* Implements ZPOPMIN, ZPOPMAX and ZMPOP. */
 #include "nodes/keyspace/commands/sorted_sets/zset_pops.h"
 
+#include "nodes/keyspace/commands/common/reply_helpers.h"
 #include "nodes/keyspace/commands/lists/list_pops.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"
-#include "nodes/keyspace/engine/reply_format.h"
 
 bool zset_pop(struct collection *zset, bool max, uint64_t count, enum zset_pop_reply shape)
 {

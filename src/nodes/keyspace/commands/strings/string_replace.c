@@ -1,5 +1,5 @@
 /* Implements SET and the other commands that replace a whole string, and the conditional deletion DELEX. */
-#include "nodes/keyspace/commands/keys/expiry.h"
+#include "nodes/keyspace/commands/keys/expire.h"
 #include "nodes/keyspace/engine/string_value.h"
 #include "nodes/keyspace/routing/route_command.h"
 

@@ -1,7 +1,7 @@
 /* Implements the commands that read strings or change a part of one. The SET family is in string_replace.c. */
 #include "nodes/keyspace/engine/string_value.h"
 
-#include "nodes/keyspace/commands/keys/expiry.h"
+#include "nodes/keyspace/commands/keys/expire.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "utils/number.h"
 

@@ -1,5 +1,5 @@
 /* Implements the replicated table of scripts (script_table.h). */
-#include "nodes/keyspace/engine/script_table.h"
+#include "nodes/keyspace/machine/script_table.h"
 
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/alloc.h"

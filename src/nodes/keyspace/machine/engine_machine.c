@@ -1,5 +1,5 @@
 /* Creates, snapshots and restores the replicated state of the command engine (engine_machine.h). */
-#include "nodes/keyspace/engine/engine_machine.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 
 #include "utils/alloc.h"
 

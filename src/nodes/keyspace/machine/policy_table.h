@@ -1,6 +1,6 @@
 /* The eviction policies of a cluster, as each group stores them (docs/internals/eviction.md, "Policies"). */
-#ifndef SYN_NODES_KEYSPACE_EVICTION_POLICY_TABLE_H
-#define SYN_NODES_KEYSPACE_EVICTION_POLICY_TABLE_H
+#ifndef SYN_NODES_KEYSPACE_MACHINE_POLICY_TABLE_H
+#define SYN_NODES_KEYSPACE_MACHINE_POLICY_TABLE_H
 
 #include "utils/eviction_policy.h"
 #include "utils/key_event_classes.h"

@@ -1,6 +1,6 @@
 /* A group's replicated table of script texts, by SHA-1 (docs/internals/scripts.md, "The script table"). */
-#ifndef SYN_NODES_KEYSPACE_ENGINE_SCRIPT_TABLE_H
-#define SYN_NODES_KEYSPACE_ENGINE_SCRIPT_TABLE_H
+#ifndef SYN_NODES_KEYSPACE_MACHINE_SCRIPT_TABLE_H
+#define SYN_NODES_KEYSPACE_MACHINE_SCRIPT_TABLE_H
 
 #include "lua/scripts.h"
 #include "nodes/state_machine/snapshot_writer.h"

@@ -1,7 +1,7 @@
 /* The replicated table of uploads: units that are too large for one log entry, and arrive in parts before the entry
  * that executes them (docs/internals/engine.md, "Large units"). Each node has at most one upload in a group. */
-#ifndef SYN_NODES_KEYSPACE_ENGINE_UPLOAD_TABLE_H
-#define SYN_NODES_KEYSPACE_ENGINE_UPLOAD_TABLE_H
+#ifndef SYN_NODES_KEYSPACE_MACHINE_UPLOAD_TABLE_H
+#define SYN_NODES_KEYSPACE_MACHINE_UPLOAD_TABLE_H
 
 #include "nodes/state_machine/dedup.h"
 

@@ -1,5 +1,5 @@
 /* Implements the replicated table of uploads (upload_table.h). */
-#include "nodes/keyspace/engine/upload_table.h"
+#include "nodes/keyspace/machine/upload_table.h"
 
 #include "utils/alloc.h"
 

@@ -1,7 +1,7 @@
 /* What a group stores about its ceiling, and about the scripts that have reached it (ceiling.h). All of it is zero
  * until a node asks for another ceiling than the default, or a script runs away. */
-#ifndef SYN_NODES_KEYSPACE_ENGINE_CEILING_STATE_H
-#define SYN_NODES_KEYSPACE_ENGINE_CEILING_STATE_H
+#ifndef SYN_NODES_KEYSPACE_MACHINE_CEILING_STATE_H
+#define SYN_NODES_KEYSPACE_MACHINE_CEILING_STATE_H
 
 #include "utils/buf.h"
 

@@ -3,8 +3,8 @@
  *
  * The cacher (cache_node/coherence/cacher.h) keeps a command as an opaque operation until its line is ready. It then
  * has the command executed on the line, or, for a write under CACHE_WRITE_POLICY=through, sent to the leader. */
-#ifndef SYN_NODES_KEYSPACE_ENGINE_LINE_COMMAND_H
-#define SYN_NODES_KEYSPACE_ENGINE_LINE_COMMAND_H
+#ifndef SYN_NODES_KEYSPACE_ROUTING_LINE_COMMAND_H
+#define SYN_NODES_KEYSPACE_ROUTING_LINE_COMMAND_H
 
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/ops/cache_ops.h"

@@ -1,5 +1,5 @@
 /* Encodes and checks a group's state of the ceiling (ceiling_state.h). */
-#include "nodes/keyspace/engine/ceiling_state.h"
+#include "nodes/keyspace/machine/ceiling_state.h"
 
 #include "lua/scripts.h"
 #include "utils/hash.h"

@@ -2,8 +2,8 @@
  * within these limits (coherence/home.c), and every node counts the cost against CACHE_MEMORY (memory_sharing.c).
  *
  * These values decide whether a write is refused, so changing one needs a new cluster version. */
-#ifndef SYN_NODES_CACHE_DIRECTORY_COST_H
-#define SYN_NODES_CACHE_DIRECTORY_COST_H
+#ifndef SYN_NODES_CACHE_NODE_MACHINE_DIRECTORY_COST_H
+#define SYN_NODES_CACHE_NODE_MACHINE_DIRECTORY_COST_H
 
 enum {
     DIRECTORY_KEYS = 4 * 1024 * 1024, /* The directories of all groups together have at most this many entries. */

@@ -1,5 +1,5 @@
 /* Implements the replicated table of handovers (handover_table.h). */
-#include "nodes/keyspace/blocking/handover_table.h"
+#include "nodes/keyspace/machine/handover_table.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"

@@ -1,6 +1,6 @@
 /* Expiry arguments, as SET, GETEX and the EXPIRE family take them (expire.c). */
-#ifndef SYN_NODES_KEYSPACE_COMMANDS_KEYS_EXPIRY_H
-#define SYN_NODES_KEYSPACE_COMMANDS_KEYS_EXPIRY_H
+#ifndef SYN_NODES_KEYSPACE_COMMANDS_KEYS_EXPIRE_H
+#define SYN_NODES_KEYSPACE_COMMANDS_KEYS_EXPIRE_H
 
 #include "nodes/keyspace/engine/engine.h"
 

@@ -1,7 +1,7 @@
 /* A group's replicated table of handovers: the blocking pops whose replies are not known to have been delivered
  * (docs/internals/blocking.md, "Handover"). */
-#ifndef SYN_NODES_KEYSPACE_BLOCKING_HANDOVER_TABLE_H
-#define SYN_NODES_KEYSPACE_BLOCKING_HANDOVER_TABLE_H
+#ifndef SYN_NODES_KEYSPACE_MACHINE_HANDOVER_TABLE_H
+#define SYN_NODES_KEYSPACE_MACHINE_HANDOVER_TABLE_H
 
 #include "nodes/state_machine/dedup.h"
 

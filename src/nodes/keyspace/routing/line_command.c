@@ -1,7 +1,7 @@
 /* Runs commands on cached copies, and keeps a copy up to date after a write of this node (line_command.h).
  *
  * An operation consists of CACHER_COMMAND, a byte of CACHER_COMMAND_* flags, the address of the row, and the step. */
-#include "nodes/keyspace/engine/line_command.h"
+#include "nodes/keyspace/routing/line_command.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine/execution.h"

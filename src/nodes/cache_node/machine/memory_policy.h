@@ -1,7 +1,7 @@
 /* The arithmetic by which the groups of a node share CACHE_MEMORY (docs/internals/cache.md, "Sharing memory"). Only its
  * results enter the log, so it can change without a new cluster version, except where a constant says otherwise. */
-#ifndef SYN_NODES_CACHE_NODE_MEMORY_POLICY_H
-#define SYN_NODES_CACHE_NODE_MEMORY_POLICY_H
+#ifndef SYN_NODES_CACHE_NODE_MACHINE_MEMORY_POLICY_H
+#define SYN_NODES_CACHE_NODE_MACHINE_MEMORY_POLICY_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,15 +1,15 @@
 /* The replicated state of the command engine. It remembers the replies to recent batches, so that a request which is
  * resent after a change of leader is not applied twice (state_machine/dedup.h), the group's scripts, the
  * handovers of blocking pops, and the large units that are being uploaded. */
-#ifndef SYN_NODES_KEYSPACE_ENGINE_ENGINE_MACHINE_H
-#define SYN_NODES_KEYSPACE_ENGINE_ENGINE_MACHINE_H
+#ifndef SYN_NODES_KEYSPACE_MACHINE_ENGINE_MACHINE_H
+#define SYN_NODES_KEYSPACE_MACHINE_ENGINE_MACHINE_H
 
-#include "nodes/keyspace/blocking/handover_table.h"
-#include "nodes/keyspace/engine/ceiling_state.h"
-#include "nodes/keyspace/engine/script_table.h"
-#include "nodes/keyspace/engine/upload_table.h"
 #include "nodes/keyspace/engine_service.h"
-#include "nodes/keyspace/eviction/policy_table.h"
+#include "nodes/keyspace/machine/ceiling_state.h"
+#include "nodes/keyspace/machine/handover_table.h"
+#include "nodes/keyspace/machine/policy_table.h"
+#include "nodes/keyspace/machine/script_table.h"
+#include "nodes/keyspace/machine/upload_table.h"
 #include "nodes/node_state.h"
 #include "nodes/state_machine/dedup.h"
 #include "nodes/state_machine/snapshot_records.h"

@@ -1,8 +1,8 @@
 /* The messages that a replica's recent entries have published, in log order. Every replica records them while it
  * applies entries, so that a new leader can continue where the old one stopped. They are not part of the replicated
  * state. */
-#ifndef SYN_NODES_KEYSPACE_PUBSUB_MESSAGE_BACKLOG_H
-#define SYN_NODES_KEYSPACE_PUBSUB_MESSAGE_BACKLOG_H
+#ifndef SYN_NODES_KEYSPACE_ENGINE_MESSAGE_BACKLOG_H
+#define SYN_NODES_KEYSPACE_ENGINE_MESSAGE_BACKLOG_H
 
 #include "nodes/doors/door.h"
 
