@@ -19,7 +19,7 @@
 #include "nodes/legacy/replay/cache_txn_ops.h"
 #include "nodes/legacy/handlers/cache_writes.h"
 #include "nodes/legacy/legacy.h"
-#include "nodes/legacy/replay/stream_adoption.h"
+#include "nodes/queue_node/directory_streams.h"
 #include "lua/scripts.h"
 #include "nodes/services.h"
 

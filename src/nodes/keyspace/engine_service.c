@@ -17,7 +17,7 @@
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/legacy/legacy.h"
-#include "nodes/legacy/replay/stream_adoption.h"
+#include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"

@@ -8,7 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/keyspace/engine/stream_key.h"
-#include "nodes/legacy/replay/stream_adoption.h"
+#include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 
@@ -158,8 +158,8 @@ static void open_here(struct node *n, struct node_group *g, const struct applied
 
 void queue_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
-    if (stream_adoption_owns(g, e)) {
-        stream_adoption_apply(n, g, e);
+    if (directory_streams_own_entry(g, e)) {
+        directory_streams_apply(n, g, e);
     } else if (e->id == SERVICE_QUEUE) {
         apply_queue(n, g, e);
     } else if (e->id == SERVICE_TOPICS && queue_machine(g)->topics != NULL) {
@@ -274,7 +274,7 @@ void queue_propose_due(struct node *n, struct node_group *g)
     const struct queue_machine *m = queue_machine(g);
     uint64_t now = group_duty_now(n, g);
     struct buf op = {0};
-    stream_adoption_continue(n, g);
+    directory_streams_continue(n, g);
     if (leader_entry_can_propose(n, g, &q->due) && queue_sm_next_due_ms(m->sm) <= now && leader_entry_has_room(n, &q->due)) {
         buf_put_u8(&op, SERVICE_QUEUE);
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_TICK, .wall_ms = n->wall_ms});

@@ -70,6 +70,7 @@ service_files += files(
   '../legacy/handlers/streams/stream_ids.c',
   '../legacy/handlers/streams/stream_replies.c',
   'claims.c',
+  'directory_streams.c',
   'doors/cmd_queue.c',
   'doors/cmd_queue_fence.c',
   'doors/cmd_queue_query.c',

@@ -3,7 +3,7 @@
  * What reads messages (RANGE, DEAD, SEEK, RESOLVE) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
 #include "nodes/legacy/handlers/other_types.h"
 #include "nodes/legacy/handlers/stream_queries.h"
-#include "nodes/legacy/replay/stream_adoption.h"
+#include "nodes/queue_node/directory_streams.h"
 #include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
@@ -348,7 +348,7 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_HELD: held_query(g, q, now, reply); return true;
     case QQ_STREAM: stream_query(g, q->name, reply); return true;
     case QQ_STREAMS: streams_query(g, q, reply); return true;
-    case QQ_ADOPTION: stream_adoption_query(n, g, q, reply); return true;
+    case QQ_ADOPTION: directory_streams_query(n, g, q, reply); return true;
     default: return false;
     }
 }

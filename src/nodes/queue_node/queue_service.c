@@ -3,7 +3,7 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/reads.h"
-#include "nodes/legacy/replay/stream_adoption.h"
+#include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_authorize.h"
@@ -173,7 +173,7 @@ static void leader_changed(struct node *n, struct node_group *g)
 static void cron(struct node *n, struct node_group *g)
 {
     queue_carry_duty(n, g);
-    stream_adoption_continue(n, g);
+    directory_streams_continue(n, g);
     queue_sm_measure(queue_machine(g)->sm); /* This keeps the work for one poll of the metrics small. */
     queue_claims_serve(n, g);
     if (n->now_ms >= replies_deadline(group_queue(g))) { /* Only a leader has a timer for this. */
@@ -326,7 +326,7 @@ struct reply_format queue_reply_format(bool query, slice_t asked)
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     return e->id == SERVICE_QUEUE
-               ? stream_adoption_owns(g, e) || queue_authorize(queue_machine(g)->sm, e->op, e->origin)
+               ? directory_streams_own_entry(g, e) || queue_authorize(queue_machine(g)->sm, e->op, e->origin)
                : e->id == SERVICE_TOPICS && topics_authorize(e->op, e->origin, e->requester);
 }
 

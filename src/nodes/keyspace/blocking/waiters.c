@@ -11,7 +11,7 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/client_queue.h"
-#include "nodes/legacy/replay/stream_adoption.h"
+#include "nodes/queue_node/directory_streams.h"
 #include "utils/alloc.h"
 #include "utils/errors.h"
 #include "utils/mutant.h"

@@ -4,7 +4,7 @@
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/ceiling.h"
-#include "nodes/legacy/replay/stream_adoption.h"
+#include "nodes/queue_node/directory_streams.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 

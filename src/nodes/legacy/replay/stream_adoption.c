@@ -1,8 +1,9 @@
 /* Adopts the streams of older cluster versions as keys (stream_adoption.h).
  *
- * From FEATURE_ENGINE on the directory's rows of streams no longer change. The leader of each group reads the rows of
- * its streams a page at a time, and proposes an entry that adopts them. When a group has none left, the directory
- * removes its rows. Every step follows from the replicated state and may be repeated, so a new leader just continues.
+ * Once the cluster uses the engine, the directory's rows of streams no longer change. The leader of each group reads
+ * the rows of its streams a page at a time, and proposes an entry that adopts them. When a group has none left, the
+ * directory removes its rows. Every step follows from the replicated state and may be repeated, so a new leader just
+ * continues.
  *
  * The directory's own group reads the rows while it applies the entry. Under PBFT, which has only that group, an entry
  * therefore carries nothing that a faulty node could forge. */
@@ -18,18 +19,6 @@
 #include "nodes/queue_node/machine/queue_key_streams.h"
 
 enum { PAGE = 512, RETRY_MS = 20 };
-
-/* The first byte of an entry's operation. These values are no queue_op_kind. */
-enum step {
-    STEP_LOCAL = 128, /* The directory's group adopts a page of its own streams, or removes their rows. */
-    STEP_ADOPT,       /* Another group adopts the page that follows (put_page). */
-    STEP_FORGET,      /* The directory removes rows of the group whose u32 number follows. */
-};
-
-bool streams_await_adoption(const struct node_group *g)
-{
-    return queue_machine(g) != NULL && queue_sm_directory_streams(queue_machine(g)->sm) > 0;
-}
 
 /* Appends for each ID: u64 that ID, u64 its ID in the directory or 0 if it has ended, its name, and u64 its TTL or 0.
  */
@@ -63,13 +52,6 @@ void stream_adoption_query(struct node *n, struct node_group *g, const struct qu
 
 /* --- Entries */
 
-bool stream_adoption_owns(const struct node_group *g, const struct applied_op *e)
-{
-    uint8_t step = e->id == SERVICE_QUEUE && e->op.len > 0 ? e->op.ptr[0] : 0;
-    return queue_sm_has_key_streams(queue_machine(g)->sm) &&
-           (step == STEP_LOCAL || (e->requester == 0 && (step == STEP_ADOPT || step == STEP_FORGET)));
-}
-
 static void adopt_page(struct node *n, struct node_group *g, const struct applied_op *e, struct reader r)
 {
     while (r.ok && reader_left(&r) > 0) {
@@ -89,10 +71,10 @@ void stream_adoption_apply(struct node *n, struct node_group *g, const struct ap
 {
     struct queue_machine *m = queue_machine(g);
     struct reader r = reader_of(e->op);
-    enum step step = reader_u8(&r);
-    if (step == STEP_ADOPT) {
+    enum adoption_step step = reader_u8(&r);
+    if (step == ADOPTION_PAGE) {
         adopt_page(n, g, e, r);
-    } else if (m->topics != NULL && step == STEP_LOCAL && streams_await_adoption(g)) {
+    } else if (m->topics != NULL && step == ADOPTION_LOCAL && streams_await_adoption(g)) {
         struct buf ids = {0}, page = {0};
         queue_sm_put_directory_streams(m->sm, PAGE, &ids);
         put_page(m->topics, buf_slice(&ids), e->time_ms, &page);
@@ -100,13 +82,13 @@ void stream_adoption_apply(struct node *n, struct node_group *g, const struct ap
         buf_fini(&ids);
         buf_fini(&page);
     } else if (m->topics != NULL) {
-        topics_forget_streams(m->topics, step == STEP_LOCAL ? g->id : reader_u32(&r), 2 * PAGE);
+        topics_forget_streams(m->topics, step == ADOPTION_LOCAL ? g->id : reader_u32(&r), 2 * PAGE);
     }
 }
 
 /* --- The leader */
 
-static void propose(struct node *n, struct node_group *g, enum step step, slice_t body)
+static void propose(struct node *n, struct node_group *g, enum adoption_step step, slice_t body)
 {
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_QUEUE);
@@ -128,9 +110,9 @@ static void answered(struct node *n, struct request *r, struct reply a)
     } else if (!leader_entry_can_propose(n, g, &q->adoption)) {
         return;
     } else if (g->id == topics_group(n)) {
-        propose(n, g, STEP_FORGET, slice_of(group, sizeof group));
+        propose(n, g, ADOPTION_FORGET, slice_of(group, sizeof group));
     } else {
-        propose(n, g, STEP_ADOPT, slice_of(a.bytes.ptr + 1, a.bytes.len - 1));
+        propose(n, g, ADOPTION_PAGE, slice_of(a.bytes.ptr + 1, a.bytes.len - 1));
     }
 }
 
@@ -154,15 +136,14 @@ void stream_adoption_continue(struct node *n, struct node_group *g)
     bool adopts = streams_await_adoption(g);
     uint32_t group = g->id;
     if (cluster_version_of(n, g) < FEATURE_ENGINE || q->adoption_asks ||
-        !leader_entry_can_propose(n, g, &q->adoption) ||
-        !(adopts || (directory != NULL && topics_has_streams(directory))) || !layout_supports_engine(n)) {
+        !leader_entry_can_propose(n, g, &q->adoption) || !layout_supports_engine(n)) {
         return;
     }
     if (directory == NULL) {
         ask(n, g, topics_group(n));
     } else if (adopts || !topics_streams_are_frozen(directory) ||
                (topics_first_stream(directory, &group) && group == g->id)) {
-        propose(n, g, STEP_LOCAL, SLICE_NONE);
+        propose(n, g, ADOPTION_LOCAL, SLICE_NONE);
     } else {
         ask(n, g, group);
     }
