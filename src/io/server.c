@@ -15,6 +15,7 @@
 #include "io/memory/script_memory.h"
 #include "io/shell.h"
 #include "io/redis_store/redis_stall_monitor.h"
+#include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
@@ -154,6 +155,7 @@ static int take_created(struct server *sv)
     bool typed = consensus_is_bft(consensus_protocol(config_text(&sv->config, SETTING_CONSENSUS_TYPE))) && sv->config.values[SETTING_NODE_TYPE].source != FROM_DEFAULT;
     if (created.len > 0 && (!config_adopt_fixed(&sv->config, created, &error) ||
                             !config_adopt_fixed(&sv->config, cluster_meta_keyspace_setting(buf_slice(&known)), &error) ||
+                            !config_adopt_fixed(&sv->config, layout_streams_line(created), &error) ||
                             (typed && !node_types_compatible(created, (uint32_t)config_number(&sv->config, SETTING_NODE_TYPE), &error)))) {
         fputs("synaxis: this data directory cannot be used: ", stderr);
         fprintf(stderr, "%.*s\n", (int)error.len, (const char *)error.ptr);

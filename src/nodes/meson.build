@@ -35,6 +35,7 @@ service_files += files(
   'base_node/membership/cluster_meta.c',
   'base_node/membership/cluster_version.c',
   'base_node/membership/creation_settings.c',
+  'base_node/membership/engine_version.c',
   'base_node/membership/keyspace_layout.c',
   'base_node/membership/node_types.c',
   'base_node/membership/placement.c',

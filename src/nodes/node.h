@@ -190,6 +190,7 @@ struct node_options {
     struct node_member members[NODE_MEMBERS_MAX];
     uint32_t groups;
     enum keyspace_setting keyspace;
+    bool streams_with_keys;                     /* STREAMS_WITH=cache, which counts only when a cluster is created */
     uint32_t replication_factor;      /* voters per group, when there are as many members */
     uint32_t version_max;               /* newest rules that this node knows (base_node/membership/cluster_version.h); 0: the program's newest */
     uint32_t virtual_nodes;

@@ -11,6 +11,7 @@
 #include "nodes/base_node/clocks/busy.h"
 #include "nodes/base_node/replica/costly_entries.h"
 #include "nodes/base_node/membership/creation_settings.h"
+#include "nodes/base_node/membership/engine_version.h"
 #include "nodes/base_node/replica/divergence.h"
 #include "nodes/base_node/replica/group_schedule.h"
 #include "nodes/base_node/membership/placement_record.h"
@@ -229,6 +230,11 @@ static inline uint32_t node_name_group(const struct node *n, uint8_t service, sl
 {
     struct group_span span = node_groups_of(n, service);
     return span.first + name_place(node_name_spread(n, service), name, span.count);
+}
+/* Returns the group that holds the stream of this name: its key, its entries and its consumer groups. */
+static inline uint32_t node_stream_group(const struct node *n, slice_t name)
+{
+    return node_name_group(n, n->layout.stream_service, name);
 }
 /* Emits a log line, truncated to 511 bytes. Outside a step the line is dropped. */
 void node_log(struct node *n, enum log_level level, struct log_about about, const char *fmt, ...)

@@ -77,6 +77,16 @@ uint32_t services_key_events(struct node *n)
     return eviction_key_events(n);
 }
 
+uint8_t services_key_store(void)
+{
+    return SERVICE_CACHE;
+}
+
+uint8_t services_message_store(void)
+{
+    return SERVICE_QUEUE;
+}
+
 const char *services_why_no_key_events(const struct node *n)
 {
     if (n->opt.cache_back) {

@@ -152,4 +152,8 @@ void services_report_events(struct node *n, struct node_group *g, uint64_t index
 /* Asserts the invariants of a replica. Called after each event if node_options.sim_checks is set. */
 void services_check_invariants(const struct node *n, const struct node_group *g);
 
+/* These return the IDs of the cache and of the queue, one of which also holds the streams (service_layout.h). */
+uint8_t services_key_store(void);
+uint8_t services_message_store(void);
+
 #endif

@@ -6,9 +6,10 @@
 #include "utils/mutant.h"
 
 static const enum setting FIXED[] = {SETTING_GROUPS,      SETTING_CONSENSUS_TYPE,     SETTING_VIRTUAL_NODES,
-                                     SETTING_CACHE_LEASE, SETTING_CACHE_WRITE_POLICY, SETTING_KEYSPACE};
-/* KEYSPACE comes last and is only read here. The node writes its line, because the members agree on the value. */
-enum { FIXED_COUNT = sizeof FIXED / sizeof FIXED[0], WRITTEN_COUNT = FIXED_COUNT - 1 };
+                                     SETTING_CACHE_LEASE, SETTING_CACHE_WRITE_POLICY, SETTING_KEYSPACE,
+                                     SETTING_STREAMS_WITH};
+/* The last two are only read here. The node stores them, because the members agree on their values. */
+enum { FIXED_COUNT = sizeof FIXED / sizeof FIXED[0], WRITTEN_COUNT = FIXED_COUNT - 2 };
 
 void config_fixed_lines(const struct config *c, struct buf *out)
 {

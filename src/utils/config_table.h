@@ -70,6 +70,11 @@
       "Where database 0 is stored, fixed when the cluster is created. With single, it is in one Raft group, so any "   \
       "keys, streams and locks can be used together. With sharded, it is spread over all Raft groups, as in Redis "    \
       "Cluster. If it is not set, a node of an existing cluster keeps that cluster's layout.")                         \
+    X(STREAMS_WITH, CHOICE, "queue", 0, 0, "queue|cache",                                                              \
+      "Which nodes store streams if NODE_TYPE separates the queue from the cache, fixed when the cluster is created. " \
+      "With queue, a transaction can combine streams with topics. With cache, transactions and scripts can combine "   \
+      "them with other keys, as BullMQ does. If it is not set, a node of an existing cluster keeps that cluster's "    \
+      "choice.")                                                                                                       \
     X(NUM_PARTITIONS, NUMBER, "6", 1, LIMIT_PARTITIONS, "",                                                            \
       "The number of partitions of a topic that is created without PARTITIONS.")                                       \
     X(VIRTUAL_NODES, NUMBER, "128", 1, 4096, "",                                                                       \

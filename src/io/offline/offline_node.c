@@ -4,6 +4,7 @@
 
 #include "io/offline/files_overlay.h"
 #include "io/server.h"
+#include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/recovery/reseed.h"
@@ -31,6 +32,7 @@ static bool load_fixed_settings(struct offline_node *o, uint32_t groups, slice_t
     creation_settings = creation_settings.len > 0 ? creation_settings : buf_slice(&lines);
     ok = ok && config_adopt_fixed(&o->config, creation_settings, error) &&
          (reseed == NULL || (config_adopt_fixed(reseed, creation_settings, error) &&
+                             config_adopt_fixed(reseed, layout_streams_line(creation_settings), error) &&
                              config_adopt_fixed(reseed, keyspace_layout_line(creation_settings), error)));
     buf_fini(&lines);
     return ok;

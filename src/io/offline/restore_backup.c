@@ -11,6 +11,7 @@
 #include "io/offline/reseed_common.h"
 #include "io/offline/staged_store.h"
 #include "io/server.h"
+#include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/observability/inspection.h"
 #include "nodes/base_node/recovery/backup_parts.h"
@@ -353,6 +354,7 @@ int restore_backup(const char *file, uint64_t cluster_time, int n, char *const *
     int code = server_settings(n, settings, &s.config, error) ? check_file(&s) : EXIT_USAGE;
     slice_t created = buf_slice(&s.creation_settings);
     if (code == 0 && !(config_adopt_fixed(&s.config, created, error) &&
+                       config_adopt_fixed(&s.config, layout_streams_line(created), error) &&
                        config_adopt_fixed(&s.config, keyspace_layout_line(created), error))) {
         code = EXIT_USAGE;
     }

@@ -67,6 +67,7 @@ void server_node_options(const struct config *c, struct node_options *o)
         o->members[i].peer_port = c->members[i].port;
     }
     o->groups = (uint32_t)config_number(c, SETTING_GROUPS);
+    o->streams_with_keys = strcmp(config_text(c, SETTING_STREAMS_WITH), "cache") == 0;
     o->keyspace = strcmp(config_text(c, SETTING_KEYSPACE), "single") == 0 ? KEYSPACE_SINGLE : KEYSPACE_SHARDED;
     o->keyspace = c->values[SETTING_KEYSPACE].source == FROM_DEFAULT ? KEYSPACE_UNSET : o->keyspace;
     o->replication_factor = (uint32_t)config_number(c, SETTING_REPLICATION_FACTOR);

@@ -1,4 +1,5 @@
 /* Arguments of commands: numbers, modes, names; each refusal says what was given and what is accepted. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/door.h"
 
 #include "utils/hash.h"
@@ -43,6 +44,12 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
         return false;
     }
     return true;
+}
+
+/* At cluster version 8, the layouts that have no engine have always refused with NOSERVICE. */
+void engine_refuse_unavailable(struct call *c)
+{
+    call_error(c, c->n->cluster_version < FEATURE_ENGINE ? "LOADING" : "NOSERVICE", "%s", engine_unavailable_text(c->n));
 }
 
 bool arg_needs_version(struct call *c, const char *what, uint32_t version)

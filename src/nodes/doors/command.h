@@ -99,6 +99,8 @@ enum command_traits {
     TRAIT_OWN_HANDLER = 64,
     /* Only scripts call `exec`. In a transaction the handler replies by itself, or adds an operation of its service. */
     TRAIT_SCRIPTS_ONLY = 128,
+    /* The command works on keys of any type, as DEL does, and so also on streams. */
+    TRAIT_ANY_TYPE = 256,
     /* The command works on the whole selected database, or on all databases. A transaction accepts it only if their
      * keys are in one group. */
     TRAIT_WHOLE_DATABASE = 1 << 14,
@@ -359,6 +361,9 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max);
 /* Checks that the cluster version is at least `version`. Otherwise it returns false, with a LOADING error in c->reply.
  * `what` describes the feature in that error. */
 bool arg_needs_version(struct call *c, const char *what, uint32_t version);
+
+/* Refuses a command that exists only in the engine, which the cluster does not use yet. */
+void engine_refuse_unavailable(struct call *c);
 
 /* Creates a request to a group's leader on behalf of this call. `waits` is true if the request may wait for other
  * clients. The caller writes the payload, starting with the service's one-byte ID, and then calls call_submit() or

@@ -10,18 +10,6 @@ struct call;
 struct command;
 struct transaction_format;
 
-/* Returns true if NODE_TYPE lets the cluster use the command engine, from FEATURE_ENGINE on. */
-bool layout_supports_engine(const struct node *n);
-
-/* Returns true if this node sends its clients' commands to the command engine. */
-bool cluster_uses_engine(const struct node *n);
-
-/* Returns why a cluster that does not use the engine refuses what exists only there. */
-const char *engine_unavailable_text(const struct node *n);
-
-/* Refuses a command that exists only in the engine: with LOADING if an upgrade will help, and otherwise NOSERVICE. */
-void engine_refuse_unavailable(struct call *c);
-
 /* Returns the row that replaces a command's own while the cluster does not use the engine, or NULL if there is none. */
 const struct command *legacy_command(const char *name);
 

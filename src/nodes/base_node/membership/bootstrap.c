@@ -38,6 +38,9 @@
 enum { BOOTSTRAP_PROPOSE = 1, BOOTSTRAP_DONE = 2, BOOTSTRAP_RESTORED = 3 };
 enum { SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000 };
 
+/* The bit in which the bootstrap keys of nodes with different values of STREAMS_WITH differ. */
+enum { STREAMS_KEY_BIT = 2 };
+
 static int compare_by_node(const void *a, const void *b)
 {
     const struct initial_member *x = a, *y = b;
@@ -69,8 +72,8 @@ static uint32_t collect_members(struct node *n, uint64_t key, struct initial_mem
     return count;
 }
 
-/* Returns the bootstrap key, a nonzero hash of the member IDs and REPLICATION_FACTOR. The other settings that must
- * match on all nodes were already compared in HELLO. */
+/* Returns the bootstrap key, a nonzero hash of the member IDs, REPLICATION_FACTOR and STREAMS_WITH. The other settings
+ * that must match on all nodes were already compared in HELLO. */
 static uint64_t bootstrap_key(const struct node *n)
 {
     struct initial_member all[NODE_MEMBERS_MAX] = {0};
@@ -82,7 +85,7 @@ static uint64_t bootstrap_key(const struct node *n)
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         h = hash_u64(h ^ all[i].node);
     }
-    return h | 1;
+    return (h | 1) ^ (n->opt.streams_with_keys ? STREAMS_KEY_BIT : 0);
 }
 
 /* The hash covers the keyspace layout, so that a set is sealed only if all members have the same one. */
@@ -277,7 +280,9 @@ static void warn_missing_members(struct node *n, uint32_t n_present)
              "%u of %u members are ready: a new cluster is created when all are, and an existing cluster will add this "
              "node; waiting for %s",
              n_present, n->opt.n_members,
-             names[0] != '\0' ? names : "the others to have the same CLUSTER_NODES and REPLICATION_FACTOR");
+             names[0] != '\0'
+                 ? names
+                 : "the others to have the same CLUSTER_NODES and REPLICATION_FACTOR, and the same STREAMS_WITH");
 }
 
 static void warn_too_few_groups(struct node *n)
@@ -289,6 +294,14 @@ static void warn_too_few_groups(struct node *n)
                  "few, unset it on every node",
                  n->opt.groups);
     }
+}
+
+static void warn_streams_differ(struct node *n, const struct node_peer *p)
+{
+    node_log(
+        n, LOG_ERROR, ABOUT_PEER(BOOTSTRAP, p->member.id),
+        "this node has STREAMS_WITH=%s, but %s does not: to create a cluster, set the same STREAMS_WITH on all nodes",
+        n->opt.streams_with_keys ? "cache" : "queue", p->member.name);
 }
 
 static void try_seal(struct node *n)
@@ -477,7 +490,11 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
+    bool streams_differ = (key ^ bootstrap_key(n)) == STREAMS_KEY_BIT;
     if (code == BOOTSTRAP_PROPOSE) {
+        if (streams_differ && n->bootstrap.waiting && p->bootstrap.key != key) {
+            warn_streams_differ(n, p);
+        }
         p->bootstrap = (struct peer_bootstrap){.key = key, .set_hash = set};
         /* In a proposal, the field for the number of replicas holds an enum keyspace_offer. */
         p->keyspace = (struct peer_keyspace){.single = replicas == OFFER_SINGLE,
@@ -511,6 +528,7 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
     bool was_waiting = n->bootstrap.waiting;
     n->bootstrap.waiting = false;
     if (was_waiting && includes_us) {
+        n->opt.streams_with_keys ^= streams_differ; /* This node may have restarted since it agreed to the set. */
         seal(n, initial_members, count, replicas);
     }
 }

@@ -69,6 +69,8 @@ enum {
     FEATURE_PBFT_LAZY_VERIFICATION = 8,
     /* Commands and replies may exceed a frame, and may block a node for seconds (utils/version_limits.h). */
     FEATURE_LONG_COMMANDS = 9,
+    /* The engine also runs where NODE_TYPE leaves out the cache, or separates it from the queue (engine_version.h). */
+    FEATURE_ENGINE_EVERYWHERE = 9,
     CLUSTER_VERSION_NEWEST = 9,
 };
 

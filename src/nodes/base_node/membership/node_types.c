@@ -133,6 +133,7 @@ bool node_types_compute_layout(struct node *n, const struct initial_member *init
         !compute_layout(n, initial_members, count, &s) || s.n_classes == 0) {
         return false;
     }
+    layout_place_streams(&s, n->opt.streams_with_keys);
     bool fits = append_layout(n, &s);
     syn_assert(fits);
     n->layout = s;

@@ -5,6 +5,7 @@
  * The members' types, and changes to them, are handled in node_types.c. */
 #include "nodes/base_node/membership/service_layout.h"
 
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
@@ -13,6 +14,10 @@
 #include <stdlib.h>
 
 #define LAYOUT_PREFIX "NODE_TYPES="
+
+/* This may follow the classes in the layout line. A release that does not know it cannot parse the line, and so refuses
+ * the cluster and its backups. */
+#define STREAMS_WITH_KEYS "streams_with_cache"
 
 /* Returns the service that has bit `number`, or NULL if there is none. Only services with a node_type have a bit. */
 static const struct service *typed_service(uint32_t number)
@@ -77,6 +82,21 @@ static void fill_service_spans(struct service_layout *s, uint32_t groups)
     }
 }
 
+static bool has_service(const struct service_layout *s, uint8_t id)
+{
+    return (layout_service_bit(service_by_id(id)) & s->all) != 0;
+}
+
+void layout_place_streams(struct service_layout *s, bool with_keys)
+{
+    uint8_t keys = services_key_store(), messages = services_message_store();
+    bool has_messages = has_service(s, messages);
+    s->has_keys = has_service(s, keys);
+    s->messages_apart = s->has_keys && has_messages && s->groups_of[messages].first != s->groups_of[keys].first;
+    s->streams_apart = s->messages_apart && !with_keys;
+    s->stream_service = s->streams_apart || (has_messages && !s->has_keys) ? messages : keys;
+}
+
 static uint64_t nodes_with(const struct layout_node *nodes, uint32_t n, uint32_t service)
 {
     uint64_t set = 0;
@@ -134,6 +154,7 @@ bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups
         *out = (struct service_layout){0};
     }
     fill_service_spans(out, groups);
+    layout_place_streams(out, false);
     return true;
 }
 
@@ -144,6 +165,7 @@ void layout_format(const struct service_layout *s, struct buf *out)
         layout_service_names(s->classes[i].services, '+', out);
         buf_printf(out, ":%u", s->classes[i].groups.count);
     }
+    buf_append_str(out, s->messages_apart && !s->streams_apart ? "," STREAMS_WITH_KEYS : "");
     buf_append_str(out, s->n_classes > 0 ? "\n" : "");
 }
 
@@ -213,7 +235,7 @@ bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out)
         next_token(&line, "=");
         line = next_token(&line, "\n");
     }
-    while (line.len > 0) {
+    while (line.len > 0 && !slice_eq(line, SLICE_LIT(STREAMS_WITH_KEYS))) {
         struct layout_class c = {.groups.first = next};
         if (out->n_classes == SERVICE_IDS || !parse_class(next_token(&line, ","), &c) || seen & c.services) {
             return false;
@@ -223,7 +245,18 @@ bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out)
         out->classes[out->n_classes++] = c;
     }
     fill_service_spans(out, groups);
-    return out->n_classes == 0 || next == groups;
+    layout_place_streams(out, line.len > 0);
+    return (out->n_classes == 0 || next == groups) && (line.len == 0 || out->messages_apart);
+}
+
+slice_t layout_streams_line(slice_t settings)
+{
+    struct service_layout s;
+    layout_parse(layout_find_line(settings), 0, &s); /* Only the sum of the groups is not checked this way. */
+    if (!s.messages_apart) {
+        return SLICE_NONE;
+    }
+    return s.streams_apart ? SLICE_LIT("STREAMS_WITH=queue\n") : SLICE_LIT("STREAMS_WITH=cache\n");
 }
 
 uint64_t layout_cluster_key(uint64_t cluster_key, slice_t line)

@@ -31,6 +31,12 @@ struct service_layout {
     /* The groups of each service, indexed by service ID. A service that belongs to no class spans all groups. */
     struct group_span groups_of[SERVICE_IDS];
     enum name_spread spread_of[SERVICE_IDS]; /* Each service's `spread`, indexed in the same way. */
+    bool has_keys;                           /* The cluster has the cache. */
+    bool messages_apart;                     /* The cluster has both the cache and the queue, in different groups. */
+    /* Streams are in the queue's groups, and all other keys in different ones (keyspace/routing/split_keys.h). This
+     * follows from `messages_apart`, unless the cluster was created with STREAMS_WITH=cache. */
+    bool streams_apart;
+    uint8_t stream_service; /* The service whose groups hold the streams. */
 };
 
 /* A node and its NODE_TYPE, as input to the functions below. */
@@ -49,6 +55,9 @@ uint32_t layout_service_bit(const struct service *s);
  * in proportion to their numbers of nodes. Returns false if there are fewer groups than classes. */
 bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups, struct service_layout *out);
 
+/* Stores the streams of a computed layout with the other keys (STREAMS_WITH=cache), or with the queue's messages. */
+void layout_place_streams(struct service_layout *s, bool with_keys);
+
 /* Appends the layout as a line of the creation settings, with its newline. Appends nothing if the groups are not
  * divided. */
 void layout_format(const struct service_layout *s, struct buf *out);
@@ -59,6 +68,10 @@ slice_t layout_find_line(slice_t settings);
 /* Parses a layout line for a cluster of `groups` groups. An empty line means that the groups are not divided. Returns
  * false if the line is malformed, names an unknown service or does not add up to `groups`. */
 bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out);
+
+/* Returns STREAMS_WITH as a NAME=value line for the cluster with these creation settings. Returns an empty slice if
+ * the setting makes no difference there, because the cache and the queue do not have different groups. */
+slice_t layout_streams_line(slice_t settings);
 
 /* Mixes the layout line into the upper half of the cluster key, the hash of settings that nodes compare in HELLO. Nodes
  * that would map a name to different groups then refuse each other's links. The lower half is kept, so that they can

@@ -14,9 +14,9 @@
 
 /* --- Where a command runs */
 
-static void add_key(const struct node *n, struct command_keys *keys, slice_t key, struct buf *declared)
+static void add_key(const struct node *n, struct command_keys *keys, uint8_t service, slice_t key, struct buf *declared)
 {
-    uint32_t group = cache_group(n, key);
+    uint32_t group = node_name_group(n, service, key);
     if (keys->n++ == 0) {
         keys->first = key;
         keys->group = group;
@@ -32,13 +32,14 @@ struct command_keys route_find_keys(const struct node *n, const struct engine_ca
 {
     struct command_keys keys = {0};
     struct name_range range = {0};
+    uint8_t service = e->cmd->names[0].kind == NAME_STREAM ? n->layout.stream_service : SERVICE_CACHE;
     while (command_next_names(e->cmd, e->argv, e->argc, &range)) {
         for (uint32_t i = 0; i < range.n && range.kind != NAME_RESOURCE; i++) {
-            add_key(n, &keys, e->argv[range.at + i * range.step], declared);
+            add_key(n, &keys, service, e->argv[range.at + i * range.step], declared);
         }
     }
     if (e->extra_key != NULL) {
-        add_key(n, &keys, *e->extra_key, declared);
+        add_key(n, &keys, service, *e->extra_key, declared);
     }
     if (keys.n == 0) {
         uint8_t prefix[DATABASE_PREFIX_MAX];

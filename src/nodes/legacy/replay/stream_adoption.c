@@ -135,8 +135,8 @@ void stream_adoption_continue(struct node *n, struct node_group *g)
     const struct group_queue *q = group_queue(g);
     bool adopts = streams_await_adoption(g);
     uint32_t group = g->id;
-    if (cluster_version_of(n, g) < FEATURE_ENGINE || q->adoption_asks ||
-        !leader_entry_can_propose(n, g, &q->adoption) || !layout_supports_engine(n)) {
+    if (cluster_version_of(n, g) < engine_first_version(n) || q->adoption_asks ||
+        !leader_entry_can_propose(n, g, &q->adoption)) {
         return;
     }
     if (directory == NULL) {

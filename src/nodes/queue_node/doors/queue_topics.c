@@ -245,7 +245,7 @@ void topic_send_create(struct node *n, struct topic_ref *t, bool stream)
 
 uint32_t queue_group_of(const struct node *n, slice_t name)
 {
-    return node_name_group(n, SERVICE_QUEUE, name);
+    return node_stream_group(n, name);
 }
 
 static void done_row(struct node *n, struct request *r, struct reply a)
