@@ -1,5 +1,7 @@
 """Runs load on every service at once, and checks that each service kept its guarantees."""
 from cache_history import Counters
+from compat_data import services_of
+from compat_engine import CACHE, LOCKS, QUEUE
 from harness import RETRY_WORDS, SLOW, Node, retry, wait_for
 from history import Load
 from queue_help import QueueLoad
@@ -10,16 +12,19 @@ SESSION_MS = int(60000 * SLOW)
 
 
 class Clients:
-    """Lock, queue, cache and stream clients, plus a session that must keep its lock throughout. A context manager."""
+    """Clients of each service that the nodes have, plus a session that must keep its lock throughout. A context manager."""
 
     def __init__(self, nodes):
-        self.nodes = nodes
-        self.locks, self.queue = Load(nodes, workers=6), QueueLoad(nodes, 'jobs', publishers=2, consumers=2, size=1000)
-        self.cache, self.streams = Counters(nodes, workers=4, pause=0.002), StreamLoad(nodes)
-        self.loads = [self.locks, self.queue, self.cache, self.streams]
-        with nodes[0].client() as client:
-            self.session = retry(client.cmd, 'SESSION.CREATE', 'TTL', SESSION_MS, 'NAME', 'through it all')
-            self.held = as_map(retry(client.cmd, 'LOCK.ACQUIRE', '{held}lock', 'EXCLUSIVE', 'SESSION', self.session))
+        self.nodes, services = nodes, services_of(*nodes)
+        self.locks = Load(nodes, workers=6) if LOCKS in services else None
+        self.queue = QueueLoad(nodes, 'jobs', publishers=2, consumers=2, size=1000) if QUEUE in services else None
+        self.cache = Counters(nodes, workers=4, pause=0.002) if CACHE in services else None
+        self.streams = StreamLoad(nodes) if QUEUE in services else None
+        self.loads = [load for load in (self.locks, self.queue, self.cache, self.streams) if load]
+        if self.locks:
+            with nodes[0].client() as client:
+                self.session = retry(client.cmd, 'SESSION.CREATE', 'TTL', SESSION_MS, 'NAME', 'through it all')
+                self.held = as_map(retry(client.cmd, 'LOCK.ACQUIRE', '{held}lock', 'EXCLUSIVE', 'SESSION', self.session))
 
     def __enter__(self):
         for load in self.loads:
@@ -34,7 +39,7 @@ class Clients:
         begun = [load.count() for load in self.loads]
         for load, count in zip(self.loads, begun):
             wait_for(f'{type(load).__name__} to go on after {what}', lambda load=load, count=count: load.count() >= count + by, 60)
-        for node in filter(Node.alive, self.nodes):
+        for node in filter(Node.alive, self.nodes if self.locks else []):
             with node.client() as client:
                 renewed = retry(client.cmd, 'SESSION.KEEPALIVE', self.session, words=(*RETRY_WORDS, 'UNCERTAIN'))
                 assert renewed == SESSION_MS, what
@@ -42,10 +47,12 @@ class Clients:
 
     def check(self):
         with self.nodes[0].client(timeout=20) as client:
-            self.streams.finish(client)
-            self.queue.drain()
-            self.locks.stop()
-            self.cache.stop()
-            self.locks.check()
-            self.queue.check()
-            self.cache.check(client)
+            if self.queue:
+                self.streams.finish(client)
+                self.queue.drain()
+            for load in filter(None, (self.locks, self.cache)):
+                load.stop()
+            for load in filter(None, (self.locks, self.queue)):
+                load.check()
+            if self.cache:
+                self.cache.check(client)

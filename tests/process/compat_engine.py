@@ -5,6 +5,7 @@ As in compat_contents.py, the `early` records end up in snapshots, and the `late
 import hashlib
 
 from compat_contents import FAR, Command, Say
+from harness import wait_for
 
 LOCKS, QUEUE, CACHE = 'lock_manager', 'queue_node', 'cache_node'
 # Maps the name of a data set to the services of each of its nodes.
@@ -58,6 +59,24 @@ def long_stream(say: Say, when: str) -> None:
     say('XREADGROUP', 'GROUP', when, 'alice', 'COUNT', 5, 'STREAMS', '{keys}stream', '>')
     say('XCLAIM', '{keys}stream', when, 'bob', 0, '1-1', '200-1', 'FORCE', 'JUSTID')
     say('XDEL', '{keys}stream', f'{numbers[2]}-1')
+
+
+def check_engine_is_used(say: Say, services: set[str], stream: str) -> None:
+    """Sends commands that only the engine accepts. If the cluster has a queue, `stream` names an existing stream."""
+    if CACHE in services:
+        assert say('HSET', 'engine hash', 'f', 'v') == 1 and say('PUBLISH', 'nobody', 'v') == 0
+    if QUEUE in services:
+        entries, copy = say('XRANGE', stream, '-', '+'), f'{stream} copy'
+        assert entries and say('TYPE', stream) == 'stream' and stream in say('KEYS', '*')
+        assert say('COPY', stream, copy) == 1 and say('XRANGE', copy, '-', '+') == entries
+        assert say('PEXPIRE', copy, 1) == 1
+        wait_for('the copy to expire', lambda: say('XLEN', copy) == 0)
+        assert say('DEL', stream) == 1 and say('XLEN', stream) == 0
+    if LOCKS in services:
+        # The older format holds at most 10,000 commands.
+        for command in (['MULTI'], *[['LOCK.INFO', 'engine lock']] * 10001):
+            say(*command)
+        assert len(say('EXEC')) == 10001
 
 
 def questions() -> list[Command]:

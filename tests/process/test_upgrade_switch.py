@@ -6,13 +6,15 @@ import contextlib
 import itertools
 import threading
 
+from compat_engine import LOCKS, QUEUE
 from harness import BINARY, CALM, PBFT, SLOW, cluster_version, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import RespError, encode, text
 from test_large_values import MB, get, value_of
+from test_upgrade_layouts import OVERLAPPING, node_types
 
 INCREMENT = "return redis.call('INCR', KEYS[1])"
-OLD_VERSION = 6
+VERSIONS = {'a027c02': 6, '68e3423': 8}
 
 
 def send(client, commands):
@@ -47,6 +49,11 @@ def transactions(name, n, sha):
     return [(('MULTI',), 'OK'), (('INCR', name), 'QUEUED'), (('XADD', stream, f'{n}-0', 'f', n), 'QUEUED'),
             (('EVALSHA', sha, 1, name), 'QUEUED'), (('EXEC',), [2 * n - 1, f'{n}-0', 2 * n]),
             (('GET', name), str(2 * n)), (('XLEN', stream), n)]
+
+
+def stream_transactions(name, n, sha):
+    return [(('MULTI',), 'OK'), (('XADD', name, f'{n}-0', 'f', n), 'QUEUED'), (('XADD', name, f'{n}-1', 'f', n), 'QUEUED'),
+            (('EXEC',), [f'{n}-0', f'{n}-1']), (('XLEN', name), 2 * n)]
 
 
 def appends(name, n, sha):
@@ -93,7 +100,8 @@ class Pipeline(threading.Thread):
 
     def run(self):
         try:
-            sha, previous = self.client.cmd('SCRIPT', 'LOAD', INCREMENT), []
+            sha = self.client.cmd('SCRIPT', 'LOAD', INCREMENT) if self.make_round in (scripts, transactions) else None
+            previous = []
             for self.rounds in itertools.count():
                 script = [] if self.stopping else self.make_round(self.name, self.rounds + 1, sha)
                 send(self.client, [command for command, _ in script])
@@ -123,6 +131,14 @@ def inside_multi(node, client, other, name):
     expect(client, [(('GET', name), 'QUEUED'), (('EXEC',), ['OK', '1-1', 2, 1, '2']), (('XLEN', stream), 1)])
 
 
+def inside_multi_on_the_queue(node, client, other, name):
+    topic = f'{{{name}}}topic'
+    other.cmd('QUEUE.CREATE', topic, 'PARTITIONS', 1)
+    expect(client, [(('MULTI',), 'OK'), (('XADD', name, '1-1', 'f', 'v'), 'QUEUED'), (('QUEUE.PUBLISH', topic, 'v'), 'QUEUED')])
+    yield
+    assert client.cmd('EXEC')[0] == '1-1' and client.cmd('XLEN', name) == other.cmd('QUEUE.INFO', topic)['messages'] == 1
+
+
 def watching(node, client, other, name):
     other.cmd('SET', name, 1)
     client.cmd('WATCH', name, f'{{{name}}}absent')
@@ -144,6 +160,32 @@ def watching_a_stream_that_changes_after(node, client, other, name):
     yield
     other.cmd('XADD', name, '2-1', 'f', 'v')
     expect(client, [(('MULTI',), 'OK'), (('DEL', name), 'QUEUED'), (('EXEC',), None)])
+
+
+def watching_a_stream_apart_from_the_keys(node, client, other, name):
+    other.cmd('XADD', name, '1-1', 'f', 'v')
+    client.cmd('WATCH', name)
+    yield
+    other.cmd('XADD', name, '2-1', 'f', 'v')
+    expect(client, [(('MULTI',), 'OK'), (('SET', f'{{{name}}}done', 1), 'QUEUED')])
+    with contextlib.suppress(RespError):
+        client.cmd('EXEC')
+    assert client.cmd('GET', f'{{{name}}}done') is None
+
+
+def scanning(node, client, other, name):
+    names = {f'{name}:{number}' for number in range(8)}
+    for stream in names:
+        other.cmd('XADD', stream, '1-1', 'f', 'v')
+    cursor, found = '0', set()
+    while not found:
+        cursor, page = client.cmd('SCAN', cursor, 'MATCH', f'{name}:*', 'COUNT', 2)
+        found.update(page)
+    yield
+    while cursor != '0':
+        cursor, page = client.cmd('SCAN', cursor, 'MATCH', f'{name}:*', 'COUNT', 100)
+        found.update(page)
+    assert found == names
 
 
 def blocked_in(node, client, other, name, *command):
@@ -207,9 +249,9 @@ def replace(cluster, node):
     cluster.wait_ready()
 
 
-def prepare(cluster):
-    """Begins the cluster with a027c02 and replaces its nodes. Under PBFT one backup is left, whose replacement raises the version."""
-    old = released('a027c02')
+def prepare(cluster, release):
+    """Begins the cluster with a release and replaces its nodes. Under PBFT one backup is left, whose replacement raises the version."""
+    old = released(release)
     for node in cluster.nodes:
         node.start(old)
     cluster.wait_ready()
@@ -221,20 +263,20 @@ def prepare(cluster):
     return remaining
 
 
-def switch(settings):
+def switch(settings, release='a027c02', layout=(), rounds=PIPELINES, activities=INTERRUPTED):
     needs_one_program('this test has its own')
-    with ProxiedCluster(4 if PBFT else 3, {**CALM, 'GROUPS': '3', 'REQUEST_TIMEOUT': str(int(10000 * SLOW)), **settings}, start=False) as cluster, \
-            contextlib.ExitStack() as connections:
-        old_nodes = prepare(cluster)
+    settings = {**CALM, 'GROUPS': '3', 'REQUEST_TIMEOUT': str(int(10000 * SLOW)), **settings}
+    with ProxiedCluster(len(layout) or 3 + PBFT, settings, start=False, per_node=node_types(layout)) as cluster, contextlib.ExitStack() as connections:
+        old_nodes = prepare(cluster, release)
         nodes = [node for node in cluster.nodes if node not in old_nodes]
         other, interrupted = connections.enter_context(nodes[0].client(proto=3)), []
-        for node, begin in itertools.product(nodes, INTERRUPTED):
+        for node, begin in itertools.product(nodes, activities):
             interrupted.append(begin(node, connections.enter_context(node.client()), other, f'{begin.__name__}-{node.name}'))
             next(interrupted[-1])
         cluster.proxy.isolate(next(node for node in nodes if node is not cluster.leader()).name, delay=(0.005, 0.02))
-        pipelines = [Pipeline(node, make_round) for node in nodes for make_round in PIPELINES]
+        pipelines = [Pipeline(node, make_round) for node in nodes for make_round in rounds]
         wait_for_rounds(pipelines, 'before the switch')
-        assert {cluster_version(node) for node in cluster.nodes} == {OLD_VERSION}
+        assert {cluster_version(node) for node in cluster.nodes} == {VERSIONS[release]}
         for node in old_nodes:
             replace(cluster, node)
         assert PBFT or retry(other.cmd, 'CLUSTER.UPGRADE') == 'OK'
@@ -257,3 +299,24 @@ def test_clients_do_not_notice_the_switch():
 def test_clients_do_not_notice_the_switch_with_write_back():
     needs_raft('there is no write-back')
     switch({'CACHE_WRITE_POLICY': 'back'})
+
+
+def switch_with_streams_apart(settings, release):
+    needs_raft('all nodes have the same NODE_TYPE')
+    rounds = [stream_transactions, *(make_round for make_round in PIPELINES if make_round is not transactions)]
+    activities = [begin for begin in INTERRUPTED if begin not in (inside_multi, watching_a_stream_that_changes_after)]
+    activities += [inside_multi_on_the_queue, scanning, watching_a_stream_apart_from_the_keys]
+    switch({'GROUPS': '6', **settings}, release, OVERLAPPING, rounds, activities)
+
+
+def test_the_switch_with_three_node_types():
+    switch_with_streams_apart({}, '68e3423')
+
+
+def test_the_switch_with_three_node_types_and_write_back():
+    switch_with_streams_apart({'CACHE_WRITE_POLICY': 'back'}, 'a027c02')
+
+
+def test_the_switch_without_a_cache():
+    switch({}, '68e3423', [[LOCKS, QUEUE]] * (3 + PBFT), (stream_transactions, appends, consumer_groups),
+           (inside_multi_on_the_queue, blocked_in_xread, blocked_on_an_absent_stream, blocked_in_xreadgroup))
