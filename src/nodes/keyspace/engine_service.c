@@ -457,7 +457,7 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
     }
     uint32_t version = cluster_version_of(n, g);
     *st = FORWARD_NOT_READY;
-    if (version < FEATURE_ENGINE || !receive_batch(g, version, operation(a->payload), &in)) {
+    if (version < engine_first_version(n) || !receive_batch(g, version, operation(a->payload), &in)) {
         return true;
     }
     const struct batch b = in.b;

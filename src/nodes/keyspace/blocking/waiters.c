@@ -516,7 +516,7 @@ enum forward_status waiters_admit(struct node *n, struct node_group *g, const st
 {
     struct wait_request request;
     enum forward_status status = FORWARD_OK;
-    if (!g->ready || cluster_version_of(n, g) < FEATURE_ENGINE || streams_await_adoption(g)) {
+    if (!g->ready || cluster_version_of(n, g) < engine_first_version(n) || streams_await_adoption(g)) {
         return FORWARD_NOT_READY;
     }
     if (!wait_request_decode(a->payload, &request) || request.group != g->id ||
