@@ -140,7 +140,7 @@ service_files += files(
   'legacy/handlers/cmd_set.c',
   'legacy/handlers/exec.c',
   'legacy/handlers/old_peers.c',
-  'legacy/handlers/other_types.c',
+  'legacy/replay/other_types.c',
   'legacy/handlers/stream_keys.c',
   'legacy/handlers/stream_queries.c',
   'legacy/handlers/streams_clear.c',
