@@ -3,6 +3,7 @@
 #ifndef SYN_NODES_LEGACY_LEGACY_H
 #define SYN_NODES_LEGACY_LEGACY_H
 
+#include "nodes/base_node/membership/engine_version.h"
 #include "nodes/service.h"
 
 struct cache_join;
