@@ -292,6 +292,8 @@ struct sim {
     uint32_t nodes_max;        /* Operators add no nodes beyond this number. */
     uint64_t first_term;       /* of every group; 0 as 1 */
     bool has_node_types;                /* nodes have a NODE_TYPE each (node_types_scenario.c) */
+    uint32_t lacking_services;          /* the services that no initial member has */
+    bool streams_with_keys;             /* STREAMS_WITH=cache */
     uint32_t serves[SIM_NODES_MAX], n_initial_members; /* that they begin with; how many were there then */
     struct sim_node nodes[SIM_NODES_MAX];
     struct sim_link *links;
@@ -424,6 +426,9 @@ void tiny_limits_count_part(struct sim *s, enum bound which, size_t bytes);
 
 /* node_types_scenario.c */
 void node_types_shape(struct sim *s);
+bool node_types_have(const struct sim *s, uint8_t service);              /* Returns true if the cluster offers the service. */
+bool node_types_share_groups(const struct sim *s, uint8_t a, uint8_t b); /* Returns true if it offers both, in the same groups. */
+bool node_types_keep_streams_apart(const struct sim *s);                 /* Returns true if no group has both streams and other keys. */
 void node_types_options(const struct sim *s, struct sim_node *n);
 void node_types_redraw(const struct sim *s, struct sim_node *n, struct prng *g); /* before a restart with other settings */
 bool node_types_settled(const struct sim *s, char *why, size_t size);

@@ -50,12 +50,12 @@ void sim_node_settings(struct prng *g, struct node_options *o)
 }
 
 /* Half of the seeds leave KEYSPACE unset on most nodes, so that they negotiate the single layout and learn it again after losing
- * a disk. Runs that upgrade from an older program are sharded, because that program knows no other layout. */
+ * a disk. Runs that upgrade from before FEATURE_ENGINE are sharded, because such a program knows no other layout. */
 static enum keyspace_setting keyspace_of(const struct sim *s, const struct sim_node *n)
 {
     uint64_t drawn = hash_u64(s->o.seed);
     bool single = s->o.keyspace == SIM_KEYSPACE_DRAWN ? drawn % 2 == 0 : s->o.keyspace == SIM_KEYSPACE_SINGLE;
-    if (!single || s->on[FAULT_OP_UPGRADE]) {
+    if (!single || (s->on[FAULT_OP_UPGRADE] && upgrade_first_version(s) < FEATURE_ENGINE)) {
         return KEYSPACE_SHARDED;
     }
     return drawn / 2 % 16 == n->index ? KEYSPACE_SINGLE : KEYSPACE_UNSET;

@@ -110,6 +110,15 @@ static inline bool collections_on(const struct sim *s)
     return s->o.work == SIM_WORK_COLLECTIONS;
 }
 
+/* Returns the only type that the keys of a family get, or MODEL_ABSENT if they get any. Where streams have groups of
+ * their own, no transaction can combine them with strings, so --work keyspace gives each type a family. */
+static inline enum model_type family_type(const struct sim *s, uint32_t family)
+{
+    return collections_on(s) || !node_types_keep_streams_apart(s) ? MODEL_ABSENT
+           : family == 0                                          ? MODEL_STRING
+                                                                  : MODEL_STREAM;
+}
+
 /* --- keyspace_requests.c */
 
 extern const char *const MODEL_KEY_NAMES[MODEL_KEYS];

@@ -12,6 +12,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/engine_version.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/cache_sim_probes.h"
 
@@ -47,7 +48,7 @@ uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
         form = VISIBILITY_EXEC;
     }
     const struct sim_node *n = &s->nodes[c->node];
-    if (form == VISIBILITY_SCRIPT && !s->cache->back && n->up && node_cluster_version(n->node) >= FEATURE_ENGINE) {
+    if (form == VISIBILITY_SCRIPT && !s->cache->back && n->up && cluster_uses_engine(n->node)) {
         form = VISIBILITY_UNDECLARED; /* The copies of its keys are invalidated only after it has been applied. */
     }
     if (s->bank.reader == c) {

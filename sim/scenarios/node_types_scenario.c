@@ -1,5 +1,6 @@
 /* Simulates clusters in which each node, including one added later, has its own NODE_TYPE: the set of services (locks,
- * queues, cache) that it runs. A rolling restart may change it.
+ * queues, cache) that it runs. A rolling restart may change it. A cluster may lack the services that its workload does
+ * not need, may be created with STREAMS_WITH=cache, and may be upgraded to the command engine during the run.
  *
  * Some groups then have only one replica, so in these runs no node loses its disk or is removed, and all nodes are
  * running at the end. */
@@ -10,6 +11,30 @@
 #include <stdio.h>
 
 enum { NODE_TYPES_SEED_PERIOD = 16 };
+
+static uint32_t bit_of(uint8_t service)
+{
+    return layout_service_bit(service_by_id(service));
+}
+
+static uint32_t needed_services(const struct sim *s, struct prng *g)
+{
+    switch (s->o.work) {
+    case SIM_WORK_ALL:
+        return layout_all_services();
+    case SIM_WORK_LOCKS:
+        return bit_of(SERVICE_LOCKS);
+    case SIM_WORK_QUEUES:
+        return bit_of(SERVICE_QUEUE);
+    case 0:
+    case SIM_WORK_BOTH:
+        return bit_of(SERVICE_LOCKS) | bit_of(SERVICE_QUEUE);
+    case SIM_WORK_STREAMS:
+        return bit_of(prng_below(g, 3) == 0 ? SERVICE_CACHE : SERVICE_QUEUE);
+    default:
+        return bit_of(SERVICE_CACHE);
+    }
+}
 
 /* Chooses each node's services at random. It uses its own generator, so that it does not disturb the other random
  * choices. */
@@ -22,8 +47,16 @@ static void draw_node_types(struct sim *s)
         s->serves[i] = (uint32_t)prng_range(&g, 1, all);
         some |= i < s->n_nodes ? s->serves[i] : 0;
     }
-    /* Clients use every service, so one random node gets those that no node has. */
+    /* One random node gets the services that no node has. */
     s->serves[prng_below(&g, s->n_nodes)] |= all & ~some;
+    uint32_t offered = needed_services(s, &g);
+    offered |= consensus_is_bft(s->o.protocol) || prng_below(&g, 2) == 0 ? (uint32_t)prng_below(&g, all) : all;
+    for (uint32_t i = 0; i < s->nodes_max; i++) {
+        bool has_own = s->serves[i] & offered && !consensus_is_bft(s->o.protocol);
+        s->serves[i] = has_own ? s->serves[i] & offered : offered;
+    }
+    s->lacking_services = all & ~offered;
+    s->streams_with_keys = prng_below(&g, 4) == 0;
 }
 
 void node_types_shape(struct sim *s)
@@ -31,24 +64,30 @@ void node_types_shape(struct sim *s)
     static const uint32_t acts = 1u << SIM_ACT_SETTINGS | 1u << SIM_ACT_FACTOR | 1u << SIM_ACT_ADD |
                                  1u << SIM_ACT_GROW | 1u << SIM_ACT_OLD_LISTS | 1u << SIM_ACT_SUSPEND |
                                  1u << SIM_ACT_NIGHT | 1u << SIM_ACT_SLEEP;
-    s->has_node_types =
-        !consensus_is_bft(s->o.protocol) && s->n_nodes > 1 && s->o.diverge == DIVERGE_NOBODY && !keyspace_on(s) &&
-        (s->o.types || (s->o.seed % NODE_TYPES_SEED_PERIOD == 5 && s->o.nodes == 0 && s->o.groups == 0 && !s->o.lite));
-    if (!s->has_node_types) {
+    bool is_drawn = s->o.seed % NODE_TYPES_SEED_PERIOD == 5 && s->o.nodes == 0 && s->o.groups == 0 && !s->o.lite;
+    if (!(s->o.types || is_drawn) || s->n_nodes == 1 || s->o.diverge != DIVERGE_NOBODY) {
         return;
     }
     draw_node_types(s);
+    /* Older programs store streams only on queue nodes. */
+    if (s->streams_with_keys || (streams_on(s) && !node_types_have(s, SERVICE_QUEUE))) {
+        s->o.faults_off |= 1ull << FAULT_OP_UPGRADE;
+    }
+    if (consensus_is_bft(s->o.protocol)) {
+        return; /* All nodes have the same type, and host the only group. */
+    }
+    s->has_node_types = true;
     s->n_initial_members = s->n_nodes;
     s->n_groups = s->n_groups < 3 ? 3 : s->n_groups;
-    s->o.faults_off |=
-        1ull << FAULT_WIPE | 1ull << FAULT_DISK_FLIP | 1ull << FAULT_OP_REMOVE | 1ull << FAULT_OP_UPGRADE;
+    s->o.faults_off |= 1ull << FAULT_WIPE | 1ull << FAULT_DISK_FLIP | 1ull << FAULT_OP_REMOVE;
     s->o.acts = s->o.acts_given ? s->o.acts & acts : acts;
     s->o.acts_given = true;
 }
 
 void node_types_options(const struct sim *s, struct sim_node *n)
 {
-    n->opt.services = s->has_node_types ? s->serves[n->index] : 0;
+    n->opt.services = s->serves[n->index];
+    n->opt.streams_with_keys = s->streams_with_keys;
 }
 
 void node_types_redraw(const struct sim *s, struct sim_node *n, struct prng *g)
@@ -76,6 +115,26 @@ static struct service_layout initial_layout(const struct sim *s)
     }
     layout_compute(nodes, s->n_initial_members, s->n_groups, &served);
     return served;
+}
+
+bool node_types_have(const struct sim *s, uint8_t service)
+{
+    return (s->lacking_services & bit_of(service)) == 0;
+}
+
+bool node_types_share_groups(const struct sim *s, uint8_t a, uint8_t b)
+{
+    bool share = node_types_have(s, a) && node_types_have(s, b);
+    for (uint32_t i = 0; i < s->n_initial_members && share; i++) {
+        share = !(s->serves[i] & bit_of(a)) == !(s->serves[i] & bit_of(b));
+    }
+    return share;
+}
+
+bool node_types_keep_streams_apart(const struct sim *s)
+{
+    return node_types_have(s, SERVICE_QUEUE) && !node_types_share_groups(s, SERVICE_QUEUE, SERVICE_CACHE) &&
+           !(s->streams_with_keys && node_types_have(s, SERVICE_CACHE));
 }
 
 uint32_t node_types_replicas(const struct sim *s, uint32_t group, uint32_t factor)

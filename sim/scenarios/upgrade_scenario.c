@@ -18,7 +18,8 @@ static bool is_rolling(const struct sim *s)
 uint32_t upgrade_first_version(const struct sim *s)
 {
     uint64_t drawn = hash_u64(~s->o.seed) / 2;
-    if (drawn / 2 % 3 == 0) { /* A third of the seeds start with the command engine, and the others switch to it. */
+    /* A third of the seeds start at a version that has the command engine, unless their NODE_TYPEs rule it out. */
+    if (drawn / 2 % 3 == 0) {
         return FEATURE_ENGINE + (uint32_t)(s->o.seed % (CLUSTER_VERSION_NEWEST - FEATURE_ENGINE));
     }
     return is_rolling(s) ? FEATURE_ENGINE - 1 - (uint32_t)(drawn % 2)

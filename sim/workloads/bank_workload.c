@@ -8,6 +8,7 @@
 #include "sim_cache.h"
 
 #include "communication/resp.h"
+#include "nodes/service_ids.h"
 #include "utils/errors.h"
 
 #include <stdio.h>
@@ -191,9 +192,9 @@ void bank_next(struct sim *s, struct sim_client *c)
         idle(s, c);
         return;
     }
-    /* If nodes have different NODE_TYPEs, keys and locks are in different groups. The operations of check_visibility.c
-     * write both together, so they cannot run. */
-    if (!s->healed && !s->has_node_types && (s->bank.reader == c || prng_chance(&c->prng, 600000))) {
+    /* The operations of check_visibility.c write keys and locks together. */
+    if (!s->healed && node_types_share_groups(s, SERVICE_CACHE, SERVICE_LOCKS) &&
+        (s->bank.reader == c || prng_chance(&c->prng, 600000))) {
         uint64_t mark = 0;
         uint8_t form = visibility_choose(s, c, &mark);
         send_request(s, c, form, 0, mark);

@@ -292,6 +292,24 @@ static void choose_for_streams(const struct sim *s, struct sim_client *c, struct
     }
 }
 
+/* Replaces the commands that need another type than their family has. */
+static void keep_to_family_type(const struct sim *s, struct keyspace_request *q)
+{
+    enum model_type type = family_type(s, q->commands[0].key / FAMILY_KEYS);
+    if (type == MODEL_STREAM && q->form == REQUEST_MGET) {
+        q->form = REQUEST_TRANSACTION;
+    }
+    for (struct model_command *c = q->commands; c < q->commands + q->n; c++) {
+        if (type == MODEL_STRING && verb_type(c->verb) == MODEL_STREAM) {
+            c->verb = c->verb == VERB_XADD && q->form != REQUEST_SINGLE ? VERB_APPEND : VERB_GET;
+        } else if (type == MODEL_STREAM && (c->verb == VERB_SET || c->verb == VERB_APPEND)) {
+            c->verb = VERB_XADD;
+        } else if (type == MODEL_STREAM && (c->verb == VERB_GET || c->verb == VERB_MGET)) {
+            c->verb = VERB_XLEN;
+        }
+    }
+}
+
 /* --- Collections. Commands are chosen with a look at the model, so that most of them find their type and elements. */
 
 static enum model_type usual_type(uint32_t key)
@@ -431,6 +449,7 @@ void request_choose(struct sim *s, struct sim_client *c, struct keyspace_request
         choose_for_collections(s, c, q);
     } else {
         choose_for_streams(s, c, q);
+        keep_to_family_type(s, q);
     }
 }
 

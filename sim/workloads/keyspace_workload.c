@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_sim_probes.h"
+#include "nodes/node_state.h"
 #include "utils/array.h"
 #include "utils/errors.h"
 
@@ -81,7 +82,10 @@ static void complete(struct sim *s, const struct sim_client *c, struct keyspace_
         q->writes |= q->commands[i].verb >= VERB_SET;
     }
     q->fingerprint = q->writes && q->form != REQUEST_SCRIPT ? request_fingerprint(q) : 0;
-    q->group = node_cache_group(s->nodes[c->node].node, slice_str(MODEL_KEY_NAMES[q->commands[0].key]));
+    const struct node *n = s->nodes[c->node].node;
+    slice_t name = slice_str(MODEL_KEY_NAMES[q->commands[0].key]);
+    bool in_queue = family_type(s, q->commands[0].key / FAMILY_KEYS) == MODEL_STREAM;
+    q->group = node_name_group(n, in_queue ? SERVICE_QUEUE : SERVICE_CACHE, name);
     q->seen_at_call = s->keys->groups[q->group].seen;
 }
 
@@ -211,7 +215,8 @@ static void idle(struct sim *s, struct sim_client *c)
 static bool uses_engine(struct sim *s, uint32_t node)
 {
     const struct sim_node *n = &s->nodes[node];
-    bool uses = n->up && node_cluster_version(n->node) >= FEATURE_ENGINE;
+    bool uses = n->up && cluster_uses_engine(n->node) &&
+                (node_types_have(s, SERVICE_QUEUE) || node_cluster_version(n->node) >= FEATURE_ENGINE_EVERYWHERE);
     s->keys->has_engine |= uses;
     return uses;
 }

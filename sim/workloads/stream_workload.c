@@ -10,7 +10,8 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy/legacy.h"
+#include "nodes/base_node/membership/engine_version.h"
+#include "nodes/service_ids.h"
 #include "utils/alloc.h"
 #include "utils/errors.h"
 
@@ -168,14 +169,17 @@ static void idle(struct sim *s, struct sim_client *c)
 
 static uint64_t new_request(struct sim *s, struct sim_client *c, enum form form, uint32_t name)
 {
+    const struct sim_node *n = &s->nodes[c->node];
+    /* A cluster without the cache has key commands only in the engine. */
+    if (form >= FORM_EXISTS && !node_types_have(s, SERVICE_CACHE) && !(n->up && cluster_uses_engine(n->node))) {
+        form = FORM_LEN;
+    }
     uint64_t op = op_new(s, c, OP_STREAM, name);
     struct sim_op *o = &s->ops[op];
     o->mode = (uint8_t)form;
     o->untracked = true;
     o->ttl_ms = form == FORM_EXPIRE ? (uint32_t)prng_range(&c->prng, TTL_MS_MIN, TTL_MS_MAX) : 0;
-    const struct sim_node *n = &s->nodes[c->node];
-    if (form == FORM_RANGE && n->up && node_cluster_version(n->node) >= FEATURE_LONG_COMMANDS &&
-        cluster_uses_engine(n->node)) {
+    if (form == FORM_RANGE && n->up && node_cluster_version(n->node) >= FEATURE_LONG_COMMANDS) {
         /* The final reads must succeed, and a full memory refuses COPY. */
         o->ttl_ms = (uint32_t)(op % (s->healed ? READ_COPY : READ_PATHS));
     }
@@ -222,7 +226,8 @@ static void send_random_commands(struct sim *s, struct sim_client *c)
 static bool supports_stream_keys(struct sim *s, uint32_t node)
 {
     const struct sim_node *n = &s->nodes[node];
-    bool supported = n->up && node_cluster_version(n->node) >= FEATURE_STREAM_KEYS;
+    uint32_t needed = node_types_have(s, SERVICE_QUEUE) ? FEATURE_STREAM_KEYS : FEATURE_ENGINE_EVERYWHERE;
+    bool supported = n->up && node_cluster_version(n->node) >= needed;
     s->has_stream_keys |= supported;
     return supported;
 }
