@@ -81,7 +81,7 @@ service_files += files(
   'base_node/state_transfer/state_transfer_send.c',
   'cache_node/script_budget.c',
   'disk_job.c',
-  'doors/absent_commands.c',
+  'access/absent_commands.c',
   'doors/access_check.c',
   'doors/acl_log.c',
   'doors/admission.c',

@@ -3,7 +3,7 @@
 #include "nodes/access/command_catalogue.h"
 
 #include "communication/resp.h"
-#include "nodes/doors/absent_commands.h"
+#include "nodes/access/absent_commands.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"

@@ -152,7 +152,7 @@ void cache_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
 /* cache_node/doors/cache_door.c, cache_poll.c, track.c */
 void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp);
-/* Returns false if an operation on a value of `bytes` must not run now, because it has been deferred or redirected to the leader (cache_defer.c). */
+/* Returns false if an operation on a value of `bytes` must not run now, because it has been deferred or redirected to the leader (deferred_reads.c). */
 bool doors_cache_can_reply(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
 void track_flush(struct node *n);                           /* answers leave at once, when a client hears of a write: before others do */
 bool doors_cache_waits(const struct node *n);               /* somebody here waits for a right to fill */

@@ -1,7 +1,7 @@
 /* Where a command is looked up, checked and executed. Its row stands behind its handler, and comes here with its counter (service_api.h).
  *
  * Unknown commands, wrong arity and missing authentication are answered in Redis' own words (clients match on them). */
-#include "nodes/doors/absent_commands.h"
+#include "nodes/access/absent_commands.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/doors/audit.h"

@@ -196,7 +196,7 @@ struct conn {
     bool selected;           /* a database other than 0 has been selected at some time */
     bool multi;              /* the client has sent MULTI, and no EXEC or DISCARD yet */
     bool multi_refused;      /* a command was refused since MULTI, so EXEC will abort (multi.c) */
-    /* The connection's subscriptions (keyspace/pubsub/subscriptions.c), or NULL. They are counted by kind, and those
+    /* The connection's subscriptions (doors/subscriptions.c), or NULL. They are counted by kind, and those
      * that match a channel of Redis Sentinel are counted once more. */
     struct subscriber *subscriber;
     uint32_t n_subscriptions[SUBSCRIPTION_KINDS], n_sentinel_subscriptions;

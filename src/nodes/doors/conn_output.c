@@ -14,7 +14,7 @@
  *
  * A deferred read returns the value at the time when the reply is built, which is still between request and reply. It
  * must not see a later write to its key from the same pipeline, so a read that such a write follows is not deferred.
- * Later reads of its key are deferred with it (cache_node/doors/cache_defer.c). */
+ * Later reads of its key are deferred with it (keyspace/routing/deferred_reads.c). */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"

@@ -5,7 +5,7 @@
  * immediately, and EXEC then aborts. */
 #include "nodes/doors/multi.h"
 
-#include "nodes/doors/absent_commands.h"
+#include "nodes/access/absent_commands.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/overload.h"
 #include "nodes/keyspace/routing/route_command.h"

@@ -52,7 +52,7 @@ service_files += files(
   'engine/key_types.c',
   'routing/line_command.c',
   'engine/memory_admission.c',
-  'commands/common/reply_helpers.c',
+  '../doors/reply_helpers.c',
   'engine/reply_limits.c',
   'engine/runaways.c',
   'machine/script_table.c',

@@ -42,7 +42,7 @@ struct cache_ask {
     bool write;
     uint8_t operation;         /* its label in metrics; 0: a read or write of the cache */
     bool large;                 /* a read whose answer is the value, or a part of it */
-    bool deferred;              /* it was, once (cache_defer.c) */
+    bool deferred;              /* it was, once (deferred_reads.c) */
     struct audit *audit;        /* of a CMD_AUDITED command, else NULL */
     struct cache_join *join;
     struct right_wait *right;   /* who is told instead (fill_right.c); NULL: nobody */
@@ -124,7 +124,7 @@ struct cache_conn {
     struct client_queue *queue;  /* its commands for the leaders (keyspace/routing/client_queue.h); NULL: it has sent none */
     uint64_t stalled_bytes;      /* what those count against CLIENT_MEMORY while the client does not read */
     uint64_t lines_end;          /* the slot after its newest command that waits for a line */
-    struct key_filter deferred;   /* The keys of its deferred reads (cache_defer.c). */
+    struct key_filter deferred;   /* The keys of its deferred reads (deferred_reads.c). */
     struct key_filter redirected; /* The keys of its commands that a cached copy has redirected to the leader. */
     struct large_upload *upload;    /* a value in parts; NULL: none is */
     struct list no_room;        /* cache_doors.no_room while its last command waits for room in the cache, ... */

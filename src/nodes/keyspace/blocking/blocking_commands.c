@@ -2,8 +2,8 @@
  * they never wait. Their handler, which makes a client wait, is in blocked_clients.c. */
 #include "nodes/keyspace/blocking/blocking_commands.h"
 
+#include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/blocking/blocking.h"
-#include "nodes/keyspace/commands/common/reply_helpers.h"
 #include "nodes/keyspace/commands/lists/list_pops.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_pops.h"
 #include "nodes/keyspace/engine/execution.h"

@@ -3,11 +3,11 @@
 #include "nodes/keyspace/engine/scripting.h"
 
 #include "lua/shebang.h"
+#include "nodes/access/absent_commands.h"
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/doors/absent_commands.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/memory_admission.h"

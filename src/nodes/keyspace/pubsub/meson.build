@@ -5,5 +5,5 @@ service_files += files(
   'feed.c',
   '../engine/message_backlog.c',
   'pubsub.c',
-  'subscriptions.c',
+  '../../doors/subscriptions.c',
 )

@@ -2,11 +2,11 @@
 #ifndef SYN_NODES_KEYSPACE_PUBSUB_PUBSUB_STATE_H
 #define SYN_NODES_KEYSPACE_PUBSUB_PUBSUB_STATE_H
 
+#include "nodes/doors/subscriptions.h"
 #include "nodes/keyspace/engine/message_backlog.h"
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/feed.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
-#include "nodes/keyspace/pubsub/subscriptions.h"
 
 struct pubsub {
     struct subscriptions subscriptions;

@@ -1,7 +1,7 @@
 /* Implements SSCAN, HSCAN and ZSCAN (collection_scan.h). */
 #include "nodes/keyspace/commands/common/collection_scan.h"
 
-#include "nodes/keyspace/commands/common/reply_helpers.h"
+#include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/commands/keys/scan.h"
 #include "nodes/keyspace/engine/execution.h"
 

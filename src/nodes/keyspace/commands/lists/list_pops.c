@@ -1,7 +1,7 @@
 /* Implements the commands that push, pop and move items at the ends of a list (list_pops.h). */
 #include "nodes/keyspace/commands/lists/list_pops.h"
 
-#include "nodes/keyspace/commands/common/reply_helpers.h"
+#include "nodes/doors/reply_helpers.h"
 #include "utils/database.h"
 
 bool list_parse_end(struct command_context *c, slice_t arg, enum list_end *end)

@@ -2,7 +2,7 @@
  * ends of a list. */
 #include "nodes/keyspace/engine/collection.h"
 
-#include "nodes/keyspace/commands/common/reply_helpers.h"
+#include "nodes/doors/reply_helpers.h"
 #include "utils/array.h"
 
 /* --- By index. A negative index counts from the end, which is -1. */

@@ -1,7 +1,7 @@
 /* Implements the intersection, union and difference of sets. SMEMBERS is the intersection of one set. */
 #include "nodes/keyspace/commands/common/collection_operands.h"
 
-#include "nodes/keyspace/commands/common/reply_helpers.h"
+#include "nodes/doors/reply_helpers.h"
 #include "utils/alloc.h"
 
 /* The work of opening one more set. */

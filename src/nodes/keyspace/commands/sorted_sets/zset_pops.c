@@ -1,7 +1,7 @@
 /* Implements ZPOPMIN, ZPOPMAX and ZMPOP. */
 #include "nodes/keyspace/commands/sorted_sets/zset_pops.h"
 
-#include "nodes/keyspace/commands/common/reply_helpers.h"
+#include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/commands/lists/list_pops.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"
 

@@ -3,7 +3,7 @@
 #ifndef SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_FORMAT_H
 #define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_FORMAT_H
 
-#include "nodes/keyspace/commands/common/reply_helpers.h"
+#include "nodes/doors/reply_helpers.h"
 #include "nodes/queue_node/log/queue_log.h"
 
 struct call;

@@ -1,6 +1,6 @@
 /* The subscriptions of this node's connections, and the delivery of messages to them. Other nodes do not know them. */
-#ifndef SYN_NODES_KEYSPACE_PUBSUB_SUBSCRIPTIONS_H
-#define SYN_NODES_KEYSPACE_PUBSUB_SUBSCRIPTIONS_H
+#ifndef SYN_NODES_DOORS_SUBSCRIPTIONS_H
+#define SYN_NODES_DOORS_SUBSCRIPTIONS_H
 
 #include "nodes/keyspace/engine/message_backlog.h"
 

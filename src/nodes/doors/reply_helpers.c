@@ -1,5 +1,5 @@
 /* Helpers for the replies of commands (reply_helpers.h). */
-#include "nodes/keyspace/commands/common/reply_helpers.h"
+#include "nodes/doors/reply_helpers.h"
 
 #include "communication/resp.h"
 #include "utils/assert.h"

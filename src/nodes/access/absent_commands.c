@@ -1,6 +1,6 @@
 /* Lists the commands, subcommands and ACL categories of Redis that Synaxis leaves out (absent_commands.h). Scripts
  * receive the reasons in errors, so those texts are part of a cluster version. */
-#include "nodes/doors/absent_commands.h"
+#include "nodes/access/absent_commands.h"
 
 #include <string.h>
 #include <strings.h>

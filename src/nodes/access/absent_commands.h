@@ -1,7 +1,7 @@
 /* The commands of Redis that Synaxis leaves out on purpose. Their errors say so, and ACL rules may name them, so that
  * the ACL file of a Redis server loads unchanged. All names are compared without regard to case. */
-#ifndef SYN_NODES_DOORS_ABSENT_COMMANDS_H
-#define SYN_NODES_DOORS_ABSENT_COMMANDS_H
+#ifndef SYN_NODES_ACCESS_ABSENT_COMMANDS_H
+#define SYN_NODES_ACCESS_ABSENT_COMMANDS_H
 
 #include "utils/slice.h"
 

@@ -1,6 +1,6 @@
 /* Helpers for replies whose shape depends on the RESP version, or whose length is known only at the end. */
-#ifndef SYN_NODES_KEYSPACE_COMMANDS_COMMON_REPLY_HELPERS_H
-#define SYN_NODES_KEYSPACE_COMMANDS_COMMON_REPLY_HELPERS_H
+#ifndef SYN_NODES_DOORS_REPLY_HELPERS_H
+#define SYN_NODES_DOORS_REPLY_HELPERS_H
 
 #include "utils/buf.h"
 
