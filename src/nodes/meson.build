@@ -139,7 +139,6 @@ service_files += files(
   'legacy/handlers/cmd_keys.c',
   'legacy/handlers/cmd_set.c',
   'legacy/handlers/exec.c',
-  'legacy/handlers/old_peers.c',
   'legacy/replay/other_types.c',
   'legacy/handlers/stream_keys.c',
   'legacy/handlers/stream_queries.c',

@@ -8,7 +8,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/admission.h"
 #include "nodes/node_state.h"
-#include "nodes/legacy/handlers/old_peers.h"
 
 enum { LEASE_MIN_MS = 5000, LEASE_ELECTIONS = 10, RETRY_MS = 50 };
 
@@ -124,6 +123,17 @@ static void update_lease(struct node *n)
         f->renew_ms = f->current_until_ms - renewal_window_ms(n);
     }
     f->wanted = f->wanted && n->now_ms >= f->renew_ms;
+}
+
+/* Returns true if the leader of group 0 runs a release without users. Such a leader does not know the query, and the
+ * cluster cannot have any users while it leads. */
+static bool leader_predates_users(struct node *n)
+{
+    if (n->cluster_version >= FEATURE_ACCESS || consensus_is_bft(n->opt.protocol)) {
+        return false;
+    }
+    const struct node_peer *leader = node_peer_of(n, group_reachable_leader(n, &n->groups[0]));
+    return leader != NULL && leader->version_max < FEATURE_ACCESS;
 }
 
 void freshness_turn(struct node *n)

@@ -18,14 +18,7 @@ static bool due_op(struct node *n, struct node_group *g, struct buf *op)
     if (restart_ttls && first) {
         lock_sm_lead(lock_machine(g), now);
     }
-    if (lock_sm_next_due_ms(lock_machine(g)) > now) {
-        return false;
-    }
-    if (first) {
-        return lock_sm_due(lock_machine(g), now, LOCK_DUE_ITEMS_MAX, op);
-    }
-    lock_op_encode(op, &(struct lock_op){.kind = LOCK_OP_DUE});
-    return true;
+    return lock_sm_encode_due(lock_machine(g), cluster_version_of(n, g), now, op);
 }
 
 /* This runs at the end of a turn, so its entry follows all requests that arrived in that turn. A renewal that arrived

@@ -1,9 +1,7 @@
 /* Decides whether a group has anything to do for the adoption of streams (directory_streams.h). */
 #include "nodes/queue_node/directory_streams.h"
 
-#include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/legacy/replay/stream_adoption.h"
-#include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 

@@ -9,7 +9,6 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy/handlers/old_peers.h"
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 
@@ -50,6 +49,18 @@ void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply
             SLICE_LIT("-LIMIT the reply has more than 4 MiB: ask for less at a time, or upgrade this node\r\n");
     }
     links_send(n, to, &m);
+}
+
+/* Infers whether a reply is a result or an error, for a peer that does not say which. Normally a leading '-' marks an
+ * error, because results begin with another RESP3 type or with a lower code. The exception is a write to a service
+ * whose results may begin with any byte (any_first_byte): its reply is always taken as a result, unless this node
+ * supports only cluster version 1. */
+static struct reply reply_from_old_peer(const struct node *n, const struct request *r, slice_t bytes)
+{
+    syn_assert(r->payload.len > 0);
+    const struct service *s = service_by_id(r->payload.ptr[0]);
+    bool any_byte = r->kind == REQUEST_WRITE && s != NULL && s->any_first_byte && n->opt.version_max >= 2;
+    return any_byte ? reply_result(bytes) : reply_from_resp(bytes);
 }
 
 struct reply reply_from_peer(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes)

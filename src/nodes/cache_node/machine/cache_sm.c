@@ -6,7 +6,6 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/directory_cost.h"
-#include "nodes/legacy/replay/cache_sm_entries.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -308,6 +307,20 @@ struct cache_usage cache_sm_usage(const struct cache_sm *m)
     return usage;
 }
 
+/* Returns the memory that a leader's directory needs for this many keys, whose names have key_bytes together.
+ * Every replica counts it, because each may become the leader, and because all must refuse the same writes.
+ * From FEATURE_ENGINE on, the directories are deducted before a group's bound is set (memory_sharing.c). */
+static uint64_t directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t key_bytes)
+{
+    if (m->cluster_version < FEATURE_DIRECTORY_COST || m->cluster_version >= FEATURE_ENGINE || keys == 0) {
+        return 0;
+    }
+    uint64_t entries = m->opt.directory_keys;
+    uint64_t cost = keys <= entries ? keys * DIRECTORY_ENTRY_BYTES + key_bytes
+                                    : entries * (DIRECTORY_ENTRY_BYTES + key_bytes / keys);
+    return m->bound == 0 || cost < m->bound / DIRECTORY_SHARE ? cost : m->bound / DIRECTORY_SHARE;
+}
+
 bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
 {
     if (m->bound == 0 || m->has_room || new_cost <= old_cost) {
@@ -315,7 +328,7 @@ bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
     }
     uint64_t need = m->stats.bytes + external_bytes(m) - old_cost + new_cost, most = m->bound + m->beyond;
     bool adds_key = old_cost == 0;
-    need += legacy_directory_cost(m, m->stats.keys + adds_key, m->key_bytes + (adds_key ? LIMIT_KEY_BYTES : 0));
+    need += directory_cost(m, m->stats.keys + adds_key, m->key_bytes + (adds_key ? LIMIT_KEY_BYTES : 0));
     while (need + m->fills.bytes + m->stales.bytes + m->larges.bytes > most && (sm_stale_give_way(m) || sm_large_evict_oldest(m))) {
     }
     return need + m->fills.bytes + m->stales.bytes + m->larges.bytes <= most;
@@ -467,7 +480,7 @@ uint64_t cache_sm_next_due_ms(const struct cache_sm *m)
 void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s)
 {
     *s = m->stats;
-    s->bytes += m->larges.bytes + sm_collections_bytes(m) + legacy_directory_cost(m, m->stats.keys, m->key_bytes);
+    s->bytes += m->larges.bytes + sm_collections_bytes(m) + directory_cost(m, m->stats.keys, m->key_bytes);
     s->bound = m->bound;
     s->with_expiry = m->due.n;
     s->fills = m->fills.n;
@@ -520,4 +533,10 @@ void cache_sm_check(const struct cache_sm *m)
     for (uint32_t i = 1; i < m->n_holders; i++) {
         syn_assert(m->holders[i - 1] < m->holders[i]);
     }
+}
+
+bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms)
+{
+    const struct cell *c = sm_cell(m, key);
+    return c != NULL && c->type == 0 && cell_lives(c, now_ms + m->downtime_ms);
 }

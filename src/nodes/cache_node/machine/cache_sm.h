@@ -127,4 +127,13 @@ uint64_t cache_sm_digest(const struct cache_sm *m);                 /* equal on 
 void cache_sm_reset_digest(struct cache_sm *m);                     /* from now on it covers the state and later entries */
 void cache_sm_check(const struct cache_sm *m);                      /* asserts every invariant; O(everything) */
 
+/* Returns true if the key is a string that has not expired. */
+bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms);
+
+/* Returns true for the entries in which clusters without the command engine store their clients' commands. */
+static inline bool cache_entry_is_legacy(slice_t entry)
+{
+    return entry.len > 0 && (entry.ptr[0] == CACHE_ENTRY_BATCH || entry.ptr[0] == CACHE_ENTRY_ATOMIC || entry.ptr[0] == CACHE_ENTRY_CLEAR);
+}
+
 #endif

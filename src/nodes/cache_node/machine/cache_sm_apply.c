@@ -191,7 +191,7 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     slice_t key;
     switch (e->kind) {
     case CACHE_ENTRY_BATCH: return sm_batch_valid(r);
-    case CACHE_ENTRY_ATOMIC: return multi_valid(m, r);
+    case CACHE_ENTRY_ATOMIC: return sm_entry_has_version(m, e->kind, r) && multi_valid(m, r);
     case CACHE_ENTRY_FLUSH: return get_flush(r, &f);
     case CACHE_ENTRY_FENCE:
     case CACHE_ENTRY_UNFILL: return get_fence(r, &key) && KEY_FITS(version_limits(m->cluster_version), key);
@@ -201,7 +201,7 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     case CACHE_ENTRY_DUE:
     case CACHE_ENTRY_BOUND:
     case CACHE_ENTRY_ORDER: reader_u64(&r); return reader_done(&r);
-    case CACHE_ENTRY_CLEAR: return reader_left(&r) == 0 || (reader_u8(&r) == 0 && reader_done(&r));
+    case CACHE_ENTRY_CLEAR: return reader_left(&r) == 0 || (sm_entry_has_version(m, e->kind, r) && reader_u8(&r) == 0 && reader_done(&r));
     case CACHE_ENTRY_REFILL: reader_u64(&r); return reader_done(&r) && m->cluster_version >= FEATURE_SCRIPT_BUDGET;
     case CACHE_ENTRY_PART: return sm_part_valid(r);
     case CACHE_ENTRY_VOTE: reader_u64(&r); return reader_done(&r) && m->opt.members > 0;
@@ -321,7 +321,7 @@ void cache_sm_apply(struct cache_sm *m, uint64_t index, uint64_t now_ms, slice_t
     m->calls = 0;
     m->history = hash_u64(hash_bytes(m->history, entry) ^ index);
     buf_clear(&m->names);
-    if (get_entry(entry, &e) && sm_entry_has_version(m, e.kind, e.body) && is_valid(m, &e)) {
+    if (get_entry(entry, &e) && is_valid(m, &e)) {
         run(m, &e);
     }
     cache_sm_end(m);

@@ -62,7 +62,4 @@ const char *cache_script_command(uint32_t i); /* that a script may call, in uppe
  * (transactions.h), never as an entry of its own. */
 bool cache_op_is_transaction(slice_t op);
 
-/* Returns true if the key is a string that has not expired. */
-bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms);
-
 #endif

@@ -3,7 +3,6 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/machine/directory_cost.h"
 
 enum {
     BATCH_FETCH = 16,
@@ -248,21 +247,4 @@ void sm_clear_run(struct cache_sm *m, struct reader r)
     buf_put_u32(&m->out->replies, 1);
     buf_put_bytes(&m->out->replies, slice_str(spared ? ":0\r\n" : "+OK\r\n"));
     sm_put_versions(&m->out->replies, 0, m->index, false);
-}
-
-uint64_t legacy_directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t key_bytes)
-{
-    if (m->cluster_version < FEATURE_DIRECTORY_COST || m->cluster_version >= FEATURE_ENGINE || keys == 0) {
-        return 0;
-    }
-    uint64_t entries = m->opt.directory_keys;
-    uint64_t cost = keys <= entries ? keys * DIRECTORY_ENTRY_BYTES + key_bytes
-                                    : entries * (DIRECTORY_ENTRY_BYTES + key_bytes / keys);
-    return m->bound == 0 || cost < m->bound / DIRECTORY_SHARE ? cost : m->bound / DIRECTORY_SHARE;
-}
-
-bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms)
-{
-    const struct cell *c = sm_cell(m, key);
-    return c != NULL && c->type == 0 && cell_lives(c, now_ms + m->downtime_ms);
 }

@@ -11,10 +11,6 @@ bool sm_batch_valid(struct reader r);
 void sm_batch_run(struct cache_sm *m, struct reader r);
 void sm_atomic_run(struct cache_sm *m, struct reader r);
 void sm_clear_run(struct cache_sm *m, struct reader r);
-/* Returns the memory that a leader's directory needs for this many keys, whose names have key_bytes together.
- * Every replica counts it, because each may become the leader, and because all must refuse the same writes.
- * From FEATURE_ENGINE on, the directories are deducted before a group's bound is set (memory_sharing.c). */
-uint64_t legacy_directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t key_bytes);
 struct batch_op {
     slice_t key, op;
 };

@@ -1,5 +1,7 @@
 /* Expires locks, waits and sessions at cluster version 1, where the leader lists them in the DUE entry. An item names a
  * holder or session with its count of renewals, or a waiting request. Replicas skip an item that has changed since. */
+#include "nodes/legacy/replay/lock_due_v1.h"
+
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 static void put_item(struct buf *out, const struct due *d)

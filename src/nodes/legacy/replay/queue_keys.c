@@ -21,27 +21,6 @@ static struct topic *stream_named(const struct queue_sm *sm, slice_t name)
     return m != NULL ? CONTAINER_OF(m, struct topic, by_name) : NULL;
 }
 
-static bool is_key(const struct topic *t)
-{
-    return t->is_named && stream_is_used(t);
-}
-
-void queue_keys_notify(struct queue_sm *sm, struct topic *t)
-{
-    bool changed = topic_is_keyed(t) ? !topic_is_flushed(sm, t) : is_key(t) != t->notified_is_key;
-    t->notified_is_key = sm->out != NULL ? is_key(t) : t->notified_is_key;
-    if (changed && sm->out != NULL && !sm->hides_keys) {
-        buf_put_bytes(&sm->out->keys, topic_name(t));
-    }
-}
-
-bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t)
-{
-    bool is_new = topic_is_keyed(t) ? t->version == STREAM_UNATTACHED && !stream_is_used(t) : !is_key(t);
-    return t->config.stream && is_new && sm->opt.has_string != NULL &&
-           sm->opt.has_string(sm->opt.lock_arg, topic_name(t));
-}
-
 /* A stream that was deleted may still be here when the next of its name comes: the newer one counts. */
 void queue_keys_name(struct queue_sm *sm, struct topic *t)
 {
@@ -75,15 +54,6 @@ void queue_keys_unname(struct queue_sm *sm, struct topic *t)
     queue_keys_notify(sm, t);
 }
 
-void queue_keys_count(struct queue_sm *sm, struct topic *t)
-{
-    bool now = is_key(t);
-    if (now != t->is_key) {
-        t->is_key = now;
-        sm->keys[database_of(topic_name(t))] += now ? 1 : UINT64_MAX;
-    }
-}
-
 uint64_t queue_sm_key_count(struct queue_sm *sm, uint32_t database)
 {
     queue_sm_measure(sm);
@@ -101,7 +71,7 @@ bool queue_sm_key(const struct queue_sm *sm, slice_t name, struct stream_key *ou
     if (t != NULL && t->n_parts > 0) {
         *out = key_of(t);
     }
-    return t != NULL && is_key(t);
+    return t != NULL && stream_is_directory_key(t);
 }
 
 uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uint32_t database, bool empty,
@@ -112,7 +82,7 @@ uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uin
     for (uint32_t found = 0, looks = 0; it != &sm->streams && found < count && looks < LOOKS_MAX;
          it = it->next, looks++) {
         last = CONTAINER_OF(it, struct topic, of_streams);
-        if ((is_key(last) || (empty && last->is_named && last->n_parts > 0)) &&
+        if ((stream_is_directory_key(last) || (empty && last->is_named && last->n_parts > 0)) &&
             (database == DATABASES || database_of(topic_name(last)) == database)) {
             struct stream_key k = key_of(last);
             fn(arg, &k);
@@ -129,40 +99,14 @@ void queue_keys_check(const struct queue_sm *sm)
     list_each (it, (struct list *)&sm->streams) {
         const struct topic *t = CONTAINER_OF(it, struct topic, of_streams);
         syn_assert(t->config.stream && (stream_named(sm, topic_name(t)) == t) == t->is_named);
-        syn_assert(t->n_parts == 0 || !list_empty(&t->parts[0]->changed) || t->is_key == is_key(t));
+        syn_assert(t->n_parts == 0 || !list_empty(&t->parts[0]->changed) || t->is_key == stream_is_directory_key(t));
         named += t->is_named;
         keys[database_of(topic_name(t))] += t->is_key;
     }
     syn_assert(named == sm->streams_by_name.count && memcmp(keys, sm->keys, sizeof keys) == 0);
 }
 
-void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o)
-{
-    snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
-    for (uint32_t i = 0; i < t->n_parts; i++) {
-        queue_emit_woken(sm, t->parts[i]);
-    }
-    struct stream_key other = {0};
-    queue_sm_key(sm, o->name, &other);
-    if (other.id != 0 && other.id != t->id) {
-        topic_drop_id(sm, other.id);
-    }
-    queue_fences_drop(sm, t->id);
-    queue_keys_unname(sm, t);
-    queue_names_leave(sm, t);
-    t->id = o->topic;
-    t->version = o->version;
-    topic_set_own_name(t, o->name);
-    queue_keys_name(sm, t);
-    queue_names_add(sm, t);
-}
-
 /* --- Adoption */
-
-uint64_t queue_sm_directory_streams(const struct queue_sm *sm)
-{
-    return sm->n_directory_streams;
-}
 
 void queue_sm_put_directory_streams(const struct queue_sm *sm, uint32_t count, struct buf *out)
 {

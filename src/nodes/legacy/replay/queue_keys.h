@@ -29,23 +29,12 @@ uint64_t queue_sm_key_count(struct queue_sm *sm, uint32_t database);
 /* These are called when a stream has got its name, and before it loses it. */
 void queue_keys_name(struct queue_sm *sm, struct topic *t);
 void queue_keys_unname(struct queue_sm *sm, struct topic *t);
-/* Applies an OPEN that carries a new ID and name. Blocked readers look up the former name again, and a stream that
- * still has the new name is dropped. */
-void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o);
-/* Reports the name in queue_out.keys if its key has changed, so that cached copies are invalidated. */
-void queue_keys_notify(struct queue_sm *sm, struct topic *t);
-/* Returns true if the stream is no key and may not become one, because a string has its name. */
-bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t);
-/* Updates the number of keys after the stream may have become a key or ceased to be one. */
-void queue_keys_count(struct queue_sm *sm, struct topic *t);
+/* Asserts that the index of names and the counts of keys match the streams. */
 void queue_keys_check(const struct queue_sm *sm);
 
 /* --- Adoption (stream_adoption.c) */
 
-/* Returns the number of streams that the topic directory still owns. */
-uint64_t queue_sm_directory_streams(const struct queue_sm *sm);
-
-/* Appends the IDs of up to `count` of them, as u64. */
+/* Appends the IDs of up to `count` streams that the topic directory still owns, as u64. */
 void queue_sm_put_directory_streams(const struct queue_sm *sm, uint32_t count, struct buf *out);
 
 /* Turns one of them into an unattached stream, with the ID and name of its row, or drops it if `new_id` is 0. Returns

@@ -3,7 +3,6 @@
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/replay/cache_entries.h"
-#include "nodes/legacy/handlers/old_peers.h"
 #include "nodes/legacy/handlers/cache_writes.h"
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/cache_node/cache_service.h"

@@ -15,21 +15,6 @@ static struct topic *stream_get(const struct topics *t, uint64_t id)
     return x != NULL && x->config.stream && !t->streams_frozen ? x : NULL;
 }
 
-void topics_freeze_streams(struct topics *t, bool frozen)
-{
-    t->streams_frozen = frozen;
-}
-
-bool topics_streams_are_frozen(const struct topics *t)
-{
-    return t->streams_frozen;
-}
-
-bool topics_has_streams(const struct topics *t)
-{
-    return t->n_streams > 0;
-}
-
 bool topics_first_stream(const struct topics *t, uint32_t *group)
 {
     for (const struct list *it = t->all.next; t->n_streams > 0; it = it->next) {
@@ -73,17 +58,6 @@ void topic_op_end(struct topics *t, struct reader *r, struct buf *reply)
         }
     }
     le32_put(reply->ptr + at, n);
-}
-
-void stream_ends_at(struct topics *t, struct topic *x, uint64_t end_ms, uint64_t unix_ms)
-{
-    x->end_ms = end_ms;
-    x->end_unix_ms = unix_ms;
-    if (end_ms != 0) {
-        wheel_set(&t->ends, &x->end, end_ms);
-    } else {
-        wheel_cancel(&t->ends, &x->end);
-    }
 }
 
 /* Without an end it lives for ever: longer than any. */

@@ -32,15 +32,9 @@ void topic_op_rename(struct topics *t, struct reader *r, struct buf *reply, size
 
 /* Deletes up to `max` of the streams that have expired, the earliest first. */
 void streams_expire(struct topics *t, uint32_t max);
-/* Sets when a stream expires. An `end_ms` of 0 means never. */
-void stream_ends_at(struct topics *t, struct topic *x, uint64_t end_ms, uint64_t unix_ms);
 /* Gets a stream's remaining TTL in log time, and its expiry in Unix time. Returns false if it has none or is absent. */
 bool topics_expiry(const struct topics *t, uint64_t topic, uint64_t now_ms, uint64_t *left_ms, uint64_t *unix_ms);
 
-/* Freezes the rows of streams, which belong to keys from now on: they no longer end, expire or get renamed here. */
-void topics_freeze_streams(struct topics *t, bool frozen);
-bool topics_streams_are_frozen(const struct topics *t);
-bool topics_has_streams(const struct topics *t);
 /* Returns false if no stream has a row. Otherwise *group is the group of the oldest one. */
 bool topics_first_stream(const struct topics *t, uint32_t *group);
 /* Between entries: removes up to `max` rows of streams that `group` has adopted, without telling that group. */

@@ -14,7 +14,6 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy/handlers/old_peers.h"
 #include "nodes/node_state.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/cache_node/group_cache.h"
@@ -274,4 +273,13 @@ bool transaction_register_session(struct node *n, struct request *r)
         any = x->register_missing != NULL && x->register_missing(n, r, transaction_part_op(&t.parts[i]));
     }
     return any;
+}
+
+/* A refusal must count once for one attempt, so only the leader that proposed the entry sends it. After a change of
+ * leader the request is sent again in any case. */
+void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req)
+{
+    if (g->may.keeps_proposals || (g->leads && e->term == g->term)) {
+        group_send_refusal(n, g, req, FORWARD_NOT_READY);
+    }
 }

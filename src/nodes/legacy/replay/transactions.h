@@ -55,4 +55,8 @@ bool transaction_creates_key(const struct transaction_entry *t, const struct nod
  * session. */
 bool transaction_register_session(struct node *n, struct request *r);
 
+/* Tells the requesting node to send request `req` again, because all replicas skipped its entry `e` without executing
+ * it. This happens when the group has used up its work budget for scripts. */
+void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req);
+
 #endif

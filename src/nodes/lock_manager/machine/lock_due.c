@@ -6,6 +6,7 @@
  * Under CLUSTER_VERSION_FIRST the leader names what ends (legacy/replay/lock_due_v1.c). */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
+#include "nodes/legacy/replay/lock_due_v1.h"
 #include "utils/hash.h"
 
 void lock_sm_lead(struct lock_sm *sm, uint64_t now_log_ms)
@@ -80,8 +81,24 @@ static void end_one(struct lock_sm *sm, struct due *d)
     }
 }
 
-void lock_end_due(struct lock_sm *sm)
+bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms, struct buf *out)
 {
+    if (lock_sm_next_due_ms(sm) > now_log_ms) {
+        return false;
+    }
+    if (cluster_version == CLUSTER_VERSION_FIRST) {
+        return lock_sm_due(sm, now_log_ms, LOCK_DUE_ITEMS_MAX, out);
+    }
+    lock_op_encode(out, &(struct lock_op){.kind = LOCK_OP_DUE});
+    return true;
+}
+
+void lock_end_due(struct lock_sm *sm, slice_t items)
+{
+    if (sm->cluster_version == CLUSTER_VERSION_FIRST) {
+        lock_op_due(sm, items);
+        return;
+    }
     struct due *d;
     uint32_t i = 0;
     for (; i < LIMIT_DUE_PER_ENTRY && (d = due_first(sm, sm->time_ms)) != NULL; i++) {

@@ -343,15 +343,13 @@ void due_clear(struct lock_sm *sm, struct due *d);
 struct due *due_first(struct lock_sm *sm, uint64_t now_ms);         /* NULL: nothing is due */
 void due_moved(struct lock_sm *sm, struct due_mark *mark);          /* it is a copy of the one that was armed */
 void deadlines_check(const struct lock_sm *sm);
-/* legacy/replay/lock_due_v1.c */
-void lock_op_due(struct lock_sm *sm, slice_t items);
 /* lock_due.c */
 uint64_t maxhold_at(const struct holder *h); /* UINT64_MAX without MAXHOLD */
 uint64_t leader_grace(const struct lock_sm *sm, const struct due *d);
 void expire_holder(struct lock_sm *sm, struct holder *h);
 void expire_wait(struct lock_sm *sm, struct waiter *w);
 void expire_session(struct lock_sm *sm, struct session *s);
-void lock_end_due(struct lock_sm *sm);
+void lock_end_due(struct lock_sm *sm, slice_t items);
 /* lock_query.c */
 /* The result of req: what was granted, as a map, or for ACQUIREALL (n > 1) an array of maps. */
 void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms);

@@ -222,7 +222,7 @@ void lock_dispatch(struct lock_sm *sm, const struct lock_op *op)
     case LOCK_OP_FORCE: lock_op_force(sm, op); break;
     case LOCK_OP_CANCEL: lock_op_cancel(sm, op); break;
     case LOCK_OP_ORIGIN_GONE: lock_op_origin_gone(sm, op); break;
-    case LOCK_OP_DUE: sm->cluster_version > CLUSTER_VERSION_FIRST ? lock_end_due(sm) : lock_op_due(sm, op->items); break;
+    case LOCK_OP_DUE: lock_end_due(sm, op->items); break;
     case LOCK_OP_RESTART_TTLS: lock_sm_lead(sm, sm->time_ms); break;
     case LOCK_OP_HEARTBEAT: reply_ok(sm, op); break;
     case LOCK_OP_BATCH: lock_op_batch(sm, op); break;

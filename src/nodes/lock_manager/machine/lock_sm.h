@@ -154,10 +154,8 @@ void lock_sm_end_txn(struct lock_sm *sm);
 /* CLUSTER_VERSION_FIRST, on becoming leader: what LOCK_OP_RESTART_TTLS does, for this replica alone (K5, "a new leader never shortens a TTL"). */
 void lock_sm_lead(struct lock_sm *sm, uint64_t now_log_ms);
 enum { LOCK_DUE_ITEMS_MAX = 256 };
-/* CLUSTER_VERSION_FIRST, leader. Encodes one LOCK_OP_DUE with at most max items whose time has come; false when nothing is due. Items name what they saw
- * (lock_id, renewal count), so that one that was renewed meanwhile is left alone at apply. Proposing the same item again
- * before it is applied is prevented by the caller through a fresh call only after the former one was applied or lost. */
-bool lock_sm_due(struct lock_sm *sm, uint64_t now_log_ms, uint32_t max, struct buf *out);
+/* Appends the DUE operation that a leader of this cluster version proposes. Returns false if nothing is due. */
+bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms, struct buf *out);
 uint64_t lock_sm_next_due_ms(const struct lock_sm *sm); /* log time; UINT64_MAX: never */
 /* Returns true if anything can expire. All replicas agree on this, whereas lock_sm_next_due_ms may be early on some. */
 bool lock_sm_has_deadlines(const struct lock_sm *sm);

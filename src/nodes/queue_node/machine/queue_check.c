@@ -2,7 +2,6 @@
  * one live delivery, Q8 dead is dead and nothing else, Q12 the floor of a queue topic is behind every position. O(everything). */
 #include "nodes/queue_node/machine/queue_internal.h"
 
-#include "nodes/legacy/replay/queue_keys.h"
 #include "utils/hash.h"
 
 static void check_tree(struct pend *root, uint32_t n, uint8_t state)
@@ -163,7 +162,6 @@ void queue_sm_check(const struct queue_sm *sm)
     syn_assert(partitions == sm->n_partitions && sm->dirty == NULL);
     syn_assert(in_flight == sm->stats.in_flight && dead == sm->stats.dead);
     queue_sizes_check(sm);
-    queue_keys_check(sm);
     queue_key_streams_check(sm);
     queue_fences_check(sm);
     wheel_check(&sm->wheel);

@@ -519,6 +519,22 @@ void streams_free_flushed(struct queue_sm *sm);                /* a bounded numb
 void queue_op_manage_stream(struct queue_sm *sm, struct reader *r);
 void queue_key_streams_check(const struct queue_sm *sm);
 
+/* Returns true if the topic directory owns the stream, and it counts as a key. */
+bool stream_is_directory_key(const struct topic *t);
+
+/* Reports the name in queue_out.keys if its key has changed, so that cached copies are invalidated. */
+void queue_keys_notify(struct queue_sm *sm, struct topic *t);
+
+/* Returns true if the stream is no key and may not become one, because a string has its name. */
+bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t);
+
+/* Updates the number of keys after the stream may have become a key or ceased to be one. */
+void queue_keys_count(struct queue_sm *sm, struct topic *t);
+
+/* Applies an OPEN that carries a new ID and name. Blocked readers look up the former name again, and a stream that
+ * still has the new name is dropped. */
+void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o);
+
 /* queue_small_streams.c */
 /* Stores the next message of a small stream. Returns false if it does not fit; the stream is then no longer small. */
 bool small_append(struct queue_sm *sm, struct partition *p, const struct queue_appended *m);

@@ -46,6 +46,65 @@ void queue_sm_execute(struct queue_sm *sm, enum queue_op_kind kind, uint64_t wal
     sm->replies = NULL;
 }
 
+/* --- Streams as the key table sees them */
+
+bool stream_is_directory_key(const struct topic *t)
+{
+    return t->is_named && stream_is_used(t);
+}
+
+void queue_keys_notify(struct queue_sm *sm, struct topic *t)
+{
+    bool changed = topic_is_keyed(t) ? !topic_is_flushed(sm, t) : stream_is_directory_key(t) != t->notified_is_key;
+    t->notified_is_key = sm->out != NULL ? stream_is_directory_key(t) : t->notified_is_key;
+    if (changed && sm->out != NULL && !sm->hides_keys) {
+        buf_put_bytes(&sm->out->keys, topic_name(t));
+    }
+}
+
+bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t)
+{
+    bool is_new =
+        topic_is_keyed(t) ? t->version == STREAM_UNATTACHED && !stream_is_used(t) : !stream_is_directory_key(t);
+    return t->config.stream && is_new && sm->opt.has_string != NULL &&
+           sm->opt.has_string(sm->opt.lock_arg, topic_name(t));
+}
+
+void queue_keys_count(struct queue_sm *sm, struct topic *t)
+{
+    bool now = stream_is_directory_key(t);
+    if (now != t->is_key) {
+        t->is_key = now;
+        sm->keys[database_of(topic_name(t))] += now ? 1 : UINT64_MAX;
+    }
+}
+
+void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o)
+{
+    snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        queue_emit_woken(sm, t->parts[i]);
+    }
+    struct stream_key other = {0};
+    queue_sm_key(sm, o->name, &other);
+    if (other.id != 0 && other.id != t->id) {
+        topic_drop_id(sm, other.id);
+    }
+    queue_fences_drop(sm, t->id);
+    queue_keys_unname(sm, t);
+    queue_names_leave(sm, t);
+    t->id = o->topic;
+    t->version = o->version;
+    topic_set_own_name(t, o->name);
+    queue_keys_name(sm, t);
+    queue_names_add(sm, t);
+}
+
+uint64_t queue_sm_directory_streams(const struct queue_sm *sm)
+{
+    return sm->n_directory_streams;
+}
+
 /* --- Accounting */
 
 uint64_t stream_counted_bytes(const struct topic *t)
@@ -67,8 +126,10 @@ void stream_add(struct queue_sm *sm, struct topic *t)
 {
     list_push_back(&sm->streams, &t->of_streams);
     sm->n_streams++;
-    sm->n_directory_streams += !topic_is_keyed(t);
-    queue_keys_name(sm, t);
+    if (!topic_is_keyed(t)) {
+        sm->n_directory_streams++;
+        queue_keys_name(sm, t);
+    }
 }
 
 void stream_remove(struct queue_sm *sm, struct topic *t)
@@ -81,7 +142,11 @@ void stream_remove(struct queue_sm *sm, struct topic *t)
             t->of_streams.prev != &sm->streams ? CONTAINER_OF(t->of_streams.prev, struct topic, of_streams) : NULL;
     }
     list_remove(&t->of_streams);
-    queue_keys_unname(sm, t);
+    if (t->is_named || t->is_key) {
+        queue_keys_unname(sm, t);
+    } else {
+        queue_keys_notify(sm, t);
+    }
 }
 
 bool stream_bytes_are_correct(const struct queue_sm *sm)
@@ -108,6 +173,12 @@ void queue_key_streams_check(const struct queue_sm *sm)
     }
     syn_assert(group_bytes == sm->group_bytes);
     syn_assert(stream_bytes_are_correct(sm) && all == sm->n_streams && keyed == queue_sm_stream_count(sm));
+    if (sm->n_directory_streams > 0) {
+        queue_keys_check(sm);
+    } else {
+        static const uint64_t no_keys[DATABASES];
+        syn_assert(sm->streams_by_name.count == 0 && memcmp(sm->keys, no_keys, sizeof no_keys) == 0);
+    }
 }
 
 /* --- Creating */

@@ -84,4 +84,7 @@ bool queue_sm_small_message(const struct queue_sm *sm, uint64_t id, uint64_t off
 uint64_t queue_sm_list_streams(struct queue_sm *sm, uint64_t cursor, uint32_t count, void (*fn)(void *arg, uint64_t id),
                                void *arg);
 
+/* Returns the number of streams that the topic directory still owns. */
+uint64_t queue_sm_directory_streams(const struct queue_sm *sm);
+
 #endif

@@ -6,7 +6,6 @@
  *
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
 #include "nodes/queue_node/machine/queue_internal.h"
-#include "nodes/legacy/replay/queue_keys.h"
 #include "utils/alloc.h"
 
 static struct mark *mark_at(const struct partition *p, size_t i)

@@ -8,7 +8,6 @@
  * both. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
-#include "nodes/legacy/replay/queue_keys.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 

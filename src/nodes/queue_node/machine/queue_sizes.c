@@ -5,7 +5,6 @@
  * These sizes are not replicated state, so they are not part of snapshots or digests. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
-#include "nodes/legacy/replay/queue_keys.h"
 #include "utils/array.h"
 #include "utils/heap.h"
 

@@ -3,7 +3,6 @@
  * Streams keep Redis' meaning: what is pending stays pending when its message is deleted or the group is moved. In a queue topic a message that is
  * deleted goes from every position that does not have it in flight, and a consumer's messages outlive the consumer (Q1). */
 #include "nodes/queue_node/machine/queue_snapshot.h"
-#include "nodes/legacy/replay/queue_keys.h"
 
 static uint64_t seek_target(const struct partition *p, enum seek_to to, uint64_t offset)
 {

@@ -4,7 +4,6 @@
  * Not responsible for names or placement: topics.h. `ordered` and `stream` of a topic never change: messages were kept for them. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
-#include "nodes/legacy/replay/queue_keys.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 

@@ -311,7 +311,9 @@ static void execute(struct topics *t, enum topic_op_kind kind, struct reader *r,
     case TOPIC_OP_TICK:
         if (t->cluster_version > CLUSTER_VERSION_FIRST) {
             members_expire(t, LIMIT_DUE_PER_ENTRY);
-            streams_expire(t, t->streams_frozen ? 0 : LIMIT_DUE_PER_ENTRY);
+            if (!t->streams_frozen) {
+                streams_expire(t, LIMIT_DUE_PER_ENTRY);
+            }
         }
         break;
     case TOPIC_OP_END: topic_op_end(t, r, reply); break;
@@ -480,5 +482,31 @@ void topics_adopt(struct topics *t, uint64_t id, slice_t name, const struct topi
     if (is_adoptable(id, name, config) && topic_named_in(t, name) == NULL && topic_find_any(t, id) == NULL) {
         topics_new_row(t, id, name, config);
         t->index = topic_root(id) > t->index ? topic_root(id) : t->index;
+    }
+}
+
+void topics_freeze_streams(struct topics *t, bool frozen)
+{
+    t->streams_frozen = frozen;
+}
+
+bool topics_streams_are_frozen(const struct topics *t)
+{
+    return t->streams_frozen;
+}
+
+bool topics_has_streams(const struct topics *t)
+{
+    return t->n_streams > 0;
+}
+
+void stream_ends_at(struct topics *t, struct topic *x, uint64_t end_ms, uint64_t unix_ms)
+{
+    x->end_ms = end_ms;
+    x->end_unix_ms = unix_ms;
+    if (end_ms != 0) {
+        wheel_set(&t->ends, &x->end, end_ms);
+    } else {
+        wheel_cancel(&t->ends, &x->end);
     }
 }

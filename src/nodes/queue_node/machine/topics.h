@@ -147,4 +147,9 @@ void topics_reset_digest(struct topics *t); /* from now on it covers only later 
 uint64_t topics_state_hash(const struct topics *t);
 void topics_check(const struct topics *t);
 
+/* Freezes the rows of streams, which belong to keys from now on: they no longer end, expire or get renamed here. */
+void topics_freeze_streams(struct topics *t, bool frozen);
+bool topics_streams_are_frozen(const struct topics *t);
+bool topics_has_streams(const struct topics *t);
+
 #endif

@@ -132,4 +132,7 @@ void member_row_leaves(struct topics *t, struct member_row *m);
 /* queue_node/machine/topics_snapshot_load.c */
 void topics_load_drop(struct topics *t);
 
+/* Sets when a stream expires. An `end_ms` of 0 means never. */
+void stream_ends_at(struct topics *t, struct topic *x, uint64_t end_ms, uint64_t unix_ms);
+
 #endif

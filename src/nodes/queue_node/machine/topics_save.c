@@ -1,7 +1,6 @@
 /* Encodes and decodes a topic's snapshot record, and hashes and checks the topic directory. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
-#include "nodes/legacy/replay/topics_keys.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
