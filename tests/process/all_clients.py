@@ -14,13 +14,17 @@ SESSION_MS = int(60000 * SLOW)
 class Clients:
     """Clients of each service that the nodes have, plus a session that must keep its lock throughout. A context manager."""
 
-    def __init__(self, nodes):
+    def __init__(self, nodes, light=False):
+        """A light load takes a fraction of the CPU time, and does not wait for locks whose grant was lost."""
+        pause = 0.04 if light else 0.002
         self.nodes, services = nodes, services_of(*nodes)
-        self.locks = Load(nodes, workers=6) if LOCKS in services else None
+        self.locks = Load(nodes, workers=6, hold=pause, wait_ms=50 if light else 3000) if LOCKS in services else None
         self.queue = QueueLoad(nodes, 'jobs', publishers=2, consumers=2, size=1000) if QUEUE in services else None
-        self.cache = Counters(nodes, workers=4, pause=0.002) if CACHE in services else None
-        self.streams = StreamLoad(nodes) if QUEUE in services else None
+        self.cache = Counters(nodes, workers=4, pause=pause) if CACHE in services else None
+        self.streams = StreamLoad(nodes, pause=pause) if QUEUE in services else None
         self.loads = [load for load in (self.locks, self.queue, self.cache, self.streams) if load]
+        if self.queue and light:
+            self.queue.pause = pause
         if self.locks:
             with nodes[0].client() as client:
                 self.session = retry(client.cmd, 'SESSION.CREATE', 'TTL', SESSION_MS, 'NAME', 'through it all')

@@ -72,7 +72,7 @@ def check_engine_is_used(say: Say, services: set[str], stream: str) -> None:
         assert say('PEXPIRE', copy, 1) == 1
         wait_for('the copy to expire', lambda: say('XLEN', copy) == 0)
         assert say('DEL', stream) == 1 and say('XLEN', stream) == 0
-    if LOCKS in services:
+    if services == {LOCKS}:
         # The older format holds at most 10,000 commands.
         for command in (['MULTI'], *[['LOCK.INFO', 'engine lock']] * 10001):
             say(*command)

@@ -80,6 +80,8 @@ def position_of(identity):
 class QueueLoad:
     """Publishers and consumers over the nodes; a context manager: leaving it stops and joins them."""
 
+    pause = 0  # the seconds that each client rests after a step
+
     def __init__(self, nodes, topic, publishers=4, consumers=3, partitions=8, size=100, ids=False, limit=None):
         self.nodes, self.topic, self.size, self.ids, self.limit = nodes, topic, size, ids, limit
         self.lock = threading.Lock()
@@ -121,6 +123,7 @@ class QueueLoad:
                     client = self.nodes[node % len(self.nodes)].client(timeout=8)
                 if not step(client, state):
                     return
+                stop.wait(self.pause)
             except RespError as error:
                 with self.lock:
                     self.refused[error.word] += 1

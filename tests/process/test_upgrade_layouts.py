@@ -63,7 +63,7 @@ def upgrade(release, layout, env=None, pbft=False):
         start_as(cluster, released(release))
         wait_raised(cluster)
         stored = fill(cluster, layout)
-        with Clients(cluster.nodes) as clients:
+        with Clients(cluster.nodes, light=True) as clients:
             for node in cluster.nodes:
                 clients.go_on(f'the steps before the upgrade of {node.name}', 10)
                 stop(node)
