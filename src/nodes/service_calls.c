@@ -7,6 +7,9 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
 #include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/engine/engine.h"
+#include "nodes/keyspace/engine_service.h"
+#include "nodes/keyspace/routing/route_command.h"
 #include "nodes/lock_manager/batcher.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/lock_service.h"
@@ -104,6 +107,23 @@ void services_set_cluster_config(struct call *c, const struct policy_choices *ch
 uint64_t services_memory_limit(const struct node *n)
 {
     return n->opt.cache_memory_bytes;
+}
+
+/* --- Clients */
+
+void services_input_ended(struct node *n, struct conn *c)
+{
+    blocked_clients_input_ended(n, c);
+}
+
+bool services_fit_transaction(struct call *c)
+{
+    return engine_fits_transaction(c, "ERR");
+}
+
+uint64_t services_call_wall_ms(const struct call *c)
+{
+    return c->script != NULL ? c->script->wall_ms : c->n->wall_ms;
 }
 
 /* --- Peers */

@@ -61,6 +61,17 @@ const char *services_why_no_key_events(const struct node *n);
  * the duties of a command handler. */
 void services_set_cluster_config(struct call *c, const struct policy_choices *changes, uint32_t key_events);
 
+/* --- Clients */
+
+/* Reports that a client has closed its sending side. */
+void services_input_ended(struct node *n, struct conn *c);
+
+/* Returns false, with an error in the call, if the command cannot be queued after MULTI in this cluster. */
+bool services_fit_transaction(struct call *c);
+
+/* Returns the Unix time that a command sees. In a script, that is the time of the log entry. */
+uint64_t services_call_wall_ms(const struct call *c);
+
 /* --- Peers */
 
 /* Handles a peer message of a kind that belongs to a service. Any other kind is a bug in the caller. */

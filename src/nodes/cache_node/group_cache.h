@@ -73,6 +73,12 @@ extern const struct view CACHE_VIEW; /* doors/cache_console.c, as the next */
 struct cache_step { enum mesi_state from, to; const char *bus, *why; }; /* as cacher_io.moved says it */
 void cache_trace_line(struct node *n, uint32_t group, slice_t key, const struct cache_step *s);
 
+/* Returns the group that stores a key. */
+static inline uint32_t cache_group(const struct node *n, slice_t key)
+{
+    return node_name_group(n, SERVICE_CACHE, key);
+}
+
 static inline struct cache_sm *cache_machine(const struct node_group *g) { return g->machine[SERVICE_CACHE]; }
 static inline struct group_cache *group_cache(const struct node_group *g) { return g->priv[SERVICE_CACHE]; }
 static inline struct node_cache *cache_here(const struct node *n) { return n->priv[SERVICE_CACHE]; }

@@ -4,7 +4,7 @@
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/doors/subscriptions.h"
 #include "nodes/doors/multi.h"
 
 #include "utils/limits.h"

@@ -6,7 +6,7 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/service_api.h"
-#include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/doors/subscriptions.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/service_calls.h"
 

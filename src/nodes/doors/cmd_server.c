@@ -2,7 +2,7 @@
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/keyspace/engine/engine.h"
+#include "nodes/service_calls.h"
 #include "utils/number.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 static void handle_time(struct call *c)
 {
     char s[24], us[24];
-    uint64_t wall_ms = c->script != NULL ? c->script->wall_ms : c->n->wall_ms;
+    uint64_t wall_ms = services_call_wall_ms(c);
     snprintf(s, sizeof s, "%llu", (unsigned long long)wall_ms / 1000);
     snprintf(us, sizeof us, "%llu", (unsigned long long)(wall_ms % 1000) * 1000);
     resp_array(c->reply, 2);

@@ -14,9 +14,9 @@
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/multi.h"
-#include "nodes/keyspace/blocking/blocking.h"
-#include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/doors/subscriptions.h"
 
+#include "nodes/service_calls.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 
@@ -101,7 +101,7 @@ struct doors *doors_new(struct node *n)
     d->turn_max = bound_of(n->opt.bounds, BOUND_TURN_BYTES);
     d->next_timer_ms = UINT64_MAX;
     d->sentinel = sentinel_new();
-    d->pubsub = pubsub_new(n);
+    d->subscriptions = subscriptions_new();
     commands_build(n, d);
     commands_choose(n, d);
     keep_for_services(d);
@@ -432,7 +432,7 @@ bool doors_input_ended(struct node *n, conn_id_t id)
         return false;
     }
     c->hung_up = true;
-    blocked_clients_input_ended(n, c);
+    services_input_ended(n, c);
     if (c->paused && c->seen_bytes > 0 && !c->closing) {
         c->input_ended = true;
         return true; /* The commands that have not begun may block. */
@@ -510,7 +510,7 @@ void doors_free(struct node *n)
     commands_fini(d);
     acl_log_free(d);
     free(d->sentinel);
-    pubsub_free(n);
+    subscriptions_free(d->subscriptions);
     logins_free(d);
     buf_fini(&d->scratch);
     buf_fini(&d->stored_names);

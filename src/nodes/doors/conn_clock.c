@@ -8,7 +8,6 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
 
@@ -153,7 +152,7 @@ void doors_timers(struct node *n)
 uint64_t doors_deadline(const struct node *n)
 {
     const struct doors *d = n->doors;
-    bool waits = !list_empty(&d->ready) || !list_empty(&d->parts) || pubsub_has_pending_work(n);
+    bool waits = !list_empty(&d->ready) || !list_empty(&d->parts);
     services_each(s) {
         waits = waits || ((*s)->api != NULL && (*s)->api->has_pending_work != NULL && (*s)->api->has_pending_work(n));
     }

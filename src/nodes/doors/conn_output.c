@@ -18,7 +18,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
-#include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/doors/subscriptions.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"

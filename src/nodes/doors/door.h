@@ -76,7 +76,7 @@ struct doors {
     struct failed_logins failed_logins[LOGIN_BUCKETS];
     uint64_t total_conns, total_commands;
     struct sentinel *sentinel; /* sentinel_failover.c */
-    struct pubsub *pubsub;     /* keyspace/pubsub/pubsub.h */
+    struct subscriptions *subscriptions; /* subscriptions.h */
     struct acl_log *acl_log;   /* NULL: nobody was refused */
     struct list logins;        /* passwords that wait for a slow hash (login.c) */
     bool hashing;              /* there is one under way */

@@ -17,7 +17,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
-#include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/doors/subscriptions.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"

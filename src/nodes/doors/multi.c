@@ -8,7 +8,7 @@
 #include "nodes/access/absent_commands.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/overload.h"
-#include "nodes/keyspace/routing/route_command.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -113,7 +113,7 @@ static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
         call_error(c, "ERR", "'%s' cannot be part of a transaction; %s", name,
                    reason != NULL ? reason : "send it without MULTI");
     } else {
-        return is_full(c, m, bytes) || !engine_fits_transaction(c, "ERR");
+        return is_full(c, m, bytes) || !services_fit_transaction(c);
     }
     return true;
 }

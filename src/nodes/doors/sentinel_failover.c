@@ -13,7 +13,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/http_door.h"
-#include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/doors/subscriptions.h"
 #include "utils/alloc.h"
 #include "utils/glob.h"
 

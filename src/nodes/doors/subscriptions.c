@@ -1,5 +1,5 @@
 /* Implements the table of subscriptions (subscriptions.h). Its memory counts against CLIENT_MEMORY. */
-#include "nodes/keyspace/pubsub/pubsub_state.h"
+#include "nodes/doors/subscriptions.h"
 
 #include "nodes/access/accounts.h"
 #include "nodes/doors/admission.h"
@@ -48,11 +48,12 @@ struct subscriber {
 
 static struct subscriptions *table_of(const struct node *n)
 {
-    return &pubsub_of(n)->subscriptions;
+    return n->doors->subscriptions;
 }
 
-void subscriptions_init(struct subscriptions *s)
+struct subscriptions *subscriptions_new(void)
 {
+    struct subscriptions *s = xcalloc(1, sizeof *s);
     for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
         map_init(&s->channels[kind]);
         list_init(&s->channel_lists[kind]);
@@ -60,15 +61,17 @@ void subscriptions_init(struct subscriptions *s)
     map_init(&s->by_pair);
     list_init(&s->subscribers);
     list_init(&s->waiting);
+    return s;
 }
 
-void subscriptions_fini(struct subscriptions *s)
+void subscriptions_free(struct subscriptions *s)
 {
     for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
         map_fini(&s->channels[kind]);
     }
     map_fini(&s->by_pair);
     buf_fini(&s->encoded);
+    free(s);
 }
 
 bool channel_is_reserved(enum subscription_kind kind, slice_t name)
@@ -259,11 +262,11 @@ void subscriptions_end(struct node *n, struct conn *c)
     c->subscriber = NULL;
 }
 
-bool subscriptions_wait(struct call *c)
+bool subscriptions_wait(struct call *c, uint64_t timeout_ms)
 {
     struct subscriber *s = subscriber_of(c->n, c->conn);
-    s->wait_until_ms = s->wait_until_ms != 0 ? s->wait_until_ms : c->n->now_ms + feed_timeout_ms(c->n);
-    if (c->n->now_ms >= busy_extended_ms(c->n, s->wait_until_ms, feed_timeout_ms(c->n))) {
+    s->wait_until_ms = s->wait_until_ms != 0 ? s->wait_until_ms : c->n->now_ms + timeout_ms;
+    if (c->n->now_ms >= busy_extended_ms(c->n, s->wait_until_ms, timeout_ms)) {
         return false;
     }
     list_remove(&s->waiting);

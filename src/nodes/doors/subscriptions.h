@@ -2,7 +2,18 @@
 #ifndef SYN_NODES_DOORS_SUBSCRIPTIONS_H
 #define SYN_NODES_DOORS_SUBSCRIPTIONS_H
 
-#include "nodes/keyspace/engine/message_backlog.h"
+#include "nodes/doors/door.h"
+
+/* The channel on which a RESP2 connection receives the invalidations of CLIENT TRACKING ... REDIRECT. */
+#define TRACK_CHANNEL "__redis__:invalidate"
+
+/* A published message. The feed (keyspace/pubsub/feed.h) brings them from the log. */
+struct message {
+    enum subscription_kind kind; /* SUBSCRIPTION_CHANNEL or SUBSCRIPTION_SHARD */
+    slice_t channel, payload;
+    /* A long message is recorded in fragments, each with a position of its own. This is set in all but the last. */
+    bool continues;
+};
 
 struct subscriptions {
     struct map channels[SUBSCRIPTION_KINDS];       /* the channels or patterns that have subscribers, by name */
@@ -18,8 +29,28 @@ struct subscriptions {
     struct buf encoded; /* the message that is being delivered */
 };
 
-void subscriptions_init(struct subscriptions *s);
-void subscriptions_fini(struct subscriptions *s);
+/* Create and free doors.subscriptions. The connections must have been freed before it is. */
+struct subscriptions *subscriptions_new(void);
+void subscriptions_free(struct subscriptions *s);
+
+/* Ends all subscriptions of a connection without notifying it. */
+void subscriptions_end(struct node *n, struct conn *c);
+
+/* Returns true if the connection has subscribed to this channel by name. */
+bool subscriptions_include(struct node *n, const struct conn *c, slice_t channel);
+
+/* Returns false if the connection's user may not use one of its channels or patterns. */
+bool subscriptions_are_allowed(const struct conn *c);
+
+/* Returns how many bytes of unread messages close the connection. */
+uint64_t subscriptions_output_limit(const struct conn *c);
+
+/* Sends a message to this node's subscribers only, without the log. */
+void subscriptions_publish_here(struct node *n, const char *channel, const char *payload);
+
+/* Append this node's lines to the sections "clients" and "stats" of INFO. */
+void subscriptions_info_clients(const struct node *n, struct buf *out);
+void subscriptions_info_stats(const struct node *n, struct buf *out);
 
 /* Returns true for a channel on which only the node itself publishes: TRACK_CHANNEL and those of Redis Sentinel. */
 bool channel_is_reserved(enum subscription_kind kind, slice_t name);
@@ -39,8 +70,8 @@ slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind);
 uint64_t subscriptions_bytes(const slice_t *names, uint32_t count);
 
 /* Pauses the call until the feed is ready or a while has passed, and then runs it again. Returns false instead if the
- * connection has waited for feed_timeout_ms() since subscriptions_add() was last called for it. */
-bool subscriptions_wait(struct call *c);
+ * connection has waited for `timeout_ms` since subscriptions_add() was last called for it. */
+bool subscriptions_wait(struct call *c, uint64_t timeout_ms);
 
 /* Resumes all calls that subscriptions_wait() has paused. */
 void subscriptions_resume_waiting(struct node *n);

@@ -13,6 +13,7 @@
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/message_backlog.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/routing/client_queue.h"
@@ -28,37 +29,6 @@
 static slice_t operation(slice_t payload)
 {
     return slice_of(payload.ptr + 1, payload.len - 1);
-}
-
-/* --- Finding commands */
-
-/* The length and four letters tell nearly all commands apart. A name has at least two letters. */
-static uint32_t name_slot(slice_t name)
-{
-    const uint8_t letters[] = {name.ptr[0], name.ptr[1], name.ptr[name.len / 2], name.ptr[name.len - 1]};
-    return (((le32_get(letters) | 0x20202020u) + (uint32_t)name.len * 0x1f3u) * 0x9e3779b1u >> 16) %
-           ENGINE_COMMAND_SLOTS;
-}
-
-/* The index is built on first use, because entries are replayed before the service is opened. */
-const struct command *engine_find_command(struct node *n, slice_t name)
-{
-    struct engine_node *e = engine_node(n);
-    const struct command *cmd;
-    for (uint32_t i = 0; !e->indexed && (cmd = command_at(i)) != NULL; i++) {
-        uint32_t at = name_slot(slice_str(cmd->name));
-        while (e->commands[at] != NULL) {
-            at = (at + 1) % ENGINE_COMMAND_SLOTS;
-        }
-        syn_assert(i < ENGINE_COMMAND_SLOTS / 2);
-        e->commands[at] = cmd->exec != NULL ? cmd : NULL;
-    }
-    e->indexed = true;
-    uint32_t at = name.len >= 2 ? name_slot(name) : 0;
-    while (e->commands[at] != NULL && !slice_ieq(name, e->commands[at]->name)) {
-        at = (at + 1) % ENGINE_COMMAND_SLOTS;
-    }
-    return e->commands[at];
 }
 
 /* --- Decoding */
@@ -523,7 +493,50 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
     buf_fini(&scratch);
 }
 
+/* --- The node */
+
+static void open_engine(struct node *n)
+{
+    struct engine_node *e = engine_node(n);
+    client_queues_open(n);
+    e->blocked = blocked_clients_new(n);
+    e->waiters = waiters_new();
+    e->receipts = receipts_new();
+    e->backlogs = message_backlogs_new(n);
+    e->pubsub = pubsub_new(n);
+}
+
+static void close_engine(struct node *n)
+{
+    struct engine_node *e = engine_node(n);
+    client_queues_close(n);
+    blocked_clients_free(e->blocked);
+    waiters_free(e->waiters);
+    receipts_free(e->receipts);
+    message_backlogs_free(n);
+    pubsub_free(n);
+}
+
+bool engine_flush(struct node *n)
+{
+    blocked_clients_turn(n);
+    waiters_turn(n);
+    receipts_turn(n);
+    return client_queues_flush(n);
+}
+
 /* --- Timers. The leases of handovers run on log time. */
+
+static uint64_t next_timer_ms(const struct node *n)
+{
+    uint64_t at_ms = client_queues_deadline(n);
+    if (at_ms == n->now_ms || waiters_have_work(n)) {
+        return n->now_ms;
+    }
+    uint64_t clients_ms = blocked_clients_deadline(n), receipts_ms = receipts_deadline(n);
+    at_ms = clients_ms < at_ms ? clients_ms : at_ms;
+    return receipts_ms < at_ms ? receipts_ms : at_ms;
+}
 
 static void cron(struct node *n, struct node_group *g)
 {
@@ -551,9 +564,9 @@ const struct service ENGINE_SERVICE = {
     .machine = &ENGINE_MACHINE,
     .node_bytes = sizeof(struct engine_node),
     .group_bytes = sizeof(struct engine_group),
-    .open = client_queues_open,
-    .close = client_queues_close,
-    .next_timer_ms = client_queues_deadline,
+    .open = open_engine,
+    .close = close_engine,
+    .next_timer_ms = next_timer_ms,
     .leader_changed = waiters_leader_changed,
     .cron = cron,
     .idle_limit_ms = idle_limit_ms,

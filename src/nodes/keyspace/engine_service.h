@@ -1,4 +1,4 @@
-/* What the node and the cache call in the command engine. */
+/* What the node calls in the command engine. */
 #ifndef SYN_NODES_KEYSPACE_ENGINE_SERVICE_H
 #define SYN_NODES_KEYSPACE_ENGINE_SERVICE_H
 
@@ -26,12 +26,7 @@ bool engine_batch_is_retryable(slice_t op);
  */
 bool engine_register_sessions(struct node *n, struct request *r);
 
-/* Sends the commands that clients have queued (client_queue.c). Returns true if it sent any. */
+/* Serves blocking pops, and sends the commands that clients have queued. Returns true if it sent any. */
 bool engine_flush(struct node *n);
-
-/* The callbacks of cache_sm_options for keys whose value is a handle (key_types.c). `group` is a struct node_group. */
-void key_types_release(void *group, uint8_t type, slice_t handle);
-void key_types_release_all(void *group);
-uint64_t key_types_bytes(void *group);
 
 #endif

@@ -6,7 +6,8 @@
 #include "nodes/lock_manager/batcher.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/lock_manager/doors/lock_door.h"
+#include "nodes/doors/door.h"
+#include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/machine/lock_batch.h"
 #include "nodes/lock_manager/orphaned_grant.h"
 #include "utils/alloc.h"

@@ -106,4 +106,5 @@ service_files += files(
   'queue_service.c',
   'queue_state_transfer.c',
   'queue_txn_ops.c',
+  'stream_entry_format.c',
 )

@@ -3,6 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/commands/command_tables.h"
+#include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/keyspace/routing/http_read.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
@@ -78,12 +79,19 @@ static void flush(struct node *n)
 
 static bool has_pending_work(const struct node *n)
 {
-    return cache_many_can_resume(n) || key_asks_wait(n) || cache_doors(n)->redirected_repeats.len > 0;
+    return pubsub_has_pending_work(n) || cache_many_can_resume(n) || key_asks_wait(n) ||
+           cache_doors(n)->redirected_repeats.len > 0;
 }
 
 static bool unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
 {
     return blocked_clients_unblock(n, c, slot, how) || right_unblock(n, c, slot, how);
+}
+
+static void stats(struct node *n, struct buf *b)
+{
+    cache_info_stats(n, b);
+    buf_printf(b, "unconfirmed_pops:%llu\r\n", (unsigned long long)receipts_open_handovers(n));
 }
 
 static const struct config_setting CONFIG[] = {{"maxmemory", offsetof(struct node_options, cache_memory_bytes)},
@@ -93,7 +101,7 @@ const struct service_api cache_api = {
     .commands = COMMANDS,
     .routes = ROUTES,
     .info = {"cache", cache_info},
-    .stats = cache_info_stats,
+    .stats = stats,
     .keyspace = cache_info_keyspace,
     .metrics = cache_metrics,
     .client_subcommands = tracking_subcommands,

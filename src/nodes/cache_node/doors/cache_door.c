@@ -47,11 +47,6 @@ void cache_doors_free(struct cache_doors *d)
     free(d->asks);
 }
 
-uint32_t cache_group(const struct node *n, slice_t key)
-{
-    return node_name_group(n, SERVICE_CACHE, key);
-}
-
 struct cache_place cache_place(const struct node *n, slice_t key)
 {
     return cacher_place(cache_here(n)->cacher, cache_group(n, key), key);

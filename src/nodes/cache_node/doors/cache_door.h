@@ -155,12 +155,12 @@ bool cache_get_hit(struct call *c);                        /* cmd_cache.c: answe
 void cache_each_key(struct call *c, enum cache_join_kind kind, const char *each); /* runs `each` for every key (JOIN_OK: with its value), and joins the replies */
 void cache_join_lcs(struct call *c);                       /* reads the two keys of LCS each by itself */
 /* Fetches this node's missing copies of the length-prefixed `keys`, which a tracking client is about to read at the
- * leader. Returns true if the command may begin. Otherwise it sets c->again. */
-bool track_await_copies(struct call *c, slice_t keys);
+ * leader. `has_unanswered` says that the client has earlier commands at a leader.
+ * Returns true if the command may begin. Otherwise it sets c->again. */
+bool track_await_copies(struct call *c, slice_t keys, bool has_unanswered);
 /* Tracks the keys of such a read, which saw entry `index`. Those without a valid copy are invalidated at once. */
 void track_copied_keys(struct node *n, struct conn *c, slice_t keys, uint64_t index);
 void track_keys_read(struct node *n, struct conn *c, slice_t keys, uint64_t index); /* track_txn.c: unit_result.keys_read, as of that entry */
-uint32_t cache_group(const struct node *n, slice_t key);
 struct cache_place cache_place(const struct node *n, slice_t key);
 struct cache_place call_place(const struct call *c);        /* of argv[1] */
 bool cache_key_ok(struct call *c, slice_t key);
@@ -173,10 +173,6 @@ void cache_fetch(struct node *n, const char *command, slice_t key); /* runs a re
 conn_id_t cache_asker(struct cache_doors *d, uint64_t cookie); /* whose command it is; 0: nobody's any more */
 struct cache_ask *cache_ask_find(struct cache_doors *d, uint64_t cookie); /* NULL: it is answered */
 void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op); /* a deferred read */
-/* Records that the command goes to the leader, so that the connection's later commands on its key follow it there. */
-void cache_ask_redirected(struct node *n, const struct cache_ask *a);
-/* Returns true if a read that is split into parts, one for each of the `n` keys, may begin. Otherwise it sets c->again. */
-bool cache_may_read_parts(struct call *c, const slice_t *keys, uint32_t n);
 void cache_ask_set_work(struct node *n, struct cache_ask *a, uint32_t work); /* changes its share of pending work */
 void cache_ask_forget(struct node *n, uint64_t cookie);              /* nobody waits for it any more */
 void cache_reply_to(struct node *n, conn_id_t id, uint64_t slot, slice_t reply); /* if it is still there */

@@ -1,6 +1,5 @@
 /* Reports the cache's statistics in INFO and /metrics. */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/state_machine/counts.h"
 #include "nodes/legacy/handlers/other_types.h"
 #include "utils/database.h"
@@ -114,7 +113,6 @@ void cache_info_stats(struct node *n, struct buf *b)
                (unsigned long long)k.memory.expired, (unsigned long long)cache_here(n)->eviction.evicted,
                (unsigned long long)s.hits, (unsigned long long)s.misses,
                (unsigned long long)cache_doors(n)->tracked.count);
-    buf_printf(b, "unconfirmed_pops:%llu\r\n", (unsigned long long)receipts_open_handovers(n));
 }
 
 /* Says so if some groups with keys have no replica here, because a missing line would otherwise mean zero keys. */

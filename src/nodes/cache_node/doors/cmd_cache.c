@@ -2,6 +2,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/routing/deferred_reads.h"
 #include "utils/limits.h"
 
 bool cache_get_hit(struct call *c)

@@ -5,7 +5,6 @@
  * transaction or a script the node fetches it afterwards, and pushes an invalidation if it is newer than what the
  * client saw. */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/routing/client_queue.h"
 
 /* Returns true if a cached copy in this state has no local changes, so that it equals the replicated value of the same
  * version. */
@@ -60,7 +59,7 @@ void track_copied_keys(struct node *n, struct conn *c, slice_t keys, uint64_t in
 }
 
 /* The copies are fetched only once for each command, because a key that is written continuously may never have one. */
-bool track_await_copies(struct call *c, slice_t keys)
+bool track_await_copies(struct call *c, slice_t keys, bool has_unanswered)
 {
     struct cache_conn *k = cache_conn(c->conn);
     uint64_t command = c->conn->non_client_commands + 1, version;
@@ -70,7 +69,7 @@ bool track_await_copies(struct call *c, slice_t keys)
             continue;
         }
         /* An earlier write of the same client would invalidate the new copy. */
-        if (client_queue_is_busy(c->conn) && !call_alone(c)) {
+        if (has_unanswered && !call_alone(c)) {
             return false;
         }
         k->awaited_copies++;

@@ -4,6 +4,7 @@
 
 #include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/lists/list_pops.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_pops.h"
 #include "nodes/keyspace/engine/execution.h"

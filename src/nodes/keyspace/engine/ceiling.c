@@ -6,8 +6,9 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
-#include "nodes/keyspace/eviction/eviction_internal.h"
-#include "nodes/keyspace/routing/client_queue.h"
+#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/keyspace/engine/internal_command.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/legacy/legacy.h"
 
 #include <stdlib.h>
@@ -55,7 +56,7 @@ void ceiling_update(struct node *n)
             le32_put(vote + sizeof(uint32_t), own_setting(n).memory_bytes);
             struct request *r = request_new(n, g->id, REQUEST_WRITE, false, vote_done);
             state_of(g)->is_voting = true;
-            eviction_request_fill(n, r, EVICTION_VOTE_CEILING, slice_of(vote, sizeof vote), SLICE_NONE);
+            internal_command_fill(n, r, CEILING_VOTE_NAME, slice_of(vote, sizeof vote), SLICE_NONE);
             request_submit(n, r);
         }
     }

@@ -34,6 +34,9 @@ bool ceiling_vote_is_due(const struct node *n, const struct node_group *g);
 /* Submits the votes that are due. */
 void ceiling_update(struct node *n);
 
+/* A vote is an internal command of this name (internal_command.h). */
+#define CEILING_VOTE_NAME "CEILING.VOTE"
+
 /* The `exec` function of a vote. Its argument is u32 milliseconds of work and u32 bytes of memory. */
 void ceiling_vote_command(struct command_context *c);
 

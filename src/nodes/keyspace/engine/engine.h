@@ -9,7 +9,6 @@
 #include "communication/resp.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/doors/command.h"
-#include "nodes/keyspace/commands/command_tables.h"
 #include "utils/limits.h"
 #include "utils/version_limits.h"
 
@@ -43,9 +42,6 @@ struct command_context {
 
 /* Returns the limits of the cluster version under which the command runs. */
 const struct version_limits *command_limits(const struct command_context *c);
-
-/* The row's handler for a command that the engine runs. It routes the command by its names (route_command.c). */
-void engine_handle(struct call *c);
 
 /* The usual flags of a row that reads or writes keys, and the names of a command whose only key comes first. */
 #define KEY_READ (CMD_READ | CMD_TXN_OK | CMD_METRIC(CACHE_READ))

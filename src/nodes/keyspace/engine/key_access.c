@@ -1,8 +1,8 @@
 /* Opens and modifies keys for command functions, either in a group's store or in one cached copy. It also keeps the
  * undo log, with which cluster version 8 takes back a transaction or an MSET that runs into a limit. */
+#include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/execution.h"
 
-#include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/key_events.h"
 #include "nodes/keyspace/engine/memory_admission.h"

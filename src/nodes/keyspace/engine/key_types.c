@@ -1,7 +1,7 @@
 /* Lists the types of keys, and passes the store's notifications about handles on to them. */
 #include "nodes/keyspace/engine/collection.h"
+#include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/engine/stream_key.h"
-#include "nodes/keyspace/engine_service.h"
 
 static const struct key_type_info ABSENT = {.name = "none"}, STRING = {.name = "string"};
 static const struct key_type_info *const TYPES[KEY_LIST] = {&ABSENT, &STRING, &STREAM_TYPE};

@@ -1,6 +1,7 @@
 /* Implements the backlogs of published messages (message_backlog.h). */
-#include "nodes/keyspace/pubsub/pubsub_state.h"
+#include "nodes/keyspace/engine/message_backlog.h"
 
+#include "nodes/keyspace/engine/engine_state.h"
 #include "utils/array.h"
 #include "utils/mutant.h"
 
@@ -38,7 +39,20 @@ bool message_next(struct reader *r, struct message *m)
 
 static struct message_backlog *backlog_of(const struct node *n, uint32_t group)
 {
-    return &pubsub_of(n)->backlogs[group];
+    return &engine_node(n)->backlogs->of_group[group];
+}
+
+struct message_backlogs *message_backlogs_new(const struct node *n)
+{
+    return xcalloc(1, sizeof(struct message_backlogs) + n->opt.groups * sizeof(struct message_backlog));
+}
+
+void message_backlogs_free(struct node *n)
+{
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        message_backlog_reset(n, i);
+    }
+    free(engine_node(n)->backlogs);
 }
 
 static uint64_t cost_of(const struct recorded_message *m)
@@ -51,7 +65,7 @@ static void count_message(struct node *n, struct message_backlog *b, const struc
 {
     for (int account = BACKLOG_ALL; account <= (m->is_lag ? BACKLOG_LAG : BACKLOG_ALL); account++) {
         b->bytes[account] += (uint64_t)change * cost_of(m);
-        pubsub_of(n)->backlog_bytes[account] += (uint64_t)change * cost_of(m);
+        engine_node(n)->backlogs->bytes[account] += (uint64_t)change * cost_of(m);
     }
 }
 
@@ -96,11 +110,11 @@ void message_backlog_reset(struct node *n, uint32_t group)
 /* Frees an eighth of the limit at a time, so that the largest backlog is not searched for after every message. */
 static void enforce_limit(struct node *n, enum backlog_account account, uint64_t factor)
 {
-    struct pubsub *p = pubsub_of(n);
-    while (bound_reached(n->opt.bounds, BOUND_BACKLOG_BYTES, p->backlog_bytes[account] / factor)) {
-        struct message_backlog *largest = p->backlogs;
+    struct message_backlogs *all = engine_node(n)->backlogs;
+    while (bound_reached(n->opt.bounds, BOUND_BACKLOG_BYTES, all->bytes[account] / factor)) {
+        struct message_backlog *largest = all->of_group;
         for (uint32_t i = 1; i < n->opt.groups; i++) {
-            largest = p->backlogs[i].bytes[account] > largest->bytes[account] ? &p->backlogs[i] : largest;
+            largest = all->of_group[i].bytes[account] > largest->bytes[account] ? &all->of_group[i] : largest;
         }
         const uint64_t *bytes = &largest->bytes[account];
         for (uint64_t target = *bytes - *bytes / 8 - 1; *bytes > target;) {
@@ -131,7 +145,7 @@ static void record(struct node *n, struct message_backlog *b, uint64_t index, co
 
 void message_backlog_add(struct node *n, const struct node_group *g, const struct message *m, bool undoable)
 {
-    struct message_backlog *b = n->doors != NULL ? backlog_of(n, g->id) : NULL;
+    struct message_backlog *b = engine_node(n)->backlogs != NULL ? backlog_of(n, g->id) : NULL;
     if (b == NULL || !b->open) {
         return;
     }
@@ -148,7 +162,7 @@ void message_backlog_add(struct node *n, const struct node_group *g, const struc
 
 void message_backlog_end_unit(struct node *n, const struct node_group *g, bool undone)
 {
-    struct message_backlog *b = n->doors != NULL ? backlog_of(n, g->id) : NULL;
+    struct message_backlog *b = engine_node(n)->backlogs != NULL ? backlog_of(n, g->id) : NULL;
     if (b == NULL) {
         return;
     }

@@ -4,14 +4,7 @@
 #ifndef SYN_NODES_KEYSPACE_ENGINE_MESSAGE_BACKLOG_H
 #define SYN_NODES_KEYSPACE_ENGINE_MESSAGE_BACKLOG_H
 
-#include "nodes/doors/door.h"
-
-struct message {
-    enum subscription_kind kind; /* SUBSCRIPTION_CHANNEL or SUBSCRIPTION_SHARD */
-    slice_t channel, payload;
-    /* A long message is recorded in fragments, each with a position of its own. This is set in all but the last. */
-    bool continues;
-};
+#include "nodes/doors/subscriptions.h"
 
 /* Reads the next message of those that message_backlog_read() has appended. Returns false after the last one, and also
  * clears r->ok if the message is malformed. */
@@ -49,6 +42,16 @@ struct message_backlog {
     uint64_t entry_bytes; /* what the entry of `last` has recorded */
     uint64_t lagged_ms;   /* when a read last had to leave messages for the next one, or 0 */
 };
+
+/* The backlogs of all groups of a node. */
+struct message_backlogs {
+    uint64_t bytes[BACKLOG_ACCOUNTS]; /* the size of all of them */
+    struct message_backlog of_group[];
+};
+
+/* Create and free engine_node.backlogs. */
+struct message_backlogs *message_backlogs_new(const struct node *n);
+void message_backlogs_free(struct node *n);
 
 /* Starts recording after the replica's last applied entry, unless the backlog is open already. */
 void message_backlog_open(struct node *n, const struct node_group *g);

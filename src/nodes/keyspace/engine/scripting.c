@@ -7,7 +7,7 @@
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
-#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/memory_admission.h"

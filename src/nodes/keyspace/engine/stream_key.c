@@ -4,9 +4,9 @@
 #include "nodes/base_node/replica/settled_index.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/machine/memory_policy.h"
-#include "nodes/keyspace/commands/streams/stream_state.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/stream_records.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "utils/database.h"
@@ -173,6 +173,15 @@ bool stream_charge_stored(struct command_context *c, uint64_t bytes, uint64_t ch
 }
 
 /* --- Reading messages */
+
+uint64_t stream_next_entry(const struct partition *p, uint64_t offset)
+{
+    offset = part_skip_gap(p, offset);
+    for (size_t run; p->erased.len > 0 && (run = offset_set_run(&p->erased, offset, false)) > 0;) {
+        offset = part_skip_gap(p, offset + run);
+    }
+    return offset;
+}
 
 bool stream_is_small(const struct stream *s)
 {

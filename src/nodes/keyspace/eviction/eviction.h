@@ -85,7 +85,8 @@ void eviction_relieve(struct node *n, struct node_group *g, struct memory_view v
 /* Returns the time at which eviction needs a turn, or UINT64_MAX. */
 uint64_t eviction_deadline(const struct node *n);
 
-/* Returns the row of a command that only nodes send, or NULL if the version has none of this name (requests.c). */
+/* Returns the row of a command that only nodes send, or NULL if the version has none of this name
+ * (eviction_commands.c). */
 const struct command *eviction_command(slice_t name, uint32_t cluster_version);
 
 #endif

@@ -18,7 +18,7 @@ static inline enum eviction_policy replica_policy(const struct node_group *g, sl
     return policy_table_lookup(&engine_machine(g)->policies, MUTANT("EVICTION_DATABASE") ? 1 : database_of(key));
 }
 
-/* --- The commands that nodes send to a group (requests.c). Each has one binary argument. */
+/* --- The commands that nodes send to a group (eviction_commands.c). Each has one binary argument. */
 
 enum eviction_request {
     /* The argument is a struct policy_choices for the setting and one for CONFIG SET, with POLICY_UNCHANGED wherever

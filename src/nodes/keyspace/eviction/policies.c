@@ -15,66 +15,6 @@
 
 enum { ANNOUNCE_INTERVAL_MS = 1000 };
 
-/* --- The table */
-
-enum eviction_policy policy_table_lookup(const struct policy_table *t, uint32_t database)
-{
-    const uint8_t choices[] = {t->overrides.of[database], t->configured.of[database],
-                               t->overrides.of[POLICY_OF_CLUSTER], t->configured.of[POLICY_OF_CLUSTER]};
-    for (size_t i = 0; i < sizeof choices; i++) {
-        if (choices[i] != POLICY_DEFAULT) {
-            return choices[i];
-        }
-    }
-    return POLICY_NOEVICTION;
-}
-
-void policy_table_encode(const struct policy_table *t, struct buf *out)
-{
-    buf_put_u64(out, t->version);
-    buf_append(out, t->configured.of, sizeof t->configured.of);
-    buf_append(out, t->overrides.of, sizeof t->overrides.of);
-    buf_put_u32(out, t->key_events);
-}
-
-/* Reads one set of choices over `choices`. Returns false if a value is no policy. */
-static bool read_choices(struct reader *r, struct policy_choices *choices)
-{
-    for (size_t i = 0; i < sizeof choices->of; i++) {
-        uint8_t policy = reader_u8(r);
-        choices->of[i] = policy != POLICY_UNCHANGED ? policy : choices->of[i];
-        if (choices->of[i] >= POLICY_COUNT) {
-            return false;
-        }
-    }
-    return r->ok;
-}
-
-/* Reads the choices of the setting and of CONFIG SET over those in the table. Returns false if they are malformed. */
-static bool read_changes(struct reader *r, struct policy_table *t)
-{
-    bool valid = read_choices(r, &t->configured) && read_choices(r, &t->overrides);
-    uint32_t key_events = reader_u32(r);
-    t->key_events = key_events & EVENTS_CHOSEN ? key_events : t->key_events;
-    return valid && reader_done(r);
-}
-
-bool policy_table_decode(slice_t bytes, struct policy_table *t)
-{
-    struct reader r = reader_of(bytes);
-    struct policy_table decoded = {.version = reader_u64(&r)};
-    bool valid = read_changes(&r, &decoded);
-    *t = valid ? decoded : *t;
-    return valid;
-}
-
-uint64_t policy_table_hash(const struct policy_table *t)
-{
-    uint64_t hash =
-        hash_bytes(hash_u64(t->version) ^ t->key_events, slice_of(t->configured.of, sizeof t->configured.of));
-    return t->version != 0 ? hash_bytes(hash, slice_of(t->overrides.of, sizeof t->overrides.of)) : 0;
-}
-
 static bool same_choices(const struct policy_choices *a, const struct policy_choices *b)
 {
     return memcmp(a->of, b->of, sizeof a->of) == 0;
@@ -145,7 +85,7 @@ void change_policies_command(struct command_context *c)
     struct policy_table *table = &engine_machine(c->run->g)->policies, changed = *table;
     struct reader r = reader_of(c->argv[1]);
     struct buf encoded = {0};
-    if (!decides_policies(c->run->n, c->run->g) || !read_changes(&r, &changed)) {
+    if (!decides_policies(c->run->n, c->run->g) || !policy_table_read_changes(&r, &changed)) {
         command_syntax_error(c);
         return;
     }

@@ -4,7 +4,6 @@
 #ifndef SYN_NODES_KEYSPACE_MACHINE_ENGINE_MACHINE_H
 #define SYN_NODES_KEYSPACE_MACHINE_ENGINE_MACHINE_H
 
-#include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/machine/ceiling_state.h"
 #include "nodes/keyspace/machine/handover_table.h"
 #include "nodes/keyspace/machine/policy_table.h"

@@ -29,6 +29,9 @@ void policy_table_encode(const struct policy_table *t, struct buf *out);
 /* Returns false, and leaves *t unchanged, if the bytes are malformed. */
 bool policy_table_decode(slice_t bytes, struct policy_table *t);
 
+/* Reads the choices of the setting and of CONFIG SET over those in the table. Returns false if they are malformed. */
+bool policy_table_read_changes(struct reader *r, struct policy_table *t);
+
 /* Returns a hash of the table, which is 0 while its version is 0. */
 uint64_t policy_table_hash(const struct policy_table *t);
 

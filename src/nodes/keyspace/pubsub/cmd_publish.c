@@ -3,6 +3,7 @@
  * A publication is a write in the log of its database's group, or of its transaction's or script's group. Replicas do
  * not know the subscribers, so its replicated reply is 0. That is what a script sees. For a client, its node replaces
  * the reply with the result of a census. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/base_node/peers/peer_table.h"

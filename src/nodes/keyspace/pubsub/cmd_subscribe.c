@@ -92,7 +92,7 @@ static bool await_feed(struct call *c)
     if (feed_is_ready(n)) {
         return true;
     }
-    if (!subscriptions_wait(c)) {
+    if (!subscriptions_wait(c, feed_timeout_ms(n))) {
         /* Libraries subscribe again after they have reconnected, but few do after an error. */
         route_no_leader(n, c->reply);
         conn_close(n, c->conn);

@@ -55,7 +55,7 @@ uint64_t feed_timeout_ms(const struct node *n)
 /* Returns true if this node's backlog is the one from which feeds read. */
 static bool is_source(const struct node *n, const struct node_group *g)
 {
-    return g->hosted && pubsub_of(n)->backlogs[g->id].open &&
+    return g->hosted && engine_node(n)->backlogs->of_group[g->id].open &&
            (consensus_is_bft(n->opt.protocol) || (g->leads && g->ready));
 }
 
@@ -239,7 +239,7 @@ bool feed_is_ready(struct node *n)
 void feed_cron(struct node *n)
 {
     struct feed *f = feed_of(n);
-    bool has_subscribers = pubsub_of(n)->subscriptions.n_fed > 0;
+    bool has_subscribers = n->doors->subscriptions->n_fed > 0;
     if (!f->running) {
         if (has_subscribers && n->doors->use_engine) {
             subscriptions_close_fed(n, UPGRADED_TEXT);

@@ -8,8 +8,6 @@
 struct pubsub *pubsub_new(const struct node *n)
 {
     struct pubsub *p = xcalloc(1, sizeof *p);
-    p->backlogs = xcalloc(n->opt.groups, sizeof *p->backlogs);
-    subscriptions_init(&p->subscriptions);
     feed_init(&p->feed, n->opt.groups);
     censuses_init(&p->censuses);
     return p;
@@ -18,22 +16,17 @@ struct pubsub *pubsub_new(const struct node *n)
 void pubsub_free(struct node *n)
 {
     struct pubsub *p = pubsub_of(n);
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
-        message_backlog_reset(n, i);
-    }
-    subscriptions_fini(&p->subscriptions);
     feed_fini(&p->feed, n->opt.groups);
     map_fini(&p->censuses.by_id);
     buf_fini(&p->censuses.own_query);
     buf_fini(&p->outgoing);
-    free(p->backlogs);
     free(p);
 }
 
 void pubsub_turn(struct node *n)
 {
     feed_turn(n);
-    if (!list_empty(&pubsub_of(n)->subscriptions.waiting) && feed_is_ready(n)) {
+    if (!list_empty(&n->doors->subscriptions->waiting) && feed_is_ready(n)) {
         subscriptions_resume_waiting(n);
     }
 }
@@ -53,14 +46,14 @@ void pubsub_cron(struct node *n)
 
 void pubsub_entries_applied(struct node *n, struct node_group *g)
 {
-    if (n->doors != NULL) {
+    if (engine_node(n)->backlogs != NULL) {
         message_backlog_open(n, g);
     }
 }
 
 void pubsub_replica_reset(struct node *n, struct node_group *g)
 {
-    if (n->doors != NULL) {
+    if (engine_node(n)->backlogs != NULL) {
         message_backlog_reset(n, g->id);
     }
 }

@@ -3,15 +3,13 @@
 #define SYN_NODES_KEYSPACE_PUBSUB_PUBSUB_STATE_H
 
 #include "nodes/doors/subscriptions.h"
+#include "nodes/keyspace/engine/engine_state.h"
 #include "nodes/keyspace/engine/message_backlog.h"
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/feed.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 
 struct pubsub {
-    struct subscriptions subscriptions;
-    struct message_backlog *backlogs;         /* one for each group */
-    uint64_t backlog_bytes[BACKLOG_ACCOUNTS]; /* the size of all of them */
     struct feed feed;
     struct censuses censuses;
     struct buf outgoing; /* the message to a peer that is being built */
@@ -19,7 +17,7 @@ struct pubsub {
 
 static inline struct pubsub *pubsub_of(const struct node *n)
 {
-    return n->doors->pubsub;
+    return engine_node(n)->pubsub;
 }
 
 /* The first byte of a PEER_PUBSUB payload (docs/internals/pubsub.md, "Formats"). */

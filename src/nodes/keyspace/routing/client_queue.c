@@ -4,7 +4,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
-#include "nodes/keyspace/blocking/blocking.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"
 
@@ -344,13 +343,10 @@ static void submit_batch(struct node *n, struct open_batch *b)
     request_submit(n, r);
 }
 
-bool engine_flush(struct node *n)
+bool client_queues_flush(struct node *n)
 {
     struct engine_node *e = engine_node(n);
     struct list all;
-    blocked_clients_turn(n);
-    waiters_turn(n);
-    receipts_turn(n);
     e->offered = true;
     if (list_empty(&e->ready) || !pacer_try_flush(&e->pacer, n->opt.bounds, n->now_ms)) {
         return false;
@@ -386,9 +382,6 @@ void client_queues_open(struct node *n)
     list_init(&e->ready);
     list_init(&e->batches);
     list_init(&e->spare_units);
-    e->blocked = blocked_clients_new(n);
-    e->waiters = waiters_new();
-    e->receipts = receipts_new();
 }
 
 static void free_units(struct list *units)
@@ -420,9 +413,6 @@ void client_queues_close(struct node *n)
     }
     free_units(&e->spare_units);
     long_replies_expire(n, true);
-    blocked_clients_free(e->blocked);
-    waiters_free(e->waiters);
-    receipts_free(e->receipts);
     buf_fini(&e->keys);
     buf_fini(&e->steps);
     buf_fini(&e->line_op);
@@ -432,11 +422,8 @@ void client_queues_close(struct node *n)
 uint64_t client_queues_deadline(const struct node *n)
 {
     const struct engine_node *e = engine_node(n);
-    if (waiters_have_work(n) || (!list_empty(&e->ready) && !e->offered)) {
+    if (!list_empty(&e->ready) && !e->offered) {
         return n->now_ms;
     }
-    uint64_t at_ms = list_empty(&e->ready) ? UINT64_MAX : pacer_deadline_ms(&e->pacer);
-    uint64_t clients_ms = blocked_clients_deadline(n), receipts_ms = receipts_deadline(n);
-    at_ms = clients_ms < at_ms ? clients_ms : at_ms;
-    return receipts_ms < at_ms ? receipts_ms : at_ms;
+    return list_empty(&e->ready) ? UINT64_MAX : pacer_deadline_ms(&e->pacer);
 }

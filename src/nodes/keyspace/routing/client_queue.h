@@ -4,79 +4,14 @@
 #ifndef SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_H
 #define SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_H
 
-#include "nodes/base_node/routing/write_pacer.h"
-#include "nodes/legacy/handlers/long_reply.h"
-#include "nodes/keyspace/engine_service.h"
-#include "nodes/node_state.h"
+#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/keyspace/engine/unit.h"
 
 struct client_queue;
 struct command;
 struct conn;
-struct open_batch;
 struct pending_unit;
 struct transaction;
-
-/* The reads of a batch need no log entry. Scripts that wait for their group's budget must not delay other clients.
- * CLASS_FREES is for the units that free space, after the leader has refused them together with other writes. */
-enum batch_class { CLASS_READS, CLASS_WRITES, CLASS_FREES, CLASS_AWAITS_BUDGET, BATCH_CLASSES };
-
-/* The large units that this node is sending to a group (unit_upload.c). A zeroed struct has none. */
-struct unit_upload {
-    struct open_batch *first, *last; /* The first is being sent, and the others wait. */
-    uint64_t number;                 /* see struct upload_part */
-    uint64_t sent;                   /* the offset of the next part */
-    uint64_t rewind_to;              /* where to continue because the group ignored a part, or UINT64_MAX */
-    uint32_t in_flight;              /* the unanswered requests */
-    bool advancing;
-    struct buf error; /* why a part has failed */
-};
-
-/* The engine's private memory for each group. */
-struct engine_group {
-    struct open_batch *filling[BATCH_CLASSES]; /* the batches that engine_flush() is filling */
-    bool is_voting;                            /* a vote on the ceiling is in flight (ceiling.h) */
-    uint64_t ceiling_log_ms;                   /* when a command that reaches the ceiling may next be logged */
-    struct unit_upload upload;
-    /* With write-back, the u64 index, u64 term and declared keys (as `bytes`) of each BATCH_UPLOADED that this leader
-     * has proposed and not applied. It must release those keys even if the upload is gone by then. */
-    struct buf proposed_uploads;
-};
-
-static inline struct engine_group *engine_group(const struct node *n, uint32_t group)
-{
-    return n->groups[group].priv[SERVICE_ENGINE];
-}
-
-/* Hashes of the pairs of a group and a script whose text the node has recently sent there. */
-struct sent_scripts {
-    uint64_t hashes[1024];
-};
-
-/* The engine's private memory for the node. */
-enum { ENGINE_COMMAND_SLOTS = 2048 };
-struct engine_node {
-    const struct command *commands[ENGINE_COMMAND_SLOTS]; /* see engine_find_command() */
-    bool indexed;
-    struct list queues;       /* all client queues */
-    struct list ready;        /* those that have units to send and nothing in flight */
-    struct list batches;      /* the requests in flight */
-    struct write_pacer pacer; /* decides when the ready queues are sent */
-    bool offered;             /* engine_flush() has run since the last queue became ready */
-    struct list spare_units;  /* allocations that pending_unit_new() reuses */
-    uint32_t n_spare_units;
-    struct sent_scripts sent_scripts;
-    struct long_replies long_replies;
-    /* The state of blocking pops (blocking.h). The pointers are NULL until the service is opened. */
-    struct blocked_clients *blocked;
-    struct waiters *waiters;
-    struct receipts *receipts;
-    struct buf keys, steps, line_op, scratch; /* reused while a command is encoded */
-};
-
-static inline struct engine_node *engine_node(const struct node *n)
-{
-    return n->priv[SERVICE_ENGINE];
-}
 
 /* With KEYSPACE=sharded, consecutive units of the same kind, other than ORDER_STRICT, may go to different groups at
  * the same time. Any other unit waits for those before it, unless all of them go to its own group. */
@@ -131,9 +66,14 @@ bool client_queue_is_busy(const struct conn *c);
 /* Detaches a connection that has closed from its queue. */
 void client_queue_leave(struct conn *c);
 
-/* The hooks of struct service. */
+/* Sends the queued units, if the pacer allows it. Returns true if it sent any. */
+bool client_queues_flush(struct node *n);
+
+/* Returns the time at which client_queues_flush() must next be called, or UINT64_MAX. */
+uint64_t client_queues_deadline(const struct node *n);
+
+/* Initialize and free the queues of a node. */
 void client_queues_open(struct node *n);
 void client_queues_close(struct node *n);
-uint64_t client_queues_deadline(const struct node *n);
 
 #endif

@@ -4,8 +4,9 @@
  * The commands that wait for a copy run in order. One that is deferred, or redirected to the leader, sees the key at a
  * later moment. The connection's commands that wait behind it must therefore take the same path, or they could see an
  * older value. Commands that have not begun yet are held back by conn_has_room() and by the client's queue. */
-#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/routing/deferred_reads.h"
 
+#include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "utils/alloc.h"

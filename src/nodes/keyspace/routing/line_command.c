@@ -5,6 +5,7 @@
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/routing/deferred_reads.h"
 #include "nodes/keyspace/routing/route_command.h"
 
 #include <string.h>

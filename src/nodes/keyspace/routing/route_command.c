@@ -306,7 +306,7 @@ bool route_tracked_copies_are_here(struct call *c, const struct engine_call *e)
     }
     struct buf keys = {0};
     route_find_keys(c->n, e, &keys);
-    bool here = track_await_copies(c, buf_slice(&keys));
+    bool here = track_await_copies(c, buf_slice(&keys), client_queue_is_busy(c->conn));
     buf_fini(&keys);
     return here;
 }

@@ -1,11 +1,12 @@
 /* Routes a client's command into the engine: to the transaction that EXEC is preparing, to this node's cached copy of
- * its key, or through the client's queue to the leader. Most rows simply name engine_handle() (engine.h). This header
+ * its key, or through the client's queue to the leader. Most rows simply name engine_handle() (handlers.h). This header
  * is for the few handlers that have to decide something first. */
 #ifndef SYN_NODES_KEYSPACE_ROUTING_ROUTE_COMMAND_H
 #define SYN_NODES_KEYSPACE_ROUTING_ROUTE_COMMAND_H
 
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/routing/client_queue.h"
+#include "nodes/keyspace/routing/handlers.h"
 
 struct cache_join;
 struct transaction_format;
@@ -63,10 +64,6 @@ void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, u
 
 /* Runs a single-key read for this node itself. The reply goes to the struct cache_ask with this cookie. */
 void engine_read(struct node *n, const char *command, slice_t key, uint64_t cookie);
-
-/* Handlers for rows that need more than engine_handle(). */
-void engine_handle_get(struct call *c);  /* tries a shortcut for a cache hit */
-void engine_handle_keys(struct call *c); /* for MGET, MSET, DEL and EXISTS, whose keys may be in several groups */
 
 /* How EXEC submits a transaction to the engine (doors/transaction.h). */
 extern const struct transaction_format ENGINE_TRANSACTIONS;

@@ -3,9 +3,10 @@
 
 #include "communication/resp.h"
 #include "nodes/doors/gather.h"
-#include "nodes/keyspace/commands/streams/stream_format.h"
+#include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/stream_entry_format.h"
 
 enum {
     PAGE_ENTRIES = 1000,

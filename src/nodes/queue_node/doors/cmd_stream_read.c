@@ -7,6 +7,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/overload.h"
 #include "nodes/keyspace/engine/engine.h"
+#include "nodes/keyspace/routing/handlers.h"
 #include "nodes/legacy/handlers/streams/streams.h"
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"

@@ -1,4 +1,4 @@
-/* How messages, their ids and their receipts look in replies: to QUEUE.CONSUME and QUEUE.PEEK as maps, to the Streams commands as Redis' entries.
+/* How messages, their ids and their receipts look in replies: to QUEUE.CONSUME and QUEUE.PEEK as maps.
  *
  * Not here: what HTTP answers (http_queue_view.c), and who is given what (queue_consume.c). */
 #include "nodes/queue_node/doors/queue_door.h"
@@ -61,35 +61,6 @@ void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t o
     resp_bulk(b, slice_of(text, topic.len + 1 + len));
 }
 
-static void put_stream_fields(struct buf *b, slice_t body)
-{
-    struct reader r = reader_of(body);
-    uint32_t n = reader_u32(&r);
-    n = n <= reader_left(&r) / sizeof(uint32_t) ? n : 0; /* the door that published it may have been another version's */
-    resp_array(b, n);
-    for (uint32_t i = 0; i < n; i++) {
-        resp_bulk(b, reader_bytes(&r));
-    }
-}
-
-/* A native message seen as a stream entry. */
-static void put_native_fields(struct buf *b, slice_t body)
-{
-    struct message msg;
-    slice_t name, value;
-    message_get(body, &msg);
-    resp_array(b, 2 + 2 * msg.has_key + 2 * msg.n_headers);
-    resp_field_bulk(b, "payload", msg.payload);
-    if (msg.has_key) {
-        resp_field_bulk(b, "key", msg.key);
-    }
-    struct reader r = reader_of(msg.headers);
-    for (uint32_t i = 0; i < msg.n_headers && message_next_header(&r, &name, &value); i++) {
-        resp_bulk(b, name);
-        resp_bulk(b, value);
-    }
-}
-
 static void put_headers(struct buf *b, const struct message *msg)
 {
     struct reader r = reader_of(msg->headers);
@@ -133,40 +104,4 @@ void put_message(struct buf *b, const struct topic_ref *t, const struct delivery
         resp_bulk_str(b, "receipt");
         put_receipt(b, &d->receipt);
     }
-}
-
-void put_stream_id(struct buf *b, struct stream_id id)
-{
-    uint8_t text[2 * JOINED_BYTES];
-    resp_bulk(b, slice_of(text, join_numbers(text, '-', (uint64_t[]){id.ms, id.seq}, 2)));
-}
-
-void put_stream_entry(struct buf *b, const struct queue_message *m)
-{
-    resp_array(b, 2);
-    put_stream_id(b, m->id);
-    if (m->flags == 255) {
-        resp_null(b);
-    } else if (m->flags & MESSAGE_FIELDS) {
-        put_stream_fields(b, m->body);
-    } else {
-        put_native_fields(b, m->body);
-    }
-}
-
-void put_streams_head(struct buf *b, int proto, uint32_t n)
-{
-    if (proto == 3) {
-        resp_map(b, n);
-    } else {
-        resp_array(b, n);
-    }
-}
-
-void put_streams_key(struct buf *b, int proto, slice_t key)
-{
-    if (proto != 3) {
-        resp_array(b, 2);
-    }
-    resp_bulk(b, key);
 }

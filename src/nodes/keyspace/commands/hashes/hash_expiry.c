@@ -1,5 +1,6 @@
 /* Implements the commands that set and show the expiry of a hash's fields. A field's deadline is its element's score,
  * and is on the same clock as those of keys (expire.c). */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/collection.h"
 
 #include "nodes/keyspace/commands/keys/expire.h"

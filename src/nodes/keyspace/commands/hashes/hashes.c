@@ -1,4 +1,5 @@
 /* Implements the commands on the fields of a hash. Their expiry is in hash_expiry.c. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/common/collection_sampling.h"
 #include "nodes/keyspace/commands/common/collection_scan.h"
 

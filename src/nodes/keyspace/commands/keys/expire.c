@@ -3,6 +3,7 @@
  */
 #include "nodes/keyspace/commands/keys/expire.h"
 
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/string_value.h"
 
 /* The longest time to live. It leaves room for the clock's current value. */

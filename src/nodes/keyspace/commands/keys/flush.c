@@ -1,6 +1,7 @@
 /* Implements FLUSHALL and FLUSHDB. Each group that has keys of the database deletes them atomically, in one entry. That
  * takes constant time for FLUSHALL, and for database 0 if the group has no other keys. Otherwise the keys are deleted
  * one by one. If they are too many for one entry, the client's node deletes them in portions (cache_many.c). */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/execution.h"
 
 #include "nodes/cache_node/doors/cache_door.h"

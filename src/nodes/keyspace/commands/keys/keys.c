@@ -1,4 +1,5 @@
 /* Implements the commands that find, delete, rename and copy keys of any type. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "nodes/keyspace/engine/stream_key.h"

@@ -1,4 +1,5 @@
 /* Implements the commands that examine values: OBJECT, MEMORY and LCS. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "nodes/cache_node/doors/cache_door.h"

@@ -1,4 +1,5 @@
 /* Implements CACHE.RESETFENCE, with which an operator lowers the fencing token that a key remembers. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/execution.h"
 
 #include "nodes/cache_node/doors/cache_door.h"

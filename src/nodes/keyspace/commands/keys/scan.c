@@ -6,6 +6,7 @@
 #include "nodes/keyspace/commands/keys/scan.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "utils/database.h"
 #include "utils/glob.h"

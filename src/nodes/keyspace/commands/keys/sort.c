@@ -2,6 +2,7 @@
  *
  * The patterns of BY and GET name keys that the command does not declare. The access check therefore requires the right
  * to read every key (access/rights.c), and key_may_read_undeclared() checks each name. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/collection.h"
 
 #include "nodes/keyspace/engine/string_value.h"

@@ -2,6 +2,7 @@
 #include "nodes/keyspace/commands/lists/list_pops.h"
 
 #include "nodes/doors/reply_helpers.h"
+#include "nodes/keyspace/commands/command_tables.h"
 #include "utils/database.h"
 
 bool list_parse_end(struct command_context *c, slice_t arg, enum list_end *end)

@@ -1,5 +1,6 @@
 /* Implements the commands that address the items of a list by index or by value. list_pops.c has those that work at the
  * ends of a list. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/collection.h"
 
 #include "nodes/doors/reply_helpers.h"

@@ -1,4 +1,5 @@
 /* Implements the intersection, union and difference of sets. SMEMBERS is the intersection of one set. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/common/collection_operands.h"
 
 #include "nodes/doors/reply_helpers.h"

@@ -1,4 +1,5 @@
 /* Implements the commands on the members of a set. set_algebra.c has those that combine several sets. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/common/collection_sampling.h"
 #include "nodes/keyspace/commands/common/collection_scan.h"
 

@@ -1,5 +1,6 @@
 /* Implements the union, intersection and difference of sorted sets. An input may also be a set, whose members then have
  * the score 1. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"
 
 #include "nodes/keyspace/commands/common/collection_operands.h"

@@ -1,5 +1,6 @@
 /* Implements the commands that count, read, store or remove a range of a sorted set. Each kind of range is first
  * converted into a span of ranks. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"
 
 #include "utils/slice_order.h"

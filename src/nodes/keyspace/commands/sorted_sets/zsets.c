@@ -1,5 +1,6 @@
 /* Implements the commands on single members of a sorted set. Ranges are in zset_ranges.c. */
 #include "nodes/doors/reply_helpers.h"
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/common/collection_sampling.h"
 #include "nodes/keyspace/commands/common/collection_scan.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"

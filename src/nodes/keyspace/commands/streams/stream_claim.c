@@ -1,4 +1,5 @@
 /* XCLAIM and XAUTOCLAIM, which give pending entries to another consumer. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_state.h"
 
 /* XAUTOCLAIM examines this many pending entries for each that it may return, as in Redis. */

@@ -1,4 +1,4 @@
-/* Parses the arguments of stream commands by the same rules as Redis, and writes the common parts of their replies. */
+/* Parses the arguments of stream commands by the same rules as Redis. */
 #include "nodes/keyspace/commands/streams/stream_format.h"
 
 #include "nodes/doors/door.h"
@@ -29,24 +29,6 @@ bool get_stream_id(slice_t s, uint64_t no_seq, struct stream_id *id)
     slice_t seq = dash != NULL ? slice_of(dash + 1, s.len - ms.len - 1) : SLICE_NONE;
     id->seq = no_seq;
     return stream_number(ms, &id->ms) && (dash == NULL || stream_number(seq, &id->seq));
-}
-
-bool stream_id_next(struct stream_id *id)
-{
-    if (++id->seq == 0) {
-        id->ms++;
-    }
-    return id->ms != 0 || id->seq != 0;
-}
-
-bool stream_id_before(struct stream_id *id)
-{
-    if (id->ms == 0 && id->seq == 0) {
-        return false;
-    }
-    id->ms -= id->seq == 0;
-    id->seq--;
-    return true;
 }
 
 /* --- Arguments */
@@ -166,22 +148,4 @@ bool stream_read_id(struct command_context *c, const struct read_options *o, uin
             "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
     }
     return *only_new || stream_arg_id(c, id, after);
-}
-
-/* --- Replies. Those that contain messages are in queue_node/doors/queue_view.c. */
-
-void put_deleted_entry(struct buf *b, int proto, struct stream_id id)
-{
-    resp_array(b, 2);
-    put_stream_id(b, id);
-    put_null_array(b, proto);
-}
-
-void put_pending_entry(struct buf *b, const struct pending_info *p)
-{
-    resp_array(b, 4);
-    put_stream_id(b, p->id);
-    resp_bulk(b, p->consumer);
-    resp_int(b, (int64_t)p->idle_ms);
-    resp_int(b, p->deliveries);
 }

@@ -1,10 +1,10 @@
-/* The arguments and replies of stream commands: entry IDs, the options of XREAD and XREADGROUP, and entries. The
+/* The arguments of stream commands: entry IDs, and the options of XREAD and XREADGROUP. The
  * command functions share these with the handlers that block (queue_node/doors/cmd_stream_read.c). */
 #ifndef SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_FORMAT_H
 #define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_FORMAT_H
 
 #include "nodes/doors/reply_helpers.h"
-#include "nodes/queue_node/log/queue_log.h"
+#include "nodes/queue_node/stream_entry_format.h"
 
 struct call;
 struct command_context;
@@ -18,15 +18,6 @@ bool stream_number(slice_t s, uint64_t *out);
 
 /* Parses "ms-seq", or "ms" with `no_seq` as its sequence number. */
 bool get_stream_id(slice_t s, uint64_t no_seq, struct stream_id *id);
-
-/* Steps to the next or the previous possible ID. Returns false if there is none. */
-bool stream_id_next(struct stream_id *id);
-bool stream_id_before(struct stream_id *id);
-
-static inline bool stream_id_less(struct stream_id a, struct stream_id b)
-{
-    return a.ms < b.ms || (a.ms == b.ms && a.seq < b.seq);
-}
 
 /* --- Arguments. The functions that return false have put an error in the reply. */
 
@@ -70,22 +61,5 @@ void handle_xreadgroup(struct call *c);
            .options = skipped,                                                                                         \
            .first_half = true,                                                                                         \
            .reply_names = REPLY_NAMES_STREAMS})
-
-/* --- Replies */
-
-void put_stream_id(struct buf *b, struct stream_id id);
-
-/* Appends [id, [field, value ...]]. The fields of a message of QUEUE.PUBLISH are its payload, key and headers. */
-void put_stream_entry(struct buf *b, const struct queue_message *m);
-
-/* Appends [id, null], which stands for a pending entry that has been deleted. */
-void put_deleted_entry(struct buf *b, int proto, struct stream_id id);
-
-/* Appends one row of the extended form of XPENDING. */
-void put_pending_entry(struct buf *b, const struct pending_info *p);
-
-/* XREAD and XREADGROUP reply with a map of keys in RESP3, and with an array of pairs in RESP2. */
-void put_streams_head(struct buf *b, int proto, uint32_t n);
-void put_streams_key(struct buf *b, int proto, slice_t key);
 
 #endif

@@ -1,4 +1,5 @@
 /* The commands for consumer groups that return no entries: XGROUP, XACK and XPENDING. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_state.h"
 
 enum { XGROUP_CREATE, XGROUP_SETID, XGROUP_DESTROY, XGROUP_CREATECONSUMER, XGROUP_DELCONSUMER, XGROUP_HELP };

@@ -1,4 +1,5 @@
 /* XINFO, which describes a stream, its consumer groups and their consumers with the fields that Redis has. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_state.h"
 #include "communication/resp_fields.h"
 #include "utils/slice_order.h"

@@ -1,5 +1,6 @@
 /* The commands that read a stream: XLEN, XRANGE, XREVRANGE, XREAD and XREADGROUP. The functions for the last two never
  * block. Their handlers do, outside transactions and scripts (queue_node/doors/cmd_stream_read.c). */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_state.h"
 
 #include "nodes/keyspace/engine/execution.h"

@@ -114,15 +114,6 @@ bool stream_subcommand_syntax_error(struct command_context *c)
 
 /* --- Finding entries */
 
-uint64_t stream_next_entry(const struct partition *p, uint64_t offset)
-{
-    offset = part_skip_gap(p, offset);
-    for (size_t run; p->erased.len > 0 && (run = offset_set_run(&p->erased, offset, false)) > 0;) {
-        offset = part_skip_gap(p, offset + run);
-    }
-    return offset;
-}
-
 uint64_t stream_entries_end(const struct partition *p, uint64_t end)
 {
     while (end > p->floor) {

@@ -5,8 +5,7 @@
 #define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_STATE_H
 
 #include "nodes/keyspace/commands/streams/stream_format.h"
-#include "nodes/keyspace/engine/stream_key.h"
-#include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/keyspace/engine/stream_records.h"
 #include "utils/array.h"
 
 /* The usual flags and names of a stream command's row. */
@@ -14,25 +13,10 @@
 #define STREAM_WRITE(metric) (CMD_WRITE | CMD_TXN_OK | CMD_METRIC(metric))
 #define ONE_STREAM PLAIN_NAMES(NAME_STREAM, 1, 1, 1)
 
-/* The work of finding, changing or returning one entry, and of passing over an element of a list. */
-enum { ENTRY_WORK = 300, STEP_WORK = 4 };
-
-/* Returns true if the command runs under cluster version 8, whose limits and charges must stay as they were. */
-static inline bool stream_has_old_limits(const struct command_context *c)
-{
-    return !command_limits(c)->runs_to_end;
-}
-
 /* --- Streams and consumer groups (stream_state.c) */
 
 /* Opens a stream, for writing if the command is a write. */
 bool stream_open(struct command_context *c, slice_t name, struct stream *s);
-
-/* Returns the partition of a stream that exists. */
-static inline const struct partition *stream_partition(const struct stream *s)
-{
-    return topic_part(topic_find(s->sm, s->topic), 0);
-}
 
 /* Returns true if the stream, which exists, is a topic of QUEUE.CREATE. */
 static inline bool stream_is_queue(const struct stream *s)
@@ -70,9 +54,6 @@ bool stream_set_group_id(struct command_context *c, const struct stream *s, slic
 bool stream_subcommand_syntax_error(struct command_context *c);
 
 /* --- Finding entries (stream_state.c) */
-
-/* Returns the offset of the first entry at or after `offset`, or p->end. */
-uint64_t stream_next_entry(const struct partition *p, uint64_t offset);
 
 /* Returns the offset of the last entry before `end`, plus one. Returns p->floor if there is none. */
 uint64_t stream_entries_end(const struct partition *p, uint64_t end);

@@ -1,4 +1,5 @@
 /* The commands that add and remove entries of a stream: XADD, XTRIM, XDEL and XSETID. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_state.h"
 
 /* The trimming options of XADD and XTRIM. "~" trims exactly, so LIMIT is checked but has no effect. */

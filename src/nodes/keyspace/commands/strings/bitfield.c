@@ -1,5 +1,6 @@
 /* Implements BITFIELD and BITFIELD_RO, which treat a string as an array of integers of any width. As in Redis, the
  * highest bit of an integer comes first. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/string_value.h"
 
 #include "utils/array.h"

@@ -1,4 +1,5 @@
 /* Implements the commands on the bits of a string. As in Redis, bit 0 is the highest bit of the first byte. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/string_value.h"
 
 #include "nodes/keyspace/engine/execution.h"

@@ -1,4 +1,5 @@
 /* Implements SET and the other commands that replace a whole string, and the conditional deletion DELEX. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/keys/expire.h"
 #include "nodes/keyspace/engine/string_value.h"
 #include "nodes/keyspace/routing/route_command.h"
@@ -327,4 +328,4 @@ static const struct command ROWS[] = {
      "Deletes a key, optionally only if its value equals, or differs from, a given one.",
      "key [IFEQ value | IFNE value]", "0.3.0", ONE_KEY, delex_command, TRAIT_CACHED | TRAIT_FREES},
 };
-const struct command_table set_rows = COMMAND_TABLE(ROWS);
+const struct command_table string_replace_rows = COMMAND_TABLE(ROWS);

@@ -1,4 +1,5 @@
 /* Implements the commands that read strings or change a part of one. The SET family is in string_replace.c. */
+#include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/string_value.h"
 
 #include "nodes/keyspace/commands/keys/expire.h"
