@@ -8,7 +8,8 @@
 #     unit        the compiler, the libraries and cmocka
 #     lint        the linters
 #     process     what most process tests use: a Redis server, redis-py and system tools
-#     drivers     Node.js, Go, and libraries written for Redis
+#     drivers     Node.js and Celery
+#     more-drivers  Go, and further libraries written for Redis
 #     job-queues  RQ, Sidekiq, Symfony and Laravel, with Ruby and PHP (BullMQ and Celery come with drivers)
 #     prometheus  Prometheus and promtool
 #     browser     Chromium and its driver, for the console
@@ -44,7 +45,7 @@ libssl-dev libsodium-dev libhiredis-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-
 test_libraries="libcmocka-dev libmsgpack-dev"
 lint_packages="clang-format clang-tidy cppcheck shellcheck flake8 mypy"
 process_packages="redis-tools curl git python3-redis python3-jsonschema iproute2 util-linux procps"
-libraries_of_redis="python3-django-redis python3-flask-limiter python3-celery golang-gopkg-redis.v5-dev"
+libraries_of_redis="python3-django-redis python3-flask-limiter golang-gopkg-redis.v5-dev"
 job_queue_libraries="python3-rq ruby-sidekiq php-cli php-redis php-symfony-lock php-symfony-messenger php-symfony-redis-messenger
 php-illuminate-queue php-illuminate-redis php-illuminate-events php-illuminate-bus"
 package_packages="build-essential debhelper dpkg-dev git"
@@ -239,7 +240,8 @@ packages_of() {
     unit) echo "$run_packages $test_libraries" ;;
     lint) echo "$lint_packages $(node_packages)" ;;
     process) echo "$process_packages" ;;
-    drivers) echo "golang-github-gomodule-redigo-dev $(unless_present go golang-go) $(node_packages)" ;;
+    drivers) echo "python3-celery $(node_packages)" ;;
+    more-drivers) echo "golang-github-gomodule-redigo-dev $(unless_present go golang-go)" ;;
     job-queues | prometheus | helm) ;;
     bench) echo redis-tools ;;
     kubernetes) echo curl jq openssl ;;
@@ -260,7 +262,7 @@ finish_step() {
     case "$1" in
     lint) fetch_console_tools ;;
     process) link_redis_server ;;
-    drivers) install_libraries "$libraries_of_redis" ;;
+    more-drivers) install_libraries "$libraries_of_redis" ;;
     job-queues) install_libraries "$job_queue_libraries" ;;
     prometheus) unpack_prometheus ;;
     browser) fetch_console_tools; install_browser ;;
@@ -276,7 +278,7 @@ dry=no
 [ $# -gt 0 ] || usage
 steps="" packages=""
 for step in "$@"; do
-    [ "$step" != test ] || step="unit lint process drivers job-queues prometheus browser helm site package lintian ccache"
+    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues prometheus browser helm site package lintian ccache"
     steps="$steps $step"
 done
 for step in $steps; do

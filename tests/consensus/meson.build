@@ -18,6 +18,6 @@ if get_option('mutants')
     args : [raft_transcripts], suite : 'consensus', timeout : 300)
 endif
 
-test('toy consensus', executable('test_toy', 'test_toy.c', 'toy.c', dependencies : [sim_dep, cmocka_dep]), suite : 'consensus', timeout : 120)
+test('toy consensus', executable('test_toy', 'test_toy.c', 'toy.c', dependencies : [sim_dep, cmocka_dep]), suite : ['consensus', 'slow'], timeout : 120)
 
 subdir('pbft')

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the real-process tests: every test_* function of every test_*.py here, each in a process group of its own.
 
-  tests/process/run.py [--tier default|full|long] [--binary PATH] [--jobs N] [--filter TEXT] [--list] [--timeout S] [--slow FACTOR]
+  tests/process/run.py [--tier TIER...] [--binary PATH] [--jobs N] [--filter TEXT] [--list] [--timeout S] [--slow FACTOR]
                        [--beside COMMIT] [--consensus pbft] [--store redis] [--tls]
 
 Prints one line per test as it ends, then the output of each failed test and, last,
@@ -68,19 +68,28 @@ def listed(name, entries):
     return name in entries or name.split('.')[0] in entries
 
 
+def in_tiers(name, tiers):
+    """Returns true if one of the tiers has this test."""
+    if 'full' in tiers and not listed(name, suites.LONG_ONLY):
+        return True
+    for tier, entries in (('long', suites.LONG_ONLY), ('full', suites.FULL_ONLY), ('browser', suites.BROWSER), ('extended', suites.EXTENDED)):
+        if listed(name, entries):
+            return tier in tiers
+    return ('extended' if releases_of(name) else 'default') in tiers
+
+
 def select(chosen):
     """Returns the names of the tests that the options select, in the order in which they start."""
     names = list_tests()
     known = {*names, *(name.split('.')[0] for name in names)}
     unknown = [entry for title, entries in vars(suites).items() if title.isupper() for entry in entries if entry not in known]
     if unknown:
-        sys.exit(f'tests/process/suites.py lists tests that do not exist: {" ".join(unknown)}')
-    default_tier = chosen.tier == 'default'
+        sys.exit(f'tests/process/suites.py or extended.txt lists tests that do not exist: {" ".join(unknown)}')
+    sample = 'full' not in chosen.tier
     for applies, entries in ((chosen.consensus, suites.ON_PBFT), (chosen.store, suites.IN_REDIS), (chosen.tls, suites.BY_TLS),
-                             (chosen.consensus and default_tier, suites.PBFT_SAMPLE), (chosen.beside and default_tier, suites.BESIDE_SAMPLE)):
+                             (chosen.consensus and sample, suites.PBFT_SAMPLE), (chosen.beside and sample, suites.BESIDE_SAMPLE)):
         names = [name for name in names if not applies or listed(name, entries)]
-    names = [name for name in names if not chosen.tier or listed(name, suites.LONG_ONLY) == (chosen.tier == 'long')]
-    names = [name for name in names if re.search(chosen.filter, name) and not (default_tier and listed(name, suites.FULL_ONLY))]
+    names = [name for name in names if re.search(chosen.filter, name) and in_tiers(name, chosen.tier)]
     return sorted(names, key=lambda name: not listed(name, suites.START_FIRST))
 
 
@@ -240,7 +249,8 @@ def run_all(names, chosen):
 
 def main():
     options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    options.add_argument('--tier', choices=['default', 'full', 'long'], help='default: what ./test runs; long: suites.LONG_ONLY; full: all but those')
+    options.add_argument('--tier', nargs='+', choices=['default', 'extended', 'browser', 'full', 'long'], default=['full', 'long'],
+                         help='the tiers of ./test; full includes all but long')
     options.add_argument('--binary')
     options.add_argument('--jobs', type=int, default=min(JOBS_PER_CORE * len(os.sched_getaffinity(0)), JOBS_MAX))
     options.add_argument('--filter', default='')

@@ -1,4 +1,5 @@
 """Says which tests run.py selects, and how it runs them. An entry names a module or one test (module.function)."""
+import pathlib
 
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
@@ -38,8 +39,13 @@ BY_TLS = """
     test_transactions_drivers
 """.split()
 
-# The default tier leaves these out. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and another test in the
-# default tier covers its feature. run.py prints both times.
+# Only ./test --browser and --full run these, because they need Chromium.
+BROWSER = ['test_console', 'test_console_browser']
+
+EXTENDED = [line for line in pathlib.Path(__file__).with_name('extended.txt').read_text('utf-8').splitlines() if not line.startswith('#')]
+
+# Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
+# covers its feature. run.py prints both times.
 FULL_ONLY = [
     'test_large_units.test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing',
     'test_ceiling.test_ordinary_scripts_wait_for_a_long_one',
@@ -162,7 +168,7 @@ FULL_ONLY = [
     'test_pubsub_sizes.test_the_longest_message_reaches_every_node',
     'test_pubsub_faults.test_a_replica_that_installs_a_snapshot_leaves_no_gap',
     'test_pubsub_faults.test_a_node_that_falls_behind_the_backlog_closes_its_subscribers',
-    # These are variants of a test that stays in the default tier.
+    # These are variants of a test that CI runs.
     'test_examples.test_a_payment_is_credited_once_when_its_node_is_killed',
     'test_examples.test_a_payment_is_credited_once_when_its_worker_is_killed',
     'test_cli_data.test_an_older_cluster_refuses_a_purge',
@@ -239,7 +245,7 @@ FULL_ONLY = [
 # Only ./test --long runs these. Each starts a Kubernetes control plane.
 LONG_ONLY = ['test_kubernetes']
 
-# The default tier runs only these under --consensus pbft. test_pbft.py starts PBFT clusters itself, so it is part of the Raft pass.
+# The tiers below --full run only these under --consensus pbft. test_pbft.py starts PBFT clusters itself, so it is part of the Raft pass.
 PBFT_SAMPLE = [
     'test_blocking_pops.test_waiters_are_served_in_order_across_nodes',
     'test_cache_scripts',
@@ -255,7 +261,7 @@ PBFT_SAMPLE = [
     'test_transactions.test_a_changed_watched_key_aborts_the_transaction',
 ]
 
-# The default tier selects only these under --beside, which is how ./test --full runs src/nodes/legacy/ on mixed clusters.
+# The tiers below --full select only these under --beside, which is how ./test --full runs src/nodes/legacy/ on mixed clusters.
 BESIDE_SAMPLE = """
     test_cache test_cache_coherence test_cache_lease test_cache_scripts test_cache_track test_databases test_eval test_large_values
     test_locks test_queue_fence test_released_limits test_stream_keys test_streams test_transactions test_transactions_drivers

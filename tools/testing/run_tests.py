@@ -2,8 +2,11 @@
 """Installs and builds what the selected tests need, and runs them. The last line is 'N passed, N failed'; a failure gives exit code 1.
 
   ./test --quick         fast unit tests and a few simulator seeds: under a minute after an edit
-  ./test                 every feature and every layer, linters included: under 15 minutes in a clean clone
-  ./test --full          also the remaining process tests, more seeds, containers and the package: under 45 minutes
+  ./test                 every feature and every layer: under 8 minutes after ./run
+  ./test --lint          the structure check and the linters: under 5 minutes
+  ./test --browser       the web console in Chromium: under 2 minutes
+  ./test --extended      slower tests, more seeds and drivers, and upgrades from earlier releases: under 15 minutes
+  ./test --full          all of these, the remaining process tests and seeds, containers and the package: about an hour
   ./test --long [PART]   one of the parts below, each under an hour; a prefix such as 'seeds' selects several, and no PART all
   ./test --asan          unit tests, seeds and process tests under AddressSanitizer and UndefinedBehaviorSanitizer
   ./test --tsan          process tests under ThreadSanitizer
@@ -12,6 +15,7 @@
   --filter REGEX         runs only the steps and tests whose name matches; it searches --full unless another tier is given
   --list                 prints the names instead of running the tests
 
+Tiers can be combined: CI runs ./test, and then ./test --lint --browser --extended.
 The times are for two cores. tools/testing/tiers.py lists the steps of each tier.
 """
 import argparse
@@ -24,6 +28,7 @@ import threading
 import time
 import traceback
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import tiers
@@ -47,10 +52,9 @@ def parse(arguments: list[str]) -> tuple[list[Step], argparse.Namespace]:
     """Returns the steps of the tier that the command line selects, and the options."""
     parser = argparse.ArgumentParser(prog='./test', usage=argparse.SUPPRESS, description=__doc__, epilog=describe_long_parts(),
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    tier = parser.add_mutually_exclusive_group()
     for name in tiers.TIERS.keys() - {'default'}:
-        tier.add_argument(f'--{name}', dest='tier', action='store_const', const=name, help=argparse.SUPPRESS)
-    tier.add_argument('--long', nargs='?', const='all', help=argparse.SUPPRESS)
+        parser.add_argument(f'--{name}', dest='tiers', action='append_const', const=name, help=argparse.SUPPRESS)
+    parser.add_argument('--long', nargs='?', const='all', help=argparse.SUPPRESS)
     parser.add_argument('--filter', help=argparse.SUPPRESS)
     parser.add_argument('--list', action='store_true', help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
@@ -58,12 +62,11 @@ def parse(arguments: list[str]) -> tuple[list[Step], argparse.Namespace]:
         options.filter = re.compile(options.filter) if options.filter else None
     except re.error as error:
         parser.error(f'--filter needs a regular expression: {error}')
-    if options.long is None:
-        return tiers.TIERS[options.tier or ('full' if options.filter else 'default')], options
-    steps = tiers.long_steps(options.long)
-    if not steps:
+    long_steps = [] if options.long is None else tiers.long_steps(options.long)
+    if options.long is not None and not long_steps:
         parser.error(f"--long has no part '{options.long}'; ./test --help lists the parts")
-    return steps, options
+    steps = [step for name in dict.fromkeys(options.tiers or []) for step in tiers.TIERS[name]] + long_steps
+    return steps or tiers.TIERS['full' if options.filter else 'default'], options
 
 
 def select(steps: list[Step], pattern: re.Pattern[str] | None) -> list[Step]:
@@ -112,10 +115,13 @@ class Run:
         return all(self.perform(f'configure {build.folder}/', partial(action, build)) for build in builds_of(steps))
 
     def prepare(self, steps: list[Step]) -> bool:
-        """Installs and compiles what these steps need."""
+        """Installs and compiles what these steps need. An installation mostly waits, so the two run at the same time."""
         packages = [package for step in steps for package in step.packages()]
-        if packages and not self.perform('install', lambda shell: install(packages)):
-            return False
+        with ThreadPoolExecutor() as pool:
+            compiled = pool.submit(self.compile, steps)
+            return (not packages or self.perform('install', lambda shell: install(packages))) and compiled.result()
+
+    def compile(self, steps: list[Step]) -> bool:
         for build in builds_of(steps):
             targets = list(dict.fromkeys(target for step in steps if step.build == build for target in step.targets()))
             if targets and not self.perform(f'compile {build.folder}/', partial(build.compile, targets=targets)):

@@ -55,7 +55,18 @@ class Selection(unittest.TestCase):
         self.assertEqual(selected('--quick')[0][1], ['tests/utils/test_map'])
 
     def test_the_full_tier_has_every_step_of_the_smaller_ones(self):
-        self.assertLessEqual({step.name for step in tiers.QUICK + tiers.DEFAULT}, {step.name for step in tiers.FULL})
+        self.assertLessEqual({step.name for step in tiers.QUICK + tiers.DEFAULT + tiers.LINT + tiers.EXTENDED}, {step.name for step in tiers.FULL})
+
+    def test_ci_runs_each_unit_test_and_seed_once(self):
+        commands = [line.split()[1:] for line in pathlib.Path(ROOT, '.ci/run').read_text('utf-8').splitlines() if line.startswith('./test')]
+        run = [pair for arguments in commands for pair in selected(*arguments)]
+        self.assertEqual([targets for step, targets in run if step.name == 'unit'], [['tests/utils/test_map'], ['tests/utils/test_map_walk']])
+        seeds = [seed for step, _ in run if step.name == 'simulator-mixed' for seed in range(step.first, step.first + step.count)]
+        self.assertEqual(seeds, list(range(1, 101)))
+        self.assertLessEqual({'structure', 'lint', 'browser', 'simulator-regressions'}, {step.name for step, _ in run})
+
+    def test_the_default_tier_installs_no_large_packages(self):
+        self.assertEqual({name for step in tiers.DEFAULT for name in step.packages()}, {'process', 'drivers', 'prometheus', 'helm'})
 
     def test_one_unit_test_needs_only_its_program(self):
         [(step, targets)] = selected('--filter', '^map walk$')

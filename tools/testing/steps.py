@@ -25,9 +25,8 @@ PROCESS_RUNNER = 'tests/process/run.py'
 # What a process test needs besides synaxis, recognised by a pattern in its source or in a module that it imports.
 PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis-toy': 'synaxis-toy',
                    'tests/cache/ops_tool': 'ops_tool', 'tests/scripts/script_tool': 'script_tool'}
-PROCESS_PACKAGES = {'drivers': r"'go'|'npm'|golang|django|flask|\.m?js\b", 'prometheus': r"promtool|'prometheus'", 'browser': 'chromium',
-                    'helm': "'helm'", 'site': "'mkdocs'"}
-FULL_TIER_PACKAGES = {'job-queues': r'ruby-sidekiq|php-symfony'}
+PROCESS_PACKAGES = {'drivers': r"'npm'|celery|\.m?js\b", 'more-drivers': r"'go'|golang|django|flask", 'job-queues': r'ruby-sidekiq|php-|python3-rq',
+                    'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'"}
 
 
 @dataclass(frozen=True)
@@ -154,15 +153,16 @@ class Lint(Step):
 
 @dataclass(frozen=True)
 class Unit(Step):
-    """Meson's tests, except those in a suite named in `without`. They are named SUITE/TEST, and `slow` multiplies their timeouts."""
-    without: tuple[str, ...] = ()
+    """Meson's tests, which are named SUITE/TEST. `slow` multiplies their timeouts."""
+    # True selects the tests of the suite 'slow', False the others, and None all of them.
+    in_slow_suite: bool | None = None
     # A timeout only ends a test that hangs, so it is generous enough for a busy machine.
     slow: int = 8
     env: Mapping[str, str] = field(default_factory=dict)
 
     def selected(self) -> dict[str, UnitTest]:
         assert self.build is not None
-        tests = {f'{test.suites[0]}/{test.name}': test for test in self.build.unit_tests() if set(test.suites).isdisjoint(self.without)}
+        tests = {f'{test.suites[0]}/{test.name}': test for test in self.build.unit_tests() if self.in_slow_suite in (None, 'slow' in test.suites)}
         return {name: test for name, test in tests.items() if not self.only or name in self.only}
 
     def tests(self) -> list[str]:
@@ -290,6 +290,8 @@ class Processes(Step):
     """The tests of tests/process that these options of its run.py select. `slow` multiplies their deadlines."""
     options: str
     slow: int = 2
+    # The keys of PROCESS_PACKAGES that these tests may need.
+    needs: tuple[str, ...] = tuple(PROCESS_PACKAGES)
     env: Mapping[str, str] = field(default_factory=dict)
 
     def tests(self) -> list[str]:
@@ -303,8 +305,7 @@ class Processes(Step):
     def packages(self) -> list[str]:
         if '--tier long' in self.options:
             return ['process', 'helm', 'kubernetes']
-        full_tier = self.needed(FULL_TIER_PACKAGES) if '--tier full' in self.options else []
-        return ['process', *self.needed(PROCESS_PACKAGES), *full_tier]
+        return ['process', *self.needed({name: PROCESS_PACKAGES[name] for name in self.needs})]
 
     def targets(self) -> list[str]:
         return ['synaxis', *self.needed(PROCESS_TARGETS)]

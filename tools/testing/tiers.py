@@ -9,23 +9,24 @@ from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint,
 LARGE_CLUSTER = ('--nodes 50 --groups 100 --partitions 10000 --clients 32 --work both --seconds 10 --ample --operators add,remove '
                  '--only crash,power_node,net_partition,net_isolate,pause,shutdown,client_retry,client_dies')
 # The simulator's options, and the number of seeds in each tier. From 500 seeds on, it also checks that every kind of fault has occurred.
-SEED_COLUMNS = ('quick', 'default', 'full', 'asan', 'long')
+SEED_COLUMNS = ('quick', 'default', 'extended', 'full', 'asan', 'long')
 SEEDS = {
-    'simulator-mixed':             ('',                                (4, 100, 600, 60, 50000)),
-    'simulator-cache':             ('--work cache',                    (4, 100, 600, 60, 50000)),
-    'simulator-transactions':      ('--work transactions',             (2, 30, 150, 15, 12500)),
-    'simulator-streams':           ('--work streams',                  (2, 15, 75, 7, 6250)),
-    'simulator-keyspace':          ('--work keyspace',                 (2, 40, 300, 20, 12500)),
-    'simulator-keyspace-pbft':     ('--work keyspace --consensus pbft', (1, 10, 80, 5, 3000)),
-    'simulator-collections':       ('--work collections',              (2, 15, 300, 20, 12500)),
-    'simulator-collections-pbft':  ('--work collections --consensus pbft', (1, 5, 80, 5, 3000)),
-    'simulator-collections-calm':  ('--work collections --only client_dies,client_flood,client_split,op_snapshot --operators none', (0, 2, 30, 2, 1000)),
-    'simulator-pbft':              ('--consensus pbft',                (2, 60, 500, 30, 25000)),
-    'simulator-watches':           ('--work queues --nodes 5 --groups 14 --partitions 150', (0, 2, 60, 4, 2500)),
-    'simulator-large':             (LARGE_CLUSTER,                       (0, 0, 2, 0, 50)),
-    'simulator-steady':            ('--costs --nodes 5 --partitions 1000', (0, 1, 2, 1, 0)),
-    'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 10, 10, 10, 0)),
-    'simulator-diverged-follower': ('--work locks --diverge follower', (0, 10, 10, 10, 0)),
+    'simulator-mixed':             ('',                                (4, 20, 80, 600, 60, 50000)),
+    'simulator-cache':             ('--work cache',                    (4, 20, 80, 600, 60, 50000)),
+    'simulator-transactions':      ('--work transactions',             (2, 6, 24, 150, 15, 12500)),
+    'simulator-streams':           ('--work streams',                  (2, 3, 12, 75, 7, 6250)),
+    'simulator-keyspace':          ('--work keyspace',                 (2, 8, 32, 300, 20, 12500)),
+    'simulator-keyspace-pbft':     ('--work keyspace --consensus pbft', (1, 2, 8, 80, 5, 3000)),
+    'simulator-collections':       ('--work collections',              (2, 3, 12, 300, 20, 12500)),
+    'simulator-collections-pbft':  ('--work collections --consensus pbft', (1, 1, 4, 80, 5, 3000)),
+    'simulator-collections-calm':  ('--work collections --only client_dies,client_flood,client_split,op_snapshot --operators none',
+                                    (0, 1, 1, 30, 2, 1000)),
+    'simulator-pbft':              ('--consensus pbft',                (2, 12, 48, 500, 30, 25000)),
+    'simulator-watches':           ('--work queues --nodes 5 --groups 14 --partitions 150', (0, 1, 1, 60, 4, 2500)),
+    'simulator-large':             (LARGE_CLUSTER,                       (0, 0, 0, 2, 0, 50)),
+    'simulator-steady':            ('--costs --nodes 5 --partitions 1000', (0, 1, 0, 2, 1, 0)),
+    'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 2, 8, 10, 10, 0)),
+    'simulator-diverged-follower': ('--work locks --diverge follower', (0, 2, 8, 10, 10, 0)),
 }
 ADVERSARY_SEEDS = 10000
 # Long runs are split into this many parts, so that each takes less than an hour on two cores.
@@ -41,8 +42,13 @@ SANITIZED_PROCESSES = f'--tier full --jobs {min(2 * int(JOBS), 16)}'
 
 def seeds(column: str, build: Build = RELEASE, part: int = 1, parts: int = 1) -> list[Step]:
     """Returns the steps for one column of SEEDS, or for one of several equal parts of it."""
-    counts = {name: row[SEED_COLUMNS.index(column)] // parts for name, (_, row) in SEEDS.items()}
-    return [Seeds(name, SEEDS[name][0], count, first=(part - 1) * count + 1, build=build) for name, count in counts.items() if count]
+    steps: list[Step] = []
+    for name, (options, row) in SEEDS.items():
+        counts = dict(zip(SEED_COLUMNS, row, strict=True))
+        if count := counts[column] // parts:
+            earlier = counts['default'] if column == 'extended' else (part - 1) * count
+            steps.append(Seeds(name, options, count, first=earlier + 1, build=build))
+    return steps
 
 
 def simulator(column: str, build: Build = RELEASE) -> list[Step]:
@@ -63,7 +69,7 @@ def in_mode(mode: str, steps: list[Step]) -> list[Step]:
     return [replace(step, mode=mode) for step in steps]
 
 
-SOURCE_CHECKS: list[Step] = [
+LINT: list[Step] = [
     Structure('structure'),
     ToolTest('structure-selftest', ('tools/lint/check_structure_test.py',)),
     ToolTest('runner-selftest', ('tools/testing/runner_test.py',)),
@@ -72,26 +78,35 @@ SOURCE_CHECKS: list[Step] = [
 ]
 
 QUICK: list[Step] = [
-    Unit('unit', without=('slow',)),
+    Unit('unit', in_slow_suite=False),
     *seeds('quick'),
 ]
 
+# This tier must end within 8 minutes on a bare machine with two cores, including its installations and its build.
 DEFAULT: list[Step] = [
-    *SOURCE_CHECKS,
-    Unit('unit'),
-    *simulator('default'),
-    Processes('process', '--tier default'),
-    Processes('process-pbft', '--tier default --consensus pbft'),
+    Unit('unit', in_slow_suite=False),
+    *seeds('default'),
+    Processes('process', '--tier default', needs=('drivers', 'prometheus', 'helm')),
+    Processes('process-pbft', '--tier default --consensus pbft', needs=('drivers',)),
 ]
 
+EXTENDED: list[Step] = [
+    Unit('unit', in_slow_suite=True),
+    *simulator('extended'),
+    Processes('process', '--tier extended', needs=('drivers', 'more-drivers', 'job-queues', 'prometheus', 'helm', 'site')),
+    Processes('process-pbft', '--tier extended --consensus pbft', needs=('drivers',)),
+]
+
+BROWSER: list[Step] = [Processes('browser', '--tier browser', needs=('browser',), mode='--browser')]
+
 FULL: list[Step] = [
-    *SOURCE_CHECKS,
+    *LINT,
     Unit('unit'),
     *simulator('full'),
     Costs('simulator-costs'),
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
-    Processes('process-beside', '--tier default --beside a027c02'),
+    Processes('process-beside', '--tier default extended --beside a027c02'),
     Script('containers', ('tools/testing/engine.sh', 'tests/containers/e2e.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
     Script('packages', ('tests/packages/e2e.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
 ]
@@ -104,6 +119,9 @@ TSAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, 
 TIERS: dict[str, list[Step]] = {
     'quick': QUICK,
     'default': DEFAULT,
+    'lint': LINT,
+    'browser': BROWSER,
+    'extended': EXTENDED,
     'full': FULL,
     'asan': in_mode('--asan', ASAN_IN_PROCESS + ASAN_PROCESSES),
     'tsan': in_mode('--tsan', TSAN_PROCESSES),
