@@ -1,5 +1,5 @@
-dedup_files = files(
-  'legacy/replay/snapshots/dedup_v1.c',
+subdir('legacy')
+dedup_files = legacy_replay_files['dedup'] + files(
   'state_machine/counts.c',
   'state_machine/dedup.c',
   'state_machine/idem.c',
@@ -9,7 +9,7 @@ dedup_files = files(
 dedup_lib = static_library('dedup', dedup_files, include_directories : src_inc)
 dedup_dep = declare_dependency(link_with : dedup_lib, include_directories : src_inc, dependencies : [utils_dep])
 # Each service adds its files to these, but for those that know no node.
-service_files = []
+service_files = legacy_replay_files['service']
 subdir('lock_manager')
 subdir('queue_node')
 subdir('cache_node')
@@ -135,21 +135,6 @@ service_files += files(
   'doors/throttle.c',
   'doors/unauthenticated.c',
   'effects.c',
-  'legacy/handlers/atomic_entries.c',
-  'legacy/handlers/cmd_keys.c',
-  'legacy/handlers/cmd_set.c',
-  'legacy/handlers/exec.c',
-  'legacy/replay/other_types.c',
-  'legacy/handlers/stream_keys.c',
-  'legacy/handlers/stream_queries.c',
-  'legacy/handlers/streams_clear.c',
-  'legacy/handlers/submit_op.c',
-  'legacy/handlers/switch.c',
-  'legacy/replay/script_locks.c',
-  'legacy/replay/script_queues.c',
-  'legacy/replay/stream_adoption.c',
-  'legacy/replay/transaction_codec.c',
-  'legacy/replay/transactions.c',
   'node.c',
   'node_lifecycle.c',
   'service.c',
@@ -168,5 +153,5 @@ console_c = custom_target('console', input : console_files, output : 'console.c'
 node_files = service_files
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,
   include_directories : src_inc)
-nodes_dep = declare_dependency(link_with : nodes_lib, include_directories : src_inc,
+nodes_dep = declare_dependency(link_with : [nodes_lib, legacy_handlers_lib], include_directories : src_inc,
   dependencies : [locks_dep, queue_dep, cache_dep, cache_ops_dep, dependency('libcrypto'), consensus_dep, storage_dep, communication_dep, utils_dep])

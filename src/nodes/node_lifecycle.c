@@ -6,6 +6,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -65,6 +66,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     struct node *n = xcalloc(1, sizeof *n);
     syn_assert(o->self != 0 && o->groups > 0 && o->groups <= NODE_GROUPS_MAX);
     n->opt = *o;
+    services_attach(n);
     n->opt.bounds = bounds_or_default(o->bounds);
     for (uint32_t i = 0; i < o->n_members; i++) {
         if (o->members[i].id == o->self) {

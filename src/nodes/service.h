@@ -24,7 +24,6 @@ struct conn;
 struct service_api;
 struct event;
 struct inspection;
-struct key_type_ops;
 struct node;
 struct node_group;
 struct node_peer;
@@ -199,10 +198,9 @@ struct service {
     uint8_t extra_ids[4];    /* Further first bytes that it owns, padded with 0. */
     enum name_spread spread; /* How it distributes its names over its groups with KEYSPACE=sharded. */
     const struct machine_ops *machine;
-    const struct service_api *api;   /* Its commands and routes; NULL: it has none. */
-    const struct txn_ops *txn_ops;   /* NULL: its commands cannot be part of a transaction. */
-    const struct key_type_ops *keys; /* Its keys outside the key table (legacy/handlers/other_types.h); may be NULL. */
-    const struct view *view;         /* What the console shows of it (base_node/observability/console_views.h). */
+    const struct service_api *api; /* Its commands and routes; NULL: it has none. */
+    const struct txn_ops *txn_ops; /* NULL: its commands cannot be part of a transaction. */
+    const struct view *view;       /* What the console shows of it (base_node/observability/console_views.h). */
 
     /* The sizes of the service's private memory, priv[id] of the node and of each group. The node allocates and zeroes
      * it, also for groups that have no replica here. */

@@ -10,10 +10,12 @@
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/routing/route_command.h"
+#include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/lock_manager/batcher.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/lock_service.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/legacy/replay/transactions.h"
@@ -22,6 +24,11 @@
 static bool belongs_to(slice_t payload, uint8_t service_id)
 {
     return payload.len > 0 && payload.ptr[0] == service_id;
+}
+
+void services_attach(struct node *n)
+{
+    n->legacy = LEGACY_HANDLERS;
 }
 
 /* --- The event loop */
@@ -194,7 +201,10 @@ bool services_entry_is_costly(const struct node_group *g, slice_t payload)
     if (belongs_to(payload, SERVICE_ENGINE)) {
         return engine_batch_is_costly(g, slice_of(payload.ptr + 1, payload.len - 1));
     }
-    return legacy_entry_is_costly(g, payload);
+    bool is_legacy =
+        belongs_to(payload, SERVICE_OLD_TRANSACTION) ||
+        (belongs_to(payload, SERVICE_CACHE) && cache_entry_is_legacy(slice_of(payload.ptr + 1, payload.len - 1)));
+    return is_legacy && legacy_entry_is_costly(g, payload);
 }
 
 uint64_t services_settled_index(const struct node_group *g)
@@ -240,8 +250,9 @@ bool services_write_is_retryable(slice_t payload)
     if (belongs_to(payload, SERVICE_ENGINE)) {
         return engine_batch_is_retryable(slice_of(payload.ptr + 1, payload.len - 1));
     }
-    return belongs_to(payload, SERVICE_CACHE) ? cache_write_is_retryable(slice_of(payload.ptr + 1, payload.len - 1))
-                                              : legacy_transaction_is_retryable(payload);
+    return belongs_to(payload, SERVICE_CACHE)
+               ? cache_write_is_retryable(slice_of(payload.ptr + 1, payload.len - 1))
+               : belongs_to(payload, SERVICE_OLD_TRANSACTION) && legacy_transaction_is_retryable(payload);
 }
 
 bool services_register_session(struct node *n, struct request *r)
@@ -291,4 +302,21 @@ void services_check_invariants(const struct node *n, const struct node_group *g)
 {
     queue_check_invariants(n, g);
     cache_check_invariants(n, g);
+}
+
+/* --- Between services */
+
+bool services_has_string(const struct node_group *g, slice_t name)
+{
+    return cache_has_string(g, name);
+}
+
+uint64_t services_directory_streams(const struct node_group *g, uint32_t database)
+{
+    return streams_await_adoption(g) ? queue_sm_key_count(queue_machine(g)->sm, database) : 0;
+}
+
+const struct transaction_format *services_transaction_format(const struct node *n)
+{
+    return n->doors->use_engine ? &ENGINE_TRANSACTIONS : n->legacy->transactions;
 }

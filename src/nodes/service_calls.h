@@ -11,6 +11,9 @@
 
 struct call;
 
+/* Connects a new node to the optional parts of the program. Called before anything else. */
+void services_attach(struct node *n);
+
 /* --- The event loop */
 
 /* Tells the services that the node's time has advanced. Called before each event. */
@@ -166,5 +169,18 @@ void services_check_invariants(const struct node *n, const struct node_group *g)
 /* These return the IDs of the cache and of the queue, one of which also holds the streams (service_layout.h). */
 uint8_t services_key_store(void);
 uint8_t services_message_store(void);
+
+/* --- Between services */
+
+/* Returns true if a string has this name in the replicated state of `g`. The caller's reply may reveal the last write
+ * of that key. So this also makes the group hold back such replies until no node can serve an older cached value
+ * (base_node/replica/settled_index.h). */
+bool services_has_string(const struct node_group *g, slice_t name);
+
+/* Returns the number of streams in a database that count as keys, but are not in the key table yet. */
+uint64_t services_directory_streams(const struct node_group *g, uint32_t database);
+
+/* Returns how EXEC encodes a transaction in this cluster. */
+const struct transaction_format *services_transaction_format(const struct node *n);
 
 #endif

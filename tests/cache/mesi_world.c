@@ -238,7 +238,8 @@ static void cacher_open(struct world *w, uint8_t node)
     w->cacher_refs[node] = (struct world_ref){w, node};
     struct cacher_options o = {.groups = 1, .hash_key = 1, .back = w->o.back, .lease_ms = WORLD_LEASE_MS, .flush_ms = 50000,
                                .short_lease_ms = w->o.short_leases ? WORLD_SHORT_LEASE_MS : 0, .first_txn = (uint64_t)w->lives[node] * 1000};
-    struct cacher_io io = {.arg = &w->cacher_refs[node], .send = from_cacher, .reply = on_reply, .write = on_write};
+    static const struct cacher_ops line_ops = {cache_op_run, cache_op_peeks, cache_op_overwrites};
+    struct cacher_io io = {.ops = &line_ops, .arg = &w->cacher_refs[node], .send = from_cacher, .reply = on_reply, .write = on_write};
     w->tracks[node] = false;
     w->cachers[node] = cacher_new(&o, &io);
     cacher_clock(w->cachers[node], w->now_ms, w->now_ms);

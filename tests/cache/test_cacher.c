@@ -55,7 +55,8 @@ static void on_told(void *arg, uint32_t group, slice_t key, bool all)
 static int begin_with(bool back, uint32_t entries, uint64_t short_lease_ms)
 {
     struct cacher_options o = {.groups = 1, .back = back, .entries_max = entries, .lease_ms = LEASE_MS, .short_lease_ms = short_lease_ms, .flush_ms = 1000};
-    struct cacher_io io = {.send = send, .reply = reply, .write = back ? never_write : on_write, .told = on_told};
+    static const struct cacher_ops line_ops = {cache_op_run, cache_op_peeks, cache_op_overwrites};
+    struct cacher_io io = {.ops = &line_ops, .send = send, .reply = reply, .write = back ? never_write : on_write, .told = on_told};
     cacher = cacher_new(&o, &io);
     n_sent = told_keys = told_all = writes = 0;
     now_ms = 1000;

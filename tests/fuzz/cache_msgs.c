@@ -83,7 +83,8 @@ static void begin(bool back)
 {
     static const node_id_t holders[] = {1, 2};
     struct cacher_options co = {.groups = 1, .back = back, .entries_max = 3, .lease_ms = 1000, .flush_ms = 500, .first_txn = 1};
-    struct cacher_io ci = {.send = cacher_send, .reply = on_reply, .write = on_write};
+    static const struct cacher_ops line_ops = {cache_op_run, cache_op_peeks, cache_op_overwrites};
+    struct cacher_io ci = {.ops = &line_ops, .send = cacher_send, .reply = on_reply, .write = on_write};
     struct home_options ho = {.epoch = EPOCH, .lease_ms = 1000, .back = back, .keys_max = 3};
     struct home_io hi = {.send = home_send, .lookup = lookup, .flush = flush, .fence = fence, .hold = hold, .vouch = vouch, .release = release, .written = on_written};
     hi.filling = back ? filling : NULL;

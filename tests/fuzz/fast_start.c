@@ -3,11 +3,8 @@
  * result is reused. The results depend on nothing but the program, so the inputs remain independent. */
 #include "lua/scripts.h"
 #include "nodes/access/command_catalogue.h"
-#include "nodes/legacy/legacy.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
-
-enum { NAMES_MAX = 4 * ACCESS_COMMANDS_MAX };
 
 /* All script engines of a thread share one Lua state, which is reset for each run. Finding aligned memory for it is
  * very slow under AddressSanitizer, so this engine keeps it alive between the nodes. */
@@ -27,7 +24,6 @@ __attribute__((destructor)) static void stop_idle_engine(void)
 
 // NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): The linker and the sanitizer set these names.
 __typeof__(access_catalogue_new) __wrap_access_catalogue_new, __real_access_catalogue_new;
-__typeof__(legacy_command) __wrap_legacy_command, __real_legacy_command;
 const char *__asan_default_options(void);
 
 struct access_catalogue *__wrap_access_catalogue_new(void)
@@ -35,21 +31,6 @@ struct access_catalogue *__wrap_access_catalogue_new(void)
     static struct access_catalogue *first;
     first = first != NULL ? first : __real_access_catalogue_new();
     return memcpy(xmalloc(sizeof *first), first, sizeof *first);
-}
-
-/* The names belong to the constant command tables, so a name's address identifies it. */
-const struct command *__wrap_legacy_command(const char *name)
-{
-    static struct {
-        const char *name;
-        const struct command *command;
-    } cache[NAMES_MAX];
-    size_t at = (uintptr_t)name % (NAMES_MAX - 1);
-    if (cache[at].name != name) {
-        cache[at].name = name;
-        cache[at].command = __real_legacy_command(name);
-    }
-    return cache[at].command;
 }
 
 /* With its defaults AddressSanitizer gives each node fresh pages, and page faults take a third of the time. The smaller

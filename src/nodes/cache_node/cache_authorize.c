@@ -9,7 +9,6 @@
 
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/machine/cache_sm.h"
-#include "nodes/legacy/replay/cache_entries.h"
 
 static const uint8_t KINDS[CACHE_ENTRY_MAX] = {
     [CACHE_ENTRY_BATCH] = CACHE_ALLOW_CLIENT,
@@ -44,6 +43,5 @@ bool cache_authorize(slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
     enum cache_authorization rule = cache_authorization_of(reader_u8(&r));
-    return !cache_op_is_transaction(op) &&
-           (rule == CACHE_ALLOW_ANY_NODE || (rule == CACHE_ALLOW_CLIENT && origin_is(reader_u64(&r), origin) && r.ok));
+    return rule == CACHE_ALLOW_ANY_NODE || (rule == CACHE_ALLOW_CLIENT && origin_is(reader_u64(&r), origin) && r.ok);
 }

@@ -3,7 +3,6 @@
 #include "nodes/cache_node/cache_reply_format.h"
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/legacy/handlers/cache_writes.h"
 
 enum { HEAD_BYTES = 1 + 3 * 8 };
 
@@ -38,6 +37,6 @@ struct reply_format cache_reply_format(bool query, slice_t request)
     case CACHE_ENTRY_PART:
         return (struct reply_format){"[=rqqb]", 1};
     default:
-        return legacy_reply_format(request);
+        return (struct reply_format){.text = "q[rqqbbq]"};
     }
 }

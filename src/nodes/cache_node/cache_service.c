@@ -11,14 +11,13 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/cache_authorize.h"
 #include "nodes/keyspace/engine/key_types.h"
-#include "nodes/legacy/handlers/other_types.h"
+#include "nodes/legacy/replay/other_types.h"
 #include "nodes/cache_node/script_budget.h"
 #include "nodes/legacy/replay/script_calls.h"
 #include "nodes/keyspace/engine/key_events.h"
 #include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/legacy/replay/cache_txn_ops.h"
-#include "nodes/legacy/handlers/cache_writes.h"
-#include "nodes/legacy/legacy.h"
+#include "nodes/legacy/replay/cache_writes.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "lua/scripts.h"
 #include "nodes/services.h"
@@ -38,6 +37,11 @@ struct scripts *cache_scripts(struct node *n)
     return cache_here(n)->scripts;
 }
 
+static const char *other_type(void *group, slice_t key)
+{
+    return streams_await_adoption(group) ? cache_other_type(group, key, false) : NULL;
+}
+
 static void *create(struct node *n, uint32_t group)
 {
     uint32_t members = consensus_is_bft(n->opt.protocol) ? n->opt.n_members : 0;
@@ -51,7 +55,7 @@ static void *create(struct node *n, uint32_t group)
                                  .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
                                  .bounds = n->opt.bounds,
                                  .other = cache_call_other,
-                                 .other_type = cache_sm_other_type,
+                                 .other_type = other_type,
                                  .release = key_types_release,
                                  .release_all = key_types_release_all,
                                  .external_bytes = key_types_bytes,
@@ -252,12 +256,17 @@ static slice_t operation(slice_t payload)
 static enum space_need space_needed(slice_t payload)
 {
     slice_t op = operation(payload);
-    return cache_only_reads(op) ? SPACE_NONE : cache_shrinks(op) ? SPACE_FREES : SPACE_CONSUMES;
+    if (cache_entry_is_legacy(op)) {
+        return legacy_write_space_needed(op);
+    }
+    uint8_t kind = op.len > 0 ? op.ptr[0] : 0;
+    return kind == CACHE_ENTRY_DUE || kind == CACHE_ENTRY_UNHOLD || kind == CACHE_ENTRY_UNFILL ? SPACE_FREES
+                                                                                               : SPACE_CONSUMES;
 }
 
 static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
-    if (!legacy_skip_script(n, g, e)) {
+    if (!cache_entry_is_legacy(e->op) || !legacy_skip_script(n, g, e)) {
         cache_apply(n, g, e);
     }
 }
@@ -269,7 +278,9 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
                             enum forward_status *st)
 {
     bool is_part = a->payload.len > 1 && a->payload.ptr[1] == CACHE_ENTRY_PART;
-    if (script_budget_defers(g, operation(a->payload)) || (is_part && group_cache(g)->eviction.holds_writes)) {
+    slice_t op = operation(a->payload);
+    if ((cache_entry_is_legacy(op) && script_budget_defers(g, op)) ||
+        (is_part && group_cache(g)->eviction.holds_writes)) {
         *st = FORWARD_NOT_READY;
         return true;
     }
@@ -337,7 +348,8 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
 
 static struct reply_format reply_format(bool query, slice_t request)
 {
-    return cache_reply_format(query, operation(request));
+    slice_t op = operation(request);
+    return !query && cache_entry_is_legacy(op) ? legacy_reply_format(op) : cache_reply_format(query, op);
 }
 
 bool cache_write_is_retryable(slice_t op)
@@ -348,7 +360,8 @@ bool cache_write_is_retryable(slice_t op)
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     bool too_new = e->op.len > 0 && e->op.ptr[0] == CACHE_ENTRY_REFILL && g->cluster_version < FEATURE_SCRIPT_BUDGET;
-    return !too_new && cache_authorize(e->op, e->origin);
+    bool is_part_of_transaction = cache_entry_is_legacy(e->op) && cache_op_is_transaction(e->op);
+    return !too_new && !is_part_of_transaction && cache_authorize(e->op, e->origin);
 }
 
 const struct service CACHE_SERVICE = {

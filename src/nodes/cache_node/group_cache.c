@@ -13,7 +13,7 @@
 
 #include "lua/scripts.h"
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/legacy/handlers/cache_writes.h"
+#include "nodes/legacy/replay/cache_writes.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -157,7 +157,7 @@ enum forward_status cache_take(struct node *n, struct node_group *g, slice_t pay
         return !n->opt.cache_back || home_settle(q->home, key) ? FORWARD_OK : FORWARD_NOT_READY;
     }
     cache_propose_scan_order(n, g);
-    return legacy_write_admit(n, q, op) ? FORWARD_OK : FORWARD_NOT_READY;
+    return cache_entry_is_legacy(op) && legacy_write_admit(n, q, op) ? FORWARD_OK : FORWARD_NOT_READY;
 }
 
 void cache_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t payload)
@@ -166,7 +166,7 @@ void cache_proposed(struct node *n, struct node_group *g, node_id_t from, slice_
     slice_t key;
     if (right_key(op, &key)) {
         right_proposed(n, group_cache(g), key);
-    } else {
+    } else if (cache_entry_is_legacy(op)) {
         legacy_write_proposed(group_cache(g), from != 0 ? from : n->opt.self, op);
     }
 }
@@ -286,8 +286,9 @@ static void write_dropped(struct node *n, struct group_cache *q, uint64_t index,
     right_applied(n, q, op);
     if (op.len > 0 && op.ptr[0] == CACHE_ENTRY_FLUSH) {
         flush_dropped(q, index, op);
+    } else if (cache_entry_is_legacy(op)) {
+        legacy_write_dropped(q, op);
     }
-    legacy_write_dropped(q, op);
 }
 
 void cache_dropped(struct node *n, struct node_group *g, uint64_t index, slice_t op)
@@ -295,6 +296,27 @@ void cache_dropped(struct node *n, struct node_group *g, uint64_t index, slice_t
     if (group_cache(g)->home != NULL) {
         write_dropped(n, group_cache(g), index, op);
     }
+}
+
+/* Sends the result of an entry in the format that a Raft leader uses. The coherence fields are 0,
+ * because no node owns a cached copy under PBFT. */
+static void send_result(struct node *n, struct node_group *g, struct request_id req, slice_t replies)
+{
+    struct buf *out = &group_cache(g)->written;
+    struct reader r = reader_of(replies);
+    uint32_t count = reader_u32(&r);
+    buf_clear(out);
+    buf_put_u64(out, 0);
+    buf_put_u32(out, count);
+    for (uint32_t i = 0; i < count; i++) {
+        buf_put_bytes(out, reader_bytes(&r));
+        buf_put_u64(out, reader_u64(&r));
+        buf_put_u64(out, reader_u64(&r));
+        buf_put_u8(out, reader_u8(&r));
+        buf_put_u8(out, 0);
+        buf_put_u64(out, 0);
+    }
+    group_send_result(n, g, req, buf_slice(out));
 }
 
 /* Under PBFT, wakes this node's clients that wait for a lease to fill, and replies to its own requests. */
@@ -306,10 +328,12 @@ static void bft_applied(struct node *n, struct node_group *g, slice_t op, const 
         reader_u64(&r), reader_u64(&r), reader_u64(&r);
         doors_cache_gone(n, reader_bytes(&r));
     }
-    if (kind != CACHE_ENTRY_LEASE && kind != CACHE_ENTRY_PART) {
-        legacy_bft_applied(n, g, op, res);
-    } else if ((res->req.origin & ~(uint64_t)1) == n->origin) {
-        group_send_result(n, g, res->req, slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len));
+    if (cache_entry_is_legacy(op) && doors_cache_waits(n)) {
+        legacy_wake_fill_waiters(n, g, op);
+    }
+    if ((res->req.origin & ~(uint64_t)1) == n->origin) {
+        slice_t replies = slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len);
+        (kind == CACHE_ENTRY_LEASE || kind == CACHE_ENTRY_PART ? group_send_result : send_result)(n, g, res->req, replies);
     }
 }
 

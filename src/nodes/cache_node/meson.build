@@ -1,10 +1,4 @@
-cache_files = files(
-  '../legacy/replay/cache_sm_batch.c',
-  '../legacy/replay/cache_sm_multi.c',
-  '../legacy/replay/cache_sm_script.c',
-  '../legacy/replay/cache_sm_script_batch.c',
-  '../legacy/replay/cache_sm_txn.c',
-  '../legacy/replay/snapshots/cache_v1.c',
+cache_files = legacy_replay_files['cache'] + files(
   'cache_authorize.c',
   'coherence/cache_msg.c',
   'coherence/cacher.c',
@@ -46,16 +40,7 @@ cache_lib = static_library('cache',
   include_directories : src_inc)
 cache_dep = declare_dependency(link_with : cache_lib, include_directories : src_inc, dependencies : [collections_dep, dedup_dep, scripts_dep, communication_dep, utils_dep])
 # What commands do to a value: apart, so that tests of memory and of the protocol can have simpler ones.
-cache_ops_files = files(
-  '../legacy/replay/ops/cache_op.c',
-  '../legacy/replay/ops/cache_op_bits.c',
-  '../legacy/replay/ops/cache_op_codec.c',
-  '../legacy/replay/ops/cache_op_expire.c',
-  '../legacy/replay/ops/cache_op_large.c',
-  '../legacy/replay/ops/cache_op_set.c',
-  '../legacy/replay/ops/cache_op_string.c',
-  '../legacy/replay/ops/cache_op_words.c',
-  '../legacy/replay/ops/cache_op_words_numbers.c',
+cache_ops_files = legacy_replay_files['cache_ops'] + files(
   'ops/cache_large_range.c',
   'ops/cache_lcs.c',
   'ops/cache_op_real.c',
@@ -65,21 +50,6 @@ cache_ops_lib = static_library('cache_ops',
   include_directories : src_inc)
 cache_ops_dep = declare_dependency(link_with : cache_ops_lib, include_directories : src_inc, dependencies : [communication_dep, utils_dep])
 service_files += files(
-  '../legacy/handlers/cache_bft.c',
-  '../legacy/handlers/cmd_cache_expiretime.c',
-  '../legacy/handlers/cmd_cache_fence.c',
-  '../legacy/handlers/cmd_cache_flushdb.c',
-  '../legacy/handlers/cmd_cache_keys.c',
-  '../legacy/handlers/cmd_cache_look.c',
-  '../legacy/handlers/cmd_script.c',
-  '../legacy/handlers/other_keys.c',
-  '../legacy/replay/script_entries.c',
-  '../legacy/handlers/script_pipeline.c',
-  '../legacy/handlers/write_batches.c',
-  '../legacy/replay/write_replies.c',
-  '../legacy/replay/cache_txn_ops.c',
-  '../legacy/replay/entry_keys.c',
-  '../legacy/replay/script_calls.c',
   'cache_inspect.c',
   'cache_reply_format.c',
   'cache_reseed.c',

@@ -3,10 +3,9 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/legacy/handlers/cache_writes.h"
-#include "nodes/legacy/legacy.h"
 
 #include "communication/resp.h"
+#include "nodes/legacy_handlers.h"
 #include "utils/database.h"
 
 /* Who asks says it behind the rest from FEATURE_DATABASES on. False: all databases are meant. */
@@ -98,11 +97,11 @@ bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, sli
     uint8_t asked = reader_u8(&r);
     bool is_old_listing = (asked == CACHE_QUERY_SCAN || asked == CACHE_QUERY_COUNT) && !cache_query_is_engine_listing(query);
     buf_put_u8(reply, is_old_listing && cluster_uses_engine(n) ? CACHE_REPLY_UPGRADED : CACHE_REPLY_DONE);
-    switch (asked) {
+    switch (asked != CACHE_QUERY_EXPIRETIME || n->legacy != NULL ? asked : 0) {
     case CACHE_QUERY_VOUCH: cache_vouched(n, g, query); return false;
     case CACHE_QUERY_SCAN: answer_scan(g, now, &r, reply); return true;
     case CACHE_QUERY_STATE: answer_state(g, now, &r, reply); return true;
-    case CACHE_QUERY_EXPIRETIME: legacy_answer_expiretime(n, g, now, &r, reply); return true;
+    case CACHE_QUERY_EXPIRETIME: n->legacy->answer_expiretime(n, g, now, &r, reply); return true;
     case CACHE_QUERY_WATCH: answer_watch(g, now, &r, reply); return true;
     case CACHE_QUERY_PART: answer_part(n, g, &r, reply); return true;
     case CACHE_QUERY_COUNT: answer_count(g, &r, reply); return true;
@@ -112,4 +111,16 @@ bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, sli
         resp_error(reply, "ERR", "the leader does not know this query: it may run an older version (CLUSTER.NODES)");
         return true;
     }
+}
+
+bool cache_has_string(const struct node_group *g, slice_t name)
+{
+    if (cache_machine(g) == NULL) {
+        return false;
+    }
+    struct cache_item item;
+    uint64_t version;
+    cache_sm_get(cache_machine(g), name, g->applied_time, &item, &version);
+    settled_raise_barrier(cache_group_of(group_cache(g)), version); /* the caller's result reveals this write */
+    return cache_sm_has(cache_machine(g), name, g->applied_time);
 }

@@ -11,6 +11,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/multi.h"
+#include "nodes/doors/service_api.h"
 #include "utils/database.h"
 
 enum { SELECT_POLL_MS = 20, RESUME_SLACK_MS = 1000 };
@@ -193,21 +194,22 @@ static bool decide(struct call *c, bool current)
         return false;
     }
     bool unconfirmed = !current && !needs_no_current_rules(c);
-    if (!unconfirmed && !selects_too_early(c)) {
+    bool awaits_upgrade = !unconfirmed && conn->authenticated && command_awaits_upgrade(c->n, c->cmd);
+    if (!unconfirmed && !awaits_upgrade && !selects_too_early(c)) {
         /* Repeating a refused command clears its UNMET bit. SELECT may still fail, so conn_select() clears that bit on
          * success. */
         uint8_t met = is_command(c, "SELECT") ? 0 : state_set_by(c);
         conn->admission.unmet &= (uint8_t)~met;
         return true;
     }
-    c->again = hold(c->n, conn, unconfirmed ? UINT64_MAX : SELECT_POLL_MS);
+    c->again = !awaits_upgrade && hold(c->n, conn, unconfirmed ? UINT64_MAX : SELECT_POLL_MS);
     if (c->again) {
         return false;
     }
     if (unconfirmed) {
         refuse_unconfirmed(c);
     } else {
-        call_error(c, "LOADING", DATABASES_UNAVAILABLE_TEXT);
+        call_error(c, "LOADING", "%s", awaits_upgrade ? AWAITS_UPGRADE_TEXT : DATABASES_UNAVAILABLE_TEXT);
     }
     conn->admission.unmet |= state_set_by(c);
     conn->multi_refused = true;
@@ -217,11 +219,16 @@ static bool decide(struct call *c, bool current)
     return false;
 }
 
+static bool version_admits_all(const struct node *n)
+{
+    return n->cluster_version >= FEATURE_LONG_COMMANDS ||
+           (n->cluster_version >= FEATURE_DATABASES && n->legacy != NULL);
+}
+
 bool admission_allows(struct call *c)
 {
     bool current = freshness_use(c->n);
-    return (current && c->conn->admission.unmet == 0 && c->n->cluster_version >= FEATURE_DATABASES) ||
-           decide(c, current);
+    return (current && c->conn->admission.unmet == 0 && version_admits_all(c->n)) || decide(c, current);
 }
 
 void admission_selected(struct conn *c)

@@ -3,7 +3,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/service_calls.h"
 
 #include "utils/glob.h"

@@ -3,13 +3,13 @@
  * Unknown commands, wrong arity and missing authentication are answered in Redis' own words (clients match on them). */
 #include "nodes/access/absent_commands.h"
 #include "nodes/doors/access_check.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/multi.h"
 #include "nodes/doors/overload.h"
+#include "nodes/legacy_handlers.h"
 
 
 #include <stdarg.h>
@@ -92,8 +92,17 @@ void commands_choose(const struct node *n, struct doors *d)
     d->use_engine = cluster_uses_engine(n);
     const struct command *cmd;
     for (uint32_t i = 0; (cmd = command_at(i)) != NULL; i++) {
-        const struct command **row = &d->table[place_of(d, slice_str(cmd->name))], *legacy = d->use_engine ? NULL : legacy_command(cmd->name);
-        *row = *row == NULL ? NULL : legacy != NULL ? legacy : cmd;
+        const struct command **row = &d->table[place_of(d, slice_str(cmd->name))];
+        *row = *row == NULL ? NULL : cmd;
+    }
+    if (d->use_engine || n->legacy == NULL) {
+        return;
+    }
+    for (const struct command_table *const *file = n->legacy->commands; *file != NULL; file++) {
+        for (uint32_t i = 0; i < (*file)->n; i++) {
+            const struct command **row = &d->table[place_of(d, slice_str((*file)->rows[i].name))];
+            *row = *row == NULL ? NULL : &(*file)->rows[i];
+        }
     }
 }
 

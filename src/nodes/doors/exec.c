@@ -9,7 +9,6 @@
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/gather.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/service_calls.h"
 #include "utils/array.h"
 #include "utils/errors.h"
@@ -411,7 +410,7 @@ static void refuse(struct call *c, const struct transaction *t)
 
 void exec_begin(struct call *c, struct multi_state *m)
 {
-    const struct transaction_format *format = transaction_format_of(c->n);
+    const struct transaction_format *format = services_transaction_format(c->n);
     if (!m->runs_alone && !format->may_begin(c)) {
         return;
     }

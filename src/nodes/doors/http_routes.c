@@ -83,6 +83,8 @@ void http_route(struct http_call *h)
     const struct service *unserved = r != NULL ? api_missing_service(h->n, of) : NULL;
     if (unserved != NULL) {
         refuse_unserved(h, unserved);
+    } else if (r != NULL && api_awaits_upgrade(h->n, of)) {
+        http_refuse(h, 503, "LOADING", NULL, AWAITS_UPGRADE_TEXT);
     } else if (r != NULL && r->name != NULL && (!http_query(h->req, r->name, &h->rest) || h->rest.len == 0)) {
         http_refuse(h, 400, "ERR", NULL, "say which: %s/NAME, or %s?%s=NAME", r->path, r->path, r->name);
     } else if (r != NULL && h->req->long_bytes > 0 && of->long_args == NULL) {

@@ -4,6 +4,7 @@
  * Such commands are left out of the lookup table and are searched for only after a lookup has failed, so the check
  * costs other commands nothing. */
 #include "nodes/doors/service_api.h"
+#include "nodes/base_node/membership/cluster_version.h"
 
 static const struct service *service_of(const struct service_api *k)
 {
@@ -55,4 +56,34 @@ bool command_refuse_missing_service(struct call *c)
         buf_fini(&text);
     }
     return s != NULL;
+}
+
+/* --- A program without the handlers of older cluster versions */
+
+static bool lacks_handlers(const struct node *n)
+{
+    return n->legacy == NULL && n->cluster_version < FEATURE_LONG_COMMANDS;
+}
+
+bool api_awaits_upgrade(const struct node *n, const struct service_api *k)
+{
+    const struct service *s = lacks_handlers(n) ? service_of(k) : NULL;
+    return s != NULL && s->node_type != NULL;
+}
+
+bool command_awaits_upgrade(const struct node *n, const struct command *cmd)
+{
+    if (!lacks_handlers(n)) {
+        return false;
+    }
+    apis_each (k) {
+        for (const struct command_table *const *file = k->commands; api_awaits_upgrade(n, k) && *file != NULL; file++) {
+            for (uint32_t i = 0; i < (*file)->n; i++) {
+                if (cmd == &(*file)->rows[i]) {
+                    return true;
+                }
+            }
+        }
+    }
+    return strcmp(cmd->name, "EXEC") == 0;
 }

@@ -17,7 +17,8 @@
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/routing/client_queue.h"
-#include "nodes/legacy/legacy.h"
+#include "nodes/legacy/replay/transactions.h"
+#include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "utils/alloc.h"
@@ -296,7 +297,8 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     uint64_t work;
     (void)kind;
     if (rd->query.ptr[0] == SERVICE_OLD_TRANSACTION) {
-        return long_reply_query(n, operation(buf_slice(&rd->query)), reply) ? QUERY_DONE : QUERY_UNKNOWN;
+        bool known = n->legacy != NULL && n->legacy->long_reply_query(n, operation(buf_slice(&rd->query)), reply);
+        return known ? QUERY_DONE : QUERY_UNKNOWN;
     }
     struct request_id waiter;
     bool client_gone;
@@ -328,10 +330,10 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     buf_put_u64(reply, g->applied);
     buf_put_u32(reply, 0);
     size_t start = reply->len;
-    const struct long_reply *newest_long_reply = engine_node(n)->long_replies.first;
+    const struct long_reply *newest_long_reply = engine_node(n)->long_replies;
     execute_batch(&x, &b, reply, &work);
-    if (x.saw_expiry) {
-        long_replies_drop_after(n, newest_long_reply); /* Their placeholders are discarded with the reply. */
+    if (x.saw_expiry && engine_node(n)->long_replies != newest_long_reply) {
+        n->legacy->long_replies_drop_after(n, newest_long_reply); /* Their placeholders are discarded with the reply. */
     }
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
     costly_add_work(n, work + reply->len / 4);
@@ -542,7 +544,9 @@ static void cron(struct node *n, struct node_group *g)
 {
     waiters_cron(n);
     receipts_expire(n, g);
-    long_replies_expire(n, false);
+    if (engine_node(n)->long_replies != NULL) {
+        n->legacy->long_replies_expire(n);
+    }
 }
 
 static uint64_t idle_limit_ms(const struct node_group *g)

@@ -1,5 +1,4 @@
 service_files += files(
-  '../legacy/handlers/long_reply.c',
   'blocking/blocked_clients.c',
   'blocking/blocking_commands.c',
   'blocking/handover.c',

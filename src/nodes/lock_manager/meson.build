@@ -1,6 +1,4 @@
-locks_files = files(
-  '../legacy/replay/lock_due_v1.c',
-  '../legacy/replay/snapshots/locks_v1.c',
+locks_files = legacy_replay_files['locks'] + files(
   'deadlock_graph.c',
   'lock_authorize.c',
   'machine/deadlock_query.c',

@@ -18,12 +18,7 @@ queue_log_lib = static_library('queue_log',
   queue_log_files,
   include_directories : src_inc)
 queue_log_dep = declare_dependency(link_with : queue_log_lib, include_directories : src_inc, dependencies : [utils_dep])
-queue_files = files(
-  '../legacy/replay/queue_keys.c',
-  '../legacy/replay/snapshots/queue_v1.c',
-  '../legacy/replay/snapshots/queue_v1_write.c',
-  '../legacy/replay/snapshots/topics_v1.c',
-  '../legacy/replay/topics_keys.c',
+queue_files = legacy_replay_files['queue'] + files(
   'machine/offset_set.c',
   'machine/queue_authorize.c',
   'machine/queue_check.c',
@@ -63,12 +58,6 @@ queue_lib = static_library('queue',
   include_directories : src_inc)
 queue_dep = declare_dependency(link_with : [queue_lib, queue_log_lib], include_directories : src_inc, dependencies : [dedup_dep, communication_dep, utils_dep])
 service_files += files(
-  '../legacy/handlers/streams/cmd_stream.c',
-  '../legacy/handlers/streams/cmd_stream_claim.c',
-  '../legacy/handlers/streams/cmd_stream_group.c',
-  '../legacy/handlers/streams/cmd_stream_info.c',
-  '../legacy/handlers/streams/stream_ids.c',
-  '../legacy/handlers/streams/stream_replies.c',
   'claims.c',
   'directory_streams.c',
   'doors/cmd_queue.c',

@@ -11,7 +11,7 @@
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/legacy/handlers/stream_queries.h"
+#include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 
@@ -385,7 +385,7 @@ static bool step_query(struct node_group *g, struct message_reply *f)
     case QQ_RANGE: return step_range(g, f, &p);
     case QQ_DEAD: return step_dead(g, f);
     case QQ_SEEK: return step_seek(g, f, &p);
-    case QQ_RESOLVE: return legacy_resolve_ids(g, &f->query, p.end, &f->out, f->count_at);
+    case QQ_RESOLVE: return queue_machine(g)->n->legacy->resolve_ids(g, &f->query, p.end, &f->out, f->count_at);
     case QQ_FETCH: return step_fetch(g, f);
     default: SYN_UNREACHABLE();
     }

@@ -1,13 +1,12 @@
 /* Queries of the queue, answered by a group's leader after a confirmed read: how they travel, and those that need no message.
  *
  * What reads messages (RANGE, DEAD, SEEK, RESOLVE) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
-#include "nodes/legacy/handlers/other_types.h"
-#include "nodes/legacy/handlers/stream_queries.h"
+#include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/directory_streams.h"
-#include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 
+#include "nodes/service_calls.h"
 #include "utils/limits.h"
 
 enum { HELD_BYTES = 20 };
@@ -253,7 +252,7 @@ static void stream_query(struct node_group *g, slice_t name, struct buf *reply)
         put_stream_row(&(struct rows){.out = reply, .q = m}, queue_topic_id(t));
     } else {
         buf_put_u8(reply, TOPIC_UNKNOWN);
-        buf_put_u8(reply, cache_has_string(g, name));
+        buf_put_u8(reply, services_has_string(g, name));
     }
 }
 
@@ -344,7 +343,7 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_KEY:
     case QQ_KEYS:
     case QQ_KEY_COUNT:
-    case QQ_EXPIRY: legacy_keys_query(n, g, q, now, reply); return true;
+    case QQ_EXPIRY: n->legacy->keys_query(n, g, q, now, reply); return true;
     case QQ_HELD: held_query(g, q, now, reply); return true;
     case QQ_STREAM: stream_query(g, q->name, reply); return true;
     case QQ_STREAMS: streams_query(g, q, reply); return true;

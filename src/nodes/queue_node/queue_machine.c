@@ -7,14 +7,12 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/legacy/handlers/other_types.h"
 #include "nodes/keyspace/engine/stream_key.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/legacy/replay/snapshots/v1.h"
-#include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/log/queue_log_bft.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -31,7 +29,7 @@ static bool lock_fence(void *arg, slice_t resource, uint64_t token, uint64_t *ne
 static bool has_string(void *arg, slice_t name)
 {
     const struct node_group *g = arg;
-    return g->cluster_version >= FEATURE_STREAM_KEYS && cache_has_string(g, name);
+    return g->cluster_version >= FEATURE_STREAM_KEYS && services_has_string(g, name);
 }
 
 static bool topic_assigned(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition,

@@ -4,7 +4,6 @@
  * A value that came after a snoop it does not know of is used once, for those that asked before the snoop (S57). Ops on a line are done in their order: behind
  * one that waits, all wait, so that a client reads what it wrote before in its pipeline, and nothing of what it writes after. */
 #include "nodes/cache_node/coherence/cacher_internal.h"
-#include "nodes/legacy/replay/ops/cache_op.h"
 
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -116,7 +115,7 @@ static void run_op(struct cacher *c, const struct line *l, slice_t op, const str
     if (op.ptr[0] == CACHER_COMMAND) {
         c->io.run_command(c->io.arg, l->group, op, item, clock, &c->change, &c->reply);
     } else {
-        cache_op_run(op, item, clock, &c->change, &c->reply);
+        c->io.ops->run(op, item, clock, &c->change, &c->reply);
     }
 }
 
@@ -466,7 +465,7 @@ void cacher_op_at(struct cacher *c, struct cache_place at, slice_t key, slice_t 
     struct cacher_group *g = &c->groups[at.group];
     lease_check(c, at.group);
     g->wanted_ms = c->now_ms;
-    uint32_t used_s = (op.ptr[0] == CACHER_COMMAND ? op.ptr[1] & CACHER_COMMAND_PEEKS : cache_op_peeks(op)) ? c->now_s - cacher_idle_s(c, at.group, key) : c->now_s;
+    uint32_t used_s = (op.ptr[0] == CACHER_COMMAND ? op.ptr[1] & CACHER_COMMAND_PEEKS : c->io.ops->peeks(op)) ? c->now_s - cacher_idle_s(c, at.group, key) : c->now_s;
     struct line *l = line_find_at(c, at, key);
     if (l != NULL && (is_over(c, l) || (g->keep_until_ms != 0 && is_readable(l->state)))) {
         cacher_step(c, l, MESI_EVICT, NULL);
@@ -515,7 +514,7 @@ static void follow(struct cacher *c, struct line *l, slice_t op, uint64_t before
     struct cache_item was = lines_item(l);
     bool over = was.expire_ms != 0 && was.expire_ms <= c->now_ms; /* here: it may have lived still where the write was done */
     bool has_copy = !over && !was.other /* the other key came or went without a version */ && (l->state == MESI_SM || l->state == MESI_EM || (l->bits & LINE_HELD));
-    bool overwrites = op.ptr[0] == CACHER_COMMAND ? op.ptr[1] & CACHER_COMMAND_OVERWRITES : cache_op_overwrites(op);
+    bool overwrites = op.ptr[0] == CACHER_COMMAND ? op.ptr[1] & CACHER_COMMAND_OVERWRITES : c->io.ops->overwrites(op);
     if (!overwrites && !(has_copy && l->version == before)) {
         line_drop(c, l);
         l->version = 0;

@@ -6,7 +6,7 @@
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/keyspace/routing/http_read.h"
-#include "nodes/legacy/handlers/cache_ops_door.h"
+#include "nodes/legacy_handlers.h"
 
 static const struct command_table *const COMMANDS[] = {KEY_COMMAND_TABLES,    &cmd_cache_lease_rows, &cmd_cache_rows,
                                                        &cmd_cache_watch_rows, &cmd_cache_flush_rows, &script_rows,
@@ -23,6 +23,9 @@ static void close_doors(struct node *n)
         buf_fini(&cache_conn(c)->prefixes);
     }
     large_upload_free(cache_doors(n));
+    if (cache_doors(n)->legacy != NULL) {
+        n->legacy->free_commands(cache_doors(n));
+    }
     cache_doors_free(cache_doors(n));
 }
 
@@ -66,9 +69,13 @@ static void read_ahead(struct node *n, struct ahead_command *commands, uint32_t 
 
 static void turn(struct node *n)
 {
-    script_runs_turn(n);
+    if (cache_doors(n)->legacy != NULL) {
+        n->legacy->send_scripts(n);
+    }
     cache_many_turn(n);
-    key_asks_turn(n);
+    if (cache_doors(n)->legacy != NULL) {
+        n->legacy->resume(n);
+    }
 }
 
 static void flush(struct node *n)
@@ -79,8 +86,8 @@ static void flush(struct node *n)
 
 static bool has_pending_work(const struct node *n)
 {
-    return pubsub_has_pending_work(n) || cache_many_can_resume(n) || key_asks_wait(n) ||
-           cache_doors(n)->redirected_repeats.len > 0;
+    return pubsub_has_pending_work(n) || cache_many_can_resume(n) ||
+           (cache_doors(n)->legacy != NULL && n->legacy->can_resume(n)) || cache_doors(n)->redirected_repeats.len > 0;
 }
 
 static bool unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)

@@ -6,8 +6,7 @@
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/line_command.h"
-#include "nodes/legacy/legacy.h"
-#include "nodes/legacy/handlers/cache_ops_door.h"
+#include "nodes/legacy_handlers.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -25,7 +24,6 @@ void cache_doors_open(struct node *n)
     map_init(&d->tracked);
     map_init(&d->unsent_keys);
     script_table_init(&d->scripts, &d->no_snapshots, 0);
-    legacy_doors_open(d);
     right_init(d);
 }
 
@@ -34,7 +32,6 @@ void cache_doors_free(struct cache_doors *d)
     parked_calls_free(&d->flushes);
     parked_calls_free(&d->manys);
     parked_calls_free(&d->bcast_waits);
-    legacy_doors_free(d);
     for (uint32_t i = 0; i < d->cap_asks; i++) {
         free(d->asks[i].used ? d->asks[i].key : NULL);
         free(d->asks[i].used ? d->asks[i].args : NULL);
@@ -188,7 +185,11 @@ void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t ke
     list_push_back(&d->waiting, &a->link);
     a->began_ms = n->now_ms;
     cache_ask_set_work(n, a, 1);
-    cache_run(n, cacher_place(cache_here(n)->cacher, group, key), key, op, CACHE_READS, cookie, a->conn);
+    if (op.ptr[0] == CACHER_COMMAND) {
+        cacher_op_at(cache_here(n)->cacher, cacher_place(cache_here(n)->cacher, group, key), key, op, CACHE_READS, cookie);
+    } else {
+        n->legacy->read_again(n, group, key, op, cookie);
+    }
 }
 
 void cache_ask_forget(struct node *n, uint64_t cookie)
@@ -229,7 +230,7 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
     }
     if (a.right != NULL) {
         right_read(n, a.right, whole_answer(resp, &error));
-    } else if (legacy_takes_reply(n, &a, cookie, resp)) {
+    } else if ((d->legacy != NULL || a.args != NULL) && n->legacy->takes_reply(n, &a, cookie, resp)) {
         ; /* what is tracked is that there is no string */
     } else if (a.join != NULL) {
         gather_answer(n, &a.join->g, a.part, takes_parts(n, a.join) ? resp : whole_answer(resp, &error));
@@ -265,7 +266,7 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
     if (c->n->doors->use_engine) {
         engine_submit(c, &(struct engine_call){.cmd = engine_find_command(c->n, argv[0]), .argv = argv, .argc = argc, .db = c->conn->db, .join = join, .part = part});
     } else {
-        legacy_submit(c, argv, argc, join, part);
+        c->n->legacy->submit(c, argv, argc, join, part);
     }
 }
 
@@ -279,7 +280,7 @@ static void run_inside(struct node *n, const char *command, slice_t key, const s
     if (who->since != 0) {
         cache_ask_keep_key(&d->asks[(uint32_t)cookie], key);
     }
-    (n->doors->use_engine ? engine_read : legacy_run_inside)(n, command, key, cookie);
+    (n->doors->use_engine ? engine_read : n->legacy->read)(n, command, key, cookie);
 }
 
 void cache_read(struct node *n, slice_t key, struct right_wait *w)

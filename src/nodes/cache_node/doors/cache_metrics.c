@@ -1,7 +1,7 @@
 /* Reports the cache's statistics in INFO and /metrics. */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/service_calls.h"
 #include "nodes/state_machine/counts.h"
-#include "nodes/legacy/handlers/other_types.h"
 #include "utils/database.h"
 
 _Static_assert((int)METRIC_STATE_COUNT == (int)MESI_STATES, "every state has a label");
@@ -120,7 +120,7 @@ static void put_coverage(const struct node *n, struct buf *b)
 {
     uint32_t with_keys = 0, groups = 0, hosted = 0;
     services_each (s) {
-        with_keys |= (*s)->id == SERVICE_CACHE || (*s)->keys != NULL ? layout_service_bit(*s) : 0;
+        with_keys |= (*s)->id == SERVICE_CACHE || (*s)->id == SERVICE_QUEUE ? layout_service_bit(*s) : 0;
     }
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         bool has_keys = layout_group_services(&n->layout, i) & with_keys;
@@ -140,9 +140,7 @@ void cache_info_keyspace(struct node *n, struct buf *b)
             const struct cache_sm *m = cache_machine(&n->groups[i]);
             in_group = m != NULL ? cache_sm_database(m, database) : (struct cache_database){0};
             counts_add(&sum, &in_group, sizeof in_group);
-            services_each (s) {
-                sum.keys += (*s)->keys != NULL ? (*s)->keys->count(&n->groups[i], database) : 0;
-            }
+            sum.keys += services_directory_streams(&n->groups[i], database);
         }
         if (sum.keys > 0) {
             buf_printf(b, "db%u:keys=%llu,expires=%llu,avg_ttl=0\r\n", database, (unsigned long long)sum.keys,

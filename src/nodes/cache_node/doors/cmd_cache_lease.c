@@ -5,8 +5,8 @@
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
-#include "nodes/legacy/handlers/cache_ops_door.h"
 
+#include "nodes/legacy_handlers.h"
 #include "utils/limits.h"
 #include "utils/number.h"
 
@@ -52,7 +52,7 @@ static void abandon_command(struct command_context *c)
 void right_abandon(struct node *n, slice_t key, uint64_t token)
 {
     if (!n->doors->use_engine) {
-        legacy_abandon_fill(n, key, token);
+        n->legacy->abandon_fill(n, key, token);
         return;
     }
     struct buf number = {0}, step = {0};
@@ -90,7 +90,7 @@ static void handle_cache_lease(struct call *c)
         return;
     }
     if (o.abandon && !c->n->doors->use_engine) {
-        legacy_submit_fill(c, CACHE_MULTI_ABANDON, o.token, SLICE_NONE);
+        c->n->legacy->submit_abandon(c, o.token);
     } else if (o.abandon && call_alone(c)) {
         engine_handle(c);
     } else if (!o.abandon && !answered_here(c, c->argv[1])) {

@@ -66,4 +66,11 @@ enum cache_access { CACHE_READS, CACHE_WRITES };
 enum { CACHE_REAL_BYTES = 5 * 1024 + 32 };        /* the longest number that INCRBYFLOAT writes */
 size_t cache_value_length(slice_t value);         /* of a number: as INCRBYFLOAT may write it out */
 
+/* Returns true if the reply is a WRONGTYPE error. */
+static inline bool reply_refuses_other(slice_t reply)
+{
+    static const char word[] = "-WRONGTYPE ";
+    return reply.len >= sizeof word - 1 && memcmp(reply.ptr, word, sizeof word - 1) == 0;
+}
+
 #endif

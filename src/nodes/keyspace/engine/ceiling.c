@@ -9,7 +9,6 @@
 #include "nodes/keyspace/engine/engine_state.h"
 #include "nodes/keyspace/engine/internal_command.h"
 #include "nodes/keyspace/machine/engine_machine.h"
-#include "nodes/legacy/legacy.h"
 
 #include <stdlib.h>
 

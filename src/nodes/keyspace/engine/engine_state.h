@@ -4,7 +4,6 @@
 #define SYN_NODES_KEYSPACE_ENGINE_ENGINE_STATE_H
 
 #include "nodes/base_node/routing/write_pacer.h"
-#include "nodes/legacy/handlers/long_reply.h"
 #include "nodes/node_state.h"
 
 struct command;
@@ -59,7 +58,7 @@ struct engine_node {
     struct list spare_units;  /* allocations that pending_unit_new() reuses */
     uint32_t n_spare_units;
     struct sent_scripts sent_scripts;
-    struct long_replies long_replies;
+    struct long_reply *long_replies; /* newest first; only in cluster version 8 (legacy_handlers.h) */
     /* The state of blocking pops and of pub/sub. The pointers are NULL until the service is opened. */
     struct blocked_clients *blocked;
     struct waiters *waiters;

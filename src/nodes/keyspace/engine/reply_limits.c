@@ -2,7 +2,7 @@
  * written continues up to LIMIT_REPLY_CEILING_BYTES. In cluster version 8, the replies of an entry must fit a frame. */
 #include "nodes/keyspace/engine/reply_limits.h"
 
-#include "nodes/legacy/handlers/long_reply.h"
+#include "nodes/legacy_handlers.h"
 
 enum {
     SHORT_REPLY_BYTES = 60, /* A transaction keeps a reply of this size even beyond its limit. */
@@ -20,8 +20,9 @@ static bool may_await_room(const struct execution *x)
     if (x->entry != NULL || x->current.unit == NULL) {
         return false;
     }
-    return execution_limits(x)->runs_to_end ? x->requester_is_full
-                                            : !is_transaction(x) && !long_replies_have_room(x->n);
+    return execution_limits(x)->runs_to_end
+               ? x->requester_is_full
+               : !is_transaction(x) && x->n->legacy != NULL && !x->n->legacy->long_replies_have_room(x->n);
 }
 
 static size_t unit_reply_limit(const struct execution *x)
@@ -85,8 +86,8 @@ enum unit_status unit_limit_reply(struct execution *x, enum unit_status status, 
     if (bytes <= limits->reply_bytes || (limits->runs_to_end && u->changed)) {
         return status;
     }
-    if (!limits->runs_to_end && x->entry == NULL && !u->needs_entries) {
-        long_reply_keep(x->n, out, start);
+    if (!limits->runs_to_end && x->entry == NULL && !u->needs_entries && x->n->legacy != NULL) {
+        x->n->legacy->long_reply_keep(x->n, out, start);
         u->has_long_reply = u->needs_entries = true;
         return UNIT_NEEDS_ENTRIES;
     }

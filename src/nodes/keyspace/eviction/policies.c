@@ -8,7 +8,6 @@
 #include "nodes/doors/door.h"
 #include "nodes/doors/gather.h"
 #include "nodes/keyspace/eviction/key_usage.h"
-#include "nodes/legacy/legacy.h"
 #include "utils/hash.h"
 
 #include <string.h>

@@ -10,7 +10,6 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
-#include "nodes/legacy/legacy.h"
 
 enum { MESSAGE_WORK = 500, MESSAGE_BYTE_WORK = 4 };
 

@@ -5,7 +5,6 @@
 #include "nodes/access/freshness.h"
 #include "nodes/doors/overload.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/legacy/legacy.h"
 
 static enum subscription_kind kind_of(const struct call *c)
 {

@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
+#include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"
 
@@ -412,7 +413,9 @@ void client_queues_close(struct node *n)
         buf_fini(&engine_group(n, group)->proposed_uploads);
     }
     free_units(&e->spare_units);
-    long_replies_expire(n, true);
+    if (e->long_replies != NULL) {
+        n->legacy->long_replies_drop_after(n, NULL);
+    }
     buf_fini(&e->keys);
     buf_fini(&e->steps);
     buf_fini(&e->line_op);

@@ -8,7 +8,6 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/route_internal.h"
-#include "nodes/legacy/legacy.h"
 #include "utils/database.h"
 #include "utils/mutant.h"
 

@@ -51,16 +51,6 @@ void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, e
     }
 }
 
-bool cache_only_reads(slice_t op)
-{
-    struct reader r = reader_of(op);
-    uint8_t kind = reader_u8(&r);
-    reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r);
-    uint32_t n = reader_u32(&r);
-    reader_bytes(&r);
-    return kind == CACHE_ENTRY_BATCH && n == 1 && cache_op_reads(reader_bytes(&r)) && reader_done(&r);
-}
-
 static void read_from_replica(struct node *n, struct node_group *g, uint64_t cookie, slice_t key, slice_t op)
 {
     struct legacy_writes *c = cache_here(n)->legacy;
@@ -93,51 +83,4 @@ void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply 
         }
     }
     buf_fini(&error);
-}
-
-/* Sends the result of an entry in the format that a Raft leader uses (group_cache.c). The coherence fields are 0,
- * because no node owns a cached copy under PBFT. */
-static void send_result(struct node *n, struct node_group *g, struct request_id req, slice_t replies)
-{
-    struct buf *out = &group_cache(g)->written;
-    struct reader r = reader_of(replies);
-    uint32_t count = reader_u32(&r);
-    buf_clear(out);
-    buf_put_u64(out, 0);
-    buf_put_u32(out, count);
-    for (uint32_t i = 0; i < count; i++) {
-        buf_put_bytes(out, reader_bytes(&r));
-        buf_put_u64(out, reader_u64(&r));
-        buf_put_u64(out, reader_u64(&r));
-        buf_put_u8(out, reader_u8(&r));
-        buf_put_u8(out, 0);
-        buf_put_u64(out, 0);
-    }
-    group_send_result(n, g, req, buf_slice(out));
-}
-
-/* Wakes this node's clients that wait for a fill lease (CACHE.LEASE) on a key that the entry `op` affects. */
-static void wake_fill_waiters(struct node *n, struct node_group *g, slice_t op)
-{
-    struct buf *keys = &group_cache(g)->written;
-    buf_clear(keys);
-    struct reader r = cache_write_keys(op, keys) ? reader_of(buf_slice(keys)) : (struct reader){0};
-    uint32_t count = reader_u32(&r);
-    for (uint32_t i = 0; i < count; i++) {
-        doors_cache_gone(n, reader_bytes(&r));
-    }
-    if (op.ptr[0] == CACHE_ENTRY_CLEAR) {
-        doors_cache_lost(n, g->id);
-    }
-}
-
-void legacy_bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res)
-{
-    slice_t replies = slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len);
-    if (doors_cache_waits(n)) {
-        wake_fill_waiters(n, g, op);
-    }
-    if ((res->req.origin & ~(uint64_t)1) == n->origin) {
-        send_result(n, g, res->req, replies);
-    }
 }

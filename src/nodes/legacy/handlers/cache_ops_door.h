@@ -14,7 +14,11 @@ struct legacy_doors {
     uint64_t cookie; /* ... and its number */
     struct buf op;
 };
-void legacy_doors_open(struct cache_doors *d);
+
+/* Returns that state, and creates it if necessary. */
+struct legacy_doors *legacy_doors_of(struct node *n);
+/* Continues the commands that wait, and frees the state once an upgraded cluster has none left. */
+void legacy_doors_turn(struct node *n);
 void legacy_doors_free(struct cache_doors *d);
 
 extern const struct command_table legacy_set_rows, legacy_keys_rows;
@@ -51,7 +55,7 @@ void script_pipeline(struct call *c, uint32_t group, const struct cache_script *
 void script_runs_turn(struct node *n);
 void script_runs_free(struct cache_doors *d);
 
-/* cache_txn_ops.c: ops: (key, op) each, as an ATOMIC entry of a transaction or of scripts has them; index: of that
+/* cache_txn.c: ops: (key, op) each, as an ATOMIC entry of a transaction or of scripts has them; index: of that
  * entry */
 void track_txn(struct node *n, struct conn *c, slice_t ops, uint64_t index);
 
@@ -60,5 +64,12 @@ void legacy_submit_fill(struct call *c, enum cache_multi multi, uint64_t token, 
 
 /* Gives up a lease whose client has gone. */
 void legacy_abandon_fill(struct node *n, slice_t key, uint64_t token);
+
+/* Runs a command on one key as an operation (ops/), for a client as cache_submit() does, or for the node itself. */
+void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cache_join *join, uint32_t part);
+void legacy_run_inside(struct node *n, const char *command, slice_t key, uint64_t cookie);
+
+/* How EXEC encodes a transaction (exec.c). */
+extern const struct transaction_format LEGACY_TRANSACTIONS;
 
 #endif

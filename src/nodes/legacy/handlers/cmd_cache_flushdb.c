@@ -5,7 +5,6 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "nodes/legacy/handlers/other_types.h"
-#include "nodes/legacy/legacy.h"
 #include "utils/database.h"
 
 /* Each result of the gather (the fan-out to all groups) carries a number that tells its source. A CLEAR request uses
@@ -90,10 +89,9 @@ static void clear(struct call *c, uint32_t database)
     } else {
         buf_put_u32(&x->shared, database_groups(c->n, SERVICE_CACHE, database).first);
     }
-    const struct service *s;
-    for (uint32_t i = 0; (s = keys_beside_strings(c->n, i)) != NULL; i++) {
+    if (keys_beside_strings(c->n, 0) != NULL) {
         gather_expect(&x->g, 1);
-        s->keys->clear(c->n, database, &x->g, OTHER_KEYS);
+        STREAM_KEYS.clear(c->n, database, &x->g, OTHER_KEYS);
     }
     gather_go(c->n, &x->g);
 }

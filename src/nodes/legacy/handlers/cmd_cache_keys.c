@@ -5,7 +5,6 @@
 #include "nodes/doors/gather.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/legacy/handlers/other_types.h"
 #include "nodes/queue_node/group_queue.h"
 
@@ -101,7 +100,7 @@ static void walk_enter(struct node *n, struct keys_walk *w, uint32_t of)
     const struct service *s = of > 0 ? keys_beside_strings(n, of - 1) : NULL;
     struct group_span span = database_groups(n, s != NULL ? s->id : SERVICE_CACHE, w->db);
     w->of = of;
-    w->keys = s != NULL ? s->keys : NULL;
+    w->keys = s != NULL ? &STREAM_KEYS : NULL;
     w->first = w->group = span.first;
     w->end = span.first + span.count;
     w->cursor = w->asked = 0;
@@ -254,7 +253,7 @@ static uint32_t service_of_type(const struct node *n, slice_t type)
 {
     const struct service *s;
     uint32_t of = slice_ieq(type, "string") ? 0 : 1;
-    while (of > 0 && (s = keys_beside_strings(n, of - 1)) != NULL && !slice_ieq(type, s->keys->type)) {
+    while (of > 0 && (s = keys_beside_strings(n, of - 1)) != NULL && !slice_ieq(type, STREAM_KEYS.type)) {
         of++;
     }
     return of;

@@ -1,9 +1,9 @@
 /* Submits the transaction of an EXEC in the format of cluster versions 5 to 7 (transactions.h). */
-#include "nodes/legacy/legacy.h"
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/transaction.h"
-#include "nodes/legacy/replay/cache_txn_ops.h"
+#include "nodes/legacy/handlers/cache_ops_door.h"
+#include "nodes/legacy/handlers/cache_txn.h"
 #include "nodes/legacy/replay/transactions.h"
 #include "utils/alloc.h"
 
@@ -17,6 +17,9 @@ static bool may_begin(struct call *c)
 
 static bool add_step(struct transaction *t, const struct transaction_step *s)
 {
+    if (s->service == SERVICE_CACHE) {
+        return cache_txn_add_op(t->n, &t->all[SERVICE_CACHE], s->op);
+    }
     return service_by_id(s->service)->txn_ops->add_op(t->n, &t->all[s->service], s->query, s->op);
 }
 

@@ -10,8 +10,6 @@
 enum {
     PIECE_BYTES = 1024 * 1024,
     KEPT_BYTES_MAX = 2 * LONG_REPLY_BYTES_MAX, /* No further reply is kept while the others have this size. */
-    PLACEHOLDER_KIND = 2,                      /* the first byte, which is 0 or 1 in a stream's placeholder */
-    PLACEHOLDER_BYTES = 1 + 2 * sizeof(uint64_t),
     PIECE_MARK = 'P',
 };
 
@@ -23,24 +21,18 @@ struct long_reply {
     uint8_t bytes[];
 };
 
-static struct long_replies *kept_by(const struct node *n)
-{
-    return &engine_node(n)->long_replies;
-}
-
-static void drop(struct node *n, struct long_reply **link)
+static void drop(struct long_reply **link)
 {
     struct long_reply *reply = *link;
     *link = reply->next;
-    kept_by(n)->bytes -= reply->len;
     free(reply);
 }
 
-void long_replies_expire(struct node *n, bool all)
+void long_replies_expire(struct node *n)
 {
-    for (struct long_reply **link = &kept_by(n)->first; *link != NULL;) {
-        if (all || n->now_ms - (*link)->used_ms > n->opt.request_timeout_ms) {
-            drop(n, link);
+    for (struct long_reply **link = &engine_node(n)->long_replies; *link != NULL;) {
+        if (n->now_ms - (*link)->used_ms > n->opt.request_timeout_ms) {
+            drop(link);
         } else {
             link = &(*link)->next;
         }
@@ -49,24 +41,27 @@ void long_replies_expire(struct node *n, bool all)
 
 void long_replies_drop_after(struct node *n, const struct long_reply *newest)
 {
-    while (kept_by(n)->first != newest) {
-        drop(n, &kept_by(n)->first);
+    while (engine_node(n)->long_replies != newest) {
+        drop(&engine_node(n)->long_replies);
     }
 }
 
 bool long_replies_have_room(const struct node *n)
 {
-    return kept_by(n)->bytes < KEPT_BYTES_MAX;
+    uint64_t bytes = 0;
+    for (const struct long_reply *reply = engine_node(n)->long_replies; reply != NULL; reply = reply->next) {
+        bytes += reply->len;
+    }
+    return bytes < KEPT_BYTES_MAX;
 }
 
 void long_reply_keep(struct node *n, struct buf *out, size_t start)
 {
     struct long_reply *reply = xmalloc(sizeof *reply + out->len - start);
-    *reply = (struct long_reply){kept_by(n)->first, prng_u64(&n->prng), n->now_ms, out->len - start};
+    *reply = (struct long_reply){engine_node(n)->long_replies, prng_u64(&n->prng), n->now_ms, out->len - start};
     memcpy(reply->bytes, out->ptr + start, reply->len);
-    kept_by(n)->first = reply;
-    kept_by(n)->bytes += reply->len;
-    uint8_t placeholder[PLACEHOLDER_BYTES] = {PLACEHOLDER_KIND};
+    engine_node(n)->long_replies = reply;
+    uint8_t placeholder[LONG_REPLY_PLACEHOLDER_BYTES] = {LONG_REPLY_PLACEHOLDER_KIND};
     le64_put(placeholder + 1, reply->id);
     le64_put(placeholder + 1 + sizeof reply->id, reply->len);
     out->len = start;
@@ -80,7 +75,7 @@ bool long_reply_query(struct node *n, slice_t query, struct buf *piece)
 {
     struct reader r = reader_of(query);
     uint64_t id = reader_u64(&r), offset = reader_u64(&r);
-    struct long_reply **link = &kept_by(n)->first;
+    struct long_reply **link = &engine_node(n)->long_replies;
     while (*link != NULL && (*link)->id != id) {
         link = &(*link)->next;
     }
@@ -93,7 +88,7 @@ bool long_reply_query(struct node *n, slice_t query, struct buf *piece)
         buf_append(piece, (*link)->bytes + offset, left < PIECE_BYTES ? left : PIECE_BYTES);
         (*link)->used_ms = n->now_ms;
         if (left <= PIECE_BYTES) {
-            drop(n, link);
+            drop(link);
         }
     }
     return true;
@@ -158,21 +153,14 @@ static void fetch_fini(struct gather *g)
     buf_fini(&f->keys_read);
 }
 
-bool long_reply_fetch(struct node *n, const struct incomplete_unit *unit, const struct unit_result *result)
+void long_reply_fetch(struct node *n, const struct incomplete_unit *unit, slice_t placeholder, slice_t keys_read)
 {
     static const struct gather_kind FETCH = {
         .size = sizeof(struct fetch), .take = on_piece, .refused = on_refused, .end = advance, .fini = fetch_fini};
-    struct reader body = reader_of(result->body);
-    struct resp_value v;
-    if (!unit->reads_only || !resp_next(&body, &v) || v.type != RT_VERBATIM || v.str.len != PLACEHOLDER_BYTES ||
-        v.str.ptr[0] != PLACEHOLDER_KIND) {
-        return false;
-    }
     struct fetch *f = gather_new(n, &FETCH, NULL);
     f->of = *unit;
-    f->id = le64_get(v.str.ptr + 1);
-    f->len = le64_get(v.str.ptr + 1 + sizeof f->id);
-    buf_append_slice(&f->keys_read, result->keys_read);
+    f->id = le64_get(placeholder.ptr + 1);
+    f->len = le64_get(placeholder.ptr + 1 + sizeof f->id);
+    buf_append_slice(&f->keys_read, keys_read);
     gather_go(n, &f->g);
-    return true;
 }

@@ -4,7 +4,6 @@
  * Each command waits until its client's earlier commands on that name are answered, which preserves pipeline order. */
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "nodes/legacy/legacy.h"
 #include "utils/database.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
@@ -62,16 +61,9 @@ struct key_args *key_args_new(const slice_t *argv, uint32_t argc)
 
 const struct service *keys_beside_strings(const struct node *n, uint32_t i)
 {
-    services_each (s) {
-        if ((*s)->keys == NULL || n->cluster_version < (*s)->keys->min_version || cluster_uses_engine(n)) {
-            continue;
-        }
-        uint32_t bit = layout_service_bit(*s);
-        if ((bit == 0 || bit & n->layout.all) && i-- == 0) {
-            return *s;
-        }
-    }
-    return NULL;
+    const struct service *queue = service_by_id(SERVICE_QUEUE);
+    bool has_streams = n->cluster_version >= STREAM_KEYS.min_version && layout_service_bit(queue) & n->layout.all;
+    return i == 0 && has_streams && !cluster_uses_engine(n) ? queue : NULL;
 }
 
 static bool key_is_absent(slice_t reply)
@@ -131,9 +123,9 @@ static void answer_absent(struct node *n, struct key_ask *take_k)
 
 /* --- whose it is */
 
-static const struct key_command *command_of(const struct service *s, slice_t name)
+static const struct key_command *command_of(slice_t name)
 {
-    const struct key_command *c = s->keys->commands;
+    const struct key_command *c = STREAM_KEYS.commands;
     while (c->name != NULL && !slice_ieq(name, c->name)) {
         c++;
     }
@@ -165,11 +157,11 @@ static void pass_to_engine(struct node *n, struct key_ask *take_k)
 static void ask_next(struct node *n, struct key_ask *k)
 {
     const struct service *s = keys_beside_strings(n, k->asked);
-    while (s != NULL && (k->call.command = command_of(s, k->call.argv[0])) == NULL) {
+    while (s != NULL && (k->call.command = command_of(k->call.argv[0])) == NULL) {
         s = keys_beside_strings(n, ++k->asked);
     }
     if (s != NULL) {
-        s->keys->find(n, &k->call);
+        STREAM_KEYS.find(n, &k->call);
     } else if (cluster_uses_engine(n) && engine_find_command(n, k->call.argv[0]) != NULL) {
         pass_to_engine(n, k);
     } else {
@@ -264,7 +256,7 @@ static void ask_for_string(struct node *n, struct key_ask *k, slice_t key)
 static bool changes(const struct node *n, const struct key_ask *k)
 {
     const struct service *s = keys_beside_strings(n, 0);
-    const struct key_command *c = s != NULL ? command_of(s, k->call.argv[0]) : NULL;
+    const struct key_command *c = s != NULL ? command_of(k->call.argv[0]) : NULL;
     return c != NULL && c->writes;
 }
 
@@ -322,7 +314,7 @@ static struct key_ask *ask_new(struct node *n, struct key_args *take_words, conn
         .args = take_words,
         .call = {.argv = take_words->argv, .argc = take_words->argc, .done = answered, .retry = look_again}};
     k->call.key = take_words->argv[cache_op_is_object(take_words->argv[0]) ? 2 : 1];
-    list_push_back(&cache_doors(n)->legacy->key_asks, &k->link);
+    list_push_back(&legacy_doors_of(n)->key_asks, &k->link);
     return k;
 }
 
@@ -339,7 +331,7 @@ static void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_
 static bool asks_others(struct node *n, const struct cache_ask *a, uint64_t cookie, slice_t resp)
 {
     const struct legacy_doors *d = cache_doors(n)->legacy;
-    bool now = d->argv != NULL && d->cookie == cookie;
+    bool now = d != NULL && d->argv != NULL && d->cookie == cookie;
     bool asks = (now || a->args != NULL) && (key_is_absent(resp) || found_typed_key(resp));
     if (asks) {
         key_ask_begin(n, a, now ? key_args_new(d->argv, d->argc) : a->args, resp);

@@ -37,8 +37,6 @@ struct key_command {
     bool writes;      /* if true, it waits for the client's earlier reads of the key, not only its writes */
     void (*run)(struct node *n, struct key_call *k); /* called only if the key exists */
 };
-/* The result of key_type_ops.lookup. KEY_RESERVED means that the name is taken by an object that is not a key yet. */
-enum key_presence { KEY_NONE, KEY_RESERVED, KEY_EXISTS };
 /* The operations on a type of key other than strings, such as streams. */
 struct key_type_ops {
     const char *type; /* the name that TYPE returns */
@@ -58,22 +56,11 @@ struct key_type_ops {
     /* Deletes all keys of this type in `database`, or in all databases if it is DATABASES. Then completes sub-request
      * `number` of the gather `g` with +OK or an error. */
     void (*clear)(struct node *n, uint32_t database, struct gather *g, uint32_t number);
-    /* Returns the number of keys of `database` in this replica's state. */
-    uint64_t (*count)(const struct node_group *g, uint32_t database);
-    /* Returns whether `key` exists in this replica's state. */
-    enum key_presence (*lookup)(const struct node_group *g, slice_t key);
 };
 
-/* Returns the type of the key that another service has under this name, or NULL if there is none. With `named`, a name
- * that is only reserved counts too. */
-const char *cache_other_type(const struct node_group *g, slice_t key, bool named);
+extern const struct key_type_ops STREAM_KEYS;
 
-/* Wraps cache_other_type as the callback cache_sm_options.other_type. `arg` is a struct node_group. */
-const char *cache_sm_other_type(void *arg, slice_t key);
-
-/* Returns true if a string has this name in the replicated state of `g`. The caller's reply may reveal the last write
- * of that key. So this also makes the group hold back such replies until no node can serve an older cached value
- * (base_node/replica/settled_index.h). */
-bool cache_has_string(const struct node_group *g, slice_t name);
+/* Implements STREAM_KEYS.clear. */
+void streams_clear(struct node *n, uint32_t database, struct gather *g, uint32_t number);
 
 #endif

@@ -5,7 +5,7 @@
  * it waits for the scripts' replies (conn.batching). */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/legacy/replay/cache_txn_ops.h"
+#include "nodes/legacy/handlers/cache_txn.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "utils/alloc.h"
@@ -60,7 +60,7 @@ static struct script_run *run_begin(struct call *c, uint32_t group)
     struct script_run *s = xcalloc(1, sizeof *s);
     *s = (struct script_run){
         .conn = c->conn->id, .slot = c->slot, .group = group, .flags = c->cmd->flags, .tracks = track_wants(c->conn)};
-    list_push_back(&cache_doors(c->n)->legacy->script_runs, &s->link);
+    list_push_back(&legacy_doors_of(c->n)->script_runs, &s->link);
     cache_conn(c->conn)->scripts = s;
     return s;
 }

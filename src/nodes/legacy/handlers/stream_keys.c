@@ -8,7 +8,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/handlers/other_types.h"
 #include "nodes/legacy/handlers/stream_queries.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/legacy/replay/topics_keys.h"
 #include "utils/number.h"
@@ -460,22 +459,6 @@ static slice_t take_key(struct reader *r)
     return name;
 }
 
-static uint64_t count_keys(const struct node_group *g, uint32_t database)
-{
-    const struct queue_machine *m = queue_machine(g);
-    return m != NULL ? queue_sm_key_count(m->sm, database) : 0;
-}
-
-static enum key_presence has(const struct node_group *g, slice_t key)
-{
-    const struct queue_machine *m = queue_machine(g);
-    struct stream_key stream = {0};
-    return m == NULL                           ? KEY_NONE
-           : queue_sm_key(m->sm, key, &stream) ? KEY_EXISTS
-           : stream.id != 0                    ? KEY_RESERVED
-                                               : KEY_NONE;
-}
-
 const struct key_type_ops STREAM_KEYS = {.type = "stream",
                                          .min_version = FEATURE_STREAM_KEYS,
                                          .commands = COMMANDS,
@@ -483,6 +466,4 @@ const struct key_type_ops STREAM_KEYS = {.type = "stream",
                                          .encode_page_query = ask_page,
                                          .encode_count_query = ask_count,
                                          .decode_key = take_key,
-                                         .clear = streams_clear,
-                                         .count = count_keys,
-                                         .lookup = has};
+                                         .clear = streams_clear};

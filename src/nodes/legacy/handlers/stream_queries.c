@@ -4,7 +4,6 @@
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/handlers/other_types.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/queue_node/doors/queue_door.h"

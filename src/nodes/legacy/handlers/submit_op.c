@@ -1,21 +1,33 @@
 /* Runs a command on one key as an operation of cluster versions 1 to 7: on its cached copy, in the next batch of
  * writes, or as a part of a transaction. */
-#include "nodes/legacy/legacy.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/multi.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
-#include "nodes/legacy/replay/cache_txn_ops.h"
+#include "nodes/legacy/handlers/cache_txn.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
 
-void legacy_doors_open(struct cache_doors *d)
+struct legacy_doors *legacy_doors_of(struct node *n)
 {
-    d->legacy = xcalloc(1, sizeof *d->legacy);
-    list_init(&d->legacy->key_asks);
-    list_init(&d->legacy->script_runs);
+    struct cache_doors *d = cache_doors(n);
+    if (d->legacy == NULL) {
+        d->legacy = xcalloc(1, sizeof *d->legacy);
+        list_init(&d->legacy->key_asks);
+        list_init(&d->legacy->script_runs);
+    }
+    return d->legacy;
+}
+
+void legacy_doors_turn(struct node *n)
+{
+    struct cache_doors *d = cache_doors(n);
+    key_asks_turn(n);
+    if (n->doors->use_engine && list_empty(&d->legacy->key_asks) && list_empty(&d->legacy->script_runs)) {
+        legacy_doors_free(d);
+    }
 }
 
 void legacy_doors_free(struct cache_doors *d)
@@ -24,6 +36,7 @@ void legacy_doors_free(struct cache_doors *d)
     script_runs_free(d);
     buf_fini(&d->legacy->op);
     free(d->legacy);
+    d->legacy = NULL;
 }
 
 /* A value in parts is never dirty in a line: with CACHE_WRITE_POLICY=back, too, its command is done in memory. */
@@ -92,7 +105,7 @@ void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct ca
 {
     struct cache_doors *d = cache_doors(c->n);
     enum cache_access access;
-    buf_clear(&d->legacy->op);
+    buf_clear(&legacy_doors_of(c->n)->op);
     buf_clear(c->reply);
     bool ok = cache_op_encode(argv, argc, &d->legacy->op, &access, c->reply);
     if (ok && access == CACHE_WRITES && c->n->stopping && c->n->opt.cache_back && c->transaction == NULL) {

@@ -132,7 +132,7 @@ void cache_batch_submit(struct node *n, struct cache_batch *b)
 {
     struct request *r = request_new(n, b->group, REQUEST_WRITE, false, batch_done);
     list_remove(&b->link);
-    list_push_back(&cache_here(n)->legacy->batches, &b->link);
+    list_push_back(&legacy_writes_of(n)->batches, &b->link);
     r->arg = (uint64_t)(uintptr_t)b;
     r->metric = METRIC_REQUEST_WRITE;
     buf_put_u8(&r->payload, SERVICE_CACHE);
@@ -152,7 +152,7 @@ struct cache_batch *cache_batch_of(struct node *n, uint32_t group)
     if (q->batch == NULL) {
         q->batch = xcalloc(1, sizeof *q->batch);
         q->batch->group = group;
-        list_push_back(&cache_here(n)->legacy->filling, &q->batch->link);
+        list_push_back(&legacy_writes_of(n)->filling, &q->batch->link);
     }
     return q->batch;
 }
@@ -165,7 +165,7 @@ void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64
     b->n++;
     b->wave = cache_here(n)->is_bft
                   ? 0
-                  : pacer_add(&cache_here(n)->legacy->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
+                  : pacer_add(&legacy_writes_of(n)->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
     if (b->ops.len > BATCH_BYTES_MAX) {
         /* The next write starts a new batch. Both batches are submitted together. */
         group_cache(&n->groups[group])->batch = NULL;
@@ -175,6 +175,10 @@ void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64
 bool legacy_writes_flush(struct node *n)
 {
     struct legacy_writes *c = cache_here(n)->legacy;
+    if (n->doors->use_engine && !legacy_writes_pending(n)) {
+        legacy_writes_close(n);
+        return false;
+    }
     if (list_empty(&c->filling) || !pacer_try_flush(&c->pace, n->opt.bounds, n->now_ms)) {
         return false;
     }
@@ -194,11 +198,20 @@ uint64_t legacy_writes_deadline(const struct node *n)
     return pacer_deadline_ms(&cache_here(n)->legacy->pace);
 }
 
-void legacy_writes_open(struct node *n)
+struct legacy_writes *legacy_writes_of(struct node *n)
 {
-    struct legacy_writes *c = cache_here(n)->legacy = xcalloc(1, sizeof *c);
-    list_init(&c->batches);
-    list_init(&c->filling);
+    struct node_cache *c = cache_here(n);
+    if (c->legacy == NULL) {
+        c->legacy = xcalloc(1, sizeof *c->legacy);
+        list_init(&c->legacy->batches);
+        list_init(&c->legacy->filling);
+    }
+    return c->legacy;
+}
+
+bool legacy_writes_pending(const struct node *n)
+{
+    return !list_empty(&cache_here(n)->legacy->batches) || !list_empty(&cache_here(n)->legacy->filling);
 }
 
 void legacy_writes_close(struct node *n)
@@ -213,4 +226,5 @@ void legacy_writes_close(struct node *n)
     buf_fini(&c->reply);
     buf_fini(&c->change.value);
     free(c);
+    cache_here(n)->legacy = NULL;
 }

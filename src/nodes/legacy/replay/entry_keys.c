@@ -1,6 +1,6 @@
 /* Inspects a cache entry before it is applied, to find which keys it writes and whether it only frees space. */
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/legacy/handlers/cache_writes.h"
+#include "nodes/legacy/replay/cache_writes.h"
 
 /* The initial capacity of a key list. It is enough for most batches, so the buffer rarely has to grow. */
 enum { KEYS_FIRST_BYTES = 1000 };
@@ -30,13 +30,12 @@ bool cache_write_keys(slice_t op, struct buf *keys)
     return r.ok;
 }
 
-bool cache_shrinks(slice_t op)
+static bool cache_shrinks(slice_t op)
 {
     struct reader r = reader_of(op);
     uint8_t kind = reader_u8(&r);
     if (kind != CACHE_ENTRY_BATCH) {
-        return kind == CACHE_ENTRY_CLEAR || kind == CACHE_ENTRY_DUE || kind == CACHE_ENTRY_UNHOLD ||
-               kind == CACHE_ENTRY_UNFILL;
+        return kind == CACHE_ENTRY_CLEAR;
     }
     /* Skip the three fields that identify the request, and the wall time. */
     reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r);
@@ -47,4 +46,20 @@ bool cache_shrinks(slice_t op)
         all = r.ok && cache_op_shrinks(reader_bytes(&r));
     }
     return all;
+}
+
+/* Under PBFT, a batch may exist only to order reads. */
+static bool cache_only_reads(slice_t op)
+{
+    struct reader r = reader_of(op);
+    uint8_t kind = reader_u8(&r);
+    reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r);
+    uint32_t n = reader_u32(&r);
+    reader_bytes(&r);
+    return kind == CACHE_ENTRY_BATCH && n == 1 && cache_op_reads(reader_bytes(&r)) && reader_done(&r);
+}
+
+enum space_need legacy_write_space_needed(slice_t op)
+{
+    return cache_only_reads(op) ? SPACE_NONE : cache_shrinks(op) ? SPACE_FREES : SPACE_CONSUMES;
 }

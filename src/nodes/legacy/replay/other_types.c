@@ -1,34 +1,16 @@
-/* Connects strings with the key types of other services, which share one namespace (other_types.h). */
-#include "nodes/legacy/handlers/other_types.h"
+/* Looks up a key's name among the streams of the topic directory (other_types.h). */
+#include "nodes/legacy/replay/other_types.h"
 
-#include "nodes/cache_node/group_cache.h"
-#include "nodes/legacy/replay/cache_entries.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/legacy/replay/queue_keys.h"
+#include "nodes/queue_node/group_queue.h"
 
 const char *cache_other_type(const struct node_group *g, slice_t key, bool named)
 {
-    services_each (s) {
-        const struct key_type_ops *k = (*s)->keys;
-        if (k != NULL && g->cluster_version >= k->min_version &&
-            k->lookup(g, key) >= (named ? KEY_RESERVED : KEY_EXISTS)) {
-            return k->type;
-        }
+    const struct queue_machine *m = queue_machine(g);
+    struct stream_key stream = {0};
+    if (m == NULL || g->cluster_version < FEATURE_STREAM_KEYS) {
+        return NULL;
     }
-    return NULL;
-}
-
-bool cache_has_string(const struct node_group *g, slice_t name)
-{
-    if (cache_machine(g) == NULL) {
-        return false;
-    }
-    struct cache_item item;
-    uint64_t version;
-    cache_sm_get(cache_machine(g), name, g->applied_time, &item, &version);
-    settled_raise_barrier(cache_group_of(group_cache(g)), version); /* the caller's result reveals this write */
-    return cache_sm_has(cache_machine(g), name, g->applied_time);
-}
-
-const char *cache_sm_other_type(void *arg, slice_t key)
-{
-    return cache_other_type(arg, key, false);
+    return queue_sm_key(m->sm, key, &stream) || (named && stream.id != 0) ? "stream" : NULL;
 }

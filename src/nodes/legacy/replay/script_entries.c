@@ -1,9 +1,8 @@
 /* Defers cache entries with scripts while their group's work budget is spent (cache_node/script_budget.h). */
-#include "nodes/legacy/legacy.h"
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/replay/cache_entries.h"
-#include "nodes/legacy/handlers/cache_writes.h"
+#include "nodes/legacy/replay/cache_writes.h"
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/cache_node/cache_service.h"
 

@@ -15,7 +15,6 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
-#include "nodes/legacy/legacy.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/lock_manager/group_locks.h"

@@ -59,4 +59,15 @@ bool transaction_register_session(struct node *n, struct request *r);
  * it. This happens when the group has used up its work budget for scripts. */
 void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req);
 
+/* The hooks of struct service for entries and requests that begin with SERVICE_OLD_TRANSACTION. */
+bool legacy_transaction_authorize(const struct node_group *g, const struct applied_op *e);
+void legacy_transaction_apply(struct node *n, struct node_group *g, const struct applied_op *e);
+bool legacy_transaction_intercept(struct node *n, struct node_group *g, const struct leader_request *a,
+                                  enum forward_status *st);
+void legacy_transaction_proposed(struct node *n, struct node_group *g, const struct leader_request *a);
+
+/* These answer services_entry_is_costly() and services_write_is_retryable() for payloads in the old formats. */
+bool legacy_entry_is_costly(const struct node_group *g, slice_t payload);
+bool legacy_transaction_is_retryable(slice_t payload);
+
 #endif

@@ -1,6 +1,6 @@
 /* Tells the home of a group's keys about BATCH, ATOMIC and CLEAR entries, and holds their replies until no older cached
  * copy can be read. The invariants H1 to H3 are those of cache_node/group_cache.c. */
-#include "nodes/legacy/handlers/cache_writes.h"
+#include "nodes/legacy/replay/cache_writes.h"
 
 #include "nodes/base_node/links.h"
 #include "utils/mutant.h"
@@ -216,5 +216,19 @@ struct reply_format legacy_reply_format(slice_t request)
         return (struct reply_format){request.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" : write_format, 1};
     default:
         return (struct reply_format){.text = "q[rqqbbq]"};
+    }
+}
+
+void legacy_wake_fill_waiters(struct node *n, struct node_group *g, slice_t op)
+{
+    struct buf *keys = &group_cache(g)->written;
+    buf_clear(keys);
+    struct reader r = cache_write_keys(op, keys) ? reader_of(buf_slice(keys)) : (struct reader){0};
+    uint32_t count = reader_u32(&r);
+    for (uint32_t i = 0; i < count; i++) {
+        doors_cache_gone(n, reader_bytes(&r));
+    }
+    if (op.ptr[0] == CACHE_ENTRY_CLEAR) {
+        doors_cache_lost(n, g->id);
     }
 }

@@ -4,7 +4,6 @@
 
 #include "nodes/doors/access_check.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "nodes/legacy/legacy.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

@@ -2,7 +2,6 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/resp_fields.h"
-#include "nodes/legacy/legacy.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 

@@ -8,7 +8,7 @@
 #include "nodes/doors/overload.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/routing/handlers.h"
-#include "nodes/legacy/handlers/streams/streams.h"
+#include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -553,7 +553,7 @@ void handle_xreadgroup(struct call *c)
         return;
     }
     if (!fresh) {
-        legacy_read_history(c, t, &o, after);
+        c->n->legacy->read_history(c, t, &o, after);
         return;
     }
     if (!t->config.stream && !(arg_name(c, o.group, "the group", LIMIT_CONSUMER_BYTES) && arg_name(c, o.consumer, "the consumer", LIMIT_CONSUMER_BYTES))) {

@@ -142,9 +142,6 @@ void queue_topics_fini(struct queue_doors *d);
 void topic_code_error(struct buf *b, uint8_t code, slice_t topic);
 void queue_limit_error(struct buf *b, slice_t which); /* which: what follows QUEUE_LIMIT */
 
-extern const struct key_type_ops STREAM_KEYS; /* legacy/handlers/stream_keys.c */
-void streams_clear(struct node *n, uint32_t database, struct gather *g, uint32_t number); /* keys.clear */
-
 #define IS_STRING "WRONGTYPE Operation against a key holding the wrong kind of value"
 
 /* queue_deferred_call.c */

@@ -6,8 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/multi.h"
-#include "nodes/legacy/handlers/stream_queries.h"
-#include "nodes/legacy/legacy.h"
+#include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -252,8 +251,8 @@ static void done_row(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     bool looked = r->arg2 == 0, unknown = a.kind == REPLY_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_UNKNOWN;
-    if (t->state == TOPIC_ASKED && looked && unknown && n->cluster_version >= FEATURE_STREAM_KEYS && !t->no_stream) {
-        legacy_ask_for_name(n, t, false);
+    if (t->state == TOPIC_ASKED && looked && unknown && n->cluster_version >= FEATURE_STREAM_KEYS && !t->no_stream && n->legacy != NULL) {
+        n->legacy->ask_for_name(n, t, false);
         topic_release(queue_doors(n), t);
         return;
     }
@@ -379,7 +378,7 @@ static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool 
         return;
     }
     if (want == WANT_OR_CREATE_STREAM && !together && n->cluster_version >= FEATURE_STREAM_KEYS) {
-        legacy_ask_for_name(n, t, true);
+        n->legacy->ask_for_name(n, t, true);
     } else {
         topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
     }

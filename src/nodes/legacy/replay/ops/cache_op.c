@@ -203,12 +203,6 @@ bool cache_op_heeds_other(slice_t op)
     return only_new || cache_op_refuses_other(op);
 }
 
-bool reply_refuses_other(slice_t reply)
-{
-    static const char word[] = "-WRONGTYPE ";
-    return reply.len >= sizeof word - 1 && memcmp(reply.ptr, word, sizeof word - 1) == 0;
-}
-
 bool cache_op_peeks(slice_t op)
 {
     return op.len > 0 && op.ptr[0] >= OP_ENCODING && op.ptr[0] < OP_READS_END;

@@ -30,8 +30,7 @@ void cache_op_on_other(slice_t op, const char *type, struct buf *reply);
 /* True: it is for strings alone, and refuses a key of another type. SET is not: it makes a string, whatever else has
  * the name. */
 bool cache_op_refuses_other(slice_t op);
-bool cache_op_heeds_other(slice_t op);   /* the same, and of SET ... NX, which does nothing then */
-bool reply_refuses_other(slice_t reply); /* it has, and this is what it said. MGET shows nothing instead */
+bool cache_op_heeds_other(slice_t op); /* the same, and of SET ... NX, which does nothing then */
 /* True: it looks at a key without using it. */
 bool cache_op_peeks(slice_t op);
 /* True: a write that puts the same value whatever was there: SET without NX, XX, GET, KEEPTTL, IFEQ, IFNE, FENCE, EXAT,
