@@ -215,6 +215,14 @@ FULL_ONLY = [
     'test_compat_data.test_a_replay_stops_at_the_limits_of_its_version_under_pbft',
     'test_compat_layouts',
     'test_upgrade_limits',
+    'test_upgrade_layouts.test_three_node_types_from_version_6',
+    'test_upgrade_layouts.test_layouts_with_one_node_type',
+    'test_upgrade_layouts.test_layouts_with_several_node_types',
+    'test_upgrade_layouts.test_no_cache_from_version_6',
+    'test_upgrade_layouts.test_no_cache_under_pbft',
+    'test_upgrade_switch.test_the_switch_with_three_node_types',
+    'test_upgrade_switch.test_the_switch_with_three_node_types_and_write_back',
+    'test_upgrade_switch.test_the_switch_without_a_cache',
     'test_compat_data.test_streams_are_upgraded',
     'test_compat_data.test_streams_are_upgraded_in_a_redis_store',
     'test_compat_data.test_streams_are_upgraded_under_pbft',
@@ -286,7 +294,7 @@ START_FIRST = [
 LONG = """
     test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
     test_job_sizes test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths
-    test_compat_layouts test_compat_data.test_stored_by_a_cluster_whose_members_changed
+    test_upgrade_layouts test_compat_layouts test_compat_data.test_stored_by_a_cluster_whose_members_changed
 """.split()
 
 # These test the storage layer, so under Raft their data is on the real disk. Other tests keep their data in memory if there is room.
