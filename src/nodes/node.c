@@ -423,18 +423,12 @@ static void node_dispatch(struct node *n, struct event *ev)
         node_space(n, ev->value);
         break;
     case EV_STORE_REACH: node_store_reach(n, (enum store_reach)ev->value, ev->text); break;
-    case EV_SNAP_WRITTEN: snapshot_written(n, g, ev); break;
+    case EV_SNAP_WRITTEN: n->faults->snapshot_written(n, g, ev); break;
     case EV_SNAP_RAW: snapshot_raw(n, g, ev); break;
     case EV_SNAP_RAW_WRITTEN: snapshot_raw_written(n, g, ev); break;
     case EV_SNAP_PIECE: snapshot_piece(n, g, ev); break;
     case EV_LOG_READ:
-    case EV_SNAP_READ:
-        if (g->checkpoints != NULL) {
-            state_transfer_on_read(n, g, ev);
-        } else {
-            entries_on_read(n, g, ev);
-        }
-        break;
+    case EV_SNAP_READ: n->faults->catch_up_read(n, g, ev); break;
     case EV_BACKLOG_WRITTEN:
     case EV_BACKLOG_LOADED: services_file_io_done(n, g, ev); break;
     case EV_DROPPED: retire_on_dropped(g); break;
@@ -485,7 +479,7 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
         effects_fini(&n->startup_effects);
         node_begin(n);
     }
-    if (consensus_is_bft(n->opt.protocol) && n->groups[0].consensus != NULL) {
+    if (n->groups[0].consensus != NULL) {
         consensus_set_wall_clock(n->groups[0].consensus, n->wall_ms);
     }
     for (uint32_t i = 0; woke && i < n->opt.groups; i++) {

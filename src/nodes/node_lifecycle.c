@@ -74,7 +74,8 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
         }
     }
     n->opt.version_max = o->version_max != 0 ? o->version_max : CLUSTER_VERSION_NEWEST;
-    n->cluster_version = consensus_is_bft(n->opt.protocol) ? FEATURE_BFT : CLUSTER_VERSION_FIRST;
+    n->faults = fault_model_of(o->protocol);
+    n->cluster_version = n->faults->first_version;
     n->now_ms = n->started_ms = now_ms;
     n->wall_ms = n->started_wall_ms = wall_ms;
     prng_init(&n->prng, o->seed);

@@ -17,6 +17,7 @@
 #include "nodes/base_node/membership/placement_record.h"
 #include "nodes/base_node/membership/replication_factor.h"
 #include "nodes/base_node/membership/bootstrap.h"
+#include "nodes/base_node/fault_model.h"
 #include "nodes/base_node/groups.h"
 #include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/links.h"
@@ -49,6 +50,7 @@ struct persist_wait {
 /* The whole state of one node. Only the thread that runs the event loop may access it. */
 struct node {
     struct node_options opt;
+    const struct fault_model *faults; /* that of opt.protocol */
     /* What serves clients until the cluster is upgraded (legacy_handlers.h), or NULL if the program lacks it. */
     const struct legacy_handlers *legacy;
     /* The node's name at start-up. It stays valid even if the node is removed from the member list. */

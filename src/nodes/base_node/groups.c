@@ -36,12 +36,12 @@ void group_init(struct node *n, uint32_t id)
     struct node_group *g = &n->groups[id];
     void *kept[SERVICE_IDS];
     memcpy(kept, g->priv, sizeof kept);
-    *g = (struct node_group){.id = id, .cluster_version = consensus_is_bft(n->opt.protocol) ? FEATURE_BFT : CLUSTER_VERSION_FIRST};
+    *g = (struct node_group){.id = id, .cluster_version = n->faults->first_version};
     memcpy(g->priv, kept, sizeof kept);
     list_init(&g->pending[0]);
     list_init(&g->pending[1]);
     list_init(&g->reads);
-    settled_init(&g->settled);
+    settled_init(&g->settled, n->faults->first_settled_index);
 }
 
 void group_host_machines(struct node *n, struct node_group *g)
@@ -292,12 +292,12 @@ static void group_notice(struct node *n, struct node_group *g)
     consensus_status(g->consensus, &st);
     bool leads = st.leads, led = g->leads;
     g->may = consensus_capabilities(g->consensus);
-    bool reigns = leads && (!g->may.keeps_proposals || st.leader == n->opt.self), new_reign = reigns && (!g->is_primary || st.term != g->term);
+    bool reigns = leads && st.leader == n->opt.self, new_reign = reigns && (!g->is_primary || st.term != g->term);
     bool changed = leads != led || (!g->may.keeps_proposals && (st.leader != g->leader || (leads && st.term != g->term)));
     bool new_term = !g->may.keeps_proposals && st.term != g->term;
     if (st.elections != g->elections) {
         g->elections = st.elections;
-        trace_election(n, g, st.term, g->may.keeps_proposals ? "view_change" : "candidate");
+        trace_election(n, g, st.term, n->faults->election_event);
     }
     if (new_reign || (g->is_primary && !reigns)) {
         trace_election(n, g, st.term, new_reign ? "leader" : "stepped_down");
@@ -305,7 +305,7 @@ static void group_notice(struct node *n, struct node_group *g)
     g->leads = leads;
     g->is_primary = reigns;
     g->led_term = reigns ? st.term : g->led_term;
-    g->leader = g->may.keeps_proposals ? st.leader : g->leader;
+    g->leader = st.leader;
     g->term = st.term;
     group_take_origin(n, g);
     notice_clock(n, g, st.clock_off_ms);
@@ -313,7 +313,6 @@ static void group_notice(struct node *n, struct node_group *g)
         group_became_leader(n, g, &st);
     }
     if (changed) {
-        g->leader = st.leader;
         g->ready = false;
         g->clock_duty = (struct clock_duty){0};
         reads_drop(n, g);
@@ -495,12 +494,7 @@ void group_turn(struct node *n, struct node_group *g)
     entries_request_reads(n, g);
     snapshot_take_install(n, g);
     snapshot_finish(n, g);
-    if (g->checkpoints != NULL) {
-        checkpoint_turn(n, g);
-    } else {
-        snapshot_maybe_begin(n, g);
-        snapshot_step(n, g);
-    }
+    n->faults->snapshot_turn(n, g);
     entries_evict(n, g);
     group_weigh(n, g);
 }

@@ -15,7 +15,6 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
@@ -302,45 +301,6 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
     }
 }
 
-static void on_consensus(struct node *n, struct node_peer *p, const struct consensus_msg *m)
-{
-    if (m->group >= n->opt.groups || m->from != p->member.id || m->to != n->opt.self) {
-        metrics_refused(&n->metrics, REFUSED_PEER);
-        return;
-    }
-    struct node_group *g = &n->groups[m->group];
-    struct consensus_msg_facts facts;
-    consensus_msg_facts(n->opt.protocol, m, &facts);
-    if (!g->hosted && (bootstrap_expects(n, p) || !facts.to_member || !retire_rehost(n, g))) {
-        return; /* as if it had been lost */
-    }
-    g->leader_msgs += facts.to_member;
-    consensus_read_until(g->consensus, n->read_ms);
-    if (!consensus_step(g->consensus, m, node_memory_above(n, 5), n->now_ms)) {
-        metrics_refused(&n->metrics, REFUSED_PEER);
-        schedule_mark(n, g->id);
-        return;
-    }
-    group_touch(n, g);
-}
-
-static void on_forward_reply(struct node *n, struct node_peer *p, const struct peer_forward_reply *f)
-{
-    if (consensus_is_bft(n->opt.protocol)) { /* each node asks for itself: whoever answers or refuses what a client wants was not asked */
-        if (f->req != 0) {
-            metrics_refused(&n->metrics, REFUSED_ANSWER);
-        }
-        return;
-    }
-    if (f->status == FORWARD_OK || f->status == FORWARD_RESULT || f->status == FORWARD_REFUSED) {
-        request_on_forward_reply(n, f);
-    } else if (f->status >= FORWARD_OFFER) {
-        reply_transfer_receive(n, p, f);
-    } else {
-        request_refused(n, f->req, f->status, f->leader, p->member.id);
-    }
-}
-
 /* What asks and answers once must not be done or believed twice, whatever the link does with a frame. */
 static bool is_copy(struct node *n, struct link *l, uint64_t number)
 {
@@ -395,30 +355,10 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
     if (l->ignored || (p->keyspace.single != n->keyspace_layout.single && !is_negotiation(m))) {
         return;
     }
-    switch (m->kind) {
-    case PEER_CONSENSUS: on_consensus(n, p, &m->u.consensus); break;
-    case PEER_FORWARD:
-        if (!is_copy(n, l, m->u.forward.number)) {
-            route_on_forward(n, p, &m->u.forward);
-        }
-        break;
-    case PEER_FORWARD_REPLY:
-        if (!is_copy(n, l, m->u.forward_reply.number)) {
-            on_forward_reply(n, p, &m->u.forward_reply);
-        }
-        break;
-    case PEER_PROBE: break; /* older programs look for deadlocks so */
-    case PEER_PLACEMENT:
-        if (!consensus_is_bft(n->opt.protocol)) {
-            members_on_placement(n, &m->u.placement);
-        }
-        break;
-    case PEER_BLOCKS: old_copy_on_blocks(p, m->u.blocks.durable); break;
-    case PEER_SETTLED: settled_on_peer(n, p, &m->u.settled); break;
-    case PEER_WATCH: views_on_watch(n, p, &m->u.watch); break;
-    case PEER_VIEW: views_on_part(n, p, &m->u.view); break;
-    default: services_on_peer_message(n, p, m); break;
+    if ((m->kind == PEER_FORWARD && is_copy(n, l, m->u.forward.number)) || (m->kind == PEER_FORWARD_REPLY && is_copy(n, l, m->u.forward_reply.number))) {
+        return;
     }
+    n->faults->receive(n, p, m);
 }
 
 static uint64_t silence_limit_ms(const struct node *n)

@@ -111,7 +111,7 @@ void request_done_ignore(struct node *n, struct request *r, struct reply a)
     (void)n, (void)r, (void)a;
 }
 
-static void request_finish(struct node *n, struct request *r, struct reply a)
+void request_finish(struct node *n, struct request *r, struct reply a)
 {
     if (r->state == REQUEST_PARKED) {
         n->n_parked--;
@@ -250,7 +250,7 @@ static void route_try(struct node *n, struct request *r)
 {
     struct node_group *g = &n->groups[r->group];
     /* Where replicas may lie a node asks for itself alone: what it cannot reach a quorum for is not asked at all, so that it is certainly not done. */
-    if (consensus_is_bft(n->opt.protocol) && r->uncertain == 0 && members_linked(n) < members_quorum(n)) {
+    if (r->uncertain == 0 && node_is_stalled(n)) {
         route_park(n, r);
         return;
     }
@@ -267,7 +267,7 @@ static void route_try(struct node *n, struct request *r)
 /* True: no log takes it, and it is answered. */
 static bool is_too_long(struct node *n, struct request *r)
 {
-    size_t most = consensus_is_bft(n->opt.protocol) ? LIMIT_COMMAND_BYTES : LIMIT_REQUEST_BYTES;
+    size_t most = n->faults->request_bytes_max;
     if (r->payload.len <= most) {
         return false;
     }
@@ -371,11 +371,6 @@ void route_peer_lost(struct node *n, node_id_t peer)
     }
 }
 
-static const struct service *service_of(slice_t payload)
-{
-    return payload.len > 0 ? service_by_id(payload.ptr[0]) : NULL;
-}
-
 void route_no_leader(const struct node *n, struct buf *b)
 {
     uint32_t up = members_linked(n), all = n->opt.n_members;
@@ -469,40 +464,6 @@ void request_answer(struct node *n, uint64_t seq, struct reply a)
     struct request *r = request_find(n, seq);
     if (r != NULL) {
         request_finish(n, r, a);
-    }
-}
-
-static void request_not_understood(struct node *n, struct request *r)
-{
-    metrics_refused(&n->metrics, REFUSED_ANSWER);
-    services_request_failed(n, r);
-    bool may_be_done = r->kind == REQUEST_WRITE;
-    request_finish(n, r, may_be_done ? reply_malformed() : reply_from_resp(SLICE_LIT("-ERR the leader's answer cannot be read: do the nodes run different versions? CLUSTER.NODES shows them\r\n")));
-}
-
-static struct reply_format answer_form(const struct request *r)
-{
-    const struct service *s = service_of(buf_slice(&r->payload));
-    return s != NULL && s->reply_format != NULL ? s->reply_format(r->kind == REQUEST_READ, buf_slice(&r->payload)) : (struct reply_format){0};
-}
-
-void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f)
-{
-    struct request *r = request_find(n, f->req);
-    if (r == NULL) {
-        return;
-    }
-    const struct node_group *g = &n->groups[r->group];
-    if (g->hosted && !g->may.trust_replies) {
-        metrics_refused(&n->metrics, REFUSED_ANSWER);
-        return;
-    }
-    struct reply a = reply_from_peer(n, r, (enum forward_status)f->status, f->payload);
-    struct reply_format form = answer_form(r);
-    if (reply_matches_format(&form, n->opt.groups, a)) {
-        request_finish(n, r, a);
-    } else {
-        request_not_understood(n, r);
     }
 }
 

@@ -120,6 +120,15 @@ void request_done_ignore(struct node *n, struct request *r, struct reply a);
 /* Passes `a` to the callback of request `seq`, and frees the request. Does nothing if it has already finished. */
 void request_answer(struct node *n, uint64_t seq, struct reply a);
 
+/* Passes the reply to the request's callback, and frees the request. */
+void request_finish(struct node *n, struct request *r, struct reply a);
+
+/* Finishes a request whose reply is malformed with an error. */
+void request_not_understood(struct node *n, struct request *r);
+
+/* Handles PEER_FORWARD_REPLY, which holds a reply, a step in the transfer of a long one, or a refusal. */
+void route_on_forward_reply(struct node *n, struct node_peer *p, const struct peer_forward_reply *f);
+
 /* Validates a reply that a peer has sent, and finishes the request with it, or with an error if it is malformed. */
 void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f);
 

@@ -90,7 +90,7 @@ void snapshot_request(struct node *n, struct node_group *g)
     }
 }
 
-void snapshot_maybe_begin(struct node *n, struct node_group *g)
+static void snapshot_maybe_begin(struct node *n, struct node_group *g)
 {
     if (!g->snap.making && space_wants_snapshot(n, g) && !wait_for_transfer(n, g)) {
         snapshot_request(n, g);
@@ -216,24 +216,24 @@ void snapshot_trim(struct node *n)
     }
 }
 
+void snapshot_turn(struct node *n, struct node_group *g)
+{
+    snapshot_maybe_begin(n, g);
+    snapshot_step(n, g);
+}
+
 void snapshot_written(struct node *n, struct node_group *g, const struct event *ev)
 {
+    if (g->snap.making && g->snap.attempt == ev->seq) {
+        g->snap.slices_away--;
+        snapshot_slice_written(n, g, ev);
+    }
+}
+
+void snapshot_slice_written(struct node *n, struct node_group *g, const struct event *ev)
+{
     uint64_t index = ev->index;
-    if (!g->snap.making || g->snap.attempt != ev->seq) {
-        if (g->checkpoints != NULL && ev->ok && ev->last && index > g->snapshot_index) {
-            g->snapshot_index = index; /* a start has begun the next one meanwhile */
-        }
-        return;
-    }
-    g->snap.slices_away--;
-    if (g->checkpoints != NULL && state_transfer_on_written(n, g, ev)) {
-        return;
-    }
     if (ev->ok && !ev->last) {
-        return;
-    }
-    if (g->checkpoints != NULL && !ev->ok) {
-        checkpoint_snapshot_failed(n, g);
         return;
     }
     g->snap.making = false;
@@ -429,8 +429,9 @@ static void **restored(struct node_group *g)
     return g->install.loading ? g->install.machine : g->machine;
 }
 
-static bool take_head(struct node *n, struct node_group *g, struct group_install *in, slice_t part)
+bool snapshot_restore_head(struct node *n, struct node_group *g, slice_t part)
 {
+    struct group_install *in = &g->install;
     slice_t members;
     if (!head_decode(part, in, &members) || in->cluster_version > n->opt.version_max) {
         return false;
@@ -478,7 +479,7 @@ static bool take_part(struct node *n, struct node_group *g, slice_t bytes)
 {
     uint32_t part, stage = g->install.stage++;
     if (stage == 0) {
-        bool ok = g->checkpoints != NULL ? checkpoint_restore_head(n, g, bytes) : take_head(n, g, &g->install, bytes);
+        bool ok = n->faults->restore_head(n, g, bytes);
         halt_if_too_old(n, g);
         return ok;
     }

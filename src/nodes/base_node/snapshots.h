@@ -46,12 +46,19 @@ struct group_install {         /* being received */
     uint32_t cluster_version;
 };
 
-void snapshot_maybe_begin(struct node *n, struct node_group *g);
 void snapshot_request(struct node *n, struct node_group *g);        /* one of what is applied, unless one is being made or received */
 bool snapshot_has_step(const struct node_group *g);             /* once it is next_step_ms */
 void snapshot_step(struct node *n, struct node_group *g);
 void snapshot_trim(struct node *n);                             /* lets the log go of what no group needs */
+
+/* These three implement struct fault_model under Raft. */
+void snapshot_turn(struct node *n, struct node_group *g);
 void snapshot_written(struct node *n, struct node_group *g, const struct event *ev);
+bool snapshot_restore_head(struct node *n, struct node_group *g, slice_t part);
+
+/* Handles the outcome of a write that belongs to the snapshot in progress. */
+void snapshot_slice_written(struct node *n, struct node_group *g, const struct event *ev);
+
 void snapshot_finish(struct node *n, struct node_group *g);     /* once the log is durable so far, too */
 void snapshot_serve(struct node *n, struct node_group *g);      /* followers that want chunks */
 void snapshot_raw(struct node *n, struct node_group *g, const struct event *ev);

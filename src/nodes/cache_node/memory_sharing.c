@@ -128,28 +128,57 @@ static bool add_reports(struct node *n, const struct node_group *g, struct memor
 
 /* --- Bounds */
 
-/* Returns the bound that this node should propose for `g`, or 0 if the current one can stay. */
-static uint64_t next_bound(struct node *n, const struct node_group *g, struct memory_view view, uint64_t ignored)
+struct wanted_bound {
+    uint64_t bytes;
+    bool is_due; /* The current bound is too far from it to stay. */
+};
+
+static struct wanted_bound wanted_bound(const struct node *n, const struct node_group *g,
+                                        const struct memory_view *view, uint64_t current, uint64_t ignored)
 {
-    bool is_bft = cache_here(n)->is_bft;
-    uint64_t current =
-        is_bft ? cache_sm_vote(cache_machine(g), origin_slot(n->origin)) : cache_sm_bound(cache_machine(g));
     if (!shares_by_use(n, g)) {
-        return current != view.limit / view.groups ? view.limit / view.groups : 0;
+        return (struct wanted_bound){view->limit / view->groups, current != view->limit / view->groups};
     }
-    bool may_raise = is_bft || add_reports(n, g, &view);
     bool is_marked = cluster_version_of(n, g) >= FEATURE_LONG_COMMANDS;
-    uint64_t wanted = is_marked ? memory_marked_bound(&view) : memory_wanted_bound(&view);
-    if (wanted > current && !may_raise) {
-        return 0;
+    uint64_t bytes = is_marked ? memory_marked_bound(view) : memory_wanted_bound(view);
+    bool has_wrong_mark = is_marked && memory_bound_is_provisional(bytes) != memory_bound_is_provisional(current);
+    return (struct wanted_bound){bytes, has_wrong_mark ||
+                                            (bytes != current && memory_bound_is_outdated(view, current, ignored))};
+}
+
+/* Under Raft, a follower reports to the leader, and the leader proposes the bound. */
+static void report_or_propose(struct node *n, struct node_group *g, struct memory_view view, uint64_t ignored)
+{
+    struct group_cache *q = group_cache(g);
+    bool by_use = shares_by_use(n, g);
+    if (by_use) {
+        send_report(n, g, &view);
     }
-    /* Under Raft an idle group keeps its old cluster version, and so its old accounting, until its next entry. */
-    bool has_old_version = !is_bft && g->cluster_version < FEATURE_ENGINE;
-    /* Under PBFT the bound also tells the replicas when eviction is due, so it must be exact. */
-    bool is_inexact = is_bft && view.evicts && wanted != current;
-    bool has_wrong_mark = is_marked && memory_bound_is_provisional(wanted) != memory_bound_is_provisional(current);
-    bool is_outdated = wanted != current && memory_bound_is_outdated(&view, current, ignored);
-    return has_old_version || is_inexact || has_wrong_mark || is_outdated ? wanted : 0;
+    if (view.limit == 0 || !leader_entry_can_propose(n, g, &q->bound)) {
+        return;
+    }
+    bool may_raise = !by_use || add_reports(n, g, &view);
+    uint64_t current = cache_sm_bound(cache_machine(g));
+    struct wanted_bound wanted = wanted_bound(n, g, &view, current, ignored);
+    /* An idle group keeps its old cluster version, and so its old accounting, until its next entry. */
+    wanted.is_due |= by_use && g->cluster_version < FEATURE_ENGINE;
+    if (wanted.is_due && wanted.bytes != 0 && (may_raise || wanted.bytes <= current)) {
+        cache_propose_number(q, &q->bound, CACHE_ENTRY_BOUND, wanted.bytes);
+    }
+}
+
+/* Under PBFT, every node votes. The bound also tells the replicas when eviction is due, so then it must be exact. */
+static void vote(struct node *n, struct node_group *g, struct memory_view view, uint64_t ignored)
+{
+    struct group_cache *q = group_cache(g);
+    if (view.limit == 0 || !leader_entry_can_propose(n, g, &q->bound)) {
+        return;
+    }
+    uint64_t current = cache_sm_vote(cache_machine(g), origin_slot(n->origin));
+    struct wanted_bound wanted = wanted_bound(n, g, &view, current, ignored);
+    if (wanted.bytes != 0 && (wanted.is_due || (view.evicts && wanted.bytes != current))) {
+        cache_propose_number(q, &q->bound, CACHE_ENTRY_VOTE, wanted.bytes);
+    }
 }
 
 static uint64_t node_evictable_bytes(const struct node *n)
@@ -185,14 +214,7 @@ static void update_bounds(struct node *n, uint64_t ignored)
                                    .others_evictable = all_evictable - evictable};
         q->sharing.seen_bytes = own;
         q->sharing.seen_bound = cache_sm_bound(cache_machine(g));
-        if (!cache_here(n)->is_bft && shares_by_use(n, g)) {
-            send_report(n, g, &view);
-        }
-        bool may_propose = view.limit != 0 && leader_entry_can_propose(n, g, &q->bound);
-        uint64_t bound = may_propose ? next_bound(n, g, view, ignored) : 0;
-        if (bound != 0) {
-            cache_propose_number(q, &q->bound, cache_here(n)->is_bft ? CACHE_ENTRY_VOTE : CACHE_ENTRY_BOUND, bound);
-        }
+        (cache_here(n)->is_bft ? vote : report_or_propose)(n, g, view, ignored);
         q->eviction.holds_writes = false;
         if (view.evicts && view.limit != 0 && g->ready) {
             add_reports(n, g, &view);

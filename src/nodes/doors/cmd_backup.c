@@ -98,33 +98,50 @@ static void request_pbft(struct call *c)
     }
 }
 
-static void handle_backup(struct call *c)
+/* Handles the subcommands that both protocols have. Returns false for any other. */
+static bool handle_common(struct call *c)
 {
-    bool bft = consensus_is_bft(c->n->opt.protocol);
-    if (bft && c->n->cluster_version < FEATURE_ENGINE) {
-        call_error(c, "ERR",
-                   "under PBFT an online backup needs cluster version 8: upgrade all nodes, or copy all data "
-                   "directories while no node runs (docs/upgrading.md)");
-    } else if (slice_ieq(c->argv[1], "SETTINGS") && c->argc == 2) {
+    if (slice_ieq(c->argv[1], "SETTINGS") && c->argc == 2) {
         put_settings(c);
-    } else if (!bft && slice_ieq(c->argv[1], "CUT") && c->argc == 4) {
-        request_snapshot(c);
-    } else if (!bft && slice_ieq(c->argv[1], "READ") && c->argc == 6) {
-        request_read(c);
-    } else if (bft && ((slice_ieq(c->argv[1], "MANIFEST") && c->argc == 3) ||
-                       (slice_ieq(c->argv[1], "PART") && c->argc == 4))) {
-        request_pbft(c);
     } else if (slice_ieq(c->argv[1], "DONE") && c->argc == 2) {
         backup_notice_broadcast(c->n);
         resp_simple(c->reply, "OK");
-    } else if (bft) {
-        call_error(c, "ERR",
-                   "syntax error: under PBFT, CLUSTER.BACKUP takes SETTINGS, MANIFEST index, PART index number, or "
-                   "DONE; synaxis backup sends these from version 0.6.0 on");
     } else {
+        return false;
+    }
+    return true;
+}
+
+static void handle_raft(struct call *c)
+{
+    if (slice_ieq(c->argv[1], "CUT") && c->argc == 4) {
+        request_snapshot(c);
+    } else if (slice_ieq(c->argv[1], "READ") && c->argc == 6) {
+        request_read(c);
+    } else if (!handle_common(c)) {
         call_error(c, "ERR",
                    "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, READ group origin index offset, or DONE");
     }
+}
+
+static void handle_pbft(struct call *c)
+{
+    if (c->n->cluster_version < FEATURE_ENGINE) {
+        call_error(c, "ERR",
+                   "under PBFT an online backup needs cluster version 8: upgrade all nodes, or copy all data "
+                   "directories while no node runs (docs/upgrading.md)");
+    } else if ((slice_ieq(c->argv[1], "MANIFEST") && c->argc == 3) || (slice_ieq(c->argv[1], "PART") && c->argc == 4)) {
+        request_pbft(c);
+    } else if (!handle_common(c)) {
+        call_error(c, "ERR",
+                   "syntax error: under PBFT, CLUSTER.BACKUP takes SETTINGS, MANIFEST index, PART index number, or "
+                   "DONE; synaxis backup sends these from version 0.6.0 on");
+    }
+}
+
+static void handle_backup(struct call *c)
+{
+    (consensus_is_bft(c->n->opt.protocol) ? handle_pbft : handle_raft)(c);
 }
 
 static const struct command ROWS[] = {

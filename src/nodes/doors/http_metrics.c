@@ -32,10 +32,9 @@ static void fill_lag(struct node *n, uint32_t group, uint64_t commit)
 
 static void fill_groups(struct node *n)
 {
-    uint64_t led = 0, elections = 0, views = 0, leaderless = 0, repairs = 0;
+    uint64_t led = 0, elections = 0, leaderless = 0, repairs = 0;
     bool halted = false;
-    /* A Raft leader steps down when it loses its quorum, but a PBFT primary keeps its role. */
-    bool stalled = consensus_is_bft(n->opt.protocol) && members_linked(n) < members_quorum(n);
+    bool stalled = node_is_stalled(n);
     metrics_forget_named(&n->metrics, METRIC_CONSENSUS_REPLICA_LAG_ENTRIES);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct node_group *g = &n->groups[i];
@@ -53,8 +52,7 @@ static void fill_groups(struct node *n)
         }
         halted = halted || st.halted;
         repairs += st.state_mismatches;
-        elections += g->may.keeps_proposals ? 0 : st.elections;
-        views += g->may.keeps_proposals ? st.elections : 0;
+        elections += st.elections;
         for (uint32_t k = 0; k < CONSENSUS_REFUSALS; k++) {
             metrics_set_at(&n->metrics, METRIC_CONSENSUS_REFUSED_TOTAL, k, st.refused[k]);
         }
@@ -71,8 +69,7 @@ static void fill_groups(struct node *n)
     metrics_set(&n->metrics, METRIC_CONSENSUS_GROUPS_WITHOUT_LEADER, leaderless);
     metrics_set(&n->metrics, METRIC_REPLICA_DIVERGED, n->divergence.found || halted);
     metrics_set(&n->metrics, METRIC_REPLICA_REPAIRS_TOTAL, repairs);
-    metrics_set(&n->metrics, METRIC_CONSENSUS_ELECTIONS_TOTAL, elections);
-    metrics_set(&n->metrics, METRIC_CONSENSUS_VIEW_CHANGES_TOTAL, views);
+    metrics_set(&n->metrics, n->faults->elections_metric, elections);
 }
 
 static void fill_node(struct node *n)

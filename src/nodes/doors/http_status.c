@@ -32,7 +32,7 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
         snprintf(why, size, "group %u: %s", g->id, st.why_no_leader != NULL ? st.why_no_leader : "no leader");
         return true;
     }
-    if (consensus_is_bft(n->opt.protocol) && members_linked(n) < members_quorum(n)) { /* a primary that is alone has nothing that ends its view */
+    if (node_is_stalled(n)) { /* a primary that is alone has nothing that ends its view */
         snprintf(why, size, "group %u: this node reaches %u of %u members and needs %u", g->id, members_linked(n), n->opt.n_members, members_quorum(n));
         return true;
     }
@@ -251,7 +251,7 @@ static void http_consensus_state(struct http_call *h)
     buf_printf(b, "{\"protocol\":\"%s\",", consensus_name(n->opt.protocol));
     put_node(n, b, "node_id", n->opt.self);
     buf_printf(b, ",\"role\":\"%s\",", g->hosted ? st.role_name : "NONE");
-    put_node(n, b, g->may.keeps_proposals ? "primary" : "leader", st.leader);
+    put_node(n, b, n->faults->leader_title, st.leader);
     buf_printf(b, ",\"term\":%llu,\"commit_index\":%llu,\"applied_index\":%llu", (unsigned long long)st.term, (unsigned long long)st.commit, (unsigned long long)g->applied);
     uint32_t count = g->hosted ? consensus_facts(g->consensus, facts, sizeof facts / sizeof facts[0]) : 0;
     for (uint32_t i = 0; i < count; i++) {

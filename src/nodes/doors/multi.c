@@ -100,7 +100,7 @@ static bool is_full(struct call *c, const struct multi_state *m, size_t bytes)
  * does not support transactions. `bytes` is the sum of the command's arguments. */
 static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
 {
-    uint32_t cluster_version = consensus_is_bft(c->n->opt.protocol) ? FEATURE_BFT_TRANSACTIONS : FEATURE_TRANSACTIONS;
+    uint32_t cluster_version = c->n->faults->transactions_version;
     if (c->n->cluster_version < cluster_version) {
         call_error(c, "LOADING",
                    "transactions need cluster version %u, but the cluster has version %u: retry if it has just "

@@ -61,8 +61,10 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
                                  .has_free_room = stream_has_free_room,
                                  .lock_arg = &n->groups[group],
                                  .assigned_arg = &n->groups[group]};
-    o.assigned = consensus_is_bft(n->opt.protocol) ? topic_assigned : NULL;
-    o.full = consensus_is_bft(n->opt.protocol) ? chunks_full : NULL;
+    if (consensus_is_bft(n->opt.protocol)) {
+        o.assigned = topic_assigned;
+        o.full = chunks_full;
+    }
     return queue_sm_new(&o);
 }
 

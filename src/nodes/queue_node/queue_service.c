@@ -98,10 +98,7 @@ static void run_timers(struct node *n)
 
 void queue_on_peer(struct node *n, const struct peer_msg *m)
 {
-    /* Under PBFT a peer's report is ignored, because this node learns of the change from its own replica. */
-    if (!consensus_is_bft(n->opt.protocol)) {
-        doors_group_changed(n, m->u.queue_changed.topic, m->u.queue_changed.group, m->u.queue_changed.generation);
-    }
+    doors_group_changed(n, m->u.queue_changed.topic, m->u.queue_changed.group, m->u.queue_changed.generation);
 }
 
 void queue_peer_restarted(struct node *n, node_id_t peer)

@@ -212,8 +212,7 @@ static void create_groups(struct node *n)
     node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
              "created a new cluster of %u nodes: this node hosts %u of its %u groups; each group has up to %u replicas "
              "and survives the loss of %u",
-             n->meta.n_initial_members, n_hosted, n->opt.groups, replicas,
-             consensus_is_bft(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
+             n->meta.n_initial_members, n_hosted, n->opt.groups, replicas, faults_tolerated(n->faults, replicas));
 }
 
 /* Restarts the node once the service layout (which groups hold each service) is durable, because a running node cannot

@@ -89,7 +89,7 @@ static uint32_t placed_node(const struct node *n, uint32_t group, uint32_t posit
 
 bool placement_record_is_outdated(const struct node *n)
 {
-    if (n->cluster_version < FEATURE_ENGINE || consensus_is_bft(n->opt.protocol)) {
+    if (n->cluster_version < FEATURE_ENGINE) {
         return false;
     }
     const struct replica_table *t = &n->placement.table;

@@ -12,12 +12,6 @@
 
 #include "communication/resp.h"
 
-bool admin_allowed_in_bft(slice_t op)
-{
-    return op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
-           (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE);
-}
-
 bool admin_for_any_node(slice_t op)
 {
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE)) {

@@ -32,9 +32,6 @@ enum { ADMIN_BACKUP_DONE = 30 /* backup_notice.h */ };
 /* Returns true if any node may execute this request, and false if only the group's leader may. */
 bool admin_for_any_node(slice_t op);
 
-/* Returns true if this request is accepted under PBFT, where its sender may be faulty. */
-bool admin_allowed_in_bft(slice_t op);
-
 /* Executes the admin request `op` of node `from`. Returns true when `reply` holds the RESP reply, or false if the
  * request has not finished and must be retried. */
 bool admin_execute(struct node *n, struct node_group *g, uint32_t from, slice_t op, struct buf *reply);

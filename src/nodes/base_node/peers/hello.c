@@ -120,9 +120,9 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
  * node does not know it yet. Under PBFT it is the ID of every cluster that was not restored from a backup. */
 static bool in_other_cluster(const struct node *n, const struct peer_hello *h)
 {
-    bool bft = consensus_is_bft(n->opt.protocol);
-    return h->cluster_id != n->cluster_id && (h->cluster_id != 0 || (bft && !h->fresh)) &&
-           (n->cluster_id != 0 || (bft && !n->fresh));
+    bool both_have_state = (h->cluster_id != 0 || !h->fresh) && (n->cluster_id != 0 || !n->fresh);
+    return h->cluster_id != n->cluster_id &&
+           (consensus_is_bft(n->opt.protocol) ? both_have_state : h->cluster_id != 0 && n->cluster_id != 0);
 }
 
 const char *hello_invalid(struct node *n, const struct link *l, const struct peer_hello *h)
@@ -136,19 +136,13 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
     }
     bool may_adopt = keyspace_layout_differs(n, h) || creation_settings_can_adopt(n, h);
     if (creation_layout_differs(n, h) && !may_adopt) {
-        return consensus_is_bft(n->opt.protocol)
-                   ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft, set the same NODE_TYPE on all nodes"
-                   : "its service layout differs, which is normal while a new cluster starts; if this persists, check "
-                     "CLUSTER_NODES";
+        return n->faults->other_layout_text;
     }
     if (h->cluster_key != n->opt.cluster_key && !may_adopt) {
         return "its GROUPS, CONSENSUS_TYPE, VIRTUAL_NODES, CACHE_LEASE or CACHE_WRITE_POLICY differ: make them equal";
     }
     if (in_other_cluster(n, h)) {
-        return consensus_is_bft(n->opt.protocol)
-                   ? "it belongs to another cluster: restore every node from the same backup, with the same program "
-                     "and the same --cluster-time"
-                   : "it belongs to another cluster: check the addresses in CLUSTER_NODES";
+        return n->faults->other_cluster_text;
     }
     if (h->node == n->opt.self) {
         return "it has this node's own NODE_ID: give each node its own";

@@ -126,11 +126,15 @@ uint32_t members_linked(const struct node *n)
 
 uint32_t members_quorum(const struct node *n)
 {
-    uint32_t all = n->opt.n_members;
-    return consensus_is_bft(n->opt.protocol) ? all - (all - 1) / 3 : all / 2 + 1;
+    return n->opt.n_members - faults_tolerated(n->faults, n->opt.n_members);
+}
+
+bool node_is_stalled(const struct node *n)
+{
+    return consensus_is_bft(n->opt.protocol) && members_linked(n) < members_quorum(n);
 }
 
 bool group_is_acting_leader(const struct node *n, const struct node_group *g)
 {
-    return group_is_primary(g) && (!consensus_is_bft(n->opt.protocol) || members_linked(n) >= members_quorum(n));
+    return group_is_primary(g) && !node_is_stalled(n);
 }

@@ -24,6 +24,10 @@ uint32_t members_linked(const struct node *n);
 /* Returns how many members make a quorum: a majority under Raft, and all but f under PBFT. */
 uint32_t members_quorum(const struct node *n);
 
+/* Returns true if this node lacks a quorum although its replica's role does not show it. A Raft leader steps down
+ * without a quorum, but a PBFT replica keeps its view. */
+bool node_is_stalled(const struct node *n);
+
 /* Returns true if this node is the one that exports the group's shared metrics: its Raft leader, or a PBFT primary that
  * is linked to a quorum. A primary that is cut off keeps its role, although the others choose a new one. */
 bool group_is_acting_leader(const struct node *n, const struct node_group *g);

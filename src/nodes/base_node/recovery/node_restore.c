@@ -49,7 +49,7 @@ static enum store_status write_snapshot(struct restoring *r, struct effect *e)
     disk_job_of(e, &job);
     store_job_run(r->s, &job);
     if (disk_job_event(&job, &ev)) {
-        snapshot_written(r->n, r->g, &ev);
+        r->n->faults->snapshot_written(r->n, r->g, &ev);
     }
     buf_fini(&job.data);
     return job.status;

@@ -214,7 +214,7 @@ void group_apply_committed(struct node *n, struct node_group *g)
             rejoin_config_seen(n, g);
         }
     }
-    for (uint64_t ms; g->may.keeps_proposals && consensus_take_latency(g->consensus, &ms);) {
+    for (uint64_t ms; consensus_take_latency(g->consensus, &ms);) {
         metrics_observe_us(&n->metrics, METRIC_CONSENSUS_CERTIFICATE_SECONDS, ms * 1000);
     }
     if (g->applied > before) {

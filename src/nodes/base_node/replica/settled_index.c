@@ -29,9 +29,9 @@ struct held_output {
     uint8_t bytes[];
 };
 
-void settled_init(struct group_settled *s)
+void settled_init(struct group_settled *s, uint64_t index)
 {
-    *s = (struct group_settled){0};
+    *s = (struct group_settled){.index = index, .announced = index};
     list_init(&s->held);
 }
 
@@ -40,7 +40,7 @@ void settled_fini(struct group_settled *s)
     list_each_safe (it, &s->held) {
         free(CONTAINER_OF(it, struct held_output, link));
     }
-    settled_init(s);
+    settled_init(s, 0);
 }
 
 static bool exchanges_index(const struct node *n, const struct node_peer *p)
@@ -59,7 +59,7 @@ static bool follows_older_leader(struct node *n, const struct node_group *g)
 
 bool settled_covers(struct node *n, const struct node_group *g, uint64_t index)
 {
-    return index <= g->settled.index || consensus_is_bft(n->opt.protocol) || follows_older_leader(n, g);
+    return index <= g->settled.index || follows_older_leader(n, g);
 }
 
 void settled_raise_barrier(struct node_group *g, uint64_t index)
@@ -190,7 +190,7 @@ static void announce(struct node *n, struct node_group *g)
 void settled_advance(struct node *n, struct node_group *g)
 {
     struct group_settled *s = &g->settled;
-    if (!group_leads(g) || consensus_is_bft(n->opt.protocol)) {
+    if (!group_leads(g)) {
         return;
     }
     raise_index(n, g, services_settled_index(g));
@@ -211,7 +211,7 @@ void settled_duty(struct node *n, struct node_group *g)
 
 void settled_on_peer(struct node *n, struct node_peer *from, const struct peer_settled *m)
 {
-    if (m->group >= n->opt.groups || consensus_is_bft(n->opt.protocol)) {
+    if (m->group >= n->opt.groups) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }

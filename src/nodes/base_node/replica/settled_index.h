@@ -32,7 +32,7 @@ struct group_settled {
 typedef void (*settled_send_fn)(struct node *n, uint64_t to, slice_t bytes);
 
 /* Initializes the state with index 0 and no held output. */
-void settled_init(struct group_settled *s);
+void settled_init(struct group_settled *s, uint64_t index);
 
 /* Discards the held output. The requesting nodes will send their requests again. */
 void settled_fini(struct group_settled *s);

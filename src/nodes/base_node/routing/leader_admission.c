@@ -71,11 +71,6 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
         metrics_refused(&n->metrics, REFUSED_FORWARD);
         return;
     }
-    if (consensus_is_bft(n->opt.protocol) && !admin_allowed_in_bft(f->payload)) {
-        /* Under PBFT requests are never forwarded: each node proposes its own. */
-        metrics_refused(&n->metrics, REFUSED_FORWARD);
-        return;
-    }
     if (f->kind == FORWARD_ADMIN && wall_clock_receive(n, p, f->payload)) {
         return;
     }

@@ -199,16 +199,16 @@ void checkpoint_snapshot_finish(struct node *n, struct node_group *g);
  * startup. */
 void checkpoint_snapshot_run_all(struct node *n, struct node_group *g);
 
-/* Handles a failed snapshot write. Nothing more is written, but the digests are still computed, so that this replica
- * can vote for the snapshot. */
-void checkpoint_snapshot_failed(struct node *n, struct node_group *g);
+/* Handles EV_SNAP_WRITTEN. After a failed write nothing more is written, but the digests are still computed, so that
+ * this replica can vote for the snapshot. */
+void checkpoint_on_written(struct node *n, struct node_group *g, const struct event *ev);
 
 /* Called when the snapshot in progress has been stored or discarded. Starts the next one if it was waiting. */
 void checkpoint_snapshot_written(struct node *n, struct node_group *g);
 
 /* Parses the head of a snapshot that is being restored into g->install. Returns false if the head is malformed or has
  * an unsupported version. */
-bool checkpoint_restore_head(const struct node *n, struct node_group *g, slice_t part);
+bool checkpoint_restore_head(struct node *n, struct node_group *g, slice_t part);
 
 /* Restores the digests, chunk locations and history after a local snapshot has been read at startup. Returns false if
  * they are malformed. */

@@ -258,7 +258,7 @@ void checkpoint_snapshot_written(struct node *n, struct node_group *g)
 
 /* The replica still votes for a snapshot that does not fit on its disk, so that the group can agree on it. Other
  * replicas can serve it. This node keeps its log until the next snapshot succeeds. */
-void checkpoint_snapshot_failed(struct node *n, struct node_group *g)
+static void on_write_failed(struct node *n, struct node_group *g)
 {
     struct checkpoint_stream *s = &g->checkpoints->stream;
     if (!s->write_failed) {
@@ -276,7 +276,26 @@ void checkpoint_snapshot_failed(struct node *n, struct node_group *g)
 
 /* --- Restoring */
 
-bool checkpoint_restore_head(const struct node *n, struct node_group *g, slice_t part)
+void checkpoint_on_written(struct node *n, struct node_group *g, const struct event *ev)
+{
+    if (!g->snap.making || g->snap.attempt != ev->seq) {
+        if (ev->ok && ev->last && ev->index > g->snapshot_index) {
+            g->snapshot_index = ev->index; /* The replay at startup has already begun the next snapshot. */
+        }
+        return;
+    }
+    g->snap.slices_away--;
+    if (state_transfer_on_written(n, g, ev)) {
+        return;
+    }
+    if (ev->ok) {
+        snapshot_slice_written(n, g, ev);
+    } else {
+        on_write_failed(n, g);
+    }
+}
+
+bool checkpoint_restore_head(struct node *n, struct node_group *g, slice_t part)
 {
     struct reader r = reader_of(part);
     uint32_t version = reader_u32(&r);

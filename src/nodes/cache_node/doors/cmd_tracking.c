@@ -154,8 +154,9 @@ static bool is_refused(struct call *c)
 {
     if (cache_here(c->n)->is_bft) {
         call_error(c, "ERR", "there is no CLIENT TRACKING with CONSENSUS_TYPE=pbft: a node that lies would not tell of a write. Read keys when you need them");
+        return true;
     }
-    return cache_here(c->n)->is_bft;
+    return false;
 }
 
 static void tracking_on(struct call *c, const struct tracking *t)

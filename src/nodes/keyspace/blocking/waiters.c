@@ -57,6 +57,7 @@ struct waiter {
     uint64_t count;
     uint8_t flags; /* enum pop_flags */
     bool moves;
+    bool foreign; /* it was announced by a peer under PBFT, which serves it itself */
     bool serving; /* its pop is in flight, and the waiter must not be freed */
     bool dropped; /* nobody waits for the result of that pop */
     struct waited_key *source;
@@ -78,11 +79,6 @@ struct waiters {
 static struct waiters *waiters_of(const struct node *n)
 {
     return engine_node(n)->waiters;
-}
-
-static bool is_foreign(const struct node *n, node_id_t from)
-{
-    return from != 0 && consensus_is_bft(n->opt.protocol);
 }
 
 /* Under PBFT, passes a WAIT or END of this node's own on to its peers. */
@@ -201,16 +197,18 @@ static void join_queue(struct waiter *w, struct waited_key *key)
     list_push_front(before, &place->link);
 }
 
-/* Returns the time by which a waiter is ordered. That is its arrival, so that small differences between clocks do not
+/* Sets the time by which a waiter is ordered. That is its arrival, so that small differences between clocks do not
  * matter, unless its client began to wait under another leader or the request is late. Under PBFT all nodes must
- * agree on the order, so only the client's time counts. */
-static uint64_t waiting_since(const struct node *n, const struct node_group *g, uint64_t began_ms)
+ * agree on the order, so only the client's time and node count. */
+static void set_order(const struct node *n, const struct node_group *g, struct waiter *w, uint64_t began_ms)
 {
     if (consensus_is_bft(n->opt.protocol)) {
-        return began_ms;
+        w->since_ms = began_ms;
+        w->rank = w->from != 0 ? w->from : n->opt.self;
+        return;
     }
     uint64_t age_ms = n->wall_ms > began_ms ? n->wall_ms - began_ms : 0;
-    return age_ms > LATE_ARRIVAL_MS || age_ms >= n->now_ms - g->led_since_ms ? n->wall_ms - age_ms : n->wall_ms;
+    w->since_ms = age_ms > LATE_ARRIVAL_MS || age_ms >= n->now_ms - g->led_since_ms ? n->wall_ms - age_ms : n->wall_ms;
 }
 
 static struct waiter *add_waiter(struct node *n, node_id_t from, const struct wait_request *request,
@@ -218,20 +216,18 @@ static struct waiter *add_waiter(struct node *n, node_id_t from, const struct wa
 {
     struct waiters *all = waiters_of(n);
     uint32_t group = request->group;
-    node_id_t node = from != 0 ? from : n->opt.self;
     size_t bytes = sizeof(struct waiter) + pop->n_keys * sizeof(struct place);
     struct waiter *w = xmalloc(bytes);
     *w = (struct waiter){.id = request->id,
                          .group = group,
                          .from = from,
                          .client = request->client,
-                         .rank = consensus_is_bft(n->opt.protocol) ? node : 0,
-                         .since_ms = waiting_since(n, &n->groups[group], request->since_ms),
                          .type = pop->type,
                          .count = pop->count,
                          .flags = request->flags,
                          .moves = pop->destination != NULL,
                          .bytes = bytes + 3 * request->command.len + pop->n_keys * sizeof(struct waited_key)};
+    set_order(n, &n->groups[group], w, request->since_ms);
     buf_append_slice(&w->command, request->command);
     if (n->opt.cache_back) {
         blocking_pop_put_keys(pop, &w->declared_keys);
@@ -266,7 +262,7 @@ static void free_waiter(struct waiters *all, struct waiter *take_w)
 
 static void drop_waiter(struct node *n, struct waiter *w)
 {
-    if (is_foreign(n, w->from)) {
+    if (w->foreign) {
         mark_keys_of(waiters_of(n), w);
     } else if (!w->dropped && consensus_is_bft(n->opt.protocol)) {
         struct buf end = {0};
@@ -284,7 +280,7 @@ static void drop_waiter(struct node *n, struct waiter *w)
 static void finish_waiter(struct node *n, struct waiter *w, const struct pop_result *result)
 {
     struct buf reply = {0};
-    if (!w->dropped && !is_foreign(n, w->from)) {
+    if (!w->dropped && !w->foreign) {
         pop_result_put(&reply, result);
         reads_answer(n, w->seq, w->from, reply_result(buf_slice(&reply)));
     }
@@ -361,7 +357,7 @@ static void serve_key(struct node *n, struct waited_key *key)
         if (w->serving || w->type != contents.type) {
             continue;
         }
-        if (is_foreign(n, w->from)) {
+        if (w->foreign) {
             reserved += !defers ? 0 : w->count < contents.count ? w->count : contents.count;
         } else {
             claim_elements(n, w, key, contents);
@@ -489,11 +485,12 @@ static void add_foreign_waiter(struct node *n, node_id_t from, const struct wait
     struct wait_request renamed = *request;
     renamed.id.origin = from;
     if (waiters_of(n)->bytes < LIMIT_BLOCKED_POP_BYTES / 2 && find_waiter(n, renamed.id) == NULL) {
-        add_waiter(n, from, &renamed, pop);
+        add_waiter(n, from, &renamed, pop)->foreign = true;
     }
 }
 
-/* Adds the waiter of a WAIT request. Returns false if the request is malformed. */
+/* Adds the waiter of a WAIT request. `status` is NULL for a foreign waiter, which gets no reply. Returns false if the
+ * request is malformed. */
 static bool decode_and_admit(struct node *n, const struct leader_request *a, const struct wait_request *request,
                              enum forward_status *status)
 {
@@ -502,7 +499,7 @@ static bool decode_and_admit(struct node *n, const struct leader_request *a, con
     struct blocking_pop pop;
     bool valid = blocking_pop_decode(n, request->command, &args, &(struct command_context){.reply = &error}, &pop) &&
                  keys_belong_to(n, request->group, &pop);
-    if (valid && is_foreign(n, a->from)) {
+    if (valid && status == NULL) {
         add_foreign_waiter(n, a->from, request, &pop);
     } else if (valid) {
         *status = admit_pop(n, a, request, &pop);
@@ -563,13 +560,13 @@ void waiters_end(struct node *n, struct request_id id, bool client_gone)
 void waiters_on_peer(struct node *n, node_id_t from, slice_t payload)
 {
     struct wait_request request;
-    bool client_gone, valid = is_foreign(n, from);
-    if (valid && end_request_decode(payload, &request.id, &client_gone)) {
+    bool client_gone;
+    if (end_request_decode(payload, &request.id, &client_gone)) {
         struct waiter *w = find_waiter(n, (struct request_id){from, request.id.seq});
         if (w != NULL) {
             drop_waiter(n, w);
         }
-    } else if (!valid || !wait_request_decode(payload, &request) ||
+    } else if (!wait_request_decode(payload, &request) ||
                !decode_and_admit(n, &(struct leader_request){.from = from}, &request, NULL)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
     }

@@ -59,10 +59,9 @@ static bool is_source(const struct node *n, const struct node_group *g)
            (consensus_is_bft(n->opt.protocol) || (g->leads && g->ready));
 }
 
-static uint64_t settled_index(const struct node *n, const struct node_group *g)
+static uint64_t settled_index(const struct node_group *g)
 {
-    bool is_applied_enough = consensus_is_bft(n->opt.protocol) || MUTANT("PUBSUB_UNSETTLED");
-    return is_applied_enough || g->applied < g->settled.index ? g->applied : g->settled.index;
+    return MUTANT("PUBSUB_UNSETTLED") || g->applied < g->settled.index ? g->applied : g->settled.index;
 }
 
 static void put_position(struct buf *out, struct message_position p)
@@ -107,7 +106,7 @@ static bool finish_fetch(struct node *n, const struct node_group *g, const struc
         return waited_ms >= FETCH_RETRY_MS;
     }
     bool covered = message_backlog_covers(n, g, fetch->after);
-    if (covered && waited_ms < HEARTBEAT_MS && !message_backlog_has_more(n, g, fetch->after, settled_index(n, g))) {
+    if (covered && waited_ms < HEARTBEAT_MS && !message_backlog_has_more(n, g, fetch->after, settled_index(g))) {
         return false;
     }
     struct buf *out = pubsub_begin(n, PUBSUB_MESSAGES);
@@ -115,8 +114,7 @@ static bool finish_fetch(struct node *n, const struct node_group *g, const struc
     buf_put_u32(out, g->id);
     put_position(out, fetch->after);
     buf_put_u8(out, covered);
-    put_position(out,
-                 covered ? message_backlog_read(n, g, fetch->after, settled_index(n, g), &messages) : fetch->after);
+    put_position(out, covered ? message_backlog_read(n, g, fetch->after, settled_index(g), &messages) : fetch->after);
     buf_append_slice(out, buf_slice(&messages));
     pubsub_send(n, node_peer_of(n, fetch->from));
     buf_fini(&messages);
@@ -353,10 +351,10 @@ static bool advance(struct node *n, const struct node_group *g, struct feed_grou
         stop(n, GAP_TEXT);
         return false;
     }
-    fg->cursor = message_backlog_read(n, g, fg->cursor, settled_index(n, g), &fg->inbox);
+    fg->cursor = message_backlog_read(n, g, fg->cursor, settled_index(g), &fg->inbox);
     fg->heard_ms = n->now_ms;
     fg->fetch_link = 0;
-    return !drain_inbox(n, fg, work) || message_backlog_has_more(n, g, fg->cursor, settled_index(n, g));
+    return !drain_inbox(n, fg, work) || message_backlog_has_more(n, g, fg->cursor, settled_index(g));
 }
 
 void feed_turn(struct node *n)

@@ -1,0 +1,112 @@
+/* Dispatches the messages of linked peers (peer_messages.h). */
+#include "nodes/base_node/peers/peer_messages.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/routing/leader_admission.h"
+#include "nodes/service_calls.h"
+
+static void on_consensus(struct node *n, struct node_peer *p, const struct consensus_msg *m)
+{
+    if (m->group >= n->opt.groups || m->from != p->member.id || m->to != n->opt.self) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        return;
+    }
+    struct node_group *g = &n->groups[m->group];
+    struct consensus_msg_facts facts;
+    consensus_msg_facts(n->opt.protocol, m, &facts);
+    if (!g->hosted && (bootstrap_expects(n, p) || !facts.to_member || !retire_rehost(n, g))) {
+        return; /* as if it had been lost */
+    }
+    g->leader_msgs += facts.to_member;
+    consensus_read_until(g->consensus, n->read_ms);
+    if (!consensus_step(g->consensus, m, node_memory_above(n, 5), n->now_ms)) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        schedule_mark(n, g->id);
+        return;
+    }
+    group_touch(n, g);
+}
+
+void peer_receive_trusted(struct node *n, struct node_peer *p, const struct peer_msg *m)
+{
+    switch (m->kind) {
+    case PEER_CONSENSUS:
+        on_consensus(n, p, &m->u.consensus);
+        break;
+    case PEER_FORWARD:
+        route_on_forward(n, p, &m->u.forward);
+        break;
+    case PEER_FORWARD_REPLY:
+        route_on_forward_reply(n, p, &m->u.forward_reply);
+        break;
+    case PEER_PROBE:
+        break; /* Older releases search for deadlocks with it. */
+    case PEER_PLACEMENT:
+        members_on_placement(n, &m->u.placement);
+        break;
+    case PEER_BLOCKS:
+        old_copy_on_blocks(p, m->u.blocks.durable);
+        break;
+    case PEER_SETTLED:
+        settled_on_peer(n, p, &m->u.settled);
+        break;
+    case PEER_WATCH:
+        views_on_watch(n, p, &m->u.watch);
+        break;
+    case PEER_VIEW:
+        views_on_part(n, p, &m->u.view);
+        break;
+    case PEER_WAITER:
+        metrics_refused(&n->metrics, REFUSED_PEER); /* Only the leader keeps waiters. */
+        break;
+    default:
+        services_on_peer_message(n, p, m);
+        break;
+    }
+}
+
+/* Returns true if the request only reports on its sender. */
+static bool is_own_report(slice_t op)
+{
+    return op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
+           (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE);
+}
+
+void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct peer_msg *m)
+{
+    switch (m->kind) {
+    case PEER_CONSENSUS:
+    case PEER_BLOCKS:
+    case PEER_WATCH:
+    case PEER_VIEW:
+        peer_receive_trusted(n, p, m);
+        break;
+    case PEER_CACHE:
+    case PEER_PUBSUB:
+    case PEER_WAITER:
+        services_on_peer_message(n, p, m); /* The service decides which of its messages are safe. */
+        break;
+    case PEER_FORWARD:
+        if (is_own_report(m->u.forward.payload)) {
+            route_on_forward(n, p, &m->u.forward);
+        } else {
+            metrics_refused(&n->metrics, REFUSED_FORWARD);
+        }
+        break;
+    case PEER_FORWARD_REPLY:
+        if (m->u.forward_reply.req != 0) {
+            metrics_refused(&n->metrics, REFUSED_ANSWER);
+        }
+        break;
+    case PEER_PROBE:
+    case PEER_PLACEMENT:
+    case PEER_QUEUE_CHANGED:
+        break;
+    default:
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        break;
+    }
+}
