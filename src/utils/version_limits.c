@@ -3,39 +3,13 @@
 
 #include "utils/database.h"
 
-enum {
-    KIB = 1024,
-    MIB = 1024 * KIB,
-    FRAMING_BYTES = 64 * KIB, /* This lets four elements of the largest size fit a unit, with their key. */
-};
+#define COLUMN_8(name, version_8, version_9) .name = (version_8),
+#define COLUMN_9(name, version_8, version_9) .name = (version_9),
 
-const struct version_limits LIMITS_OF_VERSION_8 = {
-    .runs_to_end = false,
-    .key_bytes = KIB,
-    .consumer_bytes = 128,
-    .channel_bytes = 2 * KIB,
-    .element_bytes = MIB,
-    .unit_bytes = 2 * MIB,
-    .unit_commands = 10 * 1000,
-    .reply_bytes = 3 * MIB,
-    .script_text_bytes = 64 * KIB,
-    .loaded_script_bytes = 16 * MIB,
-    .eval_script_bytes = 4 * MIB,
-};
-
-const struct version_limits LIMITS_OF_VERSION_9 = {
-    .runs_to_end = true,
-    .key_bytes = LIMIT_NAME_BYTES,
-    .consumer_bytes = LIMIT_NAME_BYTES,
-    .channel_bytes = LIMIT_CHANNEL_BYTES,
-    .element_bytes = LIMIT_ELEMENT_BYTES,
-    .unit_bytes = LIMIT_UNIT_BYTES + FRAMING_BYTES,
-    .unit_commands = UINT32_MAX,
-    .reply_bytes = LIMIT_UNIT_BYTES + FRAMING_BYTES,
-    .script_text_bytes = LIMIT_SCRIPT_TEXT_BYTES,
-    .loaded_script_bytes = LIMIT_LOADED_SCRIPT_BYTES,
-    .eval_script_bytes = LIMIT_EVAL_SCRIPT_BYTES,
-};
+const struct version_limits LIMITS_OF_VERSION_8 = {.runs_to_end = false,
+                                                   VERSION_LIMITS(COLUMN_8) VERSION_PRICES(COLUMN_8)};
+const struct version_limits LIMITS_OF_VERSION_9 = {.runs_to_end = true,
+                                                   VERSION_LIMITS(COLUMN_9) VERSION_PRICES(COLUMN_9)};
 
 _Static_assert(LIMIT_STORED_KEY_BYTES == LIMIT_NAME_BYTES + DATABASE_PREFIX_MAX, "the longest prefix must fit");
 

@@ -180,22 +180,27 @@ static void on_read(struct node *n, struct request *r, struct reply a)
     }
 }
 
-void acl_update_start(struct node *n, struct acl_update *update)
+/* Ends an update in a cluster below FEATURE_ACCESS. That has only the default user, so there is nothing to read. Its
+ * leader may also run a release that does not know the query. */
+static void finish_without_users(struct node *n, struct acl_update *update)
 {
-    if (n->cluster_version < FEATURE_ACCESS && !update->read_only) {
-        struct buf text = {0};
-        buf_printf(
-            &text,
-            "the cluster version is %u, but ACL users require version %d: upgrade all nodes, then send CLUSTER.UPGRADE",
-            n->cluster_version, FEATURE_ACCESS);
-        fail(n, update, "ERR", buf_slice(&text));
-        buf_fini(&text);
+    if (update->read_only) {
+        finish(n, update, SLICE_NONE);
         return;
     }
-    /* A cluster below FEATURE_ACCESS has only the default user, so there is nothing to read. Its leader may also run a
-     * release that does not know the query. */
+    struct buf text = {0};
+    buf_printf(
+        &text,
+        "the cluster version is %u, but ACL users require version %d: upgrade all nodes, then send CLUSTER.UPGRADE",
+        n->cluster_version, FEATURE_ACCESS);
+    fail(n, update, "ERR", buf_slice(&text));
+    buf_fini(&text);
+}
+
+void acl_update_start(struct node *n, struct acl_update *update)
+{
     if (n->cluster_version < FEATURE_ACCESS) {
-        finish(n, update, SLICE_NONE);
+        finish_without_users(n, update);
         return;
     }
     update->tries++;

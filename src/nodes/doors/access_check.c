@@ -135,5 +135,6 @@ bool access_refuses(struct call *c)
         return true;
     }
     return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c)) ||
-           (conn_is_subscriber(conn) && refuse_subscribed(c));
+           (conn_is_subscriber(conn) && refuse_subscribed(c)) ||
+           (c->cmd->cluster_version != 0 && !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version));
 }

@@ -39,8 +39,9 @@ bool access_reads_all(const struct conn *c);
 /* Returns true if the connection's user may run every command on every name. */
 bool access_is_unrestricted(const struct conn *c);
 
-/* Checks whether the client may run c->cmd with these arguments in the connection's current state. Returns true, with
- * an error in c->reply, if it may not. It is called before every command, over RESP and HTTP. */
+/* Checks whether the client may run c->cmd with these arguments in the connection's current state, and at the cluster's
+ * version. Returns true, with an error in c->reply, if it may not. It is called before every command, over RESP and
+ * HTTP. */
 bool access_refuses(struct call *c);
 
 /* The result of login_try(). */

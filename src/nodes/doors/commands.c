@@ -308,8 +308,6 @@ bool command_resolve(struct call *c)
     } else if (c->cmd != NULL && !command_arity_ok(c->cmd, c->argc)) {
         wrong_arity(c);
         return false;
-    } else if (c->cmd != NULL && c->cmd->cluster_version != 0 && !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version)) {
-        return false;
     }
     return c->cmd != NULL && (c->cmd->subcommands == NULL || command_subcommand(c->cmd, c->argv, c->argc, c->reply) >= 0) &&
            (!c->large || call_size_ok(c, doors_limits(c->n)));

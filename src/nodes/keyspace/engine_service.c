@@ -243,6 +243,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     }
     uint64_t wall_ms = e->wall_ms != 0 ? e->wall_ms : b.wall_ms;
     struct execution x = {.n = n, .g = g, .entry = e, .now_ms = e->time_ms, .wall_ms = wall_ms};
+    execution_choose_version(&x);
     struct buf reply = {0}, declared = {0};
     const struct record *remembered = NULL;
     m->now_ms = e->time_ms;
@@ -318,6 +319,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     }
     bool is_bft = consensus_is_bft(n->opt.protocol);
     struct execution x = {.n = n, .g = g, .requester_is_full = !reply_transfers_have_room(n, rd->from)};
+    execution_choose_version(&x);
     if (is_bft) {
         x.must_be_short = g->cluster_version >= FEATURE_LONG_COMMANDS && group_ceiling(g).work > LIMIT_UNIT_WORK;
         x.now_ms = g->applied_time;
@@ -423,13 +425,16 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
     if (a->payload.ptr[0] != SERVICE_ENGINE) {
         return legacy_transaction_intercept(n, g, a, st);
     }
+    uint32_t version = cluster_version_of(n, g);
+    *st = FORWARD_NOT_READY;
+    if (version < engine_first_version(n)) {
+        return true;
+    }
     if (is_wait_or_end_request(a->payload)) {
         *st = waiters_admit(n, g, a);
         return true;
     }
-    uint32_t version = cluster_version_of(n, g);
-    *st = FORWARD_NOT_READY;
-    if (version < engine_first_version(n) || !receive_batch(g, version, operation(a->payload), &in)) {
+    if (!receive_batch(g, version, operation(a->payload), &in)) {
         return true;
     }
     const struct batch b = in.b;

@@ -8,7 +8,6 @@
 #include "nodes/lock_manager/lock_authorize.h"
 
 #include "nodes/base_node/routing/request_origin.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/limits.h"
 
@@ -53,9 +52,7 @@ bool locks_authorize(slice_t bytes, uint64_t origin, uint32_t cluster_version)
 {
     slice_t names[LIMIT_ACQUIREALL_NAMES];
     struct lock_op op;
-    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) ||
-        (op.user != 0 && cluster_version < FEATURE_SCOPED_IDS) ||
-        (op.kind == LOCK_OP_BATCH && cluster_version < FEATURE_ENGINE)) {
+    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) || cluster_version < lock_op_first_version(&op)) {
         return false;
     }
     enum lock_authorization rule = locks_authorization_of(op.kind);

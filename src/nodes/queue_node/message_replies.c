@@ -7,7 +7,6 @@
  *
  * A result goes to a local asker from every replica. A remote asker whose node has a replica of the group gets a large one there, as soon as
  * that replica hears of the commit: the messages do not travel twice. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
@@ -18,10 +17,9 @@
 #include "communication/resp.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
+#include "utils/version_limits.h"
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
-/* The messages of a reply that must fit into one frame. The rest of the frame is for the deliveries to give back. */
-enum { FRAME_FILL_BYTES = LIMIT_FRAME_BYTES - 48 * LIMIT_CLAIM_MESSAGES };
 /* A group builds so many long replies at a time. The others check again at this interval. */
 enum { LONG_REPLIES_MAX = 2, LONG_RETRY_MS = 5 };
 enum reply_length { SHORT_SO_FAR, LONG_WAITING, LONG_ADMITTED };
@@ -142,7 +140,7 @@ static enum queue_log_got read_next(struct node_group *g, struct message_reply *
 /* Returns true if the message must be left for the next reply, because this one would not fit into a frame with it. */
 static bool overflows_frame(const struct node_group *g, const struct message_reply *f, const struct queue_message *m)
 {
-    return f->out.len + m->body.len > FRAME_FILL_BYTES && f->count > 0 && queue_machine(g)->n->cluster_version < FEATURE_LONG_COMMANDS;
+    return f->count > 0 && f->out.len + m->body.len > version_limits(queue_machine(g)->n->cluster_version)->claim_reply_bytes;
 }
 
 static bool is_stream(const struct node_group *g, uint64_t topic)

@@ -140,7 +140,7 @@ static void put_reply(const struct lcs *l, const struct lcs_options *o, struct b
 
 uint64_t lcs_pairs_max(const struct version_limits *limits)
 {
-    return (limits->runs_to_end ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES) / sizeof(uint32_t);
+    return limits->string_bytes / sizeof(uint32_t);
 }
 
 bool lcs_fits(uint64_t pairs, const struct version_limits *limits, struct buf *error)

@@ -179,7 +179,7 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     if (existing != NULL) {
         handover_table_renew(table, existing, x->entry->time_ms + handover_lease_ms(existing->reply.len));
         result = (struct pop_result){POP_TAKEN, existing->index, x->wall_ms, existing->reply};
-    } else if (current && !(flags & POP_REPEAT_ONLY) && !handover_table_is_full(table, execution_version(x))) {
+    } else if (current && !(flags & POP_REPEAT_ONLY) && !handover_table_is_full(table, x->version)) {
         p.handover = (struct handover){.id = id, .index = result.index, .flags = handover_flags_of(&p.pop, flags)};
         result.outcome = run_pop(&p);
         result.reply = buf_slice(&reply);

@@ -3,7 +3,6 @@
  * other nodes, called foreign, only hold places in its queues. */
 #include "nodes/keyspace/blocking/blocking.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/doors/cache_door.h"
@@ -158,6 +157,7 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
     if (contents.type == KEY_LIST || contents.type == KEY_ZSET) {
         struct buf error = {0};
         struct execution x = {.n = n, .g = g, .now_ms = now_ms, .current.work_left = INT32_MAX};
+        execution_choose_version(&x);
         struct command_context c = {.cmd = &PEEK, .reply = &error, .now_ms = now_ms, .run = &x};
         struct collection col;
         contents.count = collection_open_read(&c, name_of(key), contents.type, &col) ? collection_count(&col) : 0;
@@ -513,7 +513,7 @@ enum forward_status waiters_admit(struct node *n, struct node_group *g, const st
 {
     struct wait_request request;
     enum forward_status status = FORWARD_OK;
-    if (!g->ready || cluster_version_of(n, g) < engine_first_version(n) || streams_await_adoption(g)) {
+    if (!g->ready || streams_await_adoption(g)) {
         return FORWARD_NOT_READY;
     }
     if (!wait_request_decode(a->payload, &request) || request.group != g->id ||

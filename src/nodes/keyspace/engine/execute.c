@@ -2,7 +2,6 @@
  * (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
 #include "nodes/keyspace/engine/execution.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/doors/overload.h"
@@ -20,13 +19,13 @@ enum {
 
 const struct version_limits *command_limits(const struct command_context *c)
 {
-    return execution_limits(c->run);
+    return c->run->limits;
 }
 
 const struct command *execution_find_command(const struct execution *x, slice_t name)
 {
     const struct command *cmd = engine_find_command(x->n, name);
-    return cmd != NULL && cmd->cluster_version > execution_version(x) ? NULL : cmd;
+    return cmd != NULL && cmd->cluster_version > x->version ? NULL : cmd;
 }
 
 void execute_command(struct command_context *c)
@@ -74,10 +73,9 @@ void command_run_handler(struct command_context *c)
 {
     struct buf reply = {0};
     struct call call = {.cmd = c->cmd, .argc = c->argc, .argv = c->argv, .reply = &reply, .script = c};
-    bool checks_size = execution_version(c->run) >= FEATURE_LONG_COMMANDS;
-    bool is_cheap = command_limits(c)->runs_to_end && !(c->cmd->flags & (CMD_READ | CMD_WRITE)); /* such as TIME */
-    if (command_charge(c, is_cheap ? HANDLER_WORK / 8 : HANDLER_WORK) &&
-        (!checks_size || (call_size_ok(&call, command_limits(c)) && command_charge(c, held_arguments_work(c))))) {
+    const struct version_limits *limits = command_limits(c);
+    if (command_charge(c, c->cmd->flags & (CMD_READ | CMD_WRITE) ? HANDLER_WORK : limits->simple_handler_work) &&
+        (!limits->runs_to_end || (call_size_ok(&call, limits) && command_charge(c, held_arguments_work(c))))) {
         c->cmd->fn(&call);
     }
     buf_append_slice(c->reply, buf_slice(&reply));
@@ -153,7 +151,7 @@ static const struct command *step_command(struct execution *x, const struct step
     slice_t name = s->few[0];
     if (!slice_eq(name, x->last_command_name)) {
         const struct command *found = execution_find_command(x, name);
-        x->last_command = found != NULL ? found : eviction_command(name, execution_version(x));
+        x->last_command = found != NULL ? found : eviction_command(name, x->version);
         x->last_command_name = name;
     }
     const struct command *cmd = x->last_command;
@@ -217,7 +215,7 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
         return refuse(out, "LIMIT", "the transaction would process too much data: nothing was done, do it in parts");
     }
     resp_error(out, "LIMIT", "the replies would have more than %u MiB: nothing was done, read less at a time",
-               execution_limits(x)->reply_bytes >> 20);
+               x->limits->reply_bytes >> 20);
     return UNIT_REFUSED;
 }
 
@@ -323,7 +321,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
             return refuse_malformed(out);
         }
     }
-    if (!r.ok || commands > execution_limits(x)->unit_commands) {
+    if (!r.ok || commands > x->limits->unit_commands) {
         return refuse_malformed(out);
     }
     enum unit_status status = check_services(x, services, out);
@@ -370,7 +368,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         if (u->exhausted != EXHAUSTED_NOTHING && (u->reversible || !u->changed)) {
             out->len = start;
             status = refuse_exhausted(x, u->exhausted, out);
-        } else if (u->exhausted >= EXHAUSTED_WORK && execution_limits(x)->runs_to_end) {
+        } else if (u->exhausted >= EXHAUSTED_WORK && x->limits->runs_to_end) {
             out->len = start;
             undo_log_end(x, false);
             return stop_at_ceiling(x, commands, out);

@@ -59,7 +59,7 @@ struct batch_budget {
 
 static struct batch_budget batch_budget_of(const struct execution *x, size_t start)
 {
-    bool runs_to_end = execution_limits(x)->runs_to_end;
+    bool runs_to_end = x->limits->runs_to_end;
     return (struct batch_budget){.start = start,
                                  .client_start = start,
                                  .unit_work =
@@ -73,8 +73,7 @@ static bool continues_read(const struct execution *x, const struct batch_budget 
                            size_t at)
 {
     return (u->flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && budget->work <= (uint64_t)budget->unit_work &&
-           at - budget->start <=
-               (x->requester_is_full ? UNIT_REPLY_BYTES : execution_limits(x)->reply_bytes) - LIMIT_VALUE_BYTES;
+           at - budget->start <= (x->requester_is_full ? UNIT_REPLY_BYTES : x->limits->reply_bytes) - LIMIT_VALUE_BYTES;
 }
 
 /* Decides whether a unit, whose result would begin at the offset `at`, runs in this batch. Returns UNIT_DONE if it

@@ -70,6 +70,9 @@ struct execution {
     struct node_group *g;
     /* The entry that is being applied. It is NULL for a read outside the log, and on a cached copy. */
     const struct applied_op *entry;
+    /* The cluster version that decides how the execution behaves, and its limits (execution_choose_version). */
+    uint32_t version;
+    const struct version_limits *limits;
     uint64_t now_ms, wall_ms;
     /* `checks_expiry` is set for a read outside the log while unapplied entries could prevent an expiry up to `now_ms`.
      * `saw_expiry` then records that the result may depend on such an expiry (reads_may_repeat). */
@@ -108,21 +111,17 @@ struct execution {
 /* Returns the row of a command that has an `exec` function, or NULL. The result is the same on every replica. */
 const struct command *engine_find_command(struct node *n, slice_t name);
 
-/* Returns the cluster version that decides how the execution behaves, and the limits of that version. */
-static inline uint32_t execution_version(const struct execution *x)
+/* Sets x->version and x->limits from `n`, `g` and `entry`. Call it before the execution's first command. */
+static inline void execution_choose_version(struct execution *x)
 {
     /* A group learns a new version only with its next entry, for which a read outside the log need not wait. */
-    return x->entry != NULL ? x->g->cluster_version
-           : x->g != NULL   ? cluster_version_of(x->n, x->g)
-                            : x->n->cluster_version;
+    x->version = x->entry != NULL ? x->g->cluster_version
+                 : x->g != NULL   ? cluster_version_of(x->n, x->g)
+                                  : x->n->cluster_version;
+    x->limits = version_limits(x->version);
 }
 
-static inline const struct version_limits *execution_limits(const struct execution *x)
-{
-    return version_limits(execution_version(x));
-}
-
-/* Works like engine_find_command(), but returns NULL for a row that is newer than execution_version(). */
+/* Works like engine_find_command(), but returns NULL for a row that is newer than x->version. */
 const struct command *execution_find_command(const struct execution *x, slice_t name);
 
 /* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */

@@ -60,7 +60,7 @@ uint64_t command_value_limit(const struct command_context *c)
 {
     const struct version_limits *limits = command_limits(c);
     bool must_finish = c->nested && (!c->in_script || c->run->current.changed);
-    return limits->runs_to_end && must_finish ? LIMIT_LARGE_BYTES : limits->element_bytes;
+    return must_finish ? limits->string_bytes : limits->element_bytes;
 }
 
 bool key_may_cross_databases(struct command_context *c, slice_t name)
@@ -114,7 +114,7 @@ bool command_scan(struct command_context *c, struct store_scan *scan)
     cache_sm_scan(cache_machine(c->run->g), c->now_ms, scan);
     c->run->saw_expiry |= c->run->checks_expiry;
     uint64_t work = scan->steps * SCAN_STEP_WORK + (scan->keys->len - before) * LISTED_BYTE_WORK;
-    work /= command_limits(c)->runs_to_end ? 2 : 1;
+    work /= command_limits(c)->scan_work_divisor;
     if (command_charge(c, work)) {
         return true;
     }
@@ -397,7 +397,7 @@ static bool modify_store(struct command_context *c, struct key *key)
     if (key->type == KEY_STRING && !c->prepaid && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
         return false;
     }
-    bool reversible = u->reversible && !execution_limits(x)->runs_to_end && undo_log_add(x, key);
+    bool reversible = u->reversible && !x->limits->runs_to_end && undo_log_add(x, key);
     /* A collection may have been changed in place, so its command has checked the memory limit beforehand. */
     bool bounded = key->type < KEY_LIST && (key->grows || (c->cmd->traits & TRAIT_GROWS)) && !c->prepaid;
     unsigned flags = bounded ? memory_slack(x) : STORE_UNBOUNDED;

@@ -51,14 +51,13 @@ bool memory_admits_transaction(struct execution *x, uint64_t growth, bool grows_
     if (growth > 0) {
         return has_room(x, growth);
     }
-    return !(grows_streams || x->current.unit->flags & UNIT_SCRIPTS) || !execution_limits(x)->runs_to_end ||
-           has_reserve(x);
+    return !(grows_streams || x->current.unit->flags & UNIT_SCRIPTS) || !x->limits->runs_to_end || has_reserve(x);
 }
 
 static bool admits_script(struct command_context *c, bool needs_room)
 {
     struct execution *x = c->run;
-    return x->current.changed || x->current.memory_granted || !execution_limits(x)->runs_to_end ||
+    return x->current.changed || x->current.memory_granted || !x->limits->runs_to_end ||
            (needs_room ? has_room(x, x->current.unit->steps.len + SCRIPT_ROOM_BYTES) : has_reserve(x)) || refuse(c);
 }
 

@@ -20,14 +20,14 @@ static bool may_await_room(const struct execution *x)
     if (x->entry != NULL || x->current.unit == NULL) {
         return false;
     }
-    return execution_limits(x)->runs_to_end
+    return x->limits->runs_to_end
                ? x->requester_is_full
                : !is_transaction(x) && x->n->legacy != NULL && !x->n->legacy->long_replies_have_room(x->n);
 }
 
 static size_t unit_reply_limit(const struct execution *x)
 {
-    const struct version_limits *limits = execution_limits(x);
+    const struct version_limits *limits = x->limits;
     if (may_await_room(x)) {
         /* Reads that are going to be deferred must not use up the batch's work, which would slow down every turn. */
         return x->long_read_waits ? WAITING_READ_BYTES : UNIT_REPLY_BYTES;
@@ -42,7 +42,7 @@ size_t command_reply_limit(const struct command_context *c)
 {
     const struct execution *x = c->run;
     if (c->in_script) {
-        return execution_limits(x)->runs_to_end ? unit_reply_limit(x) : LONG_REPLY_BYTES_MAX;
+        return x->limits->runs_to_end ? unit_reply_limit(x) : LONG_REPLY_BYTES_MAX;
     }
     size_t limit = unit_reply_limit(x), replied = x->current.replied_bytes;
     return replied + SHORT_REPLY_BYTES < limit ? limit - replied : SHORT_REPLY_BYTES;
@@ -67,7 +67,7 @@ static bool transaction_fits_frame(size_t bytes)
 
 enum unit_status unit_limit_reply(struct execution *x, enum unit_status status, struct buf *out, size_t start)
 {
-    const struct version_limits *limits = execution_limits(x);
+    const struct version_limits *limits = x->limits;
     struct unit_state *u = &x->current;
     size_t bytes = out->len - start;
     if (may_await_room(x) && (bytes > UNIT_REPLY_BYTES || u->exhausted == EXHAUSTED_REPLY)) {

@@ -115,7 +115,7 @@ static bool compile_rules(struct execution *x, slice_t rules)
 
 enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, struct buf *out)
 {
-    const struct version_limits *limits = execution_limits(x);
+    const struct version_limits *limits = x->limits;
     struct script_caller *caller = &x->current.caller;
     struct reader r = reader_of(x->current.unit->script_info);
     uint8_t flags = reader_u8(&r);
@@ -123,7 +123,7 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
     caller->is_local = x->n->doors != NULL && origin_is(b->req.origin, x->n->origin);
     slice_t rules = reader_bytes(&r);
     caller->rule_bytes = rules.len;
-    if (flags & SCRIPT_INFO_LOCK_TTL && execution_version(x) >= FEATURE_LONG_COMMANDS) {
+    if (flags & SCRIPT_INFO_LOCK_TTL && x->version >= FEATURE_LONG_COMMANDS) {
         caller->lock_ttl_ms = reader_u64(&r);
         r.ok = r.ok && caller->lock_ttl_ms <= LIMIT_TTL_MS;
     }
@@ -139,8 +139,8 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
     if (runaways_exist(&engine_machine(x->g)->ceiling, x->now_ms) && refuse_runaways(x, out)) {
         return UNIT_REFUSED;
     }
-    size_t missing_max = limits->runs_to_end ? SCRIPTS_MISSING_MAX : SCRIPTS_MISSING_MAX_OF_VERSION_8;
-    return !(flags & SCRIPT_INFO_SEARCHED) && put_missing_scripts(x, missing_max, out) ? UNIT_NEEDS_SCRIPTS : UNIT_DONE;
+    return !(flags & SCRIPT_INFO_SEARCHED) && put_missing_scripts(x, limits->missing_scripts, out) ? UNIT_NEEDS_SCRIPTS
+                                                                                                   : UNIT_DONE;
 }
 
 void scripts_end_unit(struct execution *x)
@@ -149,7 +149,7 @@ void scripts_end_unit(struct execution *x)
         access_rights_fini(x->current.caller.rights);
         free(x->current.caller.rights);
     }
-    script_table_trim(table_of(x), execution_limits(x));
+    script_table_trim(table_of(x), x->limits);
 }
 
 /* --- redis.call */
@@ -327,9 +327,8 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
     }
     /* A command that cannot pay ends the script. No limit that a script meets takes its transaction back. */
     v->last_limit = x->current.exhausted;
-    bool out_of_work =
-        x->current.exhausted == EXHAUSTED_WORK ||
-        (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && execution_limits(x)->runs_to_end);
+    bool out_of_work = x->current.exhausted == EXHAUSTED_WORK ||
+                       (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && x->limits->runs_to_end);
     scripts_add_work(v->lua, (uint64_t)(out_of_work ? budget + 1 : budget - x->current.work_left));
     x->current.exhausted = EXHAUSTED_NOTHING;
     if (x->current.caller.is_local) {
@@ -350,7 +349,7 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     request.sha = s->sha;
     request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ x->entry->index) + x->scripts_run++);
     request.work = &left;
-    if (execution_limits(x)->runs_to_end) {
+    if (x->limits->runs_to_end) {
         request.ceiling = group_ceiling(x->g);
     }
     request.command_work = &x->current.script_command_work;
@@ -373,7 +372,7 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
     struct ceiling_state *state = &engine_machine(x->g)->ceiling;
     if (why == SCRIPT_INTERRUPTED) {
         runaways_put_error(call->sha, c->reply);
-    } else if (why != SCRIPT_PANICKED && execution_limits(x)->runs_to_end) {
+    } else if (why != SCRIPT_PANICKED && x->limits->runs_to_end) {
         x->current.exhausted = EXHAUSTED_WORK; /* This ends the script's transaction too. */
         runaways_add(state, call, x->now_ms);
         ceiling_report(x, why == SCRIPT_OUT_OF_WORK ? "WORK_CEILING" : "SCRIPT_MEMORY", call->sha);

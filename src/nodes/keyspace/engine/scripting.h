@@ -19,9 +19,6 @@ enum script_info_flags {
     SCRIPT_INFO_LOCK_TTL = 128,
 };
 
-/* The body of UNIT_NEEDS_SCRIPTS lists at most this many SHAs. */
-enum { SCRIPTS_MISSING_MAX = 256, SCRIPTS_MISSING_MAX_OF_VERSION_8 = 16 };
-
 /* --- On a replica (scripting.c) */
 
 /* Prepares the current unit, which has UNIT_SCRIPTS. Returns UNIT_DONE if it may run, and otherwise appends the body of

@@ -329,8 +329,7 @@ bool stream_has_room(void *group, uint64_t bytes)
 {
     const struct node_group *g = group;
     /* A provisional bound is about to be raised, and says nothing about CACHE_MEMORY. */
-    return cache_sm_has_room(cache_machine(g), bytes, 0) ||
-           (g->cluster_version >= FEATURE_LONG_COMMANDS && cache_sm_bound_is_provisional(cache_machine(g)));
+    return cache_sm_has_room(cache_machine(g), bytes, 0) || cache_sm_bound_is_provisional(cache_machine(g));
 }
 
 bool stream_has_free_room(void *group, uint64_t bytes)

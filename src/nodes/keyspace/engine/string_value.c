@@ -318,5 +318,5 @@ bool string_write_at(struct command_context *c, struct key *key, uint64_t offset
 
 bool string_bit_offset_fits(const struct command_context *c, uint64_t offset)
 {
-    return offset / 8 < LIMIT_VALUE_BYTES || (offset / 8 < LIMIT_LARGE_BYTES && command_limits(c)->runs_to_end);
+    return offset / 8 < command_limits(c)->string_bytes;
 }

@@ -1,17 +1,14 @@
 /* Implements the replicated table of handovers (handover_table.h). */
 #include "nodes/keyspace/machine/handover_table.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
+#include "utils/version_limits.h"
 
 #include <stdlib.h>
 
 enum {
     HANDOVERS_MAX = 65536,
-    /* A handover holds its elements twice, so this is enough for four of the longest. */
-    HANDOVER_BYTES_MAX = 8 * LIMIT_ELEMENT_BYTES,
-    HANDOVER_BYTES_MAX_V8 = 64 * 1024 * 1024,
     /* No reply of cluster version 8 has this size, so its leases are never extended. */
     DELIVERY_BYTES_PER_SECOND = 4 * 1024 * 1024,
 };
@@ -63,8 +60,7 @@ struct handover *handover_table_find(struct handover_table *t, struct request_id
 
 bool handover_table_is_full(const struct handover_table *t, uint32_t cluster_version)
 {
-    return t->by_id.count >= HANDOVERS_MAX ||
-           t->bytes >= (cluster_version >= FEATURE_LONG_COMMANDS ? HANDOVER_BYTES_MAX : HANDOVER_BYTES_MAX_V8);
+    return t->by_id.count >= HANDOVERS_MAX || t->bytes >= version_limits(cluster_version)->handover_bytes;
 }
 
 uint64_t handover_lease_ms(size_t reply_bytes)

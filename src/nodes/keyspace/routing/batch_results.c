@@ -287,7 +287,8 @@ static bool reply_is_valid(const struct open_batch *b, struct reader results, si
             return false;
         }
         if (r.status == UNIT_NEEDS_SCRIPTS &&
-            (!(u->bytes[0] & UNIT_SCRIPTS) || r.body.len > SCRIPTS_MISSING_MAX * SCRIPT_SHA_BYTES)) {
+            (!(u->bytes[0] & UNIT_SCRIPTS) ||
+             r.body.len > (size_t)version_limits(CLUSTER_VERSION_NEWEST)->missing_scripts * SCRIPT_SHA_BYTES)) {
             return false;
         }
         lines += (u->bytes[0] & UNIT_LINE) != 0;

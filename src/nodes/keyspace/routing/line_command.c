@@ -52,6 +52,7 @@ void line_command_run(void *node, uint32_t group, slice_t op, const struct cache
                           .line = line,
                           .line_change = change,
                           .current = {.work_left = INT64_MAX}};
+    execution_choose_version(&x);
     struct command_context c = {.cmd = row_of(op),
                                 .argv = args.argv,
                                 .argc = s.argc,

@@ -254,6 +254,7 @@ void engine_read(struct node *n, const char *command, slice_t key, uint64_t cook
 static void run_here(struct call *c, const struct engine_call *e)
 {
     struct execution x = {.n = c->n, .line = &(struct cache_item){0}};
+    execution_choose_version(&x);
     execute_command(&(struct command_context){
         .cmd = e->cmd, .argv = e->argv, .argc = e->argc, .reply = c->reply, .db = e->db, .proto = 3, .run = &x});
 }

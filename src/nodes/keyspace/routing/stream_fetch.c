@@ -11,8 +11,6 @@
 enum {
     PAGE_ENTRIES = 1000,
     PAGE_PENDING_ROWS = 10000,
-    /* Cluster version 8 cuts a list of claimed or pending entries off here. Later ones bound it before they claim. */
-    OLD_LIST_BYTES_MAX = 16 * 1024 * 1024,
 };
 
 struct stream_fetch {
@@ -94,7 +92,7 @@ static void take_listed(struct stream_fetch *f, struct reader *page, uint32_t ro
     }
     q->name = reader_take(&ids, reader_left(&ids));
     q->ids = reader_take(&offsets, reader_left(&offsets));
-    q->count = !f->limits->runs_to_end && f->out.len > OLD_LIST_BYTES_MAX ? 0 : q->count;
+    q->count = f->out.len > f->limits->fetched_list_bytes ? 0 : q->count;
 }
 
 static void take_pending(struct stream_fetch *f, struct reader *page, uint32_t rows)

@@ -204,12 +204,15 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
     }
 }
 
-/* Programs of older rules do not know it. */
-static bool is_too_new(const struct lock_sm *sm, const struct lock_op *op)
+uint32_t lock_op_first_version(const struct lock_op *op)
 {
-    return (op->kind == LOCK_OP_RESTART_TTLS && sm->cluster_version == CLUSTER_VERSION_FIRST) || (op->kind == LOCK_OP_HEARTBEAT && sm->cluster_version < FEATURE_BFT) ||
-           (op->key.len > 0 && sm->cluster_version < FEATURE_HOLDER_KEYS) || (op->user != 0 && sm->cluster_version < FEATURE_SCOPED_IDS) ||
-           (op->kind == LOCK_OP_BATCH && sm->cluster_version < FEATURE_ENGINE);
+    /* The newest feature comes first. */
+    return op->kind == LOCK_OP_BATCH          ? FEATURE_ENGINE
+           : op->user != 0                    ? FEATURE_SCOPED_IDS
+           : op->key.len > 0                  ? FEATURE_HOLDER_KEYS
+           : op->kind == LOCK_OP_HEARTBEAT    ? FEATURE_BFT
+           : op->kind == LOCK_OP_RESTART_TTLS ? CLUSTER_VERSION_FIRST + 1
+                                              : CLUSTER_VERSION_FIRST;
 }
 
 void lock_dispatch(struct lock_sm *sm, const struct lock_op *op)
@@ -265,7 +268,7 @@ void lock_sm_apply(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t t
     uint8_t idem[LOCK_KEYED_IDEM_BYTES];
     struct lock_op op;
     lock_apply_begin(sm, index, term, time_ms, bytes, out);
-    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) || is_too_new(sm, &op) || (op.key.len > 0 && !lock_op_verify(&op))) {
+    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) || sm->cluster_version < lock_op_first_version(&op) || (op.key.len > 0 && !lock_op_verify(&op))) {
         sm->stats.refused_malformed++;
         sm->out = NULL;
         return;

@@ -72,6 +72,8 @@ struct lock_op {
 void lock_op_encode(struct buf *out, const struct lock_op *op);
 /* resources: scratch for at most `max` names. False: malformed (counted and refused; never applied). */
 bool lock_op_decode(slice_t bytes, struct lock_op *op, slice_t *resources, uint32_t max);
+/* Returns the lowest cluster version at which replicas accept the operation. */
+uint32_t lock_op_first_version(const struct lock_op *op);
 
 /* Result codes beside the error words in the reply; NEED_ATTACH never reaches a client. */
 enum lock_code { LOCK_DONE, LOCK_ERROR, LOCK_NEED_ATTACH };

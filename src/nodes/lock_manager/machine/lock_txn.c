@@ -36,8 +36,8 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
                  s->op.kind >= LOCK_OP_ACQUIRE && s->op.kind <= LOCK_OP_CONVERT;
     s->op.req = (struct request_id){0}; /* Deduplication applies to the whole transaction, not to its steps. */
     s->op.wait_ms = 0;
-    valid = valid && (s->op.user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS);
-    return valid && (s->op.key.len == 0 || (sm->cluster_version >= FEATURE_HOLDER_KEYS && lock_op_verify(&s->op)));
+    return valid && sm->cluster_version >= lock_op_first_version(&s->op) &&
+           (s->op.key.len == 0 || lock_op_verify(&s->op));
 }
 
 /* Executes one operation and appends its reply. If the client's IDEM id has been used before, appends the remembered

@@ -16,7 +16,7 @@
 
 /* STEP_WATCH waits like STEP_WAIT, but its reply has no entries. It is used when too many streams could reply at once. */
 enum { STEP_LOOK = 0, STEP_WAIT = 1, STEP_WATCH = 2, STEP_SHIFT = 30 };
-enum { OLD_STREAMS_MAX = 64, REQUEST_BYTES = 1024, NAME_COPIES = 4 };
+enum { REQUEST_BYTES = 1024, NAME_COPIES = 4 };
 
 struct xread_key {
     struct topic_ref *topic; /* NULL: nothing had the name, which is argv[word], when the directory was asked */
@@ -55,8 +55,8 @@ uint64_t stream_read_memory(const struct read_options *o)
 
 static bool streams_fit(struct call *c, const struct read_options *o)
 {
-    if (o->n_keys > OLD_STREAMS_MAX && !doors_limits(c->n)->runs_to_end) {
-        call_error(c, "LIMIT", "%s takes at most %d streams", c->cmd->name, OLD_STREAMS_MAX);
+    if (o->n_keys > doors_limits(c->n)->read_streams) {
+        call_error(c, "LIMIT", "%s takes at most %u streams", c->cmd->name, doors_limits(c->n)->read_streams);
         return false;
     }
     if (c->deferred == NULL && stream_read_memory(o) > free_client_memory(c->n)) {

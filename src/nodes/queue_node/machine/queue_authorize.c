@@ -89,8 +89,7 @@ static bool may_group(const struct queue_sm *sm, struct reader r)
     if (!queue_get_group(&r, sm->cluster_version, &o)) {
         return false;
     }
-    return o.action == GROUP_SUBSCRIBE ? sm->cluster_version >= FEATURE_ENGINE
-                                       : o.action == GROUP_DESTROY || one_partition(sm, o.topic);
+    return o.action == GROUP_SUBSCRIBE || o.action == GROUP_DESTROY || one_partition(sm, o.topic);
 }
 
 static bool may_client(const struct queue_sm *sm, enum queue_op_kind kind, struct reader r)
@@ -105,9 +104,7 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
     struct queue_head h;
-    if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->cluster_version < FEATURE_RESET_FENCE) ||
-        (h.kind == QUEUE_OP_PURGE && sm->cluster_version < FEATURE_ENGINE) ||
-        (h.kind == QUEUE_OP_MANAGE_STREAM && !sm->key_streams)) {
+    if (!queue_get_head(&r, &h) || !queue_knows_op(sm, h.kind)) {
         return false;
     }
     enum queue_authorization rule = queue_authorization_of(h.kind);

@@ -6,6 +6,7 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 
 #include "utils/hash.h"
+#include "utils/version_limits.h"
 
 #define TOO_MANY_PENDING "pending entries of a consumer group: XACK takes them out of the way"
 
@@ -286,7 +287,8 @@ static void claim_empty(struct queue_sm *sm, size_t reply, const struct claim_re
 /* Caps the number of deliveries, unless a command function has already bounded their size and work. */
 static uint32_t capped_count(const struct queue_sm *sm, uint32_t count)
 {
-    return count < LIMIT_CLAIM_MESSAGES || (sm->in_command && sm->cluster_version >= FEATURE_LONG_COMMANDS) ? count : LIMIT_CLAIM_MESSAGES;
+    uint32_t most = sm->in_command ? version_limits(sm->cluster_version)->read_entries : LIMIT_CLAIM_MESSAGES;
+    return count < most ? count : most;
 }
 
 void queue_op_claim(struct queue_sm *sm, struct reader *r)

@@ -3,6 +3,7 @@
  *
  * A decoder takes all that is left and refuses bytes left over, unknown bits and lengths beyond limits.h; it never asserts. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "utils/version_limits.h"
 
 enum { CLAIM_PART_BYTES = 4 + 8 };
 enum item_field { I_DELAY = 1, I_KEY = 2, I_ID = 4, I_DEDUP = 8, I_MAXLEN = 16, I_FENCE = 32, I_USER = 64, I_ALL = 127 };
@@ -29,7 +30,7 @@ static slice_t get_name(struct reader *r)
 /* Returns the limit for the name of a consumer or a consumer group, in the operations that stream commands use. */
 static size_t name_bytes_max(uint32_t cluster_version)
 {
-    return cluster_version >= FEATURE_LONG_COMMANDS ? LIMIT_NAME_BYTES : LIMIT_KEY_BYTES;
+    return version_limits(cluster_version)->key_bytes;
 }
 
 /* n items of `width` bytes. */
@@ -290,7 +291,7 @@ bool queue_get_group(struct reader *r, uint32_t cluster_version, struct queue_gr
     o->offset = reader_u64(r);
     bool start_ok = action == GROUP_CREATE ? start >= SEEK_BEGIN && start <= SEEK_OFFSET : start <= SEEK_OFFSET;
     bool named = action < GROUP_CREATE_CONSUMER || action == GROUP_SUBSCRIBE || o->consumer.len > 0;
-    return reader_done(r) && action >= GROUP_CREATE && action <= GROUP_SUBSCRIBE && start_ok && named;
+    return reader_done(r) && action >= GROUP_CREATE && action <= GROUP_SUBSCRIBE && start_ok && named && (action != GROUP_SUBSCRIBE || cluster_version >= FEATURE_ENGINE);
 }
 
 void queue_put_seek(struct buf *out, const struct queue_seek *o)
@@ -315,7 +316,7 @@ bool queue_get_seek(struct reader *r, uint32_t cluster_version, struct queue_see
     o->offset = reader_u64(r);
     o->id.ms = to == SEEK_ID ? reader_u64(r) : 0;
     o->id.seq = to == SEEK_ID ? reader_u64(r) : 0;
-    return reader_done(r) && to >= SEEK_BEGIN && to <= SEEK_ID;
+    return reader_done(r) && to >= SEEK_BEGIN && to <= (cluster_version >= FEATURE_ENGINE ? SEEK_ID : SEEK_OFFSET);
 }
 
 void queue_put_redrive(struct buf *out, const struct queue_redrive *o)

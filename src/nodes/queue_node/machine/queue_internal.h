@@ -307,6 +307,8 @@ static inline int stream_id_cmp(struct stream_id a, struct stream_id b)
 }
 
 /* queue_codec.c: the rest of an operation behind its head; false: malformed. */
+/* Returns true if operations of this kind exist at the machine's cluster version. */
+bool queue_knows_op(const struct queue_sm *sm, enum queue_op_kind kind);
 bool queue_get_seek(struct reader *r, uint32_t cluster_version, struct queue_seek *o);
 bool queue_get_trim(struct reader *r, struct queue_trim *o);
 bool queue_get_erase(struct reader *r, struct queue_erase *o);

@@ -7,6 +7,7 @@
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "utils/alloc.h"
+#include "utils/version_limits.h"
 
 static struct mark *mark_at(const struct partition *p, size_t i)
 {
@@ -419,8 +420,6 @@ bool part_is_full(const struct queue_sm *sm, const struct partition *p, const st
            bound_reached(sm->opt.bounds, BOUND_ORDERED, p->keys.len + (p->topic->config.ordered ? more : 0));
 }
 
-enum { VERSION_8_BODY_BYTES = 32 * 1024 * 1024 - 61 }; /* a chunk, less its own head and that of one record */
-
 /* before: how many of the same entry were taken. Each may begin a chunk. */
 static enum publish_status publish_one(struct queue_sm *sm, const struct publish_item *it, uint32_t before, uint64_t *offset, struct stream_id *id)
 {
@@ -449,7 +448,7 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
     }
     /* A script of an older cluster version may send a body that its release could not store. That release aborted here,
      * so this check must come last: the other refusals are part of logs that it has applied. */
-    if (it->body.len > VERSION_8_BODY_BYTES && sm->cluster_version < FEATURE_LONG_COMMANDS) {
+    if (it->body.len > version_limits(sm->cluster_version)->message_body_bytes) {
         return PUBLISH_TOO_LARGE;
     }
     queue_snap_touch(sm, p);

@@ -272,14 +272,18 @@ void queue_apply_end(struct queue_sm *sm)
     sm->out = NULL;
 }
 
+bool queue_knows_op(const struct queue_sm *sm, enum queue_op_kind kind)
+{
+    static const uint8_t FIRST_VERSION[QUEUE_OP_MAX] = {
+        [QUEUE_OP_AGAIN] = FEATURE_REDELIVERY, [QUEUE_OP_RESET_FENCE] = FEATURE_RESET_FENCE, [QUEUE_OP_PURGE] = FEATURE_ENGINE};
+    return kind == QUEUE_OP_MANAGE_STREAM ? sm->key_streams : sm->cluster_version >= FIRST_VERSION[kind];
+}
+
 void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct queue_out *out)
 {
     struct reader r = reader_of(op);
     struct queue_head h = {0};
-    bool ok = queue_get_head(&r, &h) && (h.kind != QUEUE_OP_AGAIN || sm->cluster_version >= FEATURE_REDELIVERY) &&
-              (h.kind != QUEUE_OP_RESET_FENCE || sm->cluster_version >= FEATURE_RESET_FENCE) &&
-              (h.kind != QUEUE_OP_PURGE || sm->cluster_version >= FEATURE_ENGINE) &&
-              (h.kind != QUEUE_OP_MANAGE_STREAM || sm->key_streams);
+    bool ok = queue_get_head(&r, &h) && queue_knows_op(sm, h.kind);
     queue_head_apply(sm, &h);
     queue_apply_begin(sm, index, term, time_ms, ok ? sm->head.wall_ms : 0, op, out);
     if (ok) {

@@ -113,7 +113,7 @@ static void consumer_create(struct queue_sm *sm, struct position *pos, slice_t n
 void queue_op_group(struct queue_sm *sm, struct reader *r)
 {
     struct queue_group o;
-    if (!queue_get_group(r, sm->cluster_version, &o) || (o.action == GROUP_SUBSCRIBE && sm->cluster_version < FEATURE_ENGINE)) {
+    if (!queue_get_group(r, sm->cluster_version, &o)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -166,7 +166,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
 void queue_op_seek(struct queue_sm *sm, struct reader *r)
 {
     struct queue_seek o;
-    if (!queue_get_seek(r, sm->cluster_version, &o) || (o.to == SEEK_ID && sm->cluster_version < FEATURE_ENGINE)) {
+    if (!queue_get_seek(r, sm->cluster_version, &o)) {
         sm->stats.refused_malformed++;
         return;
     }

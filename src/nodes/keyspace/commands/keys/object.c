@@ -127,7 +127,7 @@ static void memory_command(struct command_context *c)
 
 static void lcs_command(struct command_context *c)
 {
-    uint64_t pair_work = command_limits(c)->runs_to_end ? 2 : 4;
+    uint64_t pair_work = command_limits(c)->lcs_pair_work;
     struct lcs_options options;
     struct key a, b;
     if (!key_open_read(c, c->argv[1], KEY_ANY, &a) || !key_open_read(c, c->argv[2], KEY_ANY, &b)) {

@@ -17,7 +17,7 @@ enum {
     LOOKUP_WORK = 200,
     NUMBER_WORK = 100,
     NUMBER_BYTE_WORK = 16,
-    COMPARISON_WORK = 16,
+    GET_PATTERN_WORK = 16,
     COMPARED_BYTES_PER_WORK = 16
 };
 
@@ -225,8 +225,7 @@ static bool sort_items(struct sort *s)
     struct collection *col = s->source;
     struct collection_cursor cursor;
     uint64_t count = collection_count(col), bytes = 0, rounds = count > 1 ? 64 - (uint64_t)__builtin_clzll(count) : 0;
-    uint64_t comparison_work = command_limits(s->c)->runs_to_end ? COMPARISON_WORK / 4 : COMPARISON_WORK;
-    if (!collection_charge(s->source, count * rounds * comparison_work)) {
+    if (!collection_charge(s->source, count * rounds * command_limits(s->c)->comparison_work)) {
         return false;
     }
     buf_reserve(&s->texts, 1);
@@ -255,7 +254,7 @@ static bool output_element(struct sort *s, slice_t element, struct collection *s
 {
     for (uint32_t i = 0; i < s->n_gets; i++) {
         enum lookup result =
-            collection_charge(s->source, COMPARISON_WORK) ? look_up(s, &s->gets[i], element) : LOOKUP_FAILED;
+            collection_charge(s->source, GET_PATTERN_WORK) ? look_up(s, &s->gets[i], element) : LOOKUP_FAILED;
         slice_t value = result == LOOKUP_FOUND ? buf_slice(&s->value) : SLICE_NONE;
         if (result == LOOKUP_FAILED ||
             !(stored != NULL ? charge_copy(s, value.len) : collection_charge(s->source, value.len))) {

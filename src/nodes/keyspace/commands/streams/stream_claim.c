@@ -176,7 +176,7 @@ static bool parse_autoclaim_options(struct command_context *c, struct queue_take
         } else if (!stream_arg_int(c, c->argv[++i], "COUNT must be > 0", &count) || count < 1 || count > COUNT_MAX) {
             return command_error(c, "ERR", "COUNT must be > 0");
         } else {
-            uint32_t most = stream_has_old_limits(c) ? LIMIT_CLAIM_MESSAGES : UINT32_MAX;
+            uint32_t most = command_limits(c)->read_entries;
             o->count = count < most ? (uint32_t)count : most;
         }
     }

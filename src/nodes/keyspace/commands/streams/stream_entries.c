@@ -9,7 +9,6 @@ enum {
     COPIED_BYTES_PER_WORK = 4,
     /* Outside transactions and scripts, longer arrays are left to the client's node, which fetches them in pages. */
     INLINE_BYTES_MAX = 2 * 1024 * 1024,
-    OLD_INLINE_PENDING_ROWS_MAX = 10000,
     /* The work of beginning to read a large stream. It is charged whether or not this replica has to load a chunk. */
     SEEK_WORK = 4000,
     ENTRY_FRAMING_BYTES = 20, /* the least that RESP adds to a stored entry */
@@ -213,7 +212,7 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
 void stream_put_pending(struct command_context *c, const struct position *group, const struct pending_filter *f,
                         const struct entry_list *list)
 {
-    if (list->n > OLD_INLINE_PENDING_ROWS_MAX && !c->nested && stream_has_old_limits(c)) {
+    if (list->n > command_limits(c)->inline_pending_rows && !c->nested) {
         put_placeholder(c, c->reply->len, false,
                         &(struct queue_query){.kind = QQ_PENDING,
                                               .topic = group->part->topic->id,

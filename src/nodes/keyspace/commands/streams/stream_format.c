@@ -7,9 +7,6 @@
 
 #include <string.h>
 
-/* Under the limits of cluster version 8, XREAD and XREADGROUP have this COUNT by default. */
-enum { OLD_DEFAULT_COUNT = 1000 };
-
 /* A longer BLOCK is shortened to these 34 years, so that its deadline cannot overflow. */
 static const int64_t BLOCK_MS_MAX = INT64_C(1) << 40;
 
@@ -105,7 +102,7 @@ bool stream_read_options(struct command_context *c, const struct version_limits 
                          struct read_options *o)
 {
     uint32_t i = 1;
-    *o = (struct read_options){.count = limits->runs_to_end ? UINT32_MAX : OLD_DEFAULT_COUNT};
+    *o = (struct read_options){.count = limits->default_read_entries};
     for (; i < c->argc && !(slice_ieq(c->argv[i], "STREAMS") && i + 1 < c->argc); i++) {
         if (!read_option(c, &i, grouped, o)) {
             return false;
@@ -114,7 +111,7 @@ bool stream_read_options(struct command_context *c, const struct version_limits 
     if (i == c->argc) {
         return command_syntax_error(c);
     }
-    o->count = limits->runs_to_end || o->count < LIMIT_CLAIM_MESSAGES ? o->count : LIMIT_CLAIM_MESSAGES;
+    o->count = o->count < limits->read_entries ? o->count : limits->read_entries;
     o->keys_at = i + 1;
     o->n_keys = (c->argc - o->keys_at) / 2;
     if ((c->argc - o->keys_at) % 2 != 0) {

@@ -233,7 +233,7 @@ static int64_t erase(struct command_context *c, const struct stream *s, struct e
     /* Each offset is inserted into a sorted set, which renumbers the higher ones. Ascending order affects the fewest.
      */
     qsort(list->items, list->n, sizeof *list->items, compare_offsets);
-    uint64_t moved_per_work = stream_has_old_limits(c) ? 4 : 2048;
+    uint64_t moved_per_work = command_limits(c)->renumbered_per_work;
     for (uint32_t i = 0; i < list->n; i++) {
         work += (p->erased.len - part_erased_from(p, list->items[i].offset)) / moved_per_work;
     }

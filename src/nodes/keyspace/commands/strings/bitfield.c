@@ -6,7 +6,7 @@
 #include "utils/array.h"
 #include "utils/number.h"
 
-enum { OPERATION_WORK = 300, OPERATIONS_MAX_V8 = 100000 };
+enum { OPERATION_WORK = 300 };
 
 enum field_action { FIELD_GET, FIELD_SET, FIELD_INCRBY };
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL };
@@ -86,9 +86,9 @@ static bool parse_operations(struct command_context *c, struct field_operations 
         if (!parse_operation(c, &at, &op)) {
             return false;
         }
-        if (ops->n == OPERATIONS_MAX_V8 && !command_limits(c)->runs_to_end) {
-            return command_error(c, "LIMIT", "the command has more than %d operations: nothing was done, split it",
-                                 OPERATIONS_MAX_V8);
+        if (ops->n == command_limits(c)->bitfield_operations) {
+            return command_error(c, "LIMIT", "the command has more than %u operations: nothing was done, split it",
+                                 command_limits(c)->bitfield_operations);
         }
         *array_push(ops->items, ops->n, ops->cap) = op;
         uint64_t end = op.action != FIELD_GET ? (op.offset + op.bits + 7) / 8 : 0;

@@ -8,7 +8,6 @@
 #include <string.h>
 
 enum { SOURCE_KEY_WORK = 200 }; /* the work of opening one source of BITOP */
-enum { BITS_PER_WORK = 128, BITS_PER_WORK_V8 = 8 };
 
 static int bit_at(slice_t value, int64_t at)
 {
@@ -86,8 +85,7 @@ static bool resolve_range(struct bit_range *r, size_t bytes)
 
 static bool charge_search(struct command_context *c, const struct bit_range *r)
 {
-    return command_charge(c, (uint64_t)(r->to - r->from) /
-                                 (command_limits(c)->runs_to_end ? BITS_PER_WORK : BITS_PER_WORK_V8));
+    return command_charge(c, (uint64_t)(r->to - r->from) / command_limits(c)->searched_bits_per_work);
 }
 
 /* The bits of a range that lie in contiguous bytes. `first` and `last` count from the bit `base` of the string. */
@@ -172,7 +170,9 @@ static int64_t find_in_range(struct command_context *c, const struct key *key, i
     for (struct bit_piece p; take_piece(c, key, &r, &p);) {
         int64_t found = find_bit(p.bytes, bit, p.first, p.last);
         if (found >= 0) {
-            c->run->current.work_left += command_limits(c)->runs_to_end ? (r.to - p.base - found) / BITS_PER_WORK : 0;
+            c->run->current.work_left += command_limits(c)->runs_to_end
+                                             ? (r.to - p.base - found) / command_limits(c)->searched_bits_per_work
+                                             : 0;
             return p.base + found;
         }
     }
@@ -276,7 +276,7 @@ static void bitop_command(struct command_context *c)
               (operation != BIT_NOT || c->argc == 4 ||
                command_error(c, "ERR", "BITOP NOT must be called with a single source key."));
     struct buf result = {0};
-    uint64_t bytes_per_work = command_limits(c)->runs_to_end ? 32 : 8;
+    uint64_t bytes_per_work = command_limits(c)->combined_bytes_per_work;
     for (uint32_t i = 3; i < c->argc && ok; i++) {
         struct key key;
         ok = key_open_read(c, c->argv[i], KEY_STRING, &key) && string_open_bytes(c, &key) &&

@@ -8,8 +8,6 @@
 
 #include <string.h>
 
-enum { MGET_BYTES_V8 = 16 * 1024 * 1024 };
-
 static bool store(struct command_context *c, struct key *key, slice_t value)
 {
     key->type = KEY_STRING;
@@ -30,13 +28,14 @@ static void get_command(struct command_context *c)
 static void mget_command(struct command_context *c)
 {
     struct key key;
+    uint32_t bytes_max = command_limits(c)->mget_bytes;
     resp_array(c->reply, c->argc - 1);
     for (uint32_t i = 1; i < c->argc; i++) {
         if (!key_open_read(c, c->argv[i], KEY_ANY, &key) || !string_reply(c, &key) || !command_reply_fits(c, 0)) {
             return;
         }
-        if (c->reply->len - c->reply_start > MGET_BYTES_V8 && !command_limits(c)->runs_to_end) {
-            command_error(c, "ERR", "these values do not fit in the %d MiB that a script has", MGET_BYTES_V8 >> 20);
+        if (c->reply->len - c->reply_start > bytes_max) {
+            command_error(c, "ERR", "these values do not fit in the %u MiB that a script has", bytes_max >> 20);
             return;
         }
     }
