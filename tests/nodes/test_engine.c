@@ -8,6 +8,7 @@
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/node_state.h"
+#include "nodes/keyspace/engine/execution.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -274,6 +275,79 @@ static void test_a_batch_whose_keys_are_prefetched_in_several_steps(void **state
     buf_fini(&expected);
 }
 
+/* Replaces the node's row for RPUSH with one that the newest cluster version has added. */
+static void make_rpush_new(struct node *n)
+{
+    static struct command row;
+    const struct command *old = engine_find_command(n, SLICE_LIT("RPUSH"));
+    row = *old;
+    row.cluster_version = CLUSTER_VERSION_NEWEST;
+    for (uint32_t i = 0; i < ENGINE_COMMAND_SLOTS; i++) {
+        if (engine_node(n)->commands[i] == old) {
+            engine_node(n)->commands[i] = &row;
+        }
+    }
+    for (uint32_t i = 0; i <= n->doors->table_mask; i++) {
+        if (n->doors->table[i] != NULL && strcmp(n->doors->table[i]->name, row.name) == 0) {
+            n->doors->table[i] = &row;
+        }
+    }
+}
+
+static void expect_prefix(struct one_node *o, const char *command, const char *prefix)
+{
+    const char *reply = one_ask(o, 1, command);
+    if (strncmp(reply, prefix, strlen(prefix)) != 0) {
+        fail_msg("%s: expected %s, got %s", command, prefix, reply);
+    }
+}
+
+static void test_a_command_is_refused_below_the_version_of_its_row(void **state)
+{
+    static const char SCRIPT[] = "EVAL \"return redis.call('RPUSH', KEYS[1], 'x')\" 1 list";
+    struct one_node *o = *state;
+    make_rpush_new(o->node);
+    expect_prefix(o, "RPUSH list x", "-LOADING RPUSH needs version");
+    expect_prefix(o, "MULTI", "+OK");
+    expect_prefix(o, "LPUSH list x", "+QUEUED");
+    expect_prefix(o, "RPUSH list x", "-LOADING RPUSH needs version");
+    expect_prefix(o, "EXEC", "-EXECABORT");
+    expect_prefix(o, SCRIPT, "-ERR Unknown Redis command");
+    expect_prefix(o, "LLEN list", ":0");
+
+    o->node->opt.version_max = CLUSTER_VERSION_NEWEST;
+    one_set_version(o, CLUSTER_VERSION_NEWEST);
+    make_rpush_new(o->node);
+    expect_prefix(o, "RPUSH list x", ":1");
+    expect_prefix(o, "MULTI", "+OK");
+    expect_prefix(o, "RPUSH list x", "+QUEUED");
+    expect_prefix(o, "EXEC", "*1\r\n:2");
+    expect_prefix(o, SCRIPT, ":3");
+}
+
+static void support_version_6(struct node_options *options)
+{
+    options->version_max = FEATURE_DATABASES;
+}
+
+static int begin_at_version_6(void **state)
+{
+    static struct one_node node;
+    one_options = support_version_6;
+    one_start(&node, 1);
+    one_options = NULL;
+    one_open(&node, 1, DOOR_RESP);
+    *state = &node;
+    return 0;
+}
+
+static void test_newer_lock_and_queue_commands_are_refused(void **state)
+{
+    expect_prefix(*state, "LOCK.VERIFY name 1 SHARED owner", "-LOADING LOCK.VERIFY needs version 7");
+    expect_prefix(*state, "QUEUE.RESETFENCE topic name 1", "-LOADING QUEUE.RESETFENCE needs version 7");
+    expect_prefix(*state, "QUEUE.PURGE topic", "-LOADING QUEUE.PURGE needs version 8");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -290,6 +364,9 @@ int main(void)
                                         begin_with_undo_log, end),
         cmocka_unit_test_setup_teardown(test_watch_notices_a_key_that_was_created_overwritten_and_flushed, begin, end),
         cmocka_unit_test_setup_teardown(test_a_batch_whose_keys_are_prefetched_in_several_steps, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_command_is_refused_below_the_version_of_its_row, begin_with_undo_log,
+                                        end),
+        cmocka_unit_test_setup_teardown(test_newer_lock_and_queue_commands_are_refused, begin_at_version_6, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
