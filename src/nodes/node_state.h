@@ -223,6 +223,11 @@ static inline struct group_span node_groups_of(const struct node *n, uint8_t ser
 {
     return n->layout.groups_of[service];
 }
+/* Returns true if the group is among those of the service. */
+static inline bool node_group_serves(const struct node *n, uint32_t group, uint8_t service)
+{
+    return group - node_groups_of(n, service).first < node_groups_of(n, service).count;
+}
 /* Returns the rule by which a service distributes its names over its groups. */
 static inline enum name_spread node_name_spread(const struct node *n, uint8_t service)
 {

@@ -45,12 +45,13 @@ static const char *other_type(void *group, slice_t key)
 static void *create(struct node *n, uint32_t group)
 {
     uint32_t members = consensus_is_bft(n->opt.protocol) ? n->opt.n_members : 0;
+    uint32_t groups = n->layout.has_keys ? node_groups_of(n, SERVICE_CACHE).count : n->opt.groups;
     struct cache_sm_options o = {.members = members,
                                  .group = group,
                                  .hash_key = n->opt.cluster_key,
                                  .own_key = n->hash_key,
                                  .scripts = cache_scripts(n),
-                                 .memory_bytes = INITIAL_MEMORY_BYTES / node_groups_of(n, SERVICE_CACHE).count,
+                                 .memory_bytes = INITIAL_MEMORY_BYTES / groups,
                                  .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
                                  .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
                                  .bounds = n->opt.bounds,
@@ -63,7 +64,7 @@ static void *create(struct node *n, uint32_t group)
                                  .has_unlisted = stream_may_lack_key,
                                  .other_arg = &n->groups[group]};
     /* Under PBFT (members > 0) no node caches keys, so there is no directory of cached copies. */
-    o.directory_keys = members == 0 ? DIRECTORY_KEYS / node_groups_of(n, SERVICE_CACHE).count : 0;
+    o.directory_keys = members == 0 ? DIRECTORY_KEYS / groups : 0;
     return cache_sm_new(&o);
 }
 

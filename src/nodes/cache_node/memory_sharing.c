@@ -21,6 +21,8 @@ enum {
     STEP_BYTES_MAX = 1024 * 1024,
     /* A group's directory may always have this size, however small CACHE_MEMORY is. */
     DIRECTORY_BYTES_MIN = 256 * 1024,
+    /* The bound of a group that has streams but not the cache is at least this, however small CACHE_MEMORY is. */
+    STREAM_GROUP_BYTES_MIN = 1024 * 1024 * 1024,
 };
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -43,12 +45,26 @@ static bool shares_by_use(const struct node *n, const struct node_group *g)
     return cluster_version_of(n, g) >= FEATURE_ENGINE;
 }
 
-/* Returns the sum over all replicas on this node. */
+/* Returns true if streams are the group's only keys. NODE_TYPE separates them from the cache, so they do not compete
+ * with it for memory, and are never evicted. */
+static bool has_only_streams(const struct node *n, uint32_t group)
+{
+    return n->layout.stream_service == SERVICE_QUEUE && node_group_serves(n, group, SERVICE_QUEUE);
+}
+
+static struct memory_view stream_group_view(const struct node *n, uint64_t own)
+{
+    uint64_t limit = n->opt.cache_memory_bytes;
+    limit = limit == 0 || limit > STREAM_GROUP_BYTES_MIN ? limit : STREAM_GROUP_BYTES_MIN;
+    return (struct memory_view){.limit = limit, .own = own, .groups = 1};
+}
+
+/* Returns the sum over all replicas on this node that share CACHE_MEMORY. */
 static struct cache_usage node_usage(const struct node *n)
 {
     struct cache_usage sum = {0};
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        if (cache_machine(&n->groups[i]) != NULL) {
+        if (cache_machine(&n->groups[i]) != NULL && !has_only_streams(n, i)) {
             struct cache_usage usage = cache_sm_usage(cache_machine(&n->groups[i]));
             sum.bytes += usage.bytes;
             sum.directory_keys += usage.directory_keys;
@@ -212,6 +228,7 @@ static void update_bounds(struct node *n, uint64_t ignored)
                                    .evicts = cache_here(n)->eviction.evicts,
                                    .evictable = evictable,
                                    .others_evictable = all_evictable - evictable};
+        view = has_only_streams(n, i) ? stream_group_view(n, own) : view;
         q->sharing.seen_bytes = own;
         q->sharing.seen_bound = cache_sm_bound(cache_machine(g));
         (cache_here(n)->is_bft ? vote : report_or_propose)(n, g, view, ignored);

@@ -93,7 +93,7 @@ void commands_choose(const struct node *n, struct doors *d)
     const struct command *cmd;
     for (uint32_t i = 0; (cmd = command_at(i)) != NULL; i++) {
         const struct command **row = &d->table[place_of(d, slice_str(cmd->name))];
-        *row = *row == NULL ? NULL : cmd;
+        *row = *row == NULL && !command_is_shared(n, cmd) ? NULL : cmd;
     }
     if (d->use_engine || n->legacy == NULL) {
         return;

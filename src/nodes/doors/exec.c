@@ -45,6 +45,9 @@ static void transaction_free(struct transaction *t)
     release(&t->script_info);
     release(&t->omitted_scripts);
     release(&t->steps);
+    release(&t->split.stream_names);
+    release(&t->split.open_names);
+    release(&t->split.watches);
     multi_state_fini(&t->multi_state);
     free(t->parts);
     free(t);
@@ -63,6 +66,11 @@ static void require_group(struct transaction *t, uint32_t group, bool any_group)
     t->group = t->has_ops && any_group ? t->group : group;
     t->has_group = t->has_group || !any_group;
     t->has_ops = true;
+}
+
+void transaction_require_group(struct transaction *t, uint32_t group)
+{
+    require_group(t, group, false);
 }
 
 void transaction_join(struct transaction *t, const struct transaction_step *s)
@@ -343,8 +351,9 @@ static bool run_all(struct call *c, struct transaction *t, const struct multi_st
         uint32_t group = reader_u32(&watched);
         slice_t key = reader_bytes(&watched);
         uint64_t index = reader_u64(&watched);
-        require_group(t, group, false);
-        t->format->add_watch(t, key, index, reader_u8(&watched));
+        uint8_t was = reader_u8(&watched);
+        require_group(t, group, was & WATCH_UNPLACED);
+        t->format->add_watch(t, key, index, was);
     }
     slice_t few[FEW_ARGUMENTS], *argv = m->max_argc < FEW_ARGUMENTS ? few : xmalloc((m->max_argc + 1) * sizeof *argv);
     bool all = true;
@@ -402,6 +411,11 @@ static void refuse(struct call *c, const struct transaction *t)
         buf_append_slice(c->reply, buf_slice(&t->error));
     } else if (t->unsupported) {
         call_error(c, "ERR", "a command has an option that cannot be part of a transaction: nothing was done");
+    } else if (c->n->layout.messages_apart) {
+        call_error(
+            c, "CROSSGROUP",
+            "the names of this transaction live in different groups: nothing was done. Each NODE_TYPE has its own "
+            "groups, and STREAMS_WITH says which of them have the streams. " CROSSGROUP_HINT);
     } else {
         call_error(c, "CROSSGROUP",
                    "the names of this transaction live in different groups: nothing was done. " CROSSGROUP_HINT);
@@ -437,6 +451,9 @@ void exec_begin(struct call *c, struct multi_state *m)
         return;
     }
     notify_prepared(c);
+    if (format->place != NULL) {
+        format->place(t);
+    }
 
     if (m->until_ms == 0 && !list_empty(&c->n->doors->monitors)) {
         feed_monitors(c, t, m);

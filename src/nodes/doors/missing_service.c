@@ -4,6 +4,8 @@
  * Such commands are left out of the lookup table and are searched for only after a lookup has failed, so the check
  * costs other commands nothing. */
 #include "nodes/doors/service_api.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/cluster_version.h"
 
 static const struct service *service_of(const struct service_api *k)
@@ -22,19 +24,40 @@ const struct service *api_missing_service(const struct node *n, const struct ser
     return s != NULL && layout_service_bit(s) & ~n->layout.all ? s : NULL;
 }
 
-static const struct service *by_command(const struct node *n, slice_t name)
+/* Returns true if the engine offers the command even without the service that lists it. Scripts work with any service.
+ * Streams need either the cache or the queue, and bring the commands for keys of any type with them. */
+static bool is_shared(const struct node *n, const struct command *cmd)
+{
+    bool has_streams = layout_service_bit(service_by_id(n->layout.stream_service)) & n->layout.all;
+    bool is_generic = cmd->traits & (TRAIT_ANY_TYPE | TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES);
+    return strcmp(cmd->group, "script") == 0 || (has_streams && (is_generic || strcmp(cmd->group, "stream") == 0));
+}
+
+/* Finds a command of a service that the cluster lacks, and that service. Returns NULL if there is none. */
+static const struct command *find_missing(const struct node *n, slice_t name, const struct service **service)
 {
     apis_each (k) {
-        for (const struct command_table *const *file = k->commands; api_missing_service(n, k) != NULL && *file != NULL;
-             file++) {
+        *service = api_missing_service(n, k);
+        for (const struct command_table *const *file = k->commands; *service != NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++) {
                 if (slice_ieq(name, (*file)->rows[i].name)) {
-                    return api_missing_service(n, k);
+                    return &(*file)->rows[i];
                 }
             }
         }
     }
     return NULL;
+}
+
+const struct service *command_missing_service(const struct node *n, const struct command *cmd)
+{
+    const struct service *s = NULL;
+    return !is_shared(n, cmd) && find_missing(n, slice_str(cmd->name), &s) != NULL ? s : NULL;
+}
+
+bool command_is_shared(const struct node *n, const struct command *cmd)
+{
+    return n->cluster_version >= FEATURE_ENGINE_EVERYWHERE && is_shared(n, cmd);
 }
 
 void missing_service_message(const struct node *n, const struct service *s, struct buf *out)
@@ -48,14 +71,18 @@ void missing_service_message(const struct node *n, const struct service *s, stru
 
 bool command_refuse_missing_service(struct call *c)
 {
-    const struct service *s = by_command(c->n, c->argv[0]);
-    if (s != NULL) {
+    const struct service *s = NULL;
+    const struct command *cmd = find_missing(c->n, c->argv[0], &s);
+    if (cmd != NULL && is_shared(c->n, cmd) && c->n->cluster_id == 0) {
+        call_error(c, "LOADING", "the cluster is being created: retry");
+    } else if (cmd != NULL) {
         struct buf text = {0};
         missing_service_message(c->n, s, &text);
+        buf_append_str(&text, is_shared(c->n, cmd) ? ", or upgrade every node and send CLUSTER.UPGRADE" : "");
         call_error(c, "NOSERVICE", "%.*s", (int)text.len, (const char *)text.ptr);
         buf_fini(&text);
     }
-    return s != NULL;
+    return cmd != NULL;
 }
 
 /* --- A program without the handlers of older cluster versions */

@@ -53,6 +53,10 @@ bool multi_add_command(struct call *c);
 /* Returns true if the keys of this WATCH would not fit into the connection's transaction. */
 bool multi_watch_is_full(const struct call *c);
 
+/* Bits of `was` for a name that is watched in two groups: as an absent key, and as a stream. The rest of the
+ * transaction decides which of those groups it needs (transaction_format.place). */
+enum { WATCH_OF_KEY = 64, WATCH_OF_STREAM = 128, WATCH_UNPLACED = WATCH_OF_KEY | WATCH_OF_STREAM };
+
 /* Makes the connection's next transaction depend on a key being unchanged since log index `index`. `was` describes the
  * key's state at that index, and is passed on to the state machine. */
 void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, uint64_t index, uint8_t was);

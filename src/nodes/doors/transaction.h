@@ -48,6 +48,13 @@ struct transaction {
     struct buf omitted_scripts; /* see struct unit_route */
     uint8_t unit_flags;
     bool writes, service_ops;
+
+    /* What decides its group where streams are apart from other keys (keyspace/routing/split_transaction.c). */
+    struct {
+        struct buf stream_names, open_names; /* length-prefixed; the latter may mean a stream or another key */
+        struct buf watches;                  /* a STEP_WATCH for each condition with WATCH_UNPLACED */
+        bool publishes;
+    } split;
 };
 
 /* How a transaction is encoded and submitted, which depends on the cluster version. */
@@ -58,9 +65,14 @@ struct transaction_format {
     void (*add_watch)(struct transaction *t, slice_t key, uint64_t index, uint8_t was);
     /* Returns false if the operation cannot be part of a transaction. */
     bool (*add_step)(struct transaction *t, const struct transaction_step *s);
+    /* Requires the groups that depend on all steps together. It may be NULL. */
+    void (*place)(struct transaction *t);
     /* Sends the transaction, sets c->later, and arranges for transaction_finish() to be called once. */
     void (*submit)(struct call *c, struct transaction *t);
 };
+
+/* Declares that the transaction must run in this group. EXEC refuses one that requires two. */
+void transaction_require_group(struct transaction *t, uint32_t group);
 
 /* Replies to the client and frees the transaction. If `a` is a result and no watched key has changed, it holds a
  * length-prefixed reply for each of t->parts, in order. */

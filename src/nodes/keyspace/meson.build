@@ -58,6 +58,7 @@ service_files += files(
   'engine/reply_limits.c',
   'engine/runaways.c',
   'machine/script_table.c',
+  'engine/script_placement.c',
   'engine/scripting.c',
   'engine/stream_key.c',
   'engine/string_value.c',
@@ -70,6 +71,8 @@ service_files += files(
   'routing/route_command.c',
   'routing/route_many_keys.c',
   'routing/route_script.c',
+  'routing/split_keys.c',
+  'routing/split_transaction.c',
   'routing/stream_fetch.c',
   'routing/unit_upload.c',
 )

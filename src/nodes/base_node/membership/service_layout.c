@@ -95,6 +95,9 @@ void layout_place_streams(struct service_layout *s, bool with_keys)
     s->messages_apart = s->has_keys && has_messages && s->groups_of[messages].first != s->groups_of[keys].first;
     s->streams_apart = s->messages_apart && !with_keys;
     s->stream_service = s->streams_apart || (has_messages && !s->has_keys) ? messages : keys;
+    if (!s->has_keys) { /* Streams are the only keys. */
+        s->groups_of[keys] = s->groups_of[messages];
+    }
 }
 
 static uint64_t nodes_with(const struct layout_node *nodes, uint32_t n, uint32_t service)

@@ -18,19 +18,39 @@ static slice_t key_at(const struct watch *w, size_t offset)
     return slice_of(w->keys.ptr + offset + sizeof(uint32_t), le32_get(w->keys.ptr + offset));
 }
 
-/* Records the leader's result for the key at the offset `number` as a WATCH condition. The result's format has already
- * been validated (cache_reply_format.c). */
+/* The number of a query is twice the offset of its key, plus 1 if it goes to the name's stream group. */
+static void query_key(struct node *n, struct watch *w, size_t offset, bool as_stream)
+{
+    slice_t key = key_at(w, offset);
+    uint32_t group = as_stream ? node_stream_group(n, key) : cache_group(n, key);
+    struct request *r = gather_ask(n, &w->g, group, (uint32_t)(2 * offset + as_stream));
+    buf_put_u8(&r->payload, SERVICE_CACHE);
+    buf_put_u8(&r->payload, CACHE_QUERY_WATCH);
+    buf_put_bytes(&r->payload, key);
+    request_submit(n, r);
+}
+
+/* Records the leader's result as a WATCH condition. Its format has already been validated (cache_reply_format.c). Where
+ * streams are stored apart, an absent key is watched in its stream group too. */
 static void watch_on_result(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
-    const struct watch *w = (const struct watch *)g;
+    struct watch *w = (struct watch *)g;
     struct conn *c = conn_find(n, g->conn);
     struct reader r = reader_of(slice_of(result.ptr + 1, result.len - 1));
     uint64_t index = reader_u64(&r);
-    if (c != NULL) {
-        slice_t key = key_at(w, number);
-        bool owned = n->opt.cache_back && n->cluster_version >= FEATURE_ABSENT_KEY_CHANGES;
-        multi_watch(n, c, cache_group(n, key), key, index,
-                    (uint8_t)((reader_u8(&r) != 0 ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0)));
+    bool exists = reader_u8(&r) != 0, owned = n->opt.cache_back && n->cluster_version >= FEATURE_ABSENT_KEY_CHANGES;
+    uint8_t was = (exists ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0);
+    slice_t key = key_at(w, number / 2);
+    if (c == NULL) {
+        return;
+    }
+    if (number % 2 == 1) {
+        multi_watch(n, c, node_stream_group(n, key), key, index, was | WATCH_OF_STREAM);
+    } else if (!exists && n->layout.streams_apart && cluster_uses_engine(n)) {
+        multi_watch(n, c, cache_group(n, key), key, index, was | WATCH_OF_KEY);
+        query_key(n, w, number / 2, true);
+    } else {
+        multi_watch(n, c, cache_group(n, key), key, index, was);
     }
 }
 
@@ -39,13 +59,8 @@ static void watch_end(struct node *n, struct gather *g, struct buf *reply)
 {
     struct watch *w = (struct watch *)g;
     for (uint32_t i = 0; i < KEYS_AT_ONCE && w->next < w->keys.len; i++) {
-        slice_t key = key_at(w, w->next);
-        struct request *r = gather_ask(n, g, cache_group(n, key), (uint32_t)w->next);
-        w->next += sizeof(uint32_t) + key.len;
-        buf_put_u8(&r->payload, SERVICE_CACHE);
-        buf_put_u8(&r->payload, CACHE_QUERY_WATCH);
-        buf_put_bytes(&r->payload, key);
-        request_submit(n, r);
+        query_key(n, w, w->next, false);
+        w->next += sizeof(uint32_t) + key_at(w, w->next).len;
     }
     resp_simple(reply, "OK");
 }
@@ -83,6 +98,6 @@ static void handle_watch(struct call *c)
 static const struct command ROWS[] = {
     {"WATCH", -2, CMD_READ | CMD_FAST | CMD_ALONE | CMD_NOT_QUEUED | CMD_MANY_BYTES | CMD_METRIC(CACHE_READ),
      handle_watch, "transactions", "Makes the next transaction abort if any of these keys changes before EXEC.",
-     "key [key ...]", "0.4.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+     "key [key ...]", "0.4.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1), NULL, TRAIT_ANY_TYPE},
 };
 const struct command_table cmd_cache_watch_rows = COMMAND_TABLE(ROWS);

@@ -30,6 +30,7 @@ struct engine_group {
     bool is_voting;                            /* a vote on the ceiling is in flight (ceiling.h) */
     uint64_t ceiling_log_ms;                   /* when a command that reaches the ceiling may next be logged */
     struct unit_upload upload;
+    struct client_queue *shared_queue; /* see client_queue_add_shared() */
     /* With write-back, the u64 index, u64 term and declared keys (as `bytes`) of each BATCH_UPLOADED that this leader
      * has proposed and not applied. It must release those keys even if the upload is gone by then. */
     struct buf proposed_uploads;

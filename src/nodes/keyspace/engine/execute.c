@@ -460,6 +460,11 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
     }
     if (has_scripts) {
         scripts_end_unit(x);
+        if (u->redirected) {
+            out->len = body;
+            buf_put_u32(out, u->other_group);
+            status = UNIT_REDIRECTED;
+        }
     }
     if (unit_awaits_memory(u)) {
         out->len = body;

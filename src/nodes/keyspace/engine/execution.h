@@ -51,10 +51,13 @@ struct unit_state {
     bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
     bool has_long_reply;     /* see legacy/handlers/long_reply.h */
     bool large_stored;       /* the command's large argument became the value of a key */
-    uint64_t version;        /* the version that the key of a UNIT_LINE had */
-    size_t replied_bytes;    /* the size of the replies to the transaction's earlier steps */
-    uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
-    uint32_t calls;    /* the number of commands that the unit's scripts have called */
+    bool placed;             /* its script has used the data of this group (script_placement.h) */
+    bool redirected;         /* its script must run in `other_group` instead */
+    uint16_t other_group;
+    uint64_t version;     /* the version that the key of a UNIT_LINE had */
+    size_t replied_bytes; /* the size of the replies to the transaction's earlier steps */
+    uint32_t services;    /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
+    uint32_t calls;       /* the number of commands that the unit's scripts have called */
     struct script_caller caller;
 };
 

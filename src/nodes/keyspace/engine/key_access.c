@@ -68,7 +68,7 @@ bool key_may_cross_databases(struct command_context *c, slice_t name)
     if (c->in_script) {
         return command_error(c, "ERR", "a script can copy and move keys only within its own database");
     }
-    return cache_group(c->run->n, name) == c->run->g->id ||
+    return cache_group(c->run->n, name) == c->run->g->id || node_stream_group(c->run->n, name) == c->run->g->id ||
            command_error(c, "CROSSGROUP", "the databases live in different groups: nothing was done");
 }
 
@@ -101,7 +101,7 @@ bool command_has_database(struct command_context *c, uint32_t database)
 {
     struct group_span groups = database_groups(c->run->n, SERVICE_CACHE, database);
     c->run->current.reads_cached_state = true;
-    return (groups.count == 1 && groups.first == c->run->g->id) ||
+    return (groups.count == 1 && groups.first == c->run->g->id && !c->run->n->layout.streams_apart) ||
            command_error(c, "ERR", SPREAD_DATABASE_TEXT, c->cmd->name);
 }
 

@@ -11,6 +11,7 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/memory_admission.h"
+#include "nodes/keyspace/engine/script_placement.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
@@ -200,9 +201,7 @@ static bool may_use_name(struct invocation *v, struct command_context *c, enum n
                              "database before you call the script",
                              shown, (const char *)name.ptr);
     }
-    return node_name_group(x->n, kind == NAME_RESOURCE ? SERVICE_LOCKS : SERVICE_CACHE, name) == x->g->id ||
-           command_error(c, "CROSSGROUP", "the script runs in another group than '%.*s'. " CROSSGROUP_HINT, shown,
-                         (const char *)name.ptr);
+    return script_may_use_here(c, kind, name);
 }
 
 static bool may_use_names(struct invocation *v, struct command_context *c)
@@ -266,7 +265,9 @@ static void execute_call(struct invocation *v, struct command_context *c)
     if (c->db != 0) {
         c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->db, &v->names, &v->argv);
     }
-    if (may_use_names(v, c) && (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
+    if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
+        (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
+        script_note_call(c);
         execute_command(c);
     }
     if (c->db != 0) {
@@ -331,7 +332,7 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
                        (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && x->limits->runs_to_end);
     scripts_add_work(v->lua, (uint64_t)(out_of_work ? budget + 1 : budget - x->current.work_left));
     x->current.exhausted = EXHAUSTED_NOTHING;
-    if (x->current.caller.is_local) {
+    if (x->current.caller.is_local && !x->current.redirected) {
         report_call(v, &c, argv, allowed);
     }
 }

@@ -34,10 +34,20 @@ static bool message_is_valid(struct command_context *c, const struct version_lim
                          shown_length(m->channel), (const char *)m->channel.ptr);
 }
 
+/* Subscribers receive messages only from the cache's groups. Cluster version 8 drops the others silently. */
+static bool group_has_subscribers(struct command_context *c)
+{
+    const struct execution *x = c->run;
+    return node_group_serves(x->n, x->g->id, SERVICE_CACHE) || execution_version(x) < FEATURE_ENGINE_EVERYWHERE ||
+           command_error(c, "CROSSGROUP",
+                         "the transaction or script runs on other nodes than pub/sub: nothing was published, send the "
+                         "message by itself");
+}
+
 static void publish_command(struct command_context *c)
 {
     struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2], false};
-    if (message_is_valid(c, command_limits(c), &m) &&
+    if (message_is_valid(c, command_limits(c), &m) && group_has_subscribers(c) &&
         command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
         message_backlog_add(c->run->n, c->run->g, &m, true);
         resp_int(c->reply, 0);

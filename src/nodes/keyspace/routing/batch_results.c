@@ -129,7 +129,7 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
     } else {
         doors_cache_reply(n, u->route.cookie, result->body);
     }
-    if (tracks) {
+    if (tracks && node_group_serves(n, u->route.group, SERVICE_CACHE)) { /* Other groups have no cached copies. */
         track_unit(n, u, result->keys_read, index, slot);
     }
 }
@@ -252,6 +252,11 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
         finish_unit(u);
     } else if (result->status == UNIT_NEEDS_SCRIPTS) {
         find_scripts(u, result->body);
+    } else if (result->status == UNIT_REDIRECTED) {
+        /* The next script may be redirected too, and would defer the whole pipeline again. */
+        q->single_sends = 2;
+        u->route.group = le32_get(result->body.ptr);
+        return_unit(u);
     } else if (result->status == UNIT_AWAITS_BUDGET && busy_waited_ms(n, q->progress_ms) >= n->opt.request_timeout_ms) {
         send_error(n, u,
                    reply_from_resp(
@@ -273,7 +278,7 @@ static bool is_one_value(slice_t body)
 }
 
 /* Returns true if the reply has a well-formed result for each unit, and a grant for each UNIT_LINE. */
-static bool reply_is_valid(const struct open_batch *b, struct reader results, size_t grant_bytes)
+static bool reply_is_valid(const struct node *n, const struct open_batch *b, struct reader results, size_t grant_bytes)
 {
     size_t lines = 0;
     list_each (it, (struct list *)&b->units) {
@@ -291,6 +296,9 @@ static bool reply_is_valid(const struct open_batch *b, struct reader results, si
              r.body.len > (size_t)version_limits(CLUSTER_VERSION_NEWEST)->missing_scripts * SCRIPT_SHA_BYTES)) {
             return false;
         }
+        if (r.status == UNIT_REDIRECTED && (r.body.len != sizeof(uint32_t) || le32_get(r.body.ptr) >= n->opt.groups)) {
+            return false;
+        }
         lines += (u->bytes[0] & UNIT_LINE) != 0;
     }
     return reader_done(&results) && grant_bytes == lines * LINE_GRANT_BYTES;
@@ -301,7 +309,7 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
     struct reader in = reader_of(a.bytes);
     uint64_t index = reader_u64(&in);
     struct reader results = reader_of(reader_bytes(&in));
-    if (a.kind == REPLY_RESULT && (!in.ok || !reply_is_valid(b, results, reader_left(&in)))) {
+    if (a.kind == REPLY_RESULT && (!in.ok || !reply_is_valid(n, b, results, reader_left(&in)))) {
         metrics_refused(&n->metrics, REFUSED_ANSWER);
         a = reply_malformed();
     }

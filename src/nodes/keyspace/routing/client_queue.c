@@ -25,7 +25,7 @@ bool client_queue_is_busy(const struct conn *c)
 
 static void free_if_abandoned(struct client_queue *q)
 {
-    if (q->conn == 0 && !is_busy(q)) {
+    if (q->conn == 0 && !q->is_shared && !is_busy(q)) {
         list_remove(&q->link);
         buf_fini(&q->keys_read);
         free(q);
@@ -123,9 +123,9 @@ void pending_unit_free(struct pending_unit *take_u)
     }
 }
 
-void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route)
+static inline void add_unit(struct node *n, struct client_queue *q, const struct unit *unit,
+                            const struct unit_route *route)
 {
-    struct client_queue *q = queue_of(n, conn);
     struct pending_unit *u = pending_unit_new(q, unit, route);
     u->number = q->added++;
     q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;
@@ -135,6 +135,21 @@ void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, c
         cache_ask_set_work(n, cache_ask_find(cache_doors(n), route->cookie), 0);
     }
     make_ready(q);
+}
+
+void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route)
+{
+    add_unit(n, queue_of(n, conn), unit, route);
+}
+
+void client_queue_add_shared(struct node *n, const struct unit *unit, const struct unit_route *route)
+{
+    struct client_queue **shared = &engine_group(n, route->group)->shared_queue;
+    if (*shared == NULL) {
+        *shared = queue_of(n, 0);
+        (*shared)->is_shared = true;
+    }
+    add_unit(n, *shared, unit, route);
 }
 
 void client_queue_add_handover(struct node *n, slice_t op, slice_t declared_keys, const struct unit_route *route)
@@ -266,13 +281,18 @@ static uint32_t sendable_units(struct client_queue *q, enum batch_class *class)
     const struct unit_route *first = &first_unit(&q->waiting)->route;
     bool one_group = true, one_kind = first->order != ORDER_STRICT, writes = false;
     bool apart = q->refused && !needs_space(first);
+    bool alone = goes_alone(first_unit(&q->waiting));
     uint32_t count = 0;
+    if (q->single_sends > 0) {
+        q->single_sends--;
+        alone |= first->order == ORDER_STRICT;
+    }
     list_each (it, &q->waiting) {
         const struct unit_route *route = &CONTAINER_OF(it, struct pending_unit, link)->route;
         one_group = one_group && route->group == first->group;
         one_kind = one_kind && route->order == first->order;
         bool differs = apart && (needs_space(route) || route->reads_only != first->reads_only);
-        if (count > 0 && ((!one_group && !one_kind) || goes_alone(first_unit(&q->waiting)) || differs)) {
+        if (count > 0 && ((!one_group && !one_kind) || alone || differs)) {
             break;
         }
         writes |= !route->reads_only || route->needs_log;

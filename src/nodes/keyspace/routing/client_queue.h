@@ -42,6 +42,10 @@ struct unit_route {
  * is no such connection, the unit gets a queue of its own. */
 void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route);
 
+/* Appends a unit to the one queue that all clients share for its group. Such units are executed in the order in which
+ * they were added, and never wait for a client to read. route->done must be set. */
+void client_queue_add_shared(struct node *n, const struct unit *unit, const struct unit_route *route);
+
 /* Queues a unit of this node's own, whose only step is an operation of handover.h. route->done must be set. Such units
  * are sent in the order in which they were added. */
 void client_queue_add_handover(struct node *n, slice_t op, slice_t declared_keys, const struct unit_route *route);

@@ -30,6 +30,8 @@ struct client_queue {
     bool awaits_budget;   /* the first unit is a script that the group has turned away */
     bool refused;         /* the leading units that need no space are sent without the others, which were refused */
     bool passed_over;     /* none of the units that were sent last has been answered */
+    bool is_shared;       /* see client_queue_add_shared() */
+    uint8_t single_sends; /* how many of the next units are sent by themselves, after a script was redirected */
     bool stalled;         /* nothing is sent until the client has read its replies */
     struct buf keys_read; /* the index and keys of each answered unit of an unfinished MGET, for CLIENT TRACKING */
     struct deferred_reply resume;

@@ -8,6 +8,7 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/route_internal.h"
+#include "nodes/keyspace/routing/split_keys.h"
 #include "utils/database.h"
 #include "utils/mutant.h"
 
@@ -106,7 +107,8 @@ bool engine_fits_transaction(struct call *c, const char *word)
         engine_refuse_unavailable(c);
         return false;
     }
-    if (c->cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES) && engine_groups_of(c).count > 1) {
+    if (c->cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES) &&
+        (engine_groups_of(c).count > 1 || c->n->layout.streams_apart)) {
         call_error(c, word, SPREAD_DATABASE_TEXT, c->cmd->name);
         return false;
     }
@@ -125,6 +127,7 @@ static void add_to_transaction(struct call *c, const struct engine_call *e, cons
     t->writes |= !reads_only(c->n, e->cmd);
     c->later = true;
     bool any_group = e->any_group || (keys->n == 0 && e->cmd->traits & TRAIT_RUNS_SCRIPT);
+    any_group |= c->n->layout.messages_apart && split_transaction_add(t, e);
     transaction_join(t, &(struct transaction_step){.service = SERVICE_ENGINE,
                                                    .group = keys->group,
                                                    .any_group = any_group,
@@ -133,7 +136,7 @@ static void add_to_transaction(struct call *c, const struct engine_call *e, cons
                                                    .number = e->part});
 }
 
-static void transaction_add_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t was)
+void route_put_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t was)
 {
     step_put_watch(&t->steps, key, index, was);
     if (t->n->opt.cache_back) {
@@ -141,6 +144,11 @@ static void transaction_add_watch(struct transaction *t, slice_t key, uint64_t i
         t->unit_flags |= UNIT_DECLARED_ONLY;
         t->writes = true;
     }
+}
+
+static void transaction_add_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t was)
+{
+    (was & WATCH_UNPLACED ? split_transaction_watch : route_put_watch)(t, key, index, was);
 }
 
 static bool transaction_add_step(struct transaction *t, const struct transaction_step *s)
@@ -154,7 +162,7 @@ static bool transaction_add_step(struct transaction *t, const struct transaction
            service_by_id(s->service)->txn_ops->add_op(t->n, &t->all[s->service], s->query, s->op);
 }
 
-static void transaction_submit(struct call *c, struct transaction *t)
+void route_queue_transaction(struct transaction *t)
 {
     struct unit unit = {t->unit_flags | UNIT_TRANSACTION, buf_slice(&t->keys), buf_slice(&t->script_info),
                         buf_slice(&t->steps)};
@@ -163,11 +171,10 @@ static void transaction_submit(struct call *c, struct transaction *t)
                                .service_ops = t->service_ops,
                                .omitted_scripts = buf_slice(&t->omitted_scripts),
                                .transaction = t};
-    c->later = true;
     /* The queue copies the unit, so the transaction need not hold these buffers while it waits. */
     struct buf keys = t->keys, steps = t->steps;
     t->keys = t->steps = (struct buf){0};
-    client_queue_add(c->n, c->conn->id, &unit, &route);
+    client_queue_add(t->n, t->conn, &unit, &route);
     buf_fini(&keys);
     buf_fini(&steps);
 }
@@ -177,9 +184,21 @@ bool route_lines_are_done(struct call *c)
     return cache_conn(c->conn)->lines_end <= c->conn->first_slot || MUTANT("ENGINE_OVERTAKE") || call_alone(c);
 }
 
-const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = route_lines_are_done,
+static bool transaction_may_begin(struct call *c)
+{
+    return route_lines_are_done(c) && split_keys_are_done(c);
+}
+
+static void transaction_submit(struct call *c, struct transaction *t)
+{
+    c->later = true;
+    (t->split.watches.len > 0 ? split_transaction_submit : route_queue_transaction)(t);
+}
+
+const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = transaction_may_begin,
                                                        .add_watch = transaction_add_watch,
                                                        .add_step = transaction_add_step,
+                                                       .place = split_transaction_place,
                                                        .submit = transaction_submit};
 
 /* --- Single commands */
@@ -305,8 +324,9 @@ bool route_tracked_copies_are_here(struct call *c, const struct engine_call *e)
         return true;
     }
     struct buf keys = {0};
-    route_find_keys(c->n, e, &keys);
-    bool here = track_await_copies(c, buf_slice(&keys), client_queue_is_busy(c->conn));
+    uint32_t group = route_find_keys(c->n, e, &keys).group;
+    bool here = !node_group_serves(c->n, group, SERVICE_CACHE) ||
+                track_await_copies(c, buf_slice(&keys), client_queue_is_busy(c->conn));
     buf_fini(&keys);
     return here;
 }
@@ -447,7 +467,7 @@ void engine_submit(struct call *c, const struct engine_call *e)
 {
     struct command_keys keys = route_find_keys(c->n, e, NULL);
     struct cache_place at = {0};
-    if (!is_routable(c, e, &keys)) {
+    if (!is_routable(c, e, &keys) || (c->n->layout.streams_apart && split_keys_intercept(c, e))) {
         return;
     }
     switch (choose_path(c, e, &keys, &at)) {

@@ -27,4 +27,10 @@ bool route_lines_are_done(struct call *c);
  * c->again. */
 bool route_tracked_copies_are_here(struct call *c, const struct engine_call *e);
 
+/* Adds a WATCH condition to the transaction's unit. */
+void route_put_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t was);
+
+/* Appends the transaction's complete unit to its client's queue. */
+void route_queue_transaction(struct transaction *t);
+
 #endif

@@ -113,7 +113,7 @@ static void read_together(struct call *c)
 enum keys_path { KEYS_ONE_COMMAND, KEYS_READ_TOGETHER, KEYS_ONE_BY_ONE };
 
 /* Decides how a command on any number of keys runs. It is atomic if its keys are in one group, unless the node uses
- * write-back. */
+ * write-back, or some of them may be streams in another group. */
 static enum keys_path choose_keys_path(const struct call *c, const struct command_keys *keys)
 {
     if (keys->several_groups) {
@@ -122,7 +122,7 @@ static enum keys_path choose_keys_path(const struct call *c, const struct comman
     if (c->transaction != NULL || (keys->n == 1 && !is_mget(c))) {
         return KEYS_ONE_COMMAND;
     }
-    if (c->n->opt.cache_back) {
+    if (c->n->opt.cache_back || (c->n->layout.streams_apart && c->cmd->traits & TRAIT_ANY_TYPE)) {
         return KEYS_ONE_BY_ONE;
     }
     bool any_size = c->n->cluster_version >= FEATURE_LONG_COMMANDS;

@@ -141,7 +141,7 @@ static void submit_script(struct call *c, uint32_t group, slice_t sha, const sli
 static bool may_run_natively(const struct call *c, const struct script_args *w)
 {
     static const char *const commands[] = {"GET", "SET", "DEL", "EXISTS", "PTTL", "PEXPIRE"};
-    bool may = c->cmd->flags & CMD_WRITE;
+    bool may = c->cmd->flags & CMD_WRITE && c->n->layout.has_keys;
     for (uint32_t i = 0; may && i < w->n_keys && !access_is_unrestricted(c->conn); i++) {
         slice_t name = name_strip_db_prefix(c->conn, w->keys[i]);
         for (size_t k = 0; may && k < sizeof commands / sizeof commands[0]; k++) {
@@ -233,10 +233,11 @@ static void ask_group(struct node *n, struct script_gather *s, uint32_t group, u
     client_queue_add(n, s->join.g.conn, &unit, &route);
 }
 
+/* Scripts begin in the key groups, so the cache need not depend on separate queue nodes for them. */
 static void ask_other_groups(struct node *n, struct script_gather *s, uint32_t except, uint32_t number)
 {
     for (uint32_t group = 0; group < n->opt.groups; group++) {
-        if (group != except) {
+        if (group != except && (!n->layout.messages_apart || node_group_serves(n, group, SERVICE_CACHE))) {
             ask_group(n, s, group, number);
         }
     }
@@ -389,7 +390,9 @@ static void handle_script(struct call *c)
     slice_t sub = c->argv[1];
     bool mode = c->argc == 3 && (slice_ieq(c->argv[2], "ASYNC") || slice_ieq(c->argv[2], "SYNC"));
     if (slice_ieq(sub, "LOAD") && c->argc == 3) {
-        if (known_script_of(c->argv[2]) != NULL) {
+        /* A transaction may store the script in a group that ask_other_groups() leaves out. */
+        if (known_script_of(c->argv[2]) != NULL || (c->transaction != NULL && c->n->layout.messages_apart &&
+                                                    c->argv[2].len <= LIMITS_OF_VERSION_8.script_text_bytes)) {
             local_script_add(c->n, c->argv[2]);
         }
         submit_subcommand(c, true, 0);

@@ -164,7 +164,7 @@ static void end_ok(struct multi *m, struct buf *reply)
 /* Until the group of the name knows the topic, XADD would create a stream of that name there. */
 static void end_created(struct multi *m, struct buf *reply)
 {
-    if (m->stale > 0 && m->sum == 0 && cluster_uses_engine(m->n)) {
+    if (m->stale > 0 && m->sum == 0 && !topics_exclude_streams(m->n) && cluster_uses_engine(m->n)) {
         resp_error(reply, "UNCERTAIN", "the topic is created, but the group of its name has not confirmed it: send the command again");
     } else {
         resp_simple(reply, "OK");
@@ -176,7 +176,7 @@ static void change_topic(struct call *c, struct topic_ref *t, enum topic_op_kind
     struct multi *m = multi_new(c, t, topic_changed, kind == TOPIC_OP_CREATE ? end_created : end_ok);
     buf_append_slice(&m->name, c->argv[1]);
     topic_put_create(&m->side, &(struct topic_create){.name = c->argv[1], .config = *config});
-    if (kind == TOPIC_OP_CREATE && cluster_uses_engine(c->n)) { /* A stream may have the name. */
+    if (kind == TOPIC_OP_CREATE && !topics_exclude_streams(c->n) && cluster_uses_engine(c->n)) { /* A stream may have the name. */
         struct queue_query q = {.kind = QQ_STREAM, .name = c->argv[1]};
         m->sees_missing = true;
         request_submit(c->n, multi_query(m, queue_group_of(c->n, q.name), PART_OF_KEYS, &q));

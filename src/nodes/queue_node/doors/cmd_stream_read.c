@@ -338,7 +338,7 @@ static void take_end(struct multi *m, uint32_t i, slice_t reply)
 {
     struct stream_end *e = end_of(m, i);
     struct stream_id last = {0, 0};
-    if (e->topic_id == 0 && !e->no_key && reply.ptr[0] == TOPIC_UNKNOWN) {
+    if (e->topic_id == 0 && !e->no_key && !e->topic->only_stream && reply.ptr[0] == TOPIC_UNKNOWN) {
         e->no_key = true;
         ask_end(m, i);
         return;
@@ -360,13 +360,13 @@ static void take_end(struct multi *m, uint32_t i, slice_t reply)
 
 static void read_from_ends(struct call *c, const struct read_options *o)
 {
-    struct multi *m = multi_new(c, topic_named(c->n, c->argv[o->keys_at]), take_end, end_xread);
+    struct multi *m = multi_new(c, call_topic_named(c, c->argv[o->keys_at]), take_end, end_xread);
     uint32_t n = 0;
     m->sees_missing = m->again = true;
     for (uint32_t i = 0; i < o->n_keys; i++) {
         uint32_t word = o->keys_at + o->n_keys + i;
         if (slice_eq(c->argv[word], SLICE_LIT("$"))) {
-            struct stream_end e = {.topic = topic_named(c->n, c->argv[o->keys_at + i]), .word = word, .no_key = !c->n->doors->use_engine};
+            struct stream_end e = {.topic = call_topic_named(c, c->argv[o->keys_at + i]), .word = word, .no_key = !c->n->doors->use_engine};
             multi_hold(m, e.topic);
             buf_append(&m->name, &e, sizeof e);
             n++;

@@ -69,6 +69,7 @@ struct topic_ref {
     uint64_t id, version;
     uint64_t asked_ms;          /* when group 0 was asked for it last ... */
     bool asked_create;          /* ... and was to make it if there is none */
+    bool only_stream;           /* The row is for stream commands alone (topics_exclude_streams). */
     bool no_stream, is_string;  /* what the group of the name has answered to that question */
     struct topic_config config;
     uint32_t *groups;           /* owned; config.partitions of them */
@@ -113,6 +114,9 @@ bool arg_topic(struct call *c, slice_t name, enum topic_want want);
 /* Returns true if call_topic(WANT_IF_THERE) would have to wait for this name. Its row has then been requested, and the
  * result is kept until topics_release_txn. */
 bool call_topic_prefetch(struct call *c, slice_t name);
+/* Returns true if streams are on the cache's nodes and topics are not. Their names are then independent. */
+static inline bool topics_exclude_streams(const struct node *n) { return n->layout.messages_apart && !n->layout.streams_apart; }
+struct topic_ref *call_topic_named(const struct call *c, slice_t name); /* Like topic_named(), but also for stream commands. */
 struct topic_ref *topic_named(struct node *n, slice_t name);   /* asked for or not; until this call ends, unless it is held */
 void topic_hold(struct topic_ref *t);
 void topic_release(struct queue_doors *d, struct topic_ref *t);        /* may free it */

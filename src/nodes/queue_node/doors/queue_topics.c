@@ -12,9 +12,13 @@
 
 enum { RING_POINTS_MAX = 16384, TIDY_LOOKS = 8 };
 
+struct row_name { slice_t name; bool only_stream; };
+
 static bool name_eq(const struct map_node *m, const void *key)
 {
-    return slice_eq(topic_name(CONTAINER_OF(m, struct topic_ref, by_name)), *(const slice_t *)key);
+    const struct topic_ref *t = CONTAINER_OF(m, struct topic_ref, by_name);
+    const struct row_name *wanted = key;
+    return slice_eq(topic_name(t), wanted->name) && t->only_stream == wanted->only_stream;
 }
 
 static bool id_eq(const struct map_node *m, const void *key)
@@ -68,11 +72,11 @@ static void topics_tidy(struct queue_doors *d, uint64_t turn)
     }
 }
 
-struct topic_ref *topic_named(struct node *n, slice_t name)
+static struct topic_ref *row_named(struct node *n, slice_t name, bool only_stream)
 {
     struct queue_doors *d = queue_doors(n);
     uint64_t h = hash_bytes(n->hash_key, name);
-    struct map_node *m = map_find(&d->topics, h, &name, name_eq);
+    struct map_node *m = map_find(&d->topics, h, &(struct row_name){name, only_stream}, name_eq);
     if (m != NULL) {
         CONTAINER_OF(m, struct topic_ref, by_name)->named_in = n->turn_no;
         return CONTAINER_OF(m, struct topic_ref, by_name);
@@ -80,12 +84,23 @@ struct topic_ref *topic_named(struct node *n, slice_t name)
     topics_tidy(d, n->turn_no);
     struct topic_ref *t = xcalloc(1, sizeof *t + name.len);
     t->named_in = n->turn_no;
+    t->only_stream = only_stream;
     t->name_len = (uint32_t)name.len;
     memcpy(t->name, name.ptr, name.len);
     list_init(&t->put_off);
     map_insert(&d->topics, &t->by_name, h);
     list_push_back(&d->topics_all, &t->all);
     return t;
+}
+
+struct topic_ref *topic_named(struct node *n, slice_t name)
+{
+    return row_named(n, name, false);
+}
+
+struct topic_ref *call_topic_named(const struct call *c, slice_t name)
+{
+    return row_named(c->n, name, topics_exclude_streams(c->n) && strcmp(c->cmd->group, "stream") == 0);
 }
 
 struct topic_ref *topic_by_id(struct node *n, uint64_t id)
@@ -292,6 +307,11 @@ static void done_stream(struct node *n, struct request *r, struct reply a)
     }
     t->no_stream = true;
     t->is_string = a.bytes.len > 1 && a.bytes.ptr[1] != 0;
+    if (t->only_stream) {
+        r->arg2 = 0;
+        done_row(n, r, a);
+        return;
+    }
     if (want == WANT_OR_CREATE || (want == WANT_OR_CREATE_STREAM && !t->is_string)) {
         topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
     } else {
@@ -341,7 +361,7 @@ static void done_fresh(struct node *n, struct request *r, struct reply a)
 
 struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done)
 {
-    return row_request(n, t, topic_is_key(n, t) ? QQ_STREAM : QQ_TOPIC, done);
+    return row_request(n, t, topic_is_key(n, t) || t->only_stream ? QQ_STREAM : QQ_TOPIC, done);
 }
 
 void topic_invalidate(struct topic_ref *t, uint64_t id)
@@ -366,8 +386,8 @@ static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool 
     t->state = TOPIC_ASKED;
     t->asked_ms = n->now_ms;
     t->asked_create = want >= WANT_OR_CREATE;
-    t->no_stream = false;
-    if (cluster_uses_engine(n)) {
+    t->no_stream = topics_exclude_streams(n) && !t->only_stream;
+    if (cluster_uses_engine(n) && !t->no_stream) {
         struct request *r = row_request(n, t, QQ_STREAM, done_stream);
         r->arg2 = want;
         request_submit(n, r);
@@ -452,7 +472,7 @@ bool arg_topic(struct call *c, slice_t name, enum topic_want want)
 
 bool call_topic_prefetch(struct call *c, slice_t name)
 {
-    struct topic_ref *t = topic_named(c->n, name);
+    struct topic_ref *t = call_topic_named(c, name);
     if (t->state == TOPIC_KNOWN || (t->state == TOPIC_MISSING && c->deferred != NULL && t->asked_ms >= c->deferred->since_ms)) {
         return false;
     }
@@ -469,7 +489,7 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
     if (!arg_topic(c, name, want)) {
         return NULL;
     }
-    struct topic_ref *t = topic_named(c->n, name);
+    struct topic_ref *t = call_topic_named(c, name);
     if (c->transaction != NULL) {
         return topic_in_transaction(c, t, want);
     }

@@ -218,7 +218,7 @@ static void pexpiretime_command(struct command_context *c)
     show_expiry(c, AS_UNIX_TIME);
 }
 
-#define SETS_EXPIRY (TRAIT_CACHED | TRAIT_EXPIRY_ONLY | TRAIT_FREES)
+#define SETS_EXPIRY (TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_EXPIRY_ONLY | TRAIT_FREES)
 
 /* EXPIRETIME does not use cached copies, which know only the remaining time. Each node would report another instant. */
 static const struct command ROWS[] = {
@@ -232,14 +232,14 @@ static const struct command ROWS[] = {
     {"PEXPIREAT", -3, KEY_WRITE | CMD_FAST, engine_handle, "generic", "Sets when a key expires, in Unix milliseconds.",
      "key unix-milliseconds [NX | XX | GT | LT] [IFEQ value]", "0.3.0", ONE_KEY, pexpireat_command, SETS_EXPIRY},
     {"PERSIST", 2, KEY_WRITE | CMD_FAST, engine_handle, "generic", "Removes a key's expiry.", "key", "0.3.0", ONE_KEY,
-     persist_command, TRAIT_CACHED | TRAIT_EXPIRY_ONLY},
+     persist_command, TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_EXPIRY_ONLY},
     {"TTL", 2, KEY_READ | CMD_FAST, engine_handle, "generic", "Returns a key's time to live in seconds.", "key",
-     "0.3.0", ONE_KEY, ttl_command, TRAIT_CACHED | TRAIT_NO_TOUCH},
+     "0.3.0", ONE_KEY, ttl_command, TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_NO_TOUCH},
     {"PTTL", 2, KEY_READ | CMD_FAST, engine_handle, "generic", "Returns a key's time to live in milliseconds.", "key",
-     "0.3.0", ONE_KEY, pttl_command, TRAIT_CACHED | TRAIT_NO_TOUCH},
+     "0.3.0", ONE_KEY, pttl_command, TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_NO_TOUCH},
     {"EXPIRETIME", 2, KEY_READ, engine_handle, "generic", "Returns when a key expires, in Unix seconds.", "key",
-     "0.3.0", ONE_KEY, expiretime_command},
+     "0.3.0", ONE_KEY, expiretime_command, TRAIT_ANY_TYPE},
     {"PEXPIRETIME", 2, KEY_READ, engine_handle, "generic", "Returns when a key expires, in Unix milliseconds.", "key",
-     "0.3.0", ONE_KEY, pexpiretime_command},
+     "0.3.0", ONE_KEY, pexpiretime_command, TRAIT_ANY_TYPE},
 };
 const struct command_table expire_rows = COMMAND_TABLE(ROWS);

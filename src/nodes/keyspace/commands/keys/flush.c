@@ -79,14 +79,16 @@ struct flush {
     const struct command *cmd;
     uint8_t database;
     struct buf too_large; /* the groups (u32 each) whose keys must be deleted in portions */
+    /* The same for separate stream groups. They come last, because DEL reaches a stream only if no key has its name. */
+    struct buf too_many_streams;
 };
 
 static void flush_take(struct node *n, struct gather *g, uint32_t group, slice_t reply)
 {
+    struct flush *f = (struct flush *)g;
     enum error_word word;
-    (void)n;
     if (reply.ptr[0] == '-' && error_find(reply, &word) && word == ERROR_LIMIT) {
-        buf_put_u32(&((struct flush *)g)->too_large, group);
+        buf_put_u32(node_group_serves(n, group, SERVICE_CACHE) ? &f->too_large : &f->too_many_streams, group);
     } else if (reply.ptr[0] == '-') {
         gather_fail(g, reply);
     }
@@ -94,7 +96,8 @@ static void flush_take(struct node *n, struct gather *g, uint32_t group, slice_t
 
 static void flush_end(struct node *n, struct gather *g, struct buf *reply)
 {
-    const struct flush *f = (const struct flush *)g;
+    struct flush *f = (struct flush *)g;
+    buf_append_slice(&f->too_large, buf_slice(&f->too_many_streams));
     if (f->too_large.len == 0) {
         resp_simple(reply, "OK");
     } else {
@@ -107,17 +110,15 @@ static void flush_end(struct node *n, struct gather *g, struct buf *reply)
 static void flush_fini(struct gather *g)
 {
     buf_fini(&((struct flush *)g)->too_large);
+    buf_fini(&((struct flush *)g)->too_many_streams);
 }
 
 static const struct gather_kind FLUSH = {
     .size = sizeof(struct flush), .take = flush_take, .end = flush_end, .fini = flush_fini};
 
-static void send_to_groups(struct call *c, struct group_span groups)
+static void send_to_groups(struct call *c, struct flush *f, struct group_span groups)
 {
-    struct flush *f = gather_new(c->n, &FLUSH, c);
     struct buf step = {0};
-    f->cmd = c->cmd;
-    f->database = c->conn->db;
     step_put_command(&step, c->conn->db, 0, c->argv, c->argc);
     gather_expect(&f->join.g, groups.count);
     for (uint32_t g = groups.first; g < groups.first + groups.count; g++) {
@@ -127,6 +128,18 @@ static void send_to_groups(struct call *c, struct group_span groups)
                          &(struct unit_route){.group = g, .order = ORDER_KEYS, .frees = true, .cookie = cookie});
     }
     buf_fini(&step);
+}
+
+static void begin_flush(struct call *c)
+{
+    struct flush *f = gather_new(c->n, &FLUSH, c);
+    f->cmd = c->cmd;
+    f->database = c->conn->db;
+    send_to_groups(c, f, engine_groups_of(c));
+    if (c->n->layout.streams_apart) {
+        uint32_t database = c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->conn->db;
+        send_to_groups(c, f, database_groups(c->n, SERVICE_QUEUE, database));
+    }
     gather_go(c->n, &f->join.g);
 }
 
@@ -135,7 +148,7 @@ static void handle_flush(struct call *c)
     if (!options_are_valid(c->argv, c->argc)) {
         call_error(c, "ERR", "syntax error");
     } else if (c->transaction == NULL) {
-        send_to_groups(c, engine_groups_of(c));
+        begin_flush(c);
     } else {
         engine_handle(c);
     }

@@ -22,8 +22,9 @@ enum listing_kind { LIST_KEYS, LIST_SCAN, LIST_RANDOM, LIST_COUNT };
 struct listing {
     enum listing_kind kind;
     struct group_span groups;
-    uint32_t group;       /* the one that has the next page */
-    uint32_t groups_left; /* including that one; 0 after the last page */
+    struct group_span stream_groups; /* These follow, if streams are stored apart from the other keys. */
+    uint32_t place;                  /* the position among all these groups of the one that has the next page */
+    uint32_t groups_left;            /* including that one; 0 after the last page */
     struct store_scan page;
     slice_t pattern;
     uint64_t random; /* decides which key RANDOMKEY takes from a page */
@@ -31,6 +32,16 @@ struct listing {
     int64_t work_left; /* for matching */
     struct buf keys;   /* the found keys as RESP */
 };
+
+static uint32_t group_count(const struct listing *l)
+{
+    return l->groups.count + l->stream_groups.count;
+}
+
+static uint32_t group_at(const struct listing *l, uint32_t place)
+{
+    return place < l->groups.count ? l->groups.first + place : l->stream_groups.first + place - l->groups.count;
+}
 
 /* --- Arguments */
 
@@ -90,13 +101,16 @@ static const char *parse_scan(const slice_t *argv, uint32_t argc, uint32_t n_gro
     /* Older cluster versions list the streams last, and mark their cursors with the next higher bit. Those streams have
      * since become keys, which may be anywhere, so the iteration starts over. */
     cursor = cursor / n_groups >> STORE_CURSOR_BITS == 1 ? 0 : cursor;
-    uint32_t skipped = (uint32_t)(cursor % n_groups) - l->groups.first;
-    skipped = skipped < l->groups.count ? skipped : 0;
-    l->group += skipped;
+    if (!(l->page.types & type_bit(SLICE_LIT("stream")))) {
+        l->stream_groups.count = 0;
+    }
+    for (uint32_t place = 0; place < group_count(l); place++) {
+        l->place = group_at(l, place) == cursor % n_groups ? place : l->place;
+    }
     l->page.cursor = cursor / n_groups;
     l->page.count = count < PAGE_KEYS ? (uint32_t)count : PAGE_KEYS;
     /* A cursor such as -1 lies beyond every key. */
-    l->groups_left = l->page.cursor >> STORE_CURSOR_BITS == 0 ? l->groups_left - skipped : 0;
+    l->groups_left = l->page.cursor >> STORE_CURSOR_BITS == 0 ? group_count(l) - l->place : 0;
     return NULL;
 }
 
@@ -105,9 +119,11 @@ static const char *listing_init(struct listing *l, const struct node *n, uint32_
                                 uint32_t argc)
 {
     struct group_span groups = database_groups(n, SERVICE_CACHE, db);
+    struct group_span streams =
+        n->layout.streams_apart ? database_groups(n, SERVICE_QUEUE, db) : (struct group_span){0};
     *l = (struct listing){.groups = groups,
-                          .group = groups.first,
-                          .groups_left = groups.count,
+                          .stream_groups = streams,
+                          .groups_left = groups.count + streams.count,
                           .page = {.count = PAGE_KEYS, .database = db, .types = UINT8_MAX},
                           .work_left = INT64_MAX,
                           .pattern = SLICE_LIT("*")};
@@ -123,7 +139,7 @@ static const char *listing_init(struct listing *l, const struct node *n, uint32_
 /* RANDOMKEY begins at a random place. Its first group is listed again at the end, for the keys before that place. */
 static void start_at_random(struct listing *l, uint64_t random)
 {
-    l->group += (uint32_t)(hash_u64(random) % l->groups.count);
+    l->place = (uint32_t)(hash_u64(random) % group_count(l));
     l->groups_left++;
     l->page.cursor = random & UINT32_MAX;
     l->page.count = 1;
@@ -156,7 +172,7 @@ static bool take_page(struct listing *l, struct reader keys)
         }
     }
     if (l->page.cursor == 0) {
-        l->group = l->groups.first + (l->group - l->groups.first + 1) % l->groups.count;
+        l->place = (l->place + 1) % group_count(l);
         l->groups_left--;
     }
     return l->kind != LIST_SCAN && !is_complete(l);
@@ -166,7 +182,7 @@ static void put_reply(const struct listing *l, uint32_t n_groups, struct buf *ou
 {
     if (l->kind == LIST_SCAN) {
         resp_array(out, 2);
-        resp_bulk_u64(out, l->groups_left > 0 ? l->page.cursor * n_groups + l->group : 0);
+        resp_bulk_u64(out, l->groups_left > 0 ? l->page.cursor * n_groups + group_at(l, l->place) : 0);
     }
     if (l->kind == LIST_COUNT) {
         resp_int(out, (int64_t)l->found);
@@ -229,7 +245,7 @@ struct walk {
 static void request_page(struct node *n, struct walk *w)
 {
     const struct listing *l = &w->listing;
-    struct request *r = gather_ask(n, &w->g, l->group, 0);
+    struct request *r = gather_ask(n, &w->g, group_at(l, l->place), 0);
     buf_put_u8(&r->payload, SERVICE_CACHE);
     buf_put_u8(&r->payload, l->kind == LIST_COUNT ? CACHE_QUERY_COUNT : CACHE_QUERY_SCAN);
     if (l->kind != LIST_COUNT) {
