@@ -292,6 +292,25 @@ static void choose_for_streams(const struct sim *s, struct sim_client *c, struct
     }
 }
 
+static bool has_stream_command(const struct keyspace_request *q, uint32_t key)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < q->n; i++) {
+        found |= q->commands[i].key == key && verb_type(q->commands[i].verb) == MODEL_STREAM;
+    }
+    return found;
+}
+
+/* Returns true if a generic command refers to streams where those are apart from the other keys. In a transaction,
+ * stream commands must have its names. A script must have called a stream command before. */
+static bool refers_to_streams(const struct keyspace_request *q, const struct model_command *c)
+{
+    if (q->form == REQUEST_TRANSACTION) {
+        return has_stream_command(q, c->key) && (c->verb != VERB_RENAME || has_stream_command(q, c->other));
+    }
+    return q->form == REQUEST_SINGLE || c > q->commands;
+}
+
 /* Replaces the commands that need another type than their family has. */
 static void keep_to_family_type(const struct sim *s, struct keyspace_request *q)
 {
@@ -304,7 +323,8 @@ static void keep_to_family_type(const struct sim *s, struct keyspace_request *q)
             c->verb = c->verb == VERB_XADD && q->form != REQUEST_SINGLE ? VERB_APPEND : VERB_GET;
         } else if (type == MODEL_STREAM && (c->verb == VERB_SET || c->verb == VERB_APPEND)) {
             c->verb = VERB_XADD;
-        } else if (type == MODEL_STREAM && (c->verb == VERB_GET || c->verb == VERB_MGET)) {
+        } else if (type == MODEL_STREAM && (c->verb == VERB_GET || c->verb == VERB_MGET ||
+                                            (c->verb != VERB_XADD && !refers_to_streams(q, c)))) {
             c->verb = VERB_XLEN;
         }
     }

@@ -328,7 +328,8 @@ void keyspace_on_reply(struct sim *s, struct sim_op *o, slice_t reply)
     } else if (word == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;
         o->status = OP_UNKNOWN;
-    } else if (!known || (word == ERROR_ERR && !cut_short) || executed) {
+    } else if (!known || word == ERROR_NOSERVICE || word == ERROR_CROSSGROUP || (word == ERROR_ERR && !cut_short) ||
+               executed) {
         sim_fail(s, "%s: op %llu got %.*s", executed ? "KS-once: an executed write was refused" : "unexpected error",
                  (unsigned long long)q->op, (int)(reply.len < 160 ? reply.len : 160), (const char *)reply.ptr);
     } else {

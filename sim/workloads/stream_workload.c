@@ -95,7 +95,7 @@ static void script_write(enum read_path path, const char *name, struct buf *out)
     resp_array(out, 5);
     put_bulk(out, "EVAL");
     put_bulk(out, path == READ_IN_SCRIPT ? "return redis.call('XRANGE', KEYS[1], '-', '+')"
-                                         : "redis.call('COPY', KEYS[1], KEYS[2]) "
+                                         : "redis.call('XLEN', KEYS[1]) redis.call('COPY', KEYS[1], KEYS[2]) "
                                            "local entries = redis.call('XRANGE', KEYS[2], '-', '+') "
                                            "redis.call('DEL', KEYS[2]) return entries");
     put_bulk(out, "2");
@@ -356,7 +356,8 @@ void streams_on_error(struct sim *s, struct sim_op *o, slice_t text)
     if (o->mode == FORM_RENAME && slice_eq(text, SLICE_LIT("ERR no such key"))) {
         o->status = OP_OK;
         o->token = 0;
-    } else if (!known || (w == ERROR_ERR && !client_was_cut_short(s, text))) {
+    } else if (!known || w == ERROR_NOSERVICE || w == ERROR_CROSSGROUP ||
+               (w == ERROR_ERR && !client_was_cut_short(s, text))) {
         sim_fail(s, "a stream command of form %u got an unexpected error: %.*s", o->mode,
                  (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
         /* A FLUSHALL that fails may have been applied in part. */

@@ -22,6 +22,8 @@ SEEDS = {
     'simulator-collections-calm':  ('--work collections --only client_dies,client_flood,client_split,op_snapshot --operators none',
                                     (0, 1, 1, 30, 2, 1000)),
     'simulator-pbft':              ('--consensus pbft',                (2, 12, 48, 500, 30, 25000)),
+    'simulator-layouts':           ('--work keyspace --types --lite',  (0, 2, 10, 60, 6, 2500)),
+    'simulator-layouts-upgrade':   ('--work streams --types --lite --on op_upgrade', (0, 2, 10, 60, 6, 2500)),
     'simulator-watches':           ('--work queues --nodes 5 --groups 14 --partitions 150', (0, 1, 1, 60, 4, 2500)),
     'simulator-large':             (LARGE_CLUSTER,                       (0, 0, 0, 2, 0, 50)),
     'simulator-steady':            ('--costs --nodes 5 --partitions 1000', (0, 1, 0, 2, 1, 0)),
