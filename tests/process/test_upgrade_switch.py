@@ -146,6 +146,13 @@ def watching(node, client, other, name):
     expect(client, [(('MULTI',), 'OK'), (('INCR', name), 'QUEUED'), (('EXEC',), [2])])
 
 
+def watching_an_existing_key(node, client, other, name):
+    other.cmd('SET', name, 1)
+    client.cmd('WATCH', name)
+    yield
+    expect(client, [(('MULTI',), 'OK'), (('INCR', name), 'QUEUED'), (('EXEC',), [2])])
+
+
 def watching_a_key_that_changes_before(node, client, other, name):
     client.cmd('WATCH', name)
     other.cmd('SET', name, 1)
@@ -167,10 +174,7 @@ def watching_a_stream_apart_from_the_keys(node, client, other, name):
     client.cmd('WATCH', name)
     yield
     other.cmd('XADD', name, '2-1', 'f', 'v')
-    expect(client, [(('MULTI',), 'OK'), (('SET', f'{{{name}}}done', 1), 'QUEUED')])
-    with contextlib.suppress(RespError):
-        client.cmd('EXEC')
-    assert client.cmd('GET', f'{{{name}}}done') is None
+    expect(client, [(('MULTI',), 'OK'), (('SET', f'{{{name}}}done', 1), 'QUEUED'), (('EXEC',), None)])
 
 
 def scanning(node, client, other, name):
@@ -304,8 +308,8 @@ def test_clients_do_not_notice_the_switch_with_write_back():
 def switch_with_streams_apart(settings, release):
     needs_raft('all nodes have the same NODE_TYPE')
     rounds = [stream_transactions, *(make_round for make_round in PIPELINES if make_round is not transactions)]
-    activities = [begin for begin in INTERRUPTED if begin not in (inside_multi, watching_a_stream_that_changes_after)]
-    activities += [inside_multi_on_the_queue, scanning, watching_a_stream_apart_from_the_keys]
+    activities = [begin for begin in INTERRUPTED if begin not in (inside_multi, watching, watching_a_stream_that_changes_after)]
+    activities += [inside_multi_on_the_queue, scanning, watching_an_existing_key, watching_a_stream_apart_from_the_keys]
     switch({'GROUPS': '6', **settings}, release, OVERLAPPING, rounds, activities)
 
 

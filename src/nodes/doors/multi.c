@@ -70,7 +70,8 @@ void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, ui
     buf_put_bytes(w, key);
     buf_put_u64(w, index);
     buf_put_u8(w, was);
-    c->multi_state->runs_alone |= (was & WATCH_UNPLACED) != 0; /* EXEC will wait for another group first. */
+    /* EXEC will wait for another group first. That can also happen if the cluster is upgraded in the meantime. */
+    c->multi_state->runs_alone |= (was & WATCH_UNPLACED) != 0 || (n->layout.streams_apart && !n->doors->use_engine);
     update_multi_bytes(n, c);
 }
 

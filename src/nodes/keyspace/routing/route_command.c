@@ -149,6 +149,11 @@ void route_put_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t
 static void transaction_add_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t was)
 {
     (was & WATCH_UNPLACED ? split_transaction_watch : route_put_watch)(t, key, index, was);
+    if (t->n->layout.streams_apart && !(was & (WATCH_UNPLACED | CACHE_WAS_THERE))) {
+        /* A WATCH from before the upgrade did not look at the stream group, so any change there may have followed it.
+         */
+        split_transaction_watch(t, key, 0, WATCH_OF_STREAM);
+    }
 }
 
 static bool transaction_add_step(struct transaction *t, const struct transaction_step *s)

@@ -132,6 +132,49 @@ static const struct key_command *command_of(slice_t name)
     return c->name != NULL ? c : NULL;
 }
 
+/* Returns true if the stream's group cannot decide the command by itself, because of its destination. */
+static bool needs_other_group(const struct node *n, const struct key_ask *k)
+{
+    bool renames = is(k, "RENAME") || is(k, "RENAMENX");
+    return is(k, "COPY") || k->call.new_is_string ||
+           (renames && node_stream_group(n, k->call.key) != node_stream_group(n, k->call.argv[2]));
+}
+
+static void stream_group_answered(struct node *n, void *arg, struct reply result)
+{
+    struct key_ask *k = arg;
+    if (result.bytes.len == 0 || resp_reply_size(result.bytes) != result.bytes.len) {
+        answer(n, k, reply_malformed().bytes);
+    } else if (!needs_other_group(n, k)) {
+        k->call.done(n, &k->call, result.bytes);
+    } else if (key_is_absent(result.bytes)) {
+        answer_absent(n, k);
+    } else {
+        answer(n, k, SLICE_LIT(TYPED_KEY_REPLY));
+    }
+}
+
+/* Where streams have groups of their own, the command has already run in the group of the strings, and must not run
+ * there again after its client's later commands. */
+static void pass_to_stream_group(struct node *n, struct key_ask *take_k, const struct engine_call *e)
+{
+    if (take_k->call.key_is_string || found_typed_key(buf_slice(&take_k->absent))) {
+        answer_absent(n, take_k);
+        return;
+    }
+    const slice_t exists[] = {SLICE_LIT("EXISTS"), take_k->call.key};
+    bool only_looks = needs_other_group(n, take_k);
+    struct buf step = {0};
+    step_put_command(&step, e->db, 0, only_looks ? exists : e->argv, only_looks ? 2 : e->argc);
+    client_queue_add_shared(n, &(struct unit){.steps = buf_slice(&step)},
+                            &(struct unit_route){.group = node_stream_group(n, take_k->call.key),
+                                                 .reads_only = only_looks || !(e->cmd->flags & CMD_WRITE),
+                                                 .frees = e->cmd->traits & TRAIT_FREES,
+                                                 .done = stream_group_answered,
+                                                 .arg = take_k});
+    buf_fini(&step);
+}
+
 /* The cluster was upgraded while the command was under way, so the stream may have become a key of the engine. The new
  * name of a MOVE already has the prefix of its database. */
 static void pass_to_engine(struct node *n, struct key_ask *take_k)
@@ -143,6 +186,10 @@ static void pass_to_engine(struct node *n, struct key_ask *take_k)
                             .argv = w->argv,
                             .argc = w->argc,
                             .db = database_of(take_k->call.key)};
+    if (n->layout.streams_apart) {
+        pass_to_stream_group(n, take_k, &e);
+        return;
+    }
     uint64_t cookie =
         cache_ask_new(n, take_k->conn, take_k->slot, e.cmd->flags & CMD_WRITE, take_k->join, take_k->part);
     if (take_k->join != NULL) {
