@@ -30,7 +30,7 @@ static uint8_t service_of_name(const struct command_context *c, enum name_kind k
 /* A redirection leads from the key groups to those of another service, so there is at most one. */
 static bool may_redirect(const struct execution *x, uint8_t service)
 {
-    return execution_version(x) >= FEATURE_ENGINE_EVERYWHERE && !x->current.placed &&
+    return x->version >= FEATURE_ENGINE_EVERYWHERE && !x->current.placed &&
            !(x->current.unit->flags & UNIT_TRANSACTION) && node_group_serves(x->n, x->g->id, SERVICE_CACHE) &&
            !node_group_serves(x->n, x->g->id, service);
 }

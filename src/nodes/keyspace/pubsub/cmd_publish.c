@@ -38,7 +38,7 @@ static bool message_is_valid(struct command_context *c, const struct version_lim
 static bool group_has_subscribers(struct command_context *c)
 {
     const struct execution *x = c->run;
-    return node_group_serves(x->n, x->g->id, SERVICE_CACHE) || execution_version(x) < FEATURE_ENGINE_EVERYWHERE ||
+    return node_group_serves(x->n, x->g->id, SERVICE_CACHE) || x->version < FEATURE_ENGINE_EVERYWHERE ||
            command_error(c, "CROSSGROUP",
                          "the transaction or script runs on other nodes than pub/sub: nothing was published, send the "
                          "message by itself");
