@@ -12,6 +12,8 @@ import sys
 ARRAY = 'local t = {} for i = 1, 1000 do t[i] = i end'
 JOB = "local job = {id = 17, name = 'mail', data = string.rep('x', 200), tags = {1, 2.5, 3}}"
 TEXT = "local s = string.rep('some words, ', 2000)"
+MEGABYTE = "local s = string.rep('x', 1000000)"
+GROUPS = "for g = 1, 1000 do redis.call('XGROUP', 'CREATE', 'k', g, '$', 'MKSTREAM') end"
 
 # Each workload has a preparation, a statement, and the number of its repetitions in one round.
 WORKLOADS = {
@@ -56,6 +58,11 @@ WORKLOADS = {
     'RPUSH': ('', "redis.call('RPUSH', 'k', 'v')", 1000),
     'LRANGE': (ARRAY + " redis.call('RPUSH', 'k', unpack(t))", "redis.call('LRANGE', 'k', 0, -1)", 10),
     'XADD': ('', "redis.call('XADD', 'k', 'MAXLEN', '~', '1000', '*', 'f', 'v')", 100),
+    'XADD-groups': (GROUPS, "redis.call('XADD', 'k', 'MAXLEN', '10', '*', 'f', 'v')", 10),
+    'BITOP': (MEGABYTE + " redis.call('SET', 'k', s)", "redis.call('BITOP', 'XOR', 'd', 'k', 'k')", 1),
+    'COPY': (MEGABYTE + " redis.call('SET', 'k', s)", "redis.call('COPY', 'k', 'd', 'REPLACE')", 1),
+    'HEXPIRE': (MEGABYTE + " redis.call('HSET', 'k', 'f', s)", "redis.call('HEXPIRE', 'k', 100 + round, 'FIELDS', 1, 'f')", 1),
+    'SORT': (ARRAY + " redis.call('RPUSH', 'k', unpack(t))", "redis.call('SORT', 'k', 'STORE', 'd')", 1),
     'PUBLISH': ('', "redis.call('PUBLISH', 'c', 'v')", 100),
     'TIME': ('', "redis.call('TIME')", 1000),
 }
