@@ -11,6 +11,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/admission.h"
 #include "nodes/node_state.h"
 #include "nodes/services.h"
 #include "utils/alloc.h"
@@ -282,7 +283,12 @@ void access_turn(struct node *n)
     struct access_node *state = access_node(n);
     uint64_t before = state->version;
     access_refresh(n);
-    freshness_turn(n);
+    if (freshness_turn(n)) {
+        admission_rules_confirmed(n);
+    }
+    if (freshness_take_lapse(n)) {
+        admission_rules_lapsed(n);
+    }
     if (state->version != before && state->n_waiting > 0) {
         reply_to_waiting(n);
     }

@@ -6,7 +6,6 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/admission.h"
 #include "nodes/node_state.h"
 
 enum { LEASE_MIN_MS = 5000, LEASE_ELECTIONS = 10, RETRY_MS = 50 };
@@ -136,7 +135,7 @@ static bool leader_predates_users(struct node *n)
     return leader != NULL && leader->version_max < FEATURE_ACCESS;
 }
 
-void freshness_turn(struct node *n)
+bool freshness_turn(struct node *n)
 {
     struct freshness *f = freshness_of(n);
     update_lease(n);
@@ -150,13 +149,17 @@ void freshness_turn(struct node *n)
     }
     if (f->awaited && freshness_is_current(n)) {
         f->awaited = false;
-        admission_rules_confirmed(n);
+        return true;
     }
-    bool lapsed = freshness_has_lapsed(n);
-    if (lapsed && !f->lapsed) {
-        admission_rules_lapsed(n);
-    }
-    f->lapsed = lapsed;
+    return false;
+}
+
+bool freshness_take_lapse(struct node *n)
+{
+    struct freshness *f = freshness_of(n);
+    bool had_lapsed = f->lapsed;
+    f->lapsed = freshness_has_lapsed(n);
+    return f->lapsed && !had_lapsed;
 }
 
 void freshness_duty(struct node *n)

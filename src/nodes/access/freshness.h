@@ -40,8 +40,12 @@ bool freshness_has_lapsed(const struct node *n);
 /* Records that the node's copy includes every change acknowledged before as_of_ms. Takes effect in freshness_turn. */
 void freshness_confirm(struct node *n, uint64_t as_of_ms);
 
-/* Updates the lease, sends the read if one is needed, and notifies the connections. Call after access_refresh. */
-void freshness_turn(struct node *n);
+/* Updates the lease, and sends the read if one is needed. Call it after access_refresh. Returns true if the
+ * confirmation for which connections wait has arrived. */
+bool freshness_turn(struct node *n);
+
+/* Returns true if the rules have lapsed since the previous call. */
+bool freshness_take_lapse(struct node *n);
 
 /* Starts a renewal that is due if this node has no replica of group 0 or cannot reach its leader. Otherwise only client
  * commands start renewals. Call it several times a second. */
