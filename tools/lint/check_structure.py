@@ -14,6 +14,7 @@ Rules, by the word a finding carries:
   marker    a note to do something later
   path      an absolute path of somebody's machine
   undefined, unused, constant, label, protocol: structure_names.py
+  layer, legacy: structure_layers.py
 
 Usage: tools/lint/check_structure.py [ROOT]      exit code 0: clean, 1: findings, one a line as file:line: rule: text
 """
@@ -23,6 +24,7 @@ import re
 import subprocess
 import sys
 
+import structure_layers
 import structure_names
 
 FILE_LINES_MAX = 700
@@ -252,6 +254,17 @@ def check_file(root, name, files, words, findings):
         check_python_functions(text, found)
 
 
+def list_includes(texts, files):
+    """Returns the includes of the tree's own headers."""
+    includes = []
+    for name in (name for name in texts if name.endswith(('.c', '.h'))):
+        for match in re.finditer(r'^[ \t]*#\s*include\s*[<"]([^>"]+)[>"]', texts[name], re.M):
+            path = resolve_include(name, match.group(1), files)
+            if path:
+                includes.append(structure_layers.Include(name, texts[name].count('\n', 0, match.start()) + 1, path))
+    return includes
+
+
 def check_tree(root):
     names = list_files(root)
     files = set(names)
@@ -262,7 +275,11 @@ def check_tree(root):
         if os.path.basename(name) not in ('package-lock.json', 'LICENSE'):
             check_file(root, name, files, words, findings)
     texts = {name: read_text(root, name) for name in checked}
-    structure_names.check(texts, lambda name, line, rule, text: findings.append(f'{name}:{line}: {rule}: {text}'))
+
+    def report(name, line, rule, text):
+        findings.append(f'{name}:{line}: {rule}: {text}')
+    structure_names.check(texts, report)
+    structure_layers.check(names, list_includes(texts, files), report)
     return len(checked), findings
 
 

@@ -27,6 +27,7 @@ CLEAN = {
     'src/nodes/lock_manager/fencing.h': '#include "utils/buf.h"\n',
     'src/nodes/queue_node/queue_machine.c': HEAD + '#include "nodes/lock_manager/fencing.h"\n',
     'src/nodes/legacy/old.c': HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n#include "nodes/queue_node/machine/queue_sm.h"\n',
+    'src/nodes/legacy/handlers/old.h': '',
     'src/nodes/service_calls.c': HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n',
     'src/io/loop.c': HEAD + '#include <uv.h>\n#include <unistd.h>\n#include "nodes/node.h"\nint x(void)\n{\n    return open("a", 0);\n}\n',
     'src/nodes/base_node.c': HEAD + '#include "nodes/node.h"\n/* time() and open() in a comment, "rand()" in a string */\n'
@@ -60,6 +61,9 @@ PLANTED = [
     ('service', 'src/nodes/base_node/replica/apply.c', HEAD + '#include "nodes/lock_manager/fencing.h"\n'),
     ('service', 'src/nodes/lock_manager/fencing.h', '#include "nodes/lock_manager/machine/lock_sm.h"\n'),
     ('service', 'src/nodes/service_calls.h', '#include "nodes/lock_manager/fencing.h"\n'),
+    ('layer', 'src/nodes/state_machine/dedup.c', HEAD + '#include "../node.h"\n'),
+    ('layer', 'src/nodes/geo/geo.c', HEAD),
+    ('legacy', 'src/nodes/doors/old.c', HEAD + '#include "nodes/legacy/handlers/old.h"\n'),
     ('uv', 'src/cli/cli.c', HEAD + '#include <uv.h>\n'),
     ('pure', 'src/nodes/doors/http.c', HEAD + '#include <sys/socket.h>\n'),
     ('pure', 'src/consensus/dice.c', HEAD + 'int d(void)\n{\n    return rand ();\n}\n'),
@@ -96,6 +100,8 @@ class Planted(unittest.TestCase):
 def planted_test(rule, name, text):
     def test(self):
         found = self.findings({name: text})
+        if rule == 'service':  # Such an include may also point upward.
+            found = [line for line in found if ': layer: ' not in line]
         self.assertEqual(len(found), 1, found)
         self.assertRegex(found[0], f'^{name}:[0-9]+: {rule}: ')
     return test

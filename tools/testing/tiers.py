@@ -74,6 +74,7 @@ def in_mode(mode: str, steps: list[Step]) -> list[Step]:
 LINT: list[Step] = [
     Structure('structure'),
     ToolTest('structure-selftest', ('tools/lint/check_structure_test.py',)),
+    ToolTest('layers-selftest', ('tools/lint/structure_layers_test.py',)),
     ToolTest('runner-selftest', ('tools/testing/runner_test.py',)),
     Lint('lint'),
     ToolTest('lint-selftest', ('tools/lint/lint_test.py',), needs=('lint',)),
