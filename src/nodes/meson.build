@@ -14,6 +14,7 @@ subdir('lock_manager')
 subdir('queue_node')
 subdir('cache_node')
 service_files += files(
+  'access/absent_commands.c',
   'access/access_change.c',
   'access/access_machine.c',
   'access/access_service.c',
@@ -84,7 +85,6 @@ service_files += files(
   'base_node/state_transfer/state_transfer_send.c',
   'cache_node/script_budget.c',
   'disk_job.c',
-  'access/absent_commands.c',
   'doors/access_check.c',
   'doors/acl_log.c',
   'doors/admission.c',
@@ -134,7 +134,9 @@ service_files += files(
   'doors/node_view.c',
   'doors/parked_call.c',
   'doors/pipeline_order.c',
+  'doors/reply_helpers.c',
   'doors/sentinel_failover.c',
+  'doors/subscriptions.c',
   'doors/throttle.c',
   'doors/unauthenticated.c',
   'effects.c',

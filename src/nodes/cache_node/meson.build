@@ -60,7 +60,6 @@ service_files += files(
   'doors/back_pressure.c',
   'doors/cache_api.c',
   'doors/cache_console.c',
-  '../keyspace/routing/deferred_reads.c',
   'doors/cache_door.c',
   'doors/cache_many.c',
   'doors/cache_metrics.c',
