@@ -103,7 +103,8 @@ struct legacy_handlers {
     /* Answers a query for a piece. Returns false if the query is malformed. */
     bool (*long_reply_query)(struct node *n, slice_t query, struct buf *piece);
     /* Fetches the reply that a placeholder stands for, and passes it to client_queue_finish(). */
-    void (*long_reply_fetch)(struct node *n, const struct incomplete_unit *unit, slice_t placeholder, slice_t keys_read);
+    void (*long_reply_fetch)(struct node *n, const struct incomplete_unit *unit, slice_t placeholder,
+                             slice_t keys_read);
 };
 
 #endif

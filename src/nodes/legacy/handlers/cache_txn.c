@@ -91,4 +91,3 @@ void cache_put_watched(struct buf *out, slice_t key, uint64_t index, uint8_t was
     condition[9] = was;
     cache_put_one(out, key, slice_of(condition, sizeof condition));
 }
-
