@@ -28,7 +28,7 @@ service_files += files(
   'commands/sorted_sets/zsets.c',
   'commands/streams/stream_claim.c',
   'commands/streams/stream_entries.c',
-  'commands/streams/stream_format.c',
+  'commands/streams/stream_arguments.c',
   'commands/streams/stream_groups.c',
   'commands/streams/stream_info.c',
   'commands/streams/stream_read.c',

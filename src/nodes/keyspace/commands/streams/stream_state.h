@@ -4,7 +4,7 @@
 #ifndef SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_STATE_H
 #define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_STATE_H
 
-#include "nodes/keyspace/commands/streams/stream_format.h"
+#include "nodes/keyspace/commands/streams/stream_arguments.h"
 #include "nodes/keyspace/engine/stream_records.h"
 #include "utils/array.h"
 

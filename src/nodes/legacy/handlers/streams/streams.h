@@ -7,7 +7,8 @@
 
 extern const struct command_table cmd_stream_rows, cmd_stream_group_rows, cmd_stream_claim_rows, cmd_stream_info_rows;
 
-/* These parse arguments as their counterparts in keyspace/commands/streams/stream_format.h do. `error` may be NULL. */
+/* These parse arguments as their counterparts in keyspace/commands/streams/stream_arguments.h do. `error` may be NULL.
+ */
 bool arg_stream_id(struct call *c, slice_t s, uint64_t no_seq, struct stream_id *id);
 bool arg_stream_int(struct call *c, slice_t s, const char *error, int64_t *out);
 bool arg_stream_bound(struct call *c, slice_t s, bool start, struct stream_id *id);

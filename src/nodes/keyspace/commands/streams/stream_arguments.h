@@ -1,7 +1,7 @@
 /* The arguments of stream commands: entry IDs, and the options of XREAD and XREADGROUP. The
  * command functions share these with the handlers that block (queue_node/doors/cmd_stream_read.c). */
-#ifndef SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_FORMAT_H
-#define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_FORMAT_H
+#ifndef SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_ARGUMENTS_H
+#define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_ARGUMENTS_H
 
 #include "nodes/doors/reply_helpers.h"
 #include "nodes/queue_node/stream_entry_format.h"

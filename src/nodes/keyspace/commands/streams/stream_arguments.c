@@ -1,5 +1,5 @@
 /* Parses the arguments of stream commands by the same rules as Redis. */
-#include "nodes/keyspace/commands/streams/stream_format.h"
+#include "nodes/keyspace/commands/streams/stream_arguments.h"
 
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/engine/engine.h"
