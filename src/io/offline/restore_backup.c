@@ -39,7 +39,18 @@ enum {
     CLUSTER_TIME_AHEAD_S = 60,
 };
 
+struct restore_state;
+
+/* The steps that differ between the backups of Raft and PBFT clusters. Those with a result return 0 or an exit code. */
+struct restore_steps {
+    int (*check_options)(struct restore_state *s);
+    int (*import)(struct restore_state *s); /* fills the store before the node exists, or is NULL */
+    int (*load)(struct restore_state *s, struct node *n);
+    void (*print_next_steps)(const struct restore_state *s);
+};
+
 struct restore_state {
+    const struct restore_steps *steps;
     FILE *in;
     const char *name;
     struct buf *report, *error;
@@ -185,9 +196,9 @@ static int import(struct restore_state *s)
     return code != 0 ? code : st != STORE_OK ? reseed_exit_code(st) : 0;
 }
 
-static bool is_pbft(const struct restore_state *s)
+static int load_imported(struct restore_state *s, struct node *n)
 {
-    return consensus_is_bft(s->options.protocol);
+    return reseed_exit_code(node_restore(n, s->staged.store, &s->staged.recovered, s->error));
 }
 
 /* Loads the snapshot of a PBFT backup into the node. */
@@ -208,7 +219,7 @@ static int load_parts(struct restore_state *s, struct node *n)
 static int begin_cluster(struct restore_state *s)
 {
     /* --cluster-time is in whole seconds, and stands for the end of that second. */
-    uint64_t index, now_ms = is_pbft(s) ? s->cluster_time * 1000 + 999 : reseed_wall_ms();
+    uint64_t index, now_ms = s->cluster_time != 0 ? s->cluster_time * 1000 + 999 : reseed_wall_ms();
     int code = reseed_first_index(now_ms, s->wall_ms, s->highest, &index, s->error);
     if (code != 0) {
         return code;
@@ -218,8 +229,7 @@ static int begin_cluster(struct restore_state *s)
     s->options.log_blocks = s->staged.recovered.blocks;
     struct node *n = node_new(&s->options, &s->staged.recovered, 1, now_ms);
     node_reseed_begin(n, reseed_new_cluster_id(), index);
-    code = is_pbft(s) ? load_parts(s, n)
-                      : reseed_exit_code(node_restore(n, s->staged.store, &s->staged.recovered, s->error));
+    code = s->steps->load(s, n);
     struct reseed job = {
         .index = index, .backup_time_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->staged.store};
     code = code == 0 ? reseed_exit_code(node_reseed(n, &job, s->staged.store, s->error)) : code;
@@ -231,7 +241,7 @@ static int build_store(struct restore_state *s)
 {
     enum store_status st = staged_store_create(&s->staged, &s->config, s->error);
     st = st == STORE_OK ? staged_store_open(&s->staged, &s->config, &s->options, s->error) : st;
-    int code = st == STORE_OK && !is_pbft(s) ? import(s) : reseed_exit_code(st);
+    int code = st == STORE_OK && s->steps->import != NULL ? s->steps->import(s) : reseed_exit_code(st);
     if (code == 0) { /* Reopen the store, so that recovery finds the imported snapshots. */
         staged_store_close(&s->staged);
         st = staged_store_open(&s->staged, &s->config, &s->options, s->error);
@@ -310,6 +320,30 @@ static int check_pbft(struct restore_state *s)
     return EXIT_USAGE;
 }
 
+static int check_raft(struct restore_state *s)
+{
+    if (s->cluster_time != 0) {
+        buf_append_str(s->error, "--cluster-time is only for backups of PBFT clusters: leave it out");
+        return EXIT_USAGE;
+    }
+    return 0;
+}
+
+static void print_raft_steps(const struct restore_state *s)
+{
+    reseed_print_next_steps(&s->config, s->report);
+}
+
+static void print_pbft_steps(const struct restore_state *s)
+{
+    data_owner_report(&s->config, s->report);
+    buf_printf(s->report, "restore the other nodes from the same file with --cluster-time %llu, then start all\n",
+               (unsigned long long)s->cluster_time);
+}
+
+static const struct restore_steps STEPS_OF_RAFT = {check_raft, import, load_imported, print_raft_steps};
+static const struct restore_steps STEPS_OF_PBFT = {check_pbft, NULL, load_parts, print_pbft_steps};
+
 static int prepare_options(struct restore_state *s)
 {
     bool pbft = consensus_is_bft(consensus_protocol(config_text(&s->config, SETTING_CONSENSUS_TYPE)));
@@ -319,11 +353,8 @@ static int prepare_options(struct restore_state *s)
     }
     server_node_options(&s->config, &s->options);
     node_reseed_options(&s->options, buf_slice(&s->creation_settings));
-    if (!is_pbft(s) && s->cluster_time != 0) {
-        buf_append_str(s->error, "--cluster-time is only for backups of PBFT clusters: leave it out");
-        return EXIT_USAGE;
-    }
-    return is_pbft(s) ? check_pbft(s) : 0;
+    s->steps = pbft ? &STEPS_OF_PBFT : &STEPS_OF_RAFT;
+    return s->steps->check_options(s);
 }
 
 static void print_result(const struct restore_state *s)
@@ -332,13 +363,7 @@ static void print_result(const struct restore_state *s)
     format_time(s->wall_ms, made);
     buf_printf(s->report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&s->config)->name,
                (int)s->members.len, (const char *)s->members.ptr, made);
-    if (is_pbft(s)) {
-        data_owner_report(&s->config, s->report);
-        buf_printf(s->report, "restore the other nodes from the same file with --cluster-time %llu, then start all\n",
-                   (unsigned long long)s->cluster_time);
-    } else {
-        reseed_print_next_steps(&s->config, s->report);
-    }
+    s->steps->print_next_steps(s);
 }
 
 int restore_backup(const char *file, uint64_t cluster_time, int n, char *const *settings, struct buf *report,

@@ -319,9 +319,7 @@ void members_announce(struct node *n, struct node_peer *to)
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, ADMIN_MEMBERS);
     members_snapshot(n, &op);
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = 0, .payload = buf_slice(&op)};
-    links_send(n, to, &m);
+    admin_notify(n, to, 0, buf_slice(&op));
     buf_fini(&op);
 }
 

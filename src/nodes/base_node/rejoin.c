@@ -125,9 +125,7 @@ void rejoin_ask(struct node *n, struct node_group *g)
         buf_put_u8(&op, SERVICE_ADMIN);
         buf_put_u8(&op, ADMIN_REJOIN);
         buf_put_u32(&op, n->opt.self);
-        struct peer_msg m = {.kind = PEER_FORWARD};
-        m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = g->id, .payload = buf_slice(&op)};
-        links_send(n, p, &m); /* whoever leads acts on it; the others answer that they do not */
+        admin_notify(n, p, g->id, buf_slice(&op)); /* whoever leads acts on it; the others answer that they do not */
         buf_fini(&op);
     }
 }

@@ -358,17 +358,8 @@ static void install_failed(struct node *n, struct node_group *g, const char *why
 /* The leader's disk gave what is not what it was given: whoever has it whole shall lead, and send it (damaged_duty). */
 static void tell_damaged(struct node *n, const struct node_group *g)
 {
-    struct node_peer *p = node_peer_of(n, g->leader);
-    if (p == NULL || !peer_linked(p)) {
-        return;
-    }
-    struct buf op = {0};
-    buf_put_u8(&op, SERVICE_ADMIN);
-    buf_put_u8(&op, ADMIN_DAMAGED);
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = g->id, .payload = buf_slice(&op)};
-    links_send(n, p, &m);
-    buf_fini(&op);
+    static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_DAMAGED};
+    admin_notify(n, node_peer_of(n, g->leader), g->id, slice_of(op, sizeof op));
 }
 
 void snapshot_raw_written(struct node *n, struct node_group *g, const struct event *ev)

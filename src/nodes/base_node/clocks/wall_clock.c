@@ -26,15 +26,13 @@ static void send_times(struct node *n, struct node_peer *p, uint8_t code, uint64
     buf_put_u8(&op, code);
     buf_put_u64(&op, requested_ms);
     buf_put_u64(&op, n->wall_ms);
-    struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op)}};
-    links_send(n, p, &m);
+    admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
 
 void wall_clock_poll(struct node *n, struct node_peer *p)
 {
-    bool supported = n->opt.version_max >= FEATURE_CLOCK && p->version_max >= FEATURE_CLOCK;
-    if (supported && peer_linked(p) && !consensus_is_bft(n->opt.protocol)) {
+    if (n->opt.version_max >= FEATURE_CLOCK && !consensus_is_bft(n->opt.protocol)) {
         send_times(n, p, ADMIN_CLOCK_REQUEST, n->now_ms);
     }
 }

@@ -120,9 +120,7 @@ static void send_state(struct node *n, struct node_peer *p, uint8_t code)
     if (code == BOOTSTRAP_PROPOSE) {
         node_types_encode(n, &op);
     }
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = 0, .payload = buf_slice(&op)};
-    links_send(n, p, &m);
+    admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
 

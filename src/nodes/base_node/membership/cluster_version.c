@@ -121,9 +121,7 @@ void cluster_version_send(struct node *n, struct node_peer *p)
     if (has_engine) {
         buf_put_u64(&op, n->opt.script_fingerprint);
     }
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = 0, .payload = buf_slice(&op)};
-    links_send(n, p, &m);
+    admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
 

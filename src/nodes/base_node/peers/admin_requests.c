@@ -12,6 +12,22 @@
 
 #include "communication/resp.h"
 
+bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op)
+{
+    static const uint8_t FIRST_VERSION[UINT8_MAX + 1] = {
+        [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,
+        [ADMIN_DIGESTS] = FEATURE_DIGESTS,
+        [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,
+        [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
+    };
+    if (to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[op.ptr[1]]) {
+        return false;
+    }
+    struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .group = group, .payload = op}};
+    links_send(n, to, &m);
+    return true;
+}
+
 bool admin_for_any_node(slice_t op)
 {
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE)) {

@@ -9,6 +9,7 @@
 
 struct node;
 struct node_group;
+struct node_peer;
 
 /* An admin request consists of the byte SERVICE_ADMIN, one of these codes, and the code's arguments. */
 enum {
@@ -28,6 +29,10 @@ enum {
 };
 enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly_entries.h */ };
 enum { ADMIN_BACKUP_DONE = 30 /* backup_notice.h */ };
+
+/* Sends a request whose reply nobody awaits. Returns false, having sent nothing, if `to` is NULL, is not linked, or
+ * runs a release that must not receive the request. */
+bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op);
 
 /* Returns true if any node may execute this request, and false if only the group's leader may. */
 bool admin_for_any_node(slice_t op);

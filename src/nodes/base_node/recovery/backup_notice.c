@@ -1,7 +1,6 @@
 /* Spreads the news of a complete backup to the nodes' metrics (backup_notice.h). */
 #include "nodes/base_node/recovery/backup_notice.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/node_state.h"
 
@@ -13,12 +12,8 @@ void backup_notice_record(struct node *n)
 void backup_notice_broadcast(struct node *n)
 {
     static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_BACKUP_DONE};
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .payload = slice_of(op, sizeof op)};
     backup_notice_record(n);
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_ENGINE) {
-            links_send(n, &n->peers[i], &m);
-        }
+        admin_notify(n, &n->peers[i], 0, slice_of(op, sizeof op));
     }
 }

@@ -94,8 +94,7 @@ static void send_notice(struct node *n, struct node_peer *p)
 {
     struct buf op = {0};
     encode_notice(p, &op);
-    struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op)}};
-    links_send(n, p, &m);
+    admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
 

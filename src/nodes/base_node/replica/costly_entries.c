@@ -56,11 +56,8 @@ static bool announce_pauses(struct node *n)
     struct costly_entries *costly = &n->costly;
     uint64_t age = costly->announced_ms == 0 ? UINT64_MAX : n->now_ms - costly->announced_ms;
     if (age >= ANNOUNCE_EVERY_MS && n->cluster_version < FEATURE_LONG_COMMANDS && !consensus_is_bft(n->opt.protocol)) {
-        struct peer_msg m = {.kind = PEER_FORWARD};
-        m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .payload = slice_of(op, sizeof op)};
         for (uint32_t i = 0; i < n->n_peers; i++) {
-            if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_SCRIPT_BUDGET) {
-                links_send(n, &n->peers[i], &m);
+            if (admin_notify(n, &n->peers[i], 0, slice_of(op, sizeof op))) {
                 costly->announced_turn = age >= ANNOUNCEMENT_COVERS_MS ? n->turn_no : costly->announced_turn;
             }
         }

@@ -97,14 +97,9 @@ static void send_report(struct node *n, const struct node_group *g, const struct
         buf_put_u64(&op, own->at[i].index);
         buf_put_u64(&op, own->at[i].digest);
     }
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = g->id, .payload = buf_slice(&op)};
     const struct consensus_config *config = consensus_config_applied(g->consensus);
     for (uint32_t i = 0; i < config->count; i++) {
-        struct node_peer *p = node_peer_of(n, config->members[i].id);
-        if (p != NULL && peer_linked(p) && p->version_max >= FEATURE_DIGESTS) {
-            links_send(n, p, &m);
-        }
+        admin_notify(n, node_peer_of(n, config->members[i].id), g->id, buf_slice(&op));
     }
     buf_fini(&op);
 }

@@ -31,7 +31,7 @@ struct group_settled {
 /* Sends output that was held. `to` and `bytes` are what settled_hold was given; `bytes` is borrowed for the call. */
 typedef void (*settled_send_fn)(struct node *n, uint64_t to, slice_t bytes);
 
-/* Initializes the state with index 0 and no held output. */
+/* Initializes the state with this index and no held output. */
 void settled_init(struct group_settled *s, uint64_t index);
 
 /* Discards the held output. The requesting nodes will send their requests again. */
