@@ -140,12 +140,23 @@ void services_on_peer_message(struct node *n, struct node_peer *p, const struct 
     if (m->kind == PEER_QUEUE_CHANGED) {
         queue_on_peer(n, m);
     } else if (m->kind == PEER_WAITER) {
-        waiters_on_peer(n, p->member.id, m->u.waiter.payload);
+        metrics_refused(&n->metrics, REFUSED_PEER); /* Under Raft, only the leader keeps waiters. */
     } else if (m->kind == PEER_PUBSUB) {
         pubsub_on_peer(n, p, m->u.pubsub.payload);
     } else {
         syn_assert(m->kind == PEER_CACHE);
         cache_on_peer_frame(n, p, m);
+    }
+}
+
+void services_on_untrusted_message(struct node *n, struct node_peer *p, const struct peer_msg *m)
+{
+    if (m->kind == PEER_WAITER) {
+        waiters_on_peer(n, p->member.id, m->u.waiter.payload);
+    } else if (m->kind == PEER_PUBSUB || m->kind == PEER_CACHE) {
+        services_on_peer_message(n, p, m); /* The service decides which of its messages are safe. */
+    } else if (m->kind != PEER_QUEUE_CHANGED) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
     }
 }
 

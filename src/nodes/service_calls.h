@@ -80,6 +80,9 @@ uint64_t services_call_wall_ms(const struct call *c);
 /* Handles a peer message of a kind that belongs to a service. Any other kind is a bug in the caller. */
 void services_on_peer_message(struct node *n, struct node_peer *p, const struct peer_msg *m);
 
+/* Does the same under PBFT, and drops every message that a faulty peer could abuse. */
+void services_on_untrusted_message(struct node *n, struct node_peer *p, const struct peer_msg *m);
+
 /* Reports that the link to a peer has closed. The peer's process may still be running. */
 void services_peer_disconnected(struct node *n, node_id_t peer);
 

@@ -59,9 +59,6 @@ void peer_receive_trusted(struct node *n, struct node_peer *p, const struct peer
     case PEER_VIEW:
         views_on_part(n, p, &m->u.view);
         break;
-    case PEER_WAITER:
-        metrics_refused(&n->metrics, REFUSED_PEER); /* Only the leader keeps waiters. */
-        break;
     default:
         services_on_peer_message(n, p, m);
         break;
@@ -84,11 +81,6 @@ void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct pe
     case PEER_VIEW:
         peer_receive_trusted(n, p, m);
         break;
-    case PEER_CACHE:
-    case PEER_PUBSUB:
-    case PEER_WAITER:
-        services_on_peer_message(n, p, m); /* The service decides which of its messages are safe. */
-        break;
     case PEER_FORWARD:
         if (is_own_report(m->u.forward.payload)) {
             route_on_forward(n, p, &m->u.forward);
@@ -103,10 +95,9 @@ void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct pe
         break;
     case PEER_PROBE:
     case PEER_PLACEMENT:
-    case PEER_QUEUE_CHANGED:
         break;
     default:
-        metrics_refused(&n->metrics, REFUSED_PEER);
+        services_on_untrusted_message(n, p, m);
         break;
     }
 }
