@@ -210,15 +210,6 @@ static void print_view(const struct cli *c, const struct view *view)
     if (view->keyspace[0] != '\0') {
         fprintf(c->out, "\nKEYSPACE=%s\n", view->keyspace);
     }
-    for (uint32_t i = 0; i < view->n_groups; i++) {
-        const char *serves = view->groups[i].serves;
-        if (strstr(serves, "queue_node") != NULL && strstr(serves, "cache_node") == NULL) {
-            fputs("NODE_TYPE keeps the queue apart from the cache, so streams stay outside the key table, also after "
-                  "CLUSTER.UPGRADE\n",
-                  c->out);
-            break;
-        }
-    }
 }
 
 static int show_once(struct cli *c, struct survey *s)

@@ -439,7 +439,7 @@ static int take_learned(struct server *sv)
 {
     struct buf error = {0};
     if (sv->learned.len == 0) {
-        return 0; /* the directory has it */
+        return take_created(sv); /* the directory has it */
     }
     if (!config_adopt_fixed(&sv->config, buf_slice(&sv->learned), &error)) {
         int code = say(&error, EXIT_USAGE);

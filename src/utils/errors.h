@@ -22,8 +22,8 @@
       "node's own site.")                                                                                              \
     X(NOPROTO, 400, "HELLO requested a protocol version other than 2 or 3.", "Request version 2 or 3.")                \
     X(NOSERVICE, 501,                                                                                                  \
-      "No node of this cluster provides the service that the command needs, or the command needs the cache and the "   \
-      "queue on the same nodes. The message names the missing NODE_TYPE.",                                             \
+      "No node of this cluster provides the service that the command needs, or its layout has the command only "       \
+      "after CLUSTER.UPGRADE. The message says what is missing.",                                                      \
       "Send the command to a cluster that has such nodes.")                                                            \
     X(LOADING, 503,                                                                                                    \
       "There is no leader yet, it did not answer in time, or the node is recovering. The command was not executed.",   \

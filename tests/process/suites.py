@@ -16,7 +16,7 @@ ON_PBFT = """
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
     test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_large_units test_command_sizes test_huge_arguments test_pubsub_sizes
-    test_pubsub test_pubsub_faults test_keyspace_events
+    test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
     test_cli_data.test_queues_are_listed_and_purged
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
 """.split()
@@ -26,7 +26,7 @@ IN_REDIS = """
     test_blocking_pops test_cache test_cache_scripts test_crash test_eval test_growth test_hashes_zsets test_keyspace_events
     test_lists_and_sets test_locks test_members test_pubsub test_pubsub_faults test_queue test_queue_crash test_queue_fence
     test_script_calls test_script_table test_stream_transactions test_streams test_transactions
-    test_collection_storage.test_collections_survive_a_backup
+    test_collection_storage.test_collections_survive_a_backup test_layouts.test_clusters_of_one_type test_layouts.test_three_types
     test_stream_sizes.test_entries_on_disk_are_replayed_transferred_and_backed_up
 """.split()
 

@@ -3,10 +3,10 @@ import os
 import tarfile
 
 from compat_data import FOLDER, make_snapshots, restart, speaker, tags_of
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from pubsub_help import receive, subscribe, transaction
 from resp import as_map, encode
-from test_node_types import typed
+from test_node_types import not_upgraded
 from test_rescue import rescue
 
 NAME_BYTES, MIB = 16 << 10, 1 << 20
@@ -117,8 +117,7 @@ def test_long_keys_are_tracked_announced_and_evicted():
 
 def test_a_cluster_without_the_engine_keeps_its_limit_on_keys():
     needs_raft('all nodes serve the same')
-    with typed({'n1': 'queue_node', 'n2': 'cache_node', 'n3': 'lock_manager'}) as cluster, cluster.nodes[0].client() as client:
-        wait_raised(cluster)
+    with not_upgraded(released('68e3423'), {'n1': 'queue_node', 'n2': 'cache_node'}) as cluster, cluster.nodes[0].client() as client:
         assert retry(client.cmd, 'SET', 'k' * 1024, 1) == 'OK'
         expect_error('ERR', client.cmd, 'SET', 'k' * 1025, 1)
 

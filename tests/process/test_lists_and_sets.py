@@ -3,9 +3,10 @@ CLIENT TRACKING and write-back. test_random_commands.py compares their replies w
 import collections
 import contextlib
 
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, wait_raised
+from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, wait_raised
 from resp import RespError, as_map, text
 from test_cache_coherence import BACK
+from test_node_types import not_upgraded
 
 CALL = 'return redis.call(unpack(ARGV))'
 
@@ -138,14 +139,13 @@ def test_keys_of_several_groups_are_refused():
 
 def test_a_cluster_without_the_engine_refuses_the_commands():
     needs_raft('all nodes have the same NODE_TYPE')
-    types = {'c': {'NODE_TYPE': 'cache_node'}, 'q': {'NODE_TYPE': 'queue_node'}}
-    with started(2, names=list(types), per_node=types) as (_, client):
+    with not_upgraded(released('68e3423'), {'c': 'cache_node', 'q': 'queue_node'}) as cluster, cluster.nodes[0].client() as client:
         for words in (['LPUSH', 'k', 1], ['SMEMBERS', 'k'], ['BITFIELD', 'k', 'SET', 'u8', 0, 1], ['SORT', 'k'], ['HGET', 'k', 1], ['ZADD', 'k', 1, 1]):
-            assert 'on different nodes' in expect_error('NOSERVICE', client.cmd, *words)
+            assert 'cluster version 9' in expect_error('NOSERVICE', client.cmd, *words)
             expect_error('ERR', client.cmd, 'EVAL', CALL, 1, 'k', *words)
             client.cmd('MULTI')
             assert client.cmd('SET', 'k', 1) == 'QUEUED'
-            assert 'on different nodes' in expect_error('NOSERVICE', client.cmd, *words)
+            assert 'cluster version 9' in expect_error('NOSERVICE', client.cmd, *words)
             expect_error('EXECABORT', client.cmd, 'EXEC')
         assert client.cmd('EXISTS', 'k') == 0
 

@@ -1,5 +1,7 @@
 """NODE_TYPE: a cluster with three nodes of each type, clusters with a single type, and changing a node's type."""
-from harness import PBFT, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for
+import contextlib
+
+from harness import PBFT, Cluster, acquire, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import as_map
 from test_cli import synaxis
 from test_growth import newcomers
@@ -13,6 +15,22 @@ def typed(types, **options):
     """Returns a cluster in which each node has the NODE_TYPE that `types` gives for its name."""
     needs_one_program('it does not divide groups among services')
     return Cluster(len(types), names=list(types), per_node={name: {'NODE_TYPE': word} for name, word in types.items()}, **options)
+
+
+@contextlib.contextmanager
+def not_upgraded(release, types, **options):
+    """Yields a cluster that runs this program at the cluster version of an earlier release."""
+    with typed(types, start=False, **options) as cluster:
+        for node in cluster.all:
+            node.start(release)
+        cluster.wait_ready()
+        with cluster.nodes[0].client() as client:
+            retry(client.cmd, 'CLUSTER.UPGRADE')
+        wait_raised(cluster)
+        for node in cluster.all:
+            node.terminate()
+        cluster.start()
+        yield cluster
 
 
 def nine():
@@ -91,8 +109,9 @@ def test_nine_nodes_serve_their_type_and_forward_the_rest():
 
 
 def test_separate_types_keep_the_older_paths_for_expiry_times_and_scripts():
-    """The cache and the queue have different groups here, so these commands run in src/nodes/legacy/."""
-    with nine() as cluster, node_of(cluster, 'cache7').client() as client:
+    """Until the cluster is upgraded, these commands run in src/nodes/legacy/."""
+    needs_raft('all nodes serve the same')
+    with not_upgraded(released('68e3423'), {'n1': 'queue_node', 'n2': 'cache_node'}) as cluster, cluster.nodes[1].client() as client:
         retry(client.cmd, 'SET', 'kept', 'v')
         retry(client.cmd, 'SET', 'expiring', 'v', 'EXAT', 4000000000)
         assert [retry(client.cmd, 'EXPIRETIME', key) for key in ('kept', 'absent')] == [-1, -2]
@@ -106,19 +125,19 @@ def test_separate_types_keep_the_older_paths_for_expiry_times_and_scripts():
         expect_error('NOSCRIPT', client.cmd, 'EVALSHA', sha, 1, 'kept')
 
 
-def test_separate_types_refuse_engine_commands_permanently_and_report_partial_key_counts():
+def test_separate_types_refuse_engine_commands_until_the_upgrade_and_report_partial_key_counts():
     needs_raft('all nodes serve the same')
-    with typed({'n1': 'queue_node', 'n2': 'cache_node'}, env={'GROUPS': '2'}) as cluster:
+    with not_upgraded(released('68e3423'), {'n1': 'queue_node', 'n2': 'cache_node'}, env={'GROUPS': '2'}) as cluster:
         with cluster.nodes[0].client() as client:
             retry(client.cmd, 'SET', 'k', 'v')
             for command in (('HSET', 'h', 'f', 'v'), ('PUBLISH', 'news', 'x')):
                 text = expect_error('NOSERVICE', client.cmd, *command)
-                assert 'on different nodes' in text and 'retry' not in text and 'upgrade' not in text, text
+                assert 'cluster version 9' in text and 'CLUSTER.UPGRADE' in text, text
             client.cmd('MULTI')
             expect_error('NOSERVICE', client.cmd, 'HSET', 'h', 'f', 'v')
             client.cmd('DISCARD')
             for command in (('SUBSCRIBE', 'news'), ('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')):
-                assert 'on different nodes' in expect_error('ERR', client.cmd, *command)
+                assert 'cluster version 9' in expect_error('ERR', client.cmd, *command)
             assert client.cmd('INFO', 'keyspace').split()[2:] == ['keyspace_partial:counted_groups=1,total_groups=2,see=DBSIZE']
             assert client.cmd('DBSIZE') == 1
 

@@ -3,12 +3,13 @@ import json
 import os
 import re
 
-from harness import BESIDE, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import BESIDE, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies, documented, steps_of
 from streams_script import SCENARIOS
 from test_client_unblock import waits
 from test_drivers import node_modules, run
+from test_node_types import not_upgraded
 
 
 def without(*fields):
@@ -225,7 +226,9 @@ def test_streams_pending_that_are_many():
 
 def test_streams_say_when_too_much_is_pending():
     """A cluster without the engine has a fixed limit. A reader is told at once, and goes on when something was acknowledged."""
-    with Cluster(1, env={'NODE_TYPE': 'queue_node'}) as cluster, cluster.nodes[0].client(timeout=30 * SLOW) as client:
+    types = {f'n{i + 1}': 'queue_node' for i in range(4 if PBFT else 1)}
+    with Cluster(1, env={'NODE_TYPE': 'queue_node'}) if BESIDE else not_upgraded(released('68e3423'), types) as cluster, \
+            cluster.nodes[0].client(timeout=30 * SLOW) as client:
         for begin in range(1, 100_001, 10_000):
             client.send(b''.join(encode('XADD', 's', f'{i}-1', 'f', 'v') for i in range(begin, begin + 10_000)))
             for _ in range(10_000):
@@ -236,8 +239,6 @@ def test_streams_say_when_too_much_is_pending():
         client.cmd('XADD', 's', '200000-1', 'f', 'more')
         for words in ((), ('BLOCK', 0)):
             assert 'XACK' in expect_error('LIMIT', client.cmd, 'XREADGROUP', 'GROUP', 'g', 'c', *words, 'STREAMS', 's', '>')
-        if not BESIDE:
-            expect_error('LIMIT', client.cmd, 'XCLAIM', 's', 'g', 'c', 0, '200000-1', 'FORCE')
         assert client.cmd('XACK', 's', 'g', '1-1') == 1
         assert client.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>') == [['s', [['200000-1', ['f', 'more']]]]]
 

@@ -81,6 +81,7 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
     for (size_t i = 0; i < sizeof live / sizeof live[0]; i++) {
         visit_number(l, visit, live[i].name, live[i].value);
     }
+    visit(l, "streams-with", n->layout.streams_apart || !n->layout.has_keys ? "queue" : "cache", BY_ENVIRONMENT);
     visit(l, "keyspace", keyspace_layout_name(n), BY_ENVIRONMENT);
     apis_each (k) {
         for (const struct config_setting *s = k->config; s != NULL && s->name != NULL; s++) {

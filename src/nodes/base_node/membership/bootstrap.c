@@ -134,6 +134,20 @@ static void broadcast_state(struct node *n)
     }
 }
 
+/* A divided cluster restarts its nodes, so its first leader may not hear from all of them in time to raise the version.
+ * They have all just reported what they support, so the cluster starts with that version instead. */
+static void start_at_newest_version(struct node *n)
+{
+    bool supported = n->opt.version_max >= FEATURE_ENGINE_EVERYWHERE;
+    for (uint32_t i = 0; i < n->n_peers && supported; i++) {
+        const struct node_peer *p = &n->peers[i];
+        supported = !node_is_member(n, p->member.id) || p->version_max >= n->opt.version_max;
+    }
+    if (supported) {
+        cluster_version_raise(n, n->opt.version_max);
+    }
+}
+
 static void seal(struct node *n, const struct initial_member *initial_members, uint32_t count, uint32_t replicas)
 {
     memcpy(n->meta.initial_members, initial_members, count * sizeof *initial_members);
@@ -328,6 +342,10 @@ static void try_seal(struct node *n)
         warn_too_few_groups(n);
     } else if (same) {
         seal(n, all, count, replication_factor_of(n));
+        if (n->bootstrap.restart_seq != 0) {
+            start_at_newest_version(n);
+            n->bootstrap.restart_seq = cluster_meta_mark_dirty(n);
+        }
     } else {
         warn_missing_members(n, count);
     }

@@ -120,7 +120,7 @@ static void put_coverage(const struct node *n, struct buf *b)
 {
     uint32_t with_keys = 0, groups = 0, hosted = 0;
     services_each (s) {
-        with_keys |= (*s)->id == SERVICE_CACHE || (*s)->id == SERVICE_QUEUE ? layout_service_bit(*s) : 0;
+        with_keys |= (*s)->id == SERVICE_CACHE || (*s)->id == n->layout.stream_service ? layout_service_bit(*s) : 0;
     }
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         bool has_keys = layout_group_services(&n->layout, i) & with_keys;

@@ -69,11 +69,16 @@ static bool crosses_groups(const struct node *n, const struct split_command *s)
            node_stream_group(n, buf_slice(&s->source)) != node_stream_group(n, buf_slice(&s->destination));
 }
 
+static bool destination_is_taken(const struct split_command *s)
+{
+    return s->destination_is_key && !s->replaces;
+}
+
 /* Returns true if a stream could not get the command's destination. The stream group is then only asked whether there
  * is one. */
 static bool is_obstructed(const struct node *n, const struct split_command *s)
 {
-    return (s->destination_is_key && !s->replaces) || crosses_groups(n, s);
+    return destination_is_taken(s) || crosses_groups(n, s);
 }
 
 static void set_reply(struct split_command *s, slice_t reply)
@@ -87,9 +92,11 @@ static void take_stream_reply(const struct node *n, struct split_command *s, sli
     if (!is_obstructed(n, s) || reply.ptr[0] == '-') {
         set_reply(s, reply);
     } else if (says_done(reply)) {
-        set_reply(s, crosses_groups(n, s) ? SLICE_LIT("-CROSSGROUP the streams live in different groups: nothing was "
-                                                      "done. " CROSSGROUP_HINT "\r\n")
-                                          : SLICE_LIT(":0\r\n"));
+        set_reply(s,
+                  destination_is_taken(s)
+                      ? SLICE_LIT(":0\r\n")
+                      : SLICE_LIT("-CROSSGROUP the streams live in different groups: nothing was done. " CROSSGROUP_HINT
+                                  "\r\n"));
     }
 }
 
