@@ -3,7 +3,8 @@
 Any other script: test_eval.py."""
 import hashlib
 
-from harness import SLOW, Cluster, Skip, wait_for, wait_raised
+from harness import SLOW, Cluster, Skip, needs_one_program, needs_raft, wait_for, wait_raised
+from lock_scripts import if_owner, redis_py_scripts, redlock_scripts
 from resp import RespError
 from test_drivers import run
 
@@ -33,53 +34,6 @@ assert other.get("lock:with") is None
 print("ok")
 '''
 
-REDLOCK = {
-    'acquire': '''
-  -- Return 0 if an entry already exists.
-  for i, key in ipairs(KEYS) do
-    if redis.call("exists", key) == 1 then
-      return 0
-    end
-  end
-
-  -- Create an entry for each provided key.
-  for i, key in ipairs(KEYS) do
-    redis.call("set", key, ARGV[1], "PX", ARGV[2])
-  end
-
-  -- Return the number of entries added.
-  return #KEYS
-''',
-    'extend': '''
-  -- Return 0 if an entry exists with a *different* lock value.
-  for i, key in ipairs(KEYS) do
-    if redis.call("get", key) ~= ARGV[1] then
-      return 0
-    end
-  end
-
-  -- Update the entry for each provided key.
-  for i, key in ipairs(KEYS) do
-    redis.call("set", key, ARGV[1], "PX", ARGV[2])
-  end
-
-  -- Return the number of entries updated.
-  return #KEYS
-''',
-    'release': '''
-  local count = 0
-  for i, key in ipairs(KEYS) do
-    -- Only remove entries for *this* lock value.
-    if redis.call("get", key) == ARGV[1] then
-      redis.pcall("del", key)
-      count = count + 1
-    end
-  end
-
-  -- Return the number of entries removed.
-  return count
-'''}
-
 
 def error_of(client, *words):
     try:
@@ -97,24 +51,25 @@ def test_redis_py_locks_run_unchanged():
 
 
 def test_redlock_scripts_do_what_they_say():
+    redlock = redlock_scripts(5)
     with Cluster(3) as cluster, cluster.nodes[0].client() as one, cluster.nodes[2].client() as two:
-        assert one.cmd('EVAL', REDLOCK['acquire'], 1, 'r', 'token', 20_000) == 1
-        assert two.cmd('EVAL', REDLOCK['acquire'], 1, 'r', 'other', 20_000) == 0
-        assert two.cmd('EVAL', REDLOCK['extend'], 1, 'r', 'other', 60_000) == 0
-        assert one.cmd('EVAL', REDLOCK['extend'], 1, 'r', 'token', 60_000) == 1 and two.cmd('PTTL', 'r') > 20_000
-        assert two.cmd('EVAL', REDLOCK['release'], 1, 'r', 'other') == 0
-        sha = hashlib.sha1(REDLOCK['release'].encode()).hexdigest()
+        assert one.cmd('EVAL', redlock['acquire'], 1, 'r', 'token', 20_000) == 1
+        assert two.cmd('EVAL', redlock['acquire'], 1, 'r', 'other', 20_000) == 0
+        assert two.cmd('EVAL', redlock['extend'], 1, 'r', 'other', 60_000) == 0
+        assert one.cmd('EVAL', redlock['extend'], 1, 'r', 'token', 60_000) == 1 and two.cmd('PTTL', 'r') > 20_000
+        assert two.cmd('EVAL', redlock['release'], 1, 'r', 'other') == 0
+        sha = hashlib.sha1(redlock['release'].encode()).hexdigest()
         assert two.cmd('EVALSHA', sha, 1, 'r', 'token') == 1 and one.cmd('GET', 'r') is None
         wait_raised(cluster)
         both = '{r}1', '{r}2'
-        assert one.cmd('EVAL', REDLOCK['acquire'], 2, *both, 'token', 20_000) == 2 and two.cmd('EVAL', REDLOCK['acquire'], 2, *both, 'other', 20_000) == 0
-        assert two.cmd('EVAL', REDLOCK['extend'], 2, *both, 'token', 60_000) == 2 and one.cmd('PTTL', both[1]) > 20_000
-        assert one.cmd('EVAL', REDLOCK['release'], 2, *both, 'token') == 2 and two.cmd('EXISTS', *both) == 0
-        assert one.cmd('EVAL', REDLOCK['release'], 2, 'a', 'b', 'token') == 0, 'to give back, keys need not share a group'
+        assert one.cmd('EVAL', redlock['acquire'], 2, *both, 'token', 20_000) == 2 and two.cmd('EVAL', redlock['acquire'], 2, *both, 'other', 20_000) == 0
+        assert two.cmd('EVAL', redlock['extend'], 2, *both, 'token', 60_000) == 2 and one.cmd('PTTL', both[1]) > 20_000
+        assert one.cmd('EVAL', redlock['release'], 2, *both, 'token') == 2 and two.cmd('EXISTS', *both) == 0
+        assert one.cmd('EVAL', redlock['release'], 2, 'a', 'b', 'token') == 0, 'to give back, keys need not share a group'
 
 
 def test_scripts_are_known_by_what_they_say():
-    text = 'if redis.call("get", KEYS[1]) == ARGV[1] then\n  return redis.call("del", KEYS[1])\nelse\n  return 0\nend'
+    text = if_owner('del')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         sha = hashlib.sha1(text.encode()).hexdigest()
         assert 'NOSCRIPT' in error_of(client, 'EVALSHA', sha, 1, 'k', 'v')
@@ -126,6 +81,28 @@ def test_scripts_are_known_by_what_they_say():
         client.cmd('SET', 'k', 'v')
         assert client.cmd('EVAL', f'--[[\n{text}\n--]]', 1, 'k', 'v') is None and client.cmd('GET', 'k') == 'v', 'it does not say anything'
         assert 'arguments must be strings' in error_of(client, 'EVAL', text, 0), 'there is no KEYS[1]'
+
+
+def test_every_known_script_is_recognised_by_its_digest():
+    """Under write-back, a known script runs as a plain command. Only an error from Lua names the script's SHA."""
+    needs_raft('write-back')
+    needs_one_program('it needs lists')
+    known_by_sha = [*redis_py_scripts().values(), *redlock_scripts(5).values()]
+    idioms = [if_owner('del'), if_owner('DEL', get='GET'), if_owner('pexpire', 'ARGV[2]')]
+    with Cluster(1, env={'CACHE_WRITE_POLICY': 'back'}) as cluster, cluster.nodes[0].client() as client:
+        def sha_of(text):
+            return hashlib.sha1(text.encode()).hexdigest()
+
+        def runs_as_lua(text):
+            return any(sha_of(text) in str(error_of(client, 'EVAL', text, 1, key, 'token', 'no number', 0)) for key in ('list', 'missing'))
+
+        wait_raised(cluster)
+        client.cmd('RPUSH', 'list', 'element')
+        assert client.cmd('SCRIPT', 'EXISTS', *map(sha_of, known_by_sha)) == [1] * 6
+        for text in (*known_by_sha, *redlock_scripts(4).values(), *idioms):
+            assert not runs_as_lua(text), text
+            assert not runs_as_lua('-- a comment\n' + text.replace('"', "'").replace(' ', '\t ') + ';'), text
+            assert runs_as_lua(f'local unused\n{text}'), text
 
 
 def test_a_lock_renewed_by_value_and_not_by_another():

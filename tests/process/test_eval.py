@@ -3,6 +3,7 @@ import hashlib
 import threading
 
 from harness import HEAVY, MEMORY_SLACK, PBFT, SLOW, Cluster, Skip, acquire, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from lock_scripts import if_owner
 from resp import RespError, as_map, encode, text
 from streams_compare import Redis
 from test_cache import Bytes
@@ -228,8 +229,7 @@ def test_users_have_no_more_rights_in_scripts():
         admin.cmd('SET', 'r:1', 'v')
         assert user.cmd('EVAL', "return redis.call('GET', KEYS[1])", 1, 'r:1') == 'v'
         refused("can't run this command", user.cmd, 'EVAL', "return redis.call('SET', KEYS[1], 1)", 1, 'r:1')
-        known = 'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end'
-        refused("can't run this command", user.cmd, 'EVAL', known, 1, 'r:1', 'v')
+        refused("can't run this command", user.cmd, 'EVAL', if_owner('del'), 1, 'r:1', 'v')
         refused('NOPERM', user.cmd, 'EVAL', 'return 1', 1, 'other')
         assert admin.cmd('GET', 'r:1') == 'v'
 

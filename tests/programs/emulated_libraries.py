@@ -1,6 +1,6 @@
 """Emulates the commands of redsync (Go), redlock-rb (Ruby), walrus (Python) and Jedis (Java).
 
-The libraries themselves are available from neither Debian nor npm.
+The libraries themselves are available from neither Debian nor npm. The scripts here are our own, and send the same commands.
 """
 import hashlib
 import uuid
@@ -13,29 +13,30 @@ from repeat import OWN, URL, repeat
 r = redis.Redis.from_url(URL, decode_responses=True)
 
 RELEASE = '''
-    local held = redis.call("GET", KEYS[1])
-    if held == ARGV[1] then
-        return redis.call("DEL", KEYS[1])
-    elseif held == false then
-        return -1
-    end
-    return 0
+    local lock, caller = KEYS[1], ARGV[1]
+    local owner = redis.call('GET', lock)
+    if owner == false then return -1 end
+    return owner == caller and redis.call('DEL', lock) or 0
 '''
-EXTEND = 'if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("PEXPIRE", KEYS[1], ARGV[2]) else return 0 end'
+EXTEND = '''
+    local lock, caller, lease = KEYS[1], ARGV[1], ARGV[2]
+    return redis.call('GET', lock) == caller and redis.call('PEXPIRE', lock, lease) or 0
+'''
 TAKE = '''
-    local free = redis.call("exists", KEYS[1]) == 0
-    if (free and ARGV[3] == "yes") or redis.call("get", KEYS[1]) == ARGV[1] then
-        return redis.call("set", KEYS[1], ARGV[1], "PX", ARGV[2])
-    end
+    local lock, caller, lease = KEYS[1], ARGV[1], ARGV[2]
+    local allowed = ARGV[3] == 'yes'
+    if redis.call('exists', lock) == 1 then allowed = redis.call('get', lock) == caller end
+    if allowed then return redis.call('set', lock, caller, 'PX', lease) end
 '''
-LEFT = 'return { redis.call("get", KEYS[1]), redis.call("pttl", KEYS[1]) }'
+LEFT = '''
+    local reply = {}
+    for i, command in ipairs({'get', 'pttl'}) do reply[i] = redis.call(command, KEYS[1]) end
+    return reply
+'''
 TAKE_NEW = '''
-    local taken = redis.call('setnx', KEYS[1], ARGV[1])
-    local ttl = tonumber(ARGV[2])
-    if taken == 1 and ttl > 0 then
-        redis.call('pexpire', KEYS[1], ttl)
-    end
-    return taken
+    local lock, caller, lease = KEYS[1], ARGV[1], tonumber(ARGV[2])
+    if redis.call('setnx', lock, caller) == 0 then return 0 end
+    return redis.call('pexpire', lock, lease)
 '''
 
 

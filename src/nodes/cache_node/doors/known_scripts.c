@@ -3,30 +3,26 @@
  * A script is known by what it says: comments and white space do not count, nor which quotes it has. */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include <sodium.h>
+
 enum script_kind { SCRIPT_RELEASE, SCRIPT_EXTEND, SCRIPT_REACQUIRE, SCRIPT_LOCK_ALL, SCRIPT_EXTEND_ALL, SCRIPT_RELEASE_ALL };
 enum { SCRIPT_BYTES_MAX = 4096 };
 
-#define OWNER_ELSE_0 "localtoken=redis.call('get',KEYS[1])ifnottokenortoken~=ARGV[1]thenreturn0end"
-#define SET_ALL "fori,keyinipairs(KEYS)doredis.call('set',key,ARGV[1],'PX',ARGV[2])endreturn#KEYS"
-
-/* argc: ARGV's least number. sha: of the text that the library sends, where it sends that alone. */
-static const struct known_script { const char *text, *sha; enum script_kind kind; uint32_t argc; } KNOWN[] = {
+/* digest: the SHA-256 of the text after normalise(), in hexadecimal.
+ * argc: ARGV's least number. sha: of the text that the library sends, where it sends that alone. */
+static const struct known_script { const char *digest, *sha; enum script_kind kind; uint32_t argc; } KNOWN[] = {
     /* redis-py's Lock */
-    {OWNER_ELSE_0 "redis.call('del',KEYS[1])return1", "c3f8721cbb97f72bc19e972846bd7aaf91901658", SCRIPT_RELEASE, 1},
-    {OWNER_ELSE_0 "localexpiration=redis.call('pttl',KEYS[1])ifnotexpirationthenexpiration=0endifexpiration<0thenreturn0end"
-                  "localnewttl=ARGV[2]ifARGV[3]=='0'thennewttl=ARGV[2]+expirationendredis.call('pexpire',KEYS[1],newttl)return1",
-     "a4e8783852e6b949f9ef3a97212805108459a890", SCRIPT_EXTEND, 3},
-    {OWNER_ELSE_0 "redis.call('pexpire',KEYS[1],ARGV[2])return1", "1cac51482acf5858da00f6d685d68f886cd6b6b2", SCRIPT_REACQUIRE, 2},
+    {"5edb30ccdf90ad625479d79c02507dd2b15240df3f89eb3bcd6667010ec8aa78", "c3f8721cbb97f72bc19e972846bd7aaf91901658", SCRIPT_RELEASE, 1},
+    {"6950f6a8f73002085df9913402c7b0db5e80236c1827d53989c62ebb3c8de852", "a4e8783852e6b949f9ef3a97212805108459a890", SCRIPT_EXTEND, 3},
+    {"2dd6ae375a6620d8787afaa6159944782f338d51ecb7fe77a2ba15557c8c6810", "1cac51482acf5858da00f6d685d68f886cd6b6b2", SCRIPT_REACQUIRE, 2},
     /* redlock for Node.js, 4 and 5 */
-    {"fori,keyinipairs(KEYS)doifredis.call('exists',key)==1thenreturn0endend" SET_ALL, "96da70f7716f27d278a5218544df37fd8b0a5e4c", SCRIPT_LOCK_ALL, 2},
-    {"fori,keyinipairs(KEYS)doifredis.call('get',key)~=ARGV[1]thenreturn0endend" SET_ALL, "aed6f382e410db8ba7926d4e5e9aab410bf2a78a", SCRIPT_EXTEND_ALL,
-     2},
-    {"localcount=0fori,keyinipairs(KEYS)doifredis.call('get',key)==ARGV[1]thenredis.pcall('del',key)count=count+1endendreturncount",
-     "e4612211c9f8f51c257e26e056b0a654b3187242", SCRIPT_RELEASE_ALL, 1},
+    {"68f0b039b1f173f22a97f9604e198299a2ee97d51b9919e165953147784977d7", "96da70f7716f27d278a5218544df37fd8b0a5e4c", SCRIPT_LOCK_ALL, 2},
+    {"574bc8e7da0be67bf708ce86e9c98ca10722863c4b39884bc691e8a8f7415783", "aed6f382e410db8ba7926d4e5e9aab410bf2a78a", SCRIPT_EXTEND_ALL, 2},
+    {"f5a749272ba16d2f384b9896a88d9be1c2304f2eb01608a7bd8b898c2459e088", "e4612211c9f8f51c257e26e056b0a654b3187242", SCRIPT_RELEASE_ALL, 1},
     /* redis.io, "Distributed locks", as most programs have it */
-    {"ifredis.call('get',KEYS[1])==ARGV[1]thenreturnredis.call('del',KEYS[1])elsereturn0end", "", SCRIPT_RELEASE, 1},
-    {"ifredis.call('GET',KEYS[1])==ARGV[1]thenreturnredis.call('DEL',KEYS[1])elsereturn0end", "", SCRIPT_RELEASE, 1},
-    {"ifredis.call('get',KEYS[1])==ARGV[1]thenreturnredis.call('pexpire',KEYS[1],ARGV[2])elsereturn0end", "", SCRIPT_REACQUIRE, 2},
+    {"a69307f9c0c1a000371288e9ba99b72165e02f1e112a93a57da1e15ed83e4db6", "", SCRIPT_RELEASE, 1},
+    {"dda11c207e4471931df12cee10fb7b00c769a0044b792c6b9886a1802c04ac7e", "", SCRIPT_RELEASE, 1},
+    {"7247fa3d2ba5ae0fe29d90d4b5ed56e4db99dc0a99cd95822152a8a1b9ff4d11", "", SCRIPT_REACQUIRE, 2},
 };
 enum { KNOWN_COUNT = sizeof KNOWN / sizeof KNOWN[0] };
 
@@ -63,8 +59,14 @@ const struct known_script *known_script_of(slice_t text)
     if (text.len <= SCRIPT_BYTES_MAX) {
         normalise(text, &b);
     }
+    uint8_t raw[crypto_hash_sha256_BYTES];
+    char digest[2 * sizeof raw + 1] = "";
+    if (b.len > 0) {
+        crypto_hash_sha256(raw, b.ptr, b.len);
+        sodium_bin2hex(digest, sizeof digest, raw, sizeof raw);
+    }
     for (uint32_t i = 0; i < KNOWN_COUNT && found == NULL && b.len > 0; i++) {
-        found = slice_eq(buf_slice(&b), slice_str(KNOWN[i].text)) ? &KNOWN[i] : NULL;
+        found = strcmp(digest, KNOWN[i].digest) == 0 ? &KNOWN[i] : NULL;
     }
     buf_fini(&b);
     return found;
