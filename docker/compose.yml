@@ -1,4 +1,5 @@
 # Nine nodes in three clusters, one for each service, with Redis; Prometheus and Grafana on request. docs/containers.md explains it.
+# For one ordinary cluster of three nodes, use compose.yaml in the repository's root instead.
 #
 #   cd docker
 #   cp .env.example .env                           good for a first try; it says what to change
@@ -19,11 +20,14 @@ x-node: &node
 
 # Passed on to the nodes when they are set; else those have their defaults (docs/settings.md).
 x-passed: &passed
-  {SYNAXIS_LOG_LEVEL, SYNAXIS_LOG_FORMAT, SYNAXIS_REQUEST_TIMEOUT, SYNAXIS_MAX_RETRIES, SYNAXIS_ELECTION_TIMEOUT_MIN,
-   SYNAXIS_ELECTION_TIMEOUT_MAX, SYNAXIS_HEARTBEAT_INTERVAL, SYNAXIS_GROUPS, SYNAXIS_LOCK_TTL, SYNAXIS_NUM_PARTITIONS, SYNAXIS_ACK_TIMEOUT,
-   SYNAXIS_WORK_CEILING, SYNAXIS_SCRIPT_MEMORY,
-   SYNAXIS_MAX_DELIVERY_ATTEMPTS, SYNAXIS_CACHE_SIZE, SYNAXIS_CACHE_MEMORY, SYNAXIS_MAXMEMORY_POLICY, SYNAXIS_CACHE_POLICY, SYNAXIS_CACHE_WRITE_POLICY,
-   SYNAXIS_CACHE_FLUSH_INTERVAL, SYNAXIS_CACHE_LEASE, SYNAXIS_CLIENT_MEMORY}
+  {SYNAXIS_ACK_TIMEOUT, SYNAXIS_CACHE_FLUSH_INTERVAL, SYNAXIS_CACHE_LEASE, SYNAXIS_CACHE_MEMORY, SYNAXIS_CACHE_POLICY,
+   SYNAXIS_CACHE_SIZE, SYNAXIS_CACHE_WRITE_POLICY, SYNAXIS_CLIENT_MEMORY, SYNAXIS_CLOCK_SLACK, SYNAXIS_CORE_DUMPS,
+   SYNAXIS_ELECTION_TIMEOUT_MAX, SYNAXIS_ELECTION_TIMEOUT_MIN, SYNAXIS_GROUPS, SYNAXIS_HEARTBEAT_INTERVAL,
+   SYNAXIS_KEYSPACE, SYNAXIS_LOCK_TTL, SYNAXIS_LOG_FORMAT, SYNAXIS_LOG_LEVEL, SYNAXIS_MAXMEMORY_POLICY,
+   SYNAXIS_MAX_DELIVERY_ATTEMPTS, SYNAXIS_MAX_RETRIES, SYNAXIS_MIN_QUORUM, SYNAXIS_NOTIFY_KEYSPACE_EVENTS,
+   SYNAXIS_NUM_PARTITIONS, SYNAXIS_PEER_SECRET_OLD, SYNAXIS_REPLICATION_FACTOR, SYNAXIS_REQUEST_TIMEOUT,
+   SYNAXIS_REQUIREPASS_OLD, SYNAXIS_SCRIPT_MEMORY, SYNAXIS_SECCOMP, SYNAXIS_TCP_KEEPALIVE, SYNAXIS_TCP_USER_TIMEOUT,
+   SYNAXIS_UNDELIVERED_POPS, SYNAXIS_VIRTUAL_NODES, SYNAXIS_WORK_CEILING}
 
 x-settings: &settings
   <<: *passed
@@ -48,8 +52,10 @@ x-cache: &cache
   SYNAXIS_CLUSTER_NODES: cache-1:7380,cache-2:7380,cache-3:7380
 
 services:
+  # The first two nodes each check one spelling of CONSENSUS_TYPE.
   lock-1:
     <<: *node
+    extends: {file: consensus.yml, service: "${SYNAXIS_CONSENSUS_TYPE:-raft}"}
     build: {context: .., args: {BASE: "${SYNAXIS_BASE:-debian:bookworm-slim}"}} # the other nodes use the image that it makes
     environment: {<<: *lock, SYNAXIS_NODE_ID: lock-1}
     volumes: ["lock-1:/var/lib/synaxis"]
@@ -59,6 +65,7 @@ services:
 
   lock-2:
     <<: *node
+    extends: {file: consensus.yml, service: "${CONSENSUS_TYPE:-raft}"}
     environment: {<<: *lock, SYNAXIS_NODE_ID: lock-2}
     volumes: ["lock-2:/var/lib/synaxis"]
     ports:

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""End-to-end test of the container image and docker/compose.yml.
+"""End-to-end test of the container image, compose.yaml and docker/compose.yml.
 
   tools/testing/engine.sh tests/containers/e2e.py [--pbft]      --pbft adds docker/compose.pbft.yml
 
 It builds the image, starts the Compose project, uses all three services through the published ports, kills a leader,
-recreates all containers, checks that the data is still there, and removes the project.
+recreates all containers, checks that the data is still there, and removes the project. While those nodes run,
+three_nodes.py tests compose.yaml under the same project name, as in a directory called synaxis.
 
 As root it contacts no registry: the images are based on the minimal Debian that tools/testing/bare-debian.sh creates.
 Other users cannot create that, and use debian:bookworm-slim. The script prints one line per step, and finally
@@ -24,8 +25,11 @@ import traceback
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 
+import three_nodes  # noqa: E402
 from harness import Skip, acquire, expect_error, retry, wait_for  # noqa: E402
+from project import Project  # noqa: E402
 from resp import Client, RespError, as_map  # noqa: E402
+from test_job_queues import check_program, javascript  # noqa: E402
 from test_manifests import parts, pod_environment, pod_secrets  # noqa: E402
 
 PBFT = '--pbft' in sys.argv[1:]
@@ -37,27 +41,8 @@ ENV = {**os.environ, 'COMPOSE_PROJECT_NAME': NAME, 'COMPOSE_FILE': ':'.join(FILE
        'SYNAXIS_PORT_PREFIX': '2'}
 PASSWORD = 'first-try'
 PORTS = {f'{kind}-{i + 1}': first + 10 * i for kind, first in (('lock', 27379), ('queue', 27479), ('cache', 27579)) for i in range(4 if PBFT else 3)}
-
-
-def run(*words, env=None, **options):
-    """Runs a command in docker/ and returns its output. A non-zero exit code fails the test and shows the output."""
-    done = subprocess.run(words, cwd=os.path.join(ROOT, 'docker'), env=env or ENV, capture_output=True, text=True, errors='replace', check=False, **options)
-    assert done.returncode == 0, f"{' '.join(words)}: exit code {done.returncode}\n{done.stdout[-2000:]}{done.stderr[-3000:]}"
-    return done.stdout.strip()
-
-
-def compose(*words, env_file='.env.example', **options):
-    second = subprocess.run(['docker', 'compose', 'version'], capture_output=True, check=False).returncode == 0
-    return run(*(['docker', 'compose'] if second else ['docker-compose']), '--env-file', env_file, *words, **options)
-
-
-def container(service):
-    return run('docker', 'ps', '-aq', '--filter', f'label=com.docker.compose.project={NAME}', '--filter', f'label=com.docker.compose.service={service}')
-
-
-def health(service):
-    state = json.loads(run('docker', 'inspect', '--format', '{{json .State}}', container(service)))
-    return state['Health']['Status'] if state['Running'] else state['Status']
+PROJECT = Project(os.path.join(ROOT, 'docker'), ENV, '.env.example')
+run, compose, container, health = PROJECT.run, PROJECT.compose, PROJECT.container, PROJECT.health
 
 
 def client(service):
@@ -89,12 +74,7 @@ def make_base():
 def without_settings():
     """Checks that starting without a .env file fails with instructions for creating one."""
     with tempfile.NamedTemporaryFile() as empty:
-        try:
-            compose('config', env_file=empty.name, env={k: v for k, v in ENV.items() if not k.startswith('SYNAXIS')})
-        except AssertionError as error:
-            assert 'cp .env.example .env' in str(error), error
-        else:
-            raise AssertionError('it starts without a password')
+        PROJECT.expect_refusal('cp .env.example .env', 'config', env_file=empty.name, env={k: v for k, v in ENV.items() if not k.startswith('SYNAXIS')})
 
 
 def build():
@@ -129,6 +109,22 @@ def use():
     else:
         raise AssertionError('a wrong password is taken')
     return int(held['token'])
+
+
+def use_the_engine():
+    """Checks that streams are keys in the queue cluster, and that BullMQ runs on the cache cluster."""
+    ask('queue-1', 'XADD', 'events', '*', 'page', 'index')
+    assert ask('queue-2', 'TYPE', 'events') == 'stream'
+    assert ask('queue-2', 'EXPIRE', 'events', 3600) == 1 and ask('queue-3', 'TTL', 'events') > 0
+    assert ask('queue-3', 'DEL', 'events') == 1 and ask('queue-1', 'XLEN', 'events') == 0
+    check_program(javascript('bullmq.mjs'), 'priorities, flows, queueEvents', seconds=180, url=f"redis://default:{PASSWORD}@127.0.0.1:{PORTS['cache-1']}")
+
+
+def refuse_pbft():
+    """Checks that CONSENSUS_TYPE=pbft without its file names that file, and leaves the running nodes alone."""
+    before = container('lock-1')
+    PROJECT.expect_refusal('-f compose.pbft.yml', 'up', '-d', env={**ENV, 'COMPOSE_FILE': 'compose.yml', 'SYNAXIS_CONSENSUS_TYPE': 'pbft'})
+    assert container('lock-1') == before
 
 
 def leader_of(first):
@@ -226,6 +222,9 @@ def prove():
     step('build', build)
     step(f'{len(PORTS)} nodes and Redis, healthy', up)
     token = step('locks, queues and cache', use)
+    step('streams as keys, and BullMQ on the cache', use_the_engine)
+    step('PBFT without its file is refused', refuse_pbft)
+    three_nodes.prove(step, NAME, ENV['SYNAXIS_BASE'])
     step('the leader is killed', kill_a_leader)
     step('Redis starts anew', restart_redis, token)
     step('all stopped and removed', compose, 'down')
@@ -242,7 +241,7 @@ def prove():
 def show_nodes():
     """Prints the container list and the end of each node's log, to diagnose a failure."""
     print(run('docker', 'ps', '-a'))
-    for name in PORTS:
+    for name in filter(container, [*PORTS, *three_nodes.PORTS]):
         print(f'== {name}', run('sh', '-c', f'docker logs --tail 8 {container(name)} 2>&1'), sep='\n')
 
 

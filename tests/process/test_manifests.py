@@ -185,17 +185,22 @@ def test_each_variable_of_compose_is_ours():
     """All variables start with SYNAXIS_, so that those of other projects in the same shell have no effect."""
     for path in COMPOSE:
         with open(path, encoding='utf-8') as stream:
-            used = set(re.findall(r'\$\{(\w+)', stream.read()))
+            used = set(re.findall(r'\$\{(\w+)', stream.read())) - {'CONSENSUS_TYPE'}  # That one is only checked.
         assert used and all(name.startswith('SYNAXIS_') for name in used), used
+
+
+def compose_config(*names, **variables):
+    """Runs `docker-compose config` in docker/ with these files and variables, and returns the completed process."""
+    if not shutil.which('docker-compose'):
+        raise Skip('docker-compose is not installed')
+    files = [word for name in names for word in ('-f', name)]
+    return subprocess.run(['docker-compose', '--env-file', '.env.example', *files, 'config'], cwd=os.path.join(ROOT, 'docker'),
+                          env={'PATH': os.environ['PATH'], **variables}, capture_output=True, text=True, timeout=60 * SLOW, check=False)
 
 
 def pbft_nodes(*more_files, **variables):
     """Returns the services of the twelve PBFT nodes, as Compose merges them with these further files and variables."""
-    if not shutil.which('docker-compose'):
-        raise Skip('docker-compose is not installed')
-    files = [word for name in ('compose.yml', 'compose.pbft.yml', *more_files) for word in ('-f', name)]
-    done = subprocess.run(['docker-compose', '--env-file', '.env.example', *files, 'config'], cwd=os.path.join(ROOT, 'docker'),
-                          env={'PATH': os.environ['PATH'], **variables}, capture_output=True, text=True, timeout=60 * SLOW, check=False)
+    done = compose_config('compose.yml', 'compose.pbft.yml', *more_files, **variables)
     assert done.returncode == 0, done.stderr
     with tempfile.NamedTemporaryFile('w', suffix='.yml') as merged:
         merged.write(done.stdout)
