@@ -276,6 +276,13 @@ static bool key_settled(const struct sim *s, uint32_t k, char *why, size_t size)
     return true;
 }
 
+/* Returns true if the group has streams but not the cache. It then has a memory limit of its own. */
+static bool has_own_limit(const struct node *n, uint32_t group)
+{
+    return (n->layout.streams_apart || !n->layout.has_keys) &&
+           layout_group_services(&n->layout, group) & layout_service_bit(service_by_id(SERVICE_QUEUE));
+}
+
 /* Returns the most that any node with a replica of `group` uses for its other groups and for directories. */
 static uint64_t used_beside(const struct sim *s, const struct sim_node *leader, uint32_t group)
 {
@@ -288,7 +295,7 @@ static uint64_t used_beside(const struct sim *s, const struct sim_node *leader, 
         }
         uint64_t sum = replica.directories;
         for (uint32_t g = 0; g < s->n_groups; g++) {
-            sum += g != group && node_cache_replica_memory(s->nodes[i].node, g, &replica) ? replica.used : 0;
+            sum += g != group && !has_own_limit(leader->node, g) && node_cache_replica_memory(s->nodes[i].node, g, &replica) ? replica.used : 0;
         }
         most = sum > most ? sum : most;
     }
@@ -305,6 +312,10 @@ static bool bounds_settled(const struct sim *s, const struct sim_node *leader, c
             continue;
         }
         uint64_t limit = leader->opt.cache_memory_bytes, others = used_beside(s, leader, g);
+        if (has_own_limit(leader->node, g)) {
+            limit = limit > 1u << 30 ? limit : 1u << 30;
+            others = 0;
+        }
         uint64_t room = limit > others ? limit - others : 1, drift = room > replica.used ? (room - replica.used) / 8 : 0;
         /* A bound that is not provisional is rounded up to an even number (memory_policy.h). */
         if (replica.bound > room + drift + room % 2 || replica.bound + drift < room) {

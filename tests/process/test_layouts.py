@@ -163,7 +163,7 @@ def test_the_cache_evicts_and_publishes_and_needs_no_queue_node():
 
 def test_generic_commands_on_many_and_long_names():
     for policy in ('through', 'back'):
-        with started(env={'CACHE_WRITE_POLICY': policy}) as (_, client):
+        with started(env={'CACHE_WRITE_POLICY': policy, 'GROUPS': '3'}) as (_, client):
             names = [*map(str, range(1500)), 'n' * 16384]
             client.cmd('SELECT', 1)
             pipelined(client, [('XADD', name, '*', 'f', 'v') for name in names] + [('SET', name, 'v') for name in names[:100]])
