@@ -129,7 +129,7 @@ struct service_api {
         }                                                                                                              \
     } while (0)
 
-/* Iterates over the APIs of all services in order, and then over the node's own commands and routes (doors_api.c). */
+/* Iterates over the APIs of all services in order, and then over the node's own commands and routes (node_api.c). */
 #define apis_each(k) for (const struct service_api *k = api_next(NULL); k != NULL; k = api_next(k))
 
 /* Returns the API after `k`, or the first one if `k` is NULL. Returns NULL after the last one. */
