@@ -3,6 +3,7 @@
  *
  * A line counts by what its node would serve at its own clock now, even while it stands still. What an owner may lose is written down for the history
  * (check_cache_history.c): when it died, or when its lease was over, with writes that memory does not have. */
+#include "nodes/node_state.h"
 #include "sim_cache.h"
 
 #include "nodes/base_node/membership/placement.h"

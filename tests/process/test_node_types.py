@@ -27,6 +27,10 @@ def not_upgraded(release, types, **options):
         with cluster.nodes[0].client() as client:
             retry(client.cmd, 'CLUSTER.UPGRADE')
         wait_raised(cluster)
+        # This program would take a cluster without an ID for a new one, and raise its version.
+        for node in [] if PBFT else cluster.all:
+            with node.client() as client:
+                wait_for('the cluster ID', lambda client=client: 'cluster_id:\r' not in client.cmd('INFO', 'server'))
         for node in cluster.all:
             node.terminate()
         cluster.start()
