@@ -53,6 +53,7 @@ services:
     command:
       - |
         umask 077
+        chgrp "$$(id -g)" . # Grafana enters the directory through this group.
         store() {
             file=$$1 mode=$$2 value=$$3
             if [ -z "$$value" ]; then

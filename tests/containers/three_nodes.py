@@ -72,6 +72,7 @@ def prove(step, name, base):
     """Runs the steps as the Compose project `name`, with an image that is built on `base`."""
     env = {key: value for key, value in os.environ.items() if not key.startswith(('SYNAXIS_', 'COMPOSE_'))}
     env.update(COMPOSE_PROJECT_NAME=name, SYNAXIS_BASE=base, SYNAXIS_IMAGE=f'{name}-local', SYNAXIS_GRAFANA_IMAGE=f'{name}-local', SYNAXIS_PORT_PREFIX='1')
+    env['SYNAXIS_REQUEST_TIMEOUT'] = '60s'  # A busy machine must not fail the applications' commands.
     with tempfile.NamedTemporaryFile() as empty:  # This hides a developer's own .env.
         project = Project(ROOT, env, empty.name)
         secrets = step('compose.yaml starts three nodes', start, project)

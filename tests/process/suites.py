@@ -71,6 +71,7 @@ FULL_ONLY = [
     'test_run_script.test_a_build_needs_no_libraries_of_the_tests',
     'test_monitoring.test_dashboards_have_grafanas_types',
     'test_manifests.test_compose_pbft_gives_every_node_the_password_file',
+    'test_compose.test_pbft_is_refused_without_its_file',
     'test_manifests.test_compose_pbft_takes_a_redis_url_with_a_query',
     'test_monitoring_failures',
     'test_scale_out',
