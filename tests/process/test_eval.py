@@ -427,8 +427,6 @@ def test_a_script_without_keys_runs_where_locks_are():
     needs_raft('all nodes serve the same')
     types = {'n1': {'NODE_TYPE': 'lock_manager'}, 'n2': {'NODE_TYPE': 'cache_node'}, 'n3': {'NODE_TYPE': 'queue_node'}}
     with Cluster(3, per_node=types) as cluster, cluster.nodes[1].client() as client:
-        # A cluster that starts with several node types does not always raise its version by itself.
-        retry(client.cmd, 'CLUSTER.UPGRADE')
         wait_raised(cluster)
         client.cmd('MULTI')
         client.cmd('EVAL', 'return ARGV[1]', 0, 'x')

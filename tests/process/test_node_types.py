@@ -24,14 +24,14 @@ def not_upgraded(release, types, **options):
         for node in cluster.all:
             node.start(release)
         cluster.wait_ready()
-        with cluster.nodes[0].client() as client:
-            retry(client.cmd, 'CLUSTER.UPGRADE')
-        wait_raised(cluster)
         # This program would take a cluster without an ID for a new one, and raise its version.
         for node in [] if PBFT else cluster.all:
             with node.client() as client:
+                retry(client.cmd, 'CLUSTER.UPGRADE')
                 wait_for('the cluster ID', lambda client=client: 'cluster_id:\r' not in client.cmd('INFO', 'server'))
-        for node in cluster.all:
+        wait_raised(cluster)
+        # A PBFT cluster upgrades itself unless one node keeps the release.
+        for node in cluster.all[:-1] if PBFT else cluster.all:
             node.terminate()
         cluster.start()
         yield cluster
