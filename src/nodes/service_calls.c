@@ -322,6 +322,11 @@ bool services_has_string(const struct node_group *g, slice_t name)
     return cache_has_string(g, name);
 }
 
+bool services_streams_await_adoption(const struct node_group *g)
+{
+    return streams_await_adoption(g);
+}
+
 uint64_t services_directory_streams(const struct node_group *g, uint32_t database)
 {
     return streams_await_adoption(g) ? queue_sm_key_count(queue_machine(g)->sm, database) : 0;

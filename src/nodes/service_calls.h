@@ -180,6 +180,9 @@ uint8_t services_message_store(void);
  * (base_node/replica/settled_index.h). */
 bool services_has_string(const struct node_group *g, slice_t name);
 
+/* Returns true if the topic directory owns streams of this group, which are therefore missing from its key table. */
+bool services_streams_await_adoption(const struct node_group *g);
+
 /* Returns the number of streams in a database that count as keys, but are not in the key table yet. */
 uint64_t services_directory_streams(const struct node_group *g, uint32_t database);
 

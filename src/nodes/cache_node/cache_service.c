@@ -18,8 +18,8 @@
 #include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/legacy/replay/cache_txn_ops.h"
 #include "nodes/legacy/replay/cache_writes.h"
-#include "nodes/queue_node/directory_streams.h"
 #include "lua/scripts.h"
+#include "nodes/service_calls.h"
 #include "nodes/services.h"
 
 enum { CHECK_TURNS = 97, FLUSH_MS_MIN = 300 };
@@ -39,7 +39,7 @@ struct scripts *cache_scripts(struct node *n)
 
 static const char *other_type(void *group, slice_t key)
 {
-    return streams_await_adoption(group) ? cache_other_type(group, key, false) : NULL;
+    return services_streams_await_adoption(group) ? cache_other_type(group, key, false) : NULL;
 }
 
 static void *create(struct node *n, uint32_t group)
@@ -321,7 +321,8 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_COUNT);
     /* The client's node may have learned of the upgrade before this one. */
     bool upgraded = cluster_uses_engine(n) || cache_query_is_engine_listing(operation(buf_slice(&rd->query)));
-    if (must_settle(n, g, operation(buf_slice(&rd->query))) || (lists_keys && upgraded && streams_await_adoption(g))) {
+    if (must_settle(n, g, operation(buf_slice(&rd->query))) ||
+        (lists_keys && upgraded && services_streams_await_adoption(g))) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }
