@@ -302,13 +302,17 @@ static bool has_stream_command(const struct keyspace_request *q, uint32_t key)
 }
 
 /* Returns true if a generic command refers to streams where those are apart from the other keys. In a transaction,
- * stream commands must have its names. A script must have called a stream command before. */
+ * stream commands must have its names. A script must have called a stream command on its key before. */
 static bool refers_to_streams(const struct keyspace_request *q, const struct model_command *c)
 {
     if (q->form == REQUEST_TRANSACTION) {
         return has_stream_command(q, c->key) && (c->verb != VERB_RENAME || has_stream_command(q, c->other));
     }
-    return q->form == REQUEST_SINGLE || c > q->commands;
+    bool refers = q->form == REQUEST_SINGLE;
+    for (const struct model_command *earlier = q->commands; earlier < c; earlier++) {
+        refers |= earlier->key == c->key;
+    }
+    return refers;
 }
 
 /* Replaces the commands that need another type than their family has. */

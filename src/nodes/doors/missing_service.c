@@ -6,7 +6,6 @@
 #include "nodes/doors/service_api.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/membership/cluster_version.h"
 
 static const struct service *service_of(const struct service_api *k)
 {

@@ -92,6 +92,7 @@ void execution_use_service(struct execution *x, uint8_t service)
 void execution_fini(struct execution *x)
 {
     buf_fini(&x->keys_read);
+    buf_fini(&x->stream_names);
     buf_fini(&x->undo.records);
     buf_fini(&x->line_writes);
     buf_fini(&x->other_writes);
@@ -460,6 +461,7 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
     }
     if (has_scripts) {
         scripts_end_unit(x);
+        buf_clear(&x->stream_names);
         if (u->redirected) {
             out->len = body;
             buf_put_u32(out, u->other_group);

@@ -102,6 +102,7 @@ struct execution {
     bool long_read_waits; /* a read of the batch has been deferred for lack of room for its long reply */
     struct undo_log undo;
     struct buf split_strings; /* the keys of the ordinary strings that the current unit holds in parts */
+    struct buf stream_names;  /* those that the current script has used in a stream group (script_placement.c) */
     struct buf keys_read;     /* by the current unit, if it is UNIT_TRACKED */
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */

@@ -10,6 +10,41 @@
 
 #include <string.h>
 
+/* A script remembers about this much of its most recent stream names. */
+enum { STREAM_NAMES_BYTES = 64 * 1024 };
+
+static void note_stream_name(struct buf *names, slice_t name)
+{
+    if (names->len > 2 * STREAM_NAMES_BYTES) {
+        struct reader r = reader_of(buf_slice(names));
+        while (reader_left(&r) > STREAM_NAMES_BYTES) {
+            reader_bytes(&r);
+        }
+        buf_consume(names, names->len - reader_left(&r));
+    }
+    buf_put_bytes(names, name);
+}
+
+/* Returns true if a name of a generic command means a stream: it is one, the script has used it as one, or it is the
+ * destination of one. A stream group cannot answer for any other name, because the cache may have it. */
+static bool means_stream(const struct command_context *c, slice_t name)
+{
+    struct execution *x = c->run;
+    bool is_destination = c->cmd->first_key == 1 && c->cmd->last_key == 2 && !slice_eq(name, c->argv[1]);
+    bool found = is_destination || stream_key_root(x->g, name) != 0;
+    for (struct reader r = reader_of(buf_slice(&x->stream_names)); !found && reader_left(&r) > 0;) {
+        slice_t used = reader_bytes(&r);
+        found = slice_eq(used, name);
+        x->current.work_left -= (int64_t)(sizeof(uint32_t) + used.len / 8);
+    }
+    return found;
+}
+
+static bool in_stream_group(const struct execution *x)
+{
+    return x->n->layout.streams_apart && node_group_serves(x->n, x->g->id, SERVICE_QUEUE);
+}
+
 static uint8_t service_of_name(const struct command_context *c, enum name_kind kind, slice_t name)
 {
     const struct service_layout *layout = &c->run->n->layout;
@@ -22,8 +57,7 @@ static uint8_t service_of_name(const struct command_context *c, enum name_kind k
     if (kind == NAME_STREAM) {
         return strcmp(c->cmd->group, "stream") == 0 ? layout->stream_service : SERVICE_QUEUE;
     }
-    /* A stream group cannot answer for a name that is no stream, because the cache may have it. */
-    bool is_stream = c->cmd->traits & TRAIT_ANY_TYPE && stream_key_root(c->run->g, name) != 0;
+    bool is_stream = c->cmd->traits & TRAIT_ANY_TYPE && in_stream_group(c->run) && means_stream(c, name);
     return is_stream ? layout->stream_service : SERVICE_CACHE;
 }
 
@@ -41,6 +75,9 @@ bool script_may_use_here(struct command_context *c, enum name_kind kind, slice_t
     uint8_t service = service_of_name(c, kind, name);
     uint32_t group = node_name_group(x->n, service, name);
     if (group == x->g->id) {
+        if (in_stream_group(x)) {
+            note_stream_name(&x->stream_names, name);
+        }
         return true;
     }
     if (may_redirect(x, service)) {
