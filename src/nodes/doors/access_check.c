@@ -121,6 +121,14 @@ static bool refuse_by_rights(struct call *c)
     return true;
 }
 
+/* Refuses a command that is newer than the cluster's version, and with it the transaction that it was meant for. */
+static bool refuse_too_new(struct call *c)
+{
+    bool too_new = !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version);
+    c->conn->multi_refused |= too_new;
+    return too_new;
+}
+
 bool access_refuses(struct call *c)
 {
     const struct conn *conn = c->conn;
@@ -135,6 +143,5 @@ bool access_refuses(struct call *c)
         return true;
     }
     return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c)) ||
-           (conn_is_subscriber(conn) && refuse_subscribed(c)) ||
-           (c->cmd->cluster_version != 0 && !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version));
+           (conn_is_subscriber(conn) && refuse_subscribed(c)) || (c->cmd->cluster_version != 0 && refuse_too_new(c));
 }
