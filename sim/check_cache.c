@@ -225,11 +225,12 @@ void cache_check_cleared(struct sim_node *n, uint32_t group)
     }
 }
 
-void cache_check_written(struct sim *s, slice_t keys)
+void cache_check_written(struct sim *s, uint32_t group, slice_t keys)
 {
     for (struct reader r = reader_of(keys); s->cache->on && reader_left(&r) > 0 && !s->failed;) {
         uint32_t k = key_number(s, reader_bytes(&r));
-        if (k < CSIM_KEYS) {
+        /* A separate stream group may have the name too, while this replica of the key lags behind. */
+        if (k < CSIM_KEYS && node_cache_group(s->applying->node, slice_str(s->cache->keys[k].name)) == group) {
             TRACE(s, "a batch writes %s", s->cache->keys[k].name);
             memory_became(s, k);
         }

@@ -122,7 +122,7 @@ void cache_check_step(struct sim *s, struct sim_node *n);              /* after 
 void cache_check_died(struct sim *s, struct sim_node *n, bool asked);  /* before the node is freed; asked: it was to stop */
 struct cache_out;
 void cache_check_applied(void *arg, uint32_t group, uint64_t index, slice_t op, const struct cache_out *out);
-void cache_check_written(struct sim *s, slice_t keys);                  /* by the engine; each has a length prefix */
+void cache_check_written(struct sim *s, uint32_t group, slice_t keys);                  /* by the engine; each has a length prefix */
 void cache_check_cleared(struct sim_node *n, uint32_t group);           /* after FLUSHDB or FLUSHALL */
 void cache_trace_messages(struct sim *s, const struct sim_node *from, slice_t messages);
 void cache_trace(struct sim *s);                                        /* keys, lines and homes that are not at rest */

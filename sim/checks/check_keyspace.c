@@ -183,8 +183,8 @@ void engine_check_applied(struct sim_node *n, uint32_t group, const struct appli
     if (e->id != SERVICE_ENGINE || e->index != s->canon[group].count + 1) {
         return;
     }
-    cache_check_written(s, out->line_writes);
-    cache_check_written(s, out->other_writes);
+    cache_check_written(s, group, out->line_writes);
+    cache_check_written(s, group, out->other_writes);
     if (out->cleared) {
         cache_check_cleared(n, group);
     }
