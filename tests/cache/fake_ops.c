@@ -127,6 +127,5 @@ bool cache_op_knows(slice_t name) { return name.len == 0; }
 const char *cache_op_name(uint32_t i) { return i == 0 ? "fake" : NULL; }
 bool cache_op_refuses_other(slice_t op) { return op.len == 0; }
 bool cache_op_heeds_other(slice_t op) { return op.len == 0; }
-bool reply_refuses_other(slice_t reply) { return reply.len == 0; }
 bool cache_op_is_any_key(slice_t op) { return op.len == 0; }
 void cache_op_on_other(slice_t op, const char *type, struct buf *reply) { (void)op, (void)type, (void)reply; }

@@ -9,6 +9,7 @@
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/node_state.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/legacy_handlers.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -36,11 +37,11 @@ static void test_an_idle_node_frees_an_abandoned_long_reply(void **state)
     struct one_node *o = *state;
     struct buf reply = {0};
     buf_append_str(&reply, "+nobody fetches this\r\n");
-    long_reply_keep(o->node, &reply, 0);
+    o->node->legacy->long_reply_keep(o->node, &reply, 0);
     one_run(o, o->options.request_timeout_ms / 2);
-    assert_non_null(engine_node(o->node)->long_replies.first);
+    assert_non_null(engine_node(o->node)->long_replies);
     one_run(o, o->options.request_timeout_ms);
-    assert_null(engine_node(o->node)->long_replies.first);
+    assert_null(engine_node(o->node)->long_replies);
     buf_fini(&reply);
 }
 
@@ -60,7 +61,7 @@ static void test_a_repeated_read_leaves_no_long_reply_behind(void **state)
     one_disk_catches_up(o);
     one_run(o, 10);
     assert_memory_equal(one_take(o, 1), "*8000\r\n", strlen("*8000\r\n"));
-    assert_int_equal(engine_node(o->node)->long_replies.bytes, 0);
+    assert_null(engine_node(o->node)->long_replies);
 }
 
 enum { LARGE_BYTES = 1100 * 1000 };
