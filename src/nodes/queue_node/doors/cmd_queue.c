@@ -449,7 +449,7 @@ static void publish_many(struct call *c)
 }
 
 const struct command queue_publish_many = {
-    .name = "QUEUE.PUBLISH", .flags = CMD_WRITE, .fn = publish_many, .names = {{.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .per_message = true, .keyword = "FENCE", .options = PUBLISH_VALUES}}};
+    .name = "QUEUE.PUBLISH", .flags = CMD_WRITE, .fn = publish_many, .group = "queue", .names = {{.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .per_message = true, .keyword = "FENCE", .options = PUBLISH_VALUES}}};
 
 /* GROUP g at the place where every command but PUBLISH has it. */
 bool arg_group(struct call *c, uint32_t at, slice_t *group)

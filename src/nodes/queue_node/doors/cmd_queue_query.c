@@ -403,7 +403,7 @@ static void group_info(struct call *c)
     multi_begin(m);
 }
 
-const struct command queue_group_info = {.name = "QUEUE.GROUPS", .flags = CMD_READ | CMD_METRIC(QUEUE_READ), .fn = group_info, .names = {{.kind = NAME_STREAM, .first = 1, .reply_names = "topic"}}};
+const struct command queue_group_info = {.name = "QUEUE.GROUPS", .flags = CMD_READ | CMD_METRIC(QUEUE_READ), .fn = group_info, .group = "queue", .names = {{.kind = NAME_STREAM, .first = 1, .reply_names = "topic"}}};
 
 static void take_peek(struct multi *m, uint32_t partition, slice_t reply)
 {

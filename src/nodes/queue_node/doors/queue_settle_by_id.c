@@ -198,5 +198,8 @@ static void handle_settle_by_id(struct call *c)
     multi_begin(m);
 }
 
-const struct command queue_settle_by_id = {
-    .name = "QUEUE.ACK", .flags = CMD_WRITE, .fn = handle_settle_by_id, .names = {{.kind = NAME_STREAM, .first = 1}}};
+const struct command queue_settle_by_id = {.name = "QUEUE.ACK",
+                                           .flags = CMD_WRITE,
+                                           .fn = handle_settle_by_id,
+                                           .group = "queue",
+                                           .names = {{.kind = NAME_STREAM, .first = 1}}};
