@@ -21,6 +21,12 @@ def story(door, other):
     ask('GET', '/connections')
     ask('GET', '/docs/http.md', template='/docs/{page}')
     ask('GET', '/console/console.css', template='/console/{file}')
+    tell_locks(ask)
+    tell_queues(ask)
+    tell_keys(ask, other)
+
+
+def tell_locks(ask):
     held = ask('POST', '/lock/acquire', {'resource_id': 'r', 'client_id': 'ann', 'ttl': 60, 'meta': 'for a report'})
     ask('GET', '/lock?resource_id=r')
     assert ask('GET', '/lock/r', template='/lock/{resource}')['holders']
@@ -36,9 +42,11 @@ def story(door, other):
     ask('GET', '/sessions')
     ask('PUT', f'/session/{session}', template='/session/{session}')
     ask('DELETE', f'/session/{session}', template='/session/{session}')
-    tell_queues(ask)
+
+
+def tell_keys(ask, other=None):
     ask('POST', '/cache', {'key': 'k', 'value': 'v', 'ttl': 60})
-    assert other.request('GET', '/cache?key=k')[1]['value'] == 'v'
+    assert other is None or other.request('GET', '/cache?key=k')[1]['value'] == 'v'
     ask('GET', '/cache?key=k')
     ask('GET', '/cache/k', template='/cache/{key}')
     ask('POST', '/cache/invalidate', {'key': 'k'})
