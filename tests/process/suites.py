@@ -216,6 +216,8 @@ FULL_ONLY = [
     'test_compat_data.test_all_types_of_keys_under_pbft',
     'test_compat_data.test_a_replay_stops_at_the_limits_of_its_version_under_pbft',
     'test_compat_layouts',
+    'test_legacy.test_nor_with_two_node_types',
+    'test_legacy.test_nor_with_a_sharded_keyspace',
     'test_upgrade_limits',
     'test_upgrade_layouts.test_three_node_types_from_version_6',
     'test_upgrade_layouts.test_layouts_with_one_node_type',
@@ -294,6 +296,7 @@ START_FIRST = [
 
 # These need more than a minute of CPU time, or wait for each other's ports, so they get a longer time limit.
 LONG = """
+    test_legacy
     test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
     test_job_sizes test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths
     test_upgrade_layouts test_compat_layouts test_compat_data.test_stored_by_a_cluster_whose_members_changed
