@@ -165,7 +165,8 @@ static bool charge_copy(struct sort *s, size_t bytes)
 /* Parses s->value as strtod does. Trailing text, NaN and numbers beyond the range of a double are errors. */
 static bool parse_number(struct sort *s, double *number)
 {
-    if (!collection_charge(s->source, NUMBER_WORK + s->value.len * NUMBER_BYTE_WORK)) {
+    uint64_t work = (NUMBER_WORK + s->value.len * NUMBER_BYTE_WORK) / command_limits(s->c)->number_work_divisor;
+    if (!collection_charge(s->source, work)) {
         return false;
     }
     buf_put_u8(&s->value, 0);

@@ -60,10 +60,10 @@ static bool trim_options_agree(struct command_context *c, const struct trim_opti
 }
 
 /* Trimming moves every consumer group. The entries that it removes were paid for when they were added. */
-static uint64_t trim_work(const struct stream *s, const struct trim_options *o)
+static uint64_t trim_work(const struct command_context *c, const struct stream *s, const struct trim_options *o)
 {
-    return s->topic != 0 && o->strategy != TRIM_NOTHING ? (uint64_t)stream_partition(s)->n_positions * 4 * STEP_WORK
-                                                        : 0;
+    uint64_t groups = s->topic != 0 && o->strategy != TRIM_NOTHING ? stream_partition(s)->n_positions : 0;
+    return groups * command_limits(c)->trimmed_group_work;
 }
 
 /* Returns the number of entries that were removed, or -1 after an error. */
@@ -186,7 +186,7 @@ static void xadd_command(struct command_context *c)
         command_error(c, "ERR", "The ID specified in XADD must be greater than 0-0");
         return;
     }
-    if (!stream_open(c, c->argv[1], &s) || !charge_entry(c, i + 1, trim_work(&s, &o))) {
+    if (!stream_open(c, c->argv[1], &s) || !charge_entry(c, i + 1, trim_work(c, &s, &o))) {
         return;
     }
     bool is_new = s.topic == 0;
@@ -213,7 +213,7 @@ static void xtrim_command(struct command_context *c)
     struct stream s;
     uint32_t i = 2;
     if (parse_trim_options(c, &i, false, &o) && trim_options_agree(c, &o) && stream_open(c, c->argv[1], &s) &&
-        command_charge(c, trim_work(&s, &o))) {
+        command_charge(c, trim_work(c, &s, &o))) {
         reply_removed(c, &s, s.topic != 0 ? trim(c, &s, &o) : 0, "xtrim");
     }
 }
