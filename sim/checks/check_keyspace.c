@@ -144,6 +144,25 @@ static void write_executed(struct sim *s, struct keyspace_request *q, const stru
     TRACE(s, "op %llu is write %u of group %u", (unsigned long long)q->op, q->position, q->group);
 }
 
+/* Returns the reply of DEL, PEXPIRE, RENAME or COPY for an absent key. */
+static slice_t absent_reply(enum verb verb)
+{
+    return verb == VERB_RENAME ? SLICE_LIT("-ERR no such key\r\n") : SLICE_LIT(":0\r\n");
+}
+
+static bool may_run_in_both_groups(const struct sim *s, const struct keyspace_request *q)
+{
+    return q->form == REQUEST_SINGLE && q->commands[0].verb >= VERB_DEL && q->commands[0].verb <= VERB_COPY &&
+           node_types_keep_streams_apart(s);
+}
+
+bool keyspace_seeks_stream(const struct sim *s, const struct keyspace_request *q)
+{
+    struct reader absent = reader_of(absent_reply(q->commands[0].verb));
+    return may_run_in_both_groups(s, q) && q->position != 0 &&
+           q->expected[0] == reply_result_of(&absent, q->commands[0].verb);
+}
+
 static void unit_executed(struct sim *s, const struct unit *u, const struct executed_unit *x)
 {
     struct reader steps = reader_of(u->steps);
@@ -159,6 +178,13 @@ static void unit_executed(struct sim *s, const struct unit *u, const struct exec
         return;
     }
     struct keyspace_request *q = keyspace_request_of(s, u->steps);
+    if (q != NULL && x->group != q->group && may_run_in_both_groups(s, q)) {
+        /* Only --work collections sends such requests, and it has no streams. */
+        if (!slice_eq(x->body, absent_reply(q->commands[0].verb))) {
+            sim_fail(s, "KS-result: op %llu found its key in the group of the streams", (unsigned long long)q->op);
+        }
+        return;
+    }
     /* The workload's script raises no error, so one that replies with an error has not run. */
     if (q != NULL && (q->form != REQUEST_SCRIPT || x->body.ptr[0] != '-')) {
         write_executed(s, q, x);

@@ -110,6 +110,10 @@ static inline bool collections_on(const struct sim *s)
     return s->o.work == SIM_WORK_COLLECTIONS;
 }
 
+/* Returns true if the request is a generic write that has found no key, and so goes on to look for a stream in another
+ * group. It has changed nothing by then, and may still be refused. */
+bool keyspace_seeks_stream(const struct sim *s, const struct keyspace_request *q);
+
 /* Returns the only type that the keys of a family get, or MODEL_ABSENT if they get any. Where streams have groups of
  * their own, no transaction can combine them with strings, so --work keyspace gives each type a family. */
 static inline enum model_type family_type(const struct sim *s, uint32_t family)

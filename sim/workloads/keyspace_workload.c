@@ -329,7 +329,7 @@ void keyspace_on_reply(struct sim *s, struct sim_op *o, slice_t reply)
         s->r->answers_uncertain++;
         o->status = OP_UNKNOWN;
     } else if (!known || word == ERROR_NOSERVICE || word == ERROR_CROSSGROUP || (word == ERROR_ERR && !cut_short) ||
-               executed) {
+               (executed && !keyspace_seeks_stream(s, q))) {
         sim_fail(s, "%s: op %llu got %.*s", executed ? "KS-once: an executed write was refused" : "unexpected error",
                  (unsigned long long)q->op, (int)(reply.len < 160 ? reply.len : 160), (const char *)reply.ptr);
     } else {

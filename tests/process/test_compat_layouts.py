@@ -37,7 +37,7 @@ def test_backups_of_the_earlier_release_are_restored():
     for path in paths_of(lambda layout: True):
         old, stages = open_stored(path)
         with old, Cluster(1, start=False) as new:
-            start_as(old, released(os.path.basename(os.path.dirname(path))))
+            start_as(old, released('68e3423'))
             backup = os.path.join(old.base, 'backup')
             back_up(old, backup)
             restore(backup, new)
