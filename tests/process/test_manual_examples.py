@@ -48,7 +48,7 @@ def test_links_lead_somewhere():
 
 def test_walks_through_the_source_name_each_file_once():
     stories = re.findall(r'\n## (One .*?)\n(.*?)(?=\n## )', read('docs/internals/architecture.md'), re.S)
-    assert [name for name, _ in stories] == ['One LOCK.ACQUIRE', 'One QUEUE.PUBLISH', 'One missed GET', 'One INCR']
+    assert [name for name, _ in stories] == ['One HSET', 'One LOCK.ACQUIRE', 'One QUEUE.PUBLISH', 'One missed GET']
     for name, text in stories:
         named = re.findall(r'`([\w/]+\.c)`', text)
         lost = [file for file in named if not any(os.path.exists(f'{ROOT}/src/{room}{file}') for room in ('', 'nodes/'))]

@@ -2,9 +2,9 @@
 import re
 
 from harness import PBFT, Cluster, expect_error, needs_raft, retry, wait_raised
+from lock_scripts import redlock_scripts
 from resp import RespError, text
 from test_cache_coherence import BACK
-from test_cache_scripts import REDLOCK
 from test_script_table import sha_of, transaction
 
 CALL = 'return redis.call(unpack(ARGV))'
@@ -39,7 +39,7 @@ def test_undeclared_keys_stay_in_their_group():
         assert set(replies.values()) == {'OK', 'CROSSGROUP'}
         assert all((client.cmd('GET', key) == 'v') == (reply == 'OK') for key, reply in replies.items())
         # The release script of redlock works on keys of several groups, also by the SHA of a variant of its text.
-        release = REDLOCK['release'] + ' '
+        release = redlock_scripts(5)['release'] + ' '
         for words in (('EVAL', release), ('EVALSHA', sha_of(release))):
             client.cmd('MSET', *(word for key in replies for word in (key, 'mine')))
             assert client.cmd(*words, len(replies), *replies, 'mine') == len(replies)
