@@ -49,7 +49,7 @@ enum { FRAMED_UNIT_BYTES = LIMIT_UNIT_BYTES + 64 * 1024 };
     X(trimmed_group_work, 16, 4)                     /* each consumer group of a stream that is trimmed */ \
     X(lcs_pair_work, 4, 2) \
     X(searched_bits_per_work, 8, 128)                /* BITCOUNT and BITPOS */ \
-    X(combined_bytes_per_work, 8, 128)               /* BITOP */ \
+    X(combined_bytes_per_work, 8, 32)                /* BITOP */ \
     X(renumbered_per_work, 4, 2048)                  /* the deleted stream entries that XDEL moves */ \
     X(scan_work_divisor, 1, 2)
 /* clang-format on */
