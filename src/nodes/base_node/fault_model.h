@@ -1,5 +1,5 @@
-/* What the core of a node does differently under Raft, where nodes only crash, and under PBFT, where they may lie. A
- * node selects its model when it starts (node.faults). */
+/* What the core of a node does differently under Raft, which tolerates crash faults, and under PBFT, which tolerates
+ * Byzantine faults. A node selects its model when it starts (node.faults). */
 #ifndef SYN_NODES_BASE_NODE_FAULT_MODEL_H
 #define SYN_NODES_BASE_NODE_FAULT_MODEL_H
 

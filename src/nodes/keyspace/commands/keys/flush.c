@@ -79,7 +79,8 @@ struct flush {
     const struct command *cmd;
     uint8_t database;
     struct buf too_large; /* the groups (u32 each) whose keys must be deleted in portions */
-    /* The same for separate stream groups. They come last, because DEL reaches a stream only if no key has its name. */
+    /* This lists the separate stream groups (u32 each) whose streams must be deleted in portions. They come last,
+     * because DEL reaches a stream only if no key has its name. */
     struct buf too_many_streams;
 };
 
