@@ -347,6 +347,15 @@ static void test_newer_lock_and_queue_commands_are_refused(void **state)
     expect_prefix(*state, "LOCK.VERIFY name 1 SHARED owner", "-LOADING LOCK.VERIFY needs version 7");
     expect_prefix(*state, "QUEUE.RESETFENCE topic name 1", "-LOADING QUEUE.RESETFENCE needs version 7");
     expect_prefix(*state, "QUEUE.PURGE topic", "-LOADING QUEUE.PURGE needs version 8");
+
+    /* An upgrade would not help these calls, so they must not invite a retry. */
+    expect_prefix(*state, "LOCK.VERIFY name token SHARED owner", "-ERR");
+    expect_prefix(*state, "QUEUE.RESETFENCE topic name token", "-ERR");
+    expect_prefix(*state, "MULTI", "+OK");
+    expect_prefix(*state, "LOCK.VERIFY name 1 SHARED owner", "-ERR");
+    expect_prefix(*state, "QUEUE.RESETFENCE topic name 1", "-ERR");
+    expect_prefix(*state, "QUEUE.PURGE topic", "-ERR");
+    expect_prefix(*state, "EXEC", "-EXECABORT");
 }
 
 int main(void)

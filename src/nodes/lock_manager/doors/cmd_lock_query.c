@@ -42,7 +42,8 @@ static void handle_lock_verify(struct call *c)
     if (arg_name(c, q.resource, "the resource", LIMIT_KEY_BYTES) &&
         arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token) && arg_mode(c, c->argv[3], &q.mode) &&
         arg_name(c, q.owner, "the owner", 4 * LIMIT_OWNER_BYTES) &&
-        (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES))) {
+        (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES)) &&
+        arg_needs_version(c, "LOCK.VERIFY", FEATURE_VERIFY_HOLDER)) {
         ask_about_resource(c, &q);
     }
 }
@@ -143,7 +144,7 @@ static const struct command ROWS[] = {
     {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
     {"LOCK.VERIFY", -5, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_verify, "lock",
      "Returns the milliseconds for which this owner still holds the lock with this token, or 0 if it does not. The lock must have this mode or a stronger one, and this META if one is given. Under PBFT, trust the result only if f+1 nodes confirm it.",
-     "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.6.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), .cluster_version = FEATURE_VERIFY_HOLDER},
+     "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.6.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), EXEC_BY_HANDLER},
     {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists the locks that have a holder or a waiter, page by page.",
      "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},

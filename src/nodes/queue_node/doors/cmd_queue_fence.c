@@ -31,7 +31,8 @@ static void handle_queue_resetfence(struct call *c)
 {
     struct queue_reset_fence op = {.resource = c->argv[2]};
     if (!arg_name(c, op.resource, "the resource", LIMIT_KEY_BYTES) ||
-        !arg_u64(c, c->argv[3], "the token", 0, UINT64_MAX, &op.token)) {
+        !arg_u64(c, c->argv[3], "the token", 0, UINT64_MAX, &op.token) ||
+        !arg_needs_version(c, "QUEUE.RESETFENCE", FEATURE_RESET_FENCE)) {
         return;
     }
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);
@@ -61,7 +62,6 @@ static const struct command ROWS[] = {
      "Lowers the highest FENCE token that a topic has recorded for a resource to the given token. Returns 1, or 0 if "
      "the recorded token is not greater.",
      "topic resource token", "0.6.0",
-     NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1}, {.kind = NAME_RESOURCE, .first = 2}),
-     .cluster_version = FEATURE_RESET_FENCE},
+     NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1}, {.kind = NAME_RESOURCE, .first = 2})},
 };
 const struct command_table cmd_queue_fence_rows = COMMAND_TABLE(ROWS);

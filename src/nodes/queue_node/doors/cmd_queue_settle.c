@@ -200,7 +200,7 @@ static void handle_queue_redrive(struct call *c)
 
 static void handle_queue_purge(struct call *c)
 {
-    struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);
+    struct topic_ref *t = arg_needs_version(c, "QUEUE.PURGE", FEATURE_ENGINE) ? call_topic(c, c->argv[1], WANT_FRESH) : NULL;
     if (t == NULL) {
         return;
     }
@@ -379,6 +379,6 @@ static const struct command ROWS[] = {
     {"QUEUE.PURGE", 2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_purge, "queue",
      "Deletes all messages of a topic, including delayed ones, those in flight and dead letters, and returns how many. The topic, its options and its consumer groups remain. "
      "Each partition is purged separately, so a message that is published meanwhile may remain.",
-     "topic", "0.6.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .cluster_version = FEATURE_ENGINE},
+     "topic", "0.6.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_queue_settle_rows = COMMAND_TABLE(ROWS);
