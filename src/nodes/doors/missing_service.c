@@ -68,17 +68,11 @@ void missing_service_message(const struct node *n, const struct service *s, stru
     buf_printf(out, ": use a cluster whose nodes have NODE_TYPE=%s", s->node_type);
 }
 
-/* A new cluster has no ID and one of the initial versions until it raises that. Under PBFT it never gets an ID. */
-static bool is_being_created(const struct node *n)
-{
-    return n->cluster_id == 0 && n->cluster_version <= FEATURE_BFT;
-}
-
 bool command_refuse_missing_service(struct call *c)
 {
     const struct service *s = NULL;
     const struct command *cmd = find_missing(c->n, c->argv[0], &s);
-    if (cmd != NULL && is_shared(c->n, cmd) && is_being_created(c->n)) {
+    if (cmd != NULL && is_shared(c->n, cmd) && bootstrap_will_raise_version(c->n)) {
         call_error(c, "LOADING", "the cluster is being created: retry");
     } else if (cmd != NULL) {
         struct buf text = {0};

@@ -266,11 +266,24 @@ void bootstrap_start(struct node *n, bool has_state)
     bool sealed = n->meta.n_initial_members > 0 && !n->meta.bootstrapped;
     bool unanswered = n->meta.n_initial_members == 0 && expects_reply(n);
     bool needs_reply = n->cluster_id == 0 || unanswered || consensus_is_bft(n->opt.protocol);
-    n->bootstrap = (struct bootstrap){.waiting = !has_state && !sealed && needs_reply, .warned_ms = n->now_ms};
+    n->bootstrap = (struct bootstrap){
+        .waiting = !has_state && !sealed && needs_reply, .started_empty = !has_state, .warned_ms = n->now_ms};
     /* The node stopped after it stored the initial members, but before it created its groups. */
     if (sealed && !has_state) {
         n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
     }
+}
+
+/* A PBFT cluster never gets an ID, and keeps its initial version for as long as a member is absent or too old. */
+bool bootstrap_will_raise_version(const struct node *n)
+{
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        uint32_t supported = n->peers[i].version_max; /* This is at most CLUSTER_VERSION_FIRST until it is reported. */
+        if (supported > CLUSTER_VERSION_FIRST && supported < n->opt.version_max) {
+            return false;
+        }
+    }
+    return n->bootstrap.started_empty && n->cluster_id == 0 && n->cluster_version == n->faults->first_version;
 }
 
 static void warn_missing_members(struct node *n, uint32_t n_present)

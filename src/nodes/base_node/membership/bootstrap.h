@@ -16,7 +16,8 @@ struct consensus_config;
 /* This node's progress in bootstrapping. The set of initial members is "sealed" when all of them have proposed the same
  * set, and this node has committed to it. */
 struct bootstrap {
-    bool waiting; /* This node has no state and belongs to no cluster yet. */
+    bool waiting;       /* This node has no state and belongs to no cluster yet. */
+    bool started_empty; /* This process found no replica on its disk. */
     /* The hash of the initial members and their data directories, as last proposed; 0 while a member is missing. */
     uint64_t set_hash;
     /* The sequence number of the metadata write that stores how the groups are divided among services. The node
@@ -52,6 +53,9 @@ struct peer_bootstrap {
 
 /* Initializes the bootstrap state when the node starts. `has_state` is false if it started with an empty disk. */
 void bootstrap_start(struct node *n, bool has_state);
+
+/* Returns true if the cluster is new, and is expected to raise its initial version to the newest one by itself. */
+bool bootstrap_will_raise_version(const struct node *n);
 
 /* Advances the bootstrap: sends proposals, stores the set of initial members once all agree on it, and then creates the
  * groups. Called in every turn. */
