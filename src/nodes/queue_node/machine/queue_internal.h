@@ -357,6 +357,12 @@ bool position_pends_full(const struct queue_sm *sm, const struct position *pos, 
 /* Returns the limit that rules out a new consumer, as the text of QUEUE_LIMIT, or NULL. */
 const char *position_refuses_consumer(const struct queue_sm *sm, const struct position *pos, slice_t name);
 uint64_t part_group_bytes(const struct partition *p); /* what its positions count */
+/* With opt.without_cache, only what exceeds the limits of a topic counts in queue_sm.group_bytes. These return that
+ * excess for the contents of one position, and for the number of a stream's positions. */
+uint64_t position_excess_bytes(const struct queue_sm *sm, const struct position *pos);
+uint64_t part_excess_bytes(const struct queue_sm *sm, uint32_t n_positions);
+/* Returns the partition's share of queue_sm.group_bytes. */
+uint64_t part_counted_group_bytes(const struct queue_sm *sm, const struct partition *p);
 /* An upper bound for the size of some messages of a partition, computed from its marks. It starts zeroed, and is close
  * for ascending offsets. size_bound_add adds a message and returns the new bound. */
 struct size_bound { uint64_t bytes, offset, mark_end; };

@@ -285,6 +285,8 @@ struct queue_sm_options {
     /* Like has_room, but it frees nothing to make room, so the leader may also call it outside an entry. */
     bool (*has_free_room)(void *arg, uint64_t bytes);
     void *lock_arg; /* of these five */
+    /* NODE_TYPE keeps the streams apart from any cache. What a topic may hold then fits without regard to memory. */
+    bool without_cache;
     /* Where replicas may lie; else NULL. The partition of a queue topic is this consumer's since that generation (topics_assigned): others get nothing there. */
     bool (*assigned)(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation, uint64_t *since);
     void *assigned_arg;
