@@ -3,6 +3,7 @@
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/node_state.h"
 #include "utils/config.h"
@@ -169,6 +170,28 @@ static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
     one_options = NULL;
 }
 
+static void serve_queues_at_version_4(struct node_options *n)
+{
+    n->services = QUEUES;
+    n->version_max = FEATURE_BFT;
+    n->groups = 1;
+}
+
+static void an_existing_pbft_cluster_at_its_first_version_answers_noservice(void **state)
+{
+    (void)state;
+    one_options = serve_queues_at_version_4;
+    one_start_on(&o, 1, 1, one_bft_protocol());
+    one_options = NULL;
+    one_begin_again(&o);
+    o.options.version_max = CLUSTER_VERSION_NEWEST;
+    one_begin_again(&o);
+    one_open(&o, 1, DOOR_RESP);
+    assert_int_equal(o.node->cluster_version, FEATURE_BFT);
+    assert_non_null(strstr(one_ask(&o, 1, "DEL a"), "-NOSERVICE"));
+    one_stop(&o);
+}
+
 static void a_node_with_all_services_announces_no_layout(void **state)
 {
     (void)state;
@@ -190,6 +213,7 @@ int main(void)
         cmocka_unit_test(a_layout_changes_only_the_upper_half_of_the_cluster_key),
         cmocka_unit_test(groups_go_to_nodes_that_serve_them),
         cmocka_unit_test(a_cluster_begins_with_its_types_and_keeps_them),
+        cmocka_unit_test(an_existing_pbft_cluster_at_its_first_version_answers_noservice),
         cmocka_unit_test(a_node_with_all_services_announces_no_layout),
     };
     return cmocka_run_group_tests_name("service_layout", tests, NULL, NULL);

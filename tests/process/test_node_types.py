@@ -146,6 +146,14 @@ def test_separate_types_refuse_engine_commands_until_the_upgrade_and_report_part
             assert client.cmd('DBSIZE') == 1
 
 
+def test_separate_types_answer_noservice_below_version_8_too():
+    needs_raft('all nodes serve the same')
+    with not_upgraded(released('a027c02'), {'n1': 'queue_node', 'n2': 'cache_node'}) as cluster, cluster.nodes[0].client() as client:
+        retry(client.cmd, 'SET', 'k', 'v')
+        expect_error('NOSERVICE', client.cmd, 'HSET', 'h', 'f', 'v')
+        expect_error('NOSERVICE', client.cmd, 'PUBLISH', 'news', 'x')
+
+
 def test_info_keyspace_says_when_the_node_has_no_replica_of_the_keys():
     needs_raft('all nodes serve the same')
     with typed({'n1': 'lock_manager', 'n2': 'queue_node,cache_node'}, env={'GROUPS': '2'}) as cluster:

@@ -283,7 +283,8 @@ bool bootstrap_will_raise_version(const struct node *n)
             return false;
         }
     }
-    return n->bootstrap.started_empty && n->cluster_id == 0 && n->cluster_version == n->faults->first_version;
+    bool is_new = consensus_is_bft(n->opt.protocol) ? n->bootstrap.started_empty : n->cluster_id == 0;
+    return is_new && n->cluster_version == n->faults->first_version;
 }
 
 static void warn_missing_members(struct node *n, uint32_t n_present)
