@@ -6,6 +6,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/node_state.h"
+#include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 #include "utils/config.h"
 
 #include <setjmp.h>
@@ -192,6 +194,52 @@ static void an_existing_pbft_cluster_at_its_first_version_answers_noservice(void
     one_stop(&o);
 }
 
+enum { TINY_STREAM_BYTES = 64 };
+
+static void serve_queues_with_small_bounds(struct node_options *n)
+{
+    static struct bounds bounds;
+    bounds = BOUNDS_DEFAULT;
+    bounds.max[BOUND_PENDING] = bounds.max[BOUND_DEAD] = bounds.max[BOUND_POSITIONS] = 1;
+    bounds.max[BOUND_SMALL_STREAM_BYTES] = TINY_STREAM_BYTES;
+    n->bounds = &bounds;
+    n->services = QUEUES;
+    n->groups = 1;
+}
+
+/* Runs a command, and returns what it adds to the memory that streams count. */
+static int64_t growth_of(const char *command)
+{
+    const struct queue_sm *sm = queue_machine(&o.node->groups[0])->sm;
+    uint64_t before = queue_sm_stream_bytes(sm);
+    const char *reply = one_ask(&o, 1, command);
+    assert_true(reply[0] != '-' && reply[0] != '\0');
+    queue_sm_check(sm);
+    return (int64_t)(queue_sm_stream_bytes(sm) - before);
+}
+
+static void what_fits_a_topic_cannot_fill_the_memory_of_queue_nodes(void **state)
+{
+    (void)state;
+    one_options = serve_queues_with_small_bounds;
+    one_start(&o, 1);
+    one_options = NULL;
+    one_begin_again(&o);
+    one_open(&o, 1, DOOR_RESP);
+    assert_true(growth_of("XADD s * f v") > STREAM_OVERHEAD_BYTES + 1);
+    growth_of("XADD s * f v");
+    growth_of("XADD s * f v");
+    assert_int_equal(growth_of("XGROUP CREATE s first 0"), 0);
+    assert_int_equal(growth_of("XREADGROUP GROUP first c COUNT 2 STREAMS s >"), 0);
+    assert_int_equal(growth_of("XREADGROUP GROUP first c STREAMS s >"), STREAM_PEND_BYTES);
+    assert_int_equal(growth_of("XGROUP CREATE s second 0"), STREAM_GROUP_BYTES);
+    assert_int_equal(-growth_of("XGROUP DESTROY s first"), STREAM_GROUP_BYTES + STREAM_PEND_BYTES);
+
+    growth_of("EVAL \"for i = 1, 200 do redis.call('XADD', i, '*', 'f', 'v') end\" 0");
+    assert_int_equal(growth_of("XADD t * f v"), STREAM_OVERHEAD_BYTES + 1);
+    one_stop(&o);
+}
+
 static void a_node_with_all_services_announces_no_layout(void **state)
 {
     (void)state;
@@ -214,6 +262,7 @@ int main(void)
         cmocka_unit_test(groups_go_to_nodes_that_serve_them),
         cmocka_unit_test(a_cluster_begins_with_its_types_and_keeps_them),
         cmocka_unit_test(an_existing_pbft_cluster_at_its_first_version_answers_noservice),
+        cmocka_unit_test(what_fits_a_topic_cannot_fill_the_memory_of_queue_nodes),
         cmocka_unit_test(a_node_with_all_services_announces_no_layout),
     };
     return cmocka_run_group_tests_name("service_layout", tests, NULL, NULL);

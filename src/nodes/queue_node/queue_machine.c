@@ -60,6 +60,7 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
                                  .has_room = stream_has_room,
                                  .has_free_room = stream_has_free_room,
                                  .lock_arg = &n->groups[group],
+                                 .without_cache = n->layout.stream_service == SERVICE_QUEUE,
                                  .assigned_arg = &n->groups[group]};
     if (consensus_is_bft(n->opt.protocol)) {
         o.assigned = topic_assigned;

@@ -169,7 +169,7 @@ void queue_key_streams_check(const struct queue_sm *sm)
     uint64_t group_bytes = 0;
     list_each (it, (struct list *)&sm->partitions) {
         const struct partition *p = CONTAINER_OF(it, struct partition, all);
-        group_bytes += p->serial >= sm->flushed_serial ? part_group_bytes(p) : 0;
+        group_bytes += p->serial >= sm->flushed_serial ? part_counted_group_bytes(sm, p) : 0;
     }
     syn_assert(group_bytes == sm->group_bytes);
     syn_assert(stream_bytes_are_correct(sm) && all == sm->n_streams && keyed == queue_sm_stream_count(sm));

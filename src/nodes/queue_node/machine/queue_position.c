@@ -35,9 +35,19 @@ static bool chain_eq(const struct map_node *n, const void *key)
 static inline void count_bytes(struct queue_sm *sm, const struct position *pos, uint64_t *count, int64_t change)
 {
     if (pos->part->topic->config.stream) {
+        uint64_t before = sm->opt.without_cache ? position_excess_bytes(sm, pos) : *count;
         *count += (uint64_t)change;
-        sm->group_bytes += pos->part->serial >= sm->flushed_serial ? (uint64_t)change : 0;
+        uint64_t after = sm->opt.without_cache ? position_excess_bytes(sm, pos) : *count;
+        sm->group_bytes += pos->part->serial >= sm->flushed_serial ? after - before : 0;
     }
+}
+
+static void set_position_count(struct queue_sm *sm, struct partition *p, uint32_t count)
+{
+    if (sm->opt.without_cache && p->topic->config.stream && p->serial >= sm->flushed_serial) {
+        sm->group_bytes += part_excess_bytes(sm, count) - part_excess_bytes(sm, p->n_positions);
+    }
+    p->n_positions = count;
 }
 
 struct position *position_find(const struct queue_sm *sm, const struct partition *p, slice_t name)
@@ -61,7 +71,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     list_init(&pos->consumers);
     map_insert(&p->positions, &pos->by_name, hash_bytes(sm->opt.hash_key, name));
     list_push_back(&p->positions_all, &pos->all);
-    p->n_positions++;
+    set_position_count(sm, p, p->n_positions + 1);
     count_bytes(sm, pos, &pos->consumer_bytes, STREAM_GROUP_BYTES + pos->name_len);
     queue_keys_notify(sm, p->topic);
     return pos;
@@ -126,7 +136,7 @@ void position_free(struct queue_sm *sm, struct position *pos)
     map_fini(&pos->consumers_by_name);
     map_remove(&pos->part->positions, &pos->by_name);
     list_remove(&pos->all);
-    pos->part->n_positions--;
+    set_position_count(sm, pos->part, pos->part->n_positions - 1);
     count_bytes(sm, pos, &pos->consumer_bytes, -(STREAM_GROUP_BYTES + pos->name_len));
     queue_keys_notify(sm, pos->part->topic);
     free(pos);

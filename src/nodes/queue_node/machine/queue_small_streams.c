@@ -8,6 +8,10 @@
 
 enum { RECORD_HEAD_BYTES = sizeof(uint64_t) + 1 + sizeof(uint32_t) };
 
+/* Without a cache, streams stay small only while a group's streams count less than this many full ones (64 MiB). Their
+ * messages would otherwise use up the memory that new streams need. */
+enum { FULL_STREAMS_WITHOUT_CACHE = 2048 };
+
 static struct reader records_of(const struct partition *p)
 {
     return reader_of(p->small.len > 0 ? slice_of(p->small.ptr, p->small.len) : SLICE_LIT(""));
@@ -62,6 +66,8 @@ bool small_append(struct queue_sm *sm, struct partition *p, const struct queue_a
 {
     size_t at = p->small.len, bytes = RECORD_HEAD_BYTES + m->body.len;
     if (bound_reached(sm->opt.bounds, BOUND_SMALL_STREAM_BYTES, at + bytes - 1) ||
+        (sm->opt.without_cache &&
+         sm->stream_bytes >= FULL_STREAMS_WITHOUT_CACHE * bound_of(sm->opt.bounds, BOUND_SMALL_STREAM_BYTES)) ||
         (sm->opt.has_room != NULL && !sm->opt.has_room(sm->opt.lock_arg, bytes))) {
         spill(sm, p);
         return false;

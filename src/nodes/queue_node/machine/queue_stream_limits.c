@@ -44,6 +44,37 @@ uint64_t part_group_bytes(const struct partition *p)
     return bytes;
 }
 
+static uint64_t excess(uint64_t amount, uint64_t limit)
+{
+    return amount > limit ? amount - limit : 0;
+}
+
+uint64_t position_excess_bytes(const struct queue_sm *sm, const struct position *pos)
+{
+    const struct bounds *b = sm->opt.bounds;
+    uint64_t pends = (bound_of(b, BOUND_PENDING) + bound_of(b, BOUND_DEAD)) * STREAM_PEND_BYTES;
+    uint64_t consumers = bound_of(b, BOUND_CONSUMERS) * (STREAM_CONSUMER_BYTES + LIMIT_CONSUMER_BYTES);
+    return excess(pos->pend_bytes, pends) +
+           excess(pos->consumer_bytes, STREAM_GROUP_BYTES + LIMIT_CONSUMER_BYTES + consumers);
+}
+
+uint64_t part_excess_bytes(const struct queue_sm *sm, uint32_t n_positions)
+{
+    return excess(n_positions, bound_of(sm->opt.bounds, BOUND_POSITIONS)) * STREAM_GROUP_BYTES;
+}
+
+uint64_t part_counted_group_bytes(const struct queue_sm *sm, const struct partition *p)
+{
+    if (!sm->opt.without_cache || !p->topic->config.stream) {
+        return part_group_bytes(p);
+    }
+    uint64_t bytes = part_excess_bytes(sm, p->n_positions);
+    list_each (it, (struct list *)&p->positions_all) {
+        bytes += position_excess_bytes(sm, CONTAINER_OF(it, struct position, all));
+    }
+    return bytes;
+}
+
 /* Adds the size of the mark that contains `offset`, and remembers where that mark ends. */
 static void add_mark(struct size_bound *bound, const struct partition *p, uint64_t offset)
 {
