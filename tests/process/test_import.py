@@ -9,6 +9,7 @@ from harness import MEMORY_SLACK, SLOW, Cluster, Skip, free_port, needs_one_prog
 from import_support import Tap, assert_same, command_line, contents, import_json, pipeline, run_import
 from resp import Client
 from streams_compare import Redis
+from test_layouts import WITH_CACHE, check_bullmq, started
 
 HOUR = 3600
 MIB = 1 << 20
@@ -103,6 +104,18 @@ def test_a_synaxis_is_copied_with_the_ttls_of_hash_fields():
         assert set(import_json(port, target, '--check', '--match', '*hash', code=1)[1]['different']) == set(fields)
         assert import_json(port, target, '--match', '*hash')[0] == {'replaced': 2, 'verified': 2}
         assert_same(old, new)
+
+
+def test_three_node_types_are_filled_and_then_moved_to_a_cluster_that_runs_bullmq():
+    env = {'REQUEST_TIMEOUT': '60000'}
+    with Redis() as redis, Client(redis.port) as original, started(env=env) as (apart, old), started(env={**env, **WITH_CACHE}) as (together, new):
+        add_everything(original)
+        run_import(redis.port, apart)
+        assert_same(original, old)
+        run_import(apart.nodes[0].resp, together)
+        assert_same(original, new)
+        new.cmd('FLUSHALL')
+        check_bullmq(together)
 
 
 def test_every_kind_of_difference_is_named_and_repaired():

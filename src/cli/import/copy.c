@@ -52,6 +52,7 @@ struct copy {
     /* The staging key's name, which is empty if there is none. */
     char staging[96];
     bool staging_exists;
+    bool is_stream;
     /* True while a part of a long string's SET has been sent. */
     bool mid_command;
     struct expiry expiry;
@@ -192,15 +193,25 @@ static void keep_staging(struct copy *c)
     c->staging_exists = true;
 }
 
+/* Where the target stores streams apart from other keys, XLEN tells the transaction that a name means a stream. */
+static void mark_if_stream(struct copy *c, slice_t name)
+{
+    if (c->is_stream) {
+        put(c, ARGS(WORD("XLEN"), name));
+    }
+}
+
 static void commit_staging(struct copy *c)
 {
     put(c, ARGS(WORD("MULTI")));
+    mark_if_stream(c, staging_key(c));
     if (c->expiry.latest_ms != 0) {
         put(c, ARGS(WORD("PEXPIRE"), staging_key(c), NUMBER(remaining_ms(c->expiry))));
     } else {
         put(c, ARGS(WORD("PERSIST"), staging_key(c)));
     }
     put(c, ARGS(WORD("RENAME"), staging_key(c), c->key->name));
+    mark_if_stream(c, c->key->name);
     put_last(c, ARGS(WORD("EXEC")));
 }
 
@@ -419,6 +430,7 @@ static void finish_stream(struct copy *c, const struct stream_header *header)
 
 static void write_stream(struct copy *c, const struct key_reader *r)
 {
+    c->is_stream = true;
     if (c->staging_exists) {
         keep_staging(c);
     }
