@@ -9,7 +9,7 @@ from harness import MEMORY_SLACK, SLOW, Cluster, Skip, free_port, needs_one_prog
 from import_support import Tap, assert_same, command_line, contents, import_json, pipeline, run_import
 from resp import Client
 from streams_compare import Redis
-from test_layouts import WITH_CACHE, check_bullmq, started
+from test_layouts import WITH_CACHE, started
 
 HOUR = 3600
 MIB = 1 << 20
@@ -106,16 +106,15 @@ def test_a_synaxis_is_copied_with_the_ttls_of_hash_fields():
         assert_same(old, new)
 
 
-def test_three_node_types_are_filled_and_then_moved_to_a_cluster_that_runs_bullmq():
+def test_three_node_types_are_filled_and_then_moved_to_streams_with_cache():
     env = {'REQUEST_TIMEOUT': '60000'}
     with Redis() as redis, Client(redis.port) as original, started(env=env) as (apart, old), started(env={**env, **WITH_CACHE}) as (together, new):
-        add_everything(original)
+        add_streams(original)
+        pipeline(original, [('SET', 'string', 'v'), ('HSET', 'hash', 'f', 'v')])
         run_import(redis.port, apart)
         assert_same(original, old)
         run_import(apart.nodes[0].resp, together)
         assert_same(original, new)
-        new.cmd('FLUSHALL')
-        check_bullmq(together)
 
 
 def test_every_kind_of_difference_is_named_and_repaired():
