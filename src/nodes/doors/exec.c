@@ -45,8 +45,7 @@ static void transaction_free(struct transaction *t)
     release(&t->script_info);
     release(&t->omitted_scripts);
     release(&t->steps);
-    release(&t->split.stream_names);
-    release(&t->split.open_names);
+    release(&t->split.names);
     release(&t->split.watches);
     multi_state_fini(&t->multi_state);
     free(t->parts);
@@ -412,14 +411,21 @@ static void refuse(struct call *c, const struct transaction *t)
     } else if (t->unsupported) {
         call_error(c, "ERR", "a command has an option that cannot be part of a transaction: nothing was done");
     } else if (c->n->layout.messages_apart) {
-        call_error(
-            c, "CROSSGROUP",
-            "the names of this transaction live in different groups: nothing was done. Each NODE_TYPE has its own "
-            "groups, and STREAMS_WITH says which of them have the streams. " CROSSGROUP_HINT);
+        call_error(c, "CROSSGROUP", SPLIT_TRANSACTION_TEXT);
     } else {
         call_error(c, "CROSSGROUP",
                    "the names of this transaction live in different groups: nothing was done. " CROSSGROUP_HINT);
     }
+}
+
+/* Chooses the transaction's group. Returns false if EXEC must wait for the earlier commands of its connection. The
+ * slots after its own, which call_alone() counts too, belong to the transaction. */
+static bool place(struct call *c, struct transaction *t)
+{
+    if (t->format->place != NULL && t->format->place(t)) {
+        c->again = !call_alone(c) && c->conn->first_slot < c->slot;
+    }
+    return !c->again;
 }
 
 void exec_begin(struct call *c, struct multi_state *m)
@@ -440,7 +446,7 @@ void exec_begin(struct call *c, struct multi_state *m)
     list_push_back(&c->n->doors->transactions, &t->link);
     array_reserve(t->parts, t->cap_parts, m->n);
     buf_reserve(&t->steps, m->commands.len + (size_t)m->n * STEP_HEAD_BYTES);
-    if (!run_all(c, t, m)) {
+    if (!run_all(c, t, m) || !place(c, t)) {
         discard_replies(c->n, c->conn, t);
         c->conn->next_slot = t->first;
         /* EXEC will run again. A failed rights check in run_one() may have set multi_refused, which would abort that
@@ -451,10 +457,6 @@ void exec_begin(struct call *c, struct multi_state *m)
         return;
     }
     notify_prepared(c);
-    if (format->place != NULL) {
-        format->place(t);
-    }
-
     if (m->until_ms == 0 && !list_empty(&c->n->doors->monitors)) {
         feed_monitors(c, t, m);
     }

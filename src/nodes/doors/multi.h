@@ -53,9 +53,17 @@ bool multi_add_command(struct call *c);
 /* Returns true if the keys of this WATCH would not fit into the connection's transaction. */
 bool multi_watch_is_full(const struct call *c);
 
-/* Bits of `was` for a name that is watched in two groups: as an absent key, and as a stream. The rest of the
- * transaction decides which of those groups it needs (transaction_format.place). */
-enum { WATCH_OF_KEY = 64, WATCH_OF_STREAM = 128, WATCH_UNPLACED = WATCH_OF_KEY | WATCH_OF_STREAM };
+/* Bits of `was` for a name that is watched in two groups. The rest of the transaction decides which of those groups it
+ * needs (transaction_format.place). */
+enum {
+    WATCH_OF_HIDDEN_STREAM = 32, /* The condition is for the stream group, but the name means an existing key. */
+    WATCH_OF_KEY = 64,           /* The condition is for the key group, which lacks the name. */
+    WATCH_OF_STREAM = 128,       /* The condition is for the stream group. */
+    WATCH_UNPLACED = WATCH_OF_HIDDEN_STREAM | WATCH_OF_KEY | WATCH_OF_STREAM,
+};
+
+/* The index of a condition for a stream group that WATCH did not read. Any change there may have followed the WATCH. */
+enum { WATCH_INDEX_UNKNOWN = 0 };
 
 /* Makes the connection's next transaction depend on a key being unchanged since log index `index`. `was` describes the
  * key's state at that index, and is passed on to the state machine. */

@@ -51,8 +51,10 @@ struct transaction {
 
     /* What decides its group where streams are apart from other keys (keyspace/routing/split_transaction.c). */
     struct {
-        struct buf stream_names, open_names; /* length-prefixed; the latter may mean a stream or another key */
-        struct buf watches;                  /* a STEP_WATCH for each condition with WATCH_UNPLACED */
+        struct buf names;      /* how the transaction uses each of its names */
+        struct buf watches;    /* a STEP_WATCH for each condition with WATCH_UNPLACED */
+        bool on_streams;       /* its generic commands and scripts mean streams */
+        bool checks_elsewhere; /* other groups are read before it is sent */
         bool publishes;
     } split;
 };
@@ -65,11 +67,17 @@ struct transaction_format {
     void (*add_watch)(struct transaction *t, slice_t key, uint64_t index, uint8_t was);
     /* Returns false if the operation cannot be part of a transaction. */
     bool (*add_step)(struct transaction *t, const struct transaction_step *s);
-    /* Requires the groups that depend on all steps together. It may be NULL. */
-    void (*place)(struct transaction *t);
+    /* Requires the groups that depend on all steps together. Returns true if the transaction may not overlap with other
+     * commands of its connection. It may be NULL. */
+    bool (*place)(struct transaction *t);
     /* Sends the transaction, sets c->later, and arranges for transaction_finish() to be called once. */
     void (*submit)(struct call *c, struct transaction *t);
 };
+
+/* The text of CROSSGROUP where the cache and the queue have different groups. */
+#define SPLIT_TRANSACTION_TEXT                                                                                         \
+    "the names of this transaction live in different groups: nothing was done. Each NODE_TYPE has its own "            \
+    "groups, and STREAMS_WITH says which of them have the streams. " CROSSGROUP_HINT
 
 /* Declares that the transaction must run in this group. EXEC refuses one that requires two. */
 void transaction_require_group(struct transaction *t, uint32_t group);

@@ -129,6 +129,17 @@ uint32_t members_quorum(const struct node *n)
     return n->opt.n_members - faults_tolerated(n->faults, n->opt.n_members);
 }
 
+bool group_is_unreachable(struct node *n, uint32_t group)
+{
+    const struct consensus_config *hosts = &n->groups[group].placement;
+    uint32_t up = 0;
+    for (uint32_t i = 0; i < hosts->count; i++) {
+        const struct node_peer *p = node_peer_of(n, hosts->members[i].id);
+        up += hosts->members[i].id == n->opt.self || (p != NULL && peer_linked(p));
+    }
+    return 2 * up <= hosts->count;
+}
+
 bool node_is_stalled(const struct node *n)
 {
     return consensus_is_bft(n->opt.protocol) && members_linked(n) < members_quorum(n);

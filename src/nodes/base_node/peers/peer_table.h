@@ -24,6 +24,9 @@ uint32_t members_linked(const struct node *n);
 /* Returns how many members make a quorum: a majority under Raft, and all but f under PBFT. */
 uint32_t members_quorum(const struct node *n);
 
+/* Returns true if this node is linked to no majority of the nodes that should host the group. */
+bool group_is_unreachable(struct node *n, uint32_t group);
+
 /* Returns true if this node lacks a quorum although its replica's role does not show it. A Raft leader steps down
  * without a quorum, but a PBFT replica keeps its view. */
 bool node_is_stalled(const struct node *n);

@@ -124,6 +124,7 @@ struct cache_conn {
     struct client_queue *queue;  /* its commands for the leaders (keyspace/routing/client_queue.h); NULL: it has sent none */
     uint64_t stalled_bytes;      /* what those count against CLIENT_MEMORY while the client does not read */
     uint64_t lines_end;          /* the slot after its newest command that waits for a line */
+    uint64_t streams_end;        /* The slot after its newest command that may create a stream (split_keys.h). */
     uint64_t split_end;          /* The slot after its newest command that may continue to a stream group (split_keys.h). */
     struct key_filter deferred;   /* The keys of its deferred reads (deferred_reads.c). */
     struct key_filter redirected; /* The keys of its commands that a cached copy has redirected to the leader. */

@@ -2,6 +2,7 @@
  * transaction (nodes/doors/multi.h). */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/multi.h"
 
 /* The keys are queried this many at a time, so that a long list does not flood the leader. */
@@ -18,20 +19,43 @@ static slice_t key_at(const struct watch *w, size_t offset)
     return slice_of(w->keys.ptr + offset + sizeof(uint32_t), le32_get(w->keys.ptr + offset));
 }
 
-/* The number of a query is twice the offset of its key, plus 1 if it goes to the name's stream group. */
-static void query_key(struct node *n, struct watch *w, size_t offset, bool as_stream)
+/* Where streams are stored apart, a name is queried in its key group, and then in its stream group. The number of a
+ * query is the offset of its key times QUERY_KINDS, plus its kind. */
+enum query_kind { QUERY_KEY, QUERY_STREAM, QUERY_HIDDEN_STREAM, QUERY_KINDS };
+
+static void query_key(struct node *n, struct watch *w, size_t offset, enum query_kind kind)
 {
     slice_t key = key_at(w, offset);
-    uint32_t group = as_stream ? node_stream_group(n, key) : cache_group(n, key);
-    struct request *r = gather_ask(n, &w->g, group, (uint32_t)(2 * offset + as_stream));
+    uint32_t group = kind == QUERY_KEY ? cache_group(n, key) : node_stream_group(n, key);
+    struct request *r = gather_ask(n, &w->g, group, (uint32_t)(QUERY_KINDS * offset + kind));
     buf_put_u8(&r->payload, SERVICE_CACHE);
     buf_put_u8(&r->payload, CACHE_QUERY_WATCH);
     buf_put_bytes(&r->payload, key);
     request_submit(n, r);
 }
 
-/* Records the leader's result as a WATCH condition. Its format has already been validated (cache_reply_format.c). Where
- * streams are stored apart, an absent key is watched in its stream group too. */
+/* Transactions on keys must work without the queue's nodes. If those are down, this records that the state of the
+ * stream is unknown, and returns true. */
+static bool skip_stream_group(struct node *n, struct conn *c, slice_t key)
+{
+    uint32_t group = node_stream_group(n, key);
+    bool skips = group_is_unreachable(n, group);
+    if (skips) {
+        multi_watch(n, c, group, key, WATCH_INDEX_UNKNOWN, WATCH_OF_STREAM);
+    }
+    return skips;
+}
+
+static void watch_on_error(struct node *n, struct gather *g, uint32_t number, slice_t error)
+{
+    struct conn *c = conn_find(n, g->conn);
+    slice_t key = key_at((struct watch *)g, number / QUERY_KINDS);
+    if (c == NULL || number % QUERY_KINDS == QUERY_KEY || !skip_stream_group(n, c, key)) {
+        gather_fail(g, error);
+    }
+}
+
+/* Records the leader's result as a WATCH condition. Its format has already been validated (cache_reply_format.c). */
 static void watch_on_result(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     struct watch *w = (struct watch *)g;
@@ -40,15 +64,19 @@ static void watch_on_result(struct node *n, struct gather *g, uint32_t number, s
     uint64_t index = reader_u64(&r);
     bool exists = reader_u8(&r) != 0, owned = n->opt.cache_back && n->cluster_version >= FEATURE_ABSENT_KEY_CHANGES;
     uint8_t was = (exists ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0);
-    slice_t key = key_at(w, number / 2);
+    slice_t key = key_at(w, number / QUERY_KINDS);
+    enum query_kind kind = number % QUERY_KINDS;
     if (c == NULL) {
         return;
     }
-    if (number % 2 == 1) {
-        multi_watch(n, c, node_stream_group(n, key), key, index, was | WATCH_OF_STREAM);
-    } else if (!exists && n->layout.streams_apart && cluster_uses_engine(n)) {
-        multi_watch(n, c, cache_group(n, key), key, index, was | WATCH_OF_KEY);
-        query_key(n, w, number / 2, true);
+    if (kind != QUERY_KEY) {
+        was = (was & CACHE_WAS_THERE) | (kind == QUERY_STREAM ? WATCH_OF_STREAM : WATCH_OF_HIDDEN_STREAM);
+        multi_watch(n, c, node_stream_group(n, key), key, index, was);
+    } else if (n->layout.streams_apart && cluster_uses_engine(n)) {
+        multi_watch(n, c, cache_group(n, key), key, index, exists ? was : was | WATCH_OF_KEY);
+        if (!skip_stream_group(n, c, key)) {
+            query_key(n, w, number / QUERY_KINDS, exists ? QUERY_HIDDEN_STREAM : QUERY_STREAM);
+        }
     } else {
         multi_watch(n, c, cache_group(n, key), key, index, was);
     }
@@ -59,7 +87,7 @@ static void watch_end(struct node *n, struct gather *g, struct buf *reply)
 {
     struct watch *w = (struct watch *)g;
     for (uint32_t i = 0; i < KEYS_AT_ONCE && w->next < w->keys.len; i++) {
-        query_key(n, w, w->next, false);
+        query_key(n, w, w->next, QUERY_KEY);
         w->next += sizeof(uint32_t) + key_at(w, w->next).len;
     }
     resp_simple(reply, "OK");
@@ -70,8 +98,12 @@ static void watch_fini(struct gather *g)
     buf_fini(&((struct watch *)g)->keys);
 }
 
-static const struct gather_kind WATCH = {
-    .size = sizeof(struct watch), .take = watch_on_result, .end = watch_end, .fini = watch_fini, .counted = true};
+static const struct gather_kind WATCH = {.size = sizeof(struct watch),
+                                         .take = watch_on_result,
+                                         .refused = watch_on_error,
+                                         .end = watch_end,
+                                         .fini = watch_fini,
+                                         .counted = true};
 
 static void handle_watch(struct call *c)
 {

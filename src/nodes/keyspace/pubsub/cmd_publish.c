@@ -8,6 +8,7 @@
 
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/doors/transaction.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
 
@@ -34,11 +35,18 @@ static bool message_is_valid(struct command_context *c, const struct version_lim
                          shown_length(m->channel), (const char *)m->channel.ptr);
 }
 
+/* Returns true if a transaction on locks may publish although the locks have groups of their own. */
+static bool relays_messages(const struct node *n)
+{
+    return n->layout.n_classes > 1 && !n->layout.messages_apart;
+}
+
 /* Subscribers receive messages only from the cache's groups. Cluster version 8 drops the others silently. */
-static bool group_has_subscribers(struct command_context *c)
+static bool group_may_publish(struct command_context *c)
 {
     const struct execution *x = c->run;
     return node_group_serves(x->n, x->g->id, SERVICE_CACHE) || x->version < FEATURE_ENGINE_EVERYWHERE ||
+           (relays_messages(x->n) && x->current.unit->flags & UNIT_TRANSACTION) ||
            command_error(c, "CROSSGROUP",
                          "the transaction or script runs on other nodes than pub/sub: nothing was published, send the "
                          "message by itself");
@@ -47,7 +55,7 @@ static bool group_has_subscribers(struct command_context *c)
 static void publish_command(struct command_context *c)
 {
     struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2], false};
-    if (message_is_valid(c, command_limits(c), &m) && group_has_subscribers(c) &&
+    if (message_is_valid(c, command_limits(c), &m) && group_may_publish(c) &&
         command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
         message_backlog_add(c->run->n, c->run->g, &m, true);
         resp_int(c->reply, 0);
@@ -60,6 +68,52 @@ static bool engine_is_available(struct call *c)
         engine_refuse_unavailable(c);
     }
     return c->n->doors->use_engine;
+}
+
+/* A publication of a transaction. If that commits in a group of the locks, this node repeats it in one of the cache. */
+struct relay {
+    struct cache_join join;                /* Only its gather is used. */
+    const struct transaction *transaction; /* It exists until it has answered the gather. */
+    struct cache_join *census;
+    uint32_t group;
+    struct buf step;
+};
+
+/* Pub/sub delivers at most once, so a failure is not retried. */
+static void relay_done(struct node *n, void *arg, struct reply result)
+{
+    (void)n, (void)arg, (void)result;
+}
+
+static void relay_take(struct node *n, struct gather *g, uint32_t part, slice_t reply)
+{
+    struct relay *r = (struct relay *)g;
+    if (slice_eq(reply, SLICE_LIT(":0\r\n")) && !node_group_serves(n, r->transaction->group, SERVICE_CACHE)) {
+        client_queue_add_shared(n, &(struct unit){.steps = buf_slice(&r->step)},
+                                &(struct unit_route){.group = r->group, .done = relay_done});
+    }
+    gather_leave(g);
+    gather_answer(n, &r->census->g, part, reply);
+}
+
+static void relay_fini(struct gather *g)
+{
+    buf_fini(&((struct relay *)g)->step);
+}
+
+static const struct gather_kind RELAY = {.size = sizeof(struct relay), .take = relay_take, .fini = relay_fini};
+
+static void submit_with_relay(struct call *c, struct engine_call e)
+{
+    struct relay *r = gather_new(c->n, &RELAY, NULL);
+    r->transaction = c->transaction;
+    r->census = e.join;
+    engine_find_group(c, &r->group);
+    step_put_command(&r->step, e.db, 0, e.argv, e.argc);
+    e.join = &r->join;
+    gather_expect(&r->join.g, 1);
+    engine_submit(c, &e);
+    gather_go(c->n, &r->join.g);
 }
 
 static void handle_publish(struct call *c)
@@ -75,7 +129,11 @@ static void handle_publish(struct call *c)
     e.any_group = true;
     e.join = census_begin(c, CENSUS_RECEIVERS, m.kind, &m.channel, 1);
     gather_expect(&e.join->g, 1);
-    engine_submit(c, &e);
+    if (c->transaction != NULL && relays_messages(c->n)) {
+        submit_with_relay(c, e);
+    } else {
+        engine_submit(c, &e);
+    }
     gather_go(c->n, &e.join->g);
 }
 

@@ -15,7 +15,7 @@
 
 static bool is_busy(const struct client_queue *q)
 {
-    return q->in_flight > 0 || !list_empty(&q->waiting);
+    return q->in_flight > 0 || !list_empty(&q->waiting) || !list_empty(&q->barriers);
 }
 
 bool client_queue_is_busy(const struct conn *c)
@@ -42,10 +42,22 @@ void client_queue_leave(struct conn *c)
     }
 }
 
+static inline bool is_behind_barrier(const struct client_queue *q, const struct pending_unit *u)
+{
+    if (list_empty(&q->barriers)) {
+        return false;
+    }
+    const struct queue_barrier *b = CONTAINER_OF(q->barriers.next, struct queue_barrier, link);
+    /* The other keys of the barrier's own command may be queued after it. */
+    return u->number >= b->first_unit &&
+           (!has_ask(&u->route) || cache_ask_find(cache_doors(q->n), u->route.cookie)->slot > b->slot);
+}
+
 static void make_ready(struct client_queue *q)
 {
     struct engine_node *e = engine_node(q->n);
-    if (q->in_flight == 0 && !q->stalled && list_empty(&q->ready) && !list_empty(&q->waiting)) {
+    if (q->in_flight == 0 && !q->stalled && list_empty(&q->ready) && !list_empty(&q->waiting) &&
+        !is_behind_barrier(q, first_unit(&q->waiting))) {
         list_push_back(&e->ready, &q->ready);
         /* The pacer waits for clients that it has seen before, and must not count the node itself as one. */
         const struct unit_route *route = &first_unit(&q->waiting)->route;
@@ -67,6 +79,7 @@ static struct client_queue *queue_of(struct node *n, conn_id_t id)
     list_init(&q->waiting);
     list_init(&q->returned);
     list_init(&q->fetching);
+    list_init(&q->barriers);
     list_push_back(&engine_node(n)->queues, &q->link);
     if (c != NULL) {
         q->conn = id;
@@ -97,7 +110,7 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
     /* The units that must share their batch with others, or with a cached copy's state, always fit an entry. */
     u->is_large = bound_reached(q->n->opt.bounds, BOUND_WHOLE_UNIT_BYTES, len) &&
                   q->n->cluster_version >= FEATURE_LONG_COMMANDS && !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) &&
-                  route->followers == 0 && route->done == NULL;
+                  route->followers == 0 && (route->done == NULL || (q->is_shared && len > LIMIT_VALUE_BYTES));
     if (u->is_large) {
         q->n->doors->large_unit_bytes += len;
     }
@@ -150,6 +163,24 @@ void client_queue_add_shared(struct node *n, const struct unit *unit, const stru
         (*shared)->is_shared = true;
     }
     add_unit(n, *shared, unit, route);
+}
+
+void client_queue_add_barrier(struct node *n, conn_id_t conn, uint64_t slot, struct queue_barrier *b)
+{
+    struct client_queue *q = queue_of(n, conn);
+    *b = (struct queue_barrier){.queue = q, .slot = slot, .first_unit = q->added};
+    list_push_back(&q->barriers, &b->link);
+}
+
+void client_queue_remove_barrier(struct queue_barrier *b)
+{
+    struct client_queue *q = b->queue;
+    if (q != NULL) {
+        b->queue = NULL;
+        list_remove(&b->link);
+        make_ready(q);
+        free_if_abandoned(q);
+    }
 }
 
 void client_queue_add_handover(struct node *n, slice_t op, slice_t declared_keys, const struct unit_route *route)
@@ -288,11 +319,12 @@ static uint32_t sendable_units(struct client_queue *q, enum batch_class *class)
         alone |= first->order == ORDER_STRICT;
     }
     list_each (it, &q->waiting) {
-        const struct unit_route *route = &CONTAINER_OF(it, struct pending_unit, link)->route;
+        const struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, link);
+        const struct unit_route *route = &u->route;
         one_group = one_group && route->group == first->group;
         one_kind = one_kind && route->order == first->order;
         bool differs = apart && (needs_space(route) || route->reads_only != first->reads_only);
-        if (count > 0 && ((!one_group && !one_kind) || alone || differs)) {
+        if (count > 0 && ((!one_group && !one_kind) || alone || differs || is_behind_barrier(q, u))) {
             break;
         }
         writes |= !route->reads_only || route->needs_log;

@@ -46,6 +46,21 @@ void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, c
  * they were added, and never wait for a client to read. route->done must be set. */
 void client_queue_add_shared(struct node *n, const struct unit *unit, const struct unit_route *route);
 
+/* Holds a client's later commands back while the one in `slot` may still continue outside its queue. */
+struct queue_barrier {
+    struct list link;           /* in client_queue.barriers */
+    struct client_queue *queue; /* NULL unless the barrier is in a queue */
+    uint64_t slot;
+    uint64_t first_unit; /* the number of the first unit that was added after it */
+};
+
+/* Puts the barrier at the end of the connection's queue. It must stay allocated until it is removed, or the node stops.
+ */
+void client_queue_add_barrier(struct node *n, conn_id_t conn, uint64_t slot, struct queue_barrier *b);
+
+/* Removes the barrier from its queue, if it is in one. */
+void client_queue_remove_barrier(struct queue_barrier *b);
+
 /* Queues a unit of this node's own, whose only step is an operation of handover.h. route->done must be set. Such units
  * are sent in the order in which they were added. */
 void client_queue_add_handover(struct node *n, slice_t op, slice_t declared_keys, const struct unit_route *route);
@@ -64,7 +79,7 @@ void client_queue_supply_scripts(struct client_queue *q, slice_t texts, bool som
  * empty, the unit is sent again instead. */
 void client_queue_finish(struct node *n, struct pending_unit *u, const struct unit_result *result, uint64_t index);
 
-/* Returns true if the connection has units that are not answered yet. */
+/* Returns true if the connection has units that are not answered yet, or a barrier. */
 bool client_queue_is_busy(const struct conn *c);
 
 /* Detaches a connection that has closed from its queue. */

@@ -150,9 +150,8 @@ static void transaction_add_watch(struct transaction *t, slice_t key, uint64_t i
 {
     (was & WATCH_UNPLACED ? split_transaction_watch : route_put_watch)(t, key, index, was);
     if (t->n->layout.streams_apart && !(was & (WATCH_UNPLACED | CACHE_WAS_THERE))) {
-        /* A WATCH from before the upgrade did not look at the stream group, so any change there may have followed it.
-         */
-        split_transaction_watch(t, key, 0, WATCH_OF_STREAM);
+        /* A WATCH from before the upgrade did not look at the stream group. */
+        split_transaction_watch(t, key, WATCH_INDEX_UNKNOWN, WATCH_OF_STREAM);
     }
 }
 
@@ -197,7 +196,7 @@ static bool transaction_may_begin(struct call *c)
 static void transaction_submit(struct call *c, struct transaction *t)
 {
     c->later = true;
-    (t->split.watches.len > 0 ? split_transaction_submit : route_queue_transaction)(t);
+    (t->split.checks_elsewhere ? split_transaction_submit : route_queue_transaction)(t);
 }
 
 const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = transaction_may_begin,

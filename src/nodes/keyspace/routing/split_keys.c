@@ -1,9 +1,14 @@
 /* Runs generic commands such as DEL, TYPE and RENAME where streams are apart from the other keys (split_keys.h).
  *
  * A command first runs in the key group, by the usual paths. Only if no key has the name there does it continue to the
- * stream group. Commands on existing keys therefore neither load the queue's nodes nor depend on them. */
+ * stream group. Commands on existing keys therefore do not depend on the queue's nodes.
+ *
+ * A barrier holds the client's later commands back until it is known that this one will not use a stream, or it has
+ * done so. In a pipeline, the stream group is asked about all names ahead of time, so that the commands on names
+ * without a stream still share their batches. */
 #include "nodes/keyspace/routing/split_keys.h"
 
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/deferred_reads.h"
@@ -28,6 +33,14 @@ struct split_command {
     enum part stage;
     bool has_destination, replaces, source_is_key, destination_is_key;
     struct buf step, source, destination, reply;
+    struct queue_barrier barrier;
+    struct lookahead *lookahead; /* NULL if none is in flight */
+};
+
+/* A read of whether a command's name is a stream. Either of the two may end first. */
+struct lookahead {
+    struct gather g;
+    struct split_command *command; /* NULL once it has ended */
 };
 
 static bool is_named(const struct command *cmd, const char *name)
@@ -155,6 +168,19 @@ static void delete_replaced_key(struct node *n, struct split_command *s)
     engine_enqueue(n, &e, buf_slice(&s->step), cache_ask_new(n, 0, 0, true, &s->join, PART_REPLACED), 0);
 }
 
+static void finish(struct node *n, struct split_command *s)
+{
+    client_queue_remove_barrier(&s->barrier);
+    if (s->lookahead != NULL) {
+        s->lookahead->command = NULL;
+    }
+    if (s->outer != NULL) {
+        gather_answer(n, &s->outer->g, s->outer_part, buf_slice(&s->reply));
+    } else {
+        cache_reply_to(n, s->conn, s->slot, buf_slice(&s->reply));
+    }
+}
+
 static void next_stage(struct node *n, struct gather *g, struct buf *unused)
 {
     struct split_command *s = (struct split_command *)g;
@@ -163,10 +189,8 @@ static void next_stage(struct node *n, struct gather *g, struct buf *unused)
         ask_stream_group(n, s);
     } else if (s->stage == PART_STREAM && s->destination_is_key && says_done(buf_slice(&s->reply))) {
         delete_replaced_key(n, s);
-    } else if (s->outer != NULL) {
-        gather_answer(n, &s->outer->g, s->outer_part, buf_slice(&s->reply));
     } else {
-        cache_reply_to(n, s->conn, s->slot, buf_slice(&s->reply));
+        finish(n, s);
     }
 }
 
@@ -181,6 +205,55 @@ static void split_fini(struct gather *g)
 
 static const struct gather_kind SPLIT = {
     .size = sizeof(struct split_command), .take = take_reply, .end = next_stage, .fini = split_fini};
+
+/* --- The order of a pipeline */
+
+static const struct gather_kind LOOKAHEAD = {.size = sizeof(struct lookahead)};
+
+static void lookahead_answered(struct node *n, void *arg, struct reply result)
+{
+    struct lookahead *l = arg;
+    if (l->command != NULL) {
+        l->command->lookahead = NULL;
+        if (result.kind == REPLY_RESULT && says_absent(result.bytes)) {
+            client_queue_remove_barrier(&l->command->barrier);
+        }
+    }
+    gather_leave(&l->g);
+    gather_go(n, &l->g);
+}
+
+static void look_ahead(struct node *n, struct split_command *s, uint32_t group)
+{
+    const slice_t exists[] = {SLICE_LIT("EXISTS"), buf_slice(&s->source)};
+    struct buf step = {0};
+    s->lookahead = gather_new(n, &LOOKAHEAD, NULL);
+    s->lookahead->command = s;
+    step_put_command(&step, s->db, 0, exists, 2);
+    client_queue_add_shared(
+        n, &(struct unit){.steps = buf_slice(&step)},
+        &(struct unit_route){.group = group, .reads_only = true, .done = lookahead_answered, .arg = s->lookahead});
+    buf_fini(&step);
+}
+
+/* Returns true if an unanswered command may create a stream, which a lookahead would miss. */
+static bool follows_stream_command(const struct call *c)
+{
+    return cache_conn(c->conn)->streams_end > c->conn->first_slot;
+}
+
+/* A command that runs on a cached copy needs no barrier, because route_lines_are_done() holds later ones back. */
+static void keep_order(struct call *c, struct split_command *s)
+{
+    uint32_t group = node_stream_group(c->n, buf_slice(&s->source));
+    if (cache_conn(c->conn)->lines_end > c->slot) {
+        return;
+    }
+    client_queue_add_barrier(c->n, s->conn, s->slot, &s->barrier);
+    if (c->slot > c->conn->first_slot && !follows_stream_command(c) && !group_is_unreachable(c->n, group)) {
+        look_ahead(c->n, s, group);
+    }
+}
 
 /* --- Beginning a command */
 
@@ -222,6 +295,10 @@ static bool may_begin(struct call *c, const struct engine_call *e, const struct 
     if (keys->n > 1 || c->large) {
         return call_alone(c);
     }
+    /* One wait is cheaper than a series of commands without a lookahead. */
+    if (follows_stream_command(c) && cache_conn(c->conn)->split_end > c->conn->first_slot) {
+        return call_alone(c);
+    }
     return (e->cmd->traits & TRAIT_CACHED ? engine_may_split(c) : route_lines_are_done(c)) &&
            (e->cmd->flags & CMD_WRITE || cache_may_read_parts(c, &keys->first, 1)) &&
            route_tracked_copies_are_here(c, e);
@@ -250,11 +327,13 @@ static void begin(struct call *c, const struct engine_call *e, const struct comm
         buf_append_slice(&s->destination, destination);
         submit_exists(c, s, destination, PART_DESTINATION);
     }
+    keep_order(c, s);
     gather_go(c->n, &s->join.g);
 }
 
 bool split_keys_are_done(struct call *c)
 {
+    cache_conn(c->conn)->streams_end = c->slot + 1;
     return cache_conn(c->conn)->split_end <= c->conn->first_slot || call_alone(c);
 }
 

@@ -13,7 +13,8 @@
  * commands. Returns false if the caller should route the command as usual. */
 bool split_keys_intercept(struct call *c, const struct engine_call *e);
 
-/* Returns true if no generic command of the connection may still go to a stream group. Otherwise it sets c->again. */
+/* Must precede any command that may use a stream. Returns true if no generic command of the connection may still go to
+ * a stream group. Otherwise it sets c->again. */
 bool split_keys_are_done(struct call *c);
 
 /* --- Transactions (split_transaction.c) */
@@ -24,10 +25,11 @@ bool split_transaction_add(struct transaction *t, const struct engine_call *e);
 /* Records a WATCH condition that has one of the bits of WATCH_UNPLACED. */
 void split_transaction_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t was);
 
-/* Decides for each recorded name whether it means a stream, once all commands are known, and requires its group. */
-void split_transaction_place(struct transaction *t);
+/* Decides for each recorded name whether it means a stream, once all commands are known, and requires its group.
+ * Returns true if the transaction needs split_transaction_submit(). */
+bool split_transaction_place(struct transaction *t);
 
-/* Checks that no watched name has appeared in its other group, and then queues or finishes the transaction. */
+/* Checks what the transaction assumes about other groups, and then queues or finishes the transaction. */
 void split_transaction_submit(struct transaction *t);
 
 #endif

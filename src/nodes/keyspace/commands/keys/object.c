@@ -3,6 +3,7 @@
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/string_value.h"
 #include "utils/number.h"
 
@@ -54,6 +55,12 @@ static void object_help(struct command_context *c)
     command_help(c->reply, "OBJECT", LINES, sizeof LINES / sizeof LINES[0]);
 }
 
+/* Returns false for the streams on queue nodes. No policy applies to them, and their frequency is 0. */
+static bool has_eviction(const struct command_context *c)
+{
+    return c->run->line != NULL || node_group_serves(c->run->n, c->run->g->id, SERVICE_CACHE);
+}
+
 static void object_command(struct command_context *c)
 {
     struct key key;
@@ -67,7 +74,7 @@ static void object_command(struct command_context *c)
         resp_null(c->reply);
     } else if (sub == OBJECT_ENCODING) {
         resp_bulk_str(c->reply, encoding_of(c, &key));
-    } else if (sub == OBJECT_FREQ && eviction_key_frequency(c, key.name, &frequency)) {
+    } else if (sub == OBJECT_FREQ && (eviction_key_frequency(c, key.name, &frequency) || !has_eviction(c))) {
         resp_int(c->reply, frequency);
     } else if (sub == OBJECT_FREQ) {
         command_error(c, "ERR",
