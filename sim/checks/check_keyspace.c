@@ -11,6 +11,7 @@
 #include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/doors/command.h"
+#include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/node_state.h"
 #include "utils/array.h"
@@ -159,6 +160,9 @@ static bool may_run_in_both_groups(const struct sim *s, const struct keyspace_re
 bool keyspace_seeks_stream(const struct sim *s, const struct keyspace_request *q)
 {
     struct reader absent = reader_of(absent_reply(q->commands[0].verb));
+    if (q->missed_keys) {
+        return family_type(s, q->commands[0].key / FAMILY_KEYS) != MODEL_STREAM;
+    }
     return may_run_in_both_groups(s, q) && q->position != 0 &&
            q->expected[0] == reply_result_of(&absent, q->commands[0].verb);
 }
@@ -201,6 +205,19 @@ static bool stopped_after_writing(const struct sim_node *n, uint32_t group, cons
            word == ERROR_LIMIT && version_limits(n->node->groups[group].cluster_version)->runs_to_end;
 }
 
+/* Replaces a redirection with the result that it holds, if the script has run in the group of its family. */
+static void unwrap_redirection(struct sim *s, uint32_t group, const struct unit *u, struct unit_result *result)
+{
+    struct keyspace_request *q = keyspace_request_of(s, u->steps);
+    struct redirection r;
+    if (q != NULL && redirection_decode(result->body, &r) && r.kind != REDIRECT_RUN) {
+        q->missed_keys |= r.kind == REDIRECT_IF_STREAM;
+        if (group == q->group) {
+            *result = (struct unit_result){.status = r.status, .body = r.body};
+        }
+    }
+}
+
 void engine_check_applied(struct sim_node *n, uint32_t group, const struct applied_op *e, const void *output)
 {
     struct sim *s = n->sim;
@@ -219,6 +236,9 @@ void engine_check_applied(struct sim_node *n, uint32_t group, const struct appli
     for (struct unit u; batch_next_unit(&units, &u) && unit_result_next(&results, u.flags, &result);) {
         s->r->units++;
         s->r->deferred += result.status >= UNIT_DEFERRED;
+        if (keyspace_on(s) && result.status == UNIT_REDIRECTED) {
+            unwrap_redirection(s, group, &u, &result);
+        }
         if (keyspace_on(s) && (result.status == UNIT_DONE || stopped_after_writing(n, group, &u, &result))) {
             uint64_t now_ms = e->time_ms + n->node->groups[group].clock.downtime_ms;
             struct model_call call = {
@@ -360,4 +380,28 @@ void keyspace_check_reply(struct sim *s, const struct keyspace_request *q, slice
         *(cached ? &view->of_key[key] : &view->ordered) = position;
     }
     keyspace_reveal(s, q->group, position);
+}
+
+void keyspace_check_no_streams(struct sim *s, const struct keyspace_request *q, slice_t reply, bool skipped)
+{
+    struct keyspace_request read = *q;
+    struct buf expected = {0}, types = {0};
+    bool is_generic = true;
+    read.writes = false;
+    resp_array(&expected, q->n);
+    resp_array(&types, q->n);
+    for (uint32_t i = 0; i < q->n; i++) {
+        enum verb verb = q->commands[i].verb;
+        buf_append_slice(&expected, verb == VERB_TYPE ? SLICE_LIT("+none\r\n") : absent_reply(verb));
+        resp_simple(&types, "none");
+        is_generic &= verb_type(verb) != MODEL_STREAM;
+        read.commands[i].verb = VERB_TYPE;
+    }
+    if (!is_generic || !slice_eq(reply, buf_slice(&expected))) {
+        keyspace_check_reply(s, q, reply);
+    } else if (!skipped) {
+        keyspace_check_reply(s, &read, buf_slice(&types));
+    }
+    buf_fini(&expected);
+    buf_fini(&types);
 }

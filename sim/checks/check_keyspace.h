@@ -29,13 +29,15 @@ struct keyspace_request {
     bool follows;        /* the request before it belongs to the same pipeline */
     uint32_t lower_case; /* a bit for each letter of the commands' names, which makes equal commands differ */
     uint64_t fingerprint;
-    uint32_t group, n;
+    uint32_t node, group, n;
     struct model_command commands[REQUEST_COMMANDS];
     /* Positions in the history of the group: the newest one that any client had seen when the request was sent, and the
      * one that the request created, or 0 if it has not been executed. */
     uint32_t seen_at_call, position;
     uint64_t expected[REQUEST_COMMANDS]; /* the results at `position` */
     bool announced_early;                /* a later message of its pipeline was received before it was executed */
+    bool missed_keys;     /* its script has changed nothing in the key group, and may have meant streams */
+    uint64_t lookup_mark; /* see lookup_mark() in keyspace_workload.c */
     /* A blocking pop may be executed again after its elements have gone back. */
     uint32_t written_position; /* the execution whose elements were written to the socket, or 0 */
     uint32_t moves_left;       /* the executions of a BLMOVE that were not reversed */
@@ -113,6 +115,10 @@ static inline bool collections_on(const struct sim *s)
 /* Returns true if the request is a generic write that has found no key, and so goes on to look for a stream in another
  * group. It has changed nothing by then, and may still be refused. */
 bool keyspace_seeks_stream(const struct sim *s, const struct keyspace_request *q);
+
+/* Checks the reply of a script on streams that only the key group has executed. It must have found nothing, and unless
+ * the node has skipped a stream group that was down, that must be true of the streams too. */
+void keyspace_check_no_streams(struct sim *s, const struct keyspace_request *q, slice_t reply, bool skipped);
 
 /* Returns the only type that the keys of a family get, or MODEL_ABSENT if they get any. Where streams have groups of
  * their own, no transaction can combine them with strings, so --work keyspace gives each type a family. */

@@ -185,18 +185,21 @@ static uint32_t put_arguments(struct buf *out, slice_t text)
     return count;
 }
 
-/* With write-back a script must declare its keys. Otherwise it declares only an unused one, which selects the group. */
+/* With write-back a script must declare its keys. Otherwise it declares only an unused one, which selects the group,
+ * and the keys of commands on streams that are stored apart. Destinations remain undeclared. */
 static void put_script(const struct sim *s, const struct keyspace_request *q, struct buf *out)
 {
     const char *const *family = &MODEL_KEY_NAMES[q->commands[0].key / FAMILY_KEYS * FAMILY_KEYS];
     uint32_t declared = !s->cache->back ? 0 : collections_on(s) ? FAMILY_KEYS : STREAM_KEYS;
+    bool only_sources = declared == 0 && family_type(s, q->commands[0].key / FAMILY_KEYS) == MODEL_STREAM;
+    declared = only_sources ? q->n : declared;
     struct buf text = {0};
     resp_array(out, 5 + declared + q->n);
     resp_bulk_str(out, "EVAL");
     resp_bulk_str(out, SCRIPT);
     buf_printf(&text, "%u %sunused", 1 + declared, family[0]);
     for (uint32_t i = 0; i < declared; i++) {
-        buf_printf(&text, " %s", family[i]);
+        buf_printf(&text, " %s", only_sources ? MODEL_KEY_NAMES[q->commands[i].key] : family[i]);
     }
     buf_printf(&text, " #%u.", q->number);
     put_arguments(out, buf_slice(&text));
@@ -302,17 +305,10 @@ static bool has_stream_command(const struct keyspace_request *q, uint32_t key)
 }
 
 /* Returns true if a generic command refers to streams where those are apart from the other keys. In a transaction,
- * stream commands must have its names. A script must have called a stream command on its key before. */
+ * a stream command must have its key. */
 static bool refers_to_streams(const struct keyspace_request *q, const struct model_command *c)
 {
-    if (q->form == REQUEST_TRANSACTION) {
-        return has_stream_command(q, c->key) && (c->verb != VERB_RENAME || has_stream_command(q, c->other));
-    }
-    bool refers = q->form == REQUEST_SINGLE;
-    for (const struct model_command *earlier = q->commands; earlier < c; earlier++) {
-        refers |= earlier->key == c->key;
-    }
-    return refers;
+    return q->form != REQUEST_TRANSACTION || has_stream_command(q, c->key);
 }
 
 /* Replaces the commands that need another type than their family has. */

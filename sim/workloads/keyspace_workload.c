@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_sim_probes.h"
+#include "nodes/keyspace/engine/engine_state.h"
 #include "nodes/node_state.h"
 #include "utils/array.h"
 #include "utils/errors.h"
@@ -74,6 +75,12 @@ uint32_t keyspace_leading_replies(const struct sim *s, const struct sim_op *o)
 
 /* --- Sending */
 
+/* Returns a number that changes whenever the node may have answered a script without asking a stream group. */
+static uint64_t lookup_mark(const struct sim_node *n)
+{
+    return n->up ? n->node->origin + engine_node(n->node)->skipped_stream_lookups : 0;
+}
+
 /* Fills in what follows from the commands of the next request. */
 static void complete(struct sim *s, const struct sim_client *c, struct keyspace_request *q)
 {
@@ -86,6 +93,8 @@ static void complete(struct sim *s, const struct sim_client *c, struct keyspace_
     slice_t name = slice_str(MODEL_KEY_NAMES[q->commands[0].key]);
     bool in_queue = family_type(s, q->commands[0].key / FAMILY_KEYS) == MODEL_STREAM;
     q->group = node_name_group(n, in_queue ? SERVICE_QUEUE : SERVICE_CACHE, name);
+    q->node = c->node;
+    q->lookup_mark = lookup_mark(&s->nodes[c->node]);
     q->seen_at_call = s->keys->groups[q->group].seen;
 }
 
@@ -304,6 +313,9 @@ static void on_result(struct sim *s, struct keyspace_request *q, slice_t reply)
         messages_subscribed(s, q);
     } else if (verb_blocks(q->commands[0].verb) && slice_eq(reply, SLICE_LIT("*-1\r\n"))) {
         check_timeout(s, q);
+    } else if (q->form == REQUEST_SCRIPT && q->position == 0 && (q->missed_keys || !q->writes) &&
+               family_type(s, q->commands[0].key / FAMILY_KEYS) == MODEL_STREAM) {
+        keyspace_check_no_streams(s, q, reply, q->lookup_mark != lookup_mark(&s->nodes[q->node]));
     } else if (q->form != REQUEST_FILLER) {
         keyspace_check_reply(s, q, reply);
     }

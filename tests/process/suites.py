@@ -54,6 +54,7 @@ FULL_ONLY = [
     'test_cache_track.test_an_invalidation_follows_a_reply_that_waited_behind_a_large_value',
     'test_exposure.test_a_peer_that_has_no_secret_is_named_whichever_node_dials',
     'test_growth.test_clients_are_told_that_a_new_cluster_waits_for_a_member',
+    'test_layout_scripts.test_scripts_on_keys_outlast_a_frozen_queue_node',
     'test_layouts.test_job_queues_on_cache_nodes_with_the_redis_store',
     'test_node_types.test_info_keyspace_says_when_the_node_has_no_replica_of_the_keys',
     'test_status.test_nodes_die_one_after_another',

@@ -137,7 +137,7 @@ def test_streams_combine_with_topics_and_not_with_keys():
         script = "redis.call('EXISTS', 's') redis.pcall('XADD', 's', '*', 'f', 'v') redis.call('EXPIRE', 's', 999) return redis.call(unpack(ARGV))"
         replies = pipelined(client, [('EVAL', script, 0, 'QUEUE.PUBLISH', 't', 'm'), ('INCR', 'k'), ('XLEN', 's')] * 5)
         assert replies == [reply for i in range(1, 6) for reply in (f't:0:{i}', i, i + 1)], replies
-        assert client.cmd('EVAL', script, 0, 'COPY', 's', 'copy') == 1
+        assert client.cmd('EVAL', script, 1, 'copy', 'COPY', 's', 'copy') == 1
         assert client.cmd('EVAL', "for i = 1, 20000 do redis.call('XLEN', i) end return redis.call('DEL', 19000, 'copy')", 0) == 1
         for other in ('SET k v', 'DEL k', 'PUBLISH news x', 'LOCK.INFO r'):
             expect_error('CROSSGROUP', transaction, client, 'XADD never * f v', other)

@@ -84,6 +84,7 @@ service_files += files(
   'routing/route_many_keys.c',
   'routing/route_script.c',
   'routing/split_keys.c',
+  'routing/split_script.c',
   'routing/split_transaction.c',
   'routing/stream_fetch.c',
   'routing/unit_upload.c',

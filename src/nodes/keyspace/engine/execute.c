@@ -8,6 +8,7 @@
 #include "nodes/keyspace/blocking/handover.h"
 #include "nodes/keyspace/engine/reply_limits.h"
 #include "nodes/keyspace/engine/memory_admission.h"
+#include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/scripting.h"
 #include "utils/mutant.h"
 
@@ -93,6 +94,7 @@ void execution_fini(struct execution *x)
 {
     buf_fini(&x->keys_read);
     buf_fini(&x->stream_names);
+    buf_fini(&x->open_names);
     buf_fini(&x->undo.records);
     buf_fini(&x->line_writes);
     buf_fini(&x->other_writes);
@@ -461,11 +463,8 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
     }
     if (has_scripts) {
         scripts_end_unit(x);
-        buf_clear(&x->stream_names);
-        if (u->redirected) {
-            out->len = body;
-            buf_put_u32(out, u->other_group);
-            status = UNIT_REDIRECTED;
+        if (x->n->layout.n_classes > 0) {
+            status = script_placement_end(x, status, out, body);
         }
     }
     if (unit_awaits_memory(u)) {

@@ -52,6 +52,7 @@ struct unit_state {
     bool has_long_reply;     /* see legacy/handlers/long_reply.h */
     bool large_stored;       /* the command's large argument became the value of a key */
     bool placed;             /* its script has used the data of this group (script_placement.h) */
+    bool called_write;       /* its script has called a write other than a generic one, such as PUBLISH */
     bool redirected;         /* its script must run in `other_group` instead */
     uint16_t other_group;
     uint64_t version;     /* the version that the key of a UNIT_LINE had */
@@ -103,6 +104,8 @@ struct execution {
     struct undo_log undo;
     struct buf split_strings; /* the keys of the ordinary strings that the current unit holds in parts */
     struct buf stream_names;  /* those that the current script has used in a stream group (script_placement.c) */
+    struct buf open_names;    /* see redirection.names */
+    slice_t absent_keys;      /* see SCRIPT_INFO_REDIRECTED */
     struct buf keys_read;     /* by the current unit, if it is UNIT_TRACKED */
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */

@@ -120,6 +120,9 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
     struct script_caller *caller = &x->current.caller;
     struct reader r = reader_of(x->current.unit->script_info);
     uint8_t flags = reader_u8(&r);
+    if (x->n->layout.n_classes > 0 && x->version >= FEATURE_ENGINE_EVERYWHERE) {
+        script_placement_begin(x, flags & SCRIPT_INFO_REDIRECTED, &r);
+    }
     caller->user = reader_u64(&r);
     caller->is_local = x->n->doors != NULL && origin_is(b->req.origin, x->n->origin);
     slice_t rules = reader_bytes(&r);
@@ -267,8 +270,10 @@ static void execute_call(struct invocation *v, struct command_context *c)
     }
     if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
         (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
-        script_note_call(c);
         execute_command(c);
+        if (c->run->n->layout.n_classes > 0) {
+            script_note_call(c);
+        }
     }
     if (c->db != 0) {
         slice_t reply = database_strip_reply(c->db, c->cmd->names[0].reply_names, buf_slice(c->reply), &v->stripped);

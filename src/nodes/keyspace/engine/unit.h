@@ -85,7 +85,7 @@ enum unit_status {
     UNIT_NEEDS_SCRIPTS, /* The unit was not run, because the group lacks scripts. The body holds their SHAs. */
     UNIT_AWAITS_ROOM,   /* The unit is a read whose long reply the node has no room for. It must be sent again. */
     UNIT_NEEDS_LOG,     /* The unit is a long read under PBFT. It must be sent again, as part of an entry. */
-    UNIT_REDIRECTED,    /* The script did nothing, and must run in the group whose u32 number is the body. */
+    UNIT_REDIRECTED,    /* The script needs another group. The body is a struct redirection. */
     UNIT_UNREGISTERED,  /* The group does not know the client's session. This status never leaves the replica. */
 };
 

@@ -2,8 +2,10 @@
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
 #include "nodes/doors/transaction.h"
+#include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/scripting.h"
 #include "nodes/keyspace/routing/line_command.h"
+#include "nodes/keyspace/routing/split_script.h"
 #include "nodes/keyspace/routing/stream_fetch.h"
 #include "nodes/legacy_handlers.h"
 
@@ -253,10 +255,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
     } else if (result->status == UNIT_NEEDS_SCRIPTS) {
         find_scripts(u, result->body);
     } else if (result->status == UNIT_REDIRECTED) {
-        /* The next script may be redirected too, and would defer the whole pipeline again. */
-        q->single_sends = 2;
-        u->route.group = le32_get(result->body.ptr);
-        return_unit(u);
+        split_script_continue(n, u, result, index);
     } else if (result->status == UNIT_AWAITS_BUDGET && busy_waited_ms(n, q->progress_ms) >= n->opt.request_timeout_ms) {
         send_error(n, u,
                    reply_from_resp(
@@ -275,6 +274,13 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
 static bool is_one_value(slice_t body)
 {
     return slice_eq(body, SLICE_LIT("+OK\r\n")) || (body.len > 0 && resp_reply_size(body) == body.len);
+}
+
+static bool redirection_is_valid(const struct node *n, const struct pending_unit *u, slice_t body)
+{
+    struct redirection r;
+    return u->bytes[0] & UNIT_SCRIPTS && redirection_decode(body, &r) && r.group < n->opt.groups &&
+           (r.kind == REDIRECT_RUN || (r.status == UNIT_DONE && !has_ask(&u->route)) || is_one_value(r.body));
 }
 
 /* Returns true if the reply has a well-formed result for each unit, and a grant for each UNIT_LINE. */
@@ -296,7 +302,7 @@ static bool reply_is_valid(const struct node *n, const struct open_batch *b, str
              r.body.len > (size_t)version_limits(CLUSTER_VERSION_NEWEST)->missing_scripts * SCRIPT_SHA_BYTES)) {
             return false;
         }
-        if (r.status == UNIT_REDIRECTED && (r.body.len != sizeof(uint32_t) || le32_get(r.body.ptr) >= n->opt.groups)) {
+        if (r.status == UNIT_REDIRECTED && !redirection_is_valid(n, u, r.body)) {
             return false;
         }
         lines += (u->bytes[0] & UNIT_LINE) != 0;

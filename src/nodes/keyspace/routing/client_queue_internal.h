@@ -21,7 +21,7 @@ struct client_queue {
     conn_id_t conn;       /* 0 if the client has gone */
     struct list waiting;  /* the units that have not been sent */
     struct list returned; /* the units that were sent and not executed, which go before `waiting` */
-    struct list fetching; /* the units in flight whose replies stream_fetch.c is completing */
+    struct list fetching; /* the units in flight whose replies stream_fetch.c or split_script.c is completing */
     struct list barriers; /* each struct queue_barrier, oldest first */
     uint32_t in_flight;
     uint64_t added;       /* the number of units that were ever added */

@@ -6,11 +6,13 @@
 
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
+#include "nodes/keyspace/routing/split_script.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
@@ -233,12 +235,19 @@ static void ask_group(struct node *n, struct script_gather *s, uint32_t group, u
     client_queue_add(n, s->join.g.conn, &unit, &route);
 }
 
-/* Scripts begin in the key groups, so the cache need not depend on separate queue nodes for them. */
-static void ask_other_groups(struct node *n, struct script_gather *s, uint32_t except, uint32_t number)
+/* Scripts on keys must work while separate queue or lock nodes are down. */
+static bool is_optional(const struct node *n, uint32_t group)
+{
+    return n->layout.messages_apart && !node_group_serves(n, group, SERVICE_CACHE);
+}
+
+/* Asks all groups but one. The replies arrive under `number`, or under `optional_number` from an optional group. */
+static void ask_other_groups(struct node *n, struct script_gather *s, uint32_t except, uint32_t number,
+                             uint32_t optional_number)
 {
     for (uint32_t group = 0; group < n->opt.groups; group++) {
-        if (group != except && (!n->layout.messages_apart || node_group_serves(n, group, SERVICE_CACHE))) {
-            ask_group(n, s, group, number);
+        if (group != except && !(is_optional(n, group) && group_is_unreachable(n, group))) {
+            ask_group(n, s, group, is_optional(n, group) ? optional_number : number);
         }
     }
 }
@@ -291,14 +300,14 @@ void scripts_search(struct node *n, uint32_t group, slice_t shas, struct client_
         s->sha = slice_of(s->step.ptr + s->step.len - SCRIPT_SHA_BYTES, SCRIPT_SHA_BYTES);
         mark_sent(n, group, s->sha, false);
         buf_put_u8(&s->found, false);
-        ask_other_groups(n, s, group, s->missing);
+        ask_other_groups(n, s, group, s->missing, s->missing);
     }
     gather_go(n, &s->join.g);
 }
 
 /* --- SCRIPT */
 
-enum { FIRST_GROUP, OTHER_GROUP };
+enum { FIRST_GROUP, OTHER_GROUP, OPTIONAL_GROUP };
 
 static void put_script_reply(struct node *n, struct gather *g, struct buf *reply)
 {
@@ -320,6 +329,9 @@ static void take_script_reply(struct node *n, struct gather *g, uint32_t number,
     struct script_gather *s = (struct script_gather *)g;
     struct reader r = reader_of(reply);
     struct resp_value v, group;
+    if (number == OPTIONAL_GROUP && split_script_timed_out(reply)) {
+        return;
+    }
     if (!resp_next(&r, &v) || v.type != RT_ARRAY || !resp_next(&r, &group)) {
         number == FIRST_GROUP ? gather_reply(n, g, reply) : gather_fail(g, reply);
         return;
@@ -330,7 +342,7 @@ static void take_script_reply(struct node *n, struct gather *g, uint32_t number,
         }
     }
     if (number == FIRST_GROUP && (s->info.len > 0 || s->missing > 0)) {
-        ask_other_groups(n, s, (uint32_t)group.num, OTHER_GROUP);
+        ask_other_groups(n, s, (uint32_t)group.num, OTHER_GROUP, OPTIONAL_GROUP);
     }
     if (s->replies_early) {
         put_script_reply(n, g, &s->texts);
@@ -390,7 +402,7 @@ static void handle_script(struct call *c)
     slice_t sub = c->argv[1];
     bool mode = c->argc == 3 && (slice_ieq(c->argv[2], "ASYNC") || slice_ieq(c->argv[2], "SYNC"));
     if (slice_ieq(sub, "LOAD") && c->argc == 3) {
-        /* A transaction may store the script in a group that ask_other_groups() leaves out. */
+        /* A transaction may store the script in an optional group, which may be down when it is needed. */
         if (known_script_of(c->argv[2]) != NULL || (c->transaction != NULL && c->n->layout.messages_apart &&
                                                     c->argv[2].len <= LIMITS_OF_VERSION_8.script_text_bytes)) {
             local_script_add(c->n, c->argv[2]);
