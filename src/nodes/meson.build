@@ -131,6 +131,7 @@ service_files += files(
   'doors/monitor.c',
   'doors/multi.c',
   'doors/node_view.c',
+  'doors/output_chain.c',
   'doors/parked_call.c',
   'doors/pipeline_order.c',
   'doors/reply_helpers.c',

@@ -191,8 +191,8 @@ def test_a_slow_subscriber_is_closed():
 
 
 def test_slow_subscribers_are_bounded_in_sum():
-    """None of them reaches the limit of a single subscriber."""
-    slow_subscribers_are_closed({'CLIENT_MEMORY': '64mb'}, 16, 20)
+    """None of them reaches the limit of a single subscriber, but the messages that they share exceed CLIENT_MEMORY."""
+    slow_subscribers_are_closed({'CLIENT_MEMORY': '12mb'}, 16, 30)
 
 
 def test_a_confirmation_follows_earlier_replies_and_precedes_messages():

@@ -2,7 +2,7 @@
 import contextlib
 import random
 
-from harness import HEAVY, SLOW, expect_error, needs_raft, wait_for
+from harness import HEAVY, SLOW, expect_error, needs_raft
 from pubsub_help import receive, subscribe, transaction
 from test_command_sizes import CALL, MIB, long_name, upgraded_cluster
 
@@ -71,14 +71,20 @@ def test_patterns_with_one_star_are_cheap():
         assert [client.cmd('PUBLISH', channel, 'm') for channel in channels] == [1, 1, 0, 0]
 
 
-def test_the_copies_of_a_long_message_are_bounded_in_sum():
+def test_subscribers_share_a_message_whose_copies_exceed_client_memory():
+    payloads = [random.Random(size).randbytes(size // 2).hex() for size in (6 * MIB, 10, 5000, MIB)]
     with upgraded_cluster(1, CLIENT_MEMORY='32mb') as cluster, contextlib.ExitStack() as stack:
-        node = cluster.nodes[0]
-        for _ in range(40):
-            subscribe(stack.enter_context(node.client()), 'news')
-        client = stack.enter_context(node.client(timeout=TIMEOUT))
-        client.cmd('EVAL', "redis.call('PUBLISH', 'news', string.rep('x', 8 * 2^20))", 0)
-        wait_for('subscribers to be closed', lambda: client.cmd('PUBSUB', 'NUMSUB', 'news')[1] <= 4)
+        client, leaver, *subscribers = (stack.enter_context(cluster.nodes[0].client(2 + i % 2, TIMEOUT)) for i in range(14))
+        subscribe(leaver, 'news')
+        for i, subscriber in enumerate(subscribers):
+            subscribe(subscriber, 'news' if i < 6 else f'[n{i}]ews', command='SUBSCRIBE' if i < 6 else 'PSUBSCRIBE')
+        for payload in payloads:
+            client.cmd('PUBLISH', 'news', payload)
+        leaver.close()
+        for subscriber in reversed(subscribers):
+            for payload in payloads:
+                assert receive(subscriber)[-2:] == ['news', payload]
+            assert subscriber.cmd('PING') in ('PONG', ['pong', ''])
 
 
 def test_a_large_command_closes_no_monitor_or_tracking_client():

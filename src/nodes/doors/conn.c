@@ -10,6 +10,7 @@
 #include "nodes/doors/gather.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/pipeline_order.h"
+#include "nodes/doors/output_chain.h"
 #include "nodes/doors/overload.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
@@ -145,6 +146,7 @@ static void conn_free(struct node *n, struct conn *c)
     struct doors *d = n->doors;
     multi_state_reset(n, c);
     subscriptions_end(n, c);
+    output_chain_free(n, c);
     buf_fini(&c->name);
     buf_fini(&c->lib_name);
     buf_fini(&c->lib_ver);
@@ -469,6 +471,10 @@ bool doors_drained(struct node *n, conn_id_t id)
     struct conn *c = conn_find(n, id);
     if (c == NULL) {
         return false;
+    }
+    if (c->output_chain != NULL) {
+        output_chain_drained(n, c);
+        return true;
     }
     n->doors->owed_bytes -= c->unsent_bytes;
     c->written_bytes += c->hung_up ? 0 : c->unsent_bytes;

@@ -16,6 +16,8 @@ struct http_parser;
 struct long_arg_ops;
 struct http_answer;
 struct multi_state;
+struct output_chain;
+struct shared_output;
 struct subscriber;
 struct watcher;
 
@@ -159,8 +161,10 @@ struct conn {
     uint64_t login_slot;
     uint64_t commands;
     uint64_t output_max;    /* no command begins while this many bytes are unread */
-    uint64_t unsent_bytes;  /* handed to the driver, and not yet reported as sent */
+    uint64_t unsent_bytes;  /* in output_chain or handed to the driver, and not yet reported as sent */
     uint64_t written_bytes; /* the output that the driver has sent, until the client hung up */
+    /* The output that precedes `out` and waits for the driver (output_chain.h). It is usually NULL. */
+    struct output_chain *output_chain;
     /* The bytes of push messages since all output was last sent. Each counts with at most LIMIT_VALUE_BYTES, so that a
      * long one does not make its reader look slow. */
     uint64_t notified_bytes;
@@ -292,6 +296,11 @@ void conn_push(struct node *n, struct conn *c, slice_t resp3);
 
 /* Sends an out-of-band message, converted to the connection's RESP version. Does nothing on a closing connection. */
 void conn_notify(struct node *n, struct conn *c, slice_t resp3);
+
+/* Like conn_notify(), for a message that is already in the connection's RESP version. Its last `common_bytes` are the
+ * same for all recipients, who share one copy of them. `shared` is as in output_chain_share(). */
+void conn_notify_shared(struct node *n, struct conn *c, slice_t message, size_t common_bytes,
+                        struct shared_output **shared);
 
 /* Closes the connection gracefully: no more commands are read, and those that have begun are still answered. */
 void conn_close(struct node *n, struct conn *c);

@@ -152,7 +152,7 @@ void doors_timers(struct node *n)
 uint64_t doors_deadline(const struct node *n)
 {
     const struct doors *d = n->doors;
-    bool waits = !list_empty(&d->ready) || !list_empty(&d->parts);
+    bool waits = !list_empty(&d->ready) || !list_empty(&d->parts) || (d->n_output_chains > 0 && !list_empty(&d->dirty));
     services_each(s) {
         waits = waits || ((*s)->api != NULL && (*s)->api->has_pending_work != NULL && (*s)->api->has_pending_work(n));
     }

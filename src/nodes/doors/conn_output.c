@@ -17,6 +17,7 @@
  * Later reads of its key are deferred with it (keyspace/routing/deferred_reads.c). */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/output_chain.h"
 #include "nodes/doors/overload.h"
 #include "nodes/doors/subscriptions.h"
 
@@ -312,6 +313,22 @@ void conn_notify(struct node *n, struct conn *c, slice_t resp3)
     }
 }
 
+void conn_notify_shared(struct node *n, struct conn *c, slice_t message, size_t common_bytes,
+                        struct shared_output **shared)
+{
+    if (c->partial_reply) {
+        conn_notify(n, c, message);
+        return;
+    }
+    size_t own_bytes = message.len - common_bytes;
+    if (push_output(n, c, own_bytes) != NULL) {
+        c->was_notified = true;
+        c->notified_bytes += (message.len < LIMIT_VALUE_BYTES ? message.len : LIMIT_VALUE_BYTES) - own_bytes;
+        buf_append(&c->out, message.ptr, own_bytes);
+        output_chain_share(n, c, slice_of(message.ptr + own_bytes, common_bytes), shared);
+    }
+}
+
 void conn_push(struct node *n, struct conn *c, slice_t resp3)
 {
     struct buf *out = c->proto == 3 ? push_output(n, c, resp3.len) : NULL;
@@ -324,7 +341,8 @@ void conn_push(struct node *n, struct conn *c, slice_t resp3)
 
 uint64_t conn_held(const struct conn *c)
 {
-    return c->unsent_bytes + c->held_bytes + c->seen_bytes + c->argv_bytes + c->multi_bytes + c->long_bytes;
+    uint64_t at_driver = c->unsent_bytes - output_chain_bytes(c);
+    return at_driver + c->held_bytes + c->seen_bytes + c->argv_bytes + c->multi_bytes + c->long_bytes;
 }
 
 void doors_check(const struct node *n)
@@ -353,6 +371,9 @@ void conn_end(struct node *n, struct conn *c)
 
 static void conn_flush(struct node *n, struct conn *c)
 {
+    if (c->output_chain != NULL) {
+        output_chain_advance(n, c);
+    }
     if (c->out.len > 0) {
         metrics_add(&n->metrics, METRIC_BYTES_OUT_TOTAL, c->out.len);
         if (c->out.len > LIMIT_FRAME_BYTES) {

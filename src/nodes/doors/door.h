@@ -48,6 +48,7 @@ struct doors {
     uint64_t big_reply_bytes;       /* as a connection's, of all */
     uint64_t owed_bytes;       /* what all connections hold: unsent, held and seen bytes */
     uint64_t evicted_bytes;    /* the part of owed_bytes that connections being evicted are about to free */
+    uint32_t n_output_chains; /* the connections that have one (output_chain.h) */
     struct throttle throttle;
     struct input_gate gates[2];  /* indexed by conn.large_input */
     uint64_t large_unit_bytes;   /* large commands and transactions that wait for their replies */

@@ -3,6 +3,7 @@
 
 #include "nodes/access/accounts.h"
 #include "nodes/doors/admission.h"
+#include "nodes/doors/output_chain.h"
 #include "nodes/doors/sentinel.h"
 #include "utils/alloc.h"
 #include "utils/glob.h"
@@ -330,6 +331,7 @@ struct delivery {
     bool from_feed;
     uint64_t bytes; /* that were added to the output of connections */
     uint64_t steps;
+    struct shared_output *shared; /* the payload and its line end, once a connection shares them */
 };
 
 static void encode(struct buf *out, const struct channel *ch, const struct message *m)
@@ -359,7 +361,11 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
             continue;
         }
         encoded->ptr[0] = c->proto < 3 ? '*' : '>';
-        conn_notify(n, c, buf_slice(encoded));
+        if (output_should_be_shared(n, d->message->payload.len)) {
+            conn_notify_shared(n, c, buf_slice(encoded), d->message->payload.len + strlen("\r\n"), &d->shared);
+        } else {
+            conn_notify(n, c, buf_slice(encoded));
+        }
         d->bytes += encoded->len;
     }
     door_buf_used(encoded);
