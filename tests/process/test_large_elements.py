@@ -118,6 +118,8 @@ def test_commands_on_a_million_elements():
         prepare(cluster)
         assert client.cmd('ZADD', 'zset', *(i // 2 for i in range(2 * count))) == count
         assert client.cmd('SORT', 'zset', 'DESC', 'STORE', 'list') == count
+        assert client.cmd('COPY', 'zset', 'copy') == client.cmd('ZADD', 'copy', -1, 'kept') == 1
+        assert client.cmd('ZREMRANGEBYSCORE', 'copy', 0, count) == count
         assert client.cmd('ZREMRANGEBYSCORE', 'zset', 0, f'({count // 2}') == count // 2
         assert client.cmd('RPUSH', 'list', *['same'] * count) == 2 * count
         assert client.cmd('LREM', 'list', 0, 'same') == count
