@@ -15,7 +15,7 @@ bool split_script_timed_out(slice_t reply)
 {
     enum error_word word;
     return reply.len > 0 && reply.ptr[0] == '-' && error_find(reply, &word) &&
-           (word == ERROR_NOQUORUM || word == ERROR_UNCERTAIN);
+           (word == ERROR_NOQUORUM || word == ERROR_LOADING || word == ERROR_UNCERTAIN);
 }
 
 /* Sends the unit to another group, with the names that the key group lacks. */
