@@ -408,6 +408,7 @@ void raft_peer_lost(struct replica *c, node_id_t peer, uint64_t now_ms)
     } else if (c->leader == peer && peer != 0) {
         raft_wake(c);
         c->leader = 0;
+        c->leader_disconnected = true;
         uint64_t at = c->now_ms + prng_range(&c->prng, RAFT_PEER_LOST_MS_MIN, RAFT_PEER_LOST_MS_MAX);
         c->election_at_ms = min64(c->election_at_ms, at);
     }

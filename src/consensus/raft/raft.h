@@ -130,6 +130,7 @@ struct replica {
     uint64_t election_at_ms;
     uint64_t resend_at_ms;
     uint32_t elections;
+    bool leader_disconnected; /* The last leader's connection closed, and no split vote has been retried since then. */
 
     /* Silence (raft_failure_detector.c). */
     uint64_t read_ms;     /* as consensus_read_until said; 0: never, all is read at once */

@@ -108,6 +108,7 @@ static void become_leader(struct replica *c)
     syn_assert(c->role == ROLE_CANDIDATE && c->vote == c->o.self && raft_hard_durable(c));
     c->role = ROLE_LEADER;
     c->leader = c->o.self;
+    c->leader_disconnected = false;
     c->send_cursor = 0;
     c->heartbeat_at_ms = (c->now_ms / c->o.heartbeat_ms + 1) * c->o.heartbeat_ms;
     c->tell_at_ms = UINT64_MAX;
@@ -165,6 +166,7 @@ void raft_heard_leader(struct replica *c, node_id_t leader)
         raft_become_follower(c, c->term, leader);
         c->ack_sent = 0;
     }
+    c->leader_disconnected = false;
     c->heard_ms = c->now_ms;
     c->election_at_ms = c->now_ms + raft_scaled_timeout_ms(c, c->election_ms);
 }
@@ -254,6 +256,17 @@ void raft_on_pre_vote_reply(struct replica *c, const struct raft_msg *m)
     }
 }
 
+/* All followers see a closed connection at the same moment, so they often split the vote. The candidate with the lower
+ * ID then tries again without waiting for its election timeout. It does so once, because a slow election needs that time. */
+static void retry_split_vote(struct replica *c, node_id_t rival)
+{
+    uint64_t retry_at_ms = c->now_ms + RAFT_PEER_LOST_MS_MAX;
+    if (c->role == ROLE_CANDIDATE && c->leader_disconnected && c->o.self < rival && retry_at_ms < c->election_at_ms) {
+        c->leader_disconnected = false;
+        c->election_at_ms = retry_at_ms;
+    }
+}
+
 void raft_on_vote(struct replica *c, const struct raft_msg *m)
 {
     if (!c->may_vote) {
@@ -270,6 +283,7 @@ void raft_on_vote(struct replica *c, const struct raft_msg *m)
         raft_become_follower(c, c->term, 0);
         raft_arm_election(c);
     }
+    retry_split_vote(c, m->from);
     raft_push(c, (struct raft_msg){.type = MSG_VOTE_REPLY, .to = m->from, .term = c->term, .ctx = m->term,
                                    .reject = !grant});
 }
