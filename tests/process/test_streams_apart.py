@@ -45,6 +45,23 @@ def test_commands_that_ignore_a_missing_stream_join_any_transaction():
             assert client.cmd('KEYS', '*') == ['stream']
 
 
+def test_del_of_several_names_prefers_keys_to_streams():
+    with started() as (_, client):
+        for db in (0, 1):
+            send(client, f'SELECT {db}; MSET k v both v; GET k; XADD both 1-1 f v; XADD s 1-1 f v; XADD t 1-1 f v')
+            assert send(client, 'DEL k s missing both t s; XADD s 1-1 f v; GET k; XLEN both; XLEN t') == [4, '1-1', None, 1, 0]
+
+
+def test_del_of_many_keys_is_atomic():
+    keys = [f'k{i}' for i in range(20000)]
+    with started() as (cluster, client), cluster.nodes[0].client() as reader:
+        client.cmd('MSET', *(word for key in keys for word in (key, 'v')))
+        client.send(encode('DEL', *keys))
+        while (values := reader.cmd('MGET', keys[0], keys[-1])) == ['v', 'v']:
+            pass
+        assert values == [None, None] and client.cmd_reply(60) == len(keys)
+
+
 def test_watch_sees_a_stream_that_a_key_hides():
     for env in POLICIES:
         with started(env=env) as (_, client):

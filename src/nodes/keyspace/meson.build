@@ -83,6 +83,7 @@ service_files += files(
   'routing/route_command.c',
   'routing/route_many_keys.c',
   'routing/route_script.c',
+  'routing/split_delete.c',
   'routing/split_keys.c',
   'routing/split_script.c',
   'routing/split_transaction.c',

@@ -5,6 +5,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/routing/split_keys.h"
 
 #include <string.h>
 
@@ -110,10 +111,10 @@ static void read_together(struct call *c)
     }
 }
 
-enum keys_path { KEYS_ONE_COMMAND, KEYS_READ_TOGETHER, KEYS_ONE_BY_ONE };
+enum keys_path { KEYS_ONE_COMMAND, KEYS_READ_TOGETHER, KEYS_SPLIT_DELETE, KEYS_ONE_BY_ONE };
 
 /* Decides how a command on any number of keys runs. It is atomic if its keys are in one group, unless the node uses
- * write-back, or some of them may be streams in another group. */
+ * write-back, or it reads names that may be streams in another group. */
 static enum keys_path choose_keys_path(const struct call *c, const struct command_keys *keys)
 {
     if (keys->several_groups) {
@@ -122,8 +123,11 @@ static enum keys_path choose_keys_path(const struct call *c, const struct comman
     if (c->transaction != NULL || (keys->n == 1 && !is_mget(c))) {
         return KEYS_ONE_COMMAND;
     }
-    if (c->n->opt.cache_back || (c->n->layout.streams_apart && c->cmd->traits & TRAIT_ANY_TYPE)) {
+    if (c->n->opt.cache_back) {
         return KEYS_ONE_BY_ONE;
+    }
+    if (c->n->layout.streams_apart && c->cmd->traits & TRAIT_ANY_TYPE) {
+        return c->cmd->flags & CMD_WRITE ? KEYS_SPLIT_DELETE : KEYS_ONE_BY_ONE;
     }
     bool any_size = c->n->cluster_version >= FEATURE_LONG_COMMANDS;
     if (c->cmd->flags & CMD_WRITE) {
@@ -147,6 +151,11 @@ void engine_handle_keys(struct call *c)
     case KEYS_READ_TOGETHER:
         if (is_ready_to_split(c, &e, &keys)) {
             read_together(c);
+        }
+        break;
+    case KEYS_SPLIT_DELETE:
+        if (is_ready_to_split(c, &e, &keys)) {
+            split_delete(c, keys.group);
         }
         break;
     case KEYS_ONE_BY_ONE:

@@ -17,6 +17,9 @@ bool split_keys_intercept(struct call *c, const struct engine_call *e);
  * a stream group. Otherwise it sets c->again. */
 bool split_keys_are_done(struct call *c);
 
+/* Runs a DEL or UNLINK of several valid keys that have the same key group, under write-through (split_delete.c). */
+void split_delete(struct call *c, uint32_t key_group);
+
 /* --- Transactions (split_transaction.c) */
 
 /* Records the names of a command in the transaction. Returns true if they do not determine its group yet. */
