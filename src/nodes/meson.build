@@ -133,6 +133,7 @@ service_files += files(
   'doors/node_view.c',
   'doors/output_chain.c',
   'doors/parked_call.c',
+  'doors/partial_error.c',
   'doors/pipeline_order.c',
   'doors/reply_helpers.c',
   'doors/sentinel_failover.c',

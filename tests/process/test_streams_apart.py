@@ -1,7 +1,7 @@
 """Transactions, WATCH and pipelines that concern two types of node."""
 import signal
 
-from harness import expect_error, wait_for
+from harness import SLOW, expect_error, wait_for
 from resp import encode
 from test_layouts import pipelined, started, transaction
 
@@ -60,6 +60,16 @@ def test_del_of_many_keys_is_atomic():
         while (values := reader.cmd('MGET', keys[0], keys[-1])) == ['v', 'v']:
             pass
         assert values == [None, None] and client.cmd_reply(60) == len(keys)
+
+
+def test_a_del_that_fails_halfway_says_so():
+    for env in POLICIES:
+        with started(env={**env, 'REQUEST_TIMEOUT': str(int(1000 * SLOW))}) as (cluster, client):
+            cluster.nodes[1].kill()
+            wait_for('the loss to be noticed', lambda: send(client, 'XADD s * f v') == ['LOADING'])
+            client.cmd('SET', 'k', 'v')
+            assert 'some of the keys may have been changed' in expect_error('LOADING', client.cmd, 'DEL', 'k', 'missing')
+            assert client.cmd('GET', 'k') is None
 
 
 def test_watch_sees_a_stream_that_a_key_hides():

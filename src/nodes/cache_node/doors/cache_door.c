@@ -3,6 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/doors/audit.h"
+#include "nodes/doors/partial_error.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/line_command.h"
@@ -341,11 +342,17 @@ static void join_fail(struct node *n, struct cache_join *j, slice_t error)
     for (uint32_t i = 0; j->replies != NULL && i < j->n; i++) {
         buf_fini(&j->replies[i]);
     }
+    struct buf partial = {0};
+    if (j->g.metric == METRIC_REQUEST_WRITE && (j->n > 1 || j->many != NULL)) {
+        partial_error_put(&partial, error);
+        error = buf_slice(&partial);
+    }
     if (j->many != NULL) {
         cache_many_fail(j->many, error);
     } else {
         gather_fail(&j->g, error);
     }
+    buf_fini(&partial);
 }
 
 static void begin_parts(struct node *n, struct cache_join *j)

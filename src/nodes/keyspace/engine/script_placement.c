@@ -174,7 +174,8 @@ bool script_may_use_here(struct command_context *c, enum name_kind kind, slice_t
     if (x->n->layout.messages_apart && !node_group_serves(x->n, x->g->id, service)) {
         return command_error(c, "CROSSGROUP",
                              "'%.*s' is on other nodes than the script's other names, because NODE_TYPE separates the "
-                             "services. To combine streams with other keys, create the cluster with STREAMS_WITH=cache",
+                             "services. Any earlier writes remain. To combine streams with other keys, create the "
+                             "cluster with STREAMS_WITH=cache",
                              shown_length(name), (const char *)name.ptr);
     }
     return command_error(c, "CROSSGROUP", "the script runs in another group than '%.*s'. " CROSSGROUP_HINT,

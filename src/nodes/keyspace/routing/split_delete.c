@@ -5,6 +5,7 @@
 #include "nodes/keyspace/routing/split_keys.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/doors/partial_error.h"
 #include "nodes/keyspace/routing/route_internal.h"
 #include "utils/alloc.h"
 
@@ -18,20 +19,25 @@ struct split_delete {
 
 static void group_answered(struct node *n, void *arg, struct reply result)
 {
+    struct split_delete *d = arg;
     if (result.kind == REPLY_RESULT) {
-        gather_answer(n, arg, 0, result.bytes);
-    } else {
-        gather_fail(arg, result.bytes);
-        gather_cancel(n, arg, 1);
+        gather_answer(n, &d->g, 0, result.bytes);
+        return;
     }
+    if (d->steps.len > 0) {
+        gather_fail(&d->g, result.bytes);
+    } else if (d->g.error.len == 0) {
+        partial_error_put(&d->g.error, result.bytes);
+    }
+    gather_cancel(n, &d->g, 1);
 }
 
 static void submit(struct node *n, struct split_delete *d, uint32_t group, slice_t steps)
 {
     gather_expect(&d->g, 1);
-    client_queue_add(n, d->g.conn, &(struct unit){.flags = UNIT_TRANSACTION, .steps = steps},
-                     &(struct unit_route){
-                         .group = group, .order = ORDER_STREAMS, .frees = true, .done = group_answered, .arg = &d->g});
+    client_queue_add(
+        n, d->g.conn, &(struct unit){.flags = UNIT_TRANSACTION, .steps = steps},
+        &(struct unit_route){.group = group, .order = ORDER_STREAMS, .frees = true, .done = group_answered, .arg = d});
 }
 
 static void delete_streams(struct node *n, struct split_delete *d, slice_t key_replies)
