@@ -4,8 +4,8 @@
 
 #include "utils/buf.h"
 
-/* Appends the RESP error of one part, without its claim that nothing was done. The first word stays, because clients
- * decide by it whether to retry, and a retry completes the write. */
+/* Appends the RESP error of one part, without its statement that nothing was done. The first word stays, because
+ * clients decide by it whether to retry, and a retry completes the write. */
 void partial_error_put(struct buf *out, slice_t error);
 
 #endif
