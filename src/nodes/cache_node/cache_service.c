@@ -7,6 +7,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_reply_format.h"
 #include "nodes/cache_node/cache_service.h"
+#include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/cache_authorize.h"
@@ -245,6 +246,7 @@ static void housekeeping(struct node *n, struct node_group *g)
 {
     script_budget_refill(n, g);
     cache_housekeeping(n, g);
+    cache_discard_released(n, g); /* A snapshot may have released data since the last entry. */
 }
 
 /* --- Requests */

@@ -50,7 +50,6 @@ struct cache_sm *cache_sm_new(const struct cache_sm_options *o)
     dedup_init(&m->dedup, o->own_key, o->dedup_ms, o->dedup_count);
     m->dedup.bounds = o->bounds;
     dedup_join(&m->dedup, &m->snap_writer, AT_ORIGINS, REC_ORIGIN);
-    list_init(&m->cleared);
     sm_fills_init(m);
     sm_larges_init(m);
     sm_collections_init(m);
@@ -64,27 +63,47 @@ static void clear_later(struct cache_sm *m)
 {
     struct cleared *x = malloc(sizeof *x);
     syn_assert(x != NULL);
-    *x = (struct cleared){.table = m->table, .due = m->due, .index = m->index};
-    list_push_back(&m->cleared, &x->link);
+    *x = (struct cleared){.next = m->cleared, .table = m->table, .due = m->due, .index = m->index};
+    m->cleared = x;
     m->table = NULL;
     m->due = (struct cache_due){0};
 }
 
-static void cleared_free(struct cleared *x)
+void cache_cleared_free(void *all)
 {
-    table_free_some(x->table, SIZE_MAX);
-    due_free_some(&x->due, UINT32_MAX);
-    free(x->table);
-    free(x);
+    for (struct cleared *x = all, *next; x != NULL; x = next) {
+        next = x->next;
+        table_free(x->table);
+        free(x->due.entries);
+        free(x);
+    }
+}
+
+static bool snapshot_reads(const struct cache_sm *m, const struct cleared *x)
+{
+    return m->snap_writer.active && m->snap.walk == x->table;
+}
+
+struct cleared *cache_sm_take_cleared(struct cache_sm *m)
+{
+    struct cleared *taken = NULL;
+    for (struct cleared **at = &m->cleared, *x; (x = *at) != NULL;) {
+        if (snapshot_reads(m, x)) {
+            at = &x->next;
+        } else {
+            *at = x->next;
+            x->next = taken;
+            taken = x;
+        }
+    }
+    return taken;
 }
 
 void cache_sm_free(struct cache_sm *m)
 {
     cache_sm_snapshot_abort(m);
     clear_later(m);
-    list_each_safe(it, &m->cleared) {
-        cleared_free(CONTAINER_OF(it, struct cleared, link));
-    }
+    cache_cleared_free(m->cleared);
     sm_fills_fini(m);
     sm_larges_fini(m);
     sm_collections_fini(m);
@@ -337,14 +356,15 @@ bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
 /* Frees a table that this entry has already cleared, so that a script cannot pile them up. */
 static void free_cleared_by_entry(struct cache_sm *m)
 {
-    struct cleared *x = list_empty(&m->cleared) ? NULL : CONTAINER_OF(m->cleared.prev, struct cleared, link);
-    if (x != NULL && x->index == m->index && !(m->snap_writer.active && m->snap.walk == x->table)) {
-        list_remove(&x->link);
-        cleared_free(x);
+    struct cleared *x = m->cleared;
+    if (x != NULL && x->index == m->index && !snapshot_reads(m, x)) {
+        m->cleared = x->next;
+        x->next = NULL;
+        cache_cleared_free(x);
     }
 }
 
-/* The cells are freed over the next applies; a snapshot that is under way still reads them. */
+/* The cells are freed on another thread (cache_sm_take_cleared), once no snapshot reads them. */
 void sm_clear(struct cache_sm *m)
 {
     free_cleared_by_entry(m);
@@ -379,23 +399,6 @@ bool sm_set_order(struct cache_sm *m, uint64_t order)
     clear_later(m);
     m->table = table_new(order);
     return true;
-}
-
-void sm_clear_step(struct cache_sm *m)
-{
-    list_each_safe(it, &m->cleared) {
-        struct cleared *x = CONTAINER_OF(it, struct cleared, link);
-        if (m->snap_writer.active && m->snap.walk == x->table) {
-            continue;
-        }
-        bool cells_gone = table_free_some(x->table, CLEAR_BUCKETS), due_gone = due_free_some(&x->due, CLEAR_DUE);
-        if (cells_gone && due_gone) {
-            list_remove(it);
-            free(x->table);
-            free(x);
-        }
-        return;
-    }
 }
 
 static uint32_t holder_place(const struct cache_sm *m, uint32_t node)

@@ -26,8 +26,6 @@ enum {
     CELL_SAVED = 0xfff,        /* all bits of saved */
     CELL_COST = 32,            /* bytes a key is counted with beyond its cell: place in the table, allocator */
     GRAVES_MAX = 32768,        /* deletions remembered one by one; beyond, the floor speaks for them */
-    CLEAR_BUCKETS = 64,        /* of a cleared table freed in each apply, ... */
-    CLEAR_DUE = 1 << 16,       /* ... and entries of its heap */
 };
 
 struct cell {
@@ -125,7 +123,7 @@ uint64_t table_walk(const struct cache_table *t, uint64_t cursor, cell_fn fn, vo
 uint64_t table_order(const struct cache_table *t, slice_t key);     /* table_walk comes by in this order, ascending from call to call */
 /* Like table_walk, but as if the table had mask + 1 buckets, and without the cells that come before the cursor. */
 uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t mask, cell_fn fn, void *arg);
-bool table_free_some(struct cache_table *t, size_t buckets);        /* cells too; true: all is freed */
+void table_free(struct cache_table *take_t);                        /* Frees the table and its cells. */
 void table_each(const struct cache_table *t, cell_fn fn, void *arg); /* every cell, once */
 void table_check(const struct cache_table *t);
 
@@ -135,7 +133,6 @@ struct cache_due { struct due_entry *entries; uint32_t n, cap; };
 void due_add(struct cache_due *d, struct cell *c);
 void due_remove(struct cache_due *d, struct cell *c);
 void due_replace(struct cache_due *d, const struct cell *old, struct cell *c); /* same key and expiry */
-bool due_free_some(struct cache_due *d, uint32_t entries);         /* they are in no cell's use any more; true: all is freed */
 void due_check(const struct cache_due *d);
 
 /* cache_sm_graves.c: versions of keys that are gone */
@@ -191,7 +188,7 @@ struct cache_guards {
 };
 
 /* What FLUSHALL took away, until it is freed. */
-struct cleared { struct list link; struct cache_table *table; struct cache_due due; uint64_t index; };
+struct cleared { struct cleared *next; struct cache_table *table; struct cache_due due; uint64_t index; };
 
 /* cache_sm_large.c: values in parts */
 struct cache_large;
@@ -270,7 +267,7 @@ struct cache_sm {
     uint64_t history;          /* of all entries and what they answered */
     struct cache_sm_stats stats;
     struct cache_database others[DATABASES]; /* of stats, what databases 1 to 15 have */
-    struct list cleared;
+    struct cleared *cleared;   /* newest first */
     struct snap_writer snap_writer;
     struct cache_snap snap;
     struct cache_restore restore;
@@ -299,7 +296,6 @@ bool sm_set_order(struct cache_sm *m, uint64_t order);              /* false: th
 bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost); /* last values give way */
 void sm_mark_filled(struct cache_sm *m, struct cell *c);            /* it has been written by this entry */
 void sm_clear(struct cache_sm *m);
-void sm_clear_step(struct cache_sm *m);
 bool sm_hold(struct cache_sm *m, uint32_t node, uint32_t lease_ms); /* false: there are too many */
 void sm_unhold(struct cache_sm *m, uint32_t node);
 

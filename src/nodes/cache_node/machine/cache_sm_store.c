@@ -16,7 +16,6 @@ void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
 void cache_sm_end(struct cache_sm *m)
 {
     table_step(m->table);
-    sm_clear_step(m);
 }
 
 static bool is_present(const struct cache_sm *m, const struct cell *c, uint64_t key_time_ms)

@@ -52,6 +52,11 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
 /* Deletes all keys of all databases, with their guards and leases, in constant time. */
 void cache_sm_clear(struct cache_sm *m);
 
+/* Removes and returns the keys that cache_sm_clear() has deleted and that no snapshot reads any more, or NULL if there
+ * are none. The caller frees them with cache_cleared_free(), on any thread. */
+struct cleared *cache_sm_take_cleared(struct cache_sm *m);
+void cache_cleared_free(void *all);
+
 /* One page of a scan. The caller sets the first five fields. */
 struct store_scan {
     uint64_t cursor;   /* 0 to begin; it becomes the cursor of the next page, or 0 after the last one */

@@ -343,23 +343,23 @@ static void free_cell(void *arg, struct cell *c)
     free(c);
 }
 
-/* A table that is freed has `moved` count its buckets: first those of old, from where moving had stopped, then those of now. */
-bool table_free_some(struct cache_table *t, size_t buckets)
+static void half_free(struct half *h)
 {
-    for (; buckets > 0; buckets--) {
-        struct half *h = t->old.segments != NULL ? &t->old : &t->now;
-        if (h->segments == NULL) {
-            return true;
-        }
-        struct bucket *b = half_bucket(h, t->moved);
+    for (size_t at = 0; h->segments != NULL; at++) {
+        struct bucket *b = half_bucket(h, at);
         if (b != NULL) {
             chain_each(b, free_cell, NULL);
             chain_drop(b);
         }
-        half_bucket_done(h, t->moved++);
-        t->moved = h->segments == NULL ? 0 : t->moved;
+        half_bucket_done(h, at);
     }
-    return t->old.segments == NULL && t->now.segments == NULL;
+}
+
+void table_free(struct cache_table *take_t)
+{
+    half_free(&take_t->old);
+    half_free(&take_t->now);
+    free(take_t);
 }
 
 void table_each(const struct cache_table *t, cell_fn fn, void *arg)
