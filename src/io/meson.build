@@ -1,6 +1,16 @@
 # Everything that touches the outside world.
 uv_dep = dependency('libuv')
 hiredis_dep = dependency('hiredis')
+# Sanitizers bring their own allocator. jemalloc refuses to start if the kernel's pages are larger than it was built for.
+jemalloc_dep = dependency('', required : false)
+if get_option('jemalloc') and get_option('b_sanitize') == 'none' and not get_option('fuzz')
+  jemalloc_dep = declare_dependency(dependencies : dependency('jemalloc'), compile_args : '-DSYN_JEMALLOC')
+  probe = '#include <jemalloc/jemalloc.h>\nint main(void) { return mallocx(1, 0) == NULL; }'
+  if meson.can_run_host_binaries() and cc.run(probe, dependencies : jemalloc_dep, name : 'jemalloc').returncode() != 0
+    warning('jemalloc does not work on this machine, so freed memory may not return to the system (docs/sizing.md).')
+    jemalloc_dep = dependency('', required : false)
+  endif
+endif
 io_store_files = files(
   'files_posix.c',
   'log_thread.c',
@@ -15,6 +25,7 @@ io_store_lib = static_library('io_store', io_store_files,
 io_store_dep = declare_dependency(link_with : io_store_lib, include_directories : src_inc,
   dependencies : [storage_dep, dns_dep, tls_dep, uv_dep, hiredis_dep, threads_dep])
 io_files = files(
+  'memory/allocator.c',
   'memory/machine_memory.c',
   'memory/script_memory.c',
   'monitoring/busy_monitor.c',
@@ -53,6 +64,6 @@ io_files = files(
 )
 io_lib = static_library('io',
   io_files,
-  include_directories : src_inc, dependencies : [dns_dep, tls_dep, uv_dep, threads_dep, pbft_dep])
+  include_directories : src_inc, dependencies : [dns_dep, tls_dep, uv_dep, threads_dep, pbft_dep, jemalloc_dep])
 io_dep = declare_dependency(link_with : io_lib, include_directories : src_inc,
   dependencies : [nodes_dep, io_store_dep, dns_dep, tls_dep, pbft_dep, uv_dep])

@@ -8,6 +8,7 @@
 #include "io/security/sandbox.h"
 #include "io/files_posix.h"
 #include "io/security/node_keys.h"
+#include "io/memory/allocator.h"
 #include "io/memory/machine_memory.h"
 #include "io/monitoring/systemd_notify.h"
 #include "io/startup/start_probe.h"
@@ -260,17 +261,29 @@ static void server_logger(struct server *sv)
 }
 
 /* Clients may not take the descriptors that files and links between nodes need. */
-static uint64_t raise_fd_limit(void)
+static uint64_t raise_fd_limit(uint64_t wanted)
 {
     struct rlimit l;
     if (getrlimit(RLIMIT_NOFILE, &l) != 0) {
-        return LIMIT_CONNECTIONS;
+        return wanted;
     }
     rlim_t was = l.rlim_cur;
     l.rlim_cur = l.rlim_max;
     l.rlim_cur = setrlimit(RLIMIT_NOFILE, &l) == 0 ? l.rlim_max : was;
     uint64_t left = l.rlim_cur > 2 * LIMIT_RESERVED_DESCRIPTORS ? l.rlim_cur - LIMIT_RESERVED_DESCRIPTORS : l.rlim_cur / 2;
-    return left < LIMIT_CONNECTIONS ? left : LIMIT_CONNECTIONS;
+    return left < wanted ? left : wanted;
+}
+
+static void limit_clients(struct server *sv)
+{
+    unsigned long long wanted = config_number(&sv->config, SETTING_MAXCLIENTS);
+    sv->clients_max = raise_fd_limit(wanted);
+    if (sv->clients_max < wanted) {
+        buf_printf(&sv->config.warnings,
+                   "MAXCLIENTS is lowered from %llu to %llu, because this process may not open enough files: raise `ulimit -Hn` "
+                   "(LimitNOFILE under systemd) to %llu\n",
+                   wanted, (unsigned long long)sv->clients_max, wanted + LIMIT_RESERVED_DESCRIPTORS);
+    }
 }
 
 /* What is odd about the settings but stops nothing. A node may start twice in one process (NODE_EXIT_RESTART). */
@@ -380,6 +393,9 @@ static int server_run(struct server *sv)
     notify_extend_timeout_stop(&sv->notify);
     if (code == 0) {
         announce(sv);
+        if (!allocator_start_purging()) {
+            shell_log(sv->shell, LOG_INFO, ABOUT(START), "jemalloc's background thread is not available, so freed memory may stay resident");
+        }
         give_up(sv);
         shell_notify_ready(sv->shell);
         redis_stall_monitor_start(&sv->store_watch, sv->shell, &sv->at);
@@ -458,7 +474,7 @@ static int server_start(struct server *sv)
 {
     signal(SIGPIPE, SIG_IGN);
     umask(077);
-    sv->clients_max = raise_fd_limit();
+    limit_clients(sv);
     if (strcmp(config_text(&sv->config, SETTING_CORE_DUMPS), "off") == 0) {
         sandbox_disable_core_dumps();
     }

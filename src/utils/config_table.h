@@ -106,6 +106,9 @@
       "A script is stopped once it needs more memory than this, or half as much for its reply. Its earlier writes "    \
       "remain. Give every node the same value, because a Raft group uses that of its leader. The default is capped "   \
       "at a quarter of the memory that the machine, the cgroup and ulimit allow.")                                     \
+    X(MAXCLIENTS, NUMBER, "10000", 1, 1000000, "",\
+      "The most client connections that this node accepts, over RESP and HTTP together. Each needs a file "            \
+      "descriptor. If `ulimit -Hn` allows too few, the node lowers this setting and logs a warning.")                  \
     X(CLIENT_MEMORY, BYTES, "512mb", 1048576, 1099511627776, "",                                                       \
       "The memory for unread replies and partly received commands, for all clients together. When it is full, the "    \
       "node closes the connections that use the most.")                                                                \

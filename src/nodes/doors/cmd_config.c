@@ -13,7 +13,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define BY_ENVIRONMENT "it cannot be set at run time: set it in the environment and restart this node"
+#define BY_SETTING(setting) "it cannot be set at run time: change the setting " setting " and restart this node"
+#define AT_CREATION(setting) "it is fixed when the cluster is created, by the setting " setting
 #define KEY_EVENTS_NAME "notify-keyspace-events"
 #define ON_DISKS "acknowledged writes are always on a majority of disks"
 #define EVERY_NODE "every node accepts every command"
@@ -48,15 +49,15 @@ struct config_lookup {
     uint32_t count;
     slice_t name; /* CONFIG SET: the name to find */
     char value[64];
-    const char *why; /* why the setting cannot change; NULL if it was not found */
+    char why[128]; /* why the setting cannot change; empty if it was not found */
 };
 typedef void (*setting_fn)(struct config_lookup *l, const char *name, const char *value, const char *why);
 
-static void visit_number(struct config_lookup *l, setting_fn visit, const char *name, uint64_t value)
+static void visit_number(struct config_lookup *l, setting_fn visit, const char *name, uint64_t value, const char *why)
 {
     char text[24];
     snprintf(text, sizeof text, "%llu", (unsigned long long)value);
-    visit(l, name, text, BY_ENVIRONMENT);
+    visit(l, name, text, why);
 }
 
 static void settings_each(const struct node *n, struct config_lookup *l, setting_fn visit)
@@ -64,30 +65,35 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
     const struct {
         const char *name;
         uint64_t value;
-    } live[] = {
-        {"proto-max-bulk-len", n->cluster_version >= FEATURE_LARGE_VALUES ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES},
-        {"maxclients", clients_limit(n)},
-        {"port", n->opt.resp_port},
-        {"tcp-keepalive", n->opt.tcp_keepalive_ms / 1000},
-        {"maxmemory-clients", n->opt.client_memory_bytes},
-        {"request-timeout", n->opt.request_timeout_ms},
-        {"heartbeat-interval", n->opt.heartbeat_ms},
-        {"election-timeout-min", n->opt.election_ms_min},
-        {"election-timeout-max", n->opt.election_ms_max},
-        {"groups", n->opt.groups}};
+        const char *why;
+    } live[] = {{"proto-max-bulk-len",
+                 n->cluster_version >= FEATURE_LARGE_VALUES ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES,
+                 "this limit is fixed"},
+                {"maxclients", clients_limit(n), BY_SETTING("MAXCLIENTS")},
+                {"port", n->opt.resp_port, BY_SETTING("RESP_PORT")},
+                {"tcp-keepalive", n->opt.tcp_keepalive_ms / 1000, BY_SETTING("TCP_KEEPALIVE")},
+                {"maxmemory-clients", n->opt.client_memory_bytes, BY_SETTING("CLIENT_MEMORY")},
+                {"request-timeout", n->opt.request_timeout_ms, BY_SETTING("REQUEST_TIMEOUT")},
+                {"heartbeat-interval", n->opt.heartbeat_ms, BY_SETTING("HEARTBEAT_INTERVAL")},
+                {"election-timeout-min", n->opt.election_ms_min, BY_SETTING("ELECTION_TIMEOUT_MIN")},
+                {"election-timeout-max", n->opt.election_ms_max, BY_SETTING("ELECTION_TIMEOUT_MAX")},
+                {"groups", n->opt.groups, AT_CREATION("GROUPS")}};
     for (size_t i = 0; i < sizeof FIXED / sizeof FIXED[0]; i++) {
         visit(l, FIXED[i].name, FIXED[i].value, FIXED[i].why);
     }
     for (size_t i = 0; i < sizeof live / sizeof live[0]; i++) {
-        visit_number(l, visit, live[i].name, live[i].value);
+        visit_number(l, visit, live[i].name, live[i].value, live[i].why);
     }
-    visit(l, "streams-with", n->layout.streams_apart || !n->layout.has_keys ? "queue" : "cache", BY_ENVIRONMENT);
-    visit(l, "keyspace", keyspace_layout_name(n), BY_ENVIRONMENT);
+    visit(l, "streams-with", n->layout.streams_apart || !n->layout.has_keys ? "queue" : "cache",
+          AT_CREATION("STREAMS_WITH"));
+    visit(l, "keyspace", keyspace_layout_name(n), AT_CREATION("KEYSPACE"));
     apis_each (k) {
         for (const struct config_setting *s = k->config; s != NULL && s->name != NULL; s++) {
             uint64_t value;
+            char why[sizeof l->why];
             memcpy(&value, (const char *)&n->opt + s->offset, sizeof value);
-            visit_number(l, visit, s->name, value);
+            snprintf(why, sizeof why, BY_SETTING("%s"), s->setting);
+            visit_number(l, visit, s->name, value, why);
         }
     }
 }
@@ -156,7 +162,7 @@ static void find_by_name(struct config_lookup *l, const char *name, const char *
 {
     if (slice_ieq(l->name, name)) {
         snprintf(l->value, sizeof l->value, "%s", value);
-        l->why = why;
+        snprintf(l->why, sizeof l->why, "%s", why);
     }
 }
 
@@ -227,7 +233,7 @@ static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout, struc
     if (slice_ieq(l.name, KEY_EVENTS_NAME)) {
         return may_set_key_events(c, i, key_events);
     }
-    if (l.why == NULL) {
+    if (l.why[0] == '\0') {
         call_error(c, "ERR", "Unknown option or number of arguments for CONFIG SET - '%.*s'", shown_length(l.name),
                    (const char *)l.name.ptr);
     } else if (slice_ieq(l.name, "request-timeout")) {

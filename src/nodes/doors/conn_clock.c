@@ -16,6 +16,10 @@
 
 enum { HTTP_TIMER_MS = 1000, FAILED_MS = 1000, FAILED_MAX = 1000 };
 
+/* Running the timers visits every connection, so it pauses for a millisecond for every so many of them. That keeps its
+ * share of the loop small, however many there are. */
+enum { CONNECTIONS_PER_PAUSE_MS = 500 };
+
 void doors_wake(struct node *n, uint64_t at_ms)
 {
     struct doors *d = n->doors;
@@ -142,8 +146,13 @@ void doors_timers(struct node *n)
         return;
     }
     d->next_timer_ms = UINT64_MAX;
-    list_each(it, &d->all) {
-        conn_timers(n, CONTAINER_OF(it, struct conn, all));
+    if (n->now_ms < d->next_scan_ms) {
+        doors_wake(n, d->next_scan_ms);
+    } else {
+        d->next_scan_ms = n->now_ms + d->n_conns / CONNECTIONS_PER_PAUSE_MS;
+        list_each(it, &d->all) {
+            conn_timers(n, CONTAINER_OF(it, struct conn, all));
+        }
     }
     parked_calls_run(n, &d->put_off);
     apis_call(timers, n);

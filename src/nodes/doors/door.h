@@ -74,6 +74,7 @@ struct doors {
     struct list watchers;      /* who reads GET /events (http_events.c) */
     uint32_t n_watchers;
     uint64_t next_timer_ms;
+    uint64_t next_scan_ms;     /* doors_timers does not visit the connections again before this time. */
     struct failed_logins failed_logins[LOGIN_BUCKETS];
     uint64_t total_conns, total_commands;
     struct sentinel *sentinel; /* sentinel_failover.c */

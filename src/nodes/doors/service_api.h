@@ -16,7 +16,8 @@ struct info_section {
 /* A numeric setting that CONFIG GET shows. */
 struct config_setting {
     const char *name;
-    size_t offset; /* offset of a uint64_t in struct node_options */
+    size_t offset;       /* offset of a uint64_t in struct node_options */
+    const char *setting; /* its name in utils/config_table.h */
 };
 
 /* A subcommand of CLIENT. */

@@ -101,8 +101,8 @@ static void stats(struct node *n, struct buf *b)
     buf_printf(b, "unconfirmed_pops:%llu\r\n", (unsigned long long)receipts_open_handovers(n));
 }
 
-static const struct config_setting CONFIG[] = {{"maxmemory", offsetof(struct node_options, cache_memory_bytes)},
-                                               {NULL, 0}};
+static const struct config_setting CONFIG[] = {
+    {"maxmemory", offsetof(struct node_options, cache_memory_bytes), "CACHE_MEMORY"}, {0}};
 
 const struct service_api cache_api = {
     .commands = COMMANDS,

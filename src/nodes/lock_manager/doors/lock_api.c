@@ -30,7 +30,8 @@ static void conn_closed(struct node *n, struct conn *c)
     watch_drop_all(n, c);
 }
 
-static const struct config_setting CONFIG[] = {{"lock-ttl", offsetof(struct node_options, lock_ttl_ms)}, {NULL, 0}};
+static const struct config_setting CONFIG[] = {{"lock-ttl", offsetof(struct node_options, lock_ttl_ms), "LOCK_TTL"},
+                                               {0}};
 
 const struct service_api lock_api = {
     .commands = COMMANDS,

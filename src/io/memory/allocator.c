@@ -1,0 +1,27 @@
+/* Configures jemalloc, which replaces malloc in the whole process (allocator.h). */
+#include "io/memory/allocator.h"
+
+#ifdef SYN_JEMALLOC
+
+#include <jemalloc/jemalloc.h>
+
+/* jemalloc reads these options before its first allocation. The variable MALLOC_CONF overrides them.
+ * - One thread allocates nearly everything, so the default of four arenas per core would only keep more free pages.
+ * - A free page is returned within two seconds. That is long enough for buffers to be reused without page faults.
+ * - Transparent huge pages would keep 2 MiB resident for every block that is still in use. */
+__attribute__((used)) const char *malloc_conf = "narenas:4,max_background_threads:1,dirty_decay_ms:2000,thp:never";
+
+bool allocator_start_purging(void)
+{
+    bool enabled = true;
+    return mallctl("background_thread", NULL, NULL, &enabled, sizeof enabled) == 0;
+}
+
+#else
+
+bool allocator_start_purging(void)
+{
+    return false;
+}
+
+#endif

@@ -1,0 +1,12 @@
+/* Sets up the process's memory allocator, so that freed memory returns to the system without a pause of the event loop
+ * (docs/internals/decisions/057-jemalloc-returns-memory.md). */
+#ifndef SYN_IO_MEMORY_ALLOCATOR_H
+#define SYN_IO_MEMORY_ALLOCATOR_H
+
+#include <stdbool.h>
+
+/* Starts the thread that returns freed memory to the system, unless it is running already. Returns false if it cannot
+ * be started, or if the program was built without jemalloc. */
+bool allocator_start_purging(void);
+
+#endif

@@ -1,0 +1,34 @@
+"""The memory of data that is gone returns to the system, on every replica, without any further request."""
+import pathlib
+
+from harness import BINARY, CALM, Cluster, Skip, needs_one_program, wait_for, wait_raised
+from resp import encode
+
+MIB = 1024  # in KiB
+VALUE = 'v' * 1000
+COUNT, BATCH = 100_000, 500
+
+
+def check_memory_returns(write, *delete):
+    needs_one_program('older nodes keep freed memory')
+    if b'libjemalloc' not in pathlib.Path(BINARY).read_bytes():
+        raise Skip('this build does not use jemalloc')
+    with Cluster(3, env=CALM) as cluster, cluster.leader().client(timeout=60) as client:
+        wait_raised(cluster)
+        empty = {node: node.memory_kib() for node in cluster.all}
+        for first in range(0, COUNT, BATCH):
+            client.send(b''.join(encode(*write(i)) for i in range(first, first + BATCH)))
+            assert all(client.cmd_reply() in ('OK', 1) for _ in range(BATCH))
+        for node in cluster.all:
+            wait_for(f'{node.name} to hold the data', lambda: node.memory_kib() > empty[node] + 90 * MIB)
+        client.cmd(*delete)
+        for node in cluster.all:
+            wait_for(f'the memory of {node.name} to return', lambda: node.memory_kib() < empty[node] + 45 * MIB, 30)
+
+
+def test_memory_returns_after_flushall():
+    check_memory_returns(lambda i: ('SET', f'key:{i}', VALUE, 'EX', 3600), 'FLUSHALL')
+
+
+def test_memory_returns_after_a_large_hash_is_deleted():
+    check_memory_returns(lambda i: ('HSET', 'hash', i, VALUE), 'DEL', 'hash')
