@@ -4,6 +4,7 @@ storage_files = files('store_job.c', 'log_codec.c', 'replay.c', 'store.c', 'snap
         'embedded/backlog.c', 'embedded/block.c', 'embedded/embedded.c', 'embedded/files_mem.c', 'embedded/files_mem_inode.c', 'embedded/identity.c',
         'embedded/cluster_meta_file.c', 'embedded/log_read.c', 'embedded/log_write.c', 'embedded/handoff.c', 'embedded/open.c', 'embedded/probe_directory.c',
         'embedded/recovery.c', 'embedded/free_space.c', 'embedded/segments.c', 'embedded/snapshot.c', 'embedded/snapshot_file.c',
+        'embedded/held_snapshots.c', 'embedded/snapshot_stream.c',
         'redis/server_check.c', 'redis/redis_files.c', 'redis/store_scripts.c', 'redis/redis_session.c')
 storage_lib = static_library('storage',
   storage_files,

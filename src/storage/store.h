@@ -152,15 +152,18 @@ struct store_table {
      * CORRUPT: there are too many; that snapshot will be refused. One of them is missing or shorter than named when the snapshot is complete: its
      * last write answers CORRUPT. */
     enum store_status (*snapshot_attach)(struct store *s, uint32_t group, uint64_t index, slice_t pairs);
-    /* Bytes of the newest snapshot for sending to a peer, and the same on the receiving side: its header with the list, the attached files' first bytes as the
-     * list says, and the rest of it (docs/internals/disk.md, "A snapshot on its way to a peer": every store speaks this). CORRUPT, reading: it is not the newest, or
+    /* Replaces the list of the group's held snapshots, at most STORE_HOLDS_MAX. When a newer snapshot replaces a held one, the held one stays readable, with its
+     * backlog files, until it is no longer listed or the store is closed. Unknown indexes are ignored. */
+    enum store_status (*snapshot_hold)(struct store *s, uint32_t group, const uint64_t *indexes, size_t n);
+    /* Bytes of the newest or a held snapshot for a peer or a backup, and the same for restoring a backup: its header with the list, the attached files' first bytes as the
+     * list says, and the rest of it (docs/internals/disk.md, "A snapshot on its way to a peer": every store speaks this). CORRUPT, reading: it is gone, or
      * a file of it is damaged; writing: an offset out of order, or bytes that are not that snapshot, or a backlog file in which backlog_check found damage:
      * nothing of it stays. */
     enum store_status (*snapshot_read_raw)(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max, struct buf *out, bool *last);
     enum store_status (*snapshot_write_raw)(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset, slice_t piece, bool last);
     /* Reads and verifies the newest snapshot, calling fn with pieces in order. fn returns false to stop. */
     enum store_status (*snapshot_load)(struct store *s, uint32_t group, uint64_t index, bool (*fn)(void *arg, slice_t piece), void *arg);
-    /* Appends what was written to the newest snapshot from offset on, at most max bytes, less where it ends. */
+    /* Appends what was written to the newest or a held snapshot from offset on, at most max bytes, less where it ends. */
     enum store_status (*snapshot_read)(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max, struct buf *out);
 
     /* Upkeep side: backlog files, messages that lie outside the log. Numbers are the caller's, never used twice by any node. Writes append: offset is the
@@ -169,11 +172,11 @@ struct store_table {
     enum store_status (*backlog_write)(struct store *s, uint32_t group, uint64_t file, uint64_t offset, slice_t data);
     /* Appends exactly these bytes to out. CORRUPT: the file is missing, or ends before. What is in them is for the caller to check. */
     enum store_status (*backlog_read)(struct store *s, uint32_t group, uint64_t file, uint64_t offset, uint32_t bytes, struct buf *out);
-    /* Removes the group's backlog files but these, those that its newest snapshot needs, and those of one that is being written or received. */
+    /* Removes the group's backlog files but these, those that its newest or a held snapshot needs, and those of one that is being written or received. */
     enum store_status (*backlog_keep)(struct store *s, uint32_t group, const uint64_t *files, size_t n);
 };
 
-enum { BACKLOG_ALIGN = 512 };
+enum { BACKLOG_ALIGN = 512, STORE_HOLDS_MAX = 24 };
 
 /* Each function of the table under its name, for those who use a store. */
 static inline uint32_t store_peek(const struct store_location *p, struct buf *known) { return p->table->peek(p->at, known); }
@@ -219,6 +222,10 @@ static inline enum store_status store_snapshot_write(struct store *s, uint32_t g
 static inline enum store_status store_snapshot_attach(struct store *s, uint32_t group, uint64_t index, slice_t pairs)
 {
     return s->table->snapshot_attach(s, group, index, pairs);
+}
+static inline enum store_status store_snapshot_hold(struct store *s, uint32_t group, const uint64_t *indexes, size_t n)
+{
+    return s->table->snapshot_hold(s, group, indexes, n);
 }
 static inline enum store_status store_snapshot_read_raw(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max, struct buf *out, bool *last)
 {

@@ -6,6 +6,7 @@
  * that found no room leaves its file as it was, and no append shares a sector with what came before. */
 #include "storage/embedded/embedded_private.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/mutant.h"
 
@@ -138,20 +139,26 @@ static int by_value(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* The caller's, those of the newest snapshot, and those of the one that is being written or received. */
+static void keep_attached(struct keeping *k, const struct buf *attached)
+{
+    k->kept = xreallocarray(k->kept, k->n + attached->len / PAIR_BYTES + 1, sizeof *k->kept);
+    for (size_t i = 0; i < attached->len / PAIR_BYTES; i++) {
+        k->kept[k->n++] = pair_number(buf_slice(attached), i);
+    }
+}
+
+/* Collects the caller's files, and those of the newest snapshot, of held ones, and of the one that is being written. */
 static void collect_kept(const struct upkeep_side *s, struct keeping *k, const uint64_t *files, size_t n)
 {
     const struct snapshot *snap = &s->snapshots[k->group];
-    slice_t lists[] = {buf_slice(&snap->attached), buf_slice(&snap->writer.attached)};
-    k->kept = calloc(n + (lists[0].len + lists[1].len) / PAIR_BYTES + 1, sizeof *k->kept);
-    syn_assert(k->kept != NULL);
+    k->kept = xcalloc(n + 1, sizeof *k->kept);
     for (size_t i = 0; i < n; i++) {
         k->kept[k->n++] = files[i];
     }
-    for (size_t l = 0; l < 2; l++) {
-        for (size_t i = 0; i < lists[l].len / PAIR_BYTES; i++) {
-            k->kept[k->n++] = pair_number(lists[l], i);
-        }
+    keep_attached(k, &snap->attached);
+    keep_attached(k, &snap->writer.attached);
+    for (uint32_t i = 0; i < snap->holds.n_replaced; i++) {
+        keep_attached(k, &snap->holds.replaced[i].attached);
     }
     qsort(k->kept, k->n, sizeof *k->kept, by_value);
 }
@@ -191,11 +198,16 @@ enum store_status backlog_keep(struct upkeep_side *s, uint32_t group, const uint
     return err == 0 ? STORE_OK : io_error(&s->error, false, "remove", "a backlog file", err);
 }
 
-enum store_status backlog_sync(struct upkeep_side *s, uint32_t group, slice_t attached)
+enum store_status backlog_sync(struct upkeep_side *s, uint32_t group, slice_t attached, slice_t durable)
 {
     const struct files *f = &s->files;
     int err = 0;
-    for (size_t i = 0; i < attached.len / PAIR_BYTES; i++) {
+    for (size_t i = 0, known = 0; i < attached.len / PAIR_BYTES; i++) {
+        while (known < durable.len / PAIR_BYTES && pair_number(durable, known) < pair_number(attached, i)) {
+            known++;
+        }
+        bool synced = known < durable.len / PAIR_BYTES && pair_number(durable, known) == pair_number(attached, i) &&
+                      pair_bytes(durable, known) >= pair_bytes(attached, i);
         char name[FILE_NAME_BYTES];
         backlog_name(name, group, pair_number(attached, i));
         int fd = f->open(f->ctx, name, false);
@@ -204,7 +216,7 @@ enum store_status backlog_sync(struct upkeep_side *s, uint32_t group, slice_t at
         }
         int64_t size = fd < 0 ? fd : f->size(f->ctx, fd);
         bool is_short = size >= 0 && (uint64_t)size < pair_bytes(attached, i);
-        err = size < 0 ? (int)size : is_short || MUTANT("W12") ? 0 : f->sync(f->ctx, fd);
+        err = size < 0 ? (int)size : is_short || synced || MUTANT("W12") ? 0 : f->sync(f->ctx, fd);
         if (fd >= 0) {
             f->close(f->ctx, fd);
         }

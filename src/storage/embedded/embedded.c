@@ -102,6 +102,11 @@ static enum store_status attach(struct store *s, uint32_t group, uint64_t index,
     return snapshot_attach(upkeep_of(s), group, index, pairs);
 }
 
+static enum store_status hold(struct store *s, uint32_t group, const uint64_t *indexes, size_t n)
+{
+    return snapshot_hold(upkeep_of(s), group, indexes, n);
+}
+
 static enum store_status read_raw(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max,
                                   struct buf *out, bool *last)
 {
@@ -160,6 +165,7 @@ const struct store_table embedded_table = {
     .log_replay = replay,
     .snapshot_write = write_snapshot,
     .snapshot_attach = attach,
+    .snapshot_hold = hold,
     .snapshot_read_raw = read_raw,
     .snapshot_write_raw = write_raw,
     .snapshot_load = load,

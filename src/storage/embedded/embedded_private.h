@@ -9,6 +9,7 @@
 #include "storage/embedded/identity.h"
 #include "storage/embedded/snapshot_file.h"
 #include "storage/replay.h"
+#include "storage/snapshot_stream.h"
 
 enum {
     SEGMENT_BYTES_MIN = 64 * 1024,
@@ -98,14 +99,22 @@ struct snapshot_writer {
     struct backlog_check check; /* of the attached file that is being received */
 };
 
+struct held_snapshots {
+    uint64_t indexes[STORE_HOLDS_MAX]; /* The snapshots that store_snapshot_hold has named. */
+    uint32_t n_indexes;
+    struct snapshot *replaced;         /* Those of them that are no longer the newest. They have no writer and no holds. */
+    uint32_t n_replaced, cap_replaced;
+};
+
 struct snapshot {
     uint64_t index;         /* newest durable; 0: none */
     uint64_t term;
     uint64_t bytes;
     struct buf attached;    /* pairs: backlog files that it needs, and how much of each */
-    bool verified;          /* all of it was read and found whole since it was opened or made */
+    struct snapshot_decoder verified; /* How far the file has been verified for readers. Its index is 0 before the first read. */
     struct snapshot_position read_at; /* where its content was read last; off 0: it was not */
     struct snapshot_writer writer;
+    struct held_snapshots holds;
 };
 
 /* Where reading a group's entries goes on, and what was read ahead of what was asked for. */
@@ -224,6 +233,14 @@ enum store_status snapshot_read(struct upkeep_side *s, uint32_t group, uint64_t 
 enum store_status snapshot_load(struct upkeep_side *s, uint32_t group, uint64_t index, bool (*fn)(void *arg, slice_t piece), void *arg);
 enum store_status snapshot_drop(struct upkeep_side *s, uint32_t group); /* of a group whose replica has ended: all of its files */
 
+/* held_snapshots.c */
+enum store_status snapshot_hold(struct upkeep_side *s, uint32_t group, const uint64_t *indexes, size_t n);
+/* Returns the group's newest or held snapshot at this index, or NULL if there is none. */
+struct snapshot *snapshot_find(struct upkeep_side *s, uint32_t group, uint64_t index);
+/* Called when `newest` is about to be replaced. Returns true if it is held, so that its file must stay. */
+bool snapshot_keep_if_held(struct snapshot *newest);
+void held_snapshots_fini(struct held_snapshots *h);
+
 /* backlog.c */
 enum store_status backlog_write(struct upkeep_side *s, uint32_t group, uint64_t file, uint64_t offset, slice_t data);
 enum store_status backlog_read(struct upkeep_side *s, uint32_t group, uint64_t file, uint64_t offset, uint32_t bytes, struct buf *out);
@@ -231,8 +248,8 @@ enum store_status backlog_keep(struct upkeep_side *s, uint32_t group, const uint
 void backlog_name(char out[FILE_NAME_BYTES], uint32_t group, uint64_t number);
 bool backlog_name_parse(const char *name, uint32_t *group, uint64_t *number);
 uint64_t backlog_total(slice_t attached);                     /* bytes */
-/* Makes the attached files durable; they must be as long as the list says. */
-enum store_status backlog_sync(struct upkeep_side *s, uint32_t group, slice_t attached);
+/* Makes the attached files durable; they must be as long as the list says. `durable` lists the prefixes that need no further sync. */
+enum store_status backlog_sync(struct upkeep_side *s, uint32_t group, slice_t attached, slice_t durable);
 /* The bytes of the virtual sequence of attached files, from `at` on. 0, or -errno; -ENODATA: one is missing or short. */
 int backlog_read_attached(struct upkeep_side *s, uint32_t group, slice_t attached, uint64_t at, size_t n, struct buf *out);
 /* 0, or -errno; -EBADMSG: options.backlog_check found damage. */

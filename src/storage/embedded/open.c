@@ -223,7 +223,7 @@ static enum store_status check_backlogs(struct opening *o)
     }
     enum store_status st = STORE_OK;
     for (uint32_t g = 0; st == STORE_OK && g < groups; g++) {
-        st = backlog_sync(&o->s->upkeep, g, buf_slice(&o->s->upkeep.snapshots[g].attached));
+        st = backlog_sync(&o->s->upkeep, g, buf_slice(&o->s->upkeep.snapshots[g].attached), SLICE_NONE);
         st = st == STORE_OK && some[g] ? backlog_keep(&o->s->upkeep, g, NULL, 0) : st;
         if (st != STORE_OK) {
             buf_append_str(o->error, o->s->upkeep.error.text);
@@ -471,6 +471,8 @@ static void upkeep_fini(struct upkeep_side *s)
     for (uint32_t g = 0; g < s->options.groups; g++) {
         struct snapshot *n = &s->snapshots[g];
         buf_fini(&n->attached);
+        snapshot_decoder_fini(&n->verified);
+        held_snapshots_fini(&n->holds);
         buf_fini(&n->writer.attached);
         buf_fini(&n->writer.head);
         if (n->writer.fd >= 0) {

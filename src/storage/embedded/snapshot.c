@@ -15,6 +15,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+enum {
+    /* A snapshot is synced whenever it has grown by this much. One sync of gigabytes would hold up the log's syncs, and the reads of consumers. */
+    SYNC_EVERY_BYTES = 8 << 20,
+    VERIFY_AHEAD_BYTES = 1 << 20,
+};
+
 static void tmp_name(char out[FILE_NAME_BYTES], uint32_t group, uint64_t index)
 {
     snapshot_name(out, group, index);
@@ -79,9 +85,10 @@ static int writer_put(struct upkeep_side *s, struct snapshot_writer *w, slice_t 
     if (n < 0) {
         return (int)n;
     }
+    bool sync_due = w->file_bytes % SYNC_EVERY_BYTES + bytes.len >= SYNC_EVERY_BYTES;
     w->file_bytes += bytes.len;
     w->file_crc = crc32c(w->file_crc, bytes.ptr, bytes.len);
-    return 0;
+    return sync_due ? s->files.sync(s->files.ctx, w->fd) : 0;
 }
 
 /* Header, chunks and end as this call's bytes of the snapshot make them necessary. */
@@ -107,6 +114,12 @@ static int writer_put_chunk(struct upkeep_side *s, uint32_t group, struct snapsh
     return err;
 }
 
+static void forget_verified(struct snapshot *n)
+{
+    snapshot_decoder_fini(&n->verified);
+    n->verified = (struct snapshot_decoder){0};
+}
+
 /* The synced file takes its name; only then is it the newest, and only then does the older one go. */
 static enum store_status publish(struct upkeep_side *s, uint32_t group)
 {
@@ -126,17 +139,18 @@ static enum store_status publish(struct upkeep_side *s, uint32_t group)
     }
     f->close(f->ctx, n->writer.fd);
     n->writer.fd = -1;
+    bool remove = before > 0 && before != n->writer.index && !snapshot_keep_if_held(n);
     n->bytes = n->writer.file_bytes;
     n->term = n->writer.term;
-    n->verified = n->writer.raw;
+    forget_verified(n);
     n->read_at = (struct snapshot_position){0};
     buf_clear(&n->attached);
     buf_append_slice(&n->attached, buf_slice(&n->writer.attached));
     buf_clear(&n->writer.attached);
     n->writer.attach_index = 0;
     n->index = n->writer.index;
-    err = before > 0 && before != n->writer.index ? f->unlink(f->ctx, old) : 0;
-    if (err == 0 && before > 0 && before != n->writer.index) {
+    err = remove ? f->unlink(f->ctx, old) : 0;
+    if (err == 0 && remove) {
         err = f->sync_dir(f->ctx);
     }
     return err == 0 ? STORE_OK : io_error(&s->error, false, "remove", old, err);
@@ -171,7 +185,7 @@ enum store_status snapshot_write(struct upkeep_side *s, uint32_t group, uint64_t
     if (!last) {
         return STORE_OK;
     }
-    enum store_status st = backlog_sync(s, group, buf_slice(&w->attached));
+    enum store_status st = backlog_sync(s, group, buf_slice(&w->attached), buf_slice(&s->snapshots[group].attached));
     if (st != STORE_OK) {
         snapshot_abort(s, group);
         return st;
@@ -289,12 +303,12 @@ enum store_status snapshot_write_raw(struct upkeep_side *s, uint32_t group, uint
                             : refuse(s, group, index, at, why);
 }
 
-static enum store_status newest_open(struct upkeep_side *s, uint32_t group, uint64_t index, int *fd)
+static enum store_status open_for_reading(struct upkeep_side *s, uint32_t group, uint64_t index, int *fd)
 {
     if (s->error.failed) {
         return STORE_FAILED;
     }
-    if (group >= s->options.groups || index == 0 || index != s->snapshots[group].index) {
+    if (snapshot_find(s, group, index) == NULL) {
         return refuse(s, group, index, 0, "it is not the newest here");
     }
     char name[FILE_NAME_BYTES];
@@ -306,23 +320,39 @@ static enum store_status newest_open(struct upkeep_side *s, uint32_t group, uint
     return *fd < 0 ? io_error(&s->error, false, "open", name, *fd) : STORE_OK;
 }
 
-static enum store_status walk_newest(struct upkeep_side *s, int fd, uint32_t group, bool (*fn)(void *arg, slice_t piece), void *arg)
+/* Verifies the snapshot's file up to offset `upto`, so that damage is found here and not when a backup is restored. Reading all of a large file at once
+ * would keep other jobs waiting. */
+static enum store_status verify(struct upkeep_side *s, uint32_t group, struct snapshot *n, int fd, uint64_t upto)
 {
-    struct snapshot *n = &s->snapshots[group];
-    const char *why = NULL;
-    int err = 0;
-    uint64_t index = n->index, at = 0;
-    enum snapshot_result r = snapshot_walk(&s->files, fd, group, index, n->term, fn, arg, &at, &why, &err);
-    if (r == SNAPSHOT_IO) {
-        return io_error(&s->error, false, "read", "a snapshot", err);
+    struct snapshot_decoder *d = &n->verified;
+    struct buf bytes = {0}, content = {0};
+    ssize_t got = 0;
+    d->group = group;
+    d->index = n->index;
+    d->term = n->term;
+    for (uint64_t at; got >= 0 && d->error == NULL && !d->ended && (at = snapshot_decoder_file_offset(d)) < upto;) {
+        size_t want = n->bytes - at < VERIFY_AHEAD_BYTES ? (size_t)(n->bytes - at) : VERIFY_AHEAD_BYTES;
+        got = want > 0 ? s->files.pread(s->files.ctx, fd, buf_reserve(&bytes, want), want, at) : 0;
+        d->error = got == 0 ? "the file ends too early" : NULL;
+        for (slice_t in = slice_of(bytes.ptr, got > 0 ? (size_t)got : 0); in.len > 0 && snapshot_decode(d, &in, &content);) {
+            buf_clear(&content);
+        }
     }
-    return r == SNAPSHOT_OK ? STORE_OK : refuse(s, group, index, at, why);
+    buf_fini(&bytes);
+    buf_fini(&content);
+    enum store_status st = got < 0 ? io_error(&s->error, false, "read", "a snapshot", (int)got) :
+                           d->error != NULL ? refuse(s, group, n->index, d->file_bytes, d->error) : STORE_OK;
+    if (st != STORE_OK) {
+        forget_verified(n);
+    } else if (d->ended) {
+        snapshot_decoder_fini(d);
+    }
+    return st;
 }
 
 /* 0, or -errno; -ENODATA: something is shorter than it was. */
-static int read_virtual(struct upkeep_side *s, uint32_t group, int fd, uint64_t offset, size_t want, struct buf *out)
+static int read_virtual(struct upkeep_side *s, uint32_t group, slice_t attached, int fd, uint64_t offset, size_t want, struct buf *out)
 {
-    slice_t attached = buf_slice(&s->snapshots[group].attached);
     uint64_t head = SNAPSHOT_HEADER_BYTES + (attached.len > 0 ? attached.len + 4 : 0), extra = backlog_total(attached);
     while (want > 0) {
         bool in_files = offset >= head && offset < head + extra;
@@ -350,19 +380,16 @@ enum store_status snapshot_read_raw(struct upkeep_side *s, uint32_t group, uint6
 {
     int fd;
     *last = false;
-    enum store_status st = newest_open(s, group, index, &fd);
+    enum store_status st = open_for_reading(s, group, index, &fd);
     if (st != STORE_OK) {
         return st;
     }
-    struct snapshot *n = &s->snapshots[group];
-    if (!n->verified) { /* a rotten file is found here, not by the peer after the whole transfer */
-        st = walk_newest(s, fd, group, NULL, NULL);
-        n->verified = st == STORE_OK;
-    }
-    uint64_t total = n->bytes + backlog_total(buf_slice(&n->attached));
+    struct snapshot *n = snapshot_find(s, group, index);
+    uint64_t files = backlog_total(buf_slice(&n->attached)), total = n->bytes + files;
+    st = verify(s, group, n, fd, (offset > files && offset <= total ? offset - files : 0) + max + VERIFY_AHEAD_BYTES);
     if (st == STORE_OK && offset <= total) {
         size_t want = total - offset < max ? (size_t)(total - offset) : max;
-        int err = read_virtual(s, group, fd, offset, want, out);
+        int err = read_virtual(s, group, buf_slice(&n->attached), fd, offset, want, out);
         *last = err == 0 && offset + want == total;
         st = err == -ENODATA ? refuse(s, group, index, 0, "the file, or one of its backlog files, was cut") :
              err != 0 ? io_error(&s->error, false, "read", "a snapshot", err) : STORE_OK;
@@ -376,11 +403,11 @@ enum store_status snapshot_read_raw(struct upkeep_side *s, uint32_t group, uint6
 enum store_status snapshot_read(struct upkeep_side *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max, struct buf *out)
 {
     int fd;
-    enum store_status st = newest_open(s, group, index, &fd);
+    enum store_status st = open_for_reading(s, group, index, &fd);
     if (st != STORE_OK) {
         return st;
     }
-    struct snapshot *n = &s->snapshots[group];
+    struct snapshot *n = snapshot_find(s, group, index);
     if (n->read_at.off == 0 || n->read_at.raw > offset) {
         n->read_at = (struct snapshot_position){.off = SNAPSHOT_HEADER_BYTES + (n->attached.len > 0 ? n->attached.len + 4 : 0)};
     }
@@ -395,9 +422,13 @@ enum store_status snapshot_load(struct upkeep_side *s, uint32_t group, uint64_t 
                                       bool (*fn)(void *arg, slice_t piece), void *arg)
 {
     int fd;
-    enum store_status st = newest_open(s, group, index, &fd);
+    enum store_status st = open_for_reading(s, group, index, &fd);
     if (st == STORE_OK) {
-        st = walk_newest(s, fd, group, fn, arg);
+        const char *why = NULL;
+        int err = 0;
+        uint64_t at = 0;
+        enum snapshot_result r = snapshot_walk(&s->files, fd, group, index, snapshot_find(s, group, index)->term, fn, arg, &at, &why, &err);
+        st = r == SNAPSHOT_IO ? io_error(&s->error, false, "read", "a snapshot", err) : r == SNAPSHOT_BAD ? refuse(s, group, index, at, why) : STORE_OK;
         s->files.close(s->files.ctx, fd);
     }
     return st;
@@ -409,8 +440,9 @@ enum store_status snapshot_drop(struct upkeep_side *s, uint32_t group)
     syn_assert(group < s->options.groups);
     struct snapshot *n = &s->snapshots[group];
     uint64_t index = n->index;
-    if (s->error.failed) {
-        return STORE_FAILED;
+    enum store_status st = snapshot_hold(s, group, NULL, 0);
+    if (st != STORE_OK) {
+        return st;
     }
     snapshot_abort(s, group);
     if (index > 0) {
@@ -424,7 +456,7 @@ enum store_status snapshot_drop(struct upkeep_side *s, uint32_t group)
     }
     n->index = 0;
     n->term = n->bytes = 0;
-    n->verified = false;
+    forget_verified(n);
     buf_clear(&n->attached);
     buf_clear(&n->writer.attached);
     n->writer.attach_index = 0;

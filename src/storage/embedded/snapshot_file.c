@@ -73,6 +73,14 @@ void snapshot_put_chunk(struct buf *out, uint32_t ordinal, slice_t raw)
     out->len = at + SNAPSHOT_CHUNK_HEADER_BYTES + n;
 }
 
+const char *snapshot_get_chunk(uint32_t ordinal, const uint8_t head[SNAPSHOT_CHUNK_HEADER_BYTES], slice_t stored, uint8_t *raw)
+{
+    if (chunk_crc(ordinal, head, stored) != le32_get(head + 8)) {
+        return "the checksum of a chunk is wrong";
+    }
+    return ZSTD_decompress(raw, le32_get(head), stored.ptr, stored.len) == le32_get(head) ? NULL : "a chunk does not decompress";
+}
+
 void snapshot_put_end(struct buf *out, uint32_t chunks, uint64_t raw_bytes, uint64_t file_bytes, uint32_t file_crc)
 {
     size_t at = out->len;
@@ -230,11 +238,9 @@ static const char *walk_chunk(struct walk *w, size_t *raw_len, int *e)
     if (*e != 0) {
         return NULL;
     }
-    if (chunk_crc(w->chunks, h, slice_of(w->stored, n)) != le32_get(h + 8)) {
-        return "the checksum of a chunk is wrong";
-    }
-    if (ZSTD_decompress(w->raw, SNAPSHOT_CHUNK_MAX, w->stored, n) != *raw_len) {
-        return "a chunk does not decompress";
+    const char *why = snapshot_get_chunk(w->chunks, h, slice_of(w->stored, n), w->raw);
+    if (why != NULL) {
+        return why;
     }
     w->crc = crc32c(crc32c(w->crc, h, sizeof h), w->stored, n);
     w->off += sizeof h + n;

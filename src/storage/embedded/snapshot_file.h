@@ -21,6 +21,8 @@ void snapshot_put_header(struct buf *out, uint32_t group, uint64_t index, uint64
 size_t snapshot_get_header(slice_t in, uint32_t group, uint64_t index, struct buf *attached, const char **why);
 /* One chunk of 1 ... SNAPSHOT_CHUNK_MAX bytes; ordinal counts from 0. */
 void snapshot_put_chunk(struct buf *out, uint32_t ordinal, slice_t raw);
+/* Verifies a chunk, and decompresses it into `raw`, which has room for the length that `head` states. Returns NULL, or why it is damaged. */
+const char *snapshot_get_chunk(uint32_t ordinal, const uint8_t head[SNAPSHOT_CHUNK_HEADER_BYTES], slice_t stored, uint8_t *raw);
 /* file_bytes, file_crc: of everything before the end record. */
 void snapshot_put_end(struct buf *out, uint32_t chunks, uint64_t raw_bytes, uint64_t file_bytes, uint32_t file_crc);
 
