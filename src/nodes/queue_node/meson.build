@@ -6,6 +6,7 @@ queue_log_files = files(
   'log/queue_log_chunk.c',
   'log/queue_log_fragments.c',
   'log/queue_log_import.c',
+  'log/queue_log_merge.c',
   'log/queue_log_part.c',
   'log/queue_log_read.c',
   'log/queue_log_salvage.c',

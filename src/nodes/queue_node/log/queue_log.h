@@ -14,6 +14,7 @@
 struct queue_log_options {
     uint64_t file_base;         /* numbers of this process's files begin here; unique among all nodes and starts */
     uint32_t chunk_bytes;       /* a chunk is closed at this size, default 256 KiB */
+    uint32_t fragment_bytes;    /* The size of a long message's fragments, by default 8 chunks. It must be equal on all replicas, which exchange them. */
     uint64_t young_bytes;       /* more than this young: the oldest chunks are written, so many at a time; default 8 MiB */
     uint64_t cache_bytes;       /* chunks read back are kept up to this, least recently used first out, default 4 MiB */
     uint64_t file_bytes;        /* a file is closed at this size, default 16 MiB */
@@ -79,8 +80,8 @@ bool queue_log_restore(struct queue_log *q, slice_t table);
 /* Numbers (u64 each, ascending) of the files that this queue_log still refers to or is writing, and of those that its newest snapshot named:
  * with those of the newest durable snapshot, all that must be kept. */
 void queue_log_files(struct queue_log *q, struct buf *out);
-/* pinned: bytes of files in which nothing lives, that only the newest snapshot names. gone: of files that queue_log_files no longer named. */
-struct queue_log_reclaimable { uint64_t pinned, gone; };
+/* pinned: bytes of files in which nothing lives, that only the newest snapshot names. gone: of files that queue_log_files no longer named. all: of all its files. */
+struct queue_log_reclaimable { uint64_t pinned, gone, all; };
 void queue_log_reclaimable(const struct queue_log *q, struct queue_log_reclaimable *out);
 /* Called now and then, looks at a few hundred chunks: those not needed go, wherever they are; those in files less than a quarter alive are
  * read and written anew; those that could not be read may be tried again, and so may writes. */

@@ -6,7 +6,7 @@
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 enum {
-    FRAGMENT_CHUNKS = 8, /* the size of a fragment, in units of chunk_bytes */
+    FRAGMENT_CHUNKS = 8, /* the default size of a fragment, in units of chunk_bytes */
     FRAGMENTS_MAX = 4095,
 };
 
@@ -17,7 +17,7 @@ static uint32_t fragment_partition(uint32_t partition, uint32_t fragment)
 
 void queue_log_append_split(struct queue_log *q, const struct queue_appended *m)
 {
-    size_t size = (size_t)q->o.chunk_bytes * FRAGMENT_CHUNKS;
+    size_t size = q->o.fragment_bytes != 0 ? q->o.fragment_bytes : (size_t)q->o.chunk_bytes * FRAGMENT_CHUNKS;
     if (m->body.len <= size || m->partition >= FRAGMENT_PARTITION_STEP) {
         queue_log_append(q, m);
         return;

@@ -17,6 +17,36 @@ static bool find_insert_index(const struct part *p, const struct chunk *c, uint3
     return *i == p->n || part_chunk(p, *i)->base > chunk_last(c);
 }
 
+void chunk_insert_young(struct queue_log *q, struct part *p, uint32_t i, struct chunk c, struct chunk_data take_data)
+{
+    struct young *y = xcalloc(1, sizeof *y);
+    *y = (struct young){.part = p, .base = c.base, .serial = q->next_serial++, .data = take_data};
+    list_push_back(&q->closed, &y->link);
+    q->young_bytes += c.bytes;
+    c.state = CHUNK_CLOSED;
+    c.young = y;
+    *part_insert(p, i) = c;
+    young_write(q, y);
+}
+
+struct chunk *chunk_insert_stored(struct queue_log *q, struct part *p, const struct chunk *other)
+{
+    struct chunk c = *other;
+    uint32_t i;
+    if (!find_insert_index(p, &c, &i)) {
+        return NULL;
+    }
+    c.moving = 0;
+    struct log_file *f = file_find(q, other->file->number);
+    f = f != NULL ? f : file_new(q, other->file->number);
+    f->live += c.bytes;
+    f->extent = (uint64_t)c.at + c.bytes > f->extent ? (uint64_t)c.at + c.bytes : f->extent;
+    c.file = f;
+    struct chunk *to = part_insert(p, i);
+    *to = c;
+    return to;
+}
+
 bool queue_log_import(struct queue_log *q, slice_t bytes)
 {
     uint64_t topic;
@@ -31,14 +61,7 @@ bool queue_log_import(struct queue_log *q, slice_t bytes)
         chunk_data_fini(&d);
         return false;
     }
-    struct young *y = xcalloc(1, sizeof *y);
-    *y = (struct young){.part = p, .base = c.base, .serial = q->next_serial++, .data = d};
-    list_push_back(&q->closed, &y->link);
-    q->young_bytes += c.bytes;
-    c.state = CHUNK_CLOSED;
-    c.young = y;
-    *part_insert(p, i) = c;
-    young_write(q, y);
+    chunk_insert_young(q, p, i, c, d);
     return true;
 }
 
@@ -83,21 +106,11 @@ static bool adopt(struct queue_log *q, const struct reusable_chunk *k)
         return queue_log_import(q, buf_slice(&k->chunk->young->data.bytes));
     }
     struct part *p = part_get(q, k->part->topic, k->part->partition);
-    struct chunk c = *k->chunk;
-    uint32_t i;
-    if (!find_insert_index(p, &c, &i)) {
-        return false;
+    const struct chunk *c = chunk_insert_stored(q, p, k->chunk);
+    if (c != NULL) {
+        memcpy(part_digest(p, c), k->digest, QUEUE_DIGEST_BYTES);
     }
-    c.moving = 0;
-    struct log_file *f = file_find(q, k->chunk->file->number);
-    f = f != NULL ? f : file_new(q, k->chunk->file->number);
-    f->live += c.bytes;
-    f->extent = (uint64_t)c.at + c.bytes > f->extent ? (uint64_t)c.at + c.bytes : f->extent;
-    c.file = f;
-    struct chunk *to = part_insert(p, i);
-    *to = c;
-    memcpy(part_digest(p, to), k->digest, QUEUE_DIGEST_BYTES);
-    return true;
+    return c != NULL;
 }
 
 void queue_log_adopt(struct queue_log *q, struct queue_log *from, slice_t digests, uint8_t *present)

@@ -224,6 +224,12 @@ void log_clear(struct queue_log *q); /* queue_log.c: as if new, with its options
 void bft_close_chunks(struct queue_log *q);                                       /* the oldest open ones, while there is too much in all of them */
 void bft_trim_chunks(struct queue_log *q, struct part *p, uint64_t start);        /* the open one, if it ends below start */
 
+/* queue_log_import.c */
+/* Inserts a chunk as number i of the partition, and starts writing it. */
+void chunk_insert_young(struct queue_log *q, struct part *p, uint32_t i, struct chunk c, struct chunk_data take_data);
+/* Inserts a STORED chunk of another queue_log, and shares its file. Returns NULL if it overlaps a chunk of the partition. */
+struct chunk *chunk_insert_stored(struct queue_log *q, struct part *p, const struct chunk *other);
+
 /* queue_log_save.c */
 void log_files_begin(struct queue_log *q);     /* a table is about to be made: chunk_location for each of its rows, then log_files_end */
 struct log_file *chunk_location(const struct chunk *c, uint32_t *at);

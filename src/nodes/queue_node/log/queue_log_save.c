@@ -130,6 +130,7 @@ void queue_log_reclaimable(const struct queue_log *q, struct queue_log_reclaimab
     *out = (struct queue_log_reclaimable){.gone = q->gone_bytes};
     list_each(it, (struct list *)&q->files) {
         const struct log_file *f = CONTAINER_OF(it, struct log_file, all);
+        out->all += f->extent;
         out->pinned += f->live == 0 && f->writes == 0 ? f->extent : 0;
     }
 }
