@@ -184,12 +184,38 @@ static void a_snapshot_comes_early_when_enough_want_it(void **state)
     history_fini(&h);
 }
 
+static void a_hold_postpones_a_snapshot_unless_it_is_requested(void **state)
+{
+    (void)state;
+    struct pbft_keys keys = {.n = 0};
+    struct pbft_crypto crypto = pbft_sodium(&keys);
+    for (int requested = 0; requested < 2; requested++) {
+        struct history h;
+        history_init(
+            &h, &(struct history_options){.crypto = &crypto, .members = 4, .log_bytes_min = 1, .run_bytes = RUN_BYTES});
+        history_entry(&h, &(struct entry){.index = 1, .term = 1, .type = ENTRY_NOOP});
+        history_hold(&h, 100);
+        history_expire_hold(&h, 99);
+        assert_false(history_mark(&h));
+        if (requested) {
+            history_request_snapshot(&h, 2);
+            history_request_snapshot(&h, 3);
+        } else {
+            history_expire_hold(&h, 100);
+        }
+        assert_true(history_mark(&h));
+        assert_int_equal(h.held_until_ms, 0); /* A replica that loads the snapshot knows of no hold either. */
+        history_fini(&h);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(replicas_have_one_history),
         cmocka_unit_test(the_version_waits_for_all_members),
         cmocka_unit_test(a_snapshot_comes_early_when_enough_want_it),
+        cmocka_unit_test(a_hold_postpones_a_snapshot_unless_it_is_requested),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

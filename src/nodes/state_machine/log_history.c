@@ -90,20 +90,30 @@ static bool snapshot_is_requested(const struct history *h)
 bool history_mark(struct history *h)
 {
     uint64_t least = h->agreed.bytes > h->o.log_bytes_min ? h->agreed.bytes : h->o.log_bytes_min;
-    bool due = h->pending_index == 0 &&
-               (h->logged_bytes >= least || runs_since(h, h->agreed.index) >= RUNS_MAX || snapshot_is_requested(h));
+    bool due = h->pending_index == 0 && ((h->logged_bytes >= least && h->held_until_ms == 0) ||
+                                         runs_since(h, h->agreed.index) >= RUNS_MAX || snapshot_is_requested(h));
     if (due || h->open.len >= h->o.run_bytes / MARK_SHARE) {
         close_run(h);
     }
     if (due) {
         h->pending_index = h->last;
-        h->logged_bytes = 0;
+        h->logged_bytes = h->held_until_ms = 0;
         h->backup_requested = false;
         for (uint32_t i = 0; i < h->n_members; i++) {
             h->member[i].wants_snapshot = false;
         }
     }
     return due;
+}
+
+void history_hold(struct history *h, uint64_t until_ms)
+{
+    h->held_until_ms = until_ms;
+}
+
+void history_expire_hold(struct history *h, uint64_t now_ms)
+{
+    h->held_until_ms = now_ms < h->held_until_ms ? h->held_until_ms : 0;
 }
 
 /* Returns the record of `node`, and inserts an empty one if there is none. */

@@ -55,6 +55,7 @@ struct history {
     struct history_member member[CONSENSUS_MEMBERS_MAX]; /* the members that have reported, sorted by node ID */
     uint32_t n_members;
     bool backup_requested;    /* a backup waits for the next snapshot */
+    uint64_t held_until_ms;   /* the log time at which the hold expires, or 0 if there is none (history_hold) */
     uint64_t last;            /* the index of the last entry that was added */
     uint64_t from;            /* the index of the first entry that `runs` and `open` cover */
     struct history_run *runs; /* the closed runs, oldest first; owned */
@@ -72,6 +73,12 @@ void history_entry(struct history *h, const struct entry *e);
 /* Reports that the last entry added was a checkpoint mark (ENTRY_CHECKPOINT), the only kind of entry at which a
  * snapshot can be taken. Returns true if the caller must take a snapshot of the state after that entry. */
 bool history_mark(struct history *h);
+/* Postpones the snapshot that the size of the log would cause, until history_expire_hold reaches log time `until_ms`. A
+ * replica that is fetching the agreed snapshot would have to start over. Requests for a snapshot still take effect, so
+ * a faulty member can lengthen the log only as far as the others allow. */
+void history_hold(struct history *h, uint64_t until_ms);
+/* Ends the hold if it has expired at log time `now_ms`. */
+void history_expire_hold(struct history *h, uint64_t now_ms);
 /* Records that member `by` has written the pending snapshot. Returns true if a quorum has now reported the same
  * snapshot, which thereby becomes the agreed one. */
 bool history_vote_snapshot(struct history *h, node_id_t by, const struct history_snapshot *s);
