@@ -352,6 +352,13 @@ void agreement_check_recovered(struct sim *s, struct sim_node *n)
 }
 
 /* R13: a snapshot is the state that everybody had at its index. */
+void agreement_check_installed(void *arg, uint32_t group)
+{
+    struct sim_node *n = arg;
+    n->sim->r->installs++;
+    agreement_check_restored(n->sim, n, group);
+}
+
 void agreement_check_restored(struct sim *s, struct sim_node *n, uint32_t group)
 {
     const struct canon_group *c = &s->canon[group];

@@ -109,6 +109,7 @@ void queue_options(struct sim *s, struct node_options *o)
     if (consensus_is_bft(s->o.protocol)) { /* the same chunks at all of them */
         o->queue_chunk_bytes = s->on[FAULT_OP_SNAPSHOT] ? 200 + (uint32_t)(s->o.seed * 997 % 2800) : 0;
     }
+    o->queue_fragment_bytes = s->on[FAULT_OP_SNAPSHOT] ? 8 * (200 + (uint32_t)(s->o.seed * 997 % 2800)) : 0;
     o->queue_young_bytes = small ? prng_range(g, 500, 10000) : 0;
     o->queue_file_bytes = small ? prng_range(g, 2000, 20000) : 0;
     o->queue_cache_bytes = small ? prng_range(g, 500, 8000) : 0;

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { SEGMENT_BYTES = 256 * 1024, RETRY_US = 50000, PIECE_BYTES = 64 * 1024 };
+enum { SEGMENT_BYTES = 256 * 1024, RETRY_US = 50000 };
 
 struct disk_job {
     enum effect_type type; /* for the trace */
@@ -300,25 +300,6 @@ static void job_add(struct sim *s, struct sim_node *n, struct effect *e)
     *at = j;
 }
 
-/* The pieces of a loaded snapshot, one event each. */
-static void give_pieces(struct sim *s, struct sim_node *n, const struct store_job *j)
-{
-    uint64_t life = n->life;
-    slice_t all = buf_slice(&j->data);
-    size_t at = 0;
-    do {
-        size_t left = all.len - at, len = left < PIECE_BYTES ? left : PIECE_BYTES;
-        struct event ev = {.type = EV_SNAP_PIECE, .group = j->group, .index = j->index, .ok = true, .last = len == left,
-                           .data = slice_of(all.ptr + at, len)};
-        at += len;
-        sim_node_give(s, n, &ev);
-        if (ev.last && n->up && n->life == life) {
-            s->r->installs++;
-            agreement_check_restored(s, n, j->group);
-        }
-    } while (at < all.len && n->up && n->life == life);
-}
-
 /* What the run is told of it. */
 static void job_count(struct sim *s, const struct store_job *j)
 {
@@ -338,10 +319,6 @@ static void job_done(struct sim *s, struct sim_node *n, struct disk_job *done)
     struct event ev;
     store_job_run(n->store, j);
     job_count(s, j);
-    if (j->kind == JOB_LOAD && j->status == STORE_OK) {
-        give_pieces(s, n, j);
-        return;
-    }
     TRACE(s, "n%u disk job %u of group %u: %llu at %llu, %zu bytes: %u", n->index + 1, done->type, j->group, (unsigned long long)j->index,
           (unsigned long long)j->offset, j->request_bytes, j->status);
     if (j->status == STORE_FAILED) {

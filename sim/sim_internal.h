@@ -538,6 +538,7 @@ void agreement_check_frame(struct sim *s, struct sim_node *n, slice_t frame);
 void agreement_check_durable(struct sim *s, struct sim_node *n, slice_t records);
 void agreement_check_records(struct sim *s, struct sim_node *n, slice_t records);
 void agreement_check_recovered(struct sim *s, struct sim_node *n);
+void agreement_check_installed(void *arg, uint32_t group); /* node_observer.installed */
 void agreement_check_restored(struct sim *s, struct sim_node *n, uint32_t group);
 void agreement_check_turn(struct sim *s, struct sim_node *n);
 void sim_node_replace_disk(struct sim *s, struct sim_node *n); /* of a node that is down, with an empty one */

@@ -176,8 +176,7 @@ static void effect_carry(struct sim *s, struct sim_node *n, struct effect *e)
     case EF_SNAP_WRITE:
     case EF_SNAP_READ_RAW:
     case EF_SNAP_READ:
-    case EF_SNAP_WRITE_RAW:
-    case EF_SNAP_LOAD:
+    case EF_SNAP_HOLD:
     case EF_SNAP_ATTACH:
     case EF_LOG_READ:
     case EF_BACKLOG_WRITE:
@@ -548,7 +547,8 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     n->queue_count = n->in_flight = 0;
     n->timer_at_us = n->busy_until_us = n->slow_cpu_us = n->slow_sync_us = 0;
     memset(n->commit_seen, 0, sizeof n->commit_seen);
-    struct node_observer o = {.arg = n, .applied = on_applied, .on_output = check_put_out, .became_leader = agreement_check_leader};
+    struct node_observer o = {.arg = n, .applied = on_applied, .on_output = check_put_out, .installed = agreement_check_installed,
+                              .became_leader = agreement_check_leader};
     node_observe(n->node, &o);
     enum store_status st = restore_groups(s, n);
     if (st == STORE_MISMATCH && n->opt.version_max < CLUSTER_VERSION_NEWEST) {

@@ -310,9 +310,11 @@ bool consensus_wants_chunk(struct consensus *c, node_id_t *to, uint64_t *snapsho
     return c->protocol->wants_chunk != NULL && c->protocol->wants_chunk(c->replica, to, snapshot_index, offset);
 }
 
-uint64_t consensus_chunk_asked_ms(const struct consensus *c)
+void consensus_holds(struct consensus *c, bool allowed, uint64_t now_ms, struct consensus_holds *out)
 {
-    return c->protocol->chunk_asked_ms != NULL ? c->protocol->chunk_asked_ms(c->replica) : 0;
+    if (c->protocol->holds != NULL) {
+        c->protocol->holds(c->replica, allowed, now_ms, out);
+    }
 }
 
 void consensus_chunk(struct consensus *c, node_id_t to, uint64_t snapshot_index, uint64_t offset, slice_t data,
@@ -328,11 +330,16 @@ bool consensus_take_install(struct consensus *c, struct consensus_install *out)
     return c->protocol->take_install != NULL && c->protocol->take_install(c->replica, out);
 }
 
-void consensus_install_progress(struct consensus *c, uint64_t index, uint64_t received)
+void consensus_install_progress(struct consensus *c, uint64_t index, uint64_t offset)
 {
     if (c->protocol->install_progress != NULL) {
-        c->protocol->install_progress(c->replica, index, received);
+        c->protocol->install_progress(c->replica, index, offset);
     }
+}
+
+bool consensus_install_complete(struct consensus *c, uint64_t index)
+{
+    return c->protocol->install_complete != NULL && c->protocol->install_complete(c->replica, index);
 }
 
 void consensus_installed(struct consensus *c, uint64_t index, uint64_t term, const struct consensus_config *config)

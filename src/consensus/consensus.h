@@ -132,6 +132,7 @@ struct consensus_status {
     uint64_t refused[CONSENSUS_REFUSALS]; /* likewise */
     const char *why_no_leader; /* one sentence, NULL when there is one */
     bool follows;           /* no leader of its own now, but it applies what the others decide */
+    bool catching_up;       /* It has not yet reached what its leader, or under PBFT its peers, had committed a moment ago. */
     bool halted;            /* Under PBFT: it has stopped because its history conflicts with that of the others. */
     uint32_t state_mismatches; /* Under PBFT: how often its state has differed from a stable checkpoint. */
     bool overdue;           /* Under PBFT: it has a primary, but requests have waited for a whole timeout. */
@@ -154,6 +155,7 @@ struct consensus_options {
     uint32_t inflight_bytes_max;  /* per follower, default 1 MiB */
     uint32_t inflight_msgs_max;   /* per follower, default 128 */
     uint64_t uncommitted_bytes_max; /* leader: beyond this propose answers PROPOSE_BUSY, default 32 MiB */
+    uint32_t hold_ms;             /* how long a follower that was catching up keeps its holds without replying; 0: nothing is ever held */
     uint64_t first_term;          /* no election is held in an earlier term; 0: from the first on */
     /* Where replicas may lie; else unused. */
     const struct pbft_crypto *crypto; /* with this node's key and the others'; outlives the replica */
@@ -252,17 +254,26 @@ bool consensus_wants_entries(struct consensus *c, node_id_t *to, uint64_t *from,
 void consensus_entries(struct consensus *c, node_id_t to, uint64_t from, slice_t run, uint32_t n_entries);
 /* A follower needs a snapshot: the replica asks for bytes [offset, ...) of the newest one, for `to`. */
 bool consensus_wants_chunk(struct consensus *c, node_id_t *to, uint64_t *snapshot_index, uint64_t *offset);
-/* When a follower that is being sent a snapshot last asked for a further chunk; 0: none did. A newer snapshot makes it start over. */
-uint64_t consensus_chunk_asked_ms(const struct consensus *c);
+/* What followers that are behind still need, although a newer snapshot may have replaced it. */
+struct consensus_holds {
+    uint64_t log_floor; /* The node must keep the entries after this index on disk. It never decreases. */
+    uint32_t n_snapshots;
+    uint64_t snapshots[CONSENSUS_MEMBERS_MAX]; /* The snapshots that are being sent. */
+};
+/* Updates *out, which a protocol without holds leaves as it is. If `allowed` is false, the holds are released, and those followers start over. */
+void consensus_holds(struct consensus *c, bool allowed, uint64_t now_ms, struct consensus_holds *out);
 /* Answers it (last: the final chunk). data is copied. A failed read passes SLICE_NONE with last = false. */
 void consensus_chunk(struct consensus *c, node_id_t to, uint64_t snapshot_index, uint64_t offset, slice_t data, bool last);
-/* A follower received a chunk in order: the node must write it. The chunk counts (and is acknowledged) only once
- * consensus_install_progress confirms it. Offsets restart at 0 for a new snapshot. */
+/* A follower has received the chunk that its node asked for. The first chunk of a transfer has offset 0, and `last` marks the end of the leader's
+ * bytes. The node answers each chunk with one of install_progress, install_complete and install_failed; `data` is borrowed until then. */
 struct consensus_install { uint64_t index; uint64_t term; uint64_t offset; slice_t data; bool last; };
 bool consensus_take_install(struct consensus *c, struct consensus_install *out);
-void consensus_install_progress(struct consensus *c, uint64_t index, uint64_t received);
+/* Asks the leader for the chunk at `offset`, which may lie anywhere in the snapshot but at 0. */
+void consensus_install_progress(struct consensus *c, uint64_t index, uint64_t offset);
+/* Reports that the node has all that it needs. Returns false if entries or an election have overtaken the snapshot; the node must then discard it. */
+bool consensus_install_complete(struct consensus *c, uint64_t index);
 /* The whole snapshot is durable and restored into the state machine: the log restarts after it (S15, S16), unless it has
- * the entry at index with this term: then what follows it stays. From the last take_install until this call (or
+ * the entry at index with this term: then what follows it stays. From install_complete until this call (or
  * install_failed) take_committed hands out nothing. */
 void consensus_installed(struct consensus *c, uint64_t index, uint64_t term, const struct consensus_config *config);
 /* The received file was bad: forget it, tell the leader to start over. */

@@ -83,10 +83,11 @@ struct protocol {
     bool (*wants_entries)(struct replica *r, node_id_t *to, uint64_t *from, uint64_t *upto);
     void (*entries)(struct replica *r, node_id_t to, uint64_t from, slice_t run, uint32_t n_entries);
     bool (*wants_chunk)(struct replica *r, node_id_t *to, uint64_t *snapshot_index, uint64_t *offset);
-    uint64_t (*chunk_asked_ms)(const struct replica *r);
+    void (*holds)(struct replica *r, bool allowed, uint64_t now_ms, struct consensus_holds *out);
     void (*chunk)(struct replica *r, node_id_t to, uint64_t snapshot_index, uint64_t offset, slice_t data, bool last);
     bool (*take_install)(struct replica *r, struct consensus_install *out);
-    void (*install_progress)(struct replica *r, uint64_t index, uint64_t received);
+    void (*install_progress)(struct replica *r, uint64_t index, uint64_t offset);
+    bool (*install_complete)(struct replica *r, uint64_t index);
     void (*installed)(struct replica *r, uint64_t index, uint64_t term, const struct consensus_config *config);
     void (*install_failed)(struct replica *r, uint64_t index);
 

@@ -171,8 +171,7 @@ static void shell_effect(struct shell *s, struct effect *e)
     case EF_SNAP_WRITE:
     case EF_SNAP_READ_RAW:
     case EF_SNAP_READ:
-    case EF_SNAP_WRITE_RAW:
-    case EF_SNAP_LOAD:
+    case EF_SNAP_HOLD:
     case EF_SNAP_ATTACH:
     case EF_LOG_READ:
     case EF_BACKLOG_WRITE:

@@ -1,6 +1,4 @@
-/* Disk effects: records to the log thread, snapshot work to the upkeep thread, and their answers as events.
- *
- * A snapshot is loaded whole by the upkeep thread and handed to the node in pieces, one per loop turn, so that no turn is long. */
+/* Disk effects: records to the log thread, snapshot work to the upkeep thread, and their answers as events. */
 #include "io/shell.h"
 
 #include "nodes/disk_job.h"
@@ -9,55 +7,7 @@
 #include <malloc.h>
 #include <stdlib.h>
 
-enum { PIECE_BYTES = 64 * 1024 /* a thousand objects to restore */, TRIM_MS = 2000, TRIM_KEEP_BYTES = 16 * 1024 * 1024 };
-
-/* A loaded snapshot on its way into the node. */
-struct load_feed {
-    uv_idle_t idle;
-    struct shell *shell;
-    uint32_t group;
-    uint64_t index;
-    struct buf data;
-    size_t at;
-};
-
-static void on_feed_closed(uv_handle_t *h)
-{
-    struct load_feed *f = h->data;
-    buf_fini(&f->data);
-    free(f);
-}
-
-static void on_feed(uv_idle_t *h)
-{
-    struct load_feed *f = h->data;
-    size_t left = f->data.len - f->at, n = left < PIECE_BYTES ? left : PIECE_BYTES;
-    struct event ev = {.type = EV_SNAP_PIECE, .group = f->group, .index = f->index, .ok = true, .last = n == left,
-                       .data = slice_of(f->data.ptr + f->at, n)};
-    f->at += n;
-    if (ev.last) {
-        uv_idle_stop(h);
-    }
-    struct shell *s = f->shell;
-    bool last = ev.last;
-    shell_event(s, &ev);
-    if (last) {
-        uv_close((uv_handle_t *)h, on_feed_closed);
-    }
-}
-
-static void feed_start(struct shell *s, struct store_job *job)
-{
-    struct load_feed *f = calloc(1, sizeof *f);
-    syn_assert(f != NULL);
-    f->shell = s;
-    f->group = job->group;
-    f->index = job->index;
-    buf_swap(&f->data, &job->data);
-    uv_idle_init(&s->loop, &f->idle);
-    f->idle.data = f;
-    uv_idle_start(&f->idle, on_feed);
-}
+enum { TRIM_MS = 2000, TRIM_KEEP_BYTES = 16 * 1024 * 1024 };
 
 /* A snapshot lets go of the log and the messages before it. Between blocks that stay, glibc keeps such memory for itself (418 MB for 72 MB in
  * use, measured); this gives it back to the system. */
@@ -81,9 +31,7 @@ static void job_done(void *arg, struct log_job *done)
     if (job->kind == JOB_SNAPSHOT_WRITE && job->last) {
         give_back_memory(s);
     }
-    if (job->kind == JOB_LOAD && job->status == STORE_OK) {
-        feed_start(s, job);
-    } else if (disk_job_event(job, &ev)) {
+    if (disk_job_event(job, &ev)) {
         shell_event(s, &ev);
     }
 }

@@ -12,8 +12,7 @@ static const struct {
 } JOBS[] = {
     {EF_SNAP_WRITE, JOB_SNAPSHOT_WRITE, EV_SNAP_WRITTEN},
     {EF_SNAP_READ_RAW, JOB_READ_RAW, EV_SNAP_RAW},
-    {EF_SNAP_WRITE_RAW, JOB_WRITE_RAW, EV_SNAP_RAW_WRITTEN},
-    {EF_SNAP_LOAD, JOB_LOAD, EV_SNAP_PIECE},
+    {EF_SNAP_HOLD, JOB_HOLD, 0},
     {EF_SNAP_ATTACH, JOB_ATTACH, 0},
     {EF_TRIM, JOB_TRIM, 0},
     {EF_LOG_READ, JOB_LOG_READ, EV_LOG_READ},
@@ -67,10 +66,6 @@ bool disk_job_event(const struct store_job *j, struct event *out)
     }
     if (j->kind == JOB_LOG_READ) {
         out->value = j->max;
-    }
-    if (j->kind == JOB_WRITE_RAW) {
-        out->value = j->status == STORE_CORRUPT;
-        out->offset += j->request_bytes;
     }
     return out->type != 0;
 }

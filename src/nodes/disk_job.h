@@ -9,8 +9,7 @@
 /* Builds the store job for `e`, which may be any storage effect except EF_LOG. Moves the effect's data into the job. */
 void disk_job_of(struct effect *e, struct store_job *out);
 /* Builds the event that reports a finished job to the node. The event may borrow the job's data. Returns false if this
- * kind of job has no event. After a successful JOB_LOAD, the driver itself must deliver the snapshot's bytes in
- * EV_SNAP_PIECE events. */
+ * kind of job has no event. */
 bool disk_job_event(const struct store_job *j, struct event *out);
 
 #endif

@@ -44,8 +44,6 @@ enum event_type {
     EV_LOG_SPACE,        /* value = 1: room only for what gives room back, 2: none in the log, 0: there is room again; offset, index as above */
     EV_SNAP_WRITTEN,     /* group, index, seq, last, ok: of each EF_SNAP_WRITE; with last all of it is durable */
     EV_SNAP_RAW,         /* group, index, offset, data, last, ok: answer to EF_SNAP_READ_RAW; peer echoed */
-    EV_SNAP_RAW_WRITTEN, /* group, index, offset = bytes received so far, last, ok: answer to EF_SNAP_WRITE_RAW; value = 1: what came is damaged */
-    EV_SNAP_PIECE,       /* group, index, data, last, ok: answer to EF_SNAP_LOAD, in pieces */
     EV_LOG_READ,         /* group, index, data = run of entries, value = how many, ok: answer to EF_LOG_READ; peer echoed */
     EV_BACKLOG_WRITTEN,  /* group, index = file, offset, ok: answer to EF_BACKLOG_WRITE (written, not synced) */
     EV_BACKLOG_LOADED,   /* group, index = file, offset, data, ok: answer to EF_BACKLOG_READ */
@@ -103,8 +101,7 @@ enum effect_type {
     EF_DIAL,           /* peer, text in data = "host:port" */
     EF_SNAP_WRITE,     /* group, index, term, offset, data, last, seq: the attempt, echoed */
     EF_SNAP_READ_RAW,  /* group, index, offset, value = at most so many bytes, peer: for whom (echoed) */
-    EF_SNAP_WRITE_RAW, /* group, index, term, offset, data, last */
-    EF_SNAP_LOAD,      /* group, index */
+    EF_SNAP_HOLD,      /* group, data = u64 indexes of snapshots: store_snapshot_hold */
     EF_SNAP_ATTACH,    /* group, index, data = pairs (u64 file, u64 bytes): files that must be durable with that snapshot; before its first write */
     EF_LOG_READ,       /* group, index = first entry, offset = last one that is wanted, peer: for whom (echoed): store_log_read */
     EF_BACKLOG_WRITE,  /* group, index = file, offset = its end so far, data */
@@ -217,7 +214,7 @@ struct node_options {
     bool certificate_suffices;            /* for a peer without secret and keys: while the cluster changes to TLS or back */
     uint64_t log_bytes_least;         /* the log may be this long whatever the state is (base_node/snapshots/snapshot_policy.h); equal on all nodes where replicas may lie */
     uint64_t queue_young_bytes, queue_cache_bytes, queue_file_bytes; /* as in queue_log.h; 0: its defaults */
-    uint32_t queue_chunk_bytes;
+    uint32_t queue_chunk_bytes, queue_fragment_bytes;
     uint32_t key_events;              /* NOTIFY_KEYSPACE_EVENTS (utils/key_event_classes.h) */
     bool cache_back, cache_s3fifo;    /* CACHE_WRITE_POLICY, CACHE_POLICY */
     bool clients_need_tls;            /* Clients cannot connect without TLS. */
@@ -313,6 +310,7 @@ struct node_observer {
     void (*applied)(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest);
     /* What a service's machine put out, in the struct that the service has for it; from `first` on it is this operation's. Comes before `applied`, but for locks. */
     void (*on_output)(void *arg, uint32_t group, const struct applied_op *e, const void *out, uint32_t first);
+    void (*installed)(void *arg, uint32_t group); /* A snapshot from other replicas has replaced the group's state. */
     void (*became_leader)(void *arg, uint32_t group, uint64_t term);
 };
 void node_observe(struct node *n, const struct node_observer *o);

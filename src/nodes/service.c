@@ -12,3 +12,13 @@ const struct service *service_by_id(uint8_t id)
     }
     return NULL;
 }
+
+const struct service *service_with_chunks(void)
+{
+    services_each (s) {
+        if ((*s)->machine->chunks != NULL) {
+            return *s;
+        }
+    }
+    SYN_UNREACHABLE();
+}

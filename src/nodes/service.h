@@ -53,10 +53,13 @@ struct applied_op {
 
 /* Receives the result of machine_chunks.read. `chunk` is empty if it cannot be read now. */
 typedef void (*chunk_read_fn)(struct node *n, struct node_group *g, uint64_t arg, slice_t chunk);
-/* State transfer under PBFT, for a machine that keeps part of its state in files of its own (the queue's messages).
+/* The length of a chunk's location: u64 file, u32 offset and u32 bytes. */
+enum { CHUNK_LOCATION_BYTES = 16 };
+/* Transfers the state of a machine that keeps part of it in files of its own (the queue's messages).
  *
- * That data is divided into chunks that are identical on all replicas. A snapshot lists the chunks by their SHA-256
- * digests, and a chunk's number is its index in that list. The locations of the chunks on disk differ between nodes. */
+ * That data is divided into chunks, whose locations on disk differ between nodes. Under PBFT the chunks are identical
+ * on all replicas. A snapshot lists them by their SHA-256 digests, and a chunk's number is its index in that list.
+ * Under Raft each replica has chunks of its own, and only the functions from `merge` to `get_locations` are used. */
 struct machine_chunks {
     /* Appends the 32-byte digests of the snapshot's chunks to `digests`, and their locations, which are valid only on
      * this node, to `locations`. Called once after snapshot_begin. */
@@ -68,12 +71,19 @@ struct machine_chunks {
      * of them. Called first when a snapshot is fetched from other replicas. The missing chunks then arrive through
      * `receive`, in any order, before restore_end. */
     void (*reuse)(void *m, void *old, slice_t digests, uint8_t *present);
-    /* Adds a fetched chunk whose digest has been verified. Returns false if the chunk is malformed nevertheless. */
+    /* The Raft counterpart of `reuse`. `table` is head part number `table_part` of the leader's snapshot. Gives the new
+     * machine `m` those of its messages that the machines `own` and `earlier` have; `earlier` may be NULL. Appends the
+     * locations of the leader's chunks that are still missing. Returns false if the table is malformed. */
+    bool (*merge)(void *m, slice_t table, void *own, void *earlier, struct buf *missing);
+    uint32_t table_part;
+    /* Moves all chunks from `old`, which is about to be freed, to the empty machine `m`. */
+    void (*take_over)(void *m, void *old);
+    /* Adds a fetched chunk. Under PBFT its digest has been verified. Returns false if it is malformed. */
     bool (*receive)(void *m, slice_t chunk);
     /* Returns how many bytes of chunks have not been written to disk yet. */
     uint64_t (*unwritten_bytes)(const void *m);
-    /* Appends the chunks' locations in the format of get_manifest, and their files in the format of snapshot_begin.
-     * Called after restore_end of a fetched snapshot. */
+    /* Appends the chunks' locations and their files, once all chunks have arrived. The locations have the format of
+     * get_manifest, or of the table under Raft, and the files that of snapshot_begin. */
     void (*get_locations)(void *m, struct buf *locations, struct buf *files);
     /* Reads chunk `number` for another replica. Calls `done` with `arg` later, unless this replica is removed first. */
     void (*read)(struct node *n, struct node_group *g, slice_t locations, uint32_t number, chunk_read_fn done,
@@ -209,6 +219,10 @@ struct service {
     /* A result that begins with '-' is normally taken for a RESP error. True if the result of this service's writes may
      * begin with that byte without being one. */
     bool any_first_byte;
+
+    /* True if a follower's node consults its own machine for settings or rules, which must never appear to be empty.
+     * Other machines are freed before a fetched snapshot is loaded (snapshot_release_state). */
+    bool holds_settings;
 
     /* True if other nodes cache the service's state. Output that reveals a write must then wait until no node can still
      * serve the value that the write replaced (base_node/replica/settled_index.h). */
@@ -354,5 +368,8 @@ extern const struct service *const SERVICES[];
 
 /* Returns the service that owns the first byte `id`, or NULL if none does. */
 const struct service *service_by_id(uint8_t id);
+
+/* Returns the one service whose machine has chunks. */
+const struct service *service_with_chunks(void);
 
 #endif

@@ -236,9 +236,9 @@ uint64_t services_unwritten_bytes(const struct node_group *g)
     return queue_unwritten_bytes(g);
 }
 
-void services_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot)
+void services_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all)
 {
-    queue_reclaimable_bytes(g, now, after_snapshot);
+    queue_reclaimable_bytes(g, now, after_snapshot, all);
 }
 
 void services_prune_files(struct node *n, struct node_group *g)

@@ -103,7 +103,7 @@ void services_leader_hint_changed(struct node *n, struct node_group *g);
  * Called after service.close_replica. */
 void services_replica_removed(struct node *n, struct node_group *g);
 
-/* Reports that a received snapshot is about to replace the machines of `g`, which are still the old ones. */
+/* Reports that the machines of `g` are about to be replaced, by those of a received snapshot or by empty ones. */
 void services_before_install(struct node *n, struct node_group *g);
 
 /* Under PBFT, reports that the next operation is the first of a new view, that is, under a new primary. Called on every
@@ -126,8 +126,8 @@ void services_file_io_done(struct node *n, struct node_group *g, const struct ev
 /* Returns how many bytes stay in memory until they have been written to these files. */
 uint64_t services_unwritten_bytes(const struct node_group *g);
 
-/* Reports how many bytes of these files can be deleted now, and how many more after the next snapshot. */
-void services_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot);
+/* Reports how many bytes of these files can be deleted now, how many more after the next snapshot, and their size. */
+void services_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all);
 
 /* Tells the store which files are still needed, so that it deletes the others (EF_BACKLOG_KEEP). */
 void services_prune_files(struct node *n, struct node_group *g);

@@ -6,14 +6,8 @@
 
 #include <stdlib.h>
 
-static bool append_piece(void *arg, slice_t piece)
-{
-    buf_append_slice(arg, piece);
-    return true;
-}
-
-/* Runs a job whose data is an array of u64: for JOB_TRIM, the index up to which each group's log may be dropped, and
- * for JOB_BACKLOG_KEEP, the numbers of the files to keep. */
+/* Runs a job whose data is an array of u64: for JOB_TRIM, the index up to which each group's log may be dropped,
+ * for JOB_HOLD, the snapshots to hold, and for JOB_BACKLOG_KEEP, the numbers of the files to keep. */
 static enum store_status run_u64_list_job(struct store *s, const struct store_job *j)
 {
     size_t n = j->data.len / 8;
@@ -21,7 +15,9 @@ static enum store_status run_u64_list_job(struct store *s, const struct store_jo
     for (size_t i = 0; i < n; i++) {
         v[i] = le64_get(j->data.ptr + 8 * i);
     }
-    enum store_status st = j->kind == JOB_TRIM ? store_trim(s, v) : store_backlog_keep(s, j->group, v, n);
+    enum store_status st = j->kind == JOB_TRIM   ? store_trim(s, v)
+                           : j->kind == JOB_HOLD ? store_snapshot_hold(s, j->group, v, n)
+                                                 : store_backlog_keep(s, j->group, v, n);
     free(v);
     return st;
 }
@@ -35,8 +31,6 @@ static enum store_status run_read(struct store *s, struct store_job *j)
         return store_snapshot_read_raw(s, j->group, j->index, j->offset, j->max, &j->data, &j->last);
     case JOB_SNAPSHOT_READ:
         return store_snapshot_read(s, j->group, j->index, j->offset, j->max, &j->data);
-    case JOB_LOAD:
-        return store_snapshot_load(s, j->group, j->index, append_piece, &j->data);
     case JOB_LOG_READ:
         j->max = 0;
         return store_log_read(s, j->group, j->index, j->offset, &j->data, &j->max);
@@ -51,8 +45,6 @@ static enum store_status run(struct store *s, struct store_job *j)
     switch (j->kind) {
     case JOB_SNAPSHOT_WRITE:
         return store_snapshot_write(s, j->group, j->index, j->term, j->offset, data, j->last);
-    case JOB_WRITE_RAW:
-        return store_snapshot_write_raw(s, j->group, j->index, j->term, j->offset, data, j->last);
     case JOB_ATTACH:
         return store_snapshot_attach(s, j->group, j->index, data);
     case JOB_BACKLOG_WRITE:
@@ -62,11 +54,11 @@ static enum store_status run(struct store *s, struct store_job *j)
     case JOB_CLUSTER_META:
         return store_cluster_meta_write(s, data, j->last);
     case JOB_TRIM:
+    case JOB_HOLD:
     case JOB_BACKLOG_KEEP:
         return run_u64_list_job(s, j);
     case JOB_READ_RAW:
     case JOB_SNAPSHOT_READ:
-    case JOB_LOAD:
     case JOB_LOG_READ:
     case JOB_BACKLOG_READ:
         return run_read(s, j);

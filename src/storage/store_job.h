@@ -10,8 +10,7 @@
 enum store_job_kind {
     JOB_SNAPSHOT_WRITE,
     JOB_READ_RAW,
-    JOB_WRITE_RAW,
-    JOB_LOAD,
+    JOB_HOLD,
     JOB_TRIM,
     JOB_ATTACH,
     JOB_LOG_READ,
@@ -35,12 +34,12 @@ struct store_job {
     /* The number of bytes to read for JOB_READ_RAW, JOB_SNAPSHOT_READ and JOB_BACKLOG_READ. JOB_LOG_READ sets it to the
      * number of entries read. */
     uint32_t max;
-    /* Marks a snapshot's last piece: an input of JOB_SNAPSHOT_WRITE and JOB_WRITE_RAW, and an output of JOB_READ_RAW.
+    /* Marks a snapshot's last piece: an input of JOB_SNAPSHOT_WRITE, and an output of JOB_READ_RAW.
      * For JOB_CLUSTER_META it is the `sealed` argument, which keeps releases with cluster version 1 from opening the
      * store. */
     bool last;
-    /* The bytes to write; for JOB_TRIM and JOB_BACKLOG_KEEP, an array of little-endian u64. A job that reads replaces
-     * them with its result, which for JOB_LOAD is the whole snapshot. */
+    /* The bytes to write; for JOB_TRIM, JOB_HOLD and JOB_BACKLOG_KEEP, an array of little-endian u64. A job that reads
+     * replaces them with its result. */
     struct buf data;
     enum store_status status;
     /* The remaining fields belong to the submitter; store_job_run does not use them. */

@@ -304,6 +304,7 @@ static void on_install(struct cluster *k, node_id_t id, const struct consensus_i
         consensus_install_progress(d->c, in->index, d->install.len);
         return;
     }
+    syn_assert(consensus_install_complete(d->c, in->index));
     struct reader r = reader_of(buf_slice(&d->install));
     struct snapshot *s = &d->installing;
     s->index = reader_u64(&r);
@@ -386,7 +387,6 @@ void cluster_pump(struct cluster *k, node_id_t id)
     node_id_t to;
     uint64_t index, offset;
     while (consensus_wants_chunk(d->c, &to, &index, &offset)) {
-        syn_assert(offset == 0 || consensus_chunk_asked_ms(d->c) > 0);
         on_wants_chunk(k, id, to, index, offset);
     }
     uint64_t upto;

@@ -288,7 +288,9 @@ static void test_hostile_messages(void **state)
             }
             struct consensus_install in;
             if (consensus_take_install(c, &in)) {
-                consensus_install_progress(c, in.index, in.offset + in.data.len);
+                if (!in.last || !consensus_install_complete(c, in.index)) {
+                    consensus_install_progress(c, in.index, in.offset + in.data.len);
+                }
                 if (in.last && prng_chance(&g, 500000)) {
                     consensus_install_failed(c, in.index);
                 }

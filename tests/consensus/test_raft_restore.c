@@ -49,6 +49,7 @@ static struct consensus *start_restoring(void)
                                  .data = SLICE_LIT("chunk"),
                                  .last = true});
     assert_true(consensus_take_install(c, &install) && install.last);
+    assert_true(consensus_install_complete(c, SNAPSHOT_INDEX));
     return c;
 }
 

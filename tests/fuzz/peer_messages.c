@@ -112,7 +112,11 @@ static void say_raft(uint8_t argument, struct reader r)
         m.n_entries = encode_entries(r, &entries);
         m.data = buf_slice(&entries);
     } else if (m.type == MSG_SNAPSHOT) {
-        m.data = o.received = reader_take(&r, reader_left(&r));
+        m.data = reader_take(&r, reader_left(&r));
+        if (m.last && m.hint == 0) {
+            one_leader_sends_snapshot(&o, m, m.data); /* Valid checksums let the bytes reach the state machines. */
+            return;
+        }
     }
     one_leader_says(&o, m);
     buf_fini(&entries);

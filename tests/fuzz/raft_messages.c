@@ -99,7 +99,7 @@ static void finish_disk(struct host *h, uint8_t bits)
     struct consensus_config config = config_of(bits);
     h->install.index = 0;
     consensus_persisted(h->replica, h->persist_no);
-    if (in.index != 0) {
+    if (in.index != 0 && !in.last) {
         consensus_install_progress(h->replica, in.index, in.offset + in.data.len);
     }
     if (in.index != 0 && config.count == 0) {
@@ -183,8 +183,8 @@ static void end_turn(struct host *h)
     for (uint64_t ctx, index; consensus_take_read(c, &ctx, &index);) {
         syn_assert(index <= h->status.commit);
     }
-    if (h->install.index == 0) {
-        consensus_take_install(c, &h->install);
+    if (h->install.index == 0 && consensus_take_install(c, &h->install) && h->install.last) {
+        syn_assert(consensus_install_complete(c, h->install.index));
     }
     consensus_check(c);
 }

@@ -136,11 +136,7 @@ static void run_disk_job(struct four *f, int n, struct effect *e)
     } else {
         store_job_run(f->nodes[n].store, &job);
     }
-    if (job.kind == JOB_LOAD && job.status == STORE_OK) {
-        ev = (struct event){.type = EV_SNAP_PIECE, .group = job.group, .index = job.index, .ok = true, .last = true};
-        ev.data = buf_slice(&job.data);
-        send_event(f, n, &ev);
-    } else if (disk_job_event(&job, &ev)) {
+    if (disk_job_event(&job, &ev)) {
         send_event(f, n, &ev);
     }
     buf_fini(&job.data);
@@ -185,8 +181,7 @@ static void carry_out(struct four *f, int n, struct effect *e)
     case EF_SNAP_WRITE:
     case EF_SNAP_READ:
     case EF_SNAP_READ_RAW:
-    case EF_SNAP_WRITE_RAW:
-    case EF_SNAP_LOAD:
+    case EF_SNAP_HOLD:
     case EF_BACKLOG_WRITE:
     case EF_BACKLOG_READ:
         if (x->disk != FOUR_DISK_LOG_ONLY) {

@@ -8,6 +8,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "storage/embedded/embedded.h"
+#include "storage/embedded/snapshot_file.h"
+#include "utils/crc32c.h"
 #include "storage/embedded/files_mem.h"
 #include "utils/assert.h"
 
@@ -15,7 +17,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-enum { PIECE_BYTES = 64 * 1024 };
+enum { PIECE_BYTES = 256 * 1024 };
 
 static void one_event(struct one_node *o, struct event *ev);
 
@@ -45,7 +47,10 @@ static void one_offer(struct one_node *o, conn_id_t id)
 
 static void one_snapshot(struct one_node *o, struct effect *e)
 {
-    if (e->group == 0) {
+    if (o->node->groups[e->group].receiver != NULL) {
+        o->received.len = e->offset;
+        buf_append_slice(&o->received, buf_slice(&e->data));
+    } else if (e->group == 0) {
         o->snapshot.len = e->offset;
         buf_append_slice(&o->snapshot, buf_slice(&e->data));
         o->snapshot_whole = e->last;
@@ -70,16 +75,11 @@ void one_disk_goes_on(struct one_node *o)
     o->n_taken = 0;
 }
 
-/* All of it, in pieces as the server gives them. */
-static void one_load(struct one_node *o, const struct effect *e)
+static void one_read_snapshot(struct one_node *o, const struct effect *e)
 {
-    uint32_t group = e->group;
-    uint64_t index = e->index;
-    for (size_t at = 0; at < o->received.len; at += PIECE_BYTES) {
-        size_t left = o->received.len - at;
-        one_event(o, &(struct event){.type = EV_SNAP_PIECE, .group = group, .index = index, .ok = true, .last = left <= PIECE_BYTES,
-                                     .data = slice_of(o->received.ptr + at, left < PIECE_BYTES ? left : PIECE_BYTES)});
-    }
+    size_t left = e->offset < o->received.len ? o->received.len - e->offset : 0;
+    one_event(o, &(struct event){.type = EV_SNAP_READ, .group = e->group, .index = e->index, .offset = e->offset, .ok = true,
+                                 .data = slice_of(o->received.ptr + o->received.len - left, left < e->value ? left : e->value)});
 }
 
 static void one_effect(struct one_node *o, struct effect *e)
@@ -101,10 +101,7 @@ static void one_effect(struct one_node *o, struct effect *e)
         one_event(o, &(struct event){.type = EV_DIAL_FAILED, .peer = e->peer});
         break;
     case EF_SNAP_WRITE: one_snapshot(o, e); break;
-    case EF_SNAP_WRITE_RAW:
-        one_event(o, &(struct event){.type = EV_SNAP_RAW_WRITTEN, .group = e->group, .index = e->index, .offset = e->offset + e->data.len, .last = e->last, .ok = true});
-        break;
-    case EF_SNAP_LOAD: one_load(o, e); break;
+    case EF_SNAP_READ: one_read_snapshot(o, e); break;
     case EF_DISCARD: o->discards++; break;
     case EF_WORK:
         syn_assert(o->n_works < sizeof o->works / sizeof o->works[0]);
@@ -350,6 +347,7 @@ void one_stop(struct one_node *o)
     store_close(o->store);
     files_mem_free(o->mem);
     buf_fini(&o->snapshot);
+    buf_fini(&o->received);
     buf_fini(&o->to_peer);
     buf_fini(&o->log);
     for (int i = 0; i <= ONE_CONNS_MAX; i++) {
@@ -477,4 +475,25 @@ void one_dropped(struct one_node *o, uint32_t group)
 {
     syn_assert(o->drops-- > 0 && store_drop(o->store, group) == STORE_OK);
     one_event(o, &(struct event){.type = EV_DROPPED, .group = group});
+}
+
+void one_leader_sends_snapshot(struct one_node *o, struct raft_msg m, slice_t content)
+{
+    struct buf file = {0};
+    uint32_t chunks = 0;
+    snapshot_put_header(&file, m.group, m.index, m.log_term, SLICE_NONE);
+    for (size_t at = 0; at < content.len; at += PIECE_BYTES) {
+        snapshot_put_chunk(&file, chunks++, slice_of(content.ptr + at, content.len - at < PIECE_BYTES ? content.len - at : PIECE_BYTES));
+    }
+    snapshot_put_end(&file, chunks, content.len, file.len, crc32c(0, file.ptr, file.len));
+    for (m.hint = 0; m.hint < file.len; m.hint += m.data.len) {
+        m.last = file.len - m.hint <= PIECE_BYTES;
+        m.data = slice_of(file.ptr + m.hint, m.last ? file.len - m.hint : PIECE_BYTES);
+        one_leader_says(o, m);
+        one_run(o, 1);
+        for (int turns = 0; turns < 10000 && o->node->n_dirty > 0; turns++) { /* The node writes and loads in steps. */
+            one_settle(o);
+        }
+    }
+    buf_fini(&file);
 }

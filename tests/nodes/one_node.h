@@ -50,7 +50,7 @@ struct one_node {
     uint32_t discards;   /* EF_DISCARD so far */
     struct effect works[16]; /* EF_WORK that the next turn finds done */
     uint32_t n_works;
-    slice_t received;    /* content of whatever snapshot a peer sends; borrowed */
+    struct buf received; /* The content of the snapshot that the node has last received and written. */
     uint64_t unread_ms;  /* of every event from now on */
 };
 
@@ -88,6 +88,8 @@ void one_peer_link(struct one_node *o, node_id_t peer);
 void one_peer_says(struct one_node *o, const struct peer_msg *m);
 void one_peer_opens(struct one_node *o);                 /* ... a link, and says nothing yet */
 void one_peer_frame(struct one_node *o, slice_t body);   /* as it is */
+/* Sends a snapshot file with this content and no backlog files, in as many copies of the MSG_SNAPSHOT `m` as it needs. */
+void one_leader_sends_snapshot(struct one_node *o, struct raft_msg m, slice_t content);
 void one_leader_says(struct one_node *o, struct raft_msg m); /* to this node */
 void one_peer_part(struct one_node *o); /* bytes of a frame of the peer that goes on */
 void one_dropped(struct one_node *o, uint32_t group); /* EF_DROP of the group is done */

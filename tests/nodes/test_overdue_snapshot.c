@@ -1,4 +1,4 @@
-/* Tests that a Raft follower installs the leader's snapshot even if a snapshot of its own is overdue (snapshots.c). */
+/* Tests that a Raft follower installs the leader's snapshot even if a snapshot of its own is overdue. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/snapshots/disk_space.h"
@@ -25,9 +25,9 @@ static void write_many(struct four *f, int n)
     }
 }
 
-static void test_an_overdue_snapshot_interrupts_a_transfer_only_once(void **state)
+/* Returns how many snapshots the follower began from the moment at which its own fell due, during a transfer. */
+static uint64_t snapshots_begun(bool disk_is_low)
 {
-    (void)state;
     small_pieces = BOUNDS_DEFAULT;
     small_pieces.max[BOUND_CHUNK_BYTES] = small_pieces.max[BOUND_SLICE_BYTES] = 32;
     small_pieces.max[BOUND_KEEP_ENTRIES] = 1;
@@ -46,21 +46,38 @@ static void test_an_overdue_snapshot_interrupts_a_transfer_only_once(void **stat
     write_many(f, leader);
     four_run(f, SETTLE_MS);
     four_cut(f, follower, false);
-    for (int step = 0; behind->install.index == 0; step++) {
+    for (int step = 0; behind->receiver == NULL || !behind->snap.making; step++) {
         assert_true(step < STEPS_MAX);
         four_run(f, 1);
     }
-    assert_false(space_can_defer_snapshot(four_node(f, follower), behind));
+    uint64_t before = behind->snap.attempt;
+    four_node(f, follower)->disk.low = disk_is_low;
     behind->space.retry_ms = 0;
+    assert_true(space_wants_snapshot(four_node(f, follower), behind));
 
     four_run(f, SETTLE_MS);
     assert_int_equal(behind->applied, ahead->applied);
     assert_int_equal(ahead->damaged_retry_ms, 0); /* The follower did not blame the leader's disk. */
+    uint64_t begun = behind->snap.attempt - before;
     four_stop(f);
+    return begun;
+}
+
+static void test_an_overdue_snapshot_waits_while_the_log_may_grow(void **state)
+{
+    (void)state;
+    assert_int_equal(snapshots_begun(false), 0);
+}
+
+static void test_an_overdue_snapshot_interrupts_a_transfer_only_once(void **state)
+{
+    (void)state;
+    assert_int_equal(snapshots_begun(true), 2); /* These are its own, and the leader's for a second time. */
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_an_overdue_snapshot_interrupts_a_transfer_only_once)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_an_overdue_snapshot_waits_while_the_log_may_grow),
+                                       cmocka_unit_test(test_an_overdue_snapshot_interrupts_a_transfer_only_once)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

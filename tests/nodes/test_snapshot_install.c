@@ -1,5 +1,5 @@
 /* Tests that a follower installs a snapshot of half a million sessions and a million dead letters without stalling. It
- * restores one piece per turn beside its old state, and frees the old state outside the event loop. The test prints the
+ * frees its old state first, outside the event loop, and then restores one piece per turn. The test prints the
  * longest step. It also tests that a snapshot is refused if its state is ahead of its own index or time, and that one
  * of a newer cluster version is not mistaken for a damaged one. */
 #include "../queue/queue_full.h" /* before stdio.h, which has a SEEK_END of its own */
@@ -27,7 +27,8 @@ enum {
     PARTS = 3,
     HEAD_TIME_AT = 8,          /* The offset of the group's log time in a snapshot. */
     LOG_TIME_MS = 3600 * 1000, /* This is later than the last operation of any state machine. */
-    MACHINES = 5               /* Locks, queues, the cache, users and transactions. */
+    MACHINES = 5,              /* Locks, queues, the cache, users and transactions. */
+    RELEASED = 3               /* The first three are freed before a snapshot is loaded. */
 };
 
 static void put_piece(struct buf *out, uint8_t service, struct buf *records)
@@ -125,25 +126,20 @@ static uint32_t begin(struct one_node *o)
     return group;
 }
 
-static void offer_snapshot(struct one_node *o, uint32_t group, uint64_t index)
+static void offer_snapshot(struct one_node *o, uint32_t group, uint64_t index, const struct buf *content)
 {
     one_leader_says(o, (struct raft_msg){.type = MSG_HEARTBEAT, .group = group, .from = PEER, .term = TERM});
     one_run(o, 1);
     o->step_us_max = 0;
-    one_leader_says(o, (struct raft_msg){.type = MSG_SNAPSHOT,
-                                         .group = group,
-                                         .from = PEER,
-                                         .term = TERM,
-                                         .index = index,
-                                         .log_term = TERM,
-                                         .last = true,
-                                         .data = SLICE_LIT("a file")});
+    struct raft_msg m = {
+        .type = MSG_SNAPSHOT, .group = group, .from = PEER, .term = TERM, .index = index, .log_term = TERM};
+    one_leader_sends_snapshot(o, m, buf_slice(content));
     one_run(o, 1);
 }
 
-static void send_snapshot(struct one_node *o, uint32_t group, uint64_t index)
+static void send_snapshot(struct one_node *o, uint32_t group, uint64_t index, const struct buf *content)
 {
-    offer_snapshot(o, group, index);
+    offer_snapshot(o, group, index, content);
     print_message("installed: the longest step took %.1f ms\n", (double)o->step_us_max / 1000);
     const struct node_group *g = &o->node->groups[group];
     struct lock_sm_stats locks;
@@ -160,11 +156,26 @@ static void test_no_step_restores_or_frees_much(void **state)
     struct buf content = {0};
     put_content(&content);
     uint32_t group = begin(&o);
-    o.received = buf_slice(&content);
-    send_snapshot(&o, group, SESSIONS);
+    send_snapshot(&o, group, SESSIONS, &content);
     uint32_t before = o.discards;
-    send_snapshot(&o, group, SESSIONS + 1000);
-    assert_int_equal(o.discards - before, MACHINES);
+    send_snapshot(&o, group, SESSIONS + 1000, &content);
+    assert_true(o.discards - before >= 1 + RELEASED + MACHINES); /* The first one has collected the messages. */
+    one_stop(&o);
+    buf_fini(&content);
+}
+
+static void test_a_bad_snapshot_stops_a_node_that_has_freed_its_state(void **state)
+{
+    (void)state;
+    static struct one_node o;
+    struct buf content = {0};
+    put_content(&content);
+    uint32_t group = begin(&o);
+    send_snapshot(&o, group, SESSIONS, &content);
+    content.len--;
+    offer_snapshot(&o, group, SESSIONS + 1000, &content);
+    assert_true(o.stopped && o.node->groups[group].state_released);
+    assert_int_equal(o.node->groups[group].applied, SESSIONS);
     one_stop(&o);
     buf_fini(&content);
 }
@@ -205,9 +216,9 @@ static void test_a_received_snapshot_with_state_from_later_entries_is_refused(vo
     struct buf content = {0};
     put_content(&content);
     uint32_t group = begin(&o);
-    o.received = buf_slice(&content);
-    offer_snapshot(&o, group, SESSIONS - 1);
+    offer_snapshot(&o, group, SESSIONS - 1, &content);
     assert_int_equal(o.node->groups[group].applied, 0);
+    assert_false(o.stopped);
     buf_put_u8(&o.log, 0);
     assert_non_null(strstr((const char *)o.log.ptr, "inconsistent"));
     one_stop(&o);
@@ -237,8 +248,7 @@ static void test_a_received_snapshot_of_a_newer_version_stops_the_node(void **st
     start_with_snapshot(&leader);
     uint32_t group = begin(&o);
     o.node->opt.version_max = CLUSTER_VERSION_NEWEST - 1;
-    o.received = buf_slice(&leader.snapshot);
-    offer_snapshot(&o, group, 1000);
+    offer_snapshot(&o, group, 1000, &leader.snapshot);
     assert_true(o.stopped);
     assert_int_equal(o.node->groups[group].applied, 0);
     buf_put_u8(&o.log, 0);
@@ -251,6 +261,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_step_restores_or_frees_much),
+        cmocka_unit_test(test_a_bad_snapshot_stops_a_node_that_has_freed_its_state),
         cmocka_unit_test(test_a_stored_snapshot_with_state_from_later_entries_is_refused),
         cmocka_unit_test(test_a_received_snapshot_with_state_from_later_entries_is_refused),
         cmocka_unit_test(test_a_stored_snapshot_of_a_newer_version_is_not_reported_as_damaged),

@@ -169,6 +169,24 @@ static void test_low_disk_space_makes_small_gains_worthwhile(void **state)
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 1000}));
 }
 
+static void test_a_held_log_is_bounded_by_the_data_and_the_disk(void **state)
+{
+    (void)state;
+    struct snapshot_disk d = {
+        .log_min = 64 * MB, .state = 2 * GB, .files = 5 * GB, .log = 22 * GB, .free_bytes = UINT64_MAX};
+    assert_true(snapshot_log_may_grow(&d));
+    d.log = 23 * GB;
+    assert_false(snapshot_log_may_grow(&d));
+    d.log = 2 * GB;
+    assert_false(snapshot_must_wait_for_readers(&d));
+    d.free_bytes = 4 * GB;
+    assert_false(snapshot_log_may_grow(&d) || snapshot_must_wait_for_readers(&d));
+    d.free_bytes = 5 * GB;
+    assert_true(snapshot_log_may_grow(&d) && snapshot_must_wait_for_readers(&d));
+    d.low = true;
+    assert_false(snapshot_log_may_grow(&d));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -178,6 +196,7 @@ int main(void)
         cmocka_unit_test(test_log_max_keeps_the_log_short),
         cmocka_unit_test(test_deleted_data_triggers_a_snapshot),
         cmocka_unit_test(test_low_disk_space_makes_small_gains_worthwhile),
+        cmocka_unit_test(test_a_held_log_is_bounded_by_the_data_and_the_disk),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -167,7 +167,7 @@ static void on_job(void *arg, struct log_job *job)
     if (job->job.kind == JOB_SNAPSHOT_WRITE && job->job.last) {
         w->snapshot = job->job.index;
     }
-    if (job->job.kind == JOB_LOAD) {
+    if (job->job.kind == JOB_SNAPSHOT_READ) {
         struct buf want = {0};
         snapshot_bytes(&want, job->job.group, job->job.index);
         assert_true(slice_eq(buf_slice(&want), buf_slice(&job->job.data)));
@@ -199,7 +199,9 @@ static void submit_snapshot(struct world *w, uint64_t index)
     j->job.term = 1;
     j->job.last = true;
     submit(w, j);
-    submit(w, new_job(JOB_LOAD, 0, index));
+    j = new_job(JOB_SNAPSHOT_READ, 0, index);
+    j->job.max = UINT32_MAX;
+    submit(w, j);
     j = new_job(JOB_READ_RAW, 0, index);
     j->job.max = 64;
     submit(w, j);

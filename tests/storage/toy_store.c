@@ -1,8 +1,10 @@
 /* Implements the toy store (toy_store.h). It has no backlog files, so queue messages stay in the node's memory. */
 #include "toy_store.h"
 
+#include "storage/embedded/snapshot_file.h"
 #include "storage/replay.h"
 #include "utils/assert.h"
+#include "utils/crc32c.h"
 
 #include <stdlib.h>
 
@@ -223,18 +225,39 @@ static enum store_status toy_attach(struct store *s, uint32_t group, uint64_t in
     return pairs.len == 0 ? STORE_OK : STORE_CORRUPT;
 }
 
-static enum store_status toy_read(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max,
-                                  struct buf *out, bool *last)
+static enum store_status copy_range(slice_t all, uint64_t offset, uint32_t max, struct buf *out)
 {
-    const struct toy_snapshot *n = &of(s)->t->snapshots[group];
-    *last = false;
-    if (n->index != index || offset > n->bytes.len) {
+    if (offset > all.len) {
         return STORE_CORRUPT;
     }
-    size_t left = n->bytes.len - offset, n_bytes = left < max ? left : max;
-    buf_append(out, n->bytes.ptr + offset, n_bytes);
-    *last = n_bytes == left;
+    buf_append(out, all.ptr + offset, all.len - offset < max ? all.len - offset : max);
     return STORE_OK;
+}
+
+static enum store_status toy_read(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max,
+                                  struct buf *out)
+{
+    const struct toy_snapshot *n = &of(s)->t->snapshots[group];
+    return n->index == index ? copy_range(buf_slice(&n->bytes), offset, max, out) : STORE_CORRUPT;
+}
+
+/* Encodes the snapshot in the format in which all stores send it. The test's snapshots fit into one chunk. */
+static enum store_status toy_read_raw(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max,
+                                      struct buf *out, bool *last)
+{
+    const struct toy_snapshot *n = &of(s)->t->snapshots[group];
+    struct buf file = {0};
+    *last = false;
+    if (n->index != index) {
+        return STORE_CORRUPT;
+    }
+    snapshot_put_header(&file, group, index, n->term, SLICE_NONE);
+    snapshot_put_chunk(&file, 0, buf_slice(&n->bytes));
+    snapshot_put_end(&file, 1, n->bytes.len, file.len, crc32c(0, file.ptr, file.len));
+    enum store_status st = copy_range(buf_slice(&file), offset, max, out);
+    *last = st == STORE_OK && offset + max >= file.len;
+    buf_fini(&file);
+    return st;
 }
 
 static enum store_status toy_load(struct store *s, uint32_t group, uint64_t index, bool (*fn)(void *arg, slice_t piece),
@@ -254,8 +277,8 @@ static enum store_status toy_keep(struct store *s, uint32_t group, const uint64_
     return STORE_OK;
 }
 
-/* The table omits the functions for inspecting an unopened store, for use by two threads, and for reading and writing
- * backlog files. The test never calls them. */
+/* The table omits the functions for inspecting an unopened store, for use by two threads, for restoring a backup, and
+ * for reading and writing backlog files. The test never calls them. */
 const struct store_table toy_table = {
     .open = toy_open,
     .close = toy_close,
@@ -271,8 +294,9 @@ const struct store_table toy_table = {
     .log_replay = toy_log_replay,
     .snapshot_write = toy_write,
     .snapshot_attach = toy_attach,
-    .snapshot_read_raw = toy_read,
-    .snapshot_write_raw = toy_write,
+    .snapshot_hold = toy_keep, /* It holds nothing, so a transfer starts over after each snapshot. */
+    .snapshot_read_raw = toy_read_raw,
+    .snapshot_read = toy_read,
     .snapshot_load = toy_load,
     .backlog_keep = toy_keep,
 };

@@ -6,7 +6,7 @@
  * in line with a newer list, but not with an older one. If NODE_TYPE gives services their own sets of groups, the first
  * group of each set holds such lists too, and comes just before group 0.
  *
- * A snapshot can disappear before it is downloaded, because the group's leader changed or took a newer one. The command
+ * A snapshot can disappear before it is downloaded, because the group's leader changed or its hold ended. The command
  * then requests a new snapshot of that group, and of the groups that come last.
  *
  * A PBFT cluster has only one group, which backup_pbft.c downloads. */

@@ -170,12 +170,12 @@ int backup_pbft_download(const struct backup_source *from, struct backup_file *f
     }
     buf_fini(&manifest);
     if (code == SNAPSHOT_GONE) {
-        fprintf(
-            from->c->err,
-            "synaxis: backup: no node could supply a whole snapshot in %d attempts\n"
-            "  Writes replace a snapshot before a slow download ends: back up to a local file, or at a quieter time.\n"
-            "  Otherwise see synaxis status and the nodes' logs, and list all nodes in --nodes.\n",
-            SNAPSHOTS_MAX);
+        fprintf(from->c->err,
+                "synaxis: backup: no node could supply a whole snapshot in %d attempts\n"
+                "  A node gives up a snapshot if it restarts, its disk is nearly full, or the download pauses for 5 "
+                "minutes.\n"
+                "  See synaxis status and the nodes' logs, and list all nodes in --nodes.\n",
+                SNAPSHOTS_MAX);
         return CLI_FAILED;
     }
     return code;

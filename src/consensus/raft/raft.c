@@ -78,8 +78,8 @@ struct replica *raft_new(const struct consensus_options *o, const struct consens
     uint64_t applied = r->applied_index > r->snapshot_index ? r->applied_index : r->snapshot_index;
     entry_log_init(&c->log, applied, applied > r->snapshot_index ? r->applied_term : r->snapshot_term);
     c->commit = c->applied = c->verified = c->durable = applied;
-    c->snap_index = r->snapshot_index;
-    c->snap_term = r->snapshot_term;
+    c->snap_index = c->log_floor = r->snapshot_index;
+    c->snap_term = c->log_floor_term = r->snapshot_term;
     c->unstable = applied + 1;
     c->tell_at_ms = UINT64_MAX;
     raft_ring_init(&c->writes, sizeof(struct raft_write));
@@ -276,9 +276,15 @@ static void on_msg(struct replica *c, const struct raft_msg *m)
         return;
     }
     if (is_from_leader(m->type)) {
+        if (c->leader != m->from) {
+            c->catch_up = (struct catch_up){0};
+        }
         raft_heard_leader(c, m->from);
     }
     dispatch(c, m);
+    if (!c->catch_up.done && (m->type == MSG_APPEND || (m->type == MSG_HEARTBEAT && (m->hint != 0 || m->sleep)))) {
+        catch_up_observe(&c->catch_up, c->commit, m->type == MSG_HEARTBEAT && m->hint != 0 ? m->hint : m->commit, c->now_ms);
+    }
 }
 
 bool raft_step(struct replica *c, const struct consensus_msg *msg, bool short_of_memory, uint64_t now_ms)
@@ -443,7 +449,7 @@ void raft_status(const struct replica *c, struct consensus_status *out)
         .leads = c->role == ROLE_LEADER, .stands = c->role == ROLE_PRE_CANDIDATE || c->role == ROLE_CANDIDATE, .role = c->role, .role_name = names[c->role],
         .term = c->term, .leader = c->leader, .commit = c->commit, .applied = c->applied,
         .first = c->log.prev_index + 1, .last = entry_log_last(&c->log), .last_term = entry_log_last_term(&c->log),
-        .snapshot = c->snap_index, .durable = c->durable, .quiesced = c->quiesced, .ready = raft_ready(c),
+        .snapshot = c->snap_index, .durable = c->durable, .quiesced = c->quiesced, .ready = raft_ready(c), .catching_up = c->role != ROLE_LEADER && !c->catch_up.done,
         .transferring_to = c->transfer_to, .read_round = c->read_round, .elections = c->elections, .why_no_leader = why_no_leader(c)};
 }
 
@@ -487,6 +493,6 @@ const struct protocol RAFT = {
     .on_node_contact = raft_on_node_contact, .peer_lost = raft_peer_lost, .tell = raft_tell, .allow_quiesce = raft_allow_quiesce, .wake = raft_wake_at,
     .on_pause = raft_on_pause, .on_peer_busy = raft_on_peer_busy,
     .transfer = raft_transfer, .transfer_target = raft_transfer_target, .wants_entries = raft_wants_entries, .entries = raft_entries,
-    .wants_chunk = raft_wants_chunk, .chunk_asked_ms = raft_chunk_asked_ms, .chunk = raft_chunk, .take_install = raft_take_install,
-    .install_progress = raft_install_progress, .installed = raft_installed, .install_failed = raft_install_failed,
+    .wants_chunk = raft_wants_chunk, .holds = raft_holds, .chunk = raft_chunk, .take_install = raft_take_install,
+    .install_progress = raft_install_progress, .install_complete = raft_install_complete, .installed = raft_installed, .install_failed = raft_install_failed,
 };

@@ -6,6 +6,7 @@
 #define SYN_CONSENSUS_RAFT_H
 
 #include "consensus/protocol.h"
+#include "consensus/catch_up.h"
 #include "consensus/entry_log.h"
 #include "consensus/raft/raft_msg.h"
 #include "utils/assert.h"
@@ -56,7 +57,7 @@ struct raft_peer {
     uint64_t snap_term;
     uint64_t snap_offset;  /* first byte it does not have */
     uint64_t chunk_ms;     /* when the current chunk was asked for */
-    uint64_t asked_ms;     /* when it last wanted a further chunk; 0: never */
+    uint64_t asked_ms;     /* when it last replied while it needed a snapshot or entries from disk; 0 once it needs neither */
     bool chunk_asked;      /* wants_chunk handed it out, or it was sent and not yet answered */
     bool chunk_reading;    /* the node was asked for some, and has not answered: a slow disk must not be asked again and again */
     bool chunk_ready;      /* chunk holds bytes for take_msg */
@@ -89,11 +90,11 @@ struct raft_install {
     uint64_t index; /* 0: none */
     uint64_t term;
     uint64_t leader_term; /* of the leader that sent its first chunk */
-    uint64_t received;
+    uint64_t received; /* the offset that the node wants next */
     bool pending;   /* chunk holds bytes the node has not confirmed */
     bool taken;
     bool last;
-    bool restoring; /* the last chunk was handed out: nothing is applied until the node has installed it or failed */
+    bool restoring; /* the node has all of it: nothing is applied until the node has installed it or failed */
     struct buf chunk;
 };
 
@@ -168,6 +169,9 @@ struct replica {
     uint64_t snap_index;
     uint64_t snap_term;
     struct raft_install install;
+    uint64_t log_floor;      /* The node's log on disk has all entries after this index, which is at most snap_index. */
+    uint64_t log_floor_term; /* The term of that entry, or 0 if it is not known. */
+    struct catch_up catch_up; /* Compares a follower's commit index with that of its present leader. */
 };
 
 /* raft.c */
@@ -272,13 +276,13 @@ uint64_t raft_keep_from(const struct replica *c, uint64_t index, uint64_t entrie
 void raft_forget(struct replica *c, uint64_t keep_from);
 void raft_snapshot_made(struct replica *c, uint64_t index, uint64_t term, uint64_t keep_from);
 bool raft_wants_chunk(struct replica *c, node_id_t *to, uint64_t *snapshot_index, uint64_t *offset);
-uint64_t raft_chunk_asked_ms(const struct replica *c);
 void raft_chunk(struct replica *c, node_id_t to, uint64_t snapshot_index, uint64_t offset, slice_t data, bool last);
 bool raft_take_install(struct replica *c, struct consensus_install *out);
 /* Returns true while the node restores a snapshot whose last entry the log lacks. Such a log cannot win an election or commit that index unless a
  * peer sends false messages. */
 bool raft_log_is_being_replaced(const struct replica *c);
 void raft_install_progress(struct replica *c, uint64_t index, uint64_t received);
+bool raft_install_complete(struct replica *c, uint64_t index);
 void raft_installed(struct replica *c, uint64_t index, uint64_t term, const struct consensus_config *config);
 void raft_install_failed(struct replica *c, uint64_t index);
 void raft_on_snapshot(struct replica *c, const struct raft_msg *m);
@@ -287,6 +291,9 @@ void raft_peer_snapshot(struct replica *c, struct raft_peer *p);
 bool raft_disk_read_done(struct raft_peer *p); /* p may be NULL. False: nothing was asked for it */
 void raft_snapshot_beat(struct replica *c, struct raft_peer *p);
 bool raft_take_chunk(struct replica *c, struct raft_peer *p, struct raft_msg *out);
+
+/* raft_holds.c */
+void raft_holds(struct replica *c, bool allowed, uint64_t now_ms, struct consensus_holds *out);
 
 /* raft_readback.c */
 bool raft_wants_entries(struct replica *c, node_id_t *to, uint64_t *from, uint64_t *upto);

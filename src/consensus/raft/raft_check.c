@@ -8,7 +8,7 @@ static void check_indexes(const struct replica *c)
     uint64_t last = entry_log_last(&c->log);
     syn_assert(c->applied <= c->commit && c->commit <= last); /* R8 */
     syn_assert(c->log.prev_index <= c->applied && c->snap_index <= c->applied); /* R13: what is between them is in the node's log */
-    syn_assert(c->verified <= last);
+    syn_assert(c->verified <= last && c->log_floor <= c->snap_index);
     syn_assert(c->durable <= last && c->durable < c->unstable && c->durable >= c->snap_index && c->durable >= c->log.prev_index);
     syn_assert(c->unstable <= last + 1 && c->unstable > c->log.prev_index);
     syn_assert(c->persisted_no <= c->taken_no && c->hard_no <= c->taken_no);
@@ -80,7 +80,7 @@ static void check_install(const struct replica *c)
 {
     const struct raft_install *in = &c->install;
     syn_assert(in->index != 0 || (!in->pending && !in->restoring && in->received == 0));
-    syn_assert(!in->restoring || (in->pending && in->taken && in->last && c->applied < in->index));
+    syn_assert(!in->restoring || (in->pending && in->taken && c->applied < in->index));
 }
 
 void raft_check(const struct replica *c)

@@ -44,8 +44,8 @@ struct raft_msg {
      * vote request it is RAFT_VOTE_TRANSFER during a leadership transfer, and otherwise 0. */
     uint64_t ctx;
     /* In a rejected append, the index from which the leader should search for a matching entry. In a snapshot message,
-     * the byte offset of the chunk. In a heartbeat reply, the index up to which the follower knows that its log matches
-     * this leader's. */
+     * the byte offset of the chunk. In a heartbeat, the leader's own commit index, or 0 from a release that does not
+     * send it. In a heartbeat reply, the index up to which the follower knows that its log matches this leader's. */
     uint64_t hint;
     bool reject; /* In a reply: the request was refused. */
     /* The next four fields share one flag on the wire, because each message type uses at most one of them. */

@@ -1,5 +1,5 @@
-/* Replicates entries that the leader has dropped from memory but still has on disk: those after the latest snapshot, up
- * to log.prev_index. Together with the snapshot and the entries in memory they cover the log without a gap
+/* Replicates entries that the leader has dropped from memory but still has on disk: those after log_floor, up to
+ * log.prev_index. Together with the snapshot and the entries in memory they cover the log without a gap
  * (docs/internals/raft.md, R13).
  *
  * The node locates and reads a contiguous range for one follower at a time (raft_wants_entries), and the leader sends
@@ -7,24 +7,35 @@
  * lost, the leader probes the follower again. */
 #include "consensus/raft/raft.h"
 
-void raft_peer_behind(struct replica *c, struct raft_peer *p)
+/* Returns true, and sets *term, if the term of the entry before the follower's next one is known without reading it. */
+static bool prev_term_known(const struct replica *c, const struct raft_peer *p, uint64_t *term)
 {
-    syn_assert(c->role == ROLE_LEADER && p->next <= c->log.prev_index);
-    if (p->next <= c->snap_index) {
-        raft_peer_snapshot(c, p);
-        return;
-    }
-    p->state = PEER_READBACK;
-    p->chunk_asked = p->chunk_ready = false;
-    p->inflight_head = p->inflight_count = 0;
+    uint64_t prev = p->next - 1;
+    *term = prev == c->snap_index   ? c->snap_term
+            : prev == p->back_index ? p->back_term
+            : prev == c->log_floor  ? c->log_floor_term
+                                    : 0;
+    return *term != 0 || prev == 0;
 }
 
 /* Returns the first index to read from disk for the follower. AppendEntries needs the term of the preceding entry, so
  * that entry is read too unless its term is known. */
 static uint64_t read_from(const struct replica *c, const struct raft_peer *p)
 {
-    bool known = p->next - 1 == c->snap_index || p->next - 1 == p->back_index;
-    return known ? p->next : p->next - 1;
+    uint64_t term;
+    return prev_term_known(c, p, &term) ? p->next : p->next - 1;
+}
+
+void raft_peer_behind(struct replica *c, struct raft_peer *p)
+{
+    syn_assert(c->role == ROLE_LEADER && p->next <= c->log.prev_index);
+    if (read_from(c, p) <= c->log_floor) {
+        raft_peer_snapshot(c, p);
+        return;
+    }
+    p->state = PEER_READBACK;
+    p->chunk_asked = p->chunk_ready = false;
+    p->inflight_head = p->inflight_count = 0;
 }
 
 bool raft_wants_entries(struct replica *c, node_id_t *to, uint64_t *from, uint64_t *upto)
@@ -34,9 +45,8 @@ bool raft_wants_entries(struct replica *c, node_id_t *to, uint64_t *from, uint64
         if (p->state != PEER_READBACK || p->chunk_asked || p->chunk_reading || !p->active) {
             continue;
         }
-        if (p->next <= c->snap_index || p->next > c->log.prev_index) {
-            /* The follower's next entry is no longer one to read from disk: the snapshot covers it, or it is in
-             * memory. */
+        if (read_from(c, p) <= c->log_floor || p->next > c->log.prev_index) {
+            /* The follower's next entry is no longer one to read from disk: it has been trimmed, or it is in memory. */
             raft_peer_probe(c, p);
             continue;
         }
@@ -64,15 +74,18 @@ void raft_entries(struct replica *c, node_id_t to, uint64_t from, slice_t run, u
     if (awaited) {
         p->chunk_ms = c->now_ms;
     }
+    if (awaited && n_entries == 0 && p->next <= c->snap_index) {
+        raft_peer_snapshot(c, p);
+    }
     if (!awaited || n_entries == 0) {
-        /* The read is stale or found nothing. It is retried after a timeout, unless a newer snapshot covers the
-         * entries. */
+        /* The read is stale or found nothing. It is retried after a timeout, unless the snapshot covers the entries. */
         return;
     }
     struct reader r = reader_of(run);
     struct entry e;
-    if (from == p->next) {
-        set_prev_entry(p, from - 1, from - 1 == c->snap_index ? c->snap_term : p->back_term);
+    uint64_t term;
+    if (prev_term_known(c, p, &term)) {
+        set_prev_entry(p, from - 1, term);
     } else if (entry_decode(&r, &e)) {
         set_prev_entry(p, from, e.term);
     }
@@ -130,6 +143,7 @@ bool raft_readback_acked(const struct replica *c, struct raft_peer *p)
  * an election timeout. Either messages were lost or the disk read failed. */
 void raft_readback_on_heartbeat(struct replica *c, struct raft_peer *p)
 {
+    p->asked_ms = c->now_ms;
     if (p->chunk_asked && !p->chunk_reading && c->now_ms >= p->chunk_ms + c->o.election_ms_max) {
         raft_peer_probe(c, p);
     }

@@ -51,7 +51,7 @@ void raft_peer_reset(struct replica *c, struct raft_peer *p)
     p->paused = p->amnesiac = p->lost_acked_entries = p->heartbeat_due = p->tell_due = false;
     p->heard_ms = p->acked_ms = c->now_ms; /* it has one election timeout to answer before CheckQuorum counts it out */
     p->commit_told = p->commit_known = p->read_round = 0;
-    p->snap_index = 0;
+    p->snap_index = p->asked_ms = 0;
     p->chunk_asked = p->chunk_ready = false;
     inflight_clear(p);
 }
@@ -88,6 +88,7 @@ void raft_peer_matched(struct replica *c, struct raft_peer *p, uint64_t match, b
         p->match = match;
         p->acked_ms = c->now_ms;
         inflight_acked(c, p, match);
+        p->asked_ms = match >= c->log.prev_index ? 0 : p->asked_ms;
     }
     if (p->state == PEER_PROBE || (p->state != PEER_REPLICATE && p->match >= c->log.prev_index)) {
         replicate(p);
@@ -292,6 +293,7 @@ bool raft_take_peer_msg(struct replica *c, struct raft_peer *p, struct raft_msg 
     out->type = MSG_HEARTBEAT;
     out->to = p->id;
     out->commit = min64(c->commit, p->match);
+    out->hint = c->commit;
     out->ctx = c->read_round;
     out->sleep = c->quiesced;
     return true;

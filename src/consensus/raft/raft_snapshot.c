@@ -101,6 +101,7 @@ bool raft_take_chunk(struct replica *c, struct raft_peer *p, struct raft_msg *ou
 /* A heartbeat reply while a chunk is out: it may have been lost. */
 void raft_snapshot_beat(struct replica *c, struct raft_peer *p)
 {
+    p->asked_ms = c->now_ms;
     if (p->chunk_asked && !p->chunk_reading && c->now_ms >= p->chunk_ms + c->o.election_ms_max) {
         p->chunk_asked = p->chunk_ready = false;
     }
@@ -117,23 +118,13 @@ void raft_on_snapshot_reply(struct replica *c, const struct raft_msg *m)
     if (p->state != PEER_SNAPSHOT || p->snap_index != m->index) {
         return;
     }
+    p->asked_ms = c->now_ms;
     if (m->reject) {
         restart_sending(p);
     } else if (m->hint != p->snap_offset) {
         p->snap_offset = m->hint;
-        p->asked_ms = c->now_ms;
         p->chunk_asked = p->chunk_ready = false;
     }
-}
-
-uint64_t raft_chunk_asked_ms(const struct replica *c)
-{
-    uint64_t at = 0;
-    for (uint32_t i = 0; i < c->n_peers && c->role == ROLE_LEADER; i++) {
-        const struct raft_peer *p = &c->peers[i];
-        at = (p->state == PEER_SNAPSHOT || p->state == PEER_READBACK) && p->asked_ms > at ? p->asked_ms : at;
-    }
-    return at;
 }
 
 static void reply(struct replica *c, uint64_t index, uint64_t wanted, bool reject)
@@ -176,6 +167,7 @@ void raft_on_snapshot(struct replica *c, const struct raft_msg *m)
     if (in->restoring || ignore_covered(c, m) || ignore_chunk(c, m)) {
         return;
     }
+    c->catch_up = (struct catch_up){0};
     /* Another leader's snapshot of the same index has other bytes: its files have names of their own. */
     if (in->index != m->index || in->term != m->log_term || in->leader_term != m->term) {
         install_reset(in);
@@ -197,18 +189,23 @@ void raft_on_snapshot(struct replica *c, const struct raft_msg *m)
     }
 }
 
+/* Abandons the transfer, and returns true, if entries or an election have overtaken it. */
+static bool install_overtaken(struct replica *c)
+{
+    bool overtaken = c->install.index <= c->commit || c->role == ROLE_LEADER;
+    if (overtaken) {
+        install_reset(&c->install);
+    }
+    return overtaken;
+}
+
 bool raft_take_install(struct replica *c, struct consensus_install *out)
 {
     struct raft_install *in = &c->install;
-    if (!in->pending || in->taken) {
-        return false;
-    }
-    if (in->index <= c->commit || c->role == ROLE_LEADER) { /* Entries or an election overtook the snapshot. */
-        install_reset(in);
+    if (!in->pending || in->taken || install_overtaken(c)) {
         return false;
     }
     in->taken = true;
-    in->restoring = in->last;
     *out = (struct consensus_install){.index = in->index, .term = in->term, .offset = in->received,
                                       .data = buf_slice(&in->chunk), .last = in->last};
     return true;
@@ -222,14 +219,22 @@ bool raft_log_is_being_replaced(const struct replica *c)
 void raft_install_progress(struct replica *c, uint64_t index, uint64_t received)
 {
     struct raft_install *in = &c->install;
-    if (in->index != index || !in->pending || !in->taken || received < in->received) {
+    if (in->index != index || !in->pending || !in->taken || in->restoring) {
         return;
     }
     in->received = received;
-    if (!in->last) {
-        in->pending = false;
-        reply(c, index, received, false);
+    in->pending = false;
+    reply(c, index, received, false);
+}
+
+bool raft_install_complete(struct replica *c, uint64_t index)
+{
+    struct raft_install *in = &c->install;
+    if (in->index != index || !in->pending || !in->taken || install_overtaken(c)) {
+        return false;
     }
+    in->restoring = true;
+    return true;
 }
 
 void raft_install_failed(struct replica *c, uint64_t index)
@@ -259,8 +264,8 @@ void raft_installed(struct replica *c, uint64_t index, uint64_t term, const stru
     }
     c->commit = index > c->commit ? index : c->commit;
     c->applied = index;
-    c->snap_index = index;
-    c->snap_term = term;
+    c->snap_index = c->log_floor = index;
+    c->snap_term = c->log_floor_term = term;
     c->unstable = c->unstable > index ? c->unstable : index + 1;
     c->durable = c->durable > index ? c->durable : index;
     c->verified = c->verified > index ? c->verified : index;
@@ -297,6 +302,7 @@ void raft_snapshot_made(struct replica *c, uint64_t index, uint64_t term, uint64
     syn_assert(index < c->log.prev_index || entry_log_term(&c->log, index) == term);
     c->snap_index = index;
     c->snap_term = term;
+    raft_holds(c, true, c->now_ms, &(struct consensus_holds){0});
     raft_forget(c, keep_from);
 }
 

@@ -307,6 +307,7 @@ const struct service ACCESS_SERVICE = {
     .name = "access",
     .id = SERVICE_ACCESS,
     .machine = &MACHINE,
+    .holds_settings = true,
     .node_bytes = sizeof(struct access_node),
     .open = accounts_open,
     .close = close_service,

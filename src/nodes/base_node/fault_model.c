@@ -4,7 +4,13 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_messages.h"
 #include "nodes/base_node/replica/entries_in_memory.h"
+#include "nodes/base_node/snapshots/snapshot_receiver.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
+
+static void on_catch_up_read(struct node *n, struct node_group *g, const struct event *ev)
+{
+    (ev->type == EV_LOG_READ ? entries_on_read : snapshot_receiver_on_read)(n, g, ev);
+}
 
 static const struct fault_model CRASH_FAULTS = {
     .replicas_per_fault = 2,
@@ -21,7 +27,7 @@ static const struct fault_model CRASH_FAULTS = {
     .receive = peer_receive_trusted,
     .snapshot_turn = snapshot_turn,
     .snapshot_written = snapshot_written,
-    .catch_up_read = entries_on_read,
+    .catch_up_read = on_catch_up_read,
     .restore_head = snapshot_restore_head,
 };
 

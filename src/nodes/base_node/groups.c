@@ -13,6 +13,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
+#include "nodes/base_node/snapshots/snapshot_receiver.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
@@ -83,6 +84,7 @@ void group_host(struct node *n, struct node_group *g, const struct consensus_rec
         .inflight_bytes_max = 1024 * 1024,
         .inflight_msgs_max = 128,
         .uncommitted_bytes_max = 32 * 1024 * 1024,
+        .hold_ms = SNAPSHOT_HOLD_MS,
         .first_term = n->opt.first_term,
         .crypto = n->opt.crypto,
         /* Under PBFT only a restored cluster has an ID. It keeps the old cluster's signatures from being replayed. */
@@ -122,6 +124,8 @@ void group_unhost(struct node *n, struct node_group *g)
     buf_fini(&g->snap.head);
     buf_fini(&g->snap.files);
     buf_fini(&g->snap.part);
+    snapshot_receiver_free(g);
+    snapshot_holds_fini(&g->holds);
     snapshot_install_reset(n, g);
     checkpoint_free(g);
     settled_fini(&g->settled);
@@ -492,8 +496,8 @@ void group_turn(struct node *n, struct node_group *g)
     }
     snapshot_serve(n, g);
     entries_request_reads(n, g);
-    snapshot_take_install(n, g);
     snapshot_finish(n, g);
+    snapshot_receiver_turn(n, g);
     n->faults->snapshot_turn(n, g);
     entries_evict(n, g);
     group_weigh(n, g);

@@ -6,6 +6,7 @@
 #include "consensus/consensus.h"
 #include "nodes/base_node/routing/reply.h"
 #include "nodes/base_node/snapshots/disk_space.h"
+#include "nodes/base_node/snapshots/snapshot_holds.h"
 #include "nodes/base_node/clocks/group_clock.h"
 #include "nodes/base_node/membership/retire_replica.h"
 #include "nodes/base_node/replica/settled_index.h"
@@ -112,9 +113,13 @@ struct node_group {
     struct group_space space;
     struct group_snapshot snap;
     struct group_install install;
+    struct snapshot_receiver *receiver; /* Under Raft, the transfer in progress, or NULL. */
+    struct snapshot_holds holds;
+    /* The large state machines have been emptied to make room for a fetched snapshot. Until that is installed, they are
+     * not the state at `applied`. */
+    bool state_released;
     /* The index of the newest snapshot on this node's disk; 0 if there is none. */
     uint64_t snapshot_index;
-    uint64_t backup_ms;        /* When a backup last requested or read this group's snapshot; 0 if never. */
     uint64_t members_retry_ms; /* When the leader next compares the configuration with the placement. */
     /* The heartbeat round that the remaining voters must answer before the leader removes a voter. It is valid only in
      * `removal_term`, which is 0 if no round has been started for the next removal. */

@@ -21,6 +21,7 @@ enum {
     META_VERSION_MAX = 6 /* u32 cluster version (checkpoint.h) */,
     META_SNAPSHOT_REQUEST = 7 /* no payload (checkpoint.h) */,
     META_BACKUP_REQUEST = 13 /* no payload (checkpoint.h) */,
+    META_SNAPSHOT_HOLD = 20 /* no payload (checkpoint.h) */,
     META_CLOCK = 12 /* empty, or a struct group_clock (group_clock.h) */,
     META_PLACEMENT = 14 /* a table (placement_record.h) */,
     META_NODE_TYPE = 8 /* u32 member, u32 services (node_types.h) */

@@ -150,7 +150,7 @@ static uint64_t read_reveals(const struct node_group *g, const struct pending_re
 
 void reads_serve(struct node *n, struct node_group *g)
 {
-    if (list_empty(&g->reads)) {
+    if (list_empty(&g->reads) || g->state_released) {
         return;
     }
     struct buf reply;

@@ -6,7 +6,7 @@
  * forget what it covers (W7), and only then is a received one acknowledged (S15). What is applied may be ahead of our own disk
  * (others made the majority): our own snapshot counts only once the log, too, is durable up to its index, so that the log has no gap. */
 #include "nodes/base_node/replica/apply.h"
-#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/snapshots/snapshot_receiver.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
@@ -28,7 +28,7 @@ enum {
     SNAPSHOT_VERSION_WITH_CLUSTER_VERSION = 4, /* names the group's cluster version at the end of the head */
     SLICE_EVERY_MS = 1,
     SLICES_AWAY_MAX = 4,
-    TRANSFER_PAUSE_MS = 2000,
+    UNWRITTEN_CHUNKS_BYTES_MAX = 8 << 20,
 };
 
 static void head_encode(const struct node *n, const struct node_group *g, struct buf *out)
@@ -63,24 +63,10 @@ static bool head_decode(slice_t bytes, struct group_install *in, slice_t *member
            consensus_config_decode(config, &in->config);
 }
 
-/* A newer snapshot would make the follower that is being sent this one, or what follows it, start over; and one of its own what this node is being sent, since its store
- * writes one at a time. It may wait, but the log may not grow for ever. */
-static bool wait_for_transfer(const struct node *n, const struct node_group *g)
-{
-    uint64_t asked = consensus_chunk_asked_ms(g->consensus);
-    asked = g->backup_ms > asked ? g->backup_ms : asked; /* likewise a backup */
-    asked = g->install.piece_ms > asked ? g->install.piece_ms : asked;
-    return asked > 0 && n->now_ms < asked + TRANSFER_PAUSE_MS && space_can_defer_snapshot(n, g);
-}
-
 void snapshot_request(struct node *n, struct node_group *g)
 {
-    if (g->snap.making || g->install.writing || g->install.loading || g->applied == g->snapshot_index) {
+    if (g->snap.making || g->install.loading || g->applied == g->snapshot_index) {
         return; /* two of one index could be mixed on their way to a follower */
-    }
-    if (g->install.index != 0) { /* The store discards a partly received snapshot when it begins another. */
-        consensus_install_failed(g->consensus, g->install.index);
-        snapshot_install_reset(n, g);
     }
     g->snap = (struct group_snapshot){.making = true, .attempt = g->snap.attempt + 1, .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time,
                                       .cluster_version = g->cluster_version, .clock = g->clock, .next_step_ms = n->now_ms};
@@ -92,7 +78,7 @@ void snapshot_request(struct node *n, struct node_group *g)
 
 static void snapshot_maybe_begin(struct node *n, struct node_group *g)
 {
-    if (!g->snap.making && space_wants_snapshot(n, g) && !wait_for_transfer(n, g)) {
+    if (!g->snap.making && space_wants_snapshot(n, g) && space_take_snapshot_turn(n, g)) {
         snapshot_request(n, g);
     }
 }
@@ -172,6 +158,9 @@ bool snapshot_has_step(const struct node_group *g)
 void snapshot_put(struct node *n, struct node_group *g, struct buf *data, bool last)
 {
     struct group_snapshot *s = &g->snap;
+    if (last) {
+        snapshot_holds_update(n, g); /* This write removes the previous snapshot unless it is held. */
+    }
     struct effect *e = effects_add(n->fx, EF_SNAP_WRITE);
     e->group = g->id;
     e->index = s->index;
@@ -212,7 +201,7 @@ void snapshot_trim(struct node *n)
     struct effect *e = effects_add(n->fx, EF_TRIM);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct node_group *g = &n->groups[i];
-        buf_put_u64(&e->data, !g->hosted ? UINT64_MAX : g->snap.trimmed ? g->snap.index : g->snapshot_index);
+        buf_put_u64(&e->data, !g->hosted ? UINT64_MAX : g->snap.trimmed ? g->snap.index : g->holds.holds_log ? g->holds.log_floor : g->snapshot_index);
     }
 }
 
@@ -226,7 +215,9 @@ void snapshot_written(struct node *n, struct node_group *g, const struct event *
 {
     if (g->snap.making && g->snap.attempt == ev->seq) {
         g->snap.slices_away--;
-        snapshot_slice_written(n, g, ev);
+        if (!snapshot_receiver_on_written(n, g, ev)) {
+            snapshot_slice_written(n, g, ev);
+        }
     }
 }
 
@@ -237,11 +228,13 @@ void snapshot_slice_written(struct node *n, struct node_group *g, const struct e
         return;
     }
     g->snap.making = false;
+    space_pass_snapshot_turn(n, g);
     if (!ev->ok) {
         if (!g->snap.all_written) {
             snapshot_abort(g);
         }
         space_snapshot_failed(n, g);
+        group_touch(n, g);
         node_log(n, LOG_WARN, ABOUT_GROUP(SNAPSHOT_FAILED, g->id), "group %u: the snapshot at index %llu could not be written", g->id, (unsigned long long)index);
         return;
     }
@@ -270,6 +263,7 @@ void snapshot_finish(struct node *n, struct node_group *g)
     g->snapshot_index = s->index;
     space_snapshot_done(n, g, s->offset);
     consensus_snapshot_made(g->consensus, s->index, s->term, 1);
+    snapshot_holds_update(n, g);
     snapshot_trim(n);
     services_prune_files(n, g);
     group_touch(n, g);
@@ -302,31 +296,6 @@ void snapshot_raw(struct node *n, struct node_group *g, const struct event *ev)
     group_touch(n, g);
 }
 
-void snapshot_take_install(struct node *n, struct node_group *g)
-{
-    /* A snapshot that cannot be postponed would begin again after each chunk, and neither would ever be finished. */
-    if (g->snap.making && !space_can_defer_snapshot(n, g)) {
-        return;
-    }
-    struct consensus_install in;
-    while (consensus_take_install(g->consensus, &in)) {
-        if (!g->snap.all_written) {
-            snapshot_give_up(g);
-        }
-        g->install.index = in.index;
-        g->install.term = in.term;
-        g->install.piece_ms = n->now_ms;
-        g->install.writing = true;
-        struct effect *e = effects_add(n->fx, EF_SNAP_WRITE_RAW);
-        e->group = g->id;
-        e->index = in.index;
-        e->term = in.term;
-        e->offset = in.offset;
-        e->last = in.last;
-        buf_append_slice(&e->data, in.data);
-    }
-}
-
 void snapshot_install_begin(struct node *n, struct node_group *g, uint64_t index, uint64_t term)
 {
     g->install.loading = true;
@@ -346,42 +315,34 @@ void snapshot_install_reset(struct node *n, struct node_group *g)
     g->install = (struct group_install){0};
 }
 
-static void install_failed(struct node *n, struct node_group *g, const char *why)
+bool snapshot_install_is_busy(const struct node_group *g)
 {
-    node_log(n, LOG_WARN, ABOUT_GROUP(SNAPSHOT_FAILED, g->id), "group %u: received snapshot at index %llu refused: %s", g->id, (unsigned long long)g->install.index, why);
-    uint64_t index = g->install.index;
-    snapshot_install_reset(n, g);
-    consensus_install_failed(g->consensus, index);
-    group_touch(n, g);
+    const struct service *s = service_with_chunks();
+    const void *m = g->install.machine[s->id];
+    return (g->snap.making && g->snap.slices_away >= SLICES_AWAY_MAX) || (m != NULL && s->machine->chunks->unwritten_bytes(m) > UNWRITTEN_CHUNKS_BYTES_MAX);
 }
 
-/* The leader's disk gave what is not what it was given: whoever has it whole shall lead, and send it (damaged_duty). */
-static void tell_damaged(struct node *n, const struct node_group *g)
+void snapshot_release_state(struct node *n, struct node_group *g)
 {
-    static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_DAMAGED};
-    admin_notify(n, node_peer_of(n, g->leader), g->id, slice_of(op, sizeof op));
-}
-
-void snapshot_raw_written(struct node *n, struct node_group *g, const struct event *ev)
-{
-    if (ev->index != g->install.index) {
+    if (g->state_released || space_estimate_state(g) < n->opt.log_bytes_least / n->opt.groups) {
         return;
     }
-    g->install.writing = false;
-    if (!ev->ok) {
-        if (ev->value != 0) {
-            tell_damaged(n, g);
+    g->state_released = true;
+    group_update_counts(n, g, false);
+    services_before_install(n, g);
+    services_each(s) {
+        const struct machine_ops *ops = (*s)->machine;
+        if ((*s)->holds_settings) {
+            continue;
         }
-        install_failed(n, g, ev->value != 0 ? "its checksums are wrong" : "it could not be written");
-        return;
-    }
-    consensus_install_progress(g->consensus, ev->index, ev->offset);
-    group_touch(n, g);
-    if (ev->last && !g->install.loading) {
-        snapshot_install_begin(n, g, ev->index, g->install.term);
-        struct effect *e = effects_add(n->fx, EF_SNAP_LOAD);
-        e->group = g->id;
-        e->index = ev->index;
+        void *old = g->machine[(*s)->id], *empty = g->machine[(*s)->id] = ops->create(n, g->id);
+        if (ops->set_version != NULL) {
+            ops->set_version(empty, g->cluster_version, g->applied_time);
+        }
+        if (ops->chunks != NULL) {
+            ops->chunks->take_over(empty, old);
+        }
+        node_discard(n, ops->free, old);
     }
 }
 
@@ -534,30 +495,11 @@ static void install_machines(struct node *n, struct node_group *g)
     services_prune_files(n, g);
 }
 
-void snapshot_piece(struct node *n, struct node_group *g, const struct event *ev)
-{
-    struct group_install *in = &g->install;
-    if (!in->loading || ev->index != in->index) {
-        return;
-    }
-    if (!ev->ok || !install_feed(n, g, ev->data)) {
-        install_failed(n, g, n->version_too_old ? "it needs a newer program" : "its content is malformed");
-        return;
-    }
-    if (!ev->last) {
-        return;
-    }
-    if (!snapshot_install_complete(g)) {
-        install_failed(n, g, "its content is incomplete or inconsistent");
-        return;
-    }
-    snapshot_installed(n, g);
-}
-
 void snapshot_installed(struct node *n, struct node_group *g)
 {
     const struct group_install *in = &g->install;
     install_machines(n, g);
+    g->state_released = false;
     g->applied = in->index;
     settled_raise_barrier(g, in->index); /* a snapshot does not say which entries it contains */
     g->applied_term = in->term;
@@ -567,7 +509,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     group_clock_set(g, &in->clock);
     g->last_time = in->time_ms > g->last_time ? in->time_ms : g->last_time;
     g->snapshot_index = in->index;
-    g->space = (struct group_space){.state_bytes = g->space.state_bytes};
+    g->space = (struct group_space){.state_bytes = g->space.state_bytes, .file_bytes = g->space.file_bytes};
     space_restored(n, g, in->bytes);
     snapshot_free(g);
     g->snap.making = false;
@@ -582,6 +524,9 @@ void snapshot_installed(struct node *n, struct node_group *g)
     node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id), "group %u: caught up by a snapshot at index %llu", g->id, (unsigned long long)in->index);
     cluster_version_advance(n, g, in->cluster_version, in->time_ms);
     snapshot_install_reset(n, g);
+    if (n->observer.installed != NULL) {
+        n->observer.installed(n->observer.arg, g->id);
+    }
     if (g->checkpoints == NULL) {
         rejoin_config_seen(n, g);
     }

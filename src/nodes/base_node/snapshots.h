@@ -30,8 +30,7 @@ struct group_snapshot {        /* being made */
 };
 
 struct group_install {         /* being received */
-    uint64_t piece_ms;         /* when its newest piece came from the leader; 0: none has */
-    bool writing;              /* True while the disk writes a chunk. */
+    bool write_failed;         /* Fetched messages could not be written. */
     bool loading;
     uint64_t index, term;
     void *machine[SERVICE_IDS]; /* being restored; NULL: the group's own is */
@@ -62,15 +61,17 @@ void snapshot_slice_written(struct node *n, struct node_group *g, const struct e
 void snapshot_finish(struct node *n, struct node_group *g);     /* once the log is durable so far, too */
 void snapshot_serve(struct node *n, struct node_group *g);      /* followers that want chunks */
 void snapshot_raw(struct node *n, struct node_group *g, const struct event *ev);
-void snapshot_take_install(struct node *n, struct node_group *g);
-void snapshot_raw_written(struct node *n, struct node_group *g, const struct event *ev);
-void snapshot_piece(struct node *n, struct node_group *g, const struct event *ev);
 /* Their bytes, in order, for whoever makes one; first the files that must be durable with the last of them (snap.files). data is empty afterwards. */
 void snapshot_put_files(struct node *n, struct node_group *g);
 void snapshot_put(struct node *n, struct node_group *g, struct buf *data, bool last);
 void snapshot_give_up(struct node_group *g);                    /* the one that is being made */
 /* One that is received, or taken from replicas that may lie: into new machines, which take the place of the old ones with snapshot_installed. */
 void snapshot_install_begin(struct node *n, struct node_group *g, uint64_t index, uint64_t term);
+/* Returns true if so much waits for the disk that no more should be fetched yet. */
+bool snapshot_install_is_busy(const struct node_group *g);
+/* Frees the replica's present state unless it is small, so that memory never holds it beside a fetched one. The caller must apply no entry until
+ * snapshot_installed. */
+void snapshot_release_state(struct node *n, struct node_group *g);
 bool snapshot_install_complete(struct node_group *g);
 void snapshot_installed(struct node *n, struct node_group *g);
 void snapshot_install_reset(struct node *n, struct node_group *g); /* what was received is of no use, or in its place */

@@ -45,6 +45,10 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
                  node_name_of(n, st.leader));
         return true;
     }
+    if (st.catching_up && group_is_whole(n, g)) {
+        snprintf(why, size, "group %u: catching up with the other replicas", g->id);
+        return true;
+    }
     if (!group_is_whole(n, g)) {
         snprintf(why, size, "group %u: catching up; this replica does not count in majorities yet", g->id);
         return true;

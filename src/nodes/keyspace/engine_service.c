@@ -571,6 +571,7 @@ const struct service ENGINE_SERVICE = {
     .id = SERVICE_ENGINE,
     .extra_ids = {SERVICE_OLD_TRANSACTION},
     .machine = &ENGINE_MACHINE,
+    .holds_settings = true,
     .node_bytes = sizeof(struct engine_node),
     .group_bytes = sizeof(struct engine_group),
     .open = open_engine,

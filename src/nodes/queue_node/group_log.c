@@ -52,6 +52,7 @@ struct queue_log *queue_log_make(struct node *n, struct node_group *g, struct qu
     uint64_t base = hash_u64(n->origin ^ hash_u64((uint64_t)g->id << 32 | ++group_queue(g)->logs_made));
     struct queue_log_options o = {
         .chunk_bytes = n->opt.queue_chunk_bytes,
+        .fragment_bytes = n->opt.queue_fragment_bytes,
         .young_bytes = n->opt.queue_young_bytes,
         .cache_bytes = n->opt.queue_cache_bytes,
         .file_bytes = n->opt.queue_file_bytes,
@@ -67,16 +68,18 @@ struct queue_log *queue_log_make(struct node *n, struct node_group *g, struct qu
 }
 
 /* What is put together from other replicas' chunks has files, too. */
-static struct queue_log *coming_log(const struct node *n, const struct node_group *g)
+static struct queue_log *coming_log(const struct node_group *g)
 {
     const struct queue_machine *m = g->install.machine[SERVICE_QUEUE];
-    return m != NULL && consensus_is_bft(n->opt.protocol) ? m->log : NULL;
+    return m != NULL ? m->log : NULL;
 }
 
 void queue_on_disk(struct node *n, struct node_group *g, const struct event *ev)
 {
-    if (ev->type == EV_BACKLOG_WRITTEN && coming_log(n, g) != NULL) {
-        queue_log_written(coming_log(n, g), ev->index, ev->offset, ev->ok);
+    if (ev->type == EV_BACKLOG_WRITTEN && coming_log(g) != NULL) {
+        queue_log_written(coming_log(g), ev->index, ev->offset, ev->ok);
+        g->install.write_failed = g->install.write_failed || !ev->ok;
+        group_touch(n, g);
     }
     if (ev->type == EV_BACKLOG_WRITTEN) {
         queue_log_written(queue_machine(g)->log, ev->index, ev->offset, ev->ok);
@@ -93,7 +96,7 @@ void queue_keep_files(struct node *n, struct node_group *g)
     struct effect *e = effects_add(n->fx, EF_BACKLOG_KEEP);
     e->group = g->id;
     queue_log_files(queue_machine(g)->log, &e->data);
-    if (coming_log(n, g) != NULL) {
-        queue_log_files(coming_log(n, g), &e->data);
+    if (coming_log(g) != NULL) {
+        queue_log_files(coming_log(g), &e->data);
     }
 }

@@ -13,6 +13,9 @@
 #include "utils/map.h"
 
 /* The replicated state, and where this replica has the messages. */
+/* The queue's parts in the head of a snapshot. */
+enum { HEAD_TOPICS, HEAD_TABLE, HEAD_PARTS };
+
 struct queue_machine {
     struct node *n;             /* for the callbacks of log */
     uint32_t group;
@@ -21,8 +24,9 @@ struct queue_machine {
     struct topics *topics;      /* in the queue's first group; elsewhere NULL */
     bool snap_topics;            /* a snapshot is being made, and has the directory of topics first */
     uint64_t stored_index, stored_bytes; /* the bytes that stream commands have stored in the log entry with that index */
-    /* Where replicas may lie (queue_state_transfer.c): */
+    /* For queue_state_transfer.c: */
     struct buf table, locations;   /* of the newest cut, until they are taken; table: also that of a snapshot whose chunks are still to come */
+    struct queue_log *wanted;   /* Under Raft, the table of the leader's snapshot while its messages are collected; otherwise NULL. */
     bool filling;               /* chunks come before the state that needs them */
 };
 

@@ -17,8 +17,6 @@
 
 #include <stdlib.h>
 
-enum { HEAD_TOPICS, HEAD_TABLE, HEAD_PARTS };
-
 /* Reading the lock state from the queue is deterministic, because every replica applies the entries of all services of
  * a group in the same order. */
 static bool lock_fence(void *arg, slice_t resource, uint64_t token, uint64_t *newest)
@@ -99,6 +97,7 @@ static void destroy(void *machine)
     struct queue_machine *m = machine;
     queue_sm_free(m->sm);
     queue_log_free(m->log);
+    queue_log_free(m->wanted);
     if (m->topics != NULL) {
         topics_free(m->topics);
     }

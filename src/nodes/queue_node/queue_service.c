@@ -225,12 +225,13 @@ uint64_t queue_unwritten_bytes(const struct node_group *g)
     return queue_log_young_bytes(queue_machine(g)->log);
 }
 
-void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot)
+void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all)
 {
     struct queue_log_reclaimable w;
     queue_log_reclaimable(queue_machine(g)->log, &w);
     *now = w.gone;
     *after_snapshot = w.pinned;
+    *all = w.all;
 }
 
 /* --- requests */

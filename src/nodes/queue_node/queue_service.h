@@ -31,6 +31,6 @@ void queue_before_install(struct node *n, struct node_group *g);
 uint64_t queue_unwritten_bytes(const struct node_group *g);
 
 /* Reports how many bytes of message files can be deleted now, and how many more after the next snapshot. */
-void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot);
+void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all);
 
 #endif

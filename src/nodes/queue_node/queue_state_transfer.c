@@ -1,7 +1,8 @@
-/* Implements struct machine_chunks (service.h) on top of log/queue_log_bft.h. It makes queue messages a verifiable part
- * of PBFT snapshots, so that a lagging replica can fetch them from other replicas. */
+/* Implements struct machine_chunks (service.h), through which a lagging replica fetches the messages that it lacks.
+ * Under PBFT it builds on log/queue_log_bft.h, and under Raft on log/queue_log_merge.h. */
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/queue_log_bft.h"
+#include "nodes/queue_node/log/queue_log_merge.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -47,11 +48,38 @@ static void adopt(void *machine, void *old, slice_t digests, uint8_t *present)
     queue_log_adopt(m->log, ((struct queue_machine *)old)->log, digests, present);
 }
 
+static bool merge(void *machine, slice_t table, void *own, void *earlier, struct buf *missing)
+{
+    struct queue_machine *m = machine;
+    m->filling = true;
+    m->wanted = queue_log_make(m->n, &m->n->groups[m->group], m);
+    if (!queue_log_restore(m->wanted, table)) {
+        return false;
+    }
+    if (earlier != NULL) {
+        queue_log_merge_own(m->log, m->wanted, ((struct queue_machine *)earlier)->log);
+    }
+    queue_log_merge_own(m->log, m->wanted, ((struct queue_machine *)own)->log);
+    queue_log_missing(m->log, m->wanted, missing);
+    return true;
+}
+
+static void take_over(void *machine, void *from)
+{
+    struct queue_machine *m = machine, *old = from;
+    struct queue_log *empty = m->log;
+    m->log = old->log;
+    m->filling = true;
+    old->log = empty;
+    queue_log_set_arg(m->log, m);
+    queue_log_set_arg(old->log, old);
+}
+
 static bool import_chunk(void *machine, slice_t chunk)
 {
     struct queue_machine *m = machine;
     m->filling = true;
-    return queue_log_import(m->log, chunk);
+    return m->wanted != NULL ? queue_log_merge_fetched(m->log, m->wanted, chunk) : queue_log_import(m->log, chunk);
 }
 
 static uint64_t importing_bytes(const void *machine)
@@ -82,7 +110,11 @@ static void get_locations(void *machine, struct buf *locations, struct buf *file
 {
     struct queue_machine *m = machine;
     struct buf table = {0};
-    queue_log_describe(m->log, &table, locations, files);
+    if (m->wanted != NULL) {
+        queue_log_snapshot(m->log, locations, files);
+    } else {
+        queue_log_describe(m->log, &table, locations, files);
+    }
     buf_fini(&table);
 }
 
@@ -125,6 +157,9 @@ const struct machine_chunks QUEUE_CHUNKS = {
     .get_manifest = get_manifest,
     .restore = restore,
     .reuse = adopt,
+    .table_part = HEAD_TABLE,
+    .merge = merge,
+    .take_over = take_over,
     .receive = import_chunk,
     .unwritten_bytes = importing_bytes,
     .get_locations = get_locations,

@@ -32,12 +32,8 @@ static bool matches_digest(const struct node *n, const struct checkpoint_snapsho
 
 static bool load_chunk(struct node_group *g, slice_t chunk)
 {
-    bool ok = true;
-    services_each (s) {
-        const struct machine_chunks *c = (*s)->machine->chunks;
-        ok = ok && (c == NULL || c->receive(g->install.machine[(*s)->id], chunk));
-    }
-    return ok;
+    const struct service *s = service_with_chunks();
+    return s->machine->chunks->receive(g->install.machine[s->id], chunk);
 }
 
 /* Replaces the group's empty state machines with the loaded ones. */

@@ -1,5 +1,5 @@
-/* Serves a group's snapshot to `synaxis backup`. The node keeps no state for a backup: each query names the range that
- * it wants, so a slow client ties up the memory of at most one piece.
+/* Serves a group's snapshot to `synaxis backup`. Each query names the range that it wants, so a slow client ties up the
+ * memory of at most one piece. It also renews a hold, which keeps the snapshot on disk when a newer one replaces it.
  *
  * Invariant: all pieces of a snapshot come from one node, because two replicas' snapshots of the same index may store
  * queue messages in different files. */
@@ -40,8 +40,9 @@ static enum query_result query_snapshot(struct node *n, struct node_group *g, ui
     if (!made) {
         snapshot_request(n, g);
         group_touch(n, g);
+    } else {
+        snapshot_hold_for_backup(n, g, g->snapshot_index);
     }
-    g->backup_ms = n->now_ms;
     put_snapshot_status(n, made, made ? g->snapshot_index : index, reply);
     return QUERY_DONE;
 }
@@ -54,11 +55,10 @@ static enum query_result read_piece(struct node *n, struct node_group *g, const 
     if (!reader_done(r)) {
         return QUERY_UNKNOWN;
     }
-    if (source != n->origin || index != g->snapshot_index || index == 0) {
+    if (source != n->origin || snapshot_hold_for_backup(n, g, index) == NULL) {
         resp_null(reply);
         return QUERY_DONE;
     }
-    g->backup_ms = n->now_ms;
     struct effect *e = effects_add(n->fx, EF_SNAP_READ_RAW);
     e->group = g->id;
     e->index = index;
@@ -79,6 +79,7 @@ static enum query_result query_manifest(struct node *n, struct node_group *g, ui
         resp_u64(reply, g->applied);
     } else if (s != NULL && s->index >= index) {
         struct buf manifest = {0};
+        snapshot_hold_for_backup(n, g, s->index);
         checkpoint_put_manifest(&manifest, s, s->index);
         resp_bulk(reply, buf_slice(&manifest));
         buf_fini(&manifest);
@@ -96,8 +97,9 @@ static enum query_result query_manifest(struct node *n, struct node_group *g, ui
 static enum query_result query_part(struct node *n, struct node_group *g, const struct pending_read *rd, uint64_t index,
                                     uint32_t number, struct buf *reply)
 {
-    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, index);
-    if (s == NULL || index != g->snapshot_index || number >= s->digests.len / CONSENSUS_DIGEST_BYTES) {
+    const struct backup_hold *hold = snapshot_hold_for_backup(n, g, index);
+    const struct checkpoint_snapshot *s = hold != NULL ? hold->description : NULL;
+    if (s == NULL || number >= s->digests.len / CONSENSUS_DIGEST_BYTES) {
         resp_null(reply);
         return QUERY_DONE;
     }
@@ -105,6 +107,12 @@ static enum query_result query_part(struct node *n, struct node_group *g, const 
         reads_retry_later(n, rd);
     } else {
         state_transfer_serve_backup(n, g, s, number, rd->req);
+    }
+    if (snapshot_must_wait_for_readers(&n->disk)) {
+        checkpoint_hold_snapshot(n, g);
+    }
+    if (number + 1 == s->digests.len / CONSENSUS_DIGEST_BYTES) {
+        snapshot_hold_finished(n, g, index);
     }
     return QUERY_LATER;
 }
@@ -141,11 +149,14 @@ void backup_read(struct node *n, struct node_group *g, const struct event *ev)
 {
     struct buf reply = {0};
     enum reply_kind kind = REPLY_RESULT;
+    if (!ev->ok || ev->last) {
+        snapshot_hold_finished(n, g, ev->index);
+    }
     if (ev->ok) {
         resp_array(&reply, 2);
         resp_bulk(&reply, ev->data);
         resp_int(&reply, ev->last);
-    } else if (ev->index != g->snapshot_index) {
+    } else if (ev->index != g->snapshot_index || (g->snap.making && g->snap.all_written)) {
         resp_null(&reply);
     } else {
         kind = REPLY_REFUSED;

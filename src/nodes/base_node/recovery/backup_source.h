@@ -12,7 +12,7 @@
  * requested one. If it is 0, the snapshot is being written, and the client repeats the query with the returned index.
  *
  * BACKUP_READ takes u64 source, u64 index, u64 offset and u32 bytes, and returns at most BACKUP_READ_MAX bytes. The
- * reply is [bytes, last], where `last` is 1 at the end of the snapshot. It is null if the snapshot was replaced or the
+ * reply is [bytes, last], where `last` is 1 at the end of the snapshot. It is null if the snapshot is gone or the
  * leader has changed; the client then starts again with BACKUP_SNAPSHOT.
  *
  * Under PBFT the other two codes are used, whose replies are the same on all correct replicas.

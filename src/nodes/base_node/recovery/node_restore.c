@@ -87,8 +87,7 @@ static bool on_entries(void *arg, uint32_t group, uint64_t first, uint32_t n_ent
     r->g = &r->n->groups[group];
     group_replay(r->n, r->g, first, run);
     r->st = r->n->unreadable != NULL ? STORE_CORRUPT : run_effects(r);
-    if (r->g->checkpoints != NULL && r->st == STORE_OK) {
-        checkpoint_snapshot_run_all(r->n, r->g);
+    while (r->g->checkpoints != NULL && r->st == STORE_OK && checkpoint_snapshot_step_now(r->n, r->g)) {
         r->st = run_effects(r);
     }
     return r->st == STORE_OK && !r->n->version_too_old;

@@ -237,7 +237,7 @@ void divergence_duty(struct node *n)
     v->disputed = 0;
     for (uint32_t i = 0; i < n->opt.groups && !v->found; i++) {
         struct node_group *g = &n->groups[i];
-        if (!g->hosted || !compares_digests(n, g)) {
+        if (!g->hosted || g->state_released || !compares_digests(n, g)) {
             continue;
         }
         struct digest_samples own = digests_of(g)->own;

@@ -29,8 +29,7 @@ enum {
     RECLAIM_BYTES_MIN = 16 * 1024 * 1024,
 };
 
-/* Returns an estimate of the size of the group's state. Only ratios between estimates are used. */
-static uint64_t estimate_state_bytes(const struct node_group *g)
+uint64_t space_estimate_state(const struct node_group *g)
 {
     uint64_t sum = 0;
     services_each (s) {
@@ -89,15 +88,22 @@ static void set_state(struct node *n, struct node_group *g, uint64_t bytes)
     g->space.state_bytes = bytes;
 }
 
+static void set_files(struct node *n, struct node_group *g, uint64_t bytes)
+{
+    n->disk.files += bytes - g->space.file_bytes;
+    g->space.file_bytes = bytes;
+}
+
 void space_ended(struct node *n, struct node_group *g)
 {
     set_state(n, g, 0);
+    set_files(n, g, 0);
 }
 
 void space_restored(struct node *n, struct node_group *g, uint64_t bytes)
 {
     set_state(n, g, bytes);
-    g->space.state_estimate = estimate_state_bytes(g);
+    g->space.state_estimate = space_estimate_state(g);
     g->space.dead_bytes = 0;
 }
 
@@ -110,7 +116,7 @@ void space_snapshot_started(struct node *n, struct node_group *g)
 {
     g->space.replay_work = 0;
     g->space.log_from_next = 0;
-    g->space.state_estimate_next = estimate_state_bytes(g);
+    g->space.state_estimate_next = space_estimate_state(g);
     g->space.retry_ms = n->disk.low ? n->now_ms + LOW_RETRY_MS : 0;
 }
 
@@ -132,9 +138,9 @@ static uint64_t pinned_log_bytes(const struct node *n, const struct node_group *
     return g->space.log_from != 0 ? n->log_offset - g->space.log_from + 1 : 0;
 }
 
-bool space_can_defer_snapshot(const struct node *n, const struct node_group *g)
+bool space_can_hold_log(const struct node *n)
 {
-    return !n->disk.low && pinned_log_bytes(n, g) < 2 * snapshot_log_bound(&n->disk);
+    return snapshot_log_may_grow(&n->disk);
 }
 
 bool space_wants_snapshot(const struct node *n, const struct node_group *g)
@@ -146,19 +152,48 @@ bool space_wants_snapshot(const struct node *n, const struct node_group *g)
     return n->now_ms >= g->space.retry_ms && snapshot_is_due(&n->disk, &use);
 }
 
+static bool is_writing_own_snapshot(const struct node_group *g)
+{
+    return g->snap.making && !g->snap.written && g->receiver == NULL;
+}
+
+bool space_take_snapshot_turn(struct node *n, const struct node_group *g)
+{
+    if (g->applied == g->snapshot_index || is_writing_own_snapshot(&n->groups[n->disk.writer]) ||
+        (snapshot_is_held(&g->holds, g->snapshot_index) && snapshot_must_wait_for_readers(&n->disk))) {
+        return false;
+    }
+    n->disk.writer = g->id;
+    return true;
+}
+
+void space_pass_snapshot_turn(struct node *n, const struct node_group *g)
+{
+    for (uint32_t i = 1; i < n->opt.groups && n->disk.writer == g->id; i++) {
+        struct node_group *next = &n->groups[(g->id + i) % n->opt.groups];
+        if (next->hosted && next->checkpoints == NULL && !next->snap.making && space_wants_snapshot(n, next) &&
+            space_take_snapshot_turn(n, next)) {
+            snapshot_request(n, next);
+            group_touch(n, next);
+        }
+    }
+}
+
 void space_duty(struct node *n, struct node_group *g)
 {
     struct group_space *s = &g->space;
     if (n->now_ms >= s->next_check_ms || n->disk.low) {
-        uint64_t reclaimable = 0, pinned = 0;
+        uint64_t reclaimable = 0, pinned = 0, all = 0;
         s->next_check_ms = n->now_ms + CHECK_INTERVAL_MS;
-        services_reclaimable_bytes(g, &reclaimable, &pinned);
-        s->dead_bytes = pinned + shrunk_bytes(s, estimate_state_bytes(g));
+        services_reclaimable_bytes(g, &reclaimable, &pinned, &all);
+        set_files(n, g, all);
+        s->dead_bytes = pinned + shrunk_bytes(s, space_estimate_state(g));
         if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN)) {
             services_prune_files(n, g);
         }
     }
-    if (space_wants_snapshot(n, g)) {
+    snapshot_holds_update(n, g);
+    if (space_wants_snapshot(n, g) || g->receiver != NULL) {
         group_touch(n, g);
     }
 }

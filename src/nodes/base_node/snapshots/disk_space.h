@@ -16,6 +16,7 @@ struct group_space {
     uint64_t state_bytes;         /* The size of the newest snapshot. */
     uint64_t state_estimate;      /* The estimated size of the state when the newest snapshot was started. */
     uint64_t state_estimate_next; /* The estimated size of the state when the snapshot in progress was started. */
+    uint64_t file_bytes;          /* The size of the group's backlog files, as last computed. */
     uint64_t dead_bytes;          /* The bytes that a new snapshot would free, as last computed. */
     uint64_t replay_work;         /* The work of the long entries since the newest snapshot was started. */
     uint64_t next_check_ms;       /* When dead_bytes is computed next. */
@@ -57,15 +58,24 @@ void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes);
 /* Delays the next attempt after a snapshot has failed. */
 void space_snapshot_failed(const struct node *n, struct node_group *g);
 
-/* Returns true if a due snapshot may be postponed: disk space is not low, and the part of the log that the group keeps
- * from being trimmed is less than twice the log's size limit. */
-bool space_can_defer_snapshot(const struct node *n, const struct node_group *g);
+/* Returns an estimate of the size of the group's state in memory. */
+uint64_t space_estimate_state(const struct node_group *g);
+
+/* Returns true if the log may grow beyond its usual size for the sake of a replica that is catching up. */
+bool space_can_hold_log(const struct node *n);
+
+/* The groups of a node take turns at the snapshots that fall due, so that other disk work waits behind at most one of
+ * them. Returns true if it is now the turn of `g`, which must then start its snapshot. */
+bool space_take_snapshot_turn(struct node *n, const struct node_group *g);
+
+/* Reports that the snapshot of `g` has been written or has failed, and starts that of the next group that needs one. */
+void space_pass_snapshot_turn(struct node *n, const struct node_group *g);
 
 /* Returns true if a snapshot of the group is due and no retry delay is running. */
 bool space_wants_snapshot(const struct node *n, const struct node_group *g);
 
-/* Updates the estimate of reclaimable space, deletes files of queue messages that are no longer needed, and marks the
- * group for processing if a snapshot is due. Called periodically for each hosted group. */
+/* Updates the estimate of reclaimable space, deletes files that are no longer needed or held, and marks the group for
+ * processing if a snapshot is due or being received. Called periodically for each hosted group. */
 void space_duty(struct node *n, struct node_group *g);
 
 #endif

@@ -21,7 +21,7 @@ static void hash_snapshot(void *machine, const struct machine_ops *ops, crypto_g
 bool node_snapshot_digest(struct node *n, uint32_t group, uint8_t out[NODE_DIGEST_BYTES])
 {
     struct node_group *g = &n->groups[group];
-    if (!g->hosted || (g->snap.making && !g->snap.all_written)) {
+    if (!g->hosted || g->state_released || (g->snap.making && !g->snap.all_written)) {
         return false;
     }
     struct buf head = {0};

@@ -15,6 +15,8 @@ enum {
     DEAD_BYTES_MIN = 16 * 1024 * 1024, /* While the disk has space, freeing fewer bytes is not worth a snapshot. */
     LOW_BYTES_MIN = 64 * 1024,         /* Even when space is low, freeing fewer bytes is not worth a snapshot. */
     LOW_SHARE = 64, /* When space is low, a snapshot must also free at least 1 / LOW_SHARE of its own size. */
+    HELD_LOG_MINIMUMS = 16,
+    HELD_DATA_COPIES = 3,
 };
 
 /* Long commands take few bytes in the log, but much time to replay. They cause a snapshot once their work exceeds that
@@ -35,6 +37,21 @@ uint64_t snapshot_log_bound(const struct snapshot_disk *d)
     uint64_t limit = d->free_bytes > UINT64_MAX - d->log ? UINT64_MAX : (d->log + d->free_bytes) / SPACE_SHARE;
     limit = d->log_max > 0 ? min_u64(limit, d->log_max) : limit;
     return min_u64(max_u64(d->state, d->log_min), limit);
+}
+
+/* A replica that fetches faster than clients write needs less log than the size of the data, on top of the usual log.
+ * One that needs much more would never catch up. */
+bool snapshot_log_may_grow(const struct snapshot_disk *d)
+{
+    return !d->low && d->log < d->free_bytes / 2 &&
+           d->log < HELD_LOG_MINIMUMS * d->log_min + HELD_DATA_COPIES * (d->state + d->files);
+}
+
+/* The extra snapshot, its successor while that is written, and the store's reserve can each be as large as the state.
+ */
+bool snapshot_must_wait_for_readers(const struct snapshot_disk *d)
+{
+    return d->free_bytes / 3 < d->state + d->log_min && snapshot_log_may_grow(d);
 }
 
 bool snapshot_is_due(const struct snapshot_disk *d, const struct snapshot_group *g)

@@ -11,9 +11,11 @@ struct snapshot_disk {
     uint64_t log_min;    /* The log may grow to this size however small the state is. */
     uint64_t log_max;    /* The upper limit for the log's size; 0 if there is none. */
     uint64_t state;      /* The total size of all groups' newest snapshots. */
+    uint64_t files;      /* The total size of all groups' backlog files. */
     uint64_t log;        /* The total size of the log files. */
     uint64_t free_bytes; /* The free disk space; UINT64_MAX if unknown. */
     bool low;            /* Space is so low that only writes that free space are accepted. */
+    uint32_t writer;     /* The group that last began a snapshot because it was due. */
 };
 
 /* The disk usage of one group. */
@@ -28,6 +30,13 @@ struct snapshot_group {
 
 /* Returns the size that the log may reach before the groups with the oldest entries are snapshotted. */
 uint64_t snapshot_log_bound(const struct snapshot_disk *d);
+
+/* Returns true if the log may keep growing, beyond that bound, while a replica catches up. */
+bool snapshot_log_may_grow(const struct snapshot_disk *d);
+
+/* Returns true if a snapshot that is due should wait while its predecessor is held, because the disk is too small to
+ * keep both for long. */
+bool snapshot_must_wait_for_readers(const struct snapshot_disk *d);
 
 /* Returns true if the group keeps too much of the node's shared log from being trimmed, or if a new snapshot would free
  * enough space to be worth writing. */

@@ -13,7 +13,7 @@
 
 #include <stdlib.h>
 
-enum { REQUEST_INTERVAL_MS = 200 };
+enum { REQUEST_INTERVAL_MS = 200, HOLD_MS = 30 * 1000, HOLD_RENEW_MS = HOLD_MS / 6 };
 
 void checkpoint_init(struct node *n, struct node_group *g)
 {
@@ -37,6 +37,26 @@ static void snapshot_forget(struct checkpoint_snapshot *s)
     *s = (struct checkpoint_snapshot){0};
 }
 
+struct checkpoint_snapshot *checkpoint_snapshot_copy(const struct checkpoint_snapshot *s)
+{
+    struct checkpoint_snapshot *copy = xcalloc(1, sizeof *copy);
+    *copy = (struct checkpoint_snapshot){
+        .index = s->index, .term = s->term, .bytes = s->bytes, .complete = s->complete, .chunks = s->chunks};
+    buf_append_slice(&copy->digests, buf_slice(&s->digests));
+    for (uint32_t i = 0; i < SERVICE_IDS; i++) {
+        buf_append_slice(&copy->locations[i], buf_slice(&s->locations[i]));
+    }
+    return copy;
+}
+
+void checkpoint_snapshot_free(struct checkpoint_snapshot *s)
+{
+    if (s != NULL) {
+        snapshot_forget(s);
+        free(s);
+    }
+}
+
 void checkpoint_free(struct node_group *g)
 {
     struct group_checkpoints *p = g->checkpoints;
@@ -46,6 +66,9 @@ void checkpoint_free(struct node_group *g)
     history_fini(&p->history);
     for (uint32_t i = 0; i < CHECKPOINT_MARKS; i++) {
         free(p->marks[i].runs);
+    }
+    for (uint32_t i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
+        free(p->sender.marks[i].runs);
     }
     snapshot_forget(&p->snapshots[0]);
     snapshot_forget(&p->snapshots[1]);
@@ -152,6 +175,7 @@ void checkpoint_publish(struct node_group *g)
 static void on_mark(struct node *n, struct node_group *g, uint64_t seq)
 {
     struct group_checkpoints *p = g->checkpoints;
+    history_expire_hold(&p->history, g->applied_time);
     bool due = history_mark(&p->history);
     struct checkpoint_mark m = {.seq = seq, .index = g->applied, .snapshot = p->history.agreed.index};
     m.runs = history_runs(&p->history, &m.n_runs);
@@ -216,6 +240,10 @@ void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct ap
         history_request_backup(&g->checkpoints->history);
         return;
     }
+    if (code == META_SNAPSHOT_HOLD && reader_done(&r) && g->cluster_version >= FEATURE_SNAPSHOT_HOLD) {
+        history_hold(&g->checkpoints->history, e->time_ms + HOLD_MS);
+        return;
+    }
     uint32_t version = reader_u32(&r);
     if (code != META_VERSION_MAX || !reader_done(&r) || version == 0) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
@@ -274,6 +302,20 @@ void checkpoint_request_backup(struct node *n, struct node_group *g)
     }
 }
 
+void checkpoint_hold_snapshot(struct node *n, struct node_group *g)
+{
+    struct group_checkpoints *p = g->checkpoints;
+    bool lapsed = p->history.held_until_ms == 0 && n->now_ms >= p->hold_ms + REQUEST_INTERVAL_MS;
+    if (g->ready && g->cluster_version >= FEATURE_SNAPSHOT_HOLD && space_can_hold_log(n) &&
+        (lapsed || n->now_ms >= p->hold_ms + HOLD_RENEW_MS)) {
+        struct buf op = {0};
+        buf_put_u8(&op, SERVICE_META);
+        buf_put_u8(&op, META_SNAPSHOT_HOLD);
+        propose(n, g, &op);
+        p->hold_ms = n->now_ms;
+    }
+}
+
 /* Proposes this node's vote for a snapshot, its request for a new snapshot, and its report of the highest cluster
  * version that it supports, when they are due. The vote and the report need no retries, because PBFT keeps a proposal
  * until it is executed. */
@@ -294,7 +336,7 @@ static void propose_reports(struct node *n, struct node_group *g)
     }
     /* The request is repeated to keep the log moving: a snapshot starts only at a checkpoint, and an idle group never
      * reaches the next one. */
-    if (space_wants_snapshot(n, g)) {
+    if (space_wants_snapshot(n, g) && (group_log_now(n, g) >= p->history.held_until_ms || !space_can_hold_log(n))) {
         request_snapshot(n, g, META_SNAPSHOT_REQUEST);
     }
     /* From FEATURE_CLOCK on, the version is reported after every restart even if it is unchanged. Only entries advance

@@ -73,6 +73,9 @@ struct state_transfer_sender {
      * of log entries, `next` to `last` are the indexes still to be read. */
     uint64_t request_no, next, last;
     struct buf bytes;
+    /* A copy of the checkpoint that each member is fetching, by the member's position in the group. A busy group takes
+     * many newer ones before a transfer ends. */
+    struct checkpoint_mark marks[CONSENSUS_MEMBERS_MAX];
 };
 
 /* The phases of receiving a state. After a failure, the remaining parts are discarded. TRANSFER_WRITING waits for the
@@ -114,6 +117,7 @@ struct group_checkpoints {
     uint64_t voted_index; /* The index of the last snapshot that this process has voted for. */
     bool version_sent; /* This process has proposed the entry that reports the highest cluster version it supports. */
     uint64_t next_request_ms; /* The earliest time at which this node may request a snapshot again. */
+    uint64_t hold_ms;         /* When this node last proposed META_SNAPSHOT_HOLD. */
     struct checkpoint_stream stream;
     /* Two sections of a snapshot that is being restored, kept until the restore ends: the trailer
      * (checkpoint_put_trailer), and the output of history_save. */
@@ -145,8 +149,8 @@ void checkpoint_before_entry(struct node_group *g, const struct entry *e);
  * passes the digests of the state to consensus, if they are known yet (checkpoint_publish). */
 void checkpoint_after_entry(struct node *n, struct node_group *g, const struct entry *e);
 
-/* Applies a member's SERVICE_META operation: a snapshot vote, a request for a snapshot or a backup, or a version
- * report. Anything else is counted as a refused entry. */
+/* Applies a member's SERVICE_META operation: a snapshot vote, a request for a snapshot, a backup or a hold, or a
+ * version report. Anything else is counted as a refused entry. */
 void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct applied_op *e);
 
 /* Passes to consensus the manifest (the list of digests) of each recent checkpoint that it does not have yet. A
@@ -164,6 +168,10 @@ struct checkpoint_snapshot *checkpoint_find_snapshot(struct group_checkpoints *p
  * description of that index, or else the slot that does not hold the snapshot that a quorum has agreed on. */
 struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p, uint64_t index, uint64_t term);
 
+/* Returns a copy of a description, which the caller passes to checkpoint_snapshot_free. That function accepts NULL. */
+struct checkpoint_snapshot *checkpoint_snapshot_copy(const struct checkpoint_snapshot *s);
+void checkpoint_snapshot_free(struct checkpoint_snapshot *s);
+
 /* Returns the digest over all of a snapshot's chunk and piece digests. Members vote on this value. */
 struct history_digest checkpoint_root_digest(const struct node *n, const struct checkpoint_snapshot *s);
 
@@ -173,6 +181,9 @@ void checkpoint_put_manifest(struct buf *out, const struct checkpoint_snapshot *
 
 /* Asks the group for a snapshot on behalf of a backup, unless one is under way or was asked for a moment ago. */
 void checkpoint_request_backup(struct node *n, struct node_group *g);
+
+/* Asks the group to postpone its next snapshot, because a replica or a backup is fetching the state from this node. */
+void checkpoint_hold_snapshot(struct node *n, struct node_group *g);
 
 /* Makes the pending snapshot the agreed one if it is the state that a restored cluster starts from. That snapshot needs
  * no votes, because the cluster's ID is derived from its digest. */
@@ -195,9 +206,9 @@ void checkpoint_snapshot_step(struct node *n, struct node_group *g);
  * that the quorum voted for, or if a write has failed. */
 void checkpoint_snapshot_finish(struct node *n, struct node_group *g);
 
-/* Serializes the rest of the snapshot at once, but does not write its last piece. It is used during log replay at
- * startup. */
-void checkpoint_snapshot_run_all(struct node *n, struct node_group *g);
+/* Takes the next step of the snapshot at once, during log replay at startup. Returns false if none is left but writing
+ * the last piece. */
+bool checkpoint_snapshot_step_now(struct node *n, struct node_group *g);
 
 /* Handles EV_SNAP_WRITTEN. After a failed write nothing more is written, but the digests are still computed, so that
  * this replica can vote for the snapshot. */

@@ -154,11 +154,13 @@ void checkpoint_snapshot_step(struct node *n, struct node_group *g)
     }
 }
 
-void checkpoint_snapshot_run_all(struct node *n, struct node_group *g)
+bool checkpoint_snapshot_step_now(struct node *n, struct node_group *g)
 {
-    while (g->snap.making && !g->snap.all_written) {
+    bool has_step = g->snap.making && !g->snap.all_written;
+    if (has_step) {
         step(n, g);
     }
+    return has_step;
 }
 
 void checkpoint_put_trailer(struct node_group *g, struct buf *out)
@@ -237,7 +239,8 @@ void checkpoint_snapshot_begin(struct node *n, struct node_group *g)
     /* Startup replay cannot pause, so it finishes the previous snapshot here. That snapshot's disk writes complete
      * before those of the next one. */
     if (g->snap.making && g->consensus == NULL) {
-        checkpoint_snapshot_run_all(n, g);
+        while (checkpoint_snapshot_step_now(n, g)) {
+        }
         checkpoint_snapshot_finish(n, g);
         g->snap.making = false;
     }
@@ -358,6 +361,9 @@ bool checkpoint_reset(struct group_checkpoints *p, uint64_t index)
     for (uint32_t i = 0; i < CHECKPOINT_MARKS; i++) {
         free(p->marks[i].runs);
         p->marks[i] = (struct checkpoint_mark){0};
+    }
+    for (uint32_t i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
+        p->sender.marks[i].seq = 0;
     }
     buf_fini(&p->restored_history);
     return ok;

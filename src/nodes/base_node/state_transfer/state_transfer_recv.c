@@ -4,12 +4,12 @@
  * The state's manifest lists the digests of its parts: a snapshot, and runs of the consecutive entries after it. A
  * replica that has reached that snapshot and has the same entries so far needs only the missing runs. Any other replica
  * first fetches the snapshot: its chunks of queue messages, then the pieces of its file. Each piece is written to disk
- * and restored into new state machines, while the old machines keep serving. The runs follow. Consensus verifies every
+ * and restored into new state machines, for which large old ones make room. The runs follow. Consensus verifies every
  * part against its digest before passing it here. After a failure the remaining parts are discarded, and the transfer
  * starts again.
  *
- * Memory use is bounded by one piece, the data that waits for the disk (PIECES_IN_FLIGHT_MAX, CHUNKS_BYTES_MAX), and
- * the entries that are not applied yet (ENTRIES_BYTES_MAX). */
+ * Memory use is bounded by one piece, the data that waits for the disk (snapshot_install_is_busy), and the
+ * entries that are not applied yet (ENTRIES_BYTES_MAX). */
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -18,7 +18,7 @@
 
 #include <stdlib.h>
 
-enum { PIECES_IN_FLIGHT_MAX = 4, CHUNKS_BYTES_MAX = 8 << 20, ENTRIES_BYTES_MAX = 8 << 20, READ_BYTES = 64 * 1024 };
+enum { ENTRIES_BYTES_MAX = 8 << 20, READ_BYTES = 256 * 1024 };
 
 /* Resets the receiver and discards a partly fetched snapshot. Entries that were already fetched stay. */
 static void reset_receiver(struct node *n, struct node_group *g)
@@ -109,20 +109,19 @@ static void install(struct node *n, struct node_group *g)
     snapshot_installed(n, g);
 }
 
-/* Lets the new state machines reuse the chunks (blocks of queue messages) that the old ones already have, and marks
- * those in `present` so that they are not fetched. */
-static void reuse_chunks(struct node_group *g, slice_t digests, uint8_t *present)
+/* Lets the new state machine reuse the chunks (blocks of queue messages) that the old one has, and those of the machine
+ * `earlier`, which may be NULL. Marks them in `present` so that they are not fetched. */
+static void reuse_chunks(struct node_group *g, void *earlier, slice_t digests, uint8_t *present)
 {
-    services_each (s) {
-        const struct machine_chunks *c = (*s)->machine->chunks;
-        if (c != NULL) {
-            c->reuse(g->install.machine[(*s)->id], g->machine[(*s)->id], digests, present);
-        }
+    const struct service *s = service_with_chunks();
+    s->machine->chunks->reuse(g->install.machine[s->id], g->machine[s->id], digests, present);
+    if (earlier != NULL) {
+        s->machine->chunks->reuse(g->install.machine[s->id], earlier, digests, present);
     }
 }
 
 static void fetch_snapshot(struct node *n, struct node_group *g, const struct checkpoint_manifest *header,
-                           slice_t manifest, uint8_t *want)
+                           slice_t manifest, uint8_t *want, void *earlier)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
     slice_t digests = slice_of(manifest.ptr + CONSENSUS_DIGEST_BYTES,
@@ -131,7 +130,7 @@ static void fetch_snapshot(struct node *n, struct node_group *g, const struct ch
     g->checkpoints->needs_snapshot = true;
     snapshot_install_begin(n, g, header->index, header->term);
     uint8_t *present = xcalloc(header->chunks + 1, 1);
-    reuse_chunks(g, slice_of(digests.ptr, (size_t)header->chunks * CONSENSUS_DIGEST_BYTES), present);
+    reuse_chunks(g, earlier, slice_of(digests.ptr, (size_t)header->chunks * CONSENSUS_DIGEST_BYTES), present);
     t->phase = TRANSFER_CHUNKS;
     for (uint32_t i = 0; i < header->chunks; i++) {
         want[1 + i] = !present[i];
@@ -158,11 +157,17 @@ static bool can_resume(const struct node_group *g, const struct checkpoint_manif
            memcmp(s->digests.ptr, digests_of(manifest, 1), s->digests.len) == 0;
 }
 
+/* Abandons the previous transfer, whose manifest the other replicas no longer have, but reuses the chunks that it has
+ * fetched. */
 static void start_transfer(struct node *n, struct node_group *g, const struct checkpoint_manifest *header,
                            slice_t manifest, uint8_t *want, uint32_t count)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
     uint32_t snapshot = 1 + header->chunks + header->pieces, known = 0;
+    const struct service *s = service_with_chunks();
+    void *earlier = g->install.machine[s->id];
+    g->install.machine[s->id] = NULL;
+    reset_receiver(n, g);
     t->phase = TRANSFER_RUNS;
     t->index = header->index;
     t->term = header->term;
@@ -175,9 +180,10 @@ static void start_transfer(struct node *n, struct node_group *g, const struct ch
              "group %u: fetching %s from other replicas, up to index %llu; their snapshot is at %llu", g->id,
              has_prefix ? "entries" : "the state", (unsigned long long)header->upto, (unsigned long long)header->index);
     if (!has_prefix) {
-        fetch_snapshot(n, g, header, manifest, want);
+        fetch_snapshot(n, g, header, manifest, want, earlier);
         buf_append(&t->wanted, want, snapshot);
     }
+    node_discard(n, s->machine->free, earlier);
 }
 
 static void on_manifest(struct node *n, struct node_group *g, slice_t manifest)
@@ -199,7 +205,6 @@ static void on_manifest(struct node *n, struct node_group *g, slice_t manifest)
             want[i] = t->wanted.ptr[i];
         }
     } else {
-        reset_receiver(n, g); /* Abandon the previous transfer, whose manifest the other replicas no longer have. */
         start_transfer(n, g, &header, manifest, want, count);
     }
     consensus_request_parts(g->consensus, want, count);
@@ -208,12 +213,9 @@ static void on_manifest(struct node *n, struct node_group *g, slice_t manifest)
 
 static void on_chunk(struct node *n, struct node_group *g, slice_t chunk)
 {
-    services_each (s) {
-        const struct machine_chunks *c = (*s)->machine->chunks;
-        if (c != NULL && !c->receive(g->install.machine[(*s)->id], chunk)) {
-            fail(n, g, "a chunk is malformed");
-            return;
-        }
+    const struct service *s = service_with_chunks();
+    if (!s->machine->chunks->receive(g->install.machine[s->id], chunk)) {
+        fail(n, g, "a chunk is malformed");
     }
 }
 
@@ -224,13 +226,9 @@ static void attach(struct node *n, struct node_group *g)
     struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, g->checkpoints->receiver.index);
     g->snap = (struct group_snapshot){
         .making = true, .all_written = true, .attempt = g->snap.attempt + 1, .index = s->index, .term = s->term};
-    services_each (of) {
-        const struct machine_chunks *c = (*of)->machine->chunks;
-        if (c != NULL) {
-            /* This adds effects that write the remaining chunks, so it cannot fill an effect's buffer directly. */
-            c->get_locations(g->install.machine[(*of)->id], &s->locations[(*of)->id], &g->snap.files);
-        }
-    }
+    const struct service *of = service_with_chunks();
+    /* This adds effects that write the remaining chunks, so it cannot fill an effect's buffer directly. */
+    of->machine->chunks->get_locations(g->install.machine[of->id], &s->locations[of->id], &g->snap.files);
     snapshot_put_files(n, g);
     buf_fini(&g->snap.files);
 }
@@ -256,6 +254,7 @@ static void on_piece(struct node *n, struct node_group *g, slice_t piece)
     if (t->phase == TRANSFER_CHUNKS) {
         t->phase = TRANSFER_PIECES;
         attach(n, g);
+        snapshot_release_state(n, g);
     }
     checkpoint_find_snapshot(g->checkpoints, t->index)->bytes += piece.len;
     buf_clear(&t->piece);
@@ -320,21 +319,18 @@ static void restore_step(struct node *n, struct node_group *g)
 static bool is_busy(const struct node_group *g)
 {
     const struct state_transfer_receiver *t = &g->checkpoints->receiver;
-    bool busy = t->phase == TRANSFER_WRITING ||
-                (t->phase == TRANSFER_PIECES && g->snap.slices_away >= PIECES_IN_FLIGHT_MAX) ||
-                (t->phase == TRANSFER_RUNS && consensus_log_bytes(g->consensus) > ENTRIES_BYTES_MAX);
-    services_each (s) {
-        const struct machine_chunks *c = (*s)->machine->chunks;
-        busy = busy || (t->phase == TRANSFER_CHUNKS && c != NULL &&
-                        c->unwritten_bytes(g->install.machine[(*s)->id]) > CHUNKS_BYTES_MAX);
-    }
-    return busy;
+    return t->phase == TRANSFER_WRITING ||
+           (t->phase == TRANSFER_RUNS ? consensus_log_bytes(g->consensus) > ENTRIES_BYTES_MAX
+                                      : snapshot_install_is_busy(g));
 }
 
 void state_transfer_fetch(struct node *n, struct node_group *g)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
     struct consensus_part_in in;
+    if (g->install.write_failed) {
+        fail(n, g, "it could not be written");
+    }
     if (t->at < t->piece.len) {
         restore_step(n, g);
         return;

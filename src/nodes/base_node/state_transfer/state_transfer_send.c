@@ -3,8 +3,12 @@
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 #include "communication/resp.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
 
 static void answer_backup(struct node *n, uint64_t request, slice_t part)
 {
@@ -45,23 +49,17 @@ static void on_chunk(struct node *n, struct node_group *g, uint64_t request_no, 
  * snapshot file. */
 static void read_chunk(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s, uint32_t number)
 {
-    services_each (service) {
-        const struct machine_chunks *c = (*service)->machine->chunks;
-        if (c != NULL) { /* Only one service has chunks, so the number needs no translation. */
-            c->read(n, g, buf_slice(&s->locations[(*service)->id]), number, on_chunk,
-                    g->checkpoints->sender.request_no);
-            return;
-        }
-    }
+    const struct service *service = service_with_chunks();
+    service->machine->chunks->read(n, g, buf_slice(&s->locations[service->id]), number, on_chunk,
+                                   g->checkpoints->sender.request_no);
 }
 
-static void read_piece(struct node *n, const struct node_group *g, uint32_t number)
+static void read_piece(struct node *n, const struct node_group *g, const struct checkpoint_snapshot *s, uint32_t number)
 {
     uint64_t bytes = bound_of(n->opt.bounds, BOUND_PART_BYTES);
-    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, g->snapshot_index);
     struct effect *e = effects_add(n->fx, EF_SNAP_READ);
     e->group = g->id;
-    e->index = g->snapshot_index;
+    e->index = s->index;
     e->offset = number * bytes;
     e->value = s->bytes - e->offset < bytes ? s->bytes - e->offset : bytes;
     e->seq = g->checkpoints->sender.request_no;
@@ -71,7 +69,7 @@ static void read_snapshot_part(struct node *n, struct node_group *g, const struc
                                uint32_t number)
 {
     if (number >= s->chunks) {
-        read_piece(n, g, number - s->chunks);
+        read_piece(n, g, s, number - s->chunks);
     } else {
         read_chunk(n, g, s, number);
     }
@@ -85,19 +83,38 @@ static void read_entries(struct node *n, const struct node_group *g)
     e->offset = g->checkpoints->sender.last;
 }
 
+/* Returns the checkpoint that the requesting replica is fetching, or NULL if this node does not have it. */
+static const struct checkpoint_mark *requested_mark(const struct node_group *g, struct state_transfer_sender *sender)
+{
+    int member = config_find(&g->placement, sender->to);
+    if (member < 0 || sender->seq == 0) {
+        return NULL;
+    }
+    struct checkpoint_mark *copy = &sender->marks[member];
+    const struct checkpoint_mark *recent = checkpoint_find_mark(g->checkpoints, sender->seq);
+    if (copy->seq != sender->seq && recent != NULL) {
+        free(copy->runs);
+        *copy = *recent;
+        copy->runs = xcalloc(recent->n_runs + 1, sizeof *copy->runs);
+        memcpy(copy->runs, recent->runs, recent->n_runs * sizeof *copy->runs);
+    }
+    return copy->seq == sender->seq ? copy : NULL;
+}
+
 /* Starts reading the requested part. Returns false if this node does not have it. */
 static bool start_part(struct node *n, struct node_group *g)
 {
     struct state_transfer_sender *sender = &g->checkpoints->sender;
-    const struct checkpoint_mark *m = checkpoint_find_mark(g->checkpoints, sender->seq);
+    const struct checkpoint_mark *m = requested_mark(g, sender);
     const struct checkpoint_snapshot *s = m != NULL ? checkpoint_find_snapshot(g->checkpoints, m->snapshot) : NULL;
     /* Parts are numbered from 1, and part 1 is the manifest's header. The snapshot's chunks and pieces, and then the
      * runs of entries, therefore start at 2. */
     uint32_t number = sender->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) : 0;
-    if (m == NULL || sender->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) ||
-        number >= pieces + m->n_runs) {
+    if (m == NULL || (m->snapshot != 0 && s == NULL) || sender->part < 2 ||
+        (number < pieces && m->snapshot != g->snapshot_index) || number >= pieces + m->n_runs) {
         return false;
     }
+    checkpoint_hold_snapshot(n, g);
     if (number >= pieces) {
         sender->next = m->runs[number - pieces].first;
         sender->last = m->runs[number - pieces].last;
@@ -122,7 +139,7 @@ void state_transfer_serve_backup(struct node *n, struct node_group *g, const str
                                  uint32_t number, uint64_t request)
 {
     struct state_transfer_sender *sender = &g->checkpoints->sender;
-    syn_assert(!sender->busy && s->index == g->snapshot_index);
+    syn_assert(!sender->busy);
     sender->request_no++;
     sender->busy = true;
     sender->backup_request = request;
