@@ -13,6 +13,7 @@
 #ifndef SYN_CONSENSUS_PBFT_H
 #define SYN_CONSENSUS_PBFT_H
 
+#include "consensus/catch_up.h"
 #include "consensus/pbft/pbft_msg.h"
 #include "utils/assert.h"
 #include "utils/mutant.h"
@@ -269,8 +270,8 @@ struct pbft_peer {
     /* The peer's latest STATUS, and the time at which this replica last replied to one. */
     struct pbft_status_msg status;
     uint64_t status_replied_ms;
-    /* The last batch that the peer has reported as executed or has since sent COMMIT for. It is only shown to
-     * operators. */
+    /* The last batch that the peer has reported as executed or has since sent COMMIT for. It affects only what
+     * operators see, and readiness. */
     uint64_t progress_seq;
     /* The start of the current rate limit period, and the bytes served to the peer in it (see pbft_may_serve). */
     uint64_t served_since_ms, served_bytes;
@@ -421,6 +422,9 @@ struct pbft {
         bool deliver, done;
         uint64_t asked_ms;
     } transfer;
+    /* How much longer than usual the replica waits for a part, because earlier requests have timed out. */
+    uint64_t transfer_patience_ms;
+    struct catch_up catch_up; /* Compares exec.seq with the progress of the peers. */
     /* The latest part that each peer has requested. Peers are served round robin, so that none can starve another. */
     struct {
         bool present;

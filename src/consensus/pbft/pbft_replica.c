@@ -153,6 +153,7 @@ static void status(const struct replica *r, struct consensus_status *out)
                                      .clock_off_ms = c->clock_off_ms,
                                      .why_no_leader = why_no_primary(r),
                                      .follows = follows(c),
+                                     .catching_up = !c->catch_up.done,
                                      .halted = c->halted,
                                      .state_mismatches = c->state_mismatches,
                                      .overdue = pbft_overdue(c)};

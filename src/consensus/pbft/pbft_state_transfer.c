@@ -8,6 +8,8 @@
 
 #include <stdlib.h>
 
+enum { PATIENCE_MS_MAX = 4000 };
+
 static void next_peer(struct pbft *r)
 {
     do {
@@ -41,8 +43,38 @@ static bool cannot_catch_up(const struct pbft *r)
            r->now_ms >= r->progress_ms + 4 * (uint64_t)r->o.resend_ms;
 }
 
+/* Compares this replica with the highest position that f+1 peers have reached, so that faulty ones cannot raise it. The
+ * position is unknown until enough peers for a quorum have reported theirs. */
+static void observe_peers(struct pbft *r)
+{
+    uint32_t heard = 1, faulty = r->o.n - pbft_quorum(r);
+    uint64_t position = 0;
+    for (uint32_t i = 0; i < r->o.n; i++) {
+        uint64_t seq = i != r->o.self ? r->peers[i].progress_seq : 0;
+        uint32_t reached = 0;
+        for (uint32_t k = 0; k < r->o.n; k++) {
+            reached += k != r->o.self && r->peers[k].progress_seq >= seq;
+        }
+        heard += seq != 0;
+        position = reached > faulty && seq > position ? seq : position;
+    }
+    if (heard >= pbft_quorum(r) && !r->needs_state_transfer) {
+        catch_up_observe(&r->catch_up, r->exec.seq, position, r->now_ms);
+    }
+}
+
+static uint64_t part_timeout_ms(const struct pbft *r)
+{
+    return r->o.resend_ms + r->transfer.bytes.len / PBFT_SLOW_BYTES_PER_MS + r->transfer_patience_ms;
+}
+
 void pbft_transfer_turn(struct pbft *r)
 {
+    if (!r->catch_up.done) {
+        observe_peers(r);
+    } else if (r->transfer.installing && r->now_ms > r->progress_ms + CATCH_UP_MS) {
+        r->catch_up = (struct catch_up){0};
+    }
     bool running = r->transfer.cert.signers != 0;
     bool behind = r->transfer.cert.seq > r->exec.seq || r->needs_state_transfer;
     if (running && !r->transfer.installing && (!behind || r->target.seq > r->transfer.cert.seq)) {
@@ -57,8 +89,11 @@ void pbft_transfer_turn(struct pbft *r)
         next_peer(r);
         send_fetch_state(r);
     } else if (running && !r->transfer.deliver && !r->transfer.done &&
-               r->now_ms >= r->transfer.asked_ms + r->o.resend_ms + r->transfer.bytes.len / PBFT_SLOW_BYTES_PER_MS) {
-        /* The request timed out. If a newer checkpoint is stable, peers have probably discarded this one. */
+               r->now_ms >= r->transfer.asked_ms + part_timeout_ms(r)) {
+        /* The request timed out. The link may be slow, so the next one may take longer. If a newer checkpoint is
+         * stable, the other peers have probably discarded this one. */
+        uint64_t patience_ms = 2 * r->transfer_patience_ms + r->o.resend_ms;
+        r->transfer_patience_ms = patience_ms < PATIENCE_MS_MAX ? patience_ms : PATIENCE_MS_MAX;
         if (r->target.seq > r->transfer.cert.seq) {
             pbft_transfer_end(r);
             r->needs_state_transfer = true;
@@ -72,8 +107,9 @@ void pbft_transfer_turn(struct pbft *r)
 const char *pbft_on_fetch_state(struct pbft *r, uint32_t from, const struct pbft_part *m)
 {
     const struct pbft_own_checkpoint *checkpoint = pbft_own_checkpoint(r, m->seq);
-    if (checkpoint == NULL || !checkpoint->has_digest ||
-        !pbft_may_serve(r, from, m->part == 0 ? checkpoint->manifest.len : 0)) {
+    /* The node may still have the other parts of a checkpoint that is no longer among the recent ones. */
+    if (m->part == 0 &&
+        (checkpoint == NULL || !checkpoint->has_digest || !pbft_may_serve(r, from, checkpoint->manifest.len))) {
         return NULL;
     }
     if (m->part == 0) {
@@ -92,7 +128,8 @@ bool pbft_wants_part(struct pbft *r, uint32_t *to, uint64_t *seq, uint32_t *part
 {
     for (uint32_t i = 1; i <= r->o.n; i++) {
         uint32_t peer = (r->served + i) % r->o.n;
-        if (r->wants[peer].present) {
+        /* A request beyond the rate limit waits, because dropping it would cost the peer a timeout. */
+        if (r->wants[peer].present && pbft_may_serve(r, peer, 0)) {
             r->wants[peer].present = false;
             *to = r->served = peer;
             *seq = r->wants[peer].seq;
@@ -106,9 +143,7 @@ bool pbft_wants_part(struct pbft *r, uint32_t *to, uint64_t *seq, uint32_t *part
 void pbft_part(struct pbft *r, uint32_t to, uint64_t seq, uint32_t part, slice_t bytes)
 {
     struct buf b = {0};
-    if (!pbft_may_serve(r, to, bytes.len)) {
-        return;
-    }
+    pbft_may_serve(r, to, bytes.len); /* The part counts against the peer's next request. */
     pbft_part_put(&b, &(struct pbft_part){.seq = seq, .part = part, .bytes = bytes}, true);
     pbft_send(r, 1u << to, PBFT_STATE, &b, 0);
 }
@@ -173,6 +208,9 @@ const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part 
                 ? NULL
                 : "state_part";
         if (bad == NULL) {
+            if (r->now_ms < r->transfer.asked_ms + part_timeout_ms(r) / 2) {
+                r->transfer_patience_ms -= r->transfer_patience_ms / 4;
+            }
             r->transfer.deliver = true;
             buf_clear(&r->transfer.bytes);
             buf_append_slice(&r->transfer.bytes, m->bytes);
