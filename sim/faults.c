@@ -334,10 +334,7 @@ void faults_heal(struct sim *s)
     memset(s->cut_until, 0, sizeof s->cut_until);
     memset(s->slow_until, 0, sizeof s->slow_until);
     s->latency_us_mean = s->latency_us_mean < 2000 ? s->latency_us_mean : 2000;
-    /* With FAULT_OP_SNAPSHOT, each group is snapshotted every few entries. Many groups would then saturate a slow disk, and
-     * reading a message would take longer than its visibility timeout. */
-    uint32_t disk_us_max = s->on[FAULT_OP_SNAPSHOT] && s->nodes[0].opt.groups > 12 ? 1000 : 3000;
-    s->disk_us_mean = s->disk_us_mean < disk_us_max ? s->disk_us_mean : disk_us_max;
+    s->disk_us_mean = s->disk_us_mean < 3000 ? s->disk_us_mean : 3000;
     uint32_t members = operators_members(s), factor = s->operators->now.factor, replicas = members < factor ? members : factor;
     uint32_t spare = (replicas - 1) / (consensus_is_bft(s->o.protocol) ? 3 : 2);
     spare = s->byzantine_node == 0 && sim_others_whole(s, NULL) && !operators_need_all(s) ? spare : 0; /* who lost its disk may still be learning, and a new cluster needs all members once */
