@@ -4,7 +4,7 @@ import pathlib
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
     test_absent_commands test_access_rules test_acl test_bad_http test_bad_resp test_blocking_pops test_cache_lease test_cache_ops
-    test_cache_scripts test_can_stop test_client_unblock test_clients test_cluster_lifecycle test_combined
+    test_cache_scripts test_can_stop test_catch_up test_client_unblock test_clients test_cluster_lifecycle test_combined
     test_command_keys test_console_browser test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_engine_services test_eval
     test_events test_eviction test_http test_http_usability test_idempotency_ids test_import test_inspect test_keyspace_layout test_large_values
     test_lock_owners test_long_commands.test_a_long_script_causes_no_election_expiry_or_timeout
@@ -26,6 +26,7 @@ IN_REDIS = """
     test_blocking_pops test_cache test_cache_scripts test_crash test_eval test_growth test_hashes_zsets test_keyspace_events
     test_lists_and_sets test_locks test_members test_pubsub test_pubsub_faults test_queue test_queue_crash test_queue_fence
     test_script_calls test_script_table test_stream_transactions test_streams test_transactions
+    test_catch_up.test_messages_that_a_follower_has_are_not_sent_again test_catch_up.test_a_slow_backup_reads_each_byte_once
     test_collection_storage.test_collections_survive_a_backup test_layouts.test_clusters_of_one_type test_layouts.test_three_types
     test_stream_sizes.test_entries_on_disk_are_replayed_transferred_and_backed_up
 """.split()
@@ -49,6 +50,8 @@ EXTENDED = [line for line in pathlib.Path(__file__).with_name('extended.txt').re
 FULL_ONLY = [
     'test_large_units.test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing',
     'test_ceiling.test_ordinary_scripts_wait_for_a_long_one',
+    'test_catch_up.test_an_empty_node_catches_up_while_the_log_outgrows_the_state',
+    'test_catch_up.test_catching_up_needs_memory_for_one_copy_of_the_keys',
     'test_cache_track.test_a_read_that_overlaps_a_write_is_invalidated_in_time',
     'test_cache_track.test_a_write_between_the_batches_of_an_mget_is_invalidated',
     'test_cache_track.test_an_invalidation_follows_a_reply_that_waited_behind_a_large_value',
