@@ -120,7 +120,7 @@ FULL_ONLY = [
     # These use large sizes or long random runs.
     'test_backup_pbft.test_a_restored_cluster_survives_restarts_and_fills_an_empty_node',
     'test_backup_pbft.test_nodes_with_another_state_are_refused',
-    'test_backup_pbft.test_a_download_that_is_always_overtaken_fails_with_its_cause',
+    'test_backup_pbft.test_a_download_finishes_although_other_backups_replace_its_snapshot',
     'test_backup_pbft.test_a_backup_is_refused_until_all_nodes_are_upgraded',
     'test_backup.test_what_an_earlier_release_stored_goes_through_a_backup',
     'test_bad_resp.test_a_slow_reader_of_pushes_is_cut_off_not_buffered',

@@ -204,16 +204,18 @@ class Forger(socketserver.BaseRequestHandler):
                     self.request.sendall(node.recv(65536))
 
 
-def test_a_download_that_is_always_overtaken_fails_with_its_cause():
+def test_a_download_finishes_although_other_backups_replace_its_snapshot():
     with pbft_cluster() as cluster:
         say, path = speaker(cluster.nodes[0]), os.path.join(cluster.base, 'other')
         fill_large(say)
         arguments = [BINARY, 'backup', '-', '--nodes', f'127.0.0.1:{cluster.nodes[0].resp}']
         with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as child:
             # The snapshot is many times larger than the pipe, so another backup replaces it before its last part is read.
-            while child.stdout.read(200000):
+            size = 0
+            while piece := child.stdout.read(200000):
+                size += len(piece)
                 back_up(ports_of(cluster.nodes), path)
-            assert child.wait() == 1 and b'Writes replace a snapshot' in child.stderr.read()
+            assert child.wait() == 0 and size < 1.2 * os.path.getsize(path)
 
 
 def test_verify_ignores_a_node_that_forges_the_snapshot():
