@@ -78,7 +78,6 @@ void tiny_limits_draw(struct sim *s)
     /* The strings of these workloads consist of a few short markers, and are never numbers. */
     if (tiny && keyspace_on(s) && !keyspace_evicts(s)) {
         s->bounds.max[BOUND_STRING_BYTES] = prng_range(&g, 4, 16);
-        s->bounds.max[BOUND_VALUE_IDLE_MS] = prng_range(&g, 200, 8000); /* Replaced values must expire within a run. */
     }
     cache_bounds(s);
 }

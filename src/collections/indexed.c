@@ -39,13 +39,19 @@ static uint64_t tag_of(const struct indexed *x, slice_t member)
     return hash_bytes(x->secret, member) >> 32;
 }
 
+static uint64_t counted_bytes(const struct indexed *x, const struct element *e)
+{
+    uint64_t bytes = x->elements.tag_bytes + element_size(e);
+    bytes += e->score != 0 ? x->by_score.tag_bytes + 1 + e->member.len : 0;
+    return bytes + bytes / 8; /* The eighth stands for the nodes and the allocator. */
+}
+
 /* Adds an element to the digest and the size if `sign` is 1, and subtracts it if `sign` is -1. */
 static void account(struct indexed *x, const struct element *e, int sign)
 {
-    uint64_t hash = hash_bytes(DIGEST_KEY ^ e->score, e->member), bytes = x->elements.tag_bytes + element_size(e);
-    bytes += e->score != 0 ? x->by_score.tag_bytes + 1 + e->member.len : 0;
+    uint64_t hash = hash_bytes(DIGEST_KEY ^ e->score, e->member);
     x->digest += (uint64_t)sign * (e->value.len > 0 ? hash_bytes(hash, e->value) : hash);
-    x->bytes += (uint64_t)sign * (bytes + bytes / 8); /* The eighth stands for the nodes and the allocator. */
+    x->bytes += (uint64_t)sign * counted_bytes(x, e);
 }
 
 uint64_t indexed_rank(const struct indexed *x, uint64_t score, slice_t member)
@@ -136,6 +142,19 @@ void indexed_remove_by_score(struct indexed *x, uint64_t position, uint64_t coun
         remove_element(x, e.member, &e.score);
     }
     btree_remove(&x->by_score, position, count);
+}
+
+uint64_t indexed_lowest_scores_bytes(const struct indexed *x, uint64_t count)
+{
+    struct btree_cursor cursor;
+    uint64_t bytes = 0;
+    btree_cursor_init(&cursor, &x->by_score);
+    for (uint64_t i = 0; i < count; i++) {
+        struct element e, found;
+        btree_cursor_read(&cursor, i, &e);
+        bytes += indexed_find(x, e.member, &found) ? counted_bytes(x, &found) : 0;
+    }
+    return bytes;
 }
 
 void indexed_check(const struct indexed *x)

@@ -39,6 +39,9 @@ void indexed_remove_by_score(struct indexed *x, uint64_t position, uint64_t coun
 /* Returns the number of elements in `by_score` that sort before this score and member. */
 uint64_t indexed_rank(const struct indexed *x, uint64_t score, slice_t member);
 
+/* Returns the part of `bytes` that the first `count` elements of `by_score` are counted with. */
+uint64_t indexed_lowest_scores_bytes(const struct indexed *x, uint64_t count);
+
 /* Asserts the invariants, in time proportional to the size. */
 void indexed_check(const struct indexed *x);
 

@@ -1,7 +1,8 @@
 """The memory of data that is gone returns to the system, on every replica, without any further request."""
+import contextlib
 import pathlib
 
-from harness import BINARY, CALM, Cluster, Skip, needs_one_program, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, Skip, needs_one_program, retry, wait_for, wait_raised
 from resp import encode
 
 MIB = 1024  # in KiB
@@ -32,3 +33,19 @@ def test_memory_returns_after_flushall():
 
 def test_memory_returns_after_a_large_hash_is_deleted():
     check_memory_returns(lambda i: ('HSET', 'hash', i, VALUE), 'DEL', 'hash')
+
+
+def test_replaced_large_values_take_no_memory_from_keys():
+    needs_one_program('older nodes keep replaced values')
+    env = {**CALM, 'CACHE_MEMORY': '12mb', 'MAXMEMORY_POLICY': '1:allkeys-lru'}
+    with Cluster(3, env=env) as cluster, contextlib.ExitStack() as stack:
+        wait_raised(cluster)
+        app, cache, jobs = (stack.enter_context(cluster.nodes[0].client(timeout=60)) for _ in range(3))
+        assert cache.cmd('SELECT', 1) == jobs.cmd('SELECT', 2) == 'OK'
+        assert retry(cache.cmd, 'MSET', *(word for i in range(500) for word in (i, VALUE))) == 'OK'
+        for i in range(12):
+            report = chr(ord('a') + i) * 2_000_000
+            assert retry(app.cmd, 'SET', 'report', report) == 'OK'
+            assert app.cmd('GET', 'report') == report
+            assert retry(jobs.cmd, 'RPUSH', 'jobs', VALUE) == i + 1
+        assert cache.cmd('DBSIZE') == 500

@@ -32,6 +32,8 @@ static const uint8_t KINDS[CACHE_ENTRY_MAX] = {
     [CACHE_ENTRY_PART] = CACHE_ALLOW_CLIENT,
     /* REFILL renews the work budget of scripts. By abusing it, a Byzantine node can only delay other entries. */
     [CACHE_ENTRY_REFILL] = CACHE_ALLOW_ANY_NODE,
+    /* Every node has a replica, and reads large values from it. */
+    [CACHE_ENTRY_KEEP] = CACHE_ALLOW_NOBODY,
 };
 
 enum cache_authorization cache_authorization_of(uint32_t kind)

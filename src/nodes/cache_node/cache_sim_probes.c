@@ -70,7 +70,7 @@ bool node_cache_quiet(const struct node *n)
 {
     const struct cache_doors *d = cache_doors(n);
     bool quiet = cacher_quiet(cache_here(n)->cacher) && (cache_here(n)->legacy == NULL || !n->legacy->has_writes(n)) &&
-                 list_empty(&d->uploads) && list_empty(&d->downloads) && d->parts_in_flight == 0;
+                 list_empty(&d->uploads) && list_empty(&d->downloads) && d->parts_in_flight == 0 && cache_here(n)->replaced.n == 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct group_cache *q = group_cache(&n->groups[i]);
         const struct cache_sm *m = cache_machine(&n->groups[i]);

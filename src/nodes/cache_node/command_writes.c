@@ -51,6 +51,7 @@ void cache_commands_begin(struct node_group *g, const struct applied_op *e)
 
 void cache_discard_released(struct node *n, struct node_group *g)
 {
+    replaced_values_collect(n, g);
     node_discard(n, cache_cleared_free, cache_sm_take_cleared(cache_machine(g)));
     node_discard(n, cache_large_free, cache_sm_take_released_larges(cache_machine(g)));
     node_discard(n, cache_collections_free, cache_sm_take_released_collections(cache_machine(g)));

@@ -13,12 +13,13 @@
 
 #include "lua/scripts.h"
 #include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/legacy/replay/cache_writes.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
 
-enum { PROPOSED_BYTES = 12 };
+enum { PROPOSED_BYTES = 12, EXPIRIES_PER_DUE = CACHE_DUE_MAX / 2, EXTRA_DUES_MAX = 4096 };
 void cache_held_free(struct cache_held *h)
 {
     list_remove(&h->link);
@@ -120,12 +121,18 @@ static void right_applied(struct node *n, struct group_cache *q, slice_t op)
     }
 }
 
-bool cache_propose_number(struct group_cache *q, struct leader_entry *o, enum cache_entry_kind kind, uint64_t v)
+static struct buf number_entry(const struct node *n, enum cache_entry_kind kind, uint64_t v)
 {
     struct buf e = {0};
     buf_put_u8(&e, SERVICE_CACHE);
-    cache_put_head(&e, kind, (struct request_id){.origin = q->n->origin}, 0);
+    cache_put_head(&e, kind, (struct request_id){.origin = n->origin}, 0);
     buf_put_u64(&e, v);
+    return e;
+}
+
+bool cache_propose_number(struct group_cache *q, struct leader_entry *o, enum cache_entry_kind kind, uint64_t v)
+{
+    struct buf e = number_entry(q->n, kind, v);
     bool proposed = leader_entry_propose(q->n, cache_group_of(q), o, buf_slice(&e));
     buf_fini(&e);
     return proposed;
@@ -354,6 +361,10 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied_op *
         const struct cache_touched *t = &out->touched[i];
         t->exists ? eviction_key_used(n, t->key, false) : eviction_key_deleted(n, t->key);
     }
+    struct cache_large_ref kept;
+    if (out->n_results > 0 && op.ptr[0] == CACHE_ENTRY_KEEP && cache_get_large_ref(slice_of(op.ptr + 1, op.len - 1), &kept)) {
+        replaced_values_renew(n, &kept);
+    }
     if (n->observer.on_output != NULL) {
         n->observer.on_output(n->observer.arg, g->id, e, out, 0);
     }
@@ -414,7 +425,15 @@ void cache_propose_due(struct node *n, struct node_group *g)
     if (!leader_entry_can_propose(n, g, &q->due) || cache_sm_next_due_ms(cache_machine(g)) > now || !leader_entry_has_room(n, &q->due)) {
         return;
     }
-    cache_propose_number(q, &q->due, CACHE_ENTRY_DUE, now);
+    /* Writes that add expiry times while expiry is behind earn it twice as much work, so that no write rate outruns it. */
+    uint64_t added = cache_sm_expiries_added(cache_machine(g));
+    uint64_t earned = added > q->expiries_served ? (added - q->expiries_served) / EXPIRIES_PER_DUE : 0;
+    uint32_t most = LEADER_ENTRY_BURST + (uint32_t)(earned < EXTRA_DUES_MAX ? earned : EXTRA_DUES_MAX);
+    struct buf e = number_entry(n, CACHE_ENTRY_DUE, now);
+    if (leader_entry_propose_burst(n, g, &q->due, buf_slice(&e), cache_sm_next_due_ms(cache_machine(g)), most)) {
+        q->expiries_served = q->due.burst < LEADER_ENTRY_BURST ? added : q->expiries_served + (uint64_t)(q->due.burst - LEADER_ENTRY_BURST) * EXPIRIES_PER_DUE;
+    }
+    buf_fini(&e);
 }
 
 void cache_home_timers(struct node *n, struct node_group *g)

@@ -7,6 +7,7 @@
 #include "nodes/cache_node/coherence/home.h"
 #include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/cache_node/memory_sharing.h"
+#include "nodes/cache_node/replaced_values.h"
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/keyspace/eviction/eviction.h"
 #include "nodes/node_state.h"
@@ -36,6 +37,7 @@ struct group_cache {
     struct buf written;         /* keys of the write that is told of */
     struct buf rights_asked;         /* keys that LEASE entries in our log are about: u64 hash each, in the order of the log */
     struct leader_entry due, bound, order; /* DUE, BOUND, ORDER */
+    uint64_t expiries_served;   /* how much of cache_sm_expiries_added() has already earned extra DUE entries */
     struct memory_sharing sharing;
     struct eviction_group eviction;
     struct leader_entry refill;    /* REFILL (script_budget.c) */
@@ -59,6 +61,7 @@ struct node_cache {
     uint64_t reads, writes;     /* that did */
     bool memory_reported;       /* A report has arrived that memory_sharing.c has not acted on yet. */
     struct eviction_node eviction;
+    struct replaced_values replaced;
     struct scripts *scripts;    /* NULL: nobody has asked for it (cache_scripts) */
     struct cache_sm_stats counted; /* by the groups' machines while this node led */
     struct cache_counts past;   /* of those that are no more: what a node counts never falls */
@@ -147,7 +150,7 @@ enum cache_query_kind {
     CACHE_QUERY_RANDOM,         /* reserved: it is refused as unknown */
     CACHE_QUERY_EXPIRETIME,           /* key: u8 1, u8 exists, u64 Unix time when it goes, 0: never. Not known to who speaks CLUSTER_VERSION_FIRST */
     CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists. Not before FEATURE_TRANSACTIONS */
-    CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory. Not before FEATURE_LARGE_VALUES */
+    CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory, or place is its end, which only keeps it. Not before FEATURE_LARGE_VALUES */
 };
 
 /* cache_node/cache_inspect.c */

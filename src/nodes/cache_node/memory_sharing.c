@@ -7,6 +7,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
+#include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/ceiling.h"
@@ -206,13 +207,29 @@ static uint64_t node_evictable_bytes(const struct node *n)
     return bytes;
 }
 
+/* Measures the expired data of each group, and returns the sum over the groups that share CACHE_MEMORY. */
+static uint64_t measure_expired(struct node *n)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        const struct node_group *g = &n->groups[i];
+        if (cache_machine(g) != NULL) {
+            bool counts = shares_by_use(n, g) && !has_only_streams(n, i);
+            uint64_t now_ms = g->ready ? group_log_now(n, g) : g->applied_time;
+            sum += group_cache(g)->sharing.expired_bytes =
+                counts ? cache_sm_expired_bytes(cache_machine(g), now_ms) : 0;
+        }
+    }
+    return sum;
+}
+
 /* Proposes the bounds that are wrong by more than `ignored` bytes, sends the reports that are due, and starts
  * evictions. */
 static void update_bounds(struct node *n, uint64_t ignored)
 {
     eviction_update(n);
     ceiling_update(n);
-    uint64_t total = memory_sharing_used_bytes(n), all_evictable = node_evictable_bytes(n);
+    uint64_t live = memory_sharing_used_bytes(n) - measure_expired(n), all_evictable = node_evictable_bytes(n);
     cache_here(n)->memory_reported = false;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
@@ -223,7 +240,8 @@ static void update_bounds(struct node *n, uint64_t ignored)
         uint64_t own = cache_sm_usage(cache_machine(g)).bytes, evictable = eviction_evictable_bytes(g);
         struct memory_view view = {.limit = n->opt.cache_memory_bytes,
                                    .own = own,
-                                   .others = total - own,
+                                   .expired = q->sharing.expired_bytes,
+                                   .others = live - (own - q->sharing.expired_bytes),
                                    .groups = node_groups_of(n, SERVICE_CACHE).count,
                                    .evicts = cache_here(n)->eviction.evicts,
                                    .evictable = evictable,

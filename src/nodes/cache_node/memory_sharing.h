@@ -15,6 +15,7 @@ struct memory_report {
 struct memory_sharing {
     /* The group's use of memory and its bound when the node last compared them with those of its other groups. */
     uint64_t seen_bytes, seen_bound;
+    uint64_t expired_bytes; /* the part of seen_bytes that had expired */
     /* On a follower: the content, recipient and time of its latest report. The time is in whole report intervals. */
     uint64_t sent_bytes, sent_evictable, sent_interval;
     node_id_t sent_to;

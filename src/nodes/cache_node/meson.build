@@ -22,6 +22,7 @@ cache_files = legacy_replay_files['cache'] + files(
   'machine/cache_sm_collections.c',
   'machine/cache_sm_due.c',
   'machine/cache_sm_eviction.c',
+  'machine/cache_sm_expiry.c',
   'machine/cache_sm_fill.c',
   'machine/cache_sm_graves.c',
   'machine/cache_sm_guards.c',
@@ -84,4 +85,5 @@ service_files += files(
   'memory_sharing.c',
   'node_cacher.c',
   'queries.c',
+  'replaced_values.c',
 )

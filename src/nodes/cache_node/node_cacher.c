@@ -205,6 +205,7 @@ void cache_turn(struct node *n)
         cache_on_peer(n, n->opt.self, buf_slice(&c->self[1]));
         buf_clear(&c->self[1]);
     }
+    replaced_values_turn(n);
 }
 
 void cache_timers(struct node *n)
@@ -244,6 +245,7 @@ void cacher_close(struct node *n)
 {
     cacher_free(cache_here(n)->cacher);
     eviction_close(n);
+    replaced_values_fini(n);
     scripts_free(cache_here(n)->scripts);
     cache_out_fini(&cache_here(n)->out);
     if (cache_here(n)->legacy != NULL) {

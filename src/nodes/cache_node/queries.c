@@ -76,8 +76,14 @@ static void answer_part(struct node *n, struct node_group *g, struct reader *r, 
     struct cache_large_ref s;
     bool ok = cache_get_large_ref(reader_take(r, CACHE_LARGE_REF_BYTES), &s);
     uint64_t from = reader_u64(r);
-    struct cache_large *l = ok && r->ok && from < s.bytes ? cache_sm_hold_large(cache_machine(g), &s) : NULL;
-    buf_put_bytes(reply, l != NULL ? cache_large_bytes(l, from) : SLICE_NONE);
+    struct cache_large *l = ok && r->ok && cache_large_ref_group(&s) == g->id ? replaced_values_hold(n, &s) : NULL;
+    buf_put_bytes(reply, l != NULL && from < s.bytes ? cache_large_bytes(l, from) : SLICE_NONE);
+    if (l != NULL) {
+        replaced_values_renew(n, &s);
+    }
+    if (l != NULL && from == s.bytes) {
+        replaced_values_propose_keep(n, g, &s);
+    }
     if (l != NULL && cache_large_release(l)) {
         node_discard(n, cache_large_free, l);
     }

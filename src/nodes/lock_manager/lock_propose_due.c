@@ -32,7 +32,9 @@ void locks_propose_due(struct node *n, struct node_group *g)
     bool restart_ttls = group_locks(g)->restart_ttls;
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_LOCKS);
-    if (due_op(n, g, &op) && !leader_entry_propose(n, g, due, buf_slice(&op))) {
+    uint32_t most = restart_ttls || cluster_version_of(n, g) == CLUSTER_VERSION_FIRST ? 1 : LEADER_ENTRY_BURST;
+    if (due_op(n, g, &op) &&
+        !leader_entry_propose_burst(n, g, due, buf_slice(&op), lock_sm_next_due_ms(lock_machine(g)), most)) {
         group_locks(g)->restart_ttls = restart_ttls;
     }
     buf_fini(&op);

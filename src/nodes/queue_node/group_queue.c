@@ -278,7 +278,7 @@ void queue_propose_due(struct node *n, struct node_group *g)
     if (leader_entry_can_propose(n, g, &q->due) && queue_sm_next_due_ms(m->sm) <= now && leader_entry_has_room(n, &q->due)) {
         buf_put_u8(&op, SERVICE_QUEUE);
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_TICK, .wall_ms = n->wall_ms});
-        leader_entry_propose(n, g, &q->due, buf_slice(&op));
+        leader_entry_propose_burst(n, g, &q->due, buf_slice(&op), queue_sm_next_due_ms(m->sm), LEADER_ENTRY_BURST);
         buf_clear(&op);
     }
     if (m->topics != NULL && leader_entry_can_propose(n, g, &q->topics_due) && topics_next_due_ms(m->topics) <= now && leader_entry_has_room(n, &q->topics_due)) {

@@ -1,5 +1,5 @@
 /* Paces the entries that a leader proposes on its own initiative, such as those that process expired deadlines. At most
- * one entry of each kind is in flight, so that a slow log does not fill up with duplicates. */
+ * one entry of each kind is in flight, or one burst of them, so that a slow log does not fill up with duplicates. */
 #ifndef SYN_NODES_BASE_NODE_REPLICA_LEADER_ENTRY_H
 #define SYN_NODES_BASE_NODE_REPLICA_LEADER_ENTRY_H
 
@@ -15,6 +15,9 @@ struct node_group;
  * 0, and retry_ms is the earliest time for the next attempt. The owner zeroes the struct at every leader change. */
 struct leader_entry {
     uint64_t index, retry_ms;
+    /* The last burst (leader_entry_propose_burst): the log time up to which it processes deadlines, and its size. */
+    uint64_t burst_ms;
+    uint32_t burst;
 };
 
 /* Returns true if this node is a ready leader, no entry of this kind is in flight, and no retry delay is running. */
@@ -28,6 +31,15 @@ bool leader_entry_has_room(const struct node *n, struct leader_entry *entry);
 /* Proposes `payload` (service ID and operation) and records it as in flight. Returns false, and delays the next
  * attempt, if the proposal is refused. */
 bool leader_entry_propose(struct node *n, struct node_group *g, struct leader_entry *entry, slice_t payload);
+
+/* The usual limit for a burst. Applying so many entries blocks the event loop for a few milliseconds. */
+enum { LEADER_ENTRY_BURST = 16 };
+
+/* Like leader_entry_propose, for an entry that processes a bounded number of deadlines, of which the oldest is at the
+ * log time `due_ms`. One entry per round trip would limit their rate, so this proposes up to `most` copies. The number
+ * doubles while bursts leave overdue deadlines behind, and halves otherwise. */
+bool leader_entry_propose_burst(struct node *n, struct node_group *g, struct leader_entry *entry, slice_t payload,
+                                uint64_t due_ms, uint32_t most);
 
 /* Clears the entry in flight if it has been applied. Call it after applying entries. */
 void leader_entry_applied(const struct node_group *g, struct leader_entry *entry);

@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - A client's unread output is at most OUTPUT_BYTES plus one part, however long the value is.
- * - A value does not change while it is read. Once the store has dropped it, it counts as memory held by each
+ * - A value does not change while it is read. Once the node has dropped it, it counts as memory held by each
  *   connection that still reads it. */
 #include "nodes/cache_node/doors/cache_door.h"
 
@@ -27,6 +27,7 @@ struct large_download {
     struct cache_large_range left;
     uint64_t from;            /* the offset at which the range began */
     struct cache_large *held; /* the value in this node's replica, or NULL if not found yet */
+    uint64_t renew_ms;        /* when to look for it again, or else to ask the leader to keep it */
     uint64_t counted;         /* bytes of the value that are charged to the connection */
     bool begun;               /* the reply is partly written, so no error can replace it */
     /* For an array reply (MGET): the encoded elements between the previous large value and this one, and, in the last
@@ -161,16 +162,27 @@ static void on_part(struct node *n, struct request *r, struct reply a)
     }
 }
 
-static void request_part(struct node *n, const struct large_download *o)
+static void request_part(struct node *n, const struct large_download *o, uint64_t from, request_done_fn done)
 {
-    struct request *r = request_new(n, cache_large_ref_group(&o->left.of), REQUEST_READ, false, on_part);
+    struct request *r = request_new(n, cache_large_ref_group(&o->left.of), REQUEST_READ, false, done);
     r->arg = o->number;
-    r->timeout_extensions = CACHE_PART_PATIENCE;
+    r->timeout_extensions = from < o->left.of.bytes ? CACHE_PART_PATIENCE : 0;
     buf_put_u8(&r->payload, SERVICE_CACHE);
     buf_put_u8(&r->payload, CACHE_QUERY_PART);
     cache_put_large_ref(&r->payload, &o->left.of);
-    buf_put_u64(&r->payload, o->left.from);
+    buf_put_u64(&r->payload, from);
     request_submit(n, r);
+}
+
+/* Makes sure that a write of the key does not free the value. If this node lacks the value, a request for the empty
+ * part at its end makes the leader keep it. */
+static void keep_value(struct node *n, struct large_download *o)
+{
+    o->renew_ms = n->now_ms + POLL_MS;
+    o->held = replaced_values_hold(n, &o->left.of);
+    if (o->held == NULL) {
+        request_part(n, o, o->left.of.bytes, request_done_ignore);
+    }
 }
 
 /* Writes the next part when the client has room. The local replica is checked each time, because it may have caught up
@@ -178,15 +190,14 @@ static void request_part(struct node *n, const struct large_download *o)
 static void write_next_part(struct node *n, struct deferred_reply *take_d)
 {
     struct large_download *o = CONTAINER_OF(take_d, struct large_download, reply);
-    const struct node_group *g = &n->groups[cache_large_ref_group(&o->left.of)];
     struct conn *c = conn_find(n, o->conn);
-    if (o->held == NULL && cache_machine(g) != NULL) {
-        o->held = cache_sm_hold_large(cache_machine(g), &o->left.of);
+    if (o->held == NULL) {
+        o->held = replaced_values_hold(n, &o->left.of);
     }
     if (o->held != NULL) {
         write_bytes(n, c, o, cache_large_bytes(o->held, o->left.from));
     } else {
-        request_part(n, o);
+        request_part(n, o, o->left.from, on_part);
     }
 }
 
@@ -202,9 +213,7 @@ static struct large_download *download_new(struct node *n, const struct conn *c,
                                  .left = *x,
                                  .from = x->from};
     list_push_back(&d->downloads, &o->link);
-    const struct node_group *g = &n->groups[cache_large_ref_group(&x->of)];
-    /* Take a reference right away, so that a later write of the key cannot free the value. */
-    o->held = cache_machine(g) != NULL ? cache_sm_hold_large(cache_machine(g), &x->of) : NULL;
+    keep_value(n, o);
     return o;
 }
 
@@ -278,6 +287,9 @@ void large_download_timers(struct node *n)
 {
     list_each (it, &cache_doors(n)->downloads) {
         struct large_download *o = CONTAINER_OF(it, struct large_download, link);
+        if (o->held == NULL && n->now_ms >= o->renew_ms) {
+            keep_value(n, o);
+        }
         if (o->held != NULL && o->counted == 0 && cache_large_is_gone(o->held)) {
             o->counted = o->left.of.bytes;
             conn_holds_long(n, conn_find(n, o->conn), (int64_t)o->counted);

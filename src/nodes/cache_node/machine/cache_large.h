@@ -1,7 +1,7 @@
 /* A large value is one longer than LIMIT_VALUE_BYTES. It is stored in parts, and its
  * key holds only a reference to it (struct cache_large_ref).
  *
- * The store keeps the value while a key refers to it, and for a limited time before and after. A reader holds a counted
+ * The store keeps the value while it is uploaded and while a key refers to it. A reader holds a counted
  * reference, so it sees the same bytes, without copying them, whatever happens to the key. Holders may be on any
  * thread. */
 #ifndef SYN_NODES_CACHE_CACHE_LARGE_H
@@ -25,7 +25,7 @@ struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_l
  * bytes are valid while the value is held. */
 slice_t cache_large_bytes(const struct cache_large *l, uint64_t from);
 
-/* Returns true if the store has dropped the value, so that only its remaining holders keep it alive. */
+/* Returns true if the store and the node have dropped the value, so that only its readers keep it alive. */
 bool cache_large_is_gone(const struct cache_large *l);
 
 /* Returns the number of large values that no key refers to. They are dropped after a timeout. */
@@ -41,6 +41,25 @@ void cache_large_free(void *l);
 /* Removes and returns the list of values that the store has finished with since the last call, or NULL if there are
  * none. The caller frees it with cache_large_free(), on any thread. */
 struct cache_large *cache_sm_take_released_larges(struct cache_sm *m);
+
+/* --- Replaced values (replaced_values.h) */
+
+/* From cluster version 9 on, the store gives up a value at the end of the entry that removed its last key. This returns
+ * such a value, or NULL if there is none left. The caller takes over the store's hold. */
+struct cache_large *cache_sm_take_replaced(struct cache_sm *m);
+
+/* Holds and returns the value if it is the one that `s` refers to. Otherwise it returns NULL. */
+struct cache_large *cache_large_hold_if(struct cache_large *l, const struct cache_large_ref *s);
+
+/* Returns true if the value has more than one hold. */
+bool cache_large_has_readers(const struct cache_large *l);
+
+/* Like cache_large_release(), for the hold that cache_sm_take_replaced() returned. The value is gone afterwards. */
+bool cache_large_abandon(struct cache_large *l);
+
+/* Records that a reference to the value has left this replica. The mark is not part of the replicated state. */
+void cache_large_mark_read(struct cache_large *l);
+bool cache_large_was_read(const struct cache_large *l);
 
 /* --- Values that commands create (cache_sm_large_edit.c) */
 

@@ -30,10 +30,11 @@ struct cache_large {
     uint32_t n, cap;
     uint64_t serial;     /* its number among the values that its entry created; 0 if it was uploaded or restored */
     bool superseded;     /* an edit has taken over its contents */
+    bool was_read;       /* this replica has given out a reference to it */
     atomic_uint holders; /* the reference count: the store, a snapshot in progress, and readers */
-    /* Set once the store has dropped the value. */
+    /* Set once only readers and snapshots hold the value. */
     atomic_bool gone;
-    struct cache_large *next; /* in the list of values to be freed */
+    struct cache_large *next; /* in the list of values to be freed, or of replaced values */
 };
 
 /* Returns the value with this origin and number, or NULL. */

@@ -201,6 +201,7 @@ static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, con
     }
     if (moves && expire_ms != 0) {
         due_add(&m->due, now);
+        m->expiries_added++;
     }
     return now;
 }
@@ -267,6 +268,7 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
         table_insert(m->table, c);
         if (c->key_bits & CELL_DUE) {
             due_add(&m->due, c);
+            m->expiries_added++;
         }
     }
     c->key_bits = CELL_BITS & (uint32_t)((c->key_bits & ~CELL_FILLED) | (filled && item->exists && item->type == 0 ? CELL_FILLED : 0));

@@ -26,6 +26,7 @@ enum cache_entry_kind {
     CACHE_ENTRY_VOTE,      /* request head, u64 bytes: the bound of memory as that member wants it. Only where replicas may lie, instead of BOUND */
     CACHE_ENTRY_PART,      /* request head, u64 number, u64 place, bytes: of a value in parts (cache_large.h). Not before FEATURE_LARGE_VALUES */
     CACHE_ENTRY_REFILL,    /* u64 refills so far: the budget of scripts is whole again. Not before FEATURE_SCRIPT_BUDGET */
+    CACHE_ENTRY_KEEP,      /* reference to a large value that a node is downloading (replaced_values.h). It changes no state. From cluster version 9 on */
     CACHE_ENTRY_MAX
 };
 /* OWNED, from FEATURE_ABSENT_KEY_CHANGES on: it may have had owners since, of whose values memory never heard when all was cleared. */

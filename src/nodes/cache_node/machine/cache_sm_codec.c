@@ -6,7 +6,7 @@
 bool cache_entry_is_bare(enum cache_entry_kind kind)
 {
     return kind == CACHE_ENTRY_HOLD || kind == CACHE_ENTRY_UNHOLD || kind == CACHE_ENTRY_DUE || kind == CACHE_ENTRY_BOUND ||
-           kind == CACHE_ENTRY_ORDER || kind == CACHE_ENTRY_REFILL;
+           kind == CACHE_ENTRY_ORDER || kind == CACHE_ENTRY_REFILL || kind == CACHE_ENTRY_KEEP;
 }
 
 void cache_put_head(struct buf *out, enum cache_entry_kind kind, struct request_id req, uint64_t low)

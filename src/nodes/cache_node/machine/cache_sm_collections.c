@@ -38,6 +38,7 @@ struct stored_collection {
     bool has_key;
     uint64_t digest, bytes;     /* its part of the table's sums */
     uint64_t fields_expired_at; /* the index of the last entry that removed expired fields, for WATCH */
+    uint64_t expiring_fields;   /* how many fields had an expiry time when it was last counted */
     uint32_t due_place;         /* its index in the heap, or NOT_DUE */
 };
 
@@ -200,6 +201,7 @@ static void recount(struct collection_table *t, struct stored_collection *s)
     t->bytes += bytes - s->bytes;
     s->digest = digest;
     s->bytes = bytes;
+    s->expiring_fields = x != NULL ? x->by_score.count : 0;
     if (s->due_place != (uint32_t)NOT_DUE) {
         heap_remove(&DUE_HEAP, t->due, &t->n_due, s->due_place);
         s->due_place = (uint32_t)NOT_DUE;
@@ -271,6 +273,9 @@ void sm_collection_stored(struct cache_sm *m, const struct cell *c)
     }
     m->collections.table->without_key -= !s->has_key;
     s->has_key = true;
+    if (s->data->kind == KIND_HASH && s->data->by_score.count > s->expiring_fields) {
+        m->expiries_added += s->data->by_score.count - s->expiring_fields;
+    }
     recount(m->collections.table, s);
 }
 
@@ -326,6 +331,42 @@ bool sm_field_expires_between(const struct cache_sm *m, const struct cell *c, ui
 {
     const struct stored_collection *s = sm_fields_due_ms(m) <= to_ms ? hash_of(m, c) : NULL;
     return s != NULL && indexed_rank(s->data, to_ms + 1, SLICE_NONE) > indexed_rank(s->data, from_ms + 1, SLICE_NONE);
+}
+
+uint64_t sm_collection_bytes(const struct cache_sm *m, const struct cell *c)
+{
+    const struct stored_collection *s = c->type >= CACHE_TYPE_LIST ? of_value(m, cell_value(c)) : NULL;
+    return s != NULL ? s->bytes : 0;
+}
+
+void sm_count_expired_fields(const struct cache_sm *m, uint64_t place, struct expired_count *count)
+{
+    const struct collection_table *t = m->collections.table;
+    if (place >= t->n_due || t->due[place].at_ms > count->until_ms || count->items > EXPIRED_ITEMS_MAX) {
+        return;
+    }
+    const struct stored_collection *s = t->due[place].collection;
+    uint64_t expired = indexed_rank(s->data, count->until_ms + 1, SLICE_NONE);
+    count->items += expired;
+    if (expired == s->data->elements.count) {
+        count->bytes += s->bytes + cell_cost(sm_cell(m, buf_slice(&s->key)));
+    } else if (count->items <= EXPIRED_ITEMS_MAX) {
+        count->bytes += indexed_lowest_scores_bytes(s->data, expired);
+    }
+    for (uint64_t i = 0; i < HEAP_CHILDREN; i++) {
+        sm_count_expired_fields(m, heap_first_child((uint32_t)place) + i, count);
+    }
+}
+
+uint64_t sm_estimate_expired_fields(const struct cache_sm *m, uint64_t until_ms, uint32_t samples)
+{
+    const struct collection_table *t = m->collections.table;
+    uint64_t stride = t->n_due / samples + 1, bytes = 0;
+    for (uint64_t i = stride / 2; i < t->n_due; i += stride) {
+        const struct stored_collection *s = t->due[i].collection;
+        bytes += indexed_rank(s->data, until_ms + 1, SLICE_NONE) * (s->bytes / s->data->elements.count) * stride;
+    }
+    return bytes;
 }
 
 /* The key keeps its version, as an expired key does. */

@@ -289,7 +289,8 @@ void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct bu
             fill_free(m, f);
         }
         fills_sweep(m);
-        if (m->fills.n >= LIMIT_FILL_LEASES || !sm_has_room(m, 0, fill_cost(a->key.len))) {
+        uint64_t cost = fill_cost(a->key.len);
+        if (m->fills.n >= LIMIT_FILL_LEASES || !(sm_has_room(m, 0, cost) || cache_sm_room_is_coming(m, cost))) {
             sm_say_full(out);
             return;
         }

@@ -199,6 +199,7 @@ struct cache_larges {
     uint64_t n, bytes;
     uint64_t created_index, created, published; /* how many values that entry's commands, and its finished units, have created */
     struct cache_large *gone;  /* to be freed */
+    struct cache_large *replaced; /* for cache_sm_take_replaced(), each with the store's hold */
 };
 struct snap_large { struct cache_large *large; uint64_t due_ms; uint8_t where; };
 struct larges_snap { struct snap_large *all; uint64_t n, at, index, from /* place of the next part */; bool begun; };
@@ -276,6 +277,7 @@ struct cache_sm {
     uint64_t *changes;         /* cache_sm_watch.c; NULL: by older rules */
     struct buf names;          /* of touched keys */
     uint64_t puts;                 /* counts calls of sm_put, after each of which a store_position is void */
+    uint64_t expiries_added;       /* cache_sm_expiries_added() */
     bool moving;                   /* during sm_put: another key has taken over the handle */
     struct cache_out *out;     /* during an apply */
     int64_t script_work;       /* likewise: that is left for scripts */
@@ -370,7 +372,17 @@ bool sm_part_restore(struct cache_sm *m, struct reader *r);
 bool sm_larges_restored(const struct cache_sm *m);                  /* false: something is missing */
 void sm_larges_check(const struct cache_sm *m, uint64_t keys);      /* keys: that have one */
 
+/* cache_sm_expiry.c. A count of the data that has expired at the key time `until_ms`. It stops, with `bytes` incomplete,
+ * once `items` exceeds EXPIRED_ITEMS_MAX. */
+struct expired_count { uint64_t until_ms, items, bytes; bool has_streams; };
+enum { EXPIRED_ITEMS_MAX = 1024 };
+
 /* cache_sm_collections.c. All times are key time. */
+uint64_t sm_collection_bytes(const struct cache_sm *m, const struct cell *c); /* Returns 0 unless it holds a large collection. */
+/* Adds the expired fields of the hashes at and below `place` in their heap. */
+void sm_count_expired_fields(const struct cache_sm *m, uint64_t place, struct expired_count *count);
+/* Estimates the bytes of all expired fields from at most `samples` hashes. */
+uint64_t sm_estimate_expired_fields(const struct cache_sm *m, uint64_t until_ms, uint32_t samples);
 void sm_collections_init(struct cache_sm *m);
 void sm_collections_clear(struct cache_sm *m);
 void sm_collections_fini(struct cache_sm *m);

@@ -4,12 +4,13 @@
  * Invariants:
  * - A value is in exactly one list: UPLOADING until a key refers to it, REFERENCED while one does, and UNREFERENCED
  * afterwards. A value that no reply can refer to is dropped with its last key.
- * - A value without a key is dropped BOUND_VALUE_IDLE_MS after its last part or reference, by the replicated clock that
- * also expires keys. When memory is short, UNREFERENCED values are dropped at once, oldest first; UPLOADING values
- * stay.
+ * - An UPLOADING value is dropped BOUND_VALUE_IDLE_MS after its last part, by the replicated clock that also expires
+ * keys. An UNREFERENCED value is handed to the node at the end of its entry. Before cluster version 9 it is dropped
+ * after the same time instead, or when memory is short.
  * - A value does not change while it is held, so a holder can read it at any time, on any thread. */
 #include "nodes/cache_node/machine/cache_large_internal.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 
@@ -116,8 +117,13 @@ static void drop(struct cache_sm *m, struct cache_large *l)
     m->larges.n--;
     map_remove(&m->larges.by_id, &l->by_id);
     list_remove(&l->link);
-    atomic_store(&l->gone, true);
-    release(m, l);
+    if (l->where == UNREFERENCED && m->cluster_version >= FEATURE_LONG_COMMANDS) {
+        l->next = m->larges.replaced;
+        m->larges.replaced = l;
+    } else {
+        atomic_store(&l->gone, true);
+        release(m, l);
+    }
 }
 
 /* --- Parts */
@@ -193,12 +199,12 @@ static void add(struct cache_sm *m, struct cache_large *l, uint64_t at, slice_t 
     }
 }
 
-/* A node has few parts in flight, so they need not wait for the room that a provisional bound promises. Under PBFT a
+/* A node has few parts in flight, so they need not wait for the room that is about to be made. Under PBFT a
  * faulty node could send any number. */
 static bool part_fits(struct cache_sm *m, size_t bytes)
 {
     return sm_has_room(m, 0, bytes + PART_COST) ||
-           (cache_sm_bound_is_provisional(m) && cache_sm_usage(m).bytes < m->bound + LIMIT_LARGE_BYTES);
+           (cache_sm_room_is_coming(m, bytes + PART_COST) && cache_sm_usage(m).bytes < m->bound + LIMIT_LARGE_BYTES);
 }
 
 bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r)
@@ -332,14 +338,50 @@ bool sm_large_evict_oldest(struct cache_sm *m)
 
 /* --- Readers */
 
-struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_large_ref *s)
+struct cache_large *cache_large_hold_if(struct cache_large *l, const struct cache_large_ref *s)
 {
-    struct cache_large *l = sm_large_find(m, s);
-    if (l == NULL || l->id.bytes != s->bytes || !is_complete(l)) {
+    if (!id_eq(&l->by_id, s) || l->id.bytes != s->bytes || !is_complete(l)) {
         return NULL;
     }
     atomic_fetch_add(&l->holders, 1);
     return l;
+}
+
+struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_large_ref *s)
+{
+    struct cache_large *l = sm_large_find(m, s);
+    return l != NULL ? cache_large_hold_if(l, s) : NULL;
+}
+
+struct cache_large *cache_sm_take_replaced(struct cache_sm *m)
+{
+    struct cache_large *l = m->larges.replaced;
+    if (l != NULL) {
+        m->larges.replaced = l->next;
+        l->next = NULL;
+    }
+    return l;
+}
+
+bool cache_large_has_readers(const struct cache_large *l)
+{
+    return atomic_load(&l->holders) > 1;
+}
+
+bool cache_large_abandon(struct cache_large *l)
+{
+    atomic_store(&l->gone, true);
+    return cache_large_release(l);
+}
+
+void cache_large_mark_read(struct cache_large *l)
+{
+    l->was_read = true;
+}
+
+bool cache_large_was_read(const struct cache_large *l)
+{
+    return l->was_read;
 }
 
 slice_t cache_large_bytes(const struct cache_large *l, uint64_t from)
@@ -495,6 +537,9 @@ void sm_larges_fini(struct cache_sm *m)
         for (struct cache_large *l = oldest(m, w); l != NULL; l = oldest(m, w)) {
             drop(m, l);
         }
+    }
+    for (struct cache_large *l; (l = cache_sm_take_replaced(m)) != NULL;) {
+        cache_large_free(cache_large_abandon(l) ? l : NULL);
     }
     cache_large_free(cache_sm_take_released_larges(m));
     map_fini(&m->larges.by_id);

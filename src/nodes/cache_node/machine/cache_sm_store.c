@@ -2,6 +2,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "utils/assert.h"
 
@@ -16,6 +17,8 @@ void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
 void cache_sm_end(struct cache_sm *m)
 {
     table_step(m->table);
+    while (m->larges.n > 0 && m->cluster_version >= FEATURE_LONG_COMMANDS && sm_large_evict_oldest(m)) {
+    }
 }
 
 static bool is_present(const struct cache_sm *m, const struct cell *c, uint64_t key_time_ms)
@@ -156,6 +159,11 @@ uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_ite
 bool cache_sm_bound_is_provisional(const struct cache_sm *m)
 {
     return m->cluster_version >= FEATURE_LONG_COMMANDS && memory_bound_is_provisional(m->bound);
+}
+
+bool cache_sm_room_is_coming(const struct cache_sm *m, uint64_t bytes)
+{
+    return cache_sm_bound_is_provisional(m) || cache_sm_expiry_makes_room(m, bytes);
 }
 
 /* An absent key has two upper bounds for its last change: its version, which is exact for recent deletions but rises

@@ -83,6 +83,10 @@ uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_ite
  */
 bool cache_sm_bound_is_provisional(const struct cache_sm *m);
 
+/* Returns true if `bytes` more, which do not fit now, are expected to fit soon: the memory limit is provisional, or
+ * expired data takes their place. */
+bool cache_sm_room_is_coming(const struct cache_sm *m, uint64_t bytes);
+
 /* Returns true if a watched key has changed since log index `index`. `was` holds the CACHE_WAS_* bits of that time. */
 bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was);
 

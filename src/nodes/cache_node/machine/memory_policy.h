@@ -23,11 +23,12 @@ enum {
 
 /* The memory of a node as one of its groups sees it, in bytes. */
 struct memory_view {
-    uint64_t limit;  /* CACHE_MEMORY */
-    uint64_t own;    /* what the group uses */
-    uint64_t others; /* what everything else uses */
-    uint32_t groups; /* the number of groups that can store keys */
-    bool evicts;     /* some database has an eviction policy */
+    uint64_t limit;   /* CACHE_MEMORY */
+    uint64_t own;     /* what the group uses */
+    uint64_t expired; /* the part of `own` that has expired, and will be removed anyway */
+    uint64_t others;  /* what everything else uses, without its expired data */
+    uint32_t groups;  /* the number of groups that can store keys */
+    bool evicts;      /* some database has an eviction policy */
     /* Estimates of the parts of `own` and of `others` that the policies allow to be evicted. */
     uint64_t evictable, others_evictable;
 };

@@ -441,6 +441,10 @@ bool key_modified(struct command_context *c, struct key *key)
     if (is_long && key->type == KEY_STRING && !key->large && string_needs_parts(c, key)) {
         return string_store_split(c, key);
     }
+    /* Only the store keeps a large value alive, so a cached copy must not be newer than its key there. */
+    if (key->type == KEY_STRING && key->large && command_limits(c)->runs_to_end && !command_needs_store(c)) {
+        return false;
+    }
     if (c->run->line == NULL) {
         return modify_store(c, key);
     }

@@ -22,11 +22,8 @@ static bool has_room(struct execution *x, uint64_t bytes)
     if (cache_sm_has_room(store, bytes, 0)) {
         return true;
     }
-    if (!cache_sm_bound_is_provisional(store)) {
-        return false;
-    }
-    bool fits = cache_sm_has_room(store, PROVISIONAL_ROOM_BYTES, 0);
-    x->current.expects_memory |= !fits;
+    bool fits = cache_sm_bound_is_provisional(store) && cache_sm_has_room(store, PROVISIONAL_ROOM_BYTES, 0);
+    x->current.expects_memory |= !fits && cache_sm_room_is_coming(store, bytes);
     return fits;
 }
 

@@ -328,8 +328,7 @@ bool stream_may_lack_key(void *group)
 bool stream_has_room(void *group, uint64_t bytes)
 {
     const struct node_group *g = group;
-    /* A provisional bound is about to be raised, and says nothing about CACHE_MEMORY. */
-    return cache_sm_has_room(cache_machine(g), bytes, 0) || cache_sm_bound_is_provisional(cache_machine(g));
+    return cache_sm_has_room(cache_machine(g), bytes, 0) || cache_sm_room_is_coming(cache_machine(g), bytes);
 }
 
 bool stream_has_free_room(void *group, uint64_t bytes)

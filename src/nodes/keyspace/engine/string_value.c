@@ -102,6 +102,9 @@ static bool reply_large(struct command_context *c, const struct key *key, uint64
     bool can_join = command_limits(c)->runs_to_end, is_whole_reply = c->reply->len == c->reply_start;
     cache_get_large_ref(key->value, &range.of);
     if (!c->nested && (!can_join || (is_whole_reply && cache_large_is_streamed(&range.of)))) {
+        if (c->run->line == NULL) {
+            cache_large_mark_read(cache_sm_find_large(store_of(c), key->value));
+        }
         cache_put_large_range(c->reply, &range);
         return true;
     }

@@ -124,6 +124,8 @@ void eviction_relieve(struct node *n, struct node_group *g, struct memory_view v
     }
     uint64_t excess = memory_excess(&view);
     state->holds_writes = excess > HOLD_WRITES_BYTES && view.evictable + view.others_evictable > 0;
+    view.own -= view.expired;
+    excess = memory_excess(&view);
     /* Under PBFT the backups step in only if the primary does not keep up. */
     if (excess <= (group_is_primary(g) ? 0 : URGENT_BYTES) || view.evictable == 0 || state->evicting) {
         return;
