@@ -28,7 +28,7 @@ enum {
     SNAPSHOT_VERSION_WITH_CLUSTER_VERSION = 4, /* names the group's cluster version at the end of the head */
     SLICE_EVERY_MS = 1,
     SLICES_AWAY_MAX = 4,
-    UNWRITTEN_CHUNKS_BYTES_MAX = 8 << 20,
+    UNWRITTEN_CHUNKS_BYTES_MAX = 16 << 20, /* All groups together keep this much of fetched messages in memory, and one chunk each. */
 };
 
 static void head_encode(const struct node *n, const struct node_group *g, struct buf *out)
@@ -315,11 +315,12 @@ void snapshot_install_reset(struct node *n, struct node_group *g)
     g->install = (struct group_install){0};
 }
 
-bool snapshot_install_is_busy(const struct node_group *g)
+bool snapshot_install_is_busy(const struct node *n, const struct node_group *g)
 {
     const struct service *s = service_with_chunks();
     const void *m = g->install.machine[s->id];
-    return (g->snap.making && g->snap.slices_away >= SLICES_AWAY_MAX) || (m != NULL && s->machine->chunks->unwritten_bytes(m) > UNWRITTEN_CHUNKS_BYTES_MAX);
+    return (g->snap.making && g->snap.slices_away >= SLICES_AWAY_MAX) ||
+           (m != NULL && s->machine->chunks->unwritten_bytes(m) > UNWRITTEN_CHUNKS_BYTES_MAX / n->opt.groups);
 }
 
 void snapshot_release_state(struct node *n, struct node_group *g)

@@ -247,7 +247,7 @@ static bool fetch_step(struct node *n, struct node_group *g)
             return false; /* The store writes one snapshot of a group at a time. */
         }
         begin_content(n, g);
-    } else if (snapshot_install_is_busy(g)) {
+    } else if (snapshot_install_is_busy(n, g)) {
         return false;
     } else if (r->phase == RECEIVE_HEAD && find_table(r)) {
         begin_messages(n, g);

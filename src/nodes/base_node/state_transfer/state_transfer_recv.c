@@ -316,12 +316,12 @@ static void restore_step(struct node *n, struct node_group *g)
 }
 
 /* Returns true if no further part should be accepted yet, because the disk or the state machines have a backlog. */
-static bool is_busy(const struct node_group *g)
+static bool is_busy(const struct node *n, const struct node_group *g)
 {
     const struct state_transfer_receiver *t = &g->checkpoints->receiver;
     return t->phase == TRANSFER_WRITING ||
            (t->phase == TRANSFER_RUNS ? consensus_log_bytes(g->consensus) > ENTRIES_BYTES_MAX
-                                      : snapshot_install_is_busy(g));
+                                      : snapshot_install_is_busy(n, g));
 }
 
 void state_transfer_fetch(struct node *n, struct node_group *g)
@@ -335,7 +335,7 @@ void state_transfer_fetch(struct node *n, struct node_group *g)
         restore_step(n, g);
         return;
     }
-    while (!is_busy(g) && t->at == t->piece.len && consensus_take_part(g->consensus, &in)) {
+    while (!is_busy(n, g) && t->at == t->piece.len && consensus_take_part(g->consensus, &in)) {
         switch (in.kind) {
         case CONSENSUS_MANIFEST:
             on_manifest(n, g, in.bytes);
