@@ -227,6 +227,13 @@ void consensus_set_may_vote(struct consensus *c, bool may_vote)
     }
 }
 
+void consensus_voter_lost(struct consensus *c, node_id_t voter, uint64_t disk)
+{
+    if (c->protocol->voter_lost != NULL) {
+        c->protocol->voter_lost(c->replica, voter, disk);
+    }
+}
+
 void consensus_read_until(struct consensus *c, uint64_t at_ms)
 {
     if (c->protocol->read_until != NULL) {

@@ -126,6 +126,9 @@ struct consensus_status {
     bool ready;            /* leader, and an entry of its own term is committed (reads and grants may be served) */
     node_id_t transferring_to;
     uint64_t read_round;   /* Under Raft, the newest heartbeat round that consensus_read has started. */
+    /* Under Raft, a group of two voters still needs the voter that it removed last (raft.md, "Two voters"). */
+    bool needs_removed_voter;
+    node_id_t witness;     /* That voter, if this replica would ask it for its vote; otherwise 0. */
     uint32_t elections;    /* campaigns started since start */
     bool lost;             /* likewise: its disk was, and it counts for nothing yet */
     int64_t clock_off_ms;  /* where replicas may lie: others go on with times that this clock refuses; it is so far ahead of them. 0: it is right */
@@ -191,6 +194,10 @@ void consensus_restore_entries(struct consensus *c, uint64_t first_index, slice_
 /* False refuses voting and campaigning until it is set: a node that lost its disk (P8). It still receives entries and
  * says how far it is, marked so that the leader counts it for nothing. Default true. */
 void consensus_set_may_vote(struct consensus *c, bool may_vote);
+/* Reports that `voter` has lost its replica, and now has the disk `disk`. If that halts a group of two voters, the other
+ * one is elected without it, and makes it a learner. This is safe only if no leader of the group ever removes one of two
+ * voters without making it a learner first. */
+void consensus_voter_lost(struct consensus *c, node_id_t voter, uint64_t disk);
 
 /* All that others had sent by at_ms was handed in; of later silence nothing is known yet. To be told before each step and tick, or never. */
 void consensus_read_until(struct consensus *c, uint64_t at_ms);

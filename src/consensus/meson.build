@@ -7,7 +7,7 @@ pbft_dep = declare_dependency(link_with : pbft_lib, include_directories : src_in
 
 consensus_files = files('consensus.c', 'consensus_codec.c', 'entry_log.c', 'pbft/pbft_replica.c', 'pbft/pbft_replica_log.c', 'pbft/pbft_replica_state_parts.c', 'raft/raft.c', 'raft/raft_check.c',
         'raft/raft_commit.c', 'raft/raft_config.c', 'raft/raft_election.c', 'raft/raft_follower.c', 'raft/raft_msg.c', 'raft/raft_persist.c', 'raft/raft_quiesce.c', 'raft/raft_read.c',
-        'raft/raft_readback.c', 'raft/raft_replication.c', 'raft/raft_failure_detector.c', 'raft/raft_holds.c', 'raft/raft_snapshot.c', 'raft/raft_transfer.c')
+        'raft/raft_readback.c', 'raft/raft_recovery.c', 'raft/raft_replication.c', 'raft/raft_failure_detector.c', 'raft/raft_holds.c', 'raft/raft_snapshot.c', 'raft/raft_transfer.c')
 consensus_lib = static_library('consensus', 'protocols.c', # by itself: tests/liar has another
   consensus_files,
   include_directories : src_inc)

@@ -67,6 +67,7 @@ struct protocol {
                                          uint64_t *index);
     bool (*write_config)(struct replica *r, uint64_t now_ms);
     void (*set_may_vote)(struct replica *r, bool may_vote);
+    void (*voter_lost)(struct replica *r, node_id_t voter, uint64_t disk);
     void (*read_until)(struct replica *r, uint64_t at_ms);
     void (*on_node_contact)(struct replica *r, node_id_t node, uint64_t at_ms);
     void (*on_pause)(struct replica *r, uint64_t ms, uint64_t now_ms);

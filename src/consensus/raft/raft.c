@@ -450,6 +450,7 @@ void raft_status(const struct replica *c, struct consensus_status *out)
         .term = c->term, .leader = c->leader, .commit = c->commit, .applied = c->applied,
         .first = c->log.prev_index + 1, .last = entry_log_last(&c->log), .last_term = entry_log_last_term(&c->log),
         .snapshot = c->snap_index, .durable = c->durable, .quiesced = c->quiesced, .ready = raft_ready(c), .catching_up = c->role != ROLE_LEADER && !c->catch_up.done,
+        .needs_removed_voter = raft_config_needs_repeat(c, 0), .witness = raft_witness(c),
         .transferring_to = c->transfer_to, .read_round = c->read_round, .elections = c->elections, .why_no_leader = why_no_leader(c)};
 }
 
@@ -490,6 +491,7 @@ const struct protocol RAFT = {
     .term_at = raft_term_at, .entry_at = raft_entry_at, .log_bytes = raft_memory_bytes, .keep_from = raft_keep_from, .forget = raft_forget,
     .snapshot_made = raft_snapshot_made, .config_now = raft_config_now, .config_applied = raft_config_applied, .peers = raft_peers,
     .change_config = raft_change_config, .write_config = raft_write_config, .set_may_vote = raft_set_may_vote, .read_until = raft_read_until,
+    .voter_lost = raft_voter_lost,
     .on_node_contact = raft_on_node_contact, .peer_lost = raft_peer_lost, .tell = raft_tell, .allow_quiesce = raft_allow_quiesce, .wake = raft_wake_at,
     .on_pause = raft_on_pause, .on_peer_busy = raft_on_peer_busy,
     .transfer = raft_transfer, .transfer_target = raft_transfer_target, .wants_entries = raft_wants_entries, .entries = raft_entries,

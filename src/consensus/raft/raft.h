@@ -71,6 +71,14 @@ struct raft_peer {
 struct raft_config_at {
     uint64_t index;
     struct consensus_config config;
+    bool repeated; /* The previous configuration is known to have the same voters and learners. */
+};
+
+/* The state of an election without a voter that has lost its disk (raft_recovery.c). An ID of 0 stands for none. */
+struct raft_recovery {
+    struct consensus_member reported; /* The lost voter with its new disk, until the group has a leader again. */
+    struct consensus_member lost;     /* The same, if the current campaign does without it. */
+    struct raft_peer witness;         /* The removed voter whose vote that campaign needs. */
 };
 
 /* Growable rings. items is a power of two long. */
@@ -131,6 +139,7 @@ struct replica {
     uint64_t election_at_ms;
     uint64_t resend_at_ms;
     uint32_t elections;
+    struct raft_recovery recovery;
     bool leader_disconnected; /* The last leader's connection closed, and no split vote has been retried since then. */
 
     /* Silence (raft_failure_detector.c). */
@@ -270,6 +279,25 @@ void raft_config_applied_to(struct replica *c, uint64_t index);
 void raft_config_committed(struct replica *c, uint64_t old_commit);
 bool raft_config_stands(const struct replica *c); /* this replica may stand for election */
 void raft_config_check(const struct replica *c);
+/* Returns the member with this ID, or NULL. */
+const struct consensus_member *raft_config_find(const struct consensus_config *config, node_id_t id);
+/* Appends `config` to the leader's log, without any check. */
+void raft_config_propose(struct replica *c, const struct consensus_config *config);
+/* Recomputes who votes after the commit index has moved. */
+void raft_config_refresh(struct replica *c);
+/* Returns true if c->configs[at] has only two members, which vote, and does not repeat its predecessor. */
+bool raft_config_needs_repeat(const struct replica *c, uint32_t at);
+
+/* raft_recovery.c */
+void raft_voter_lost(struct replica *c, node_id_t voter, uint64_t disk);
+/* Returns the member that an uncommitted entry has removed from a group that now has two voters, or 0. */
+node_id_t raft_witness(const struct replica *c);
+/* Decides whether the campaign that begins does without a lost voter, and whom it asks instead. */
+void raft_recovery_begin_campaign(struct replica *c);
+/* Returns true if the campaign does without a lost voter, and has the votes that it needs. */
+bool raft_recovery_is_won(const struct replica *c);
+/* Appends the configuration in which the lost voter is a learner, after such a campaign was won. */
+void raft_recovery_take_office(struct replica *c);
 
 /* raft_snapshot.c */
 uint64_t raft_keep_from(const struct replica *c, uint64_t index, uint64_t entries_max, uint64_t bytes_max);

@@ -32,6 +32,9 @@ void raft_commit_to(struct replica *c, uint64_t index)
     }
     uint64_t old = c->commit;
     c->commit = index;
+    if (c->n_configs > 1) {
+        raft_config_refresh(c);
+    }
     if (c->role == ROLE_LEADER) {
         if (c->tell_at_ms == UINT64_MAX) {
             c->tell_at_ms = c->now_ms + RAFT_COMMIT_TELL_MS;

@@ -18,6 +18,33 @@ static const struct consensus_member *find(const struct consensus_config *config
     return NULL;
 }
 
+const struct consensus_member *raft_config_find(const struct consensus_config *config, node_id_t id)
+{
+    return find(config, id);
+}
+
+static uint32_t count_voters(const struct consensus_config *config)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < config->count; i++) {
+        voters += config->members[i].voter;
+    }
+    return voters;
+}
+
+/* Returns true if member `m` of the newest configuration counts as a voter. One of two voters that is made a learner
+ * still counts until that entry is committed, so that the other cannot go on alone without its knowledge
+ * (raft_recovery.c). That does not apply to a voter that has lost its disk. */
+static bool votes(const struct replica *c, const struct consensus_member *m)
+{
+    const struct raft_config_at *last = &c->configs[c->n_configs - 1];
+    if (m->voter || last->index <= c->commit) {
+        return m->voter;
+    }
+    const struct consensus_member *was = find(&last[-1].config, m->id);
+    return was != NULL && was->voter && was->disk == m->disk && count_voters(&last[-1].config) == 2;
+}
+
 static void peer_fini(struct raft_peer *p)
 {
     free(p->inflight);
@@ -37,7 +64,7 @@ static void sync_peers(struct replica *c)
     c->send_cursor = 0;
     for (uint32_t i = 0; i < config->count; i++) {
         const struct consensus_member *m = &config->members[i];
-        c->n_voters += m->voter;
+        c->n_voters += votes(c, m);
         if (m->id == c->o.self) {
             continue;
         }
@@ -55,13 +82,13 @@ static void sync_peers(struct replica *c)
             p->active = true;
             raft_peer_reset(c, p);
         }
-        p->voter = m->voter;
+        p->voter = votes(c, m);
     }
     for (uint32_t k = 0; k < n_old; k++) {
         peer_fini(&old[k]);
     }
     const struct consensus_member *self = find(config, c->o.self);
-    c->self_voter = self != NULL && self->voter;
+    c->self_voter = self != NULL && votes(c, self);
     if (!c->self_voter && c->role == ROLE_FOLLOWER) {
         c->role = ROLE_LEARNER;
     } else if (c->self_voter && c->role == ROLE_LEARNER) {
@@ -91,13 +118,31 @@ void raft_config_init(struct replica *c, const struct consensus_config *config, 
     sync_peers(c);
 }
 
+static bool same_roles(const struct consensus_config *a, const struct consensus_config *b)
+{
+    bool same = a->count == b->count;
+    for (uint32_t i = 0; same && i < a->count; i++) {
+        const struct consensus_member *m = find(b, a->members[i].id);
+        same = m != NULL && m->voter == a->members[i].voter;
+    }
+    return same;
+}
+
+bool raft_config_needs_repeat(const struct replica *c, uint32_t at)
+{
+    const struct raft_config_at *entry = &c->configs[at];
+    return entry->config.count == 2 && count_voters(&entry->config) == 2 && !entry->repeated;
+}
+
 void raft_config_append(struct replica *c, uint64_t index, slice_t payload)
 {
     struct consensus_config config;
     bool ok = consensus_config_decode(payload, &config);
     syn_assert(ok && c->n_configs > 0);
     syn_assert(index > c->configs[c->n_configs - 1].index);
+    bool repeated = same_roles(raft_config_now(c), &config);
     push(c, index, &config);
+    c->configs[c->n_configs - 1].repeated = repeated;
     sync_peers(c);
 }
 
@@ -121,6 +166,18 @@ void raft_config_applied_to(struct replica *c, uint64_t index)
     }
     memmove(c->configs, c->configs + keep, (c->n_configs - keep) * sizeof *c->configs);
     c->n_configs -= keep;
+}
+
+void raft_config_refresh(struct replica *c)
+{
+    uint32_t voters = 0;
+    const struct consensus_config *now = raft_config_now(c);
+    for (uint32_t i = 0; i < now->count; i++) {
+        voters += votes(c, &now->members[i]);
+    }
+    if (voters != c->n_voters) {
+        sync_peers(c);
+    }
 }
 
 /* A leader that committed its own removal hands over and steps down (4.2.2). */
@@ -187,7 +244,7 @@ static bool promotes_laggard(const struct replica *c, const struct consensus_con
     return false;
 }
 
-static void append_config(struct replica *c, const struct consensus_config *config)
+void raft_config_propose(struct replica *c, const struct consensus_config *config)
 {
     struct buf b = {0};
     raft_wake(c);
@@ -214,7 +271,7 @@ enum propose_result raft_change_config(struct replica *c, const struct consensus
     if (promotes_laggard(c, next)) {
         return PROPOSE_BUSY;
     }
-    append_config(c, next);
+    raft_config_propose(c, next);
     *index = entry_log_last(&c->log);
     return PROPOSE_OK;
 }
@@ -222,10 +279,13 @@ enum propose_result raft_change_config(struct replica *c, const struct consensus
 bool raft_write_config(struct replica *c, uint64_t now_ms)
 {
     raft_time(c, now_ms);
-    if (c->role != ROLE_LEADER || !raft_ready(c) || c->transfer_to != 0 || c->configs[c->n_configs - 1].index != c->config_computed_at) {
+    /* A replica forgets its commit index when it restarts. The repetition proves to it that the change to two voters was
+     * committed, so that it no longer needs a witness (raft_recovery.c). */
+    bool due = c->configs[c->n_configs - 1].index == c->config_computed_at || (c->n_configs == 1 && raft_config_needs_repeat(c, 0));
+    if (c->role != ROLE_LEADER || !raft_ready(c) || c->transfer_to != 0 || !due) {
         return false;
     }
-    append_config(c, raft_config_now(c));
+    raft_config_propose(c, raft_config_now(c));
     return true;
 }
 
@@ -247,7 +307,7 @@ void raft_config_check(const struct replica *c)
     uint32_t voters = 0, others = 0;
     const struct consensus_config *now = raft_config_now(c);
     for (uint32_t i = 0; i < now->count; i++) {
-        voters += now->members[i].voter;
+        voters += votes(c, &now->members[i]);
         others += now->members[i].id != c->o.self;
     }
     syn_assert(voters == c->n_voters && others == c->n_peers);

@@ -44,8 +44,8 @@ static void ask_all(struct replica *c)
     m.type = pre ? MSG_PRE_VOTE : MSG_VOTE;
     m.term = pre ? raft_next_term(c) : c->term;
     m.ctx = pre ? c->elections : c->campaign_transfer ? RAFT_VOTE_TRANSFER : 0;
-    for (uint32_t i = 0; i < c->n_peers; i++) {
-        const struct raft_peer *p = &c->peers[i];
+    for (uint32_t i = 0; i < c->n_peers + (c->recovery.witness.id != 0); i++) {
+        const struct raft_peer *p = i < c->n_peers ? &c->peers[i] : &c->recovery.witness;
         bool answered = p->vote == ANSWER_YES || (p->vote == ANSWER_NO && !pre); /* who still hears the leader may stop */
         if (!p->voter || answered) {
             continue;
@@ -69,6 +69,7 @@ static void start_campaign(struct replica *c, enum raft_role role)
     for (uint32_t i = 0; i < c->n_peers; i++) {
         c->peers[i].vote = ANSWER_NONE;
     }
+    raft_recovery_begin_campaign(c);
     raft_arm_election(c);
 }
 
@@ -100,6 +101,9 @@ void raft_campaign(struct replica *c)
         raft_become_candidate(c, false);
     } else {
         become_pre_candidate(c);
+        if (raft_recovery_is_won(c)) {
+            raft_become_candidate(c, false);
+        }
     }
 }
 
@@ -119,6 +123,7 @@ static void become_leader(struct replica *c)
     }
     c->term_start = entry_log_last(&c->log) + 1;
     raft_append_own(c, ENTRY_NOOP, SLICE_NONE);
+    c->recovery.reported.id = 0;
 }
 
 static void leave_leader(struct replica *c)
@@ -167,6 +172,7 @@ void raft_heard_leader(struct replica *c, node_id_t leader)
         c->ack_sent = 0;
     }
     c->leader_disconnected = false;
+    c->recovery.reported.id = 0;
     c->heard_ms = c->now_ms;
     c->election_at_ms = c->now_ms + raft_scaled_timeout_ms(c, c->election_ms);
 }
@@ -208,8 +214,14 @@ bool raft_lost_quorum(const struct replica *c)
     return raft_silence_ms(c, raft_quorum(c, c->now_ms, peer_heard)) > raft_scaled_timeout_ms(c, c->o.election_ms_max);
 }
 
-static bool is_log_new_enough(const struct replica *c, const struct raft_msg *m)
+static bool is_log_new_enough(struct replica *c, const struct raft_msg *m)
 {
+    /* The only voter has every committed entry. It asks a learner if it has forgotten that the learner's demotion was
+     * committed. The learner cannot stand any more, so its uncommitted entries must not keep it from agreeing. */
+    const struct raft_peer *p = raft_peer(c, m->from);
+    if (c->n_voters == 1 && p != NULL && p->voter) {
+        return true;
+    }
     uint64_t last_term = entry_log_last_term(&c->log);
     return m->log_term > last_term || (m->log_term == last_term && m->index >= entry_log_last(&c->log));
 }
@@ -235,20 +247,30 @@ void raft_on_pre_vote(struct replica *c, const struct raft_msg *m)
 static void tally(struct replica *c)
 {
     bool ready = c->role == ROLE_PRE_CANDIDATE || raft_hard_durable(c);
-    if (ready && is_majority(c, count_votes(c, ANSWER_YES) + c->self_voter)) {
+    bool majority = is_majority(c, count_votes(c, ANSWER_YES) + c->self_voter);
+    if (ready && (majority || raft_recovery_is_won(c))) {
         if (c->role == ROLE_PRE_CANDIDATE) {
             raft_become_candidate(c, false);
         } else if (!raft_log_is_being_replaced(c)) {
             become_leader(c);
+            if (!majority) {
+                raft_recovery_take_office(c);
+            }
         }
     } else if (count_votes(c, ANSWER_NO) + c->n_voters / 2 + 1 > c->n_voters) {
         raft_become_follower(c, c->term, 0);
     }
 }
 
+/* Returns the record of a replica that the current campaign has asked, or NULL. */
+static struct raft_peer *asked_peer(struct replica *c, node_id_t id)
+{
+    return id == c->recovery.witness.id ? &c->recovery.witness : raft_peer(c, id);
+}
+
 void raft_on_pre_vote_reply(struct replica *c, const struct raft_msg *m)
 {
-    struct raft_peer *p = raft_peer(c, m->from);
+    struct raft_peer *p = asked_peer(c, m->from);
     bool mine = m->ctx == c->elections && (m->reject || m->term == raft_next_term(c));
     if (c->role == ROLE_PRE_CANDIDATE && p != NULL && mine) {
         p->vote = m->reject ? ANSWER_NO : ANSWER_YES;
@@ -290,7 +312,7 @@ void raft_on_vote(struct replica *c, const struct raft_msg *m)
 
 void raft_on_vote_reply(struct replica *c, const struct raft_msg *m)
 {
-    struct raft_peer *p = raft_peer(c, m->from);
+    struct raft_peer *p = asked_peer(c, m->from);
     if (c->role == ROLE_CANDIDATE && p != NULL && m->ctx == c->term) { /* else it answers an earlier campaign */
         p->vote = m->reject ? ANSWER_NO : ANSWER_YES;
         tally(c);

@@ -274,6 +274,7 @@ void raft_installed(struct replica *c, uint64_t index, uint64_t term, const stru
     } else {
         raft_config_applied_to(c, index);
         c->configs[0] = (struct raft_config_at){.index = index, .config = *config};
+        raft_config_refresh(c);
     }
     c->ack_due = true;
 }
