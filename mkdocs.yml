@@ -46,6 +46,7 @@ nav:
       - docs/monitoring.md
       - docs/console.md
       - docs/scaling.md
+      - docs/zones.md
       - docs/upgrading.md
       - docs/backup.md
       - docs/recovery.md

@@ -273,7 +273,7 @@ static void inject(struct sim *s, enum sim_fault f)
     case FAULT_OP_UPGRADE:
     case FAULT_OP_REMOVE: {
         struct sim_client *c = &s->clients[prng_below(&s->prng, s->n_clients)];
-        bool too_few = f == FAULT_OP_REMOVE && s->n_nodes < (s->wiped_node != 0 ? 4u : 2u); /* one that is left may be empty */
+        bool too_few = f == FAULT_OP_REMOVE && s->n_nodes < 2;
         bool rolling = f == FAULT_OP_UPGRADE && upgrade_begin(s);
         if (c->conn >= 0 && !s->conns[c->conn].subscribes && c->expect_count < SIM_EXPECT_MAX / 2 && !too_few && !rolling) {
             fire(s, f);

@@ -434,6 +434,9 @@ void node_types_redraw(const struct sim *s, struct sim_node *n, struct prng *g);
 bool node_types_settled(const struct sim *s, char *why, size_t size);
 uint32_t node_types_replicas(const struct sim *s, uint32_t group, uint32_t factor); /* how many the group should have */
 
+/* zones_scenario.c. Sets the NODE_ZONE with which the node starts. */
+void zones_options(const struct sim *s, struct sim_node *n);
+
 /* failover_scenario.c. failover_begin makes a node fail, and returns the time at which to call failover_end. */
 void failover_shape(struct sim *s);
 uint64_t failover_begin(struct sim *s);

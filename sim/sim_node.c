@@ -532,6 +532,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     n->life++;
     choose_program(s, n);
     keyspace_options(s, &n->opt);
+    zones_options(s, n);
     n->opt.seed = prng_u64(&s->prng);
     n->opt.node_uuid = n->recovered.node_uuid;
     n->opt.incarnation = n->recovered.incarnation;
@@ -589,7 +590,8 @@ bool sim_node_may_lose_disk(const struct sim *s, const struct sim_node *n)
     if (s->byzantine_node != 0) {
         return false; /* it is all that such a cluster bears */
     }
-    return operators_members(s) >= 3 && s->operators->now.factor >= 3 && !operators_busy(s) && (s->wiped_node == 0 || s->wiped_node == n->index + 1) && sim_others_whole(s, n);
+    bool redundant = operators_shrinking(s) || (operators_members(s) >= 3 && s->operators->now.factor >= 3 && !operators_busy(s));
+    return redundant && (s->wiped_node == 0 || s->wiped_node == n->index + 1) && sim_others_whole(s, n);
 }
 
 static void maybe_wipe(struct sim *s, struct sim_node *n, bool must)

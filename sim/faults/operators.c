@@ -6,7 +6,7 @@
  * none.
  *
  * One act finishes before the next begins, as docs/scaling.md and recovery.md require. While an act or its effects are
- * in progress, no other node loses its disk. */
+ * in progress, no other node loses its disk, unless the act shrinks groups that have three replicas or more. */
 #include "faults/operators.h"
 
 #include "checks/check_placement.h"
@@ -146,7 +146,7 @@ static bool group_is_placed(struct sim *s, uint32_t g, char *why, size_t size)
     /* An upgrade can move a replica to a node that has just failed. The old voters then stay until it returns. */
     uint32_t stalled = placement_stalled_learners(s, l->node, g);
     bool has_wanted = stalled > 0 ? voters >= replicas_wanted(s, g) : voters == replicas_wanted(s, g);
-    if (voters + stalled != c->count || (!has_wanted && all_report_settings(s))) {
+    if (voters + stalled != c->count || st.needs_removed_voter || (!has_wanted && all_report_settings(s))) {
         snprintf(why, size, "group %u has %u replicas, %u of them voters of the cluster; expected %u", g, c->count,
                  voters, replicas_wanted(s, g));
         return false;
@@ -193,6 +193,21 @@ bool operators_busy(const struct sim *s)
 {
     char why[200];
     return s->operators->any && !operators_settled((struct sim *)s, why, sizeof why);
+}
+
+bool operators_shrinking(const struct sim *s)
+{
+    return s->operators->shrinks && s->operators->at < s->operators->count;
+}
+
+/* Returns true if every member is running, at a cluster version at which two voters survive the loss of a disk. */
+static bool two_voters_recover(const struct sim *s)
+{
+    bool all = true;
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->n_nodes; n++) {
+        all = all && (!n->member || (n->up && node_cluster_version(n->node) >= FEATURE_TWO_VOTER_RECOVERY));
+    }
+    return all;
 }
 
 /* Sets the member list that node `self` starts with: the members that the operator currently knows, and the node
@@ -306,7 +321,11 @@ static bool plan_shrink(struct sim *s, struct operators *w, bool halve)
         return false;
     }
     uint32_t i = random_member(s, &w->prng);
+    w->shrinks = !halve && w->now.factor >= 3 && (operators_members(s) > 3 || two_voters_recover(s));
     plan_add(w, STEP_REMOVE, i, 0);
+    if (w->shrinks && s->on[FAULT_WIPE] && operators_members(s) == 3) {
+        plan_add(w, STEP_LOSE_DISK, s->wiped_node != 0 ? (uint32_t)s->wiped_node - 1 : random_member(s, &w->prng), 0);
+    }
     plan_add(w, STEP_SETTLE, 0, 0);
     plan_add(w, STEP_RETIRE, i, 0);
     return true;
@@ -348,6 +367,7 @@ static bool plan_factor(struct sim *s, struct operators *w)
     if (to > members || to == was) {
         return false;
     }
+    w->shrinks = to >= 3 && to < was;
     w->now.factor = to;
     plan_rolling(s, w, false);
     return true;
@@ -434,9 +454,11 @@ static void begin_act(struct sim *s)
     struct operators *w = s->operators;
     uint32_t first = (uint32_t)prng_below(&w->prng, SIM_ACT_COUNT);
     char why[200];
-    if (!operators_settled(s, why, sizeof why)) {
+    /* A disk that was lost while the groups shrank must have been rebuilt, too. */
+    if (!operators_settled(s, why, sizeof why) || (w->shrinks && !sim_others_whole(s, NULL))) {
         return;
     }
+    w->shrinks = false;
     for (uint32_t k = 0; k < SIM_ACT_COUNT; k++) {
         enum sim_act a = (enum sim_act)((first + k) % SIM_ACT_COUNT);
         if (w->on[a] && plan_act(s, a)) {
@@ -610,6 +632,9 @@ void operators_step(struct sim *s, struct sim_client *c)
     case STEP_SHRINK:
         sim_storage_limit(n->disk, sim_storage_bytes(n->disk) + 600000);
         break;
+    case STEP_LOSE_DISK:
+        done = operators_lose_disk(s, n);
+        break;
     case STEP_SETTLE:
         done = all_placed(s, why, sizeof why);
         break;
@@ -619,6 +644,6 @@ void operators_step(struct sim *s, struct sim_client *c)
     if (done) {
         next_step(s, c, after + 1000);
     } else {
-        client_wake(s, c, 100000);
+        client_wake(s, c, x->kind == STEP_LOSE_DISK ? 500 : 100000);
     }
 }

@@ -17,14 +17,15 @@ enum step_kind {
     /* Shuts the node down and restarts it with the current cluster-wide settings. If `arg` is nonzero, its per-node
      * settings change too. */
     STEP_RESTART,
-    STEP_SETTLE,  /* Waits until every group has its intended replicas. */
-    STEP_WAIT,    /* Waits for `arg` microseconds. */
-    STEP_COPY,    /* Saves a copy of the node's data directory. */
-    STEP_RESTORE, /* Cuts the node's power and restarts it from that copy. */
-    STEP_SUSPEND, /* Suspends the node for `arg` microseconds. */
-    STEP_QUIET,   /* Stops new client requests and waits for pending ones. */
-    STEP_SLEEP,   /* Suspends all nodes and clients for `arg` microseconds. */
-    STEP_SHRINK,  /* Limits the node's disk to slightly more than it uses. */
+    STEP_SETTLE,    /* Waits until every group has its intended replicas. */
+    STEP_WAIT,      /* Waits for `arg` microseconds. */
+    STEP_COPY,      /* Saves a copy of the node's data directory. */
+    STEP_RESTORE,   /* Cuts the node's power and restarts it from that copy. */
+    STEP_SUSPEND,   /* Suspends the node for `arg` microseconds. */
+    STEP_QUIET,     /* Stops new client requests and waits for pending ones. */
+    STEP_SLEEP,     /* Suspends all nodes and clients for `arg` microseconds. */
+    STEP_SHRINK,    /* Limits the node's disk to slightly more than it uses. */
+    STEP_LOSE_DISK, /* Destroys the node's disk while a group changes to two voters. */
 };
 
 /* One step of a plan: an enum step_kind, the index of the node that it applies to, and an argument. */
@@ -43,10 +44,12 @@ struct operators {
     /* The index of the current step, and the number of steps in the plan. */
     uint32_t at, count;
     uint64_t since_us; /* When the current step began. */
-    /* The number of refusals (STEP_REMOVE) or unsuccessful checks (STEP_RESTORE) in the current step. */
+    /* The number of refusals (STEP_REMOVE) or unsuccessful checks (STEP_RESTORE, STEP_LOSE_DISK) in the current step.
+     */
     uint32_t tries;
     uint64_t boot_id; /* For STEP_RESTART: the node's start count (`life`) before the restart. */
     bool begun;       /* The current step has started. */
+    bool shrinks;     /* The plan takes groups of three replicas or more down to no fewer than two. */
     bool quiet;       /* Clients start no new requests. */
     /* The number of node names that plan_names has added and removed without ever starting such a node. */
     uint32_t names;
@@ -69,6 +72,8 @@ void operators_step(struct sim *s, struct sim_client *c);
 /* Carry out STEP_COPY and STEP_RESTORE (operators_old_copy.c). Call them repeatedly until they return true. */
 bool operators_copy(struct sim *s, struct sim_node *n);
 bool operators_restore(struct sim *s, struct sim_node *n);
+/* Carries out STEP_LOSE_DISK (operators_lost_disk.c). Call it at short intervals until it returns true. */
+bool operators_lose_disk(struct sim *s, struct sim_node *n);
 /* Handles the reply to an operator's command: moves to the next step, or schedules a retry. */
 void operators_answered(struct sim *s, struct sim_client *c, const struct sim_op *o);
 /* Appends the operation's CLUSTER.ADD or CLUSTER.REMOVE command to `out`. */
@@ -77,6 +82,8 @@ void operators_write(const struct sim_op *o, struct buf *out);
 uint32_t operators_members(const struct sim *s);
 /* Returns true while a plan has steps left, or replicas are still moving as a result of one. */
 bool operators_busy(const struct sim *s);
+/* Returns true while groups are shrinking in a way that they must survive together with the loss of a disk. */
+bool operators_shrinking(const struct sim *s);
 /* Returns true if the run can finish only with every node up, so that no fault may stop one permanently. For example, a
  * change of the replication factor waits until every member is running the newest release. */
 bool operators_need_all(const struct sim *s);

@@ -37,6 +37,7 @@ cli_files = files(
   'cluster/node_report.c',
   'cluster/status_check.c',
   'cluster/survey.c',
+  'cluster/survival.c',
   'connection/channel.c',
   'connection/cli_config.c',
   'connection/cli_tls.c',

@@ -56,9 +56,9 @@ static void print_members(const struct cli *c, const struct view *view)
     struct table t;
     static const char *const titles[] = {"NODE", "STATE", "RESP", "LEADS", "SILENT", "VERSION", "SERVES"};
     uint32_t columns = view->typed ? 7 : 6;
-    table_init(&t, columns);
-    for (uint32_t i = 0; i < columns; i++) {
-        table_cell(&t, "%s", titles[i]);
+    table_init(&t, columns + view->zoned);
+    for (uint32_t i = 0; i < columns + view->zoned; i++) {
+        table_cell(&t, "%s", i < columns ? titles[i] : "ZONE");
     }
     for (uint32_t i = 0; i < view->n_nodes; i++) {
         const struct member *m = &view->nodes[i];
@@ -74,6 +74,9 @@ static void print_members(const struct cli *c, const struct view *view)
         table_cell(&t, "%s", m->version[0] != '\0' ? m->version : "?");
         if (view->typed) {
             table_cell(&t, "%s", m->type[0] != '\0' ? m->type : "-");
+        }
+        if (view->zoned) {
+            table_cell(&t, "%s", m->zone[0] != '\0' ? m->zone : "-");
         }
     }
     table_print(c, &t);
@@ -146,19 +149,23 @@ static void print_json(const struct cli *c, const struct view *view, const char 
 {
     struct buf b;
     buf_init(&b);
-    resp_map(&b, 8);
+    struct tolerance tolerance;
+    bool known = view_tolerance(view, &tolerance);
+    resp_map(&b, 10);
     put_json_text(&b, "verdict", verdict);
     put_json_number(&b, "nodes_up", view->n_up);
     put_json_number(&b, "groups_led", view->n_led);
     put_json_number(&b, "largest_lag", view->worst_lag);
     put_json_text(&b, "keyspace", view->keyspace);
+    put_json_number(&b, "node_failures_tolerated", known ? tolerance.nodes : VIEW_UNKNOWN);
+    put_json_number(&b, "zone_failures_tolerated", known && view->zoned ? tolerance.zones : VIEW_UNKNOWN);
     resp_bulk_str(&b, "nodes");
     resp_array(&b, view->n_members);
     for (uint32_t i = 0; i < view->n_members; i++) {
         const struct member *m = &view->nodes[i];
         char address[ADDRESS_BYTES];
         struct buf problem = {0};
-        resp_map(&b, 9);
+        resp_map(&b, 10);
         put_json_text(&b, "id", m->id);
         put_json_text(&b, "state", m->state == NODE_UP ? "up" : "down");
         put_json_text(&b, "resp", resp_address(m, address));
@@ -167,6 +174,7 @@ static void print_json(const struct cli *c, const struct view *view, const char 
         put_json_text(&b, "version", m->version);
         put_json_text(&b, "node_type", m->type);
         put_json_text(&b, "peer", m->peer_address);
+        put_json_text(&b, "zone", m->zone);
         describe_node_problem(m, &problem);
         resp_bulk_str(&b, "problem");
         resp_bulk(&b, buf_slice(&problem));
@@ -191,6 +199,19 @@ static void print_json(const struct cli *c, const struct view *view, const char 
     buf_fini(&b);
 }
 
+static void print_tolerance(const struct cli *c, const struct view *view)
+{
+    struct tolerance tolerance;
+    struct buf text = {0};
+    if (view_tolerance(view, &tolerance)) {
+        tolerance_describe(tolerance, view->zoned, &text);
+    } else {
+        buf_append_str(&text, "an unknown number of failures");
+    }
+    fprintf(c->out, "The cluster now survives %.*s.%s\n", (int)text.len, (const char *)text.ptr, view->zoned ? "" : " No zones are set.");
+    buf_fini(&text);
+}
+
 static void print_view(const struct cli *c, const struct view *view)
 {
     static const char *const words[] = {[HEALTH_OK] = "OK", [HEALTH_DEGRADED] = "DEGRADED", [HEALTH_NOT_SERVING] = "NOT SERVING", [HEALTH_UNKNOWN] = "UNKNOWN"};
@@ -207,8 +228,10 @@ static void print_view(const struct cli *c, const struct view *view)
     print_members(c, view);
     fputc('\n', c->out);
     print_groups(c, view);
+    fputc('\n', c->out);
+    print_tolerance(c, view);
     if (view->keyspace[0] != '\0') {
-        fprintf(c->out, "\nKEYSPACE=%s\n", view->keyspace);
+        fprintf(c->out, "KEYSPACE=%s\n", view->keyspace);
     }
 }
 

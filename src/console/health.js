@@ -92,7 +92,26 @@ export function problemsOf(cluster) {
     ...cluster.nodes.filter((node) => stateOf(node) === 'up' && !reportOf(node.name)).map(({ name }) => `${name} does not report its state.`),
     ...(unreported ? [`The state of ${plural(unreported, 'group')} is unknown.`] : []),
   ];
+  // A node that is down or not ready already explains the loss.
+  const lacking = cluster.groups.filter(({ survives }) => survives?.lacking).length;
+  if (lacking && !problems.length) {
+    return [`${plural(lacking, 'group')} ${lacking === 1 ? 'has' : 'have'} lost redundancy.`];
+  }
   return problems.length || cluster.ok ? problems : ['A replica is far behind, or a group is changing its leader.'];
+}
+
+/**
+ * Returns a sentence that says how many more failures every group survives.
+ * @param {ClusterView} cluster
+ */
+export function toleranceOf({ nodes, groups }) {
+  /** @param {'nodes' | 'zones'} kind */
+  const least = (kind) => Math.min(...groups.map((group) => (isCurrent(group) && group.survives ? group.survives[kind] : NaN)));
+  if (!Number.isFinite(least('nodes'))) {
+    return 'It is unknown how many failures the cluster survives.';
+  }
+  const zones = nodes.some(({ zone }) => zone) ? ` and ${plural(least('zones'), 'zone failure')}.` : '. No zones are set.';
+  return `The cluster now survives ${plural(least('nodes'), 'node failure')}${zones}`;
 }
 
 /** Returns true only if the cluster is known to be healthy. */

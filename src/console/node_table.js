@@ -39,7 +39,7 @@ function row(node) {
   const facts = factsOf(node.name);
   /** @type {[string, import('./types').Child][]} */
   const cells = [
-    ['Node', [node.name, node.self && isLive() && h('span', { class: 'hint' }, ' in use')]],
+    ['Node', [node.name, node.zone && h('small', null, ` ${node.zone}`), node.self && isLive() && h('span', { class: 'hint' }, ' in use')]],
     ['State', state(node)],
     ['Version', facts.version ?? unknown()],
     ['Memory', size(facts.memory_bytes)],

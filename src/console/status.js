@@ -3,7 +3,7 @@ import { h } from './dom.js';
 import { link, refusals, views } from './event_stream.js';
 import { homeName, otherNodes } from './failover.js';
 import { clock } from './format.js';
-import { problemsOf, summaryOf } from './health.js';
+import { problemsOf, summaryOf, toleranceOf } from './health.js';
 
 /** Renders links to the other nodes' consoles, because a browser may reach a node that refuses this page's origin. */
 function otherConsoles() {
@@ -43,6 +43,7 @@ export function status() {
   return [
     h('p', { class: `sentence ${problems.length ? 'bad' : 'good'}` }, summaryOf(cluster)),
     h('p', { class: 'hint', id: 'in-use' }, `Using ${cluster.self}${switched}, Synaxis ${cluster.version}, ${cluster.consensus === 'pbft' ? 'PBFT' : 'Raft'}`),
+    ...(cluster.quorum ? [h('p', { class: 'hint', id: 'tolerance' }, toleranceOf(cluster))] : []),
     ...(cluster.quorum && problems.length ? [h('p', { class: 'problems bad' }, problems.join(' '))] : []),
     ...(cluster.quorum ? [] : otherConsoles()),
   ];

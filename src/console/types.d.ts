@@ -15,6 +15,8 @@ export interface Member {
   resp_port: number;
   leads: number;
   serves: string[];
+  /** Empty if the node has no NODE_ZONE. Older nodes omit it. */
+  zone?: string;
   silent_ms?: number;
 }
 
@@ -30,6 +32,8 @@ export interface Group {
   leader: string | null;
   /** False if no leader reported the group, so that the other fields may be out of date. Older leaders omit it. */
   reported?: boolean;
+  /** The failures that the group survives. `lacking` is 1 if they are fewer than expected. Older leaders omit it. */
+  survives?: { nodes: number; zones: number; expected_nodes: number; expected_zones: number; lacking: number };
   term: number;
   commit: number;
   replicas: Replica[];

@@ -165,12 +165,16 @@ struct node_acl_file {
     bool (*write)(const char *path, slice_t text, struct buf *why); /* whole or not at all */
 };
 
+enum { NODE_ZONE_BYTES = 64 };
+
 struct node_member {
     node_id_t id;
     char name[64];
     char host[256];
     uint16_t peer_port;
     uint32_t services;                  /* its NODE_TYPE as the cluster has it (base_node/membership/node_types.h); 0: not known yet */
+    char zone[NODE_ZONE_BYTES];         /* Its recorded NODE_ZONE, which may be empty (base_node/membership/zones.h). */
+    bool awaits_zone;                   /* It was added to a cluster with zones, and has not reported its own yet. */
 };
 
 /* The KEYSPACE setting. A node on which it is unset follows its cluster, and prefers single for a new one. */
@@ -192,6 +196,7 @@ struct node_options {
     uint32_t version_max;               /* newest rules that this node knows (base_node/membership/cluster_version.h); 0: the program's newest */
     uint32_t virtual_nodes;
     uint32_t services;                  /* NODE_TYPE, a bit for each of its words in their order; 0: everything */
+    char zone[NODE_ZONE_BYTES];         /* NODE_ZONE, or empty. */
     uint32_t election_ms_min, election_ms_max, heartbeat_ms;
     uint64_t first_term;              /* of the groups: no leader is elected in an earlier one. For the simulator; 0: from the first on */
     uint32_t request_timeout_ms;      /* how long a request without a leader is parked */

@@ -15,6 +15,7 @@
 #include "nodes/base_node/replica/divergence.h"
 #include "nodes/base_node/replica/group_schedule.h"
 #include "nodes/base_node/membership/placement_record.h"
+#include "nodes/base_node/membership/redundancy.h"
 #include "nodes/base_node/membership/replication_factor.h"
 #include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/base_node/fault_model.h"
@@ -131,8 +132,9 @@ struct node {
     /* The earliest time at which this node announces its NODE_TYPE to its peers again, if the cluster has not recorded
      * it yet. */
     uint64_t types_announce_ms;
-    uint64_t types_warn_ms; /* the earliest time of the next warning about NODE_TYPE */
-    uint64_t cluster_id;    /* chosen by the first leader of group 0; 0 if not known yet */
+    uint64_t zone_announce_ms; /* the same for its NODE_ZONE */
+    uint64_t types_warn_ms;    /* the earliest time of the next warning about NODE_TYPE */
+    uint64_t cluster_id;       /* chosen by the first leader of group 0; 0 if not known yet */
     /* Limits the rate of log lines about links. */
     struct log_limit link_log;
     /* The index of the entry in group 0 that last changed the member list, or 0 if the list comes from
@@ -141,6 +143,7 @@ struct node {
     /* The sequence number of the EF_CLUSTER_META write that saves the current member list to disk. */
     uint64_t members_meta_seq;
     struct placement_record placement;
+    struct redundancy_record redundancy;
     /* A ring with the names of the latest nodes that this process saw leave the member list, and how many it has seen.
      * They let `synaxis status` tell a removed node from a mistyped name. */
     char removed_members[16][64];

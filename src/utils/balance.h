@@ -22,7 +22,12 @@ struct replica_table {
  * - No other such table has fewer replicas that `before` lacks. For these replicas, none changes fewer leaders.
  * - A table that is already balanced stays as it is.
  *
+ * `zones` is NULL, or has a number for each of the `ids`. Nodes with the same number, other than 0, share a zone. If
+ * some do, each group is first of all spread as evenly over the zones as their sizes allow. The numbers of replicas and
+ * of leaders are then as even as that permits.
+ *
  * All nodes must compute the same result, so a change to it needs a new cluster version. */
-void balance_groups(const struct replica_table *before, const uint32_t *ids, uint32_t n, struct replica_table *out);
+void balance_groups(const struct replica_table *before, const uint32_t *ids, const uint32_t *zones, uint32_t n,
+                    struct replica_table *out);
 
 #endif

@@ -11,6 +11,7 @@
  *   PORT     min to max (min 0: 0 switches it off)                    MS      a duration, min to max milliseconds
  *   CHOICE   one of choices, separated by |                           ROLES   some of choices, separated by commas
  *   CAPACITY entries, or bytes when it has a unit                     BYTES  min to max bytes
+ *   ZONE     the name of a zone
  *   EVENTS   the letters of Redis' notify-keyspace-events
  *   POLICIES a list of eviction policies (eviction_policy.h) */
 #define CONFIG_TABLE(X)                                                                                                   \
@@ -24,6 +25,9 @@
     X(NODE_TYPE, ROLES, "lock_manager,queue_node,cache_node", 0, 0, "lock_manager|queue_node|cache_node",              \
       "The services that this node provides. It accepts the commands of all services, and forwards those that it "     \
       "does not provide.")                                                                                             \
+    X(NODE_ZONE, ZONE, "", 0, 63, "",                                                                                  \
+      "The name of this node's failure domain, such as its availability zone or rack. The replicas of each Raft "      \
+      "group are spread over the zones.")                                                                              \
     X(CLUSTER_NODES, MEMBERS, "", 0, 65536, "",                                                                        \
       "All members and their peer addresses. Give every node the same list. Without ids, the nodes are named after "   \
       "their hosts, or n1, n2 and so on. If it is not set, the cluster has one node.")                                 \

@@ -149,6 +149,11 @@ static bool host_ok(slice_t s)
     return s.len >= 1 && s.len <= 255;
 }
 
+bool config_zone_ok(slice_t zone)
+{
+    return host_ok(zone) && zone.len <= 63;
+}
+
 static bool text_ok(const struct setting_info *s, slice_t text)
 {
     for (size_t i = 0; i < text.len; i++) {
@@ -167,6 +172,7 @@ bool setting_parse(const struct setting_info *s, slice_t text, struct setting_va
     case SETTING_TYPE_SECRET:
     case SETTING_TYPE_MEMBERS: return text_ok(s, text);
     case SETTING_TYPE_NAME: return names_node(text);
+    case SETTING_TYPE_ZONE: return config_zone_ok(text);
     case SETTING_TYPE_HOST: return host_ok(text);
     case SETTING_TYPE_CHOICE: return parse_choice(s->choices, text, &v->number);
     case SETTING_TYPE_POLICIES: return policy_choices_parse(text, &(struct policy_choices){0});
@@ -209,6 +215,7 @@ void setting_accepts(const struct setting_info *s, struct buf *out)
         break;
     case SETTING_TYPE_NAME: buf_append_str(out, "letters, digits, - and _, at most 63, not beginning with - or _"); break;
     case SETTING_TYPE_MEMBERS: buf_append_str(out, "id@host:port,... or host:port,..."); break;
+    case SETTING_TYPE_ZONE: buf_append_str(out, "letters, digits, dots, colons, - and _, at most 63"); break;
     case SETTING_TYPE_HOST: buf_append_str(out, "a host name or address"); break;
     case SETTING_TYPE_NUMBER: buf_printf(out, "a number from %llu to %llu", min, max); break;
     case SETTING_TYPE_PORT: buf_printf(out, "a port from %llu to %llu", min, max); break;

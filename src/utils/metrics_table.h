@@ -194,6 +194,13 @@
       "Members needed for a quorum: a majority, or all but f under PBFT.")                                             \
     X(CLUSTER_NODES_ALIVE, GAUGE, "synaxis_cluster_nodes_alive", NONE,                                                 \
       "Members that this node is in contact with, including itself.")                                                  \
+    X(NODE_FAILURES_TOLERATED, GAUGE, "synaxis_cluster_node_failures_tolerated", NONE,                                 \
+      "Further node failures that every Raft group led by this node survives. The minimum over all nodes is the "      \
+      "cluster's. It is 0 while some group has no leader, and otherwise absent on a node that leads none.")            \
+    X(ZONE_FAILURES_TOLERATED, GAUGE, "synaxis_cluster_zone_failures_tolerated", NONE,                                 \
+      "The same for failures of whole zones. Absent if no node has a NODE_ZONE.")                                      \
+    X(GROUPS_LACKING_REDUNDANCY, GAUGE, "synaxis_consensus_groups_lacking_redundancy", NONE,                           \
+      "Raft groups led by this node that survive fewer node or zone failures than expected.")                          \
     X(LOG_LINES_HELD_BACK_TOTAL, COUNTER, "synaxis_log_lines_held_back_total", NONE,                                   \
       "Log lines that were dropped by the rate limit.")
 

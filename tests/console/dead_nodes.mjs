@@ -7,7 +7,9 @@ await test(async () => {
   await fill();
   const { page, errors } = await open(nodes[0]);
   await expectHealthy(page);
+  await page.locator('#tolerance', { hasText: 'survives 1 node failure. No zones are set.' }).waitFor();
   await fault('kill', 'n3');
+  await page.locator('#tolerance', { hasText: 'survives 0 node failures' }).waitFor();
   await expectTiles(page, 'node dead', { status: /^2 of 3 nodes up, (\d+) of \1 groups have a leaderUsing n1,.*n3 is down\.$/, states: ['up', 'up', 'down'], data: 'complete' });
   await fault('kill', 'n2');
   await expectTiles(page, 'majority lost', { status: /^n1 reaches 1 of 3 nodes, which is no quorum/, states: ['not ready', 'unknown', 'unknown'], data: 'nothing' });

@@ -556,6 +556,11 @@ void four_replace_disk(struct four *f, int n, struct files_mem *disk)
     x->files = files_mem_table(disk);
 }
 
+void four_wipe_disk(struct four *f, int n)
+{
+    four_replace_disk(f, n, files_mem_new());
+}
+
 void four_forge(struct four *f, int n, slice_t payload)
 {
     struct node_group *g = &f->nodes[n].node->groups[0];

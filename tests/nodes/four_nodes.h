@@ -92,6 +92,9 @@ struct files_mem *four_copy_disk(struct four *f, int n);
 /* Replaces the disk of node n, which must be down. The cluster takes ownership of `disk`. */
 void four_replace_disk(struct four *f, int n, struct files_mem *disk);
 
+/* Gives node n, which must be down, an empty disk. */
+void four_wipe_disk(struct four *f, int n);
+
 /* Makes node n propose an arbitrary operation, as a Byzantine node could. `payload` begins with the service's ID
  * byte. */
 void four_forge(struct four *f, int n, slice_t payload);

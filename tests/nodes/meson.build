@@ -58,6 +58,7 @@ test('blocked_read', executable('test_blocked_read', 'test_blocked_read.c', link
 test('read_order', executable('test_read_order', 'test_read_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('old_copy', executable('test_old_copy', 'test_old_copy.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('replica_moves', executable('test_replica_moves', 'test_replica_moves.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('two_voters', executable('test_two_voters', 'test_two_voters.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('stale_links', executable('test_stale_links', 'test_stale_links.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('overdue_snapshot', executable('test_overdue_snapshot', 'test_overdue_snapshot.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('long_commands', executable('test_long_commands', 'test_long_commands.c', link_with : four_nodes_lib, dependencies : [sim_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)

@@ -48,6 +48,7 @@ EXTENDED = [line for line in pathlib.Path(__file__).with_name('extended.txt').re
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
 # covers its feature. run.py prints both times.
 FULL_ONLY = [
+    'test_zones.test_a_running_cluster_is_spread_over_zones_and_survives_the_loss_of_one',
     'test_large_units.test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing',
     'test_ceiling.test_ordinary_scripts_wait_for_a_long_one',
     'test_catch_up.test_an_empty_node_catches_up_while_the_log_outgrows_the_state',

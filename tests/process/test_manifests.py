@@ -126,8 +126,9 @@ def pod_environment(number):
                 env.update({f"{prefix}_SERVICE_PORT_{port['name'].upper()}": str(port['port']), place: f"tcp://10.96.0.10:{port['port']}",
                             f'{place}_PROTO': 'tcp', f'{place}_PORT': str(port['port']), f'{place}_ADDR': '10.96.0.10'})
     for one in parts()[2]['env']:
-        assert 'value' in one or one['valueFrom'] == {'fieldRef': {'fieldPath': 'metadata.name'}}
-        env[one['name']] = one.get('value', f'synaxis-{number}')
+        # The first pod runs on a machine without a zone.
+        fields = {'metadata.name': f'synaxis-{number}', "metadata.labels['topology.kubernetes.io/zone']": f'eu-west-{number}a' if number else ''}
+        env[one['name']] = one['value'] if 'value' in one else fields[one['valueFrom']['fieldRef']['fieldPath']]
     return env
 
 

@@ -56,7 +56,7 @@ static uint32_t rebalance(uint32_t width)
     struct replica_table after = {cluster.table.groups, width, rows}, other = {after.groups, width, other_rows};
     uint32_t replicas[ID_MAX] = {0}, leaders[ID_MAX] = {0}, reversed[BALANCE_NODES_MAX], copies = 0;
     size_t bytes = (size_t)after.groups * width * sizeof *rows;
-    balance_groups(&cluster.table, cluster.ids, cluster.n, &after);
+    balance_groups(&cluster.table, cluster.ids, NULL, cluster.n, &after);
     for (uint32_t i = 0; i < after.groups * width; i++) {
         if (i % width >= cluster.n) {
             assert_int_equal(rows[i], 0);
@@ -71,9 +71,9 @@ static uint32_t rebalance(uint32_t width)
     for (uint32_t i = 0; i < cluster.n; i++) {
         reversed[i] = cluster.ids[cluster.n - 1 - i];
     }
-    balance_groups(&cluster.table, reversed, cluster.n, &other);
+    balance_groups(&cluster.table, reversed, NULL, cluster.n, &other);
     assert_memory_equal(rows, other_rows, bytes);
-    balance_groups(&after, cluster.ids, cluster.n, &other);
+    balance_groups(&after, cluster.ids, NULL, cluster.n, &other);
     assert_memory_equal(rows, other_rows, bytes);
     memcpy(cluster.rows, rows, bytes);
     cluster.table.width = width;

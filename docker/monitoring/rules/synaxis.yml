@@ -83,6 +83,20 @@ groups:
           description: A member is stopped or cannot be reached by another. synaxis status says which.
           runbook_url: *runbook
 
+      # There is one alert for node failures and, if the nodes have zones, one for zone failures.
+      - alert: SynaxisRedundancyLost
+        expr: |
+          (
+            label_replace(min by (cluster, namespace, job) (synaxis_cluster_node_failures_tolerated), "kind", "node", "", "")
+              or label_replace(min by (cluster, namespace, job) (synaxis_cluster_zone_failures_tolerated), "kind", "zone", "", "")
+          ) and on (cluster, namespace, job) sum by (cluster, namespace, job) (synaxis_consensus_groups_lacking_redundancy) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: cluster {{ or $labels.cluster $labels.job }} has lost redundancy, and now survives {{ $value }} {{ $labels.kind }} failures
+          description: Start or add the missing nodes. If the cluster is meant to be smaller, lower REPLICATION_FACTOR.
+          runbook_url: *runbook
+
       - alert: SynaxisLinkDown
         expr: synaxis_peer_up == 0 and on (cluster, namespace, job, peer) label_replace(synaxis_ready, "peer", "$1", "node_id", "(.+)")
         for: 1m

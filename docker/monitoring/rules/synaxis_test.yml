@@ -74,6 +74,36 @@ tests:
               description: Start the node. Another failure may cost the cluster its majority.
               runbook_url: docs/monitoring.md#alerts
 
+  - name: a cluster loses a zone, and another was created with one node
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_cluster_node_failures_tolerated{cluster="a",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_cluster_zone_failures_tolerated{cluster="a",instance="n1"}', values: 1+0x4 0+0x25}
+      - {series: 'synaxis_cluster_zone_failures_tolerated{cluster="a",instance="n2"}', values: 1+0x30}
+      - {series: 'synaxis_consensus_groups_lacking_redundancy{cluster="a",instance="n1"}', values: 0+0x4 2+0x25}
+      - {series: 'synaxis_cluster_node_failures_tolerated{cluster="b",instance="n1"}', values: 0+0x30}
+      - {series: 'synaxis_consensus_groups_lacking_redundancy{cluster="b",instance="n1"}', values: 0+0x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",cluster="a"})
+        eval_time: 22m
+        exp_samples:
+          - {labels: '{alertname="SynaxisRedundancyLost"}', value: 2}
+    alert_rule_test:
+      - {eval_time: 18m, alertname: SynaxisRedundancyLost, exp_alerts: []}
+      - eval_time: 22m
+        alertname: SynaxisRedundancyLost
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, kind: node}
+            exp_annotations:
+              summary: cluster a has lost redundancy, and now survives 1 node failures
+              description: Start or add the missing nodes. If the cluster is meant to be smaller, lower REPLICATION_FACTOR.
+              runbook_url: docs/monitoring.md#alerts
+          - exp_labels: {severity: warning, cluster: a, kind: zone}
+            exp_annotations:
+              summary: cluster a has lost redundancy, and now survives 0 zone failures
+              description: Start or add the missing nodes. If the cluster is meant to be smaller, lower REPLICATION_FACTOR.
+              runbook_url: docs/monitoring.md#alerts
+
   - name: replicas differ, and a majority decides later
     interval: 1m
     input_series:

@@ -160,6 +160,10 @@ bool has_left(struct view *view, const struct member *m, struct buf *why)
             }
             return false;
         }
+        if (g->needs_removed_voter) {
+            buf_printf(why, "%s was removed, but group %u has yet to confirm that", m->id, g->id);
+            return false;
+        }
     }
     return true;
 }

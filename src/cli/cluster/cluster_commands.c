@@ -77,6 +77,11 @@ static enum step judge_joining(const struct view *view, const struct member *m, 
         append_obstacle(view, m, text);
         return STEP_ACCEPTED;
     }
+    if (m->awaits_zone) {
+        buf_append_str(text, ", but its zone is not recorded yet");
+        append_obstacle(view, m, text);
+        return STEP_ACCEPTED;
+    }
     for (const struct group *g = view->groups; g < view->groups + view->n_groups; g++) {
         moving += !g->by_leader || !g->leader->same_members;
     }
@@ -350,6 +355,15 @@ static void warn_of_few_groups(const struct change *change, const struct view *v
     buf_fini(&text);
 }
 
+static void warn_of_lost_redundancy(const struct change *change, struct view *view)
+{
+    struct buf text = {0};
+    if (change->judge == judge_remove && describe_removal_risk(view, view_node(view, change->node), &text)) {
+        say(change->c, "warning: ", &text);
+    }
+    buf_fini(&text);
+}
+
 static int give_up(const struct change *change, struct survey *s, const struct run *run, enum step step)
 {
     struct cli *c = change->c;
@@ -392,6 +406,9 @@ static int drive(struct change *change, struct survey *s, struct run *run, uint6
         }
         show_progress(c, run);
         if (step == STEP_SEND && now_ms() >= run->resend_ms) {
+            if (run->resend_ms == 0) {
+                warn_of_lost_redundancy(change, &s->view);
+            }
             run->accepted = send_request(change, s, &run->refusal);
             run->resend_ms = now_ms() + (run->accepted ? RESEND_MS : 0);
             bool lasting = run->refusal.len > 0 && !resp_worth_retrying(buf_slice(&run->refusal));

@@ -105,12 +105,16 @@ static struct member *intern_node(struct view *view, slice_t name)
 static void read_member_list(struct view *view, const struct node_report *r)
 {
     slice_t row, type;
+    struct resp_value zone;
     for (struct reader rows = rows_of(buf_slice(&r->nodes)); next_row(&rows, &row);) {
         struct member *m = intern_node(view, resp_field_text(row, "id"));
         if (m != NULL) {
             m->removed = false;
             copy_text(resp_field_text(row, "address"), m->peer_address, sizeof m->peer_address);
             copy_text(resp_field_text(row, "node_type"), m->type, sizeof m->type);
+            copy_text(resp_field_text(row, "zone"), m->zone, sizeof m->zone);
+            m->awaits_zone = resp_map_get(row, "zone", &zone) && zone.type == RT_NULL;
+            view->zoned |= m->zone[0] != '\0';
             /* Old releases leave the field out. It is empty for a node whose type is not recorded yet. */
             view->typed |= resp_map_value(row, "node_type", &type) &&
                            strcmp(m->type, setting_table[SETTING_NODE_TYPE].fallback) != 0;
@@ -152,7 +156,10 @@ static void read_links(struct view *view, struct member *from)
         if (m == NULL) {
             continue;
         }
-        members += !m->removed && (!view->typed || field_is(row, "node_type", m->type));
+        struct resp_value zone;
+        bool awaits_zone = resp_map_get(row, "zone", &zone) && zone.type == RT_NULL;
+        members +=
+            !m->removed && (!view->typed || field_is(row, "node_type", m->type)) && awaits_zone == m->awaits_zone;
         bool up = !field_is(row, "state", "down");
         uint64_t port = field_number(row, "resp_port"), silent_ms = field_number(row, "silent_ms");
         note_link(view, from, m, up, resp_field_text(row, "client_host"), port);
@@ -320,6 +327,18 @@ static void read_replicas(struct view *view, struct group *g, const struct membe
     }
 }
 
+static void read_tolerance(struct group *g, slice_t row)
+{
+    slice_t map = SLICE_NONE;
+    struct resp_value nodes;
+    g->has_tolerance = resp_map_value(row, "survives", &map) && resp_map_get(map, "nodes", &nodes);
+    if (g->has_tolerance) {
+        g->tolerance = (struct tolerance){(uint32_t)field_number(map, "nodes"), (uint32_t)field_number(map, "zones")};
+        g->expected = (struct tolerance){(uint32_t)field_number(map, "expected_nodes"),
+                                         (uint32_t)field_number(map, "expected_zones")};
+    }
+}
+
 /* Clears g->leader, and says why, unless the leader confirms its role or cannot be asked, and has a quorum. */
 static void verify_leader(const struct view *view, struct group *g)
 {
@@ -357,6 +376,9 @@ static struct group read_group(struct view *view, uint32_t id, const struct memb
     copy_text(resp_field_text(row, "why_no_leader"), g.why, sizeof g.why);
     copy_text(resp_field_text(row, "serves"), g.serves, sizeof g.serves);
     read_replicas(view, &g, from);
+    read_tolerance(&g, row);
+    struct resp_value flag;
+    g.needs_removed_voter = resp_map_get(row, "needs_removed_voter", &flag) && flag.num != 0;
     g.leader = intern_node(view, resp_field_text(row, "leader"));
     if (g.leader != NULL) {
         verify_leader(view, &g);

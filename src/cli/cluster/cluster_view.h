@@ -4,6 +4,7 @@
 #define SYN_CLI_CLUSTER_CLUSTER_VIEW_H
 
 #include "cli/cluster/node_report.h"
+#include "utils/tolerance.h"
 
 /* A view has room for the members, and for as many former members. A replica that is further behind than LAG_MAX
  * entries is catching up, as for /readyz. */
@@ -22,7 +23,8 @@ enum node_state {
 
 /* One node of the cluster. */
 struct member {
-    char id[80], peer_address[320], type[80], version[32];
+    char id[80], peer_address[320], type[80], version[32], zone[64];
+    bool awaits_zone; /* The member gets no replicas until the cluster has recorded its zone. */
     enum node_state state;
     /* True if the node is not in the member list. It has been removed, or is running but was never added. */
     bool removed;
@@ -62,6 +64,10 @@ struct group {
     uint64_t term, commit, applied, worst_lag; /* Each may be VIEW_UNKNOWN. */
     struct replica replicas[REPLICAS_MAX];
     uint32_t n_replicas;
+    /* The failures that the group survives, and those that it should. Leaders of older releases report neither. */
+    bool has_tolerance;
+    struct tolerance tolerance, expected;
+    bool needs_removed_voter; /* It has just shrunk to two voters, and would need the third if one lost its disk. */
 };
 
 /* The whole cluster. It borrows the reports from which it was built. */
@@ -75,6 +81,7 @@ struct view {
     bool pbft;
     /* True if NODE_TYPE restricts some node to a subset of the services (locks, queues and the cache). */
     bool typed;
+    bool zoned;        /* Some member has a NODE_ZONE. */
     char keyspace[16]; /* The cluster's KEYSPACE; empty if no node has reported it. */
 };
 

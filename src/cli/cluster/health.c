@@ -124,6 +124,12 @@ static void find_problems(const struct view *view, struct problems *p)
             add_replica_problem(view, m, p);
         }
     }
+    /* A node that is down or behind already explains the loss. */
+    struct buf text = {0};
+    if (!p->degraded && describe_lost_redundancy(view, &text)) {
+        buf_append_slice(next_problem(p, HEALTH_DEGRADED), buf_slice(&text));
+    }
+    buf_fini(&text);
 }
 
 enum health view_health(const struct view *view, struct buf *summary)

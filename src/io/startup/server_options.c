@@ -73,6 +73,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->replication_factor = (uint32_t)config_number(c, SETTING_REPLICATION_FACTOR);
     o->virtual_nodes = (uint32_t)config_number(c, SETTING_VIRTUAL_NODES);
     o->services = (uint32_t)config_number(c, SETTING_NODE_TYPE);
+    snprintf(o->zone, sizeof o->zone, "%s", config_text(c, SETTING_NODE_ZONE));
     o->election_ms_min = (uint32_t)config_number(c, SETTING_ELECTION_TIMEOUT_MIN);
     o->election_ms_max = (uint32_t)config_number(c, SETTING_ELECTION_TIMEOUT_MAX);
     o->clock_slack_ms = (uint32_t)config_number(c, SETTING_CLOCK_SLACK);

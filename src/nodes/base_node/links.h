@@ -39,6 +39,8 @@ struct node_peer {
     struct peer_keyspace keyspace;
     uint32_t configured_factor; /* The peer's REPLICATION_FACTOR setting; 0 if not reported yet. */
     uint32_t services;          /* The peer's NODE_TYPE setting, as a set of services; 0 if not reported yet. */
+    char zone[NODE_ZONE_BYTES]; /* The peer's NODE_ZONE setting, which may be empty. */
+    bool zone_reported;         /* The peer has reported that setting. */
     uint32_t version_max;       /* The highest cluster version that the peer's program supports. */
     /* The number that identifies the peer's current process in request IDs. Requests that may wait long carry it with
      * bit 0 set. */

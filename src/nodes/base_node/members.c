@@ -4,6 +4,7 @@
 
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/requests.h"
@@ -27,6 +28,16 @@ bool node_is_member(const struct node *n, node_id_t id)
         }
     }
     return false;
+}
+
+struct node_member *node_member_of(struct node *n, node_id_t id)
+{
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        if (n->opt.members[i].id == id) {
+            return &n->opt.members[i];
+        }
+    }
+    return NULL;
 }
 
 /* The first leader of group 0 gives the cluster its identity: from then on nodes of other clusters are refused (H1). */
@@ -82,6 +93,14 @@ void members_snapshot(const struct node *n, struct buf *out)
     }
     if (n->placement.version != 0) {
         placement_record_save(n, out);
+    }
+    bool has_more = !redundancy_record_is_empty(&n->redundancy);
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        has_more |= n->opt.members[i].zone[0] != '\0' || n->opt.members[i].awaits_zone;
+    }
+    if (n->placement.version != 0 && has_more) {
+        zones_save(n, out);
+        redundancy_record_save(&n->redundancy, out);
     }
 }
 
@@ -184,19 +203,29 @@ bool members_restore(struct node *n, struct reader *r)
         list[i].services = reader_u32(r);
         ok = r->ok;
     }
+    struct reader record = *r;
+    struct redundancy_record redundancy = {0};
+    if (ok && reader_left(r) > 0) {
+        ok = placement_record_skip(n, r);
+    }
+    if (ok && reader_left(r) > 0 && zones_load(r, list, count)) {
+        redundancy_record_load(r, &redundancy);
+    }
+    ok = ok && r->ok;
     if (ok && n->cluster_id == 0) {
         n->cluster_id = cluster_id;
         cluster_meta_mark_dirty(n);
     }
     if (ok && version > n->members_version) {
         n->members_version = version;
+        n->redundancy = redundancy;
         note_missing(n, list, count);
         n->opt.n_members = count;
         memcpy(n->opt.members, list, count * sizeof *list);
         members_changed(n);
     }
     free(list);
-    return ok && (reader_left(r) == 0 || placement_record_load(n, reader_u64(r), r));
+    return ok && (reader_left(&record) == 0 || placement_record_load(n, reader_u64(&record), &record));
 }
 
 static void members_broadcast(struct node *n)
@@ -233,10 +262,13 @@ static const char *change_list(struct node *n, uint8_t what, const struct node_m
         if (at == NULL && n->opt.n_members == NODE_MEMBERS_MAX) {
             return "the cluster has 64 members, which is the most: remove one first";
         }
-        uint32_t serves = at != NULL ? at->services : 0; /* a newcomer says it when it is there */
+        /* A new member reports its type and its zone when it has started. */
+        struct node_member known = at != NULL ? *at : (struct node_member){.awaits_zone = zones_are_recorded(n)};
         at = at != NULL ? at : &n->opt.members[n->opt.n_members++];
         *at = *m;
-        at->services = serves;
+        at->services = known.services;
+        at->awaits_zone = known.awaits_zone;
+        memcpy(at->zone, known.zone, sizeof at->zone);
         return NULL;
     }
     if (at == NULL) {
@@ -248,17 +280,23 @@ static const char *change_list(struct node *n, uint8_t what, const struct node_m
     if (!node_types_can_change(n, m->id, 0)) {
         return "no other member serves what this one does (CLUSTER.NODES): add one with its NODE_TYPE first";
     }
+    redundancy_remember(n);
     note_removed(n, at);
     *at = n->opt.members[--n->opt.n_members];
     return NULL;
 }
 
-static void apply_serves(struct node *n, const struct node_group *g, uint64_t index, struct reader *r)
+static void apply_setting(struct node *n, const struct node_group *g, uint64_t index, uint8_t what, struct reader *r)
 {
     if (g->id != 0 || index <= n->members_version) {
         return;
     }
-    node_types_apply(n, r);
+    if (what == META_NODE_ZONE) {
+        zones_apply(n, r);
+    } else {
+        redundancy_remember(n);
+        node_types_apply(n, r);
+    }
     n->members_version = index;
     members_changed(n);
     if (group_leads(g)) {
@@ -284,8 +322,8 @@ void members_apply(struct node *n, struct node_group *g, uint64_t index, slice_t
         }
         return;
     }
-    if (what == META_NODE_TYPE) {
-        apply_serves(n, g, index, &r);
+    if (what == META_NODE_TYPE || what == META_NODE_ZONE) {
+        apply_setting(n, g, index, what, &r);
         return;
     }
     struct request_id req = {.origin = reader_u64(&r), .seq = reader_u64(&r)};

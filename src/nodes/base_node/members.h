@@ -24,11 +24,15 @@ enum {
     META_SNAPSHOT_HOLD = 20 /* no payload (checkpoint.h) */,
     META_CLOCK = 12 /* empty, or a struct group_clock (group_clock.h) */,
     META_PLACEMENT = 14 /* a table (placement_record.h) */,
+    META_NODE_ZONE = 15 /* u32 member, bytes zone (zones.h) */,
     META_NODE_TYPE = 8 /* u32 member, u32 services (node_types.h) */
 };
 
 /* Returns true if `id` is in the current member list. */
 bool node_is_member(const struct node *n, node_id_t id);
+
+/* Returns the member with this ID, or NULL if there is none. */
+struct node_member *node_member_of(struct node *n, node_id_t id);
 
 /* Does a leader's periodic membership work: assigns the ID of a new cluster, and moves the group's replicas one step
  * towards the nodes of its placement. Called several times a second; does nothing on a follower. */
@@ -46,7 +50,8 @@ bool member_decode(struct reader *r, struct node_member *m);
 /* Reads `count` members into `list`. Returns false if the bytes are malformed or two members have the same ID. */
 bool member_list_decode(struct reader *r, struct node_member *list, uint32_t count);
 
-/* Appends the cluster ID and the member list, with its version, to `out`. The recorded placement follows, if any. */
+/* Appends the cluster ID and the member list, with its version, to `out`. The recorded placement follows, if any, and
+ * then the zones and the recorded redundancy, if there are any. */
 void members_snapshot(const struct node *n, struct buf *out);
 
 /* Reads what members_snapshot wrote. Adopts the list and the recorded placement if they are newer than this node's, and

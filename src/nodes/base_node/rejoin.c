@@ -109,6 +109,23 @@ bool node_is_whole(const struct node *n)
     return true;
 }
 
+static void send_request(struct node *n, const struct node_group *g, struct node_peer *to)
+{
+    struct buf op = {0};
+    buf_put_u8(&op, SERVICE_ADMIN);
+    buf_put_u8(&op, ADMIN_REJOIN);
+    buf_put_u32(&op, n->opt.self);
+    admin_notify(n, to, g->id, buf_slice(&op));
+    buf_fini(&op);
+}
+
+void rejoin_report_no_replica(struct node *n, const struct node_group *g, struct node_peer *to)
+{
+    if (n->cluster_version >= FEATURE_TWO_VOTER_RECOVERY) {
+        send_request(n, g, to);
+    }
+}
+
 void rejoin_ask(struct node *n, struct node_group *g)
 {
     if (!g->amnesiac || n->now_ms < g->rejoin_retry_ms) {
@@ -121,12 +138,7 @@ void rejoin_ask(struct node *n, struct node_group *g)
         if (!peer_linked(p)) {
             continue;
         }
-        struct buf op = {0};
-        buf_put_u8(&op, SERVICE_ADMIN);
-        buf_put_u8(&op, ADMIN_REJOIN);
-        buf_put_u32(&op, n->opt.self);
-        admin_notify(n, p, g->id, buf_slice(&op)); /* whoever leads acts on it; the others answer that they do not */
-        buf_fini(&op);
+        send_request(n, g, p); /* whoever leads acts on it; the others answer that they do not */
     }
 }
 
@@ -153,5 +165,12 @@ void rejoin_asked(struct node *n, struct node_group *g, node_id_t who)
 {
     if (group_leads(g) && g->ready) {
         admit(n, g, who);
+    }
+    /* A leader of an older release may have removed this replica in one step, without its knowledge. That is not so if
+     * the replica has applied an entry of a later version, or if the upgraded cluster still places the group here. */
+    uint32_t version = config_find(&g->placement, n->opt.self) >= 0 ? cluster_version_of(n, g) : g->cluster_version;
+    const struct node_peer *p = node_peer_of(n, who);
+    if (g->hosted && g->consensus != NULL && version >= FEATURE_TWO_VOTER_RECOVERY && p != NULL && p->uuid != 0) {
+        consensus_voter_lost(g->consensus, who, p->uuid);
     }
 }

@@ -6,6 +6,7 @@
 #include "nodes/node.h"
 
 struct node_group;
+struct node_peer;
 struct store_group;
 
 /* Returns true if the recovered state shows that this replica may have voted or acknowledged entries. */
@@ -18,8 +19,11 @@ void rejoin_forgotten(struct node *n, struct node_group *g);
 /* If the replica may not vote yet, asks its leader to admit it as a learner. The requests are rate-limited. */
 void rejoin_ask(struct node *n, struct node_group *g);
 
+/* Sends a rejoin request for a group that this node does not host, to a peer that has asked it for a vote. */
+void rejoin_report_no_replica(struct node *n, const struct node_group *g, struct node_peer *to);
+
 /* Handles the rejoin request of node `who`. The leader proposes a configuration in which that node is a learner, and
- * which records the ID of its current data directory. Does nothing on other replicas. */
+ * which records the ID of its current data directory. The other one of two voters is elected without it. */
 void rejoin_asked(struct node *n, struct node_group *g, node_id_t who);
 
 /* Returns true if this node should have a replica of the group but has none yet, and either the node started empty or

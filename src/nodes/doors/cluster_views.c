@@ -5,6 +5,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/connections_view.h"
 #include "nodes/doors/http_door.h"
@@ -51,6 +52,8 @@ static void put_node(struct node *n, struct buf *b, const struct node_member *m)
                            : 0,
                up ? groups_led_by(n, m->id) : 0);
     put_services(n, b, m);
+    buf_append_str(b, ",\"zone\":");
+    json_put_str(b, zone_of(n, m->id));
     buf_printf(b, ",\"silent_ms\":%llu}", (unsigned long long)(self || up || p == NULL ? 0 : n->now_ms - p->heard_ms));
 }
 
@@ -112,6 +115,12 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g,
         buf_append_str(b, "null");
     }
     buf_printf(b, ",\"reported\":%s", reported ? "true" : "false");
+    if (reported) {
+        struct redundancy r = redundancy_of(n, g);
+        buf_printf(b, ",\"survives\":{\"nodes\":%u,\"zones\":%u,\"expected_nodes\":%u,\"expected_zones\":%u",
+                   r.now.nodes, r.now.zones, r.expected.nodes, r.expected.zones);
+        buf_printf(b, ",\"lacking\":%u}", redundancy_is_lost(r));
+    }
     buf_printf(b, ",\"term\":%llu,\"commit\":%llu,\"replicas\":[", (unsigned long long)st.term,
                (unsigned long long)st.commit);
     for (uint32_t i = 0; i < c->count; i++) {
@@ -178,7 +187,9 @@ static void finish_cluster_view(struct node *n, struct json_merge *all)
     snprintf(sentence, sizeof sentence, "%u of %u nodes up, %u of %u groups have a leader, largest lag %s",
              members_linked(n), n->opt.n_members, led, n->opt.groups, largest);
     json_merge_set_string(all, "sentence", sentence);
-    json_merge_set_bool(all, "ok", members_are_healthy(n) && led == n->opt.groups && lag < LAG_OK);
+    json_merge_set_bool(all, "ok",
+                        members_are_healthy(n) && led == n->opt.groups && lag < LAG_OK &&
+                            json_merge_max(all, "lacking") == 0);
 }
 
 static const struct view CLUSTER = {.name = "cluster",

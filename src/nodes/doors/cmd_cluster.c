@@ -5,6 +5,8 @@
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/zones.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/door.h"
 
@@ -38,7 +40,7 @@ static void put_member(struct node *n, struct buf *b, const struct node_member *
     bool linked = self || (p != NULL && peer_linked(p));
     char address[300];
     snprintf(address, sizeof address, "%s:%u", m->host, m->peer_port);
-    resp_map(b, 11);
+    resp_map(b, 12);
     resp_field_str(b, "id", m->name);
     resp_field_u64(b, "number", m->id);
     resp_field_str(b, "address", address);
@@ -50,6 +52,12 @@ static void put_member(struct node *n, struct buf *b, const struct node_member *
     resp_field_u64(b, "silent_ms", self || p == NULL ? 0 : n->now_ms - p->heard_ms);
     resp_field_u64(b, "newest_version", self ? n->opt.version_max : p != NULL ? p->version_max : 0);
     put_types(b, "node_type", node_types_of(n, m));
+    resp_bulk_str(b, "zone");
+    if (m->awaits_zone) {
+        resp_null(b);
+    } else {
+        resp_bulk_str(b, zone_of(n, m->id));
+    }
 }
 
 void cluster_nodes(struct node *n, struct buf *b)
@@ -84,13 +92,29 @@ static void put_replicas(struct node *n, struct buf *b, const struct node_group 
     }
 }
 
+/* Only the leader knows the state of the other replicas, so the field is null on other nodes. */
+static void put_redundancy(struct node *n, struct buf *b, const struct node_group *g)
+{
+    resp_bulk_str(b, "survives");
+    if (!g->hosted || !group_is_acting_leader(n, g)) {
+        resp_null(b);
+        return;
+    }
+    struct redundancy r = redundancy_of(n, g);
+    resp_map(b, 4);
+    resp_field_u64(b, "nodes", r.now.nodes);
+    resp_field_u64(b, "zones", r.now.zones);
+    resp_field_u64(b, "expected_nodes", r.expected.nodes);
+    resp_field_u64(b, "expected_zones", r.expected.zones);
+}
+
 static void put_group(struct node *n, struct buf *b, const struct node_group *g)
 {
     struct consensus_status st = {.leader = group_reachable_leader(n, g), .term = g->term, .why_no_leader = "this node has no replica of it, and hears of no leader"};
     if (g->hosted) {
         consensus_status(g->consensus, &st);
     }
-    resp_map(b, 14);
+    resp_map(b, 16);
     resp_field_u64(b, "group", g->id);
     resp_field_str(b, "role", g->hosted ? st.role_name : "NONE");
     resp_field_str(b, "leader", st.leader ? node_name_of(n, st.leader) : "");
@@ -106,6 +130,9 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
     put_types(b, "serves", layout_group_services(&n->layout, g->id));
     put_replicas(n, b, g);
     resp_field_str(b, "keyspace", keyspace_layout_name(n));
+    put_redundancy(n, b, g);
+    resp_bulk_str(b, "needs_removed_voter");
+    resp_bool(b, st.needs_removed_voter);
 }
 
 void cluster_groups(struct node *n, struct buf *b)

@@ -1,5 +1,6 @@
 /* /metrics: the gauges are taken from the node when somebody looks; counters that others keep are mirrored. */
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
@@ -28,6 +29,23 @@ static void fill_lag(struct node *n, uint32_t group, uint64_t commit)
                               commit > p->match ? commit - p->match : 0);
         }
     }
+}
+
+/* Exports the lowest tolerance among the groups that this node leads. UINT32_MAX leaves a gauge out. */
+static void fill_redundancy(struct node *n, bool leaderless)
+{
+    uint32_t none = leaderless ? 0 : UINT32_MAX, nodes = none, zones = none, lacking = 0;
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        if (g->hosted && group_is_acting_leader(n, g)) {
+            struct redundancy r = redundancy_of(n, g);
+            nodes = r.now.nodes < nodes ? r.now.nodes : nodes;
+            zones = r.now.zones < zones ? r.now.zones : zones;
+            lacking += redundancy_is_lost(r);
+        }
+    }
+    metrics_set(&n->metrics, METRIC_NODE_FAILURES_TOLERATED, nodes);
+    metrics_set(&n->metrics, METRIC_ZONE_FAILURES_TOLERATED, zones_in_use(n) ? zones : UINT32_MAX);
+    metrics_set(&n->metrics, METRIC_GROUPS_LACKING_REDUNDANCY, lacking);
 }
 
 static void fill_groups(struct node *n)
@@ -64,6 +82,7 @@ static void fill_groups(struct node *n)
         metrics_group_set(&n->metrics, i, METRIC_GROUP_HAS_LEADER, group_leader_hint(n, g) != 0);
         metrics_group_set(&n->metrics, i, METRIC_GROUP_LOG_ENTRIES, st.last > st.snapshot ? st.last - st.snapshot : 0);
     }
+    fill_redundancy(n, leaderless > 0);
     metrics_set(&n->metrics, METRIC_CONSENSUS_GROUPS, n->opt.groups);
     metrics_set(&n->metrics, METRIC_CONSENSUS_GROUPS_LED, led);
     metrics_set(&n->metrics, METRIC_CONSENSUS_GROUPS_WITHOUT_LEADER, leaderless);

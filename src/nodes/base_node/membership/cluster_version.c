@@ -13,6 +13,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
@@ -121,6 +122,7 @@ void cluster_version_send(struct node *n, struct node_peer *p)
     if (has_engine) {
         buf_put_u64(&op, n->opt.script_fingerprint);
     }
+    zones_encode_setting(n, &op);
     admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
@@ -155,6 +157,7 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     node_types_decode(p, r);
     uint64_t acl_version = reader_left(r) >= 8 ? reader_u64(r) : 0;
     uint64_t engine = reader_left(r) >= 8 ? reader_u64(r) : 0;
+    zones_decode_setting(p, r);
     if (peer_max >= FEATURE_DIGESTS && n->opt.version_max >= FEATURE_DIGESTS && engine != n->opt.script_fingerprint) {
         refuse_engine(n, p, engine);
         return;

@@ -73,6 +73,9 @@ enum {
     FEATURE_LONG_COMMANDS = 9,
     /* The engine also runs where NODE_TYPE leaves out the cache, or separates it from the queue (engine_version.h). */
     FEATURE_ENGINE_EVERYWHERE = 9,
+    /* One of two voters is made a learner before it is removed, so the other can recover from the loss of its disk. */
+    FEATURE_TWO_VOTER_RECOVERY = 9,
+    FEATURE_ZONES = 9, /* Adds META_NODE_ZONE. The placement spreads each group over the zones (zones.h). */
     CLUSTER_VERSION_NEWEST = 9,
 };
 

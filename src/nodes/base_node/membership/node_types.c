@@ -155,23 +155,13 @@ bool node_types_adopt_layout(struct node *n, slice_t settings)
     return append_setting(n, line);
 }
 
-static struct node_member *member_of(struct node *n, node_id_t id)
-{
-    for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        if (n->opt.members[i].id == id) {
-            return &n->opt.members[i];
-        }
-    }
-    return NULL;
-}
-
 void node_types_on_bootstrap(struct node *n)
 {
     if (n->layout.n_classes == 0 || n->members_version > 0 || consensus_is_bft(n->opt.protocol)) {
         return;
     }
     for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
-        struct node_member *m = member_of(n, n->meta.initial_members[i].node);
+        struct node_member *m = node_member_of(n, n->meta.initial_members[i].node);
         if (m != NULL) {
             m->services = n->meta.initial_members[i].services;
         }
@@ -184,7 +174,7 @@ void node_types_on_bootstrap(struct node *n)
 
 uint32_t node_member_services(const struct node *n, node_id_t member)
 {
-    const struct node_member *m = member_of((struct node *)n, member);
+    const struct node_member *m = node_member_of((struct node *)n, member);
     return m != NULL ? m->services : 0;
 }
 
@@ -263,7 +253,7 @@ static void check_member(struct node *n, struct node_group *g, const struct node
  * cluster was created. */
 static void check_own_type(struct node *n)
 {
-    const struct node_member *m = member_of(n, n->opt.self);
+    const struct node_member *m = node_member_of(n, n->opt.self);
     uint32_t own = node_types_configured(n);
     if (m == NULL || n->bootstrap.waiting || n->bootstrap.sealed_seq != 0 || n->cluster_id == 0 ||
         own == layout_all_services()) {
@@ -283,7 +273,7 @@ static void check_own_type(struct node *n)
  * opens, and the leader of group 0 may have missed that message. */
 static void announce_type(struct node *n)
 {
-    const struct node_member *m = member_of(n, n->opt.self);
+    const struct node_member *m = node_member_of(n, n->opt.self);
     if (n->layout.n_classes == 0 || m == NULL || m->services == node_types_configured(n) ||
         n->now_ms < n->types_announce_ms) {
         return;
@@ -312,7 +302,7 @@ void node_types_duty(struct node *n)
 
 void node_types_apply(struct node *n, struct reader *r)
 {
-    struct node_member *m = member_of(n, reader_u32(r));
+    struct node_member *m = node_member_of(n, reader_u32(r));
     uint32_t services = reader_u32(r);
     if (!reader_done(r) || m == NULL || !node_types_can_change(n, m->id, services)) {
         return;

@@ -8,6 +8,7 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
@@ -58,10 +59,17 @@ static struct replica_table place(const struct node *n, const struct layout_node
 static void place_on_members(struct node *n, enum place_rule rule)
 {
     struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
+    uint32_t count = 0, settled = 0;
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        nodes[i] = (struct layout_node){.id = n->opt.members[i].id, .services = n->opt.members[i].services};
+        settled += !n->opt.members[i].awaits_zone;
     }
-    struct replica_table t = place(n, nodes, n->opt.n_members, replication_factor_of(n), rule);
+    /* A new member gets no replicas until its zone is known, unless there would be too few nodes without it. */
+    for (const struct node_member *m = n->opt.members; m < n->opt.members + n->opt.n_members; m++) {
+        if (!m->awaits_zone || settled < replication_factor_of(n)) {
+            nodes[count++] = (struct layout_node){.id = m->id, .services = m->services, .zone = zones_number(n, m)};
+        }
+    }
+    struct replica_table t = place(n, nodes, count, replication_factor_of(n), rule);
     for (uint32_t g = 0; g < t.groups; g++) {
         config_from_row(&t.rows[(size_t)g * t.width], t.width, &n->groups[g].placement);
         n->groups[g].removal_term = 0;
@@ -121,6 +129,15 @@ int config_find(const struct consensus_config *c, node_id_t id)
         }
     }
     return -1;
+}
+
+uint32_t config_voters(const struct consensus_config *c)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < c->count; i++) {
+        voters += c->members[i].voter;
+    }
+    return voters;
 }
 
 bool replica_status(const struct node_group *g, node_id_t id, struct consensus_peer_status *out)
@@ -300,6 +317,12 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
             continue;
         }
         bool voter = next.members[i].voter;
+        /* One of two voters must learn that it no longer votes (docs/internals/raft.md, "Two voters"). */
+        if (voter && config_voters(&next) == 2 && cluster_version_of(n, g) >= FEATURE_TWO_VOTER_RECOVERY) {
+            next.members[i].voter = false;
+            replicas_change(n, g, &next, "making a learner of", id);
+            return;
+        }
         config_drop(&next, (int)i);
         if (voter ? !confirm_removal(n, g, &next) : !replicas_have_quorum(n, g, &next)) {
             return;

@@ -10,8 +10,8 @@ struct node;
 struct initial_member;
 struct node_group;
 
-/* Recomputes every group's placement from the recorded placement, the member list, the replication factor and the
- * cluster version. Call it whenever one of them changes. */
+/* Recomputes every group's placement from the recorded placement, the member list with its zones, the replication
+ * factor and the cluster version. Call it whenever one of them changes. */
 void placement_compute(struct node *n);
 
 /* Sets every group's placement to that of the hash ring alone, as cluster version 1 computed it. */
@@ -54,5 +54,8 @@ bool replicas_change(struct node *n, struct node_group *g, const struct consensu
 
 /* Returns the position of node `id` in the configuration, or -1 if it is absent. */
 int config_find(const struct consensus_config *c, node_id_t id);
+
+/* Returns the number of voters in the configuration. */
+uint32_t config_voters(const struct consensus_config *c);
 
 #endif

@@ -65,6 +65,15 @@ void placement_record_save(const struct node *n, struct buf *out)
     encode_table(&n->placement.table, out);
 }
 
+bool placement_record_skip(const struct node *n, struct reader *r)
+{
+    struct replica_table t = {.groups = n->opt.groups};
+    reader_u64(r);
+    bool ok = decode_table(r, &t);
+    free(t.rows);
+    return ok;
+}
+
 bool placement_record_load(struct node *n, uint64_t version, struct reader *r)
 {
     struct replica_table t = {.groups = n->opt.groups};

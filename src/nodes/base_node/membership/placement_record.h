@@ -22,6 +22,9 @@ struct placement_record {
 /* Appends the record, which must exist, with its version. */
 void placement_record_save(const struct node *n, struct buf *out);
 
+/* Reads past what placement_record_save wrote. Returns false if the bytes are malformed. */
+bool placement_record_skip(const struct node *n, struct reader *r);
+
 /* Reads a table, which is the payload of META_PLACEMENT and follows the version in a saved record. Adopts it if
  * `version` is newer than this node's record. Returns false if the bytes are malformed. */
 bool placement_record_load(struct node *n, uint64_t version, struct reader *r);

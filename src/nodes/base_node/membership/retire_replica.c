@@ -57,7 +57,9 @@ void retire_reply_is_member(struct node_group *g, uint32_t node, struct buf *rep
 {
     bool is_member = config_find(consensus_config_now(g->consensus), node) >= 0 ||
                      config_find(consensus_config_applied(g->consensus), node) >= 0;
-    resp_u64(reply, g->ready && !is_member ? g->term : 0);
+    struct consensus_status st;
+    consensus_status(g->consensus, &st);
+    resp_u64(reply, g->ready && !is_member && !st.needs_removed_voter ? g->term : 0);
 }
 
 static void remove_from_dirty(struct node *n, struct node_group *g)

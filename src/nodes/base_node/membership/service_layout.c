@@ -300,24 +300,26 @@ static void place_span(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, 
 }
 
 /* Lists the nodes that serve all of `services`, or all nodes if there is none. Returns their number. */
-static uint32_t nodes_for(uint32_t services, const struct layout_node *nodes, uint32_t n, uint32_t *ids)
+static uint32_t nodes_for(uint32_t services, const struct layout_node *nodes, uint32_t n, uint32_t *ids,
+                          uint32_t *zones)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < n; i++) {
         if ((services & ~nodes[i].services) == 0) {
+            zones[count] = nodes[i].zone;
             ids[count++] = nodes[i].id;
         }
     }
-    return count > 0 || services == 0 ? count : nodes_for(0, nodes, n, ids);
+    return count > 0 || services == 0 ? count : nodes_for(0, nodes, n, ids, zones);
 }
 
 void layout_place(const struct service_layout *s, const struct layout_node *nodes, uint32_t n, uint32_t virtual_nodes,
                   uint32_t groups, uint32_t replicas, uint32_t *rows)
 {
     const struct layout_class all = {.groups = {0, groups}}, *classes = s->n_classes > 0 ? s->classes : &all;
-    uint32_t ids[NODE_MEMBERS_MAX] = {0};
+    uint32_t ids[NODE_MEMBERS_MAX] = {0}, zones[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < s->n_classes || i == 0; i++) {
-        uint32_t count = nodes_for(classes[i].services, nodes, n, ids);
+        uint32_t count = nodes_for(classes[i].services, nodes, n, ids, zones);
         place_span(ids, count, virtual_nodes, classes[i].groups, replicas, rows);
     }
 }
@@ -331,9 +333,10 @@ void layout_balance(const struct service_layout *s, const struct layout_node *no
                     const struct replica_table *before, struct replica_table *out)
 {
     const struct layout_class all = {.groups = {0, out->groups}}, *classes = s->n_classes > 0 ? s->classes : &all;
-    uint32_t ids[NODE_MEMBERS_MAX] = {0};
+    uint32_t ids[NODE_MEMBERS_MAX] = {0}, zones[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < s->n_classes || i == 0; i++) {
         struct replica_table from = table_part(before, classes[i].groups), to = table_part(out, classes[i].groups);
-        balance_groups(&from, ids, nodes_for(classes[i].services, nodes, n, ids), &to);
+        uint32_t count = nodes_for(classes[i].services, nodes, n, ids, zones);
+        balance_groups(&from, ids, zones, count, &to);
     }
 }

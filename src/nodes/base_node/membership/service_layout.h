@@ -39,10 +39,11 @@ struct service_layout {
     uint8_t stream_service; /* The service whose groups hold the streams. */
 };
 
-/* A node and its NODE_TYPE, as input to the functions below. */
+/* A node with its NODE_TYPE and its zone, as input to the functions below. */
 struct layout_node {
     node_id_t id;
     uint32_t services;
+    uint32_t zone; /* The same number for all nodes of a zone, or 0 for none. */
 };
 
 /* Returns the set of all services that NODE_TYPE can select. */

@@ -4,6 +4,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/service_calls.h"
@@ -17,6 +18,9 @@ static void on_consensus(struct node *n, struct node_peer *p, const struct conse
     struct node_group *g = &n->groups[m->group];
     struct consensus_msg_facts facts;
     consensus_msg_facts(n->opt.protocol, m, &facts);
+    if (!g->hosted && !facts.to_member && !bootstrap_expects(n, p)) {
+        rejoin_report_no_replica(n, g, p);
+    }
     if (!g->hosted && (bootstrap_expects(n, p) || !facts.to_member || !retire_rehost(n, g))) {
         return; /* as if it had been lost */
     }

@@ -8,6 +8,7 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
@@ -51,8 +52,12 @@ static bool is_needed(const struct node *n, const struct node_peer *p)
     bool needed = node_is_member(n, p->member.id);
     for (uint32_t i = 0; i < n->opt.groups && !needed; i++) {
         const struct node_group *g = &n->groups[i];
-        needed = g->hosted && g->consensus != NULL &&
-                 (g->amnesiac || config_find(consensus_config_now(g->consensus), p->member.id) >= 0);
+        if (g->hosted && g->consensus != NULL) {
+            struct consensus_status st;
+            consensus_status(g->consensus, &st);
+            needed = g->amnesiac || st.witness == p->member.id ||
+                     config_find(consensus_config_now(g->consensus), p->member.id) >= 0;
+        }
     }
     return needed;
 }
@@ -97,6 +102,7 @@ void peers_duty(struct node *n)
     n->peers_check_ms = n->now_ms + CHECK_INTERVAL_MS;
     replication_factor_duty(n);
     node_types_duty(n);
+    zones_duty(n);
     old_copy_persist_blocks(n);
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         links_add_peer(n, &n->opt.members[i]); /* Add the members for which no slot was free earlier. */
