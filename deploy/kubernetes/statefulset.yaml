@@ -26,18 +26,32 @@ spec:
       terminationGracePeriodSeconds: 60
       enableServiceLinks: false
       securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: "OnRootMismatch"
+        runAsGroup: 10001
         runAsNonRoot: true
         runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile: {"type":"RuntimeDefault"}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app.kubernetes.io/name: synaxis}
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: synaxis}
+      affinity:
+        # The scheduler skips all ScheduleAnyway constraints on machines without a zone. This rule also holds there.
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 50
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: synaxis}
       containers:
         - name: synaxis
           image: synaxis:0.7.0
@@ -49,6 +63,9 @@ spec:
           env:
             - name: SYNAXIS_NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # Kubernetes 1.35 and later copy this label from the machine to the pod. Without it, the node has no zone.
+            - name: SYNAXIS_NODE_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: SYNAXIS_CLUSTER_NODES
               value: synaxis-0.synaxis-nodes:7380,synaxis-1.synaxis-nodes:7380,synaxis-2.synaxis-nodes:7380
             - {name: SYNAXIS_RESP_PORT, value: "7379"}
@@ -85,10 +102,10 @@ spec:
               exec: {command: [sleep, "5"]}
           resources:
             limits:
-              memory: 2Gi
+              memory: 3Gi
             requests:
               cpu: 500m
-              memory: 1Gi
+              memory: 3Gi
           volumeMounts:
             - {name: data, mountPath: /var/lib/synaxis}
             - {name: secrets, mountPath: /etc/synaxis/secrets, readOnly: true}

@@ -73,7 +73,8 @@ class ControlPlane:
         # Old versions of etcd cannot tell the watch cache that it is up to date, so the API server reads from etcd itself.
         self.start('kube-apiserver', f'--etcd-servers={etcd}', '--watch-cache=false', '--bind-address=127.0.0.1', '--advertise-address=127.0.0.1',
                    f'--secure-port={self.port}', '--cert-dir=certs', '--endpoint-reconciler-type=none', '--service-cluster-ip-range=10.96.0.0/24',
-                   '--authorization-mode=RBAC', '--token-auth-file=tokens', '--service-account-issuer=test',
+                   '--feature-gates=PodTopologyLabelsAdmission=true', '--authorization-mode=RBAC',
+                   '--token-auth-file=tokens', '--service-account-issuer=test',
                    f'--service-account-key-file={key}', f'--service-account-signing-key-file={key}')
         wait_for('the API server', lambda: self.call('GET', '/readyz'), 60)
 

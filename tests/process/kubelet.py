@@ -33,6 +33,7 @@ class Kubelet:
         self.pods = {}  # It maps each uid to its Pod, also after the pod's deletion.
         self.broken = set()  # The containers of the pods with these names cannot start, as on a faulty machine.
         self.unprobed = set()  # The pods with these names keep their readiness, as between two probes.
+        self.machines = {}  # It maps the names of pods to their Nodes. All other pods run on the Node `test`.
         self.stopped = []  # These are the names of the StatefulSets' pods that were deleted, in order.
         self.failure = None
         self.closing = threading.Event()
@@ -98,6 +99,7 @@ class Pod:
         self.kubelet, self.api, self.spec = kubelet, kubelet.api, item['spec']
         self.name, self.uid = item['metadata']['name'], item['metadata']['uid']
         [self.container] = self.spec['containers']
+        self.machine = kubelet.machines.get(self.name, 'test')
         self.address = next(kubelet.addresses)
         self.directory = kubelet.base / 'pods' / self.uid
         self.directory.mkdir(parents=True)
@@ -121,6 +123,13 @@ class Pod:
     def _secret(self, name):
         return {key: base64.b64decode(value) for key, value in self.api.call('GET', f'/api/v1/namespaces/default/secrets/{name}')['data'].items()}
 
+    def _field(self, path):
+        """Returns a value of the downward API. The API server may have added labels when the pod was bound."""
+        if label := re.fullmatch(r"metadata\.labels\['(.*)'\]", path):
+            item = self.api.call('GET', f'{PODS}/{self.name}', allowed=(404,))
+            return item['metadata'].get('labels', {}).get(label[1], '')
+        return {'metadata.name': self.name, 'spec.nodeName': self.machine}[path]
+
     def _environment(self):
         # The image listens on all addresses of its pod. Here a pod has only one.
         env = {'PATH': '/image:/usr/sbin:/usr/bin', 'SYNAXIS_NODE_HOST': self.address, 'SYNAXIS_DATA_DIR': '/var/lib/synaxis',
@@ -130,7 +139,7 @@ class Pod:
             if 'secretKeyRef' in source:
                 env[variable['name']] = self._secret(source['secretKeyRef']['name'])[source['secretKeyRef']['key']].decode()
             elif source:
-                env[variable['name']] = {'metadata.name': self.name}[source['fieldRef']['fieldPath']]
+                env[variable['name']] = self._field(source['fieldRef']['fieldPath'])
             else:
                 env[variable['name']] = variable.get('value', '')
         return env
@@ -140,6 +149,8 @@ class Pod:
         group = self.spec['securityContext']['fsGroup']
         if 'persistentVolumeClaim' in volume:
             claim = self.api.call('GET', f"/api/v1/namespaces/default/persistentvolumeclaims/{volume['persistentVolumeClaim']['claimName']}")
+            # Like a storage class with WaitForFirstConsumer, this binds a claim only when a pod uses it.
+            self.api.call('PATCH', f"/api/v1/namespaces/default/persistentvolumeclaims/{claim['metadata']['name']}/status", {'status': {'phase': 'Bound'}})
             path = self.kubelet.base / 'claims' / claim['metadata']['uid']
             (path / 'lost+found').mkdir(0o700, parents=True, exist_ok=True)
             os.chown(path, 0, group)
@@ -227,7 +238,7 @@ class Pod:
             self.deleted.wait(RESTART_SECONDS)
 
     def _live(self):
-        binding = {'metadata': {'name': self.name, 'uid': self.uid}, 'target': {'kind': 'Node', 'name': 'test'}}
+        binding = {'metadata': {'name': self.name, 'uid': self.uid}, 'target': {'kind': 'Node', 'name': self.machine}}
         self.api.call('POST', f'{PODS}/{self.name}/binding', binding, allowed=(404, 409))
         self._run()
         if self.kubelet.closing.is_set():

@@ -46,7 +46,8 @@ def test_the_chart_has_the_version_of_the_program():
 def test_unsafe_and_mistyped_values_are_refused():
     assert helm('lint', '--strict', CHART).returncode == 0
     for value, named in {'image.tag=latest': 'tag', 'replicas=2': 'replicas', 'tls.secrets=a': 'secrets', 'tls.authClients=true': 'tls.secret',
-                         'settings.REQUIREPASS=a': 'REQUIREPASS', 'settings.CONSENSUS_TYPE=pbft': 'Raft', 'backup.keep=0': 'keep'}.items():
+                         'settings.REQUIREPASS=a': 'REQUIREPASS', 'settings.CONSENSUS_TYPE=pbft': 'Raft', 'backup.keep=0': 'keep',
+                         'zones.topologyKey=rack': 'zones.lookup', r'podLabels.app\.kubernetes\.io/name=a': 'podLabels'}.items():
         done = helm('template', 'orders', CHART, '--set', value)
         assert done.returncode != 0 and named in done.stderr, (value, done.stderr)
 
@@ -80,3 +81,57 @@ def test_the_chart_carries_the_alert_rules_and_the_dashboards():
     assert [documents['PrometheusRule', 'orders-synaxis']['spec']] == read(f'{ROOT}/docker/monitoring/rules/synaxis.yml')
     carried = {name: json.loads(text) for (kind, _), document in documents.items() if kind == 'ConfigMap' for name, text in document['data'].items()}
     assert carried == {f'synaxis-{name}': json.loads(text) for name, text in files_of(f'{ROOT}/docker/monitoring/grafana/dashboards').items()} != {}
+
+
+def pods_of(documents):
+    """Returns the pod templates of all documents that have one, by the document's name."""
+    specs = {name: document['spec'].get('jobTemplate', document)['spec'] for (kind, name), document in documents.items()
+             if kind in ('StatefulSet', 'Job', 'CronJob')}
+    return {name: spec['template'] for name, spec in specs.items()}
+
+
+def test_pods_are_spread_over_zones_and_told_their_own():
+    zone = 'topology.kubernetes.io/zone'
+    pod = pods_of(render('zones.whenUnsatisfiable=DoNotSchedule'))['orders-synaxis']['spec']
+    assert {rule['topologyKey']: rule['whenUnsatisfiable'] for rule in pod['topologySpreadConstraints']} == {
+        'kubernetes.io/hostname': 'ScheduleAnyway', zone: 'DoNotSchedule'}
+    assert {'name': 'SYNAXIS_NODE_ZONE', 'valueFrom': {'fieldRef': {'fieldPath': f"metadata.labels['{zone}']"}}} in pod['containers'][0]['env']
+    # Kubernetes refuses two constraints with one key.
+    assert len(pods_of(render(f'spread.topologyKey={zone}'))['orders-synaxis']['spec']['topologySpreadConstraints']) == 1
+
+
+def test_the_user_the_affinity_and_the_labels_of_pods_can_be_set():
+    term = 'DuringSchedulingIgnoredDuringExecution'
+    values = ['backup.enabled=true', 'podSecurityContext.runAsUser=1000680000', 'podSecurityContext.fsGroup=null', 'podLabels.team=7',
+              f'affinity.nodeAffinity.preferred{term}[0].weight=1', f'affinity.podAntiAffinity.required{term}[0].topologyKey=rack']
+    documents = render(*values)
+    pods = {**pods_of(documents), **pods_of(render(*values, 'restore.file=latest'))}
+    assert len(pods) == 6
+    for name, pod in pods.items():
+        security = pod['spec']['securityContext']
+        assert security['runAsUser'] == 1000680000 and security['runAsNonRoot'] and 'fsGroup' not in security, name
+        assert pod['metadata']['labels']['team'] == '7' and len(pod['metadata']['labels']) == 2, name
+        assert pod['spec']['affinity'].pop('nodeAffinity') == {f'preferred{term}': [{'weight': 1}]}, name
+        assert pod['spec']['affinity'] == ({'podAntiAffinity': {f'required{term}': [{'topologyKey': 'rack'}]}} if name == 'orders-synaxis' else {})
+    assert 'team' not in documents['StatefulSet', 'orders-synaxis']['spec']['selector']['matchLabels']
+
+
+def test_every_claim_has_a_consumer_before_helm_waits_for_it():
+    for values in ('backup.enabled=true', 'restore.file=latest'):
+        documents = render(values)
+        at_once = {key: document for key, document in documents.items()
+                   if key[0] == 'Job' and 'helm.sh/hook' not in document['metadata'].get('annotations', {})}
+        mounted = {volume['persistentVolumeClaim']['claimName'] for pod in pods_of(at_once).values() for volume in pod['spec']['volumes']}
+        assert set() < {name for kind, name in documents if kind == 'PersistentVolumeClaim'} <= mounted, values
+
+
+def test_the_memory_request_covers_the_settings():
+    [container] = pods_of(render('replicas=3'))['orders-synaxis']['spec']['containers']
+
+    def mib(text):
+        number, unit = re.fullmatch(r'(\d+)([mg])[ib]', text.lower()).groups()
+        return int(number) * (1024 if unit == 'g' else 1)
+    keys, copies, clients = (mib(variable['value']) for variable in container['env'] if re.search('_(MEMORY|SIZE)$', variable['name']))
+    request, limit = (mib(container['resources'][kind]['memory']) for kind in ('requests', 'limits'))
+    # A script gets a quarter of the limit, and half as much for its reply. Recent log entries take 80 MiB (docs/sizing.md).
+    assert 1.3 * keys + copies + clients + limit * 3 / 8 + 80 < request <= limit

@@ -273,7 +273,7 @@ def test_a_backup_of_the_cronjob_is_restored():
         cluster.run('helm', 'uninstall', 'synaxis')
         assert 'the claim data-synaxis-0 exists' in cluster.helm('install', *values, 'restore.file=latest', fails=True)
         cluster.kubectl('delete', 'pvc', '-l', 'app.kubernetes.io/name=synaxis')
-        cluster.helm('install', *values, 'restore.file=latest')
+        cluster.helm('install', *values, 'restore.file=latest', flags=['--wait'])
         cluster.helm('upgrade', *values, 'restore.file=')
         assert cluster.members() == NODES
         for name in NODES:
@@ -305,6 +305,30 @@ def test_a_lost_volume_and_a_restore_without_helm():
         cluster.check_keys()
 
 
+def test_nodes_learn_their_zones_and_helm_does_not_wait_for_a_backup():
+    def zones():
+        return [as_map(row)['zone'] for row in cluster.command('CLUSTER.NODES')]
+
+    values = ['backup.enabled=true', 'podSecurityContext.runAsUser=20002', 'podSecurityContext.fsGroup=20002', 'podLabels.team=shop']
+    with Deployment() as cluster:
+        for name, zone in zip(NODES, 'abc'):
+            labels = {'topology.kubernetes.io/zone': f'zone-{zone}', 'example.com/rack': f'rack-{zone}'}
+            cluster.call('POST', '/api/v1/nodes', {'metadata': {'name': f'machine-{zone}', 'labels': labels}})
+            cluster.kubelet.machines[name] = f'machine-{zone}'
+        cluster.helm('install', *values, flags=['--wait'])
+        assert cluster.kubelet.pod('synaxis-0').execute('id', '-u').stdout == '20002\n'
+        wait_for('the zones of the pods', lambda: zones() == ['zone-a', 'zone-b', 'zone-c'])
+
+        cluster.helm('upgrade', *values, 'image.tag=next', 'zones.lookup=true', 'zones.topologyKey=example.com/rack', flags=['--wait'])
+        wait_for('the racks of the machines', lambda: zones() == ['rack-a', 'rack-b', 'rack-c'])
+
+        # A node restarts although it cannot read its Node.
+        cluster.kubectl('delete', 'clusterrolebinding', 'default:synaxis-zone')
+        pod = cluster.kubelet.pod('synaxis-0')
+        pod.kill()
+        wait_for('the saved zone', lambda: "the zone is still 'rack-a'" in pod.log() and pod.ready, 60)
+
+
 def test_jobs_log_in_as_their_own_user():
     with Deployment() as cluster:
         cluster.put_secret('users', f'--from-literal=requirepass={PASSWORD}', f'--from-literal=peer-secret={PEER_SECRET}', '--from-literal=admin=letmein',
@@ -322,7 +346,7 @@ def test_the_api_server_accepts_every_option_of_the_chart():
         rendered = cluster.run('helm', 'template', 'orders', CHART, '--no-hooks', '--set-json', f'networkPolicy={{"clients": {peers}, "monitoring": {peers}}}',
                                '--set', 'tls.secret=t,auth.acceptOld=true,backup.enabled=true,backup.className=slow,storage.className=fast',
                                '--set', 'monitoring.dashboards=true,image.pullSecrets={p},priorityClassName=high,nodeSelector.disk=ssd',
-                               '--set', 'tolerations[0].operator=Exists,podAnnotations.number=1,settings.GROUPS=6')
+                               '--set', 'tolerations[0].operator=Exists,podAnnotations.number=1,podLabels.number=1,zones.lookup=true,settings.GROUPS=6')
         accepted = cluster.kubectl('apply', '--dry-run=server', '--validate=strict', '--warnings-as-errors', '-f', '-', stdin=rendered)
         assert 'networkpolicy.networking.k8s.io/orders-synaxis' in accepted and 'orders-synaxis-dashboard-overview' in accepted
         cluster.kubectl('apply', '--dry-run=server', '--validate=strict', '--warnings-as-errors', '-R', '-f', PLAIN)

@@ -17,7 +17,7 @@ image:
   # The names of the Secrets that hold the registry's credentials.
   pullSecrets: []
 
-# Any of docs/settings.md, without the prefix SYNAXIS_. Keep the sum of these three below the memory limit.
+# Any of docs/settings.md, without the prefix SYNAXIS_. If you raise these three, raise `resources` too.
 settings:
   CACHE_MEMORY: 1gb
   CACHE_SIZE: 64mb
@@ -86,20 +86,45 @@ monitoring:
   # The labels by which your Prometheus selects ServiceMonitors and rules.
   labels: {}
 
+# The memory covers 1.3 times CACHE_MEMORY for catching up, CACHE_SIZE, CLIENT_MEMORY, 80Mi of log entries, and three
+# eighths of the limit for a script and its reply. Kubernetes may evict a pod that uses more than its request.
 resources:
-  requests: {cpu: 500m, memory: 1Gi}
-  limits: {memory: 2Gi}
+  requests: {cpu: 500m, memory: 3Gi}
+  limits: {memory: 3Gi}
 
 # The resources of the upgrade and backup jobs. The restore job gets those of a node.
 jobResources:
   requests: {cpu: 50m, memory: 64Mi}
   limits: {memory: 256Mi}
 
-# Use DoNotSchedule if there is a machine or zone for every node.
+# Spreads the nodes over machines. Use DoNotSchedule if there is a machine for every node.
 spread:
   topologyKey: kubernetes.io/hostname
   whenUnsatisfiable: ScheduleAnyway
 
+# Spreads the nodes over zones, and gives each node the zone of its machine as NODE_ZONE.
+zones:
+  topologyKey: topology.kubernetes.io/zone
+  # Use DoNotSchedule if every machine has that label.
+  whenUnsatisfiable: ScheduleAnyway
+  # If true, a pod reads the label from its Node, for which the chart creates a ClusterRole. That is needed before
+  # Kubernetes 1.35, and for a label of your own.
+  lookup: false
+
+# The user of all pods. If you change it in an installed cluster, change fsGroup too, so that the volumes are handed over.
+# Set the three IDs to null where the platform assigns them, as OpenShift does.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+
+# The affinity of the nodes' pods. The pods of jobs get only its nodeAffinity.
+affinity: {}
+# Further labels for all pods.
+podLabels: {}
 podAnnotations: {}
 priorityClassName: ""
 nodeSelector: {}

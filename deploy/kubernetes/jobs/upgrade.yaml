@@ -23,12 +23,12 @@ spec:
       serviceAccountName: synaxis-upgrade
       enableServiceLinks: false
       securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: "OnRootMismatch"
+        runAsGroup: 10001
         runAsNonRoot: true
         runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile: {"type":"RuntimeDefault"}
       containers:
         - name: upgrade
           image: synaxis:0.7.0

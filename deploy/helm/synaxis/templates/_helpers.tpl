@@ -16,6 +16,20 @@ the disruption budget select by it too, so the pods of jobs and the backups' cla
 {app.kubernetes.io/name: {{ include "synaxis.name" . }}-job}
 {{- end }}
 
+{{/* The labels of a pod. The argument is a list of the chart's context and the template of the chart's own labels. */}}
+{{- define "synaxis.podLabels" -}}
+{{- $context := index . 0 -}}
+{{- $own := include (index . 1) $context -}}
+{{- with $context.Values.podLabels -}}
+{{- if hasKey . "app.kubernetes.io/name" }}{{ fail "podLabels must not set app.kubernetes.io/name, by which the chart selects its pods" }}{{ end -}}
+{{- $labels := fromYaml $own -}}
+{{- range $key, $value := . }}{{ $_ := set $labels $key (toString $value) }}{{ end -}}
+{{- toJson $labels -}}
+{{- else -}}
+{{- $own -}}
+{{- end -}}
+{{- end }}
+
 {{- define "synaxis.backupClaim" -}}
 {{ .Values.backup.claim | default (printf "%s-backups" (include "synaxis.name" .)) }}
 {{- end }}
@@ -23,13 +37,13 @@ the disruption budget select by it too, so the pods of jobs and the backups' cla
 {{/* The fields that every pod of the chart has. */}}
 {{- define "synaxis.pod" -}}
 enableServiceLinks: false
+{{- /* `helm upgrade --reuse-values` from a release without this value leaves it out. */}}
+{{- $security := .Values.podSecurityContext | default (dict "runAsNonRoot" true "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001
+  "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault")) }}
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+  {{- range $key, $value := $security }}
+  {{ $key }}: {{ toJson $value }}
+  {{- end }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
@@ -44,6 +58,15 @@ nodeSelector: {{ toJson . }}
 {{- end }}
 {{- with .Values.tolerations }}
 tolerations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The fields of a job's pod. A rule that keeps the nodes' pods apart would leave no machine for it, so it gets only the
+node affinity. */}}
+{{- define "synaxis.jobPod" -}}
+{{ include "synaxis.pod" . }}
+{{- with (.Values.affinity).nodeAffinity }}
+affinity: {{ toJson (dict "nodeAffinity" .) }}
 {{- end }}
 {{- end }}
 
@@ -87,8 +110,8 @@ securityContext:
 {{- fail "tls.authClients needs TLS: set tls.secret" }}
 {{- end }}
 {{- range $key, $value := .Values.settings }}
-{{- if regexMatch "^(SYNAXIS_.*|NODE_ID|CLUSTER_NODES|DATA_DIR|CONSENSUS_TYPE|(NODE|RESP|PEER|PROBE)_PORT|TLS_.*|(REQUIREPASS|PEER_SECRET).*)$" $key }}
-{{- fail (printf "settings.%s is not allowed: names have no prefix, and the chart itself sets members, ports, paths, secrets, TLS and Raft (see values.yaml)" $key) }}
+{{- if regexMatch "^(SYNAXIS_.*|NODE_ID|NODE_ZONE|CLUSTER_NODES|DATA_DIR|CONSENSUS_TYPE|(NODE|RESP|PEER|PROBE)_PORT|TLS_.*|(REQUIREPASS|PEER_SECRET).*)$" $key }}
+{{- fail (printf "settings.%s is not allowed: names have no prefix, and the chart itself sets members, zones, ports, paths, secrets, TLS and Raft (see values.yaml)" $key) }}
 {{- end }}
 {{- /* YAML reads on and off as booleans, and toJson keeps a large number from being printed with an exponent. */}}
 {{- if kindIs "bool" $value }}{{ $value = ternary "on" "off" $value }}{{ else if not (kindIs "string" $value) }}{{ $value = toJson $value }}{{ end }}
@@ -159,11 +182,11 @@ spec:
         onExitCodes: {operator: In, values: [1]}
   template:
     metadata:
-      labels: {{ include "synaxis.jobLabels" . }}
+      labels: {{ include "synaxis.podLabels" (list . "synaxis.jobLabels") }}
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $name }}-upgrade
-      {{- include "synaxis.pod" . | nindent 6 }}
+      {{- include "synaxis.jobPod" . | nindent 6 }}
       containers:
         - name: {{ $step }}
           {{- include "synaxis.container" . | nindent 10 }}

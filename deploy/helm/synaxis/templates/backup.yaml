@@ -26,11 +26,11 @@ spec:
       activeDeadlineSeconds: {{ int .Values.backup.timeoutSeconds }}
       template:
         metadata:
-          labels: {{ include "synaxis.jobLabels" . }}
+          labels: {{ include "synaxis.podLabels" (list . "synaxis.jobLabels") }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
-          {{- include "synaxis.pod" . | nindent 10 }}
+          {{- include "synaxis.jobPod" . | nindent 10 }}
           containers:
             - name: backup
               {{- include "synaxis.container" . | nindent 14 }}

@@ -31,11 +31,11 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      labels: {{ include "synaxis.jobLabels" . }}
+      labels: {{ include "synaxis.podLabels" (list . "synaxis.jobLabels") }}
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
-      {{- include "synaxis.pod" . | nindent 6 }}
+      {{- include "synaxis.jobPod" . | nindent 6 }}
       containers:
         - name: restore
           {{- include "synaxis.container" . | nindent 10 }}

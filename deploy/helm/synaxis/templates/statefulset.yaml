@@ -1,4 +1,8 @@
 {{- if not .Values.restore.file }}
+{{- $zones := merge (deepCopy (.Values.zones | default dict)) (dict "topologyKey" "topology.kubernetes.io/zone" "whenUnsatisfiable" "ScheduleAnyway") }}
+{{- if not (or $zones.lookup (has $zones.topologyKey (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region"))) }}
+{{- fail (printf "Kubernetes does not copy the label %s to pods: set zones.lookup=true" $zones.topologyKey) }}
+{{- end }}
 {{- $name := include "synaxis.name" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -18,7 +22,7 @@ spec:
     matchLabels: {{ include "synaxis.labels" . }}
   template:
     metadata:
-      labels: {{ include "synaxis.labels" . }}
+      labels: {{ include "synaxis.podLabels" (list . "synaxis.labels") }}
       {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8000" }}
       {{- if .Values.tls.secret }}{{ $_ := set $scrape "prometheus.io/scheme" "https" }}{{ end }}
       annotations:
@@ -26,7 +30,11 @@ spec:
         {{ $key }}: {{ $value | quote }}
         {{- end }}
     spec:
+      {{- if $zones.lookup }}
+      serviceAccountName: {{ $name }}
+      {{- else }}
       automountServiceAccountToken: false
+      {{- end }}
       terminationGracePeriodSeconds: 60
       {{- include "synaxis.pod" . | nindent 6 }}
       topologySpreadConstraints:
@@ -35,12 +43,49 @@ spec:
           whenUnsatisfiable: {{ .Values.spread.whenUnsatisfiable }}
           labelSelector:
             matchLabels: {{ include "synaxis.labels" . }}
+        {{- if ne $zones.topologyKey .Values.spread.topologyKey }}
+        - maxSkew: 1
+          topologyKey: {{ $zones.topologyKey }}
+          whenUnsatisfiable: {{ $zones.whenUnsatisfiable }}
+          labelSelector:
+            matchLabels: {{ include "synaxis.labels" . }}
+        {{- end }}
+      affinity:
+        {{- range $key, $value := .Values.affinity }}
+        {{ $key }}: {{ toJson $value }}
+        {{- end }}
+        {{- if not (hasKey (.Values.affinity | default dict) "podAntiAffinity") }}
+        # The scheduler skips all ScheduleAnyway constraints on machines without a zone. This rule also holds there.
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 50
+              podAffinityTerm:
+                topologyKey: {{ .Values.spread.topologyKey }}
+                labelSelector:
+                  matchLabels: {{ include "synaxis.labels" . }}
+        {{- end }}
       containers:
         - name: synaxis
           {{- include "synaxis.container" . | nindent 10 }}
+          {{- if $zones.lookup }}
+          command:
+            - sh
+            - -c
+            - |
+              {{- regexReplaceAll "(?m) +$" (.Files.Get "files/zone.sh" | trim | nindent 14) "" }}
+          {{- end }}
           env:
             - name: SYNAXIS_NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- if $zones.lookup }}
+            - {name: ZONE_LABEL, value: {{ $zones.topologyKey | quote }}}
+            - name: MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            {{- else }}
+            # Kubernetes 1.35 and later copy this label from the machine to the pod. Without it, the node has no zone.
+            - name: SYNAXIS_NODE_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ $zones.topologyKey }}']"}}
+            {{- end }}
             {{- include "synaxis.nodeEnv" . | nindent 12 }}
           ports:
             - {name: resp, containerPort: 7379}
