@@ -98,9 +98,12 @@ void redundancy_remember(struct node *n)
     if (first->cluster_version < FEATURE_ZONES) {
         return;
     }
+    /* A replica has no consensus object yet while it replays its log. */
+    const struct consensus_config *config =
+        first->consensus != NULL ? consensus_config_applied(first->consensus) : &first->recover.config;
     /* A member that was added but never started is in the placement, although it has added no redundancy. With node
      * types it is not, because its type is unknown. */
-    uint32_t voters = n->layout.n_classes == 0 ? config_voters(consensus_config_applied(first->consensus)) : UINT32_MAX;
+    uint32_t voters = n->layout.n_classes == 0 ? config_voters(config) : UINT32_MAX;
     for (uint32_t group = 0; group < n->opt.groups;) {
         uint32_t class = class_of(n, group), limit = faults_tolerated(n->faults, voters);
         struct tolerance least = {limit, limit}, *highest = &n->redundancy.highest[class];
