@@ -41,6 +41,12 @@ static void pop_executed(struct sim *s, const struct executed_unit *x, struct re
         sim_fail(s, "BP-once: entry %llu has a pop that no client sent", (unsigned long long)x->index);
         return;
     }
+    if (q->moves_left > 0) {
+        if (result.outcome != POP_FAILED) {
+            sim_fail(s, "BP-once: op %llu moved a second element", (unsigned long long)q->op);
+        }
+        return;
+    }
     struct model_state state = keyspace_next_state(s, x);
     struct model_handover handover = {id, x->index, x->log_ms + HANDOVER_LEASE_MS, q->number, .pop = q->commands[0]};
     handover.pop.key = model_pop_source(&state, &handover.pop, x->call.now_ms);

@@ -2,6 +2,7 @@
  * two services, it does so in the order of services.h. The work itself belongs in the services. */
 #include "nodes/service_calls.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/access/access_service.h"
 #include "nodes/cache_node/cache_service.h"
 #include "nodes/cache_node/group_cache.h"
@@ -56,6 +57,7 @@ void services_flush(struct node *n)
 void services_node_cron(struct node *n)
 {
     deadlocks_duty(n);
+    claims_renew(n);
     access_cron(n);
     memory_sharing_update(n);
     pubsub_cron(n);
@@ -279,6 +281,18 @@ void services_request_failed(struct node *n, const struct request *r)
 {
     if (belongs_to(buf_slice(&r->payload), SERVICE_LOCKS)) {
         locks_request_failed(n, r);
+    }
+}
+
+void services_request_is_late(const struct node *n, struct request *r)
+{
+    if (cluster_version_of(n, &n->groups[r->group]) < FEATURE_LONG_COMMANDS) {
+        return;
+    }
+    if (belongs_to(buf_slice(&r->payload), SERVICE_LOCKS)) {
+        locks_request_is_late(r);
+    } else if (r->payload.ptr[0] == SERVICE_CLAIM) {
+        claim_is_late(r);
     }
 }
 

@@ -150,6 +150,10 @@ bool services_register_session(struct node *n, struct request *r);
  * leader. */
 void services_request_failed(struct node *n, const struct request *r);
 
+/* Reports that `r`, which is still waiting, is about to be resent although its group may have executed it and forgotten
+ * the reply. The service marks it, so that the group refuses it unless it knows that this has not happened. */
+void services_request_is_late(const struct node *n, struct request *r);
+
 /* Reports that the client of `r` has disconnected. May free `r`. */
 void services_request_abandoned(struct node *n, struct request *r);
 

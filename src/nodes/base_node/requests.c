@@ -317,11 +317,10 @@ void request_submit(struct node *n, struct request *r)
 }
 
 /* Returns true if a write may have been executed so long ago that its group could forget the reply before another copy arrives. Half of the time for which
- * replies are kept is left for that copy's way (is_stale in links.c). A request whose wait has not ended is exempt, because it must outlast leaders. */
-static bool is_too_old_to_resend(const struct node *n, const struct request *r)
+ * replies are kept is left for that copy's way (is_stale in links.c). */
+static bool may_be_forgotten(const struct node *n, const struct request *r)
 {
-    uint64_t age_ms = n->now_ms - r->began_ms;
-    return r->uncertain > 0 && age_ms >= bound_of(n->opt.bounds, BOUND_IDEM_MS) / 2 && (!r->waits || age_ms > r->wait_ms);
+    return r->uncertain > 0 && n->now_ms - r->began_ms >= bound_of(n->opt.bounds, BOUND_IDEM_MS) / 2;
 }
 
 void request_expire(struct node *n, struct request *r)
@@ -333,9 +332,12 @@ void request_expire(struct node *n, struct request *r)
 
 static void route_again(struct node *n, struct request *r)
 {
-    if (is_too_old_to_resend(n, r)) { /* It fails in route_timers, because its callback could change a list that the caller walks. */
-        request_expire(n, r);
-        return;
+    if (may_be_forgotten(n, r)) {
+        if (!r->waits || n->now_ms - r->began_ms > r->wait_ms) { /* It fails in route_timers, because its callback could change a list that the caller walks. */
+            request_expire(n, r);
+            return;
+        }
+        services_request_is_late(n, r); /* A request whose wait has not ended must outlast leaders. */
     }
     if (r->state == REQUEST_PARKED) {
         n->n_parked--;

@@ -66,6 +66,7 @@ service_files += files(
   'eviction/victims.c',
   'machine/ceiling_state.c',
   'machine/engine_machine.c',
+  'machine/expired_moves.c',
   'machine/handover_table.c',
   'machine/policy_table.c',
   'machine/script_table.c',

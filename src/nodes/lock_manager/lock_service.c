@@ -346,6 +346,16 @@ void locks_request_failed(struct node *n, const struct request *r)
     }
 }
 
+void locks_request_is_late(struct request *r)
+{
+    slice_t names[LIMIT_ACQUIREALL_NAMES];
+    struct lock_op op;
+    if (lock_op_decode(slice_of(r->payload.ptr + 1, r->payload.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES) &&
+        op.wait_ms != 0 && !op.late) {
+        buf_put_u8(&r->payload, LOCK_LATE_MARK);
+    }
+}
+
 void locks_request_abandoned(struct node *n, struct request *r)
 {
     if (!orphaned_grant_release(n, r) && r->waits) {

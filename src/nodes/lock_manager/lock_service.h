@@ -19,6 +19,9 @@ void locks_report_events(struct node *n, struct node_group *g, uint64_t index);
  * there. */
 void locks_request_failed(struct node *n, const struct request *r);
 
+/* Sets lock_op.late in a waiting request (services_request_is_late). */
+void locks_request_is_late(struct request *r);
+
 /* Cancels a request whose client has gone, or arranges to release what it is granted. May free `r`. */
 void locks_request_abandoned(struct node *n, struct request *r);
 

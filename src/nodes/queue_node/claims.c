@@ -13,12 +13,17 @@
  * C3 a wait queue is checked again after each of its claims leaves the log, so no message is left while a claim waits. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/links.h"
+#include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/queue_node/queue_service.h"
 #include "nodes/queue_node/group_queue.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
+
+/* Looking for old claims visits every old waiting request, so it happens only this often in the life of a claim. */
+enum { RENEWAL_ROUNDS = 30 };
 
 struct parked_at { /* one partition that somebody waits at */
     struct map_node by_key;
@@ -301,16 +306,27 @@ static bool parked_is_covered(const struct node_group *g, const struct parked *p
     return covered;
 }
 
+slice_t claim_operation(slice_t payload)
+{
+    size_t extra = CLAIM_OP_AT + (payload.len > CLAIM_OP_AT && payload.ptr[1] & CLAIM_LATE ? sizeof(uint64_t) : 0);
+    return payload.len > extra ? slice_of(payload.ptr + CLAIM_OP_AT, payload.len - extra) : SLICE_NONE;
+}
+
+/* Returns true if the reply to a claim that was made after the log time `since_ms` may have been forgotten, or may be
+ * before a new entry fetches it. */
+static bool may_run_twice(const struct node *n, const struct node_group *g, struct request_id req, uint64_t since_ms)
+{
+    uint64_t window_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS);
+    return queue_sm_answered(queue_machine(g)->sm, req) ? group_log_now(n, g) >= since_ms + window_ms * 3 / 4
+                                                        : g->applied_time >= since_ms + window_ms;
+}
+
 enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_id_t from, uint64_t seq, slice_t payload)
 {
     if (!g->ready) {
         return FORWARD_NOT_READY;
     }
-    if (payload.len <= CLAIM_OP_AT) {
-        metrics_refused(&n->metrics, REFUSED_FORWARD);
-        return FORWARD_OK;
-    }
-    slice_t op = slice_of(payload.ptr + CLAIM_OP_AT, payload.len - CLAIM_OP_AT);
+    slice_t op = claim_operation(payload);
     struct queue_head h;
     struct queue_claim c;
     if (!claim_decode(op, &h, &c)) {
@@ -322,6 +338,11 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
             queue_claim_cancel(n, g, from, seq); /* Its withdrawal may have been lost with a link. */
         }
         return FORWARD_OK; /* asked again; C1 */
+    }
+    if (payload.ptr[1] & CLAIM_LATE && may_run_twice(n, g, h.req, le64_get(op.ptr + op.len))) {
+        reads_answer(n, seq, from,
+                     reply_from_resp(SLICE_LIT("-UNCERTAIN this node was cut off for too long to learn the outcome: messages may be pending for this consumer\r\n")));
+        return FORWARD_OK;
     }
     struct parked *p = parked_new(group_queue(g), from, seq, payload.ptr[1], op);
     syn_assert(p != NULL);
@@ -480,18 +501,11 @@ void queue_claims_drop(struct node_group *g, node_id_t from)
     }
 }
 
-/* Sent or not, it does not wait any more: whoever leads answers at once what it finds. */
-void claim_expire(struct node *n, uint64_t seq)
+/* Sent or not, it does not wait any more: whoever leads answers at once what it finds. It may be freed. */
+static void end_wait(struct node *n, struct request *r)
 {
-    struct request *r = request_find(n, seq);
-    if (r == NULL) {
-        return;
-    }
-    syn_assert(r->payload.ptr[0] == SERVICE_CLAIM);
-    r->payload.ptr[1] &= CLAIM_WATCHES;
-    if (!timer_armed(&r->timer)) {
-        request_set_timeout(n, r, n->opt.request_timeout_ms);
-    }
+    uint64_t seq = r->seq;
+    r->payload.ptr[1] &= (uint8_t)~CLAIM_WAITS;
     if (r->state == REQUEST_PROPOSED) {
         queue_claim_cancel(n, &n->groups[r->group], 0, seq);
     } else if (r->state == REQUEST_SENT && r->waits) {
@@ -508,11 +522,65 @@ void claim_expire(struct node *n, uint64_t seq)
     }
 }
 
+void claim_expire(struct node *n, uint64_t seq)
+{
+    struct request *r = request_find(n, seq);
+    if (r == NULL) {
+        return;
+    }
+    syn_assert(r->payload.ptr[0] == SERVICE_CLAIM);
+    r->payload.ptr[1] &= (uint8_t)~CLAIM_RENEWS;
+    if (!timer_armed(&r->timer)) {
+        request_set_timeout(n, r, n->opt.request_timeout_ms);
+    }
+    end_wait(n, r);
+}
+
+void claims_renew(struct node *n)
+{
+    uint64_t age_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS) / 4;
+    if (n->now_ms < queue_here(n)->renew_claims_ms) {
+        return;
+    }
+    queue_here(n)->renew_claims_ms = n->now_ms + age_ms / RENEWAL_ROUNDS;
+    struct buf old = {0};
+    for (uint32_t i = 0; i < n->opt.groups && n->cluster_version >= FEATURE_LONG_COMMANDS; i++) {
+        list_each(it, &n->groups[i].pending[true]) {
+            const struct request *r = CONTAINER_OF(it, struct request, in_group);
+            if (n->now_ms - r->began_ms < age_ms) {
+                break;
+            }
+            if (r->payload.ptr[0] == SERVICE_CLAIM && (r->payload.ptr[1] & (CLAIM_WAITS | CLAIM_WATCHES)) == CLAIM_WAITS) {
+                buf_put_u64(&old, r->seq);
+            }
+        }
+    }
+    /* A claim may be answered at once, which changes the lists. */
+    for (struct reader seqs = reader_of(buf_slice(&old)); reader_left(&seqs) > 0;) {
+        struct request *r = request_find(n, reader_u64(&seqs));
+        if (r != NULL && r->payload.ptr[1] & CLAIM_WAITS) {
+            r->payload.ptr[1] |= CLAIM_RENEWS;
+            end_wait(n, r);
+        }
+    }
+    buf_fini(&old);
+}
+
+/* A watch takes no messages, so it may run any number of times. */
+void claim_is_late(struct request *r)
+{
+    if (!(r->payload.ptr[1] & (CLAIM_LATE | CLAIM_WATCHES))) {
+        r->payload.ptr[1] |= CLAIM_LATE;
+        buf_put_u64(&r->payload, r->arg2);
+    }
+}
+
 void claim_withdraw(struct node *n, uint64_t seq)
 {
     static const uint8_t nothing[5] = {QUEUE_DONE};
-    const struct request *r = request_find(n, seq);
+    struct request *r = request_find(n, seq);
     if (r != NULL && r->state == REQUEST_PARKED && r->uncertain == 0) {
+        r->payload.ptr[1] &= (uint8_t)~CLAIM_RENEWS;
         request_answer(n, seq, reply_result(slice_of(nothing, sizeof nothing)));
     } else {
         claim_expire(n, seq);

@@ -53,6 +53,7 @@ struct group_queue {
 };
 
 struct node_queue {
+    uint64_t renew_claims_ms; /* when claims_renew() next looks for old claims */
     struct queue_out out;
     struct topics_out topics_out;
     struct queue_sm_stats counted; /* by the groups' machines while this node led */
@@ -74,6 +75,10 @@ enum { CLAIM_OP_AT = 2 };
 enum {
     CLAIM_WAITS = 1,   /* The claim may wait at the leader. */
     CLAIM_WATCHES = 2, /* The leader replies without messages instead of proposing it. From FEATURE_ENGINE on. */
+    /* Its reply may have been forgotten. The operation is followed by a u64 log time at which the claim did not exist yet.
+     * From cluster version 9 on. */
+    CLAIM_LATE = 4,
+    CLAIM_RENEWS = 8,  /* Its node has ended its wait only to replace it with a new claim. The leader ignores this. */
 };
 
 /* Queries of the queue, after the service byte (queue_node/queries.c). Replies: u8 queue_code or topic_code, then
@@ -144,6 +149,8 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
 void claim_withdraw(struct node *n, uint64_t seq);
 /* Ends a claim's wait like claim_withdraw, but only a leader may answer it. It fails if none does in time. */
 void claim_expire(struct node *n, uint64_t seq);
+/* Returns the operation in the payload of a claim, or nothing if the payload is too short. */
+slice_t claim_operation(slice_t payload);
 void queue_claim_cancel(struct node *n, struct node_group *g, node_id_t from, uint64_t seq);
 /* A claim of req was applied. True: it is parked again or was somebody's who is gone, there is nothing to answer. */
 bool queue_claim_applied(struct node *n, struct node_group *g, const struct queue_result *r);

@@ -322,8 +322,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
 struct reply_format queue_reply_format(bool query, slice_t asked)
 {
     uint8_t id = asked.ptr[0];
-    size_t head = id == SERVICE_CLAIM ? CLAIM_OP_AT : 1;
-    slice_t op = asked.len > head ? slice_of(asked.ptr + head, asked.len - head) : SLICE_NONE;
+    slice_t op = id == SERVICE_CLAIM ? claim_operation(asked) : slice_of(asked.ptr + 1, asked.len - 1);
     return queue_reply_format_of(id == SERVICE_TOPICS ? QUEUE_REQUEST_TOPICS
                                  : query              ? QUEUE_REQUEST_QUERY
                                                       : QUEUE_REQUEST_OPERATION,

@@ -33,4 +33,10 @@ uint64_t queue_unwritten_bytes(const struct node_group *g);
 /* Reports how many bytes of message files can be deleted now, and how many more after the next snapshot. */
 void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all);
 
+/* Ends the wait of this node's old claims, so that a leader change finds young ones, which are safe to resend. */
+void claims_renew(struct node *n);
+
+/* Sets CLAIM_LATE in a claim (services_request_is_late). request.arg2 is the log time that goes with it. */
+void claim_is_late(struct request *r);
+
 #endif

@@ -79,12 +79,18 @@ static void origin_free(struct dedup *d, struct origin *o)
 
 static void record_free(struct dedup *d, struct record *r)
 {
+    dedup_origin_find(d, r->req.origin)->n_records--;
     map_remove(&d->records, &r->by_request);
     list_remove(&r->in_origin);
     snap_remove(d->snap_writer, &d->tables[RECORDS], &r->in_age);
     d->n_records--;
     d->reply_bytes -= r->len;
     free(r);
+}
+
+void dedup_remove(struct dedup *d, struct record *take_r)
+{
+    record_free(d, take_r);
 }
 
 static void idem_free(struct dedup *d, struct idem *i)
@@ -105,6 +111,16 @@ static bool too_old(const struct dedup *d, uint64_t age_ms)
     return age_ms >= d->window_ms && (d->bounds == NULL || bound_reached(d->bounds, BOUND_IDEM_MS, age_ms));
 }
 
+static struct record *oldest_of_busiest(const struct dedup *d)
+{
+    const struct origin *busiest = CONTAINER_OF(d->origins_all.next, struct origin, all);
+    list_each(it, (struct list *)&d->origins_all) {
+        const struct origin *o = CONTAINER_OF(it, struct origin, all);
+        busiest = o->n_records > busiest->n_records ? o : busiest;
+    }
+    return CONTAINER_OF(busiest->records.next, struct record, in_origin);
+}
+
 static void forget_records(struct dedup *d, uint64_t now_ms)
 {
     for (int i = 0; i < FORGET_PER_APPLY && !list_empty(&d->records_all); i++) {
@@ -112,7 +128,7 @@ static void forget_records(struct dedup *d, uint64_t now_ms)
         if (!too_many(d, d->n_records) && !too_old(d, now_ms - r->time_ms)) {
             break;
         }
-        record_free(d, r);
+        record_free(d, d->spares_quiet_origins && now_ms - r->time_ms < d->window_ms ? oldest_of_busiest(d) : r);
     }
 }
 
@@ -197,7 +213,9 @@ void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t 
         memcpy(r->reply, reply.ptr, reply.len);
     }
     map_insert(&d->records, &r->by_request, request_id_hash(req));
-    list_push_back(&dedup_origin(d, req.origin, now_ms)->records, &r->in_origin);
+    struct origin *o = dedup_origin(d, req.origin, now_ms);
+    list_push_back(&o->records, &r->in_origin);
+    o->n_records++;
     snap_add(d->snap_writer, &d->records_all, &r->in_age);
     d->n_records++;
     d->reply_bytes += reply.len;

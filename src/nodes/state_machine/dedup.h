@@ -35,6 +35,7 @@ struct origin {
     uint64_t id;
     uint64_t low;            /* requests before this were answered, or given up by the origin */
     uint64_t active_ms;
+    uint32_t n_records;
 };
 
 /* An answered request that may be asked again. */
@@ -69,6 +70,9 @@ struct dedup {
     uint64_t hash_key;       /* for ids given by clients */
     uint64_t window_ms;      /* by log time */
     uint32_t window_count;
+    /* Beyond window_count, the origin with the most records loses its oldest. Otherwise the oldest of all goes, so that a
+     * busy origin with a long wait could displace a reply that a disconnected one still needs. */
+    bool spares_quiet_origins;
     const struct bounds *bounds; /* told when answers go because there are too many; NULL: nobody is */
     struct map origins, records, idems;
     struct list origins_all, records_all, idems_all;
@@ -95,6 +99,7 @@ bool dedup_too_old(struct dedup *d, struct request_id req);                     
 struct idem *dedup_find_idem(struct dedup *d, struct idem_key key);              /* as idem_find matches it */
 /* Adds; the caller has looked that it is not there. Used by applies and when restoring. */
 void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t code, slice_t reply);
+void dedup_remove(struct dedup *d, struct record *take_r);
 void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply);
 /* Equal on replicas with equal histories. */
 uint64_t dedup_hash(const struct dedup *d);

@@ -2,6 +2,7 @@
  * deterministic. */
 #include "nodes/keyspace/blocking/handover.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
@@ -179,6 +180,11 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     if (existing != NULL) {
         handover_table_renew(table, existing, x->entry->time_ms + handover_lease_ms(existing->reply.len));
         result = (struct pop_result){POP_TAKEN, existing->index, x->wall_ms, existing->reply};
+    } else if (current && p.pop.destination != NULL &&
+               expired_moves_contain(&engine_machine(x->g)->expired_moves, id)) {
+        result.outcome = POP_FAILED;
+        result.reply = SLICE_LIT("-UNCERTAIN an element was moved, but its reply did not reach this node in time: look "
+                                 "at the destination\r\n");
     } else if (current && !(flags & POP_REPEAT_ONLY) && !handover_table_is_full(table, x->version)) {
         p.handover = (struct handover){.id = id, .index = result.index, .flags = handover_flags_of(&p.pop, flags)};
         result.outcome = run_pop(&p);
@@ -318,6 +324,9 @@ static bool execute_report(struct execution *x, enum handover_action action, str
         if (h != NULL && h->index == index &&
             (action == HANDOVER_EXPIRE ? h->due_ms <= x->entry->time_ms : may_act_for(x, h->id))) {
             returned = action != HANDOVER_CONFIRM && put_back(x, h, action == HANDOVER_EXPIRE);
+            if (action == HANDOVER_EXPIRE && h->flags & HANDOVER_MOVED && x->version >= FEATURE_LONG_COMMANDS) {
+                expired_moves_add(&engine_machine(x->g)->expired_moves, h->id);
+            }
             handover_table_remove(table, h);
         }
     }

@@ -440,7 +440,8 @@ static bool keys_are_home(struct node *n, struct node_group *g, const struct blo
 static void start_waiter(struct node *n, struct node_group *g, struct waiter *w)
 {
     enum key_type type = KEY_ABSENT;
-    if (handover_table_find(&engine_machine(g)->handovers, w->id) != NULL) {
+    if (handover_table_find(&engine_machine(g)->handovers, w->id) != NULL ||
+        (w->moves && expired_moves_contain(&engine_machine(g)->expired_moves, w->id))) {
         queue_pop(n, w, POP_REPEAT_ONLY);
         return;
     }

@@ -7,8 +7,12 @@
 
 /* The kinds of snapshot records, in order. Each deduplication table has its own kind, starting at REC_ORIGIN. */
 enum { REC_HEAD = 1, REC_ORIGIN, REC_END = REC_ORIGIN + DEDUP_TABLES };
-/* The records of the eviction policies and of the ceiling follow the head, if they were ever set. */
-enum { REC_POLICIES = SCRIPT_RECORD_KINDS_FROM - 1, REC_CEILING = REC_POLICIES - 1 };
+/* The records of the eviction policies, the ceiling and the expired moves follow the head, if they were ever set. */
+enum {
+    REC_POLICIES = SCRIPT_RECORD_KINDS_FROM - 1,
+    REC_CEILING = REC_POLICIES - 1,
+    REC_EXPIRED_MOVES = REC_CEILING - 1
+};
 
 /* The values of engine_machine.table for the last two tables. */
 enum { HANDOVER_TABLE = DEDUP_TABLES + SCRIPTS_INVALID, UPLOAD_TABLE };
@@ -35,6 +39,7 @@ static void destroy(void *machine)
     dedup_fini(&m->dedup);
     script_table_fini(&m->scripts);
     handover_table_fini(&m->handovers);
+    buf_fini(&m->expired_moves.ids);
     upload_table_fini(&m->uploads);
     record_reader_fini(&m->in);
     free(m);
@@ -57,7 +62,8 @@ static uint64_t state_hash(const void *machine)
 {
     const struct engine_machine *m = machine;
     return dedup_hash(&m->dedup) ^ policy_table_hash(&m->policies) ^ script_table_hash(&m->scripts) ^
-           handover_table_hash(&m->handovers) ^ upload_table_hash(&m->uploads) ^ m->ceiling.digest;
+           handover_table_hash(&m->handovers) ^ upload_table_hash(&m->uploads) ^ m->ceiling.digest ^
+           expired_moves_hash(&m->expired_moves);
 }
 
 static uint64_t snapshot_bytes(const void *machine)
@@ -89,6 +95,11 @@ static void begin_snapshot(void *machine, uint32_t version, struct buf *head, st
     if (m->ceiling.digest != 0) {
         at = record_begin(&m->snap_writer.out, REC_CEILING);
         ceiling_state_encode(&m->ceiling, &m->snap_writer.out);
+        record_end(&m->snap_writer.out, at);
+    }
+    if (m->expired_moves.ids.len > 0) {
+        at = record_begin(&m->snap_writer.out, REC_EXPIRED_MOVES);
+        buf_append_slice(&m->snap_writer.out, buf_slice(&m->expired_moves.ids));
         record_end(&m->snap_writer.out, at);
     }
     script_table_write_head(&m->scripts);
@@ -143,6 +154,9 @@ static bool load(void *arg, uint8_t kind, slice_t body)
     }
     if (kind == REC_CEILING) {
         return ceiling_state_decode(body, &m->ceiling);
+    }
+    if (kind == REC_EXPIRED_MOVES) {
+        return expired_moves_restore(&m->expired_moves, body);
     }
     if (kind == REC_POLICIES) {
         return policy_table_decode(body, &m->policies);

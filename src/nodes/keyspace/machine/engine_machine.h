@@ -5,6 +5,7 @@
 #define SYN_NODES_KEYSPACE_MACHINE_ENGINE_MACHINE_H
 
 #include "nodes/keyspace/machine/ceiling_state.h"
+#include "nodes/keyspace/machine/expired_moves.h"
 #include "nodes/keyspace/machine/handover_table.h"
 #include "nodes/keyspace/machine/policy_table.h"
 #include "nodes/keyspace/machine/script_table.h"
@@ -20,6 +21,7 @@ struct engine_machine {
     struct policy_table policies; /* the eviction policies */
     struct ceiling_state ceiling;
     struct handover_table handovers;
+    struct expired_moves expired_moves;
     struct upload_table uploads;
     struct snap_writer snap_writer;
     uint8_t table; /* what the snapshot is writing: a deduplication table, scripts, handovers or uploads */

@@ -125,6 +125,9 @@ void lock_op_encode(struct buf *out, const struct lock_op *op)
     }
     buf_append_slice(out, op->key);
     buf_append_slice(out, op->signature);
+    if (op->late) {
+        buf_put_u8(out, LOCK_LATE_MARK);
+    }
 }
 
 static void take_resources(struct reader *r, struct lock_op *op, slice_t *resources, uint32_t max)
@@ -197,6 +200,8 @@ bool lock_op_decode(slice_t bytes, struct lock_op *op, slice_t *resources, uint3
     op->key = m & F_KEY ? reader_take(&r, LOCK_KEY_BYTES) : SLICE_NONE;
     op->signed_bytes = slice_of(bytes.ptr, bytes.len - reader_left(&r));
     op->signature = m & F_KEY ? reader_take(&r, LOCK_SIGNATURE_BYTES) : SLICE_NONE;
+    op->late = op->wait_ms != 0 && reader_left(&r) == 1 && *r.p == LOCK_LATE_MARK;
+    reader_take(&r, op->late);
     bool durations = op->ttl_ms <= LIMIT_TTL_MS_MAX && op->maxhold_ms <= LIMIT_TTL_MS_MAX &&
                      (op->wait_ms <= LIMIT_WAIT_MS_MAX || op->wait_ms == LOCK_WAIT_FOREVER);
     return reader_done(&r) && durations && op_valid(op);

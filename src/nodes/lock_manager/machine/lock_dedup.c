@@ -3,6 +3,20 @@
 
 #include "communication/resp.h"
 
+/* The code of a remembered reply that is none. It says that the request's waiter was removed without being served. */
+enum { UNSERVED = 0xff };
+
+/* Forgets that a request's waiter was removed without being served. Returns false if that was not remembered. */
+static bool take_unserved(struct lock_sm *sm, struct request_id req)
+{
+    struct record *r = dedup_find(&sm->dedup, req);
+    bool unserved = r != NULL && r->code == UNSERVED;
+    if (unserved) {
+        dedup_remove(&sm->dedup, r);
+    }
+    return unserved;
+}
+
 static void replay(struct lock_sm *sm, struct request_id req, uint8_t code, slice_t reply)
 {
     struct lock_out *out = sm->out;
@@ -62,12 +76,20 @@ bool lock_known(struct lock_sm *sm, const struct lock_op *op)
     if (MUTANT("K10")) {
         return false;
     }
+    bool unserved = op->wait_ms != 0 && take_unserved(sm, op->req);
     const struct record *r = dedup_find(&sm->dedup, op->req);
     if (r != NULL) {
-        replay(sm, op->req, r->code, slice_of(r->reply, r->len));
+        if (r->code != UNSERVED) { /* Only a faulty node reuses the ID for a request that does not wait. */
+            replay(sm, op->req, r->code, slice_of(r->reply, r->len));
+        }
         return true;
     }
     if ((waiter_find(sm, op->req) != NULL || dedup_too_old(&sm->dedup, op->req)) && !MUTANT("S47")) {
+        return true;
+    }
+    if (op->late && !unserved) {
+        reply_error(sm, op->req, IDEM_NONE, "UNCERTAIN",
+                    "this node was cut off for too long to learn the outcome: the lock may have been granted, check with LOCK.INFO");
         return true;
     }
     if (op->idem.len == 0) {
@@ -93,6 +115,7 @@ void lock_withdraw(struct lock_sm *sm, struct request_id req)
 {
     struct buf b = {0};
     bool late = req.origin == 0 || dedup_too_old(&sm->dedup, req);
+    take_unserved(sm, req);
     if (!late && dedup_find(&sm->dedup, req) == NULL) {
         resp_error(&b, "UNBLOCKED", "the request was withdrawn before it was granted");
         dedup_add(&sm->dedup, req, sm->time_ms, LOCK_ERROR, buf_slice(&b));
@@ -110,13 +133,22 @@ void lock_remember(struct lock_sm *sm, struct request_id req, struct idem_key id
     }
 }
 
+/* Removes the waiter of a node that is silent, and remembers that, so that the node may resend the request however old it is. */
+static void drop_unserved(struct lock_sm *sm, struct waiter *w)
+{
+    if (sm->cluster_version >= FEATURE_LONG_COMMANDS && dedup_find(&sm->dedup, w->req) == NULL) {
+        dedup_add(&sm->dedup, w->req, sm->time_ms, UNSERVED, SLICE_NONE);
+    }
+    waiter_free(sm, w);
+}
+
 /* Its records stay for their time: an origin that was only cut off asks again and must not be served twice. */
 void lock_op_origin_gone(struct lock_sm *sm, const struct lock_op *op)
 {
     struct origin *o = dedup_origin_find(&sm->dedup, op->target.origin);
     if (o != NULL && op->target.origin != op->req.origin) {
         while (!list_empty(&o->waiters)) {
-            waiter_free(sm, CONTAINER_OF(o->waiters.next, struct waiter, in_origin));
+            drop_unserved(sm, CONTAINER_OF(o->waiters.next, struct waiter, in_origin));
         }
     }
     reply_ok(sm, op);

@@ -207,7 +207,8 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
 uint32_t lock_op_first_version(const struct lock_op *op)
 {
     /* The newest feature comes first. */
-    return op->kind == LOCK_OP_BATCH          ? FEATURE_ENGINE
+    return op->late                           ? FEATURE_LONG_COMMANDS
+           : op->kind == LOCK_OP_BATCH        ? FEATURE_ENGINE
            : op->user != 0                    ? FEATURE_SCOPED_IDS
            : op->key.len > 0                  ? FEATURE_HOLDER_KEYS
            : op->kind == LOCK_OP_HEARTBEAT    ? FEATURE_BFT

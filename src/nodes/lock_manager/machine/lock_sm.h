@@ -67,7 +67,9 @@ struct lock_op {
     slice_t key;              /* of the lock (lock_signature.h), or empty; not before FEATURE_HOLDER_KEYS */
     slice_t signature;            /* with a key: that the sender knows its secret */
     slice_t signed_bytes;           /* decode: what the proof is about */
+    bool late;                /* A waiting request is resent so late that its reply may have been forgotten. From cluster version 9 on */
 };
+enum { LOCK_LATE_MARK = 1 };  /* The byte that follows a late operation. It is outside the proof, so a node can add it. */
 
 void lock_op_encode(struct buf *out, const struct lock_op *op);
 /* resources: scratch for at most `max` names. False: malformed (counted and refused; never applied). */

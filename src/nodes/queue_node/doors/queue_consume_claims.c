@@ -149,6 +149,7 @@ struct request *claim_request(struct node *n, const struct local_member *m, cons
     bool wait = (flags & CLAIM_WAITS) != 0;
     struct request *r = request_new(n, group, REQUEST_WRITE, wait, done);
     r->wait_ms = WAIT_FOREVER;
+    r->arg2 = n->groups[group].hosted ? n->groups[group].applied_time : 0; /* for claim_is_late() */
     struct buf parts = {0};
     struct queue_claim c = {.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m), .count = o->count,
                             .visibility_ms = o->visibility_ms, .rotate = m->rotate, .no_ack = o->no_ack, .max_bytes = o->max_bytes};
@@ -390,6 +391,8 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
     } else if (count > 0) {
         watch_set_active(x->member, group, true);
         consume_reply_messages(n, x, &(struct claimed){group, a.bytes}, 1);
+    } else if (code == QUEUE_DONE && r->payload.ptr[1] & CLAIM_RENEWS && x->state == CONSUME_WAITING && !x->over && !x->restart) {
+        consume_wait_at(n, x, group);
     } else {
         claim_brought_none(n, x, code, &rd);
     }
