@@ -14,6 +14,7 @@ from proxy import ProxiedCluster
 from resp import encode
 from test_backup import tool
 from test_backup_pbft import destroy, restore
+from test_disk import small_tmpfs
 
 MIB, PER_MIB = 1 << 20, 16
 SETTINGS = {**CALM, **HEAVY, 'GROUPS': '1', 'REQUEST_TIMEOUT': '60s'}
@@ -260,3 +261,25 @@ def test_a_held_snapshot_is_removed_after_its_backup():
             assert client.cmd('CLUSTER.BACKUP', 'READ', 0, origin, index, 0)[1] == 1
             wait_for('the older snapshot to be removed', lambda: stored() == 1)
             assert client.cmd('CLUSTER.BACKUP', 'READ', 0, origin, index, 0) is None
+
+
+def test_a_transfer_that_runs_out_of_space_leaves_nothing_behind():
+    needs_one_program(EARLIER_RELEASE)
+    needs_raft('a failed transfer starts again at once, so its files are never absent for long')
+    with small_tmpfs('200m') as disk, Cluster(env={**SETTINGS, 'STATE_STORE': 'embedded'}) as cluster:
+        leader, away = roles(cluster)
+        data = Data(leader)
+        away.kill()
+        data.add(key=24, stream=24)
+        take_snapshot(leader)
+        away.env['DATA_DIR'] = away.data = shutil.move(away.data, os.path.join(disk, 'data'))
+        ballast = os.path.join(disk, 'ballast')
+        with open(ballast, 'wb') as stream:  # The messages fit, but the keys after them do not.
+            os.posix_fallocate(stream.fileno(), 0, shutil.disk_usage(disk).free - 36 * MIB)
+        away.start()
+        wait_for('a failed transfer', lambda: 'could not be written' in away.log(), 60)
+        wait_for('its files to be removed', lambda: not glob.glob(os.path.join(away.data, 'back-*')), 60)
+        os.remove(ballast)
+        wait_for('the follower to catch up', lambda: installs(away) == 1 and away.ready(), 60)
+        check_own_copy(cluster, away, data)
+        away.kill()

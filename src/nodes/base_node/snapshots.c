@@ -71,6 +71,7 @@ void snapshot_request(struct node *n, struct node_group *g)
     g->snap = (struct group_snapshot){.making = true, .attempt = g->snap.attempt + 1, .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time,
                                       .cluster_version = g->cluster_version, .clock = g->clock, .next_step_ms = n->now_ms};
     space_snapshot_started(n, g);
+    head_encode(n, g, &g->snap.head); /* Entries that are applied before the first step may change the configuration. */
     services_each(s) {
         (*s)->machine->snapshot_begin(g->machine[(*s)->id], g->cluster_version, &g->snap.head, &g->snap.files);
     }
@@ -181,9 +182,6 @@ void snapshot_step(struct node *n, struct node_group *g)
         return;
     }
     struct buf data = {0};
-    if (s->offset == 0) {
-        head_encode(n, g, &data);
-    }
     bool last = next_slice(g, MUTANT("SNAPSHOT_PIECE") ? UINT32_MAX : bound_of(n->opt.bounds, BOUND_SLICE_BYTES), &data);
     if (s->offset == 0) {
         snapshot_put_files(n, g);
@@ -315,6 +313,17 @@ void snapshot_install_reset(struct node *n, struct node_group *g)
     g->install = (struct group_install){0};
 }
 
+void snapshot_install_abandon(struct node *n, struct node_group *g)
+{
+    uint64_t index = g->snap.index;
+    snapshot_install_reset(n, g);
+    if (index != 0 && !g->snap.making) { /* An empty list makes the store discard an unfinished snapshot, and release its files. */
+        buf_fini(&g->snap.files);
+        snapshot_put_files(n, g);
+    }
+    services_prune_files(n, g);
+}
+
 bool snapshot_install_is_busy(const struct node *n, const struct node_group *g)
 {
     const struct service *s = service_with_chunks();
@@ -376,7 +385,7 @@ static bool next_bytes(struct group_install *in, size_t *at, slice_t *bytes)
     return take > 0;
 }
 
-/* A start restores into the group's own machines, which are empty; what a leader sent goes into new ones, while the old still serve. */
+/* A start restores into the group's own machines, which are empty; what a leader sent goes into new ones. */
 static void **restored(struct node_group *g)
 {
     return g->install.loading ? g->install.machine : g->machine;

@@ -67,6 +67,8 @@ void snapshot_put(struct node *n, struct node_group *g, struct buf *data, bool l
 void snapshot_give_up(struct node_group *g);                    /* the one that is being made */
 /* One that is received, or taken from replicas that may lie: into new machines, which take the place of the old ones with snapshot_installed. */
 void snapshot_install_begin(struct node *n, struct node_group *g, uint64_t index, uint64_t term);
+/* Works like snapshot_install_reset, and also removes from the disk what a failed transfer has written. */
+void snapshot_install_abandon(struct node *n, struct node_group *g);
 /* Returns true if so much waits for the disk that no more should be fetched yet. */
 bool snapshot_install_is_busy(const struct node *n, const struct node_group *g);
 /* Frees the replica's present state unless it is small, so that memory never holds it beside a fetched one. The caller must apply no entry until

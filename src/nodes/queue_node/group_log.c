@@ -46,7 +46,7 @@ static bool on_needed(void *arg, uint64_t topic, uint32_t partition, uint64_t fr
     return q->filling || queue_sm_needs(q->sm, topic, partition, from, to);
 }
 
-/* Numbers of files are unique among all nodes, starts and instances: a replica takes over another's files under their names. */
+/* Numbers of files are unique among all nodes, starts and instances: a restore takes over a backup's files under their names. */
 struct queue_log *queue_log_make(struct node *n, struct node_group *g, struct queue_machine *m)
 {
     uint64_t base = hash_u64(n->origin ^ hash_u64((uint64_t)g->id << 32 | ++group_queue(g)->logs_made));

@@ -12,10 +12,10 @@
 #include "utils/list.h"
 #include "utils/map.h"
 
-/* The replicated state, and where this replica has the messages. */
 /* The queue's parts in the head of a snapshot. */
 enum { HEAD_TOPICS, HEAD_TABLE, HEAD_PARTS };
 
+/* The replicated state, and where this replica has the messages. */
 struct queue_machine {
     struct node *n;             /* for the callbacks of log */
     uint32_t group;

@@ -309,7 +309,7 @@ static enum store_status open_for_reading(struct upkeep_side *s, uint32_t group,
         return STORE_FAILED;
     }
     if (snapshot_find(s, group, index) == NULL) {
-        return refuse(s, group, index, 0, "it is not the newest here");
+        return refuse(s, group, index, 0, "it is neither the newest here nor held");
     }
     char name[FILE_NAME_BYTES];
     snapshot_name(name, group, index);

@@ -41,7 +41,7 @@ static enum query_result query_snapshot(struct node *n, struct node_group *g, ui
         snapshot_request(n, g);
         group_touch(n, g);
     } else {
-        snapshot_hold_for_backup(n, g, g->snapshot_index);
+        snapshot_hold_for_backup(n, g, g->snapshot_index)->readers++;
     }
     put_snapshot_status(n, made, made ? g->snapshot_index : index, reply);
     return QUERY_DONE;
@@ -79,7 +79,7 @@ static enum query_result query_manifest(struct node *n, struct node_group *g, ui
         resp_u64(reply, g->applied);
     } else if (s != NULL && s->index >= index) {
         struct buf manifest = {0};
-        snapshot_hold_for_backup(n, g, s->index);
+        snapshot_hold_for_backup(n, g, s->index)->readers++;
         checkpoint_put_manifest(&manifest, s, s->index);
         resp_bulk(reply, buf_slice(&manifest));
         buf_fini(&manifest);

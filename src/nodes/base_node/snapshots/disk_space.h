@@ -21,6 +21,7 @@ struct group_space {
     uint64_t replay_work;         /* The work of the long entries since the newest snapshot was started. */
     uint64_t next_check_ms;       /* When dead_bytes is computed next. */
     uint64_t retry_ms;            /* The earliest time for the next snapshot attempt. */
+    uint64_t receive_retry_ms;    /* The earliest time for the next transfer from the leader, after a failed one. */
 };
 
 /* Initializes the node's disk accounting, with the free space unknown. */

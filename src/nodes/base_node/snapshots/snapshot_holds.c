@@ -72,7 +72,7 @@ static struct backup_hold *slot_for(struct snapshot_holds *h, uint64_t index)
     return slot;
 }
 
-const struct backup_hold *snapshot_hold_for_backup(struct node *n, struct node_group *g, uint64_t index)
+struct backup_hold *snapshot_hold_for_backup(struct node *n, struct node_group *g, uint64_t index)
 {
     struct backup_hold *hold = slot_for(&g->holds, index);
     const struct checkpoint_snapshot *description =
@@ -93,7 +93,9 @@ const struct backup_hold *snapshot_hold_for_backup(struct node *n, struct node_g
 void snapshot_hold_finished(const struct node *n, struct node_group *g, uint64_t index)
 {
     struct backup_hold *hold = slot_for(&g->holds, index);
-    if (hold->index == index) {
+    if (hold->index == index && hold->readers > 1) {
+        hold->readers--;
+    } else if (hold->index == index) {
         hold->until_ms = n->now_ms + FINISHED_HOLD_MS;
     }
 }

@@ -18,6 +18,7 @@ enum {
 struct backup_hold {
     uint64_t index; /* The snapshot's index, or 0 if the slot is free. */
     uint64_t until_ms;
+    uint32_t readers; /* How many backups have been offered the snapshot, and have not finished it. */
     struct checkpoint_snapshot *description; /* Under PBFT, a copy that the hold owns. Under Raft it is NULL. */
 };
 
@@ -33,9 +34,10 @@ void snapshot_holds_update(struct node *n, struct node_group *g);
 
 /* Starts or renews a backup's hold on the snapshot at `index`. Returns NULL if that is neither the newest snapshot nor
  * still held. The result is valid until the next call of a function of this file. */
-const struct backup_hold *snapshot_hold_for_backup(struct node *n, struct node_group *g, uint64_t index);
+struct backup_hold *snapshot_hold_for_backup(struct node *n, struct node_group *g, uint64_t index);
 
-/* Reports that a backup has read the last bytes of the snapshot at `index`, so that its hold can end soon. */
+/* Reports that a backup has read the last bytes of the snapshot at `index`, so that the hold ends soon unless
+ * another backup shares it. */
 void snapshot_hold_finished(const struct node *n, struct node_group *g, uint64_t index);
 
 /* Returns true if the snapshot at `index` was held at the last update. */

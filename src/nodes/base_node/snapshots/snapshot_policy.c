@@ -47,8 +47,8 @@ bool snapshot_log_may_grow(const struct snapshot_disk *d)
            d->log < HELD_LOG_MINIMUMS * d->log_min + HELD_DATA_COPIES * (d->state + d->files);
 }
 
-/* The extra snapshot, its successor while that is written, and the store's reserve can each be as large as the state.
- */
+/* Beside a held snapshot, the disk needs space for the newest one, for its successor while that is written, and for the
+ * store's reserve. Each can be as large as the state. */
 bool snapshot_must_wait_for_readers(const struct snapshot_disk *d)
 {
     return d->free_bytes / 3 < d->state + d->log_min && snapshot_log_may_grow(d);

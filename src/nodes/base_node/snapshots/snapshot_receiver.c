@@ -19,7 +19,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { READ_BYTES = 1 << 20, RESTORE_BYTES = 256 * 1024 };
+enum { READ_BYTES = 1 << 20, RESTORE_BYTES = 256 * 1024, RETRY_MS = 1000 };
 
 enum receive_phase {
     RECEIVE_HEAD,     /* The snapshot is decoded up to the end of its table of messages. */
@@ -73,8 +73,7 @@ static void abandon(struct node *n, struct node_group *g)
 {
     consensus_install_failed(g->consensus, g->receiver->decoder.index);
     snapshot_receiver_free(g);
-    snapshot_install_reset(n, g);
-    services_prune_files(n, g);
+    snapshot_install_abandon(n, g);
     group_touch(n, g);
 }
 
@@ -84,6 +83,7 @@ static void refuse(struct node *n, struct node_group *g, const char *why)
              "group %u: received snapshot at index %" PRIu64 " refused: %s", g->id, g->receiver->decoder.index, why);
     if (!g->state_released) {
         abandon(n, g);
+        g->space.receive_retry_ms = n->now_ms + RETRY_MS;
     } else if (!n->version_too_old) {
         node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, g->id),
                  "group %u: stopping, because the received snapshot cannot be loaded and the earlier state is gone; if "
@@ -353,8 +353,8 @@ static void take_chunk(const struct node *n, struct node_group *g, const struct 
     g->receiver->heard_ms = n->now_ms;
 }
 
-/* Returns true if the transfer holds up a snapshot of this replica that cannot wait. That happens at most once, because
- * the replica applies no entries during a transfer. */
+/* Returns true if the transfer holds up a snapshot of this replica that cannot wait. Once that is written, no
+ * further one is needed, because the replica applies no entries during a transfer. */
 static bool blocks_own_snapshot(const struct node *n, const struct node_group *g)
 {
     return g->receiver->phase == RECEIVE_CONTENT && g->applied != g->snapshot_index && !space_can_hold_log(n) &&
@@ -364,7 +364,7 @@ static bool blocks_own_snapshot(const struct node *n, const struct node_group *g
 void snapshot_receiver_turn(struct node *n, struct node_group *g)
 {
     struct consensus_install chunk;
-    if (consensus_take_install(g->consensus, &chunk)) {
+    if (n->now_ms >= g->space.receive_retry_ms && consensus_take_install(g->consensus, &chunk)) {
         take_chunk(n, g, &chunk);
     }
     const struct snapshot_receiver *r = g->receiver;

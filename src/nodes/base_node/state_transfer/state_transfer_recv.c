@@ -40,6 +40,7 @@ static void fail(struct node *n, struct node_group *g, const char *why)
              "group %u: the transfer of the snapshot at index %llu failed: %s", g->id, (unsigned long long)t->index,
              why);
     reset_receiver(n, g);
+    snapshot_install_abandon(n, g);
     t->phase = TRANSFER_FAILED;
 }
 

@@ -1,5 +1,5 @@
 /* Assembles the message chunks of another replica's state during PBFT state transfer (queue_log_bft.h). It reuses the
- * chunks that this node already has, and imports those that were fetched.
+ * chunks that this node already has, and imports those that were fetched. Raft's merge shares the insertion functions.
  *
  * Although a quorum has signed the chunks' digests, anything that could break an invariant is still validated. An
  * imported chunk stays in memory until it is written, so the caller must not fetch chunks much faster than that. */
