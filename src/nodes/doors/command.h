@@ -107,6 +107,8 @@ enum command_traits {
     TRAIT_ALL_DATABASES = 1 << 15,
     /* Outside transactions and scripts the command waits for an element, like BLPOP (keyspace/blocking/blocking.h). */
     TRAIT_BLOCKING_POP = 1 << 20,
+    /* The command frees nothing, but consumers need it before they can, so a nearly full disk accepts it too. */
+    TRAIT_FOR_CONSUMERS = 1 << 21,
 };
 
 /* The kinds of names that a command's arguments can contain. NAME_STREAM covers both streams and queue topics. */

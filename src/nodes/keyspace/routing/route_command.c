@@ -220,7 +220,7 @@ static void enqueue(struct node *n, const struct engine_call *e, const struct co
                                         : is_stream               ? ORDER_STREAMS
                                                                   : ORDER_KEYS,
                                .reads_only = reads_only(n, e->cmd),
-                               .frees = e->cmd->traits & TRAIT_FREES,
+                               .frees = e->cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS),
                                .omitted_scripts = e->omitted_scripts,
                                .followers = e->together && e->join != NULL ? e->join->n - e->part - 1 : 0,
                                .cookie = cookie};

@@ -245,10 +245,31 @@ static void take_asked_row(struct node *n, struct topic_ref *t, const struct req
 }
 
 static void done_row(struct node *n, struct request *r, struct reply a);
+static struct request *row_request(struct node *n, struct topic_ref *t, enum queue_query_kind kind, request_done_fn done);
+
+/* Completes the lookup that done_create began. If the topic does not exist, the refusal to create it stands. */
+static void done_lookup_on_full_disk(struct node *n, struct request *r, struct reply a)
+{
+    bool found = a.kind == REPLY_RESULT && a.bytes.ptr[0] == TOPIC_DONE;
+    done_row(n, r, found ? a : (struct reply){REPLY_REFUSED, SLICE_LIT("-FULL the leader's disk is full, so the topic cannot be created: nothing was done, make room there and retry\r\n")});
+}
+
+/* A full disk refuses the request even if the topic exists. Its consumers must still find it, because they free the space. */
+static void done_create(struct node *n, struct request *r, struct reply a)
+{
+    struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
+    enum error_word word;
+    if (t->state != TOPIC_ASKED || a.kind != REPLY_REFUSED || !error_find(a.bytes, &word) || word != ERROR_FULL) {
+        done_row(n, r, a);
+        return;
+    }
+    request_submit(n, row_request(n, t, QQ_TOPIC, done_lookup_on_full_disk));
+    topic_release(queue_doors(n), t);
+}
 
 void topic_send_create(struct node *n, struct topic_ref *t, bool stream)
 {
-    struct request *r = topics_request(n, TOPIC_OP_CREATE, done_row);
+    struct request *r = topics_request(n, TOPIC_OP_CREATE, done_create);
     topic_hold(t);
     r->arg = (uintptr_t)t;
     r->arg2 = 1;
