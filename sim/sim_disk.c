@@ -144,6 +144,7 @@ static uint64_t flush_us(struct sim *s, struct sim_node *n)
     if (n->slow_sync_us > 0 && !s->healed) {
         us += draw_exp(&s->prng, n->slow_sync_us);
     }
+    us += n->disk_hangs_until_us > s->now_us ? n->disk_hangs_until_us - s->now_us : 0;
     if (chance(s, FAULT_DISK_SLOW)) {
         fire(s, FAULT_DISK_SLOW);
         us += draw_exp(&s->prng, s->mean_us[FAULT_DISK_SLOW]);

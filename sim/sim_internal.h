@@ -139,6 +139,7 @@ struct sim_node {
     bool syncing, retrying, preparing;
     uint8_t space_low; /* as EV_LOG_SPACE says it */
     uint64_t slow_sync_us;
+    uint64_t disk_hangs_until_us; /* No flush that begins before this time ends before it. */
     struct disk_job *jobs; /* that wait for the one that runs */
     bool job_runs;
     struct durable_group durable[SIM_GROUPS_MAX]; /* what is on the disk for certain */
@@ -317,6 +318,7 @@ struct sim {
     uint64_t wiped_node;       /* index + 1; at most one node loses its disk */
     uint32_t byzantine_node;        /* a node that lies, by its number; 0: none */
     struct long_applies long_applies;
+    uint64_t failover_terms;   /* The sum of the groups' terms at failover_begin. */
     uint32_t failover_node;    /* The index of the node that failover_begin made fail. */
     uint32_t removed;          /* member taken out by command, 0: none */
     bool upgraded;             /* or about to be: from then on no node goes back to an older program */

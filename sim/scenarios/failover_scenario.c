@@ -1,8 +1,24 @@
 /* Measures how long one failed node pauses the cache, in virtual time. The run has default lease and election settings,
- * a fast network and no other fault. All checkers stay on, so a stale read fails it. */
+ * a fast network and no other fault. All checkers stay on, so a stale read fails it.
+ *
+ * The run also fails if a node whose disk hangs keeps a leadership for 5 s, or if any moves while all disks are slow.
+ */
 #include "sim_cache.h"
 
+#include "nodes/base_node/replica/disk_health.h"
+
 enum { OUTAGE_US = 4000000, DEFAULT_LEASE_MS = 2000, DEFAULT_SHORT_LEASE_MS = 400, LATENCY_US = 200, SYNC_US = 1000 };
+enum { HANDOVER_US = 5000000, HANG_US = 7000000, SLOW_SYNC_US = 2500000, SLOW_DISKS_US = 20000000 };
+
+static uint64_t sum_of_terms(struct sim *s)
+{
+    uint64_t sum = 0;
+    for (uint32_t group = 0; group < s->n_groups; group++) {
+        struct consensus_status status;
+        sum += agreement_leader_of(s, group, &status) != NULL ? status.term : 0;
+    }
+    return sum;
+}
 
 void failover_shape(struct sim *s)
 {
@@ -37,14 +53,44 @@ uint64_t failover_begin(struct sim *s)
             s->cut_until[i][victim->index] = s->cut_until[victim->index][i] = i != victim->index ? until_us : 0;
         }
         break;
+    case FAILOVER_DISK_HANG:
+        victim->disk_hangs_until_us = s->now_us + HANG_US;
+        return s->now_us + HANDOVER_US;
+    case FAILOVER_ALL_DISKS_SLOW:
+        s->failover_terms = sum_of_terms(s);
+        s->disk_us_min = SLOW_SYNC_US;
+        return s->now_us + SLOW_DISKS_US;
     case FAILOVER_NONE:
         SYN_UNREACHABLE();
     }
     return until_us;
 }
 
+static void check_hung_disk(struct sim *s)
+{
+    const struct sim_node *victim = &s->nodes[s->failover_node];
+    if (!disk_is_stalled(victim->node) || node_is_ready(victim->node)) {
+        sim_fail(s, "n%u does not report that its disk hangs", victim->index + 1);
+    }
+    for (uint32_t group = 0; group < s->n_groups; group++) {
+        struct consensus_status status;
+        const struct sim_node *leader = agreement_leader_of(s, group, &status);
+        if (leader == NULL || status.leader == victim->opt.self) {
+            sim_fail(s, "group %u has no other leader 5 s after the disk of n%u hung", group, victim->index + 1);
+        }
+    }
+}
+
 void failover_end(struct sim *s)
 {
+    if (s->o.failover == FAILOVER_DISK_HANG) {
+        check_hung_disk(s);
+    } else if (s->o.failover == FAILOVER_ALL_DISKS_SLOW) {
+        s->disk_us_min = SYNC_US;
+        if (sum_of_terms(s) != s->failover_terms) {
+            sim_fail(s, "a leadership moved although all disks were equally slow");
+        }
+    }
     for (uint64_t i = 1; i < s->n_ops; i++) {
         const struct sim_op *op = &s->ops[i];
         uint64_t end_us = op->status == OP_PENDING ? s->now_us : op->return_us;

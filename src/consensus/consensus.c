@@ -248,6 +248,13 @@ void consensus_on_node_contact(struct consensus *c, node_id_t node, uint64_t at_
     }
 }
 
+void consensus_set_disk_delay(struct consensus *c, uint64_t ms)
+{
+    if (c->protocol->set_disk_delay != NULL) {
+        c->protocol->set_disk_delay(c->replica, ms);
+    }
+}
+
 void consensus_on_pause(struct consensus *c, uint64_t ms, uint64_t now_ms)
 {
     if (c->protocol->on_pause != NULL) {

@@ -205,6 +205,8 @@ void consensus_read_until(struct consensus *c, uint64_t at_ms);
 void consensus_on_node_contact(struct consensus *c, node_id_t node, uint64_t at_ms);
 /* Reports that a long command has held up this replica for `ms`, until now_ms. That time counts against no peer. */
 void consensus_on_pause(struct consensus *c, uint64_t ms, uint64_t now_ms);
+/* Reports how long a write to this node's disk currently takes, for a protocol whose timeouts must cover such writes. */
+void consensus_set_disk_delay(struct consensus *c, uint64_t ms);
 /* Reports a peer's claim that it is alive but blocked, and, unless `index` is 0, that the entry with this index and term is committed.
  * A protocol that does not trust its peers ignores it. */
 void consensus_on_peer_busy(struct consensus *c, node_id_t peer, uint64_t index, uint64_t term, uint64_t now_ms);

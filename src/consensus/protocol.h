@@ -71,6 +71,7 @@ struct protocol {
     void (*read_until)(struct replica *r, uint64_t at_ms);
     void (*on_node_contact)(struct replica *r, node_id_t node, uint64_t at_ms);
     void (*on_pause)(struct replica *r, uint64_t ms, uint64_t now_ms);
+    void (*set_disk_delay)(struct replica *r, uint64_t ms);
     void (*on_peer_busy)(struct replica *r, node_id_t peer, uint64_t index, uint64_t term, uint64_t now_ms);
     void (*peer_lost)(struct replica *r, node_id_t peer, uint64_t now_ms);
     void (*tell)(struct replica *r, node_id_t peer);

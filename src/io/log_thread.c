@@ -46,7 +46,9 @@ struct log_thread {
     uv_cond_t done_wake;       /* a batch is done, for who naps until then */
     struct buf waiting;        /* appended, not yet taken */
     uint64_t waiting_seq, taken_seq;
-    struct buf own;            /* loop thread only: what it writes by itself */
+    bool caller_writes;        /* from log_thread_take to the end of log_thread_write_taken, which own the next two lines */
+    struct buf own;
+    uint64_t own_seq, own_after_seq, own_from_ns;
     struct trust trust;
     struct log_job *jobs;
     struct log_job **jobs_end;
@@ -123,7 +125,7 @@ static uint64_t take(struct log_thread *t, struct buf *batch)
 static bool take_batch(struct log_thread *t, struct buf *batch, uint64_t *seq)
 {
     uv_mutex_lock(&t->mutex);
-    while (t->waiting_seq == t->taken_seq && !t->stopping && !t->dead) {
+    while ((t->waiting_seq == t->taken_seq || t->caller_writes) && !t->stopping && !t->dead) {
         t->resting = true;
         uv_cond_wait(&t->log_wake, &t->mutex);
     }
@@ -387,45 +389,69 @@ struct log_thread *log_thread_start(struct store *store, uv_loop_t *loop, const 
     return t;
 }
 
-/* The batch that waits, by the loop's thread. False: it is the log thread's. */
-static bool write_here(struct log_thread *t)
+/* Call with the mutex held. */
+static bool prefers_caller(const struct log_thread *t, uint64_t now_ns)
 {
-    uint64_t from = t->cb.clock_ns(), seq = 0;
+    return t->resting && !t->caller_writes && t->waiting_seq != t->taken_seq && t->trust.usual_us <= QUICK_US && now_ns >= t->trust.from_ns && !t->dead &&
+           !t->log_full && !t->out.state.shared;
+}
+
+bool log_thread_prefers_caller(struct log_thread *t)
+{
+    uint64_t now_ns = t->cb.clock_ns();
     uv_mutex_lock(&t->mutex);
-    uint64_t before = t->taken_seq;
-    bool here = t->resting && t->waiting_seq != t->taken_seq && t->trust.usual_us <= QUICK_US && from >= t->trust.from_ns && !t->dead && !t->log_full &&
-                !t->out.state.shared;
-    if (here) {
-        seq = take(t, &t->own);
-        t->napping = true;
+    bool prefers = prefers_caller(t, now_ns);
+    uv_mutex_unlock(&t->mutex);
+    return prefers;
+}
+
+bool log_thread_take(struct log_thread *t)
+{
+    uint64_t now_ns = t->cb.clock_ns();
+    uv_mutex_lock(&t->mutex);
+    bool taken = prefers_caller(t, now_ns);
+    if (taken) {
+        t->own_after_seq = t->taken_seq;
+        t->own_seq = take(t, &t->own);
+        t->own_from_ns = now_ns;
+        t->caller_writes = t->napping = true;
     }
     uv_mutex_unlock(&t->mutex);
-    if (!here) {
-        return false;
-    }
+    return taken;
+}
+
+void log_thread_write_taken(struct log_thread *t)
+{
     enum store_status st = store_append(t->store, buf_slice(&t->own));
-    if (st == STORE_FULL) { /* it has changed nothing; there may be room when the log thread has waited for it */
-        uv_mutex_lock(&t->mutex);
-        buf_swap(&t->own, &t->waiting);
-        t->taken_seq = before;
-        t->stats.batches--;
-        uv_mutex_unlock(&t->mutex);
-        return false;
-    }
+    bool no_room = st == STORE_FULL; /* it has changed nothing; there may be room when the log thread has waited for it */
     st = st == STORE_OK ? store_sync(t->store) : st;
-    buf_clear(&t->own);
     if (st == STORE_OK) {
-        batch_done(t, seq, from);
-    } else {
+        batch_done(t, t->own_seq, t->own_from_ns);
+    } else if (!no_room) {
         batch_failed(t, st);
     }
-    return true;
+    uv_mutex_lock(&t->mutex);
+    if (no_room) {
+        buf_append_slice(&t->own, buf_slice(&t->waiting));
+        buf_swap(&t->own, &t->waiting);
+        t->taken_seq = t->own_after_seq;
+        t->stats.batches--;
+    }
+    buf_clear(&t->own);
+    t->caller_writes = false;
+    uv_mutex_unlock(&t->mutex);
+    log_thread_go(t);
+}
+
+void log_thread_deliver(struct log_thread *t)
+{
+    deliver(t);
 }
 
 void log_thread_go(struct log_thread *t)
 {
     uv_mutex_lock(&t->mutex);
-    bool wake = t->resting && t->waiting_seq != t->taken_seq;
+    bool wake = t->resting && !t->caller_writes && t->waiting_seq != t->taken_seq;
     t->resting = t->resting && !wake;
     t->napping = false;
     uv_mutex_unlock(&t->mutex);
@@ -436,17 +462,13 @@ void log_thread_go(struct log_thread *t)
 
 bool log_thread_settle(struct log_thread *t, uint64_t seq, uint32_t us)
 {
-    if (!write_here(t)) {
-        log_thread_go(t);
-        uint64_t end = uv_hrtime() + us * 1000ull, now = 0;
-        uv_mutex_lock(&t->mutex);
-        t->napping = true;
-        while (t->out.done_seq < seq && !t->dead && (now = uv_hrtime()) < end) {
-            uv_cond_timedwait(&t->done_wake, &t->mutex, end - now);
-        }
-        uv_mutex_unlock(&t->mutex);
-    }
+    log_thread_go(t);
+    uint64_t end = uv_hrtime() + us * 1000ull, now = 0;
     uv_mutex_lock(&t->mutex);
+    t->napping = true;
+    while (t->out.done_seq < seq && !t->dead && (now = uv_hrtime()) < end) {
+        uv_cond_timedwait(&t->done_wake, &t->mutex, end - now);
+    }
     t->napping = false;
     bool done = t->out.done;
     uv_mutex_unlock(&t->mutex);

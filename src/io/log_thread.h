@@ -39,7 +39,16 @@ struct log_thread *log_thread_start(struct store *store, uv_loop_t *loop, const 
 void log_thread_append(struct log_thread *t, struct buf *take_records, uint64_t seq);
 /* The log thread makes durable what was appended. */
 void log_thread_go(struct log_thread *t);
-/* The loop has nothing else to do until what was appended up to seq is durable: it writes that by itself if the disk has been quick of late, or waits for the log thread, at most us
+/* Returns true if records wait, and the disk has been so quick of late that the caller should write them itself. */
+bool log_thread_prefers_caller(struct log_thread *t);
+/* Takes the waiting records for log_thread_write_taken if log_thread_prefers_caller still holds, and returns whether it did. */
+bool log_thread_take(struct log_thread *t);
+/* Writes and syncs the taken records on the calling thread, and calls no callback: log_thread_deliver or log_thread_settle must follow. While it blocks, another
+ * thread may act as the loop's thread. */
+void log_thread_write_taken(struct log_thread *t);
+/* Calls the callbacks that are due. */
+void log_thread_deliver(struct log_thread *t);
+/* The loop has nothing else to do until what was appended up to seq is durable: it waits for the log thread, at most us
  * microseconds. True: something is done, and its callback was called. False: the callback comes by the loop as ever. */
 bool log_thread_settle(struct log_thread *t, uint64_t seq, uint32_t us);
 struct log_job *log_job_new(void);

@@ -58,6 +58,7 @@ io_files = files(
   'shell_clients.c',
   'shell_disk.c',
   'shell_peers.c',
+  'standby.c',
   'startup/server_options.c',
   'startup/start_probe.c',
   'startup/store_backend.c',

@@ -402,7 +402,7 @@ static int server_run(struct server *sv)
         addresses = address_check_start(sv->shell, sv->listen_host);
         code = shell_run(sv->shell);
         store_backend_set_phase(&sv->at, code == NODE_EXIT_RESTART ? BACKEND_TOOL : BACKEND_STOPPING);
-        log_thread_stop(sv->shell->log, NULL);
+        shell_finish_writes(sv->shell);
         shell_log(sv->shell, LOG_INFO, ABOUT(STOP), code == NODE_EXIT_RESTART ? "starting again" : "stopped");
     }
     buf_swap(&sv->learned, &sv->shell->learned);

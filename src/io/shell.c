@@ -6,6 +6,7 @@
 #include "io/shell.h"
 
 #include "nodes/base_node/links.h"
+#include "nodes/base_node/replica/disk_health.h"
 
 #include "utils/assert.h"
 #include "utils/limits.h"
@@ -15,6 +16,8 @@
 #include <time.h>
 
 enum { NAP_US = 400, WALL_SLACK_MS = 5, MANY_EFFECTS = 200 /* a millisecond or more */ };
+/* How long a stopping process waits for its last disk work, normally and if the disk has stalled. */
+enum { LAST_WRITES_MS = 10 * 1000, STALLED_LAST_WRITES_MS = 1000 };
 
 /* It goes on while the machine sleeps: leases, locks and sessions end for everybody else meanwhile. libuv's timers stand still then, and so are late
  * after it by at most what is left until the node's next housekeeping. */
@@ -81,7 +84,7 @@ void shell_refused(struct shell *s, enum refused_reason count, const uv_tcp_t *t
     }
 }
 
-static void shell_stop(struct shell *s, int code)
+void shell_stop(struct shell *s, int code)
 {
     if (!s->stopping) {
         if (code != NODE_EXIT_RESTART) {
@@ -89,6 +92,9 @@ static void shell_stop(struct shell *s, int code)
         }
         s->stopping = true;
         s->exit_code = code;
+        if (code != NODE_EXIT_RESTART) {
+            monitor_exit_after(s, disk_is_stalled(s->node) ? STALLED_LAST_WRITES_MS : LAST_WRITES_MS);
+        }
         uv_stop(&s->loop);
     }
 }
@@ -273,6 +279,31 @@ static void on_at_once(uv_idle_t *i)
     uv_idle_stop(i);
 }
 
+/* Makes uv_run return if the main thread should flush the log itself. The standby thread can only take over a loop that is not running. */
+static bool shell_plan_flush(struct shell *s)
+{
+    s->flush_due = s->flush_due || (!s->stopping && node_held_for(s->node) != 0 && log_thread_prefers_caller(s->log));
+    if (s->flush_due) {
+        uv_stop(&s->loop);
+    }
+    return s->flush_due;
+}
+
+static void shell_flush(struct shell *s)
+{
+    s->flush_due = false;
+    if (!log_thread_take(s->log)) {
+        return;
+    }
+    struct log_thread *log = s->log;
+    atomic_store_explicit(&s->monitor.working_since_ms, 0, memory_order_relaxed);
+    standby_leave_loop(s);
+    log_thread_write_taken(log);
+    standby_reclaim_loop(s);
+    log_thread_deliver(log);
+    s->just_flushed = true;
+}
+
 /* While a log write is on its way the node would only keep what the sockets bring. Each wake-up for a few of them costs more than the
  * few, so the loop sleeps until the write is done, or does it, but not long: a slow disk must not keep peers waiting. Then it looks at the sockets without waiting. */
 static void shell_nap(struct shell *s)
@@ -280,7 +311,7 @@ static void shell_nap(struct shell *s)
     uint64_t seq = node_held_for(s->node);
     if (seq == 0 || s->stopping) {
         log_thread_go(s->log);
-    } else if (log_thread_settle(s->log, seq, NAP_US)) {
+    } else if (!shell_plan_flush(s) && log_thread_settle(s->log, seq, NAP_US)) {
         uv_idle_start(&s->at_once, on_at_once);
     }
 }
@@ -289,12 +320,18 @@ static void on_prepare(uv_prepare_t *p)
 {
     struct shell *s = p->data;
     teardowns_run(s);
-    shell_turn(s);
-    if (!list_empty(&s->teardowns)) {
+    bool read_first = s->just_flushed; /* What came during the flush belongs in the next batch. */
+    s->just_flushed = false;
+    if (!read_first) {
+        shell_turn(s);
+    }
+    if (read_first || !list_empty(&s->teardowns)) {
         uv_idle_start(&s->at_once, on_at_once);
     }
     atomic_store_explicit(&s->monitor.working_since_ms, 0, memory_order_relaxed); /* Waiting for the log is not work. */
-    shell_nap(s);
+    if (!read_first) {
+        shell_nap(s);
+    }
     s->poll_ms = shell_now_ms(s);
     monitor_publish(s, s->poll_ms);
     atomic_store_explicit(&s->monitor.working_since_ms, 0, memory_order_relaxed);
@@ -308,6 +345,7 @@ static void on_check(uv_check_t *c)
     clients_poll_paused(s);
     shell_sample_metrics(s);
     shell_turn(s);
+    shell_plan_flush(s);
 }
 
 static void on_signal(uv_signal_t *sig, int signum)
@@ -379,12 +417,22 @@ int shell_run(struct shell *s)
     uv_prepare_start(&s->prepare, on_prepare);
     uv_check_start(&s->check, on_check);
     s->turn_open = true;
+    standby_start(s);
     monitor_start(s);
     while (!s->stopping) {
         uv_run(&s->loop, UV_RUN_DEFAULT);
+        if (s->flush_due && !s->stopping) {
+            shell_flush(s);
+        }
     }
-    monitor_stop(s);
+    standby_stop(s);
     return s->exit_code;
+}
+
+void shell_finish_writes(struct shell *s)
+{
+    log_thread_stop(s->log, NULL);
+    monitor_stop(s);
 }
 
 static void close_handle(uv_handle_t *h, void *arg)

@@ -10,6 +10,7 @@
 #include "io/log_thread.h"
 #include "io/monitoring/busy_monitor.h"
 #include "io/network/transport.h"
+#include "io/standby.h"
 #include "nodes/node.h"
 #include "utils/list.h"
 #include "utils/log.h"
@@ -91,6 +92,9 @@ struct shell {
     uv_timer_t timer, notify_timer;
     uv_timer_t links_timer;    /* runs while a link has output that its socket did not take */
     struct busy_monitor monitor;
+    struct standby standby;
+    bool flush_due;            /* uv_run is to return, so that the main thread can flush the log */
+    bool just_flushed;         /* it has, and the sockets have not been read since */
     uv_signal_t sigterm, sigint, sighup;
     struct listener listeners[5];
     uint32_t n_listeners;
@@ -110,7 +114,7 @@ struct shell {
     uint64_t measured_ms;     /* when process_metrics.c last looked; 0: never */
     uint64_t trimmed_ms;      /* when memory was last given back to the system */
     bool stopping;
-    int exit_code;
+    _Atomic int exit_code;     /* the monitor thread reads it */
     struct buf learned;       /* of EF_STOP with NODE_EXIT_RESTART */
     struct map clients, links; /* links: those that are up */
     struct client *recent[RECENT]; /* clients that were looked for, by their numbers; NULL: none */
@@ -129,7 +133,7 @@ struct shell {
     uint32_t frame_bytes_max;
     struct node_keys *keys;   /* of links; NULL: none */
     const struct config *config; /* that they were read by */
-    uint64_t keys_read_ms;
+    uint64_t keys_due_ms;     /* from when a new link makes the node read them again */
     struct certs *certs;      /* of TLS; NULL: all speak without */
     struct list handshakes, handshakes_ready;
     uint32_t peer_handshakes;   /* links whose handshakes others have begun */
@@ -153,6 +157,10 @@ void shell_fini(struct shell *s);
 void shell_close_loop(uv_loop_t *loop);
 /* Runs until the node asks to stop; returns the exit code. */
 int shell_run(struct shell *s);
+/* Waits for the disk work that is left, and ends the threads. Call it after shell_run. If the disk takes too long, the process exits meanwhile. */
+void shell_finish_writes(struct shell *s);
+/* Makes shell_run return with this exit code, unless it is about to already. */
+void shell_stop(struct shell *s, int code);
 /* Hands one event to the node and carries out what it answers. Sets its times. */
 void shell_event(struct shell *s, struct event *ev);
 uint64_t shell_now_ms(const struct shell *s);

@@ -60,9 +60,9 @@ static void on_log_failed(void *arg, enum store_status status, const char *text)
 {
     struct shell *s = arg;
     shell_log(s, LOG_ERROR, ABOUT(DAMAGED), text);
-    s->stopping = true;
-    s->exit_code = status == STORE_LOCKED ? 69 : 74; /* EX_UNAVAILABLE: another process has it now; EX_IOERR */
-    uv_stop(&s->loop);
+    int code = status == STORE_LOCKED ? 69 : 74; /* EX_UNAVAILABLE: another process has it now; EX_IOERR */
+    shell_stop(s, code);
+    s->exit_code = code; /* also if the node was stopping already */
 }
 
 static void on_log_space(void *arg, int level, const struct store_state *state)

@@ -50,6 +50,9 @@ static void link_end(struct peer_link *l, bool tell, const char *why)
         map_remove(&s->links, &l->by_id);
         uv_mutex_unlock(&s->monitor.mutex);
     }
+    if (l->authenticated) {
+        s->keys_due_ms = 0; /* The member may be restarting with a new key, which takes far less than KEYS_READ_MS. */
+    }
     link_id_t id = l->id;
     node_id_t peer = l->peer;
     if (l->out.len == 0) { /* Otherwise the alert could land in the middle of a TLS record. */
@@ -223,10 +226,10 @@ static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
 static void read_keys(struct shell *s)
 {
     uint64_t now = shell_now_ms(s);
-    if (s->keys == NULL || now - s->keys_read_ms < KEYS_READ_MS) {
+    if (s->keys == NULL || now < s->keys_due_ms) {
         return;
     }
-    s->keys_read_ms = now;
+    s->keys_due_ms = now + KEYS_READ_MS;
     if (node_keys_refresh(s->config, s->keys)) {
         shell_log(s, LOG_INFO, ABOUT(SETTINGS), "PEER_KEYS: public keys have changed, the new ones count");
     }

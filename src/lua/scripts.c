@@ -20,6 +20,11 @@ enum { RESTORED_BYTES_PER_WORK = 32 };
 _Thread_local struct meter *meter;
 static _Thread_local struct script_memory *shared;
 
+struct script_memory **scripts_of_thread(void)
+{
+    return &shared;
+}
+
 void meter_abort(enum script_abort_reason why)
 {
     longjmp(meter->abort_jump, why == SCRIPT_OUT_OF_WORK && meter->reserve > 0 ? SCRIPT_INTERRUPTED : (int)why);

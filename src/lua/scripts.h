@@ -18,6 +18,10 @@ struct scripts;
  * SCRIPT_MEMORY_BYTES. */
 struct scripts *scripts_new(void *(*memory)(size_t bytes));
 
+/* Returns the calling thread's pointer to the Lua state that all of its engines share. A thread that takes over
+ * another's engines must copy that pointer first, and copy it back afterwards. */
+struct script_memory **scripts_of_thread(void);
+
 /* Frees the engine. Accepts NULL. */
 void scripts_free(struct scripts *s);
 

@@ -8,6 +8,7 @@
 #include "nodes/base_node/replica/entries_in_memory.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/reads.h"
@@ -24,7 +25,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { HOUSEKEEPING_MS = 100, SHUTDOWN_MS_MAX = 3000, AWAKE_MS = 3, HOLD_MS = 2, STOOD_STILL_MS = 5000, DAMAGED_RETRY_MS = 5000 };
+enum { HOUSEKEEPING_MS = 100, AWAKE_MS = 3, HOLD_MS = 2, STOOD_STILL_MS = 5000, DAMAGED_RETRY_MS = 5000 };
 
 void node_discard(struct node *n, void (*discard)(void *what), void *take_what)
 {
@@ -103,6 +104,7 @@ static void node_log_done(struct node *n, uint64_t seq, uint64_t flush_us)
     syn_assert(seq <= n->log_seq);
     metrics_set(&n->metrics, METRIC_WAL_SIZE_BYTES, n->disk.log);
     n->log_done = seq > n->log_done ? seq : n->log_done;
+    disk_health_on_written(n);
     metrics_observe_us(&n->metrics, METRIC_WAL_FSYNC_SECONDS, flush_us);
     while (n->waits_count > 0) {
         struct persist_wait *w = &n->waits[n->waits_head];
@@ -118,56 +120,6 @@ static void node_log_done(struct node *n, uint64_t seq, uint64_t flush_us)
         n->waits_count--;
     }
     rejoin_persisted(n);
-}
-
-void node_shutdown(struct node *n)
-{
-    if (n->stopping) {
-        return;
-    }
-    n->stopping = true;
-    n->stop_at_ms = n->now_ms + SHUTDOWN_MS_MAX;
-    node_log(n, LOG_INFO, ABOUT(STOP), "shutting down: handing over leaderships");
-}
-
-/* One hand-over per group: when all nodes stop at once, leaderships would go round among them for as long as they may take. */
-static bool hand_over(struct node *n, struct node_group *g)
-{
-    node_id_t to = consensus_transfer_target(g->consensus);
-    if (!g->handed_over && to != 0 && group_transfer(n, g, to)) {
-        g->handed_over = true;
-        g->handed_term = g->term;
-        g->transfer_retry_ms = n->now_ms + n->opt.election_ms_max;
-        group_touch(n, g);
-    }
-    return g->handed_over && g->handed_term == g->term && n->now_ms < g->transfer_retry_ms;
-}
-
-/* Something that needs leaders is still to be done. For half of the time that a shutdown may take. */
-static bool services_busy(struct node *n)
-{
-    uint64_t since_ms = n->now_ms - (n->stop_at_ms - SHUTDOWN_MS_MAX);
-    return since_ms < SHUTDOWN_MS_MAX / 2 && services_delay_shutdown(n, since_ms);
-}
-
-/* Hands over what this node leads; stops once nothing is left, nobody is left to take it, or the time for it is over. */
-static void node_stop_duty(struct node *n)
-{
-    if (services_busy(n)) {
-        return;
-    }
-    bool leading = false;
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
-        struct node_group *g = &n->groups[i];
-        if (g->hosted && g->leads) {
-            leading |= hand_over(n, g);
-        }
-    }
-    bool answers = n->n_requests > 0 && members_linked(n) > n->opt.n_members / 2; /* may still come */
-    if (!n->stop_sent && ((!leading && !answers) || n->now_ms >= n->stop_at_ms)) {
-        n->stop_sent = true;
-        effects_add(n->fx, EF_STOP)->value = 0;
-    }
 }
 
 static void group_tick(struct node *n, struct node_group *g)
@@ -239,17 +191,17 @@ static void node_timers(struct node *n)
         views_duty(n);
         doors_update_watchers(n);
         doors_failover(n);
+        disk_health_duty(n);
+        peer_condition_announce(n);
     }
-    if (n->stopping) {
-        node_stop_duty(n);
-    }
+    shutdown_timers(n);
 }
 
 static uint64_t node_next_deadline(struct node *n)
 {
     uint64_t at = n->housekeeping_ms;
     uint64_t others[] = {schedule_update(n), links_deadline(n), wheel_next_ms(&n->wheel), doors_deadline(n), route_deadline(n),
-                         cluster_meta_deadline(n), bootstrap_deadline(n)};
+                         cluster_meta_deadline(n), bootstrap_deadline(n), shutdown_deadline_ms(n)};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
         at = others[i] < at ? others[i] : at;
     }
@@ -325,6 +277,7 @@ static void node_turn_end(struct node *n)
         e->seq = n->log_seq;
         metrics_add(&n->metrics, METRIC_WAL_BYTES_TOTAL, n->log_buf.len);
         space_logged(n, n->log_buf.len);
+        disk_health_on_write(n, n->log_buf.len);
         buf_swap(&e->data, &n->log_buf);
         buf_clear(&n->log_buf);
     }
@@ -360,8 +313,7 @@ static void node_space(struct node *n, uint64_t level)
     }
 }
 
-/* A node that cannot write would collect entries in memory without bound, and would keep its leaderships. So it
- * disconnects from its peers, which go on as if it were down. */
+/* A node whose Redis stays away disconnects from its peers, which go on as if it were down. */
 static void node_store_reach(struct node *n, enum store_reach reach, const char *why)
 {
     n->store_reach = reach;

@@ -54,7 +54,7 @@ enum event_type {
     EV_STORE_REACH,      /* value = enum store_reach, after each change; text = the reason, unless it answers */
     EV_WORKED,           /* what, worked: EF_WORK is done */
     EV_CONN_STUCK,       /* data = u64 numbers of connections, as above: their clients wait until more is read, and read nothing before */
-    EV_SHUTDOWN,         /* hand over leaderships, refuse new work, then EF_STOP */
+    EV_SHUTDOWN,         /* answer what has begun, hand over leaderships, then EF_STOP (shutdown.h) */
 };
 
 /* Whether a store on another machine answers. A local disk always counts as REACH_OK. */

@@ -28,6 +28,7 @@
 #include "nodes/base_node/routing/reply_transfer.h"
 #include "nodes/node.h"
 #include "nodes/service.h"
+#include "nodes/shutdown.h"
 #include "utils/assert.h"
 #include "utils/bounds.h"
 #include "utils/log.h"
@@ -77,11 +78,14 @@ struct node {
     /* True once the first event has arrived and the consensus instances have been created. */
     bool begun;
     uint32_t n_rejoin_writes; /* the number of replicas whose right to vote again is being logged */
-    /* Shutdown: whether it has begun, whether EF_STOP has been emitted, and the time at which the node stops at the
-     * latest. */
+    /* Shutdown: whether it has begun, whether EF_STOP has been emitted, and its progress. */
     bool stopping;
     bool stop_sent;
-    uint64_t stop_at_ms;
+    struct shutdown shutdown;
+    /* The last notice that the peers were sent (enum peer_condition), and when. */
+    uint8_t conditions_sent;
+    uint64_t conditions_sent_ms;
+    struct disk_health disk_health;
     /* space_low means that the disk has no room for another log segment, so only writes that free space are accepted.
      * space_full means that the current segment cannot grow either. */
     bool space_low, space_full;
@@ -257,8 +261,6 @@ void node_log_text(struct node *n, enum log_level level, struct log_about about,
  * afterwards. This function prevents that for the next few milliseconds. Call it when peers wait for replies that do
  * not need the log. */
 void node_stay_awake(struct node *n);
-/* Begins a graceful shutdown: the node hands over its leaderships and then emits EF_STOP. Further calls do nothing. */
-void node_shutdown(struct node *n);
 /* Returns the origin, the number that identifies one run of a node in request IDs. It is derived from the data
  * directory's ID and its start count, and is never 0. Its lowest bit is 0, because requests that may wait at the leader
  * set that bit. */

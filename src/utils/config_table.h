@@ -37,8 +37,8 @@
     X(METRICS_PORT, PORT, "0", 0, 65535, "",                                                                           \
       "A second port that serves /metrics, in addition to NODE_PORT. 0 turns it off.")                                 \
     X(PROBE_PORT, PORT, "0", 0, 65535, "",                                                                             \
-      "A port that serves only /livez and /readyz, in plain HTTP and without a password or certificate. 0 turns it "   \
-      "off.")                                                                                                          \
+      "A port that serves only /livez, /readyz and /servez, in plain HTTP and without a password or certificate. "     \
+      "0 turns it off.")                                                                                               \
     X(DATA_DIR, PATH, "data", 0, 1023, "",                                                                             \
       "The directory for this node's log and snapshots. Each node needs its own.")                                     \
     X(STATE_STORE, CHOICE, "embedded", 0, 0, "embedded|redis",                                                         \

@@ -29,6 +29,7 @@
     X(VERSION, "version", "The cluster version changed, or a node's release is too old for it.")                       \
     X(CEILING, "ceiling", "A script, command or transaction was stopped at WORK_CEILING or SCRIPT_MEMORY.")            \
     X(DISK_SPACE, "disk_space", "The disk is full, or has free space again.")                                          \
+    X(DISK_STALL, "disk_stall", "The disk has stopped completing writes to the log, or completes them again.")         \
     X(STORE_WAIT, "store_wait", "The Redis server of STATE_STORE=redis stopped responding, or responds again.")        \
     X(CLOCK, "clock", "This node's clock differs from those of the other nodes.")                                      \
     X(CLIENT_CLOSED, "client_closed", "The node closed a client connection, for the reason shown.")                    \

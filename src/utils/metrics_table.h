@@ -173,6 +173,11 @@
     X(WAL_SIZE_BYTES, GAUGE, "synaxis_wal_size_bytes", NONE, "Size of the log's segments.")                               \
     X(WAL_SPACE_LOW, GAUGE, "synaxis_wal_space_low", NONE,                                                             \
       "1 while writes are refused because the disk is nearly full, else 0.")                                           \
+    X(WAL_STALLED, GAUGE, "synaxis_wal_stalled", NONE,                                                                 \
+      "1 while the disk has completed no write to the log for 2 s although one is waiting, else 0.")                   \
+    X(WAL_STALLS_TOTAL, COUNTER, "synaxis_wal_stalls_total", NONE, "Times that synaxis_wal_stalled became 1.")         \
+    X(WAL_UNWRITTEN_BYTES, GAUGE, "synaxis_wal_unwritten_bytes", NONE,                                                 \
+      "Bytes that wait to be written to the log. From 32 MiB on, new writes wait.")                                    \
     X(TLS_CERTIFICATE_EXPIRY, GAUGE, "synaxis_tls_certificate_expiry_timestamp_seconds", NONE,                         \
       "Unix time at which this node's certificate expires, or 0 if it has none.")                                      \
     X(BACKUP_LAST_SUCCESS, GAUGE, "synaxis_backup_last_success_timestamp_seconds", NONE,                                  \

@@ -1,5 +1,6 @@
 /* Checks in the simulator's virtual time that a failed node pauses keys for less than 0.7 s in the median. The pause of
- * a run is the longest time that a command took at a surviving node. */
+ * a run is the longest time that a command took at a surviving node. It also runs the scenarios with sick disks. */
+#include "consensus/consensus.h"
 #include "sim.h"
 
 #include "../utils/test.h"
@@ -7,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { SEEDS = 15, MEDIAN_LIMIT_US = 700000, PAUSE_MIN_US = 100000 };
+enum { SEEDS = 15, DISK_SEEDS = 8, MEDIAN_LIMIT_US = 700000, PAUSE_MIN_US = 100000 };
 
 static int compare_u64(const void *a, const void *b)
 {
@@ -52,8 +53,46 @@ static void test_a_failed_node_pauses_keys_briefly(void **state)
     }
 }
 
+/* The scenario itself checks where the leaderships are, and the rest of the run that the cluster recovers. */
+static void check_disks(enum sim_failover how, bool of_leader)
+{
+    for (uint32_t seed = 1; seed <= DISK_SEEDS; seed++) {
+        bool pbft = seed % 2 == 0;
+        struct sim_options options = {.seed = seed,
+                                      .protocol = consensus_protocol(pbft ? "pbft" : "raft"),
+                                      .nodes = pbft ? 4 : 3,
+                                      .groups = pbft ? 1 : 3,
+                                      .clients = 4,
+                                      .seconds = 6,
+                                      .work = seed % 4 < 2 ? SIM_WORK_CACHE : SIM_WORK_BOTH,
+                                      .faults_off = UINT64_MAX,
+                                      .ample = true,
+                                      .acts_given = true,
+                                      .failover = how,
+                                      .failover_of_leader = of_leader};
+        struct sim_result result;
+        sim_run(&options, &result);
+        assert_string_equal(result.reason, "");
+    }
+}
+
+static void test_a_node_whose_disk_hangs_hands_over_and_recovers(void **state)
+{
+    (void)state;
+    check_disks(FAILOVER_DISK_HANG, true);
+    check_disks(FAILOVER_DISK_HANG, false);
+}
+
+static void test_leaderships_stay_when_all_disks_are_slow(void **state)
+{
+    (void)state;
+    check_disks(FAILOVER_ALL_DISKS_SLOW, true);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_failed_node_pauses_keys_briefly)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_failed_node_pauses_keys_briefly),
+                                       cmocka_unit_test(test_a_node_whose_disk_hangs_hands_over_and_recovers),
+                                       cmocka_unit_test(test_leaderships_stay_when_all_disks_are_slow)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

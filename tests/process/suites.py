@@ -17,7 +17,7 @@ ON_PBFT = """
     test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_large_units test_command_sizes test_huge_arguments test_pubsub_sizes test_memory_returns
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
-    test_cli_data.test_queues_are_listed_and_purged
+    test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
 """.split()
 
@@ -28,7 +28,7 @@ IN_REDIS = """
     test_script_calls test_script_table test_stream_transactions test_streams test_transactions
     test_catch_up.test_messages_that_a_follower_has_are_not_sent_again test_catch_up.test_a_slow_backup_reads_each_byte_once
     test_collection_storage.test_collections_survive_a_backup test_layouts.test_clusters_of_one_type test_layouts.test_three_types
-    test_stream_sizes.test_entries_on_disk_are_replayed_transferred_and_backed_up
+    test_stream_sizes.test_entries_on_disk_are_replayed_transferred_and_backed_up test_clean_stop.test_every_executed_command_is_answered
 """.split()
 
 # These run under --tls. They connect through resp.Client or Node.http_connection(), and pass Node.tls_options() to programs.
@@ -37,7 +37,7 @@ BY_TLS = """
     test_deadlocks test_eval test_growth test_hashes_zsets test_keyspace_events test_lists_and_sets test_lock_owners test_locks
     test_members test_partition test_pbft test_pubsub test_pubsub_faults test_queue test_queue_crash test_queue_fence test_queue_http
     test_script_calls test_script_limits test_script_table test_stream_transactions test_streams test_suspend test_transactions
-    test_transactions_drivers
+    test_transactions_drivers test_clean_stop.test_every_executed_command_is_answered test_clean_stop.test_blocked_commands_are_withdrawn_without_a_reply
 """.split()
 
 # Only ./test --browser and --full run these, because they need Chromium.
@@ -114,6 +114,11 @@ FULL_ONLY = [
     'test_cache_drivers.test_cache_by_redis_benchmark_back',
     'test_sentinel.test_drivers_leave_a_frozen_node',
     'test_sentinel.test_drivers_leave_a_node_that_is_cut_off',
+    # These restart every node under load, or wait for slow disks. The simulator's test_failover runs the latter in CI.
+    'test_clean_stop.test_a_rolling_restart_duplicates_and_stalls_no_bullmq_job',
+    'test_sick_disks.test_a_leader_is_elected_although_all_disks_are_slower_than_the_election_timeout',
+    'test_sick_disks.test_leadership_stays_when_all_disks_are_slow',
+    'test_sick_disks.test_the_queue_of_a_disk_that_hangs_is_bounded',
     # These make many certificates, or wait for a timeout.
     'test_host_names',
     'test_stream_keys.test_xreadgroup_that_cannot_block_waits_for_a_slow_stream',

@@ -8,7 +8,9 @@
  *           8  i32  milliseconds an fsync takes longer                   32  i64  count of faults played, written here
  *          12  i32  only the first n faults, 0: all                  40  i64  milliseconds that the machine slept: the clocks that
  *                                                                             stand still meanwhile are behind by them
- *          48  i32  bytes that a socket takes at a time, 0: as many as it can; then it is full for a moment */
+ *          48  i32  bytes that a socket takes at a time, 0: as many as it can; then it is full for a moment
+ *          52  i32  not 0: fsync and fdatasync hang until it is 0 again
+ *          56  i32  the same for pread */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -26,7 +28,7 @@
 struct control {
     volatile int32_t sync_errno, write_errno, sync_delay_ms, limit;
     volatile int64_t wall_ms, monotonic_ms, played, asleep_ms;
-    volatile int32_t socket_bytes;
+    volatile int32_t socket_bytes, sync_hangs, reads_hang;
 };
 
 static struct control none;
@@ -67,12 +69,20 @@ static int play(int fd, int32_t error)
     return control->limit != 0 && before >= control->limit ? 0 : error;
 }
 
+static void hang(int fd, const volatile int32_t *hangs)
+{
+    while (*hangs != 0 && is_target(fd)) {
+        usleep(10 * 1000);
+    }
+}
+
 static int sync_fault(int fd)
 {
     if (control->sync_delay_ms > 0 && is_target(fd)) {
         __atomic_fetch_add(&control->played, 1, __ATOMIC_SEQ_CST);
         usleep((useconds_t)control->sync_delay_ms * 1000);
     }
+    hang(fd, &control->sync_hangs);
     return play(fd, control->sync_errno);
 }
 
@@ -117,6 +127,9 @@ ssize_t write(int fd, const void *p, size_t n)
     }
     FAIL(play(fd, control->write_errno), write, fd, p, (size_t)takes);
 }
+
+ssize_t pread(int fd, void *p, size_t n, off_t at) { hang(fd, &control->reads_hang); return NEXT(pread)(fd, p, n, at); }
+ssize_t pread64(int fd, void *p, size_t n, off64_t at) { hang(fd, &control->reads_hang); return NEXT(pread64)(fd, p, n, at); }
 
 ssize_t pwrite(int fd, const void *p, size_t n, off_t at) { FAIL(play(fd, control->write_errno), pwrite, fd, p, n, at); }
 ssize_t pwrite64(int fd, const void *p, size_t n, off64_t at) { FAIL(play(fd, control->write_errno), pwrite64, fd, p, n, at); }

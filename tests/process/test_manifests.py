@@ -100,7 +100,7 @@ def test_pods_are_what_kubernetes_lets_run():
     assert written.startswith(container['volumeMounts'][0]['mountPath'] + '/'), 'all else cannot be written'
     ports = {port['name'] for port in container['ports']}
     probes = {name: container[name]['httpGet'] for name in ('startupProbe', 'livenessProbe', 'readinessProbe')}
-    assert {name: probe['path'] for name, probe in probes.items()} == {'startupProbe': '/livez', 'livenessProbe': '/livez', 'readinessProbe': '/readyz'}
+    assert {name: probe['path'] for name, probe in probes.items()} == {'startupProbe': '/livez', 'livenessProbe': '/livez', 'readinessProbe': '/servez'}
     assert {probe['port'] for probe in probes.values()} <= ports
 
 

@@ -16,7 +16,8 @@ def story(door, other):
         status, answer = door.request(method, path, body, template=template)
         assert status < 300, (method, path, status, answer)
         return answer
-    for path in ('/', '/livez', '/readyz', '/health', '/metrics', '/openapi.json', '/consensus/state', '/raft/state', '/cluster', '/stats', '/events'):
+    for path in ('/', '/livez', '/readyz', '/servez', '/health', '/metrics', '/openapi.json', '/consensus/state', '/raft/state', '/cluster', '/stats',
+                 '/events'):
         ask('GET', path)
     ask('GET', '/connections')
     ask('GET', '/docs/http.md', template='/docs/{page}')

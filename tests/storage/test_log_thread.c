@@ -223,7 +223,10 @@ static void append_some(struct world *w, uint32_t n)
     w->sent += n;
     log_thread_append(w->log, &b, w->sent);
     assert_int_equal(b.len, 0);
-    if (w->settles) {
+    if (w->settles && log_thread_take(w->log)) {
+        log_thread_write_taken(w->log);
+        log_thread_deliver(w->log);
+    } else if (w->settles) {
         log_thread_settle(w->log, w->sent, 400);
     } else {
         log_thread_go(w->log);

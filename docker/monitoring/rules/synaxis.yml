@@ -246,7 +246,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: an fdatasync of {{ $labels.instance }} takes {{ $value | humanizeDuration }}
-          description: Every write waits for it, and leaders will change. Give the log a disk of its own.
+          description: Writes may wait for it. Give the log a disk of its own.
           runbook_url: *runbook
 
       - alert: SynaxisDiskVerySlow
@@ -256,6 +256,15 @@ groups:
         annotations:
           summary: an fdatasync of {{ $labels.instance }} takes {{ $value | humanizeDuration }}
           description: Look at the disk for errors; stop the node if it is about to fail.
+          runbook_url: *runbook
+
+      # A sync that never ends does not appear in the histogram. The second part catches a stall between two scrapes.
+      - alert: SynaxisDiskStalled
+        expr: synaxis_wal_stalled == 1 or increase(synaxis_wal_stalls_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: the disk of {{ $labels.instance }} has stalled
+          description: A write to the log took more than 2 s, or still hangs. Check the device or its storage service.
           runbook_url: *runbook
 
       - alert: SynaxisDiskFull

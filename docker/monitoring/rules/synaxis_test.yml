@@ -178,6 +178,10 @@ tests:
       - {series: 'synaxis_wal_fsync_seconds_bucket{cluster="a",instance="n2",le="2.5"}', values: 0+60x30}
       - {series: 'synaxis_wal_fsync_seconds_bucket{cluster="a",instance="n2",le="+Inf"}', values: 0+60x30}
       - {series: 'synaxis_wal_space_low{cluster="a",instance="n3"}', values: 0+0x9 1+0x20}
+      - {series: 'synaxis_wal_stalled{cluster="a",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_wal_stalled{cluster="a",instance="n2"}', values: 0+0x30}
+      - {series: 'synaxis_wal_stalls_total{cluster="a",instance="n2"}', values: 0+0x7 1+0x22}
+      - {series: 'synaxis_wal_stalls_total{cluster="a",instance="n3"}', values: 1+0x30}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -185,6 +189,8 @@ tests:
           - {labels: '{alertname="SynaxisDiskFull",instance="n3"}', value: 1}
           - {labels: '{alertname="SynaxisDiskSlow",instance="n1"}', value: 1}
           - {labels: '{alertname="SynaxisDiskSlow",instance="n2"}', value: 1}
+          - {labels: '{alertname="SynaxisDiskStalled",instance="n1"}', value: 1}
+          - {labels: '{alertname="SynaxisDiskStalled",instance="n2"}', value: 1}
           - {labels: '{alertname="SynaxisDiskVerySlow",instance="n2"}', value: 1}
 
   - name: clients

@@ -305,6 +305,8 @@ struct pbft {
     uint64_t view_since_ms, change_at_ms;
     /* The view change timer counts from this time at the earliest, because of pauses (pbft_on_pause). */
     uint64_t timer_since_ms;
+    /* How long a write to this replica's disk currently takes. The view change timers allow for it. */
+    uint64_t disk_delay_ms;
     /* Until late_until_ms, a batch may be late_ms older than slack_ms allows, because it waited during pauses. */
     uint64_t late_ms, late_until_ms;
     /* The number of times that the view change timeout has doubled. */

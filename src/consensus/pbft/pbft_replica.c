@@ -246,6 +246,11 @@ static void on_pause(struct replica *r, uint64_t ms, uint64_t now_ms)
     pbft_on_pause(r->core, ms);
 }
 
+static void set_disk_delay(struct replica *r, uint64_t ms)
+{
+    r->core->disk_delay_ms = ms;
+}
+
 static bool has_messages(const struct pbft *c)
 {
     for (uint32_t i = 0; i < c->n_pending; i++) {
@@ -432,6 +437,7 @@ const struct protocol PBFT = {
     .forget = forget,
     .check = check,
     .on_pause = on_pause,
+    .set_disk_delay = set_disk_delay,
     .peer_lost = peer_lost,
     .peers = peers,
     .facts = facts,

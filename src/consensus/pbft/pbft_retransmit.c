@@ -220,6 +220,9 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
     uint32_t to = 1u << from;
     p->status = *m;
     p->progress_seq = m->executed;
+    if (from == pbft_primary(r, r->view) && m->view == r->view + 1 && !m->active) {
+        pbft_suspect(r, m->view, false); /* The primary has resigned, but its VIEW-CHANGE may wait for its disk. */
+    }
     pbft_resign_for_stranded(r, p);
     pbft_view_timer_start(r);
     if (r->lost && r->lost_until == 0 && m->echo != 0 && m->echo == r->nonce) {

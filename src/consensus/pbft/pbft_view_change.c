@@ -2,6 +2,9 @@
  * "View change", steps 1 to 3 and 7). */
 #include "consensus/pbft/pbft_internal.h"
 
+/* A batch or a new view needs up to two writes in turn, and each may wait for one that is in progress. */
+enum { WRITES_PER_TIMEOUT = 4 };
+
 /* Returns the time from which an active replica's view change timer counts, or UINT64_MAX if no request is waiting. */
 static uint64_t timer_since_ms(const struct pbft *r)
 {
@@ -174,11 +177,13 @@ void pbft_resign(struct pbft *r)
 
 static uint64_t view_timeout_at_ms(const struct pbft *r)
 {
+    /* If the other disks are as slow as this one, no primary can be quicker, and a new view would not help. */
+    uint64_t disk_ms = WRITES_PER_TIMEOUT * r->disk_delay_ms;
     if (!r->active) {
-        return r->change_at_ms != 0 ? r->change_at_ms : UINT64_MAX;
+        return r->change_at_ms != 0 ? r->change_at_ms + disk_ms : UINT64_MAX;
     }
     uint64_t since = timer_since_ms(r);
-    return since == UINT64_MAX ? UINT64_MAX : since + pbft_view_change_timeout_ms(r);
+    return since == UINT64_MAX ? UINT64_MAX : since + pbft_view_change_timeout_ms(r) + disk_ms;
 }
 
 bool pbft_overdue(const struct pbft *r)

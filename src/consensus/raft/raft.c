@@ -493,7 +493,7 @@ const struct protocol RAFT = {
     .change_config = raft_change_config, .write_config = raft_write_config, .set_may_vote = raft_set_may_vote, .read_until = raft_read_until,
     .voter_lost = raft_voter_lost,
     .on_node_contact = raft_on_node_contact, .peer_lost = raft_peer_lost, .tell = raft_tell, .allow_quiesce = raft_allow_quiesce, .wake = raft_wake_at,
-    .on_pause = raft_on_pause, .on_peer_busy = raft_on_peer_busy,
+    .on_pause = raft_on_pause, .set_disk_delay = raft_set_disk_delay, .on_peer_busy = raft_on_peer_busy,
     .transfer = raft_transfer, .transfer_target = raft_transfer_target, .wants_entries = raft_wants_entries, .entries = raft_entries,
     .wants_chunk = raft_wants_chunk, .holds = raft_holds, .chunk = raft_chunk, .take_install = raft_take_install,
     .install_progress = raft_install_progress, .install_complete = raft_install_complete, .installed = raft_installed, .install_failed = raft_install_failed,

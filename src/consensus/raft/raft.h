@@ -140,6 +140,7 @@ struct replica {
     uint64_t resend_at_ms;
     uint32_t elections;
     struct raft_recovery recovery;
+    uint64_t disk_delay_ms;   /* How long a write to this node's disk currently takes. */
     bool leader_disconnected; /* The last leader's connection closed, and no split vote has been retried since then. */
 
     /* Silence (raft_failure_detector.c). */
@@ -215,6 +216,7 @@ bool raft_hard_durable(const struct replica *c);
 /* raft_failure_detector.c */
 void raft_read_until(struct replica *c, uint64_t at_ms);
 void raft_on_node_contact(struct replica *c, node_id_t node, uint64_t at_ms);
+void raft_set_disk_delay(struct replica *c, uint64_t ms);
 void raft_on_pause(struct replica *c, uint64_t ms, uint64_t now_ms);
 void raft_on_peer_busy(struct replica *c, node_id_t peer, uint64_t index, uint64_t term, uint64_t now_ms);
 bool raft_silent_until(const struct replica *c, uint64_t at_ms);         /* whoever was not heard by now is known to have been silent until then */

@@ -18,6 +18,18 @@ void raft_arm_election(struct replica *c)
     c->election_at_ms = c->now_ms + c->election_ms;
 }
 
+void raft_set_disk_delay(struct replica *c, uint64_t ms)
+{
+    c->disk_delay_ms = ms;
+}
+
+/* The candidate and then its voters write their votes, and each write may wait for one that is in progress. Without this
+ * allowance, slow disks would let every election time out. */
+static void allow_for_vote_writes(struct replica *c)
+{
+    c->election_at_ms += 4 * c->disk_delay_ms;
+}
+
 static bool is_majority(const struct replica *c, uint32_t n)
 {
     return n >= c->n_voters / 2 + 1;
@@ -92,6 +104,7 @@ void raft_become_candidate(struct replica *c, bool transfer)
     c->verified = c->commit;
     c->ack_due = false;
     c->campaign_transfer = transfer;
+    allow_for_vote_writes(c);
     ask_all(c);
 }
 
@@ -304,6 +317,7 @@ void raft_on_vote(struct replica *c, const struct raft_msg *m)
         c->hard_dirty = true;
         raft_become_follower(c, c->term, 0);
         raft_arm_election(c);
+        allow_for_vote_writes(c);
     }
     retry_split_vote(c, m->from);
     raft_push(c, (struct raft_msg){.type = MSG_VOTE_REPLY, .to = m->from, .term = c->term, .ctx = m->term,

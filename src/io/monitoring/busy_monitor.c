@@ -3,9 +3,11 @@
 
 #include "io/monitoring/systemd_notify.h"
 #include "io/shell.h"
+#include "nodes/doors/serving.h"
 #include "utils/assert.h"
 
 #include <pthread.h>
+#include <unistd.h>
 
 enum {
     /* A working loop may wait this long for a processor or a disk read. */
@@ -21,7 +23,7 @@ enum {
 static bool is_working(struct busy_monitor *m, const struct busy_frame *f, uint64_t now_ms)
 {
     struct timespec ts;
-    if (clock_gettime(m->cpu_clock, &ts) != 0) {
+    if (clock_gettime(atomic_load(&m->cpu_clock), &ts) != 0) {
         return false;
     }
     uint64_t cpu_ns = (uint64_t)ts.tv_sec * 1000 * NS_PER_MS + (uint64_t)ts.tv_nsec;
@@ -44,12 +46,26 @@ static void feed_watchdog(struct shell *s, uint64_t now_ms)
     }
 }
 
+/* Everything that was acknowledged is durable, so this is as safe as a crash. */
+static void exit_without_disk(const struct shell *s)
+{
+    struct logger own; /* The shell's logger has a buffer that only the loop may use. */
+    logger_init(&own, s->logger->level, s->logger->format, s->logger->node, s->logger->sink);
+    logger_write_about(&own, shell_wall_ms(), LOG_WARN, &ABOUT(STOP), "",
+                       SLICE_LIT("stopped without waiting any longer for the disk; no acknowledged write is lost"));
+    _exit(s->exit_code);
+}
+
 static void on_check(uv_timer_t *timer)
 {
     struct shell *s = timer->data;
     struct busy_monitor *m = &s->monitor;
     uint64_t since_ms = atomic_load(&m->working_since_ms);
-    uint64_t now_ms = shell_now_ms(s);
+    uint64_t now_ms = shell_now_ms(s), exit_at_ms = atomic_load(&m->exit_at_ms);
+    if (exit_at_ms != 0 && now_ms >= exit_at_ms) {
+        exit_without_disk(s);
+    }
+    standby_check(s, now_ms);
     if (since_ms == 0 || now_ms - since_ms < m->interval_ms) {
         return;
     }
@@ -89,6 +105,7 @@ void monitor_publish(struct shell *s, uint64_t now_ms)
     struct busy_monitor *m = &s->monitor;
     if (now_ms - atomic_load_explicit(&m->published_ms, memory_order_relaxed) >= PUBLISH_MS) {
         atomic_store(&m->ready, s->serves_probes && node_is_ready(s->node));
+        atomic_store(&m->serves, s->serves_probes && node_can_serve(s->node));
         atomic_store(&m->cpu_limit_ms, node_busy_limit_ms(s->node));
         atomic_store(&m->published_ms, now_ms);
     }
@@ -127,9 +144,22 @@ void monitor_start(struct shell *s)
     atomic_store(&m->cpu_limit_ms, node_busy_limit_ms(s->node));
     atomic_store(&m->published_ms, shell_now_ms(s));
     uv_timer_start(&m->timer, on_check, m->interval_ms, m->interval_ms);
-    bool ok =
-        pthread_getcpuclockid(pthread_self(), &m->cpu_clock) == 0 && uv_thread_create(&m->thread, run, &m->loop) == 0;
-    syn_assert(ok);
+    monitor_watch_this_thread(s);
+    int rc = uv_thread_create(&m->thread, run, &m->loop);
+    syn_assert(rc == 0);
+}
+
+void monitor_watch_this_thread(struct shell *s)
+{
+    clockid_t clock;
+    int rc = pthread_getcpuclockid(pthread_self(), &clock);
+    syn_assert(rc == 0);
+    atomic_store(&s->monitor.cpu_clock, clock);
+}
+
+void monitor_exit_after(struct shell *s, uint64_t ms)
+{
+    atomic_store(&s->monitor.exit_at_ms, shell_now_ms(s) + ms);
 }
 
 void monitor_stop(struct shell *s)

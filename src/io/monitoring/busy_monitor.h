@@ -1,7 +1,8 @@
 /* The monitor thread, which speaks for a node while a long command blocks its event loop
  * (docs/internals/long-commands.md). It sends BUSY frames to the peers, feeds systemd's watchdog and serves PROBE_PORT.
+ * It also notices when the main thread waits for a disk that hangs (io/standby.h).
  *
- * It does so only while the loop's thread consumes processor time, so a stopped or hung process stays silent. */
+ * It speaks only while the loop's thread consumes processor time, so a stopped or hung process stays silent. */
 #ifndef SYN_IO_MONITORING_BUSY_MONITOR_H
 #define SYN_IO_MONITORING_BUSY_MONITOR_H
 
@@ -21,10 +22,11 @@ struct busy_monitor {
     /* The event loop's thread writes these. */
     _Atomic uint64_t working_since_ms; /* When the loop's current iteration began to work; 0 while it waits. */
     _Atomic uint64_t cpu_limit_ms;     /* A loop that uses this much processor time for one entry counts as hung. */
-    _Atomic uint64_t published_ms;     /* When `ready` was last updated. */
-    atomic_bool ready;
+    _Atomic uint64_t published_ms;     /* When `ready` and `serves` were last updated. */
+    atomic_bool ready, serves;         /* The results of /readyz and /servez. */
+    _Atomic clockid_t cpu_clock;       /* That of the thread which runs the loop. */
+    _Atomic uint64_t exit_at_ms;       /* When the process exits even if its disk has not finished; 0 for never. */
     uint64_t interval_ms;
-    clockid_t cpu_clock;
     uv_thread_t thread;
 
     /* The monitor thread owns the rest while it runs. */
@@ -47,6 +49,12 @@ void monitor_fini(struct shell *s);
 /* These start and join the thread. They must be called on the thread of the node's event loop. */
 void monitor_start(struct shell *s);
 void monitor_stop(struct shell *s);
+
+/* Makes the calling thread the one whose processor time shows that the loop is working. */
+void monitor_watch_this_thread(struct shell *s);
+
+/* Ends the process with the shell's exit code after `ms`, unless monitor_stop is called first. */
+void monitor_exit_after(struct shell *s, uint64_t ms);
 
 /* Tells the node for how long it was busy. Call it before a step at `now_ms` if `unreported` is set. */
 void monitor_report(struct shell *s, uint64_t now_ms);

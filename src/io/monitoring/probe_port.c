@@ -1,4 +1,5 @@
-/* Serves PROBE_PORT: /livez and /readyz over plain HTTP, for orchestrators that cannot present a client certificate.
+/* Serves PROBE_PORT: /livez, /readyz and /servez over plain HTTP, for orchestrators that cannot present a client
+ * certificate.
  *
  * Anybody who reaches this port may use it, so its connections never get to the node's HTTP routes and do not count as
  * clients. A connection carries one request, and the answer is a status code and one word.
@@ -72,6 +73,9 @@ static void route(struct probe *p, const struct http_request *r)
     } else if (reads && slice_eq(r->path, SLICE_LIT("/readyz"))) {
         bool ready = alive && atomic_load(&p->shell->monitor.ready);
         answer(p, ready ? 200 : 503, ready ? "ok\n" : "unready\n", head);
+    } else if (reads && slice_eq(r->path, SLICE_LIT("/servez"))) {
+        bool serves = alive && atomic_load(&p->shell->monitor.serves);
+        answer(p, serves ? 200 : 503, serves ? "ok\n" : "unready\n", head);
     } else {
         answer(p, 404, "unknown\n", head);
     }

@@ -9,6 +9,7 @@
 #include "nodes/base_node/snapshots/snapshot_holds.h"
 #include "nodes/base_node/clocks/group_clock.h"
 #include "nodes/base_node/membership/retire_replica.h"
+#include "nodes/base_node/replica/disk_health.h"
 #include "nodes/base_node/replica/settled_index.h"
 #include "nodes/base_node/snapshots.h"
 #include "nodes/service.h"
@@ -86,6 +87,7 @@ struct node_group {
      * downtime). */
     struct group_clock clock;
     struct clock_duty clock_duty;
+    struct disk_probe disk_probe;
 
     /* The index and term of the last applied entry. */
     uint64_t applied, applied_term;

@@ -52,6 +52,9 @@ struct node_peer {
     /* When data last arrived from the peer. */
     uint64_t heard_ms;
     uint64_t busy_until_ms; /* Until when the peer's claim of a pause is valid (clocks/busy.h). */
+    /* The peer's last notice (enum peer_condition), and until when it is valid. */
+    uint8_t conditions;
+    uint64_t conditions_until_ms;
     struct wall_sample wall;
     /* When to connect next; UINT64_MAX if no attempt is scheduled, for example because the peer connects to this
      * node. */

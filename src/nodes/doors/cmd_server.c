@@ -112,7 +112,7 @@ static void handle_module(struct call *c)
     }
 }
 
-/* Whatever was acknowledged is durable and a shutdown takes at most 3 s, so SAVE, NOSAVE, NOW and FORCE all hold. */
+/* Whatever was acknowledged is durable and a shutdown waits for no snapshot, so SAVE, NOSAVE, NOW and FORCE all hold. */
 static void handle_shutdown(struct call *c)
 {
     if (c->argc == 2 && slice_ieq(c->argv[1], "ABORT")) {

@@ -139,6 +139,10 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char 
     apis_call(conn_opened, c);
     conn_clock_opened(n, c);
     sentinel_conn_opened(n, c);
+    c->opened_while_draining = n->shutdown.draining;
+    if (c->opened_while_draining && kind == DOOR_RESP) {
+        conn_close(n, c);
+    }
 }
 
 static void conn_free(struct node *n, struct conn *c)

@@ -121,13 +121,14 @@ struct conn {
     struct list unauthenticated; /* in doors.unauthenticated */
     conn_id_t id;
     enum door_kind kind;
-    struct buf out;          /* output that is handed to the driver at the end of the turn */
-    bool closing;            /* no more input is read; the connection closes once its replies are sent */
-    bool paused;             /* no further commands are taken from the input */
-    bool reads_while_paused; /* paused, but the driver still reads, to notice that the client hangs up */
-    bool hung_up;            /* the client has closed its side, so it may not receive further output */
-    bool input_unparsed;     /* resumed, but the driver has not offered the waiting input again yet */
-    bool input_ended;        /* the client has closed its side, but paused commands remain */
+    struct buf out;             /* output that is handed to the driver at the end of the turn */
+    bool closing;               /* no more input is read; the connection closes once its replies are sent */
+    bool paused;                /* no further commands are taken from the input */
+    bool reads_while_paused;    /* paused, but the driver still reads, to notice that the client hangs up */
+    bool hung_up;               /* the client has closed its side, so it may not receive further output */
+    bool opened_while_draining; /* the node was shutting down, so at most probes are served (drain.c) */
+    bool input_unparsed;        /* resumed, but the driver has not offered the waiting input again yet */
+    bool input_ended;           /* the client has closed its side, but paused commands remain */
     /* True while a command stays in the input because it waits for something, such as the connection's session or
      * output space for its reply. The code that ends the wait clears this and calls conn_resume(). */
     bool retry;

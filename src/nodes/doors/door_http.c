@@ -10,6 +10,7 @@
 #include "nodes/doors/audit.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_cors.h"
+#include "nodes/doors/drain.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/overload.h"
 
@@ -259,6 +260,16 @@ static bool in_its_database(struct http_call *h, bool sound, bool there)
     return sound && there;
 }
 
+/* Returns true, after replying, if the node is too far into its shutdown to begin the request. */
+static bool refused_by_drain(struct http_call *h)
+{
+    bool refused = h->n->shutdown.draining && !access_path_is_open(h->req) && !slice_eq(h->req->path, SLICE_LIT("/health"));
+    if (refused) {
+        http_refuse(h, 503, "LOADING", NULL, DRAINING_TEXT);
+    }
+    return refused;
+}
+
 static void serve(struct node *n, struct conn *c, const struct http_request *req, enum login l)
 {
     slice_t named;
@@ -273,7 +284,7 @@ static void serve(struct node *n, struct conn *c, const struct http_request *req
     if (s->http_close && req->long_bytes == 0) {
         conn_close(n, c);
     }
-    if (!http_cors_answer_preflight(&h) && !from_another_site(&h) && authorized(&h, l) && in_its_database(&h, sound, there)) {
+    if (!http_cors_answer_preflight(&h) && !from_another_site(&h) && authorized(&h, l) && !refused_by_drain(&h) && in_its_database(&h, sound, there)) {
         http_route(&h);
     }
     if (req->long_bytes > 0 && c->resp.long_at == 0) { /* nobody takes it */

@@ -1,4 +1,4 @@
-/* Probes and views of the node itself: /livez, /readyz, /health, /raft/state, /consensus/state, /cluster, /openapi.json. They answer at once, from what this node knows.
+/* Probes and views of the node itself: /livez, /readyz, /servez, /health, /raft/state, /consensus/state, /cluster, /openapi.json. They answer at once, from what this node knows.
  *
  * Alive: the loop turns; never a question of quorum, so that nobody restarts a node because others are gone. Ready: the node is a member; every group
  * that the ring gives it has a replica here that knows its leader, has applied nearly all that is committed, and counts in its majorities; the disk takes writes, and no
@@ -9,6 +9,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/http_door.h"
+#include "nodes/doors/serving.h"
 
 #include <stdio.h>
 
@@ -63,6 +64,14 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
 
 #define NO_STORE "waiting for Redis: nothing can be written; the log says why"
 
+#define DISK_STALLED "the disk has stalled: writes to the log do not complete"
+
+/* Returns why the node's store cannot be written at present, or NULL. */
+static const char *store_problem(const struct node *n)
+{
+    return n->store_reach != REACH_OK ? NO_STORE : disk_is_stalled(n) ? DISK_STALLED : NULL;
+}
+
 static const char *outside(const struct node *n)
 {
     if (n->divergence.found) {
@@ -74,8 +83,8 @@ static const char *outside(const struct node *n)
     return node_is_member(n, n->opt.self) ? NULL : NO_MEMBER;
 }
 
-/* Appends one JSON string per reason; returns how many. */
-static uint32_t unready_reasons(struct node *n, struct buf *b)
+/* Appends one JSON string per reason; returns how many. A full disk counts as a reason only if `needs_room`. */
+static uint32_t unready_reasons(struct node *n, bool needs_room, struct buf *b)
 {
     char why[256];
     uint32_t count = 0;
@@ -93,13 +102,13 @@ static uint32_t unready_reasons(struct node *n, struct buf *b)
         buf_append_str(b, count++ > 0 ? "," : "");
         json_put_str(b, ADMISSION_UNCONFIRMED);
     }
-    if (n->space_low) {
+    if (n->space_low && needs_room) {
         buf_append_str(b, count++ > 0 ? "," : "");
         json_put_str(b, "the disk is full: writes are refused");
     }
-    if (n->store_reach != REACH_OK) {
+    if (store_problem(n) != NULL) {
         buf_append_str(b, count++ > 0 ? "," : "");
-        json_put_str(b, NO_STORE);
+        json_put_str(b, store_problem(n));
     }
     if (n->stopping) {
         buf_append_str(b, count++ > 0 ? "," : "");
@@ -108,12 +117,22 @@ static uint32_t unready_reasons(struct node *n, struct buf *b)
     return count;
 }
 
-bool node_is_ready(struct node *n)
+static bool passes_checks(struct node *n, bool needs_room)
 {
     struct buf reasons = {0};
-    bool ready = unready_reasons(n, &reasons) == 0;
+    bool passes = unready_reasons(n, needs_room, &reasons) == 0;
     buf_fini(&reasons);
-    return ready;
+    return passes;
+}
+
+bool node_is_ready(struct node *n)
+{
+    return passes_checks(n, true);
+}
+
+bool node_can_serve(struct node *n)
+{
+    return passes_checks(n, false);
 }
 
 void node_status_line(struct node *n, char *out, size_t size)
@@ -124,7 +143,7 @@ void node_status_line(struct node *n, char *out, size_t size)
     }
     char why[256];
     const char *reason = outside(n) != NULL ? outside(n) : n->space_low ? "the disk is full: writes are refused" : NULL;
-    reason = n->store_reach != REACH_OK ? NO_STORE : reason;
+    reason = store_problem(n) != NULL ? store_problem(n) : reason;
     reason = n->stopping ? "shutting down" : reason;
     uint32_t led = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -165,20 +184,22 @@ static void write_verbose(struct node *n, struct buf *b)
     if (outside(n) != NULL) {
         buf_printf(b, "[-] %s\n", outside(n));
     }
-    if (n->store_reach != REACH_OK) {
-        buf_append_str(b, "[-] " NO_STORE "\n");
+    if (store_problem(n) != NULL) {
+        buf_printf(b, "[-] %s\n", store_problem(n));
     }
     if (freshness_has_lapsed(n)) {
         buf_printf(b, "[-] %s\n", ADMISSION_UNCONFIRMED);
     }
-    buf_printf(b, "%s\n%s\n", n->space_low ? "[-] disk: full, writes are refused" : "[+] disk: takes writes",
-               n->stopping ? "[-] shutdown: in progress" : "[+] shutdown: none");
+    if (n->space_low || !disk_is_stalled(n)) {
+        buf_append_str(b, n->space_low ? "[-] disk: full, writes are refused\n" : "[+] disk: takes writes\n");
+    }
+    buf_printf(b, "%s\n", n->stopping ? "[-] shutdown: in progress" : "[+] shutdown: none");
 }
 
-static void http_readyz(struct http_call *h)
+static void answer_probe(struct http_call *h, bool ready)
 {
     slice_t v;
-    bool ready = node_is_ready(h->n), verbose = http_query(h->req, "verbose", &v);
+    bool verbose = http_query(h->req, "verbose", &v);
     struct http_answer a = {.n = h->n, .status = ready ? 200 : 503, .type = HTTP_TEXT};
     if (verbose) {
         write_verbose(h->n, &a.body);
@@ -188,11 +209,21 @@ static void http_readyz(struct http_call *h)
     buf_fini(&a.body);
 }
 
+static void http_readyz(struct http_call *h)
+{
+    answer_probe(h, node_is_ready(h->n));
+}
+
+static void http_servez(struct http_call *h)
+{
+    answer_probe(h, node_can_serve(h->n));
+}
+
 static void http_health(struct http_call *h)
 {
     struct node *n = h->n;
     struct buf reasons = {0};
-    bool ready = unready_reasons(n, &reasons) == 0;
+    bool ready = unready_reasons(n, true, &reasons) == 0;
     struct http_answer a = {.n = n, .status = ready ? 200 : 503, .type = HTTP_JSON};
     struct buf *b = &a.body;
     buf_printf(b, "{\"status\":\"%s\",\"live\":true,\"ready\":%s", ready ? "ok" : "degraded", ready ? "true" : "false");
@@ -318,6 +349,7 @@ static void http_cluster(struct http_call *h)
 static const struct route ROUTES[] = {
     {"/livez", METHOD_GET, http_livez, NULL},
     {"/readyz", METHOD_GET, http_readyz, NULL},
+    {"/servez", METHOD_GET, http_servez, NULL},
     {"/health", METHOD_GET, http_health, NULL},
     {"/openapi.json", METHOD_GET, http_openapi, NULL},
     {"/raft/state", METHOD_GET, http_raft_state, NULL},

@@ -11,8 +11,9 @@
 /* Returns the failover state of a node that has never been ready. The caller releases it with free(). */
 struct sentinel *sentinel_new(void);
 
-/* Returns true if the node is ready to serve clients. It then also marks the node as up, so that a driver that connects
- * because of this result is disconnected if the node fails. */
+/* Returns true if drivers should use this node: it is ready, or its disk is full and no other node is known to be
+ * better off. It then also marks the node as up, so that a driver that connects because of this result is disconnected
+ * if the node fails. */
 bool sentinel_serves(struct node *n);
 
 /* Returns true if ROLE, INFO and HELLO should report this node as a master: while it is ready, and afterwards for as

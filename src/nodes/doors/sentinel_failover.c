@@ -10,9 +10,11 @@
 #include "nodes/doors/sentinel.h"
 
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/http_door.h"
+#include "nodes/doors/serving.h"
 #include "nodes/doors/subscriptions.h"
 #include "utils/alloc.h"
 #include "utils/glob.h"
@@ -97,9 +99,22 @@ static uint64_t down_after_ms(const struct node *n)
     return elections_ms > DOWN_AFTER_MIN_MS ? elections_ms : DOWN_AFTER_MIN_MS;
 }
 
+/* Returns true if every other member is known to have room on its disk, and there is one. */
+static bool others_have_room(struct node *n)
+{
+    bool room = n->opt.n_members > 1;
+    for (uint32_t i = 0; i < n->opt.n_members && room; i++) {
+        const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
+        room = n->opt.members[i].id == n->opt.self || (p != NULL && peer_linked(p) && peer_reports_conditions(p) &&
+                                                       !peer_has_condition(n, p, CONDITION_DISK_FULL));
+    }
+    return room;
+}
+
 bool sentinel_serves(struct node *n)
 {
-    if (!node_is_ready(n)) {
+    /* A node sends drivers away from its full disk only if no other node can be doing the same. */
+    if (!node_can_serve(n) || (n->space_low && others_have_room(n))) {
         return false;
     }
     struct sentinel *s = n->doors->sentinel;
@@ -235,6 +250,9 @@ static void watch_peers(struct node *n, struct sentinel *s)
 void doors_failover(struct node *n)
 {
     struct sentinel *s = n->doors->sentinel;
+    if (n->stopping) {
+        return; /* Drivers leave when drain.c closes their connections. An earlier move would cost them replies. */
+    }
     bool serves = sentinel_serves(n);
     if (!serves && s->state == SENTINEL_UP) {
         s->state = SENTINEL_UNREADY;

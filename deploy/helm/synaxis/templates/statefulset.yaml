@@ -103,8 +103,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Unlike /readyz, this probe lets consumers in when the disks are full. It still fails while a node catches up.
           readinessProbe:
-            httpGet: {path: /readyz, port: probes}
+            httpGet: {path: /servez, port: probes}
             periodSeconds: 2
             timeoutSeconds: 2
           # The Service stops sending clients to the pod before SIGTERM makes the node hand over its leaderships.

@@ -10,6 +10,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
@@ -348,7 +349,8 @@ static void transfer_to_preferred(struct node *n, struct node_group *g)
 {
     node_id_t preferred = g->placement.count > 0 ? g->placement.members[0].id : 0;
     if (preferred == 0 || preferred == n->opt.self || n->stopping || n->now_ms - g->led_since_ms < STABLE_MS ||
-        n->now_ms < g->transfer_retry_ms) {
+        n->now_ms < g->transfer_retry_ms ||
+        peer_has_condition(n, node_peer_of(n, preferred), CONDITION_UNFIT_TO_LEAD)) {
         return;
     }
     struct consensus_peer_status ps;

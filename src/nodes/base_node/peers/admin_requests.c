@@ -4,6 +4,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/rejoin.h"
@@ -15,10 +16,9 @@
 bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op)
 {
     static const uint8_t FIRST_VERSION[UINT8_MAX + 1] = {
-        [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,
-        [ADMIN_DIGESTS] = FEATURE_DIGESTS,
-        [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,
-        [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
+        [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,       [ADMIN_DIGESTS] = FEATURE_DIGESTS,
+        [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,      [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
+        [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,
     };
     if (to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[op.ptr[1]]) {
         return false;
@@ -30,7 +30,8 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
 
 bool admin_for_any_node(slice_t op)
 {
-    if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE)) {
+    if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE ||
+                       op.ptr[1] == ADMIN_CONDITION)) {
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
@@ -79,6 +80,9 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         resp_simple(reply, "OK");
     } else if (code == ADMIN_BACKUP_DONE) {
         backup_notice_record(n);
+        resp_simple(reply, "OK");
+    } else if (code == ADMIN_CONDITION && node_peer_of(n, from) != NULL) {
+        peer_condition_receive(n, node_peer_of(n, from), &r);
         resp_simple(reply, "OK");
     } else if (code == ADMIN_IS_MEMBER) {
         retire_reply_is_member(g, from, reply);

@@ -26,7 +26,7 @@ static void on_consensus(struct node *n, struct node_peer *p, const struct conse
     }
     g->leader_msgs += facts.to_member;
     consensus_read_until(g->consensus, n->read_ms);
-    if (!consensus_step(g->consensus, m, node_memory_above(n, 5), n->now_ms)) {
+    if (!consensus_step(g->consensus, m, node_memory_above(n, 5) || disk_is_overloaded(n), n->now_ms)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         schedule_mark(n, g->id);
         return;
@@ -73,7 +73,8 @@ void peer_receive_trusted(struct node *n, struct node_peer *p, const struct peer
 static bool is_own_report(slice_t op)
 {
     return op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
-           (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE);
+           (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE ||
+            op.ptr[1] == ADMIN_CONDITION);
 }
 
 void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct peer_msg *m)

@@ -37,7 +37,8 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     if (is_full(n, s, payload)) {
         return FORWARD_FULL;
     }
-    if (group_clock_is_resuming(n, g) || (payload.ptr[0] == SERVICE_META && !members_may_change(n))) {
+    if (disk_is_overloaded(n) || group_clock_is_resuming(n, g) ||
+        (payload.ptr[0] == SERVICE_META && !members_may_change(n))) {
         return FORWARD_NOT_READY;
     }
     schedule_mark(n, g->id); /* The service may start a timer even if it refuses the write. */

@@ -271,7 +271,9 @@ static void end_done(struct node *n, struct request *r, struct reply a)
     struct blocked_client *b = (struct blocked_client *)(uintptr_t)r->arg;
     (void)a;
     b->end_seq = 0;
-    wake_at(n, b, n->now_ms + (b->taken.len > 0 ? 0 : RETRY_MS));
+    if (!b->withdrawn || b->conn == 0) { /* A withdrawn client gets no reply, and waits for its connection to close. */
+        wake_at(n, b, n->now_ms + (b->taken.len > 0 ? 0 : RETRY_MS));
+    }
 }
 
 static bool may_end_without_read(const struct node *n, const struct blocked_client *b, bool client_gone)

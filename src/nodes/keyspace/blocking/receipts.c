@@ -2,7 +2,7 @@
  * lease has ended (docs/internals/blocking.md, "Handover"). */
 #include "nodes/keyspace/blocking/blocking.h"
 
-#include "nodes/doors/http_door.h"
+#include "nodes/doors/sentinel.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "utils/alloc.h"
@@ -148,7 +148,7 @@ static bool client_has_taken(struct node *n, const struct delivery *d, const str
     }
     bool waited = closed || busy_waited_ms(n, d->at_ms) >= (n->stopping ? TAKE_AT_SHUTDOWN_MS : TAKE_MS);
     /* A node that stays unready disconnects Sentinel drivers, whatever they are doing with the element. */
-    return waited && (!d->by_sentinel || n->stopping || node_is_ready(n));
+    return waited && (!d->by_sentinel || n->stopping || sentinel_serves(n));
 }
 
 /* Confirms a delivery that the client has taken. Any other is kept while it can still be confirmed. */

@@ -4,7 +4,7 @@
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/doors/http_door.h"
+#include "nodes/doors/serving.h"
 #include "nodes/keyspace/engine/unit.h"
 #include "utils/array.h"
 #include "utils/mutant.h"
@@ -188,7 +188,7 @@ static void request_cursors(struct node *n)
 static bool is_connected(struct node *n)
 {
     /* Under PBFT the feed depends on this node's own replicas, so they must be keeping up. */
-    return consensus_is_bft(n->opt.protocol) ? node_is_ready(n)
+    return consensus_is_bft(n->opt.protocol) ? node_can_serve(n)
                                              : !n->divergence.found && members_linked(n) >= members_quorum(n);
 }
 

@@ -1,0 +1,76 @@
+/* Sends and records the notices of peer_condition.h. */
+#include "nodes/base_node/peers/peer_condition.h"
+
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/node_state.h"
+
+enum { REPEAT_MS = 400, VALID_MS = 2000 };
+
+static uint8_t own_conditions(const struct node *n)
+{
+    return (n->stopping || disk_is_suspect(n) ? CONDITION_UNFIT_TO_LEAD : 0) |
+           (n->space_low ? CONDITION_DISK_FULL : 0) | (disk_is_stalled(n) ? CONDITION_DISK_STALLED : 0) |
+           (n->shutdown.owes_replies ? CONDITION_OWES_REPLIES : 0);
+}
+
+void peer_condition_announce(struct node *n)
+{
+    uint8_t conditions = own_conditions(n);
+    if (conditions == n->conditions_sent && (conditions == 0 || n->now_ms < n->conditions_sent_ms + REPEAT_MS)) {
+        return;
+    }
+    n->conditions_sent = conditions;
+    n->conditions_sent_ms = n->now_ms;
+    const uint8_t notice[] = {SERVICE_ADMIN, ADMIN_CONDITION, conditions};
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        admin_notify(n, &n->peers[i], 0, slice_of(notice, sizeof notice));
+    }
+}
+
+void peer_condition_receive(struct node *n, struct node_peer *p, struct reader *r)
+{
+    p->conditions = reader_u8(r);
+    p->conditions_until_ms = n->now_ms + VALID_MS;
+}
+
+bool peer_reports_conditions(const struct node_peer *p)
+{
+    return p->version_max >= CONDITION_FIRST_VERSION;
+}
+
+bool peer_has_condition(const struct node *n, const struct node_peer *p, enum peer_condition condition)
+{
+    return p != NULL && peer_linked(p) && p->conditions & condition && n->now_ms < p->conditions_until_ms;
+}
+
+bool any_peer_has_condition(const struct node *n, enum peer_condition condition)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < n->n_peers && !found; i++) {
+        found = peer_has_condition(n, &n->peers[i], condition);
+    }
+    return found;
+}
+
+node_id_t peer_condition_successor(struct node *n, const struct node_group *g)
+{
+    node_id_t best = consensus_transfer_target(g->consensus);
+    if (consensus_is_bft(n->opt.protocol) || best == 0 ||
+        !peer_has_condition(n, node_peer_of(n, best), CONDITION_UNFIT_TO_LEAD)) {
+        return best;
+    }
+    struct consensus_peer_status replicas[CONSENSUS_MEMBERS_MAX];
+    uint32_t count = consensus_peers(g->consensus, replicas, CONSENSUS_MEMBERS_MAX);
+    struct consensus_status status;
+    consensus_status(g->consensus, &status);
+    uint64_t best_match = 0;
+    for (const struct consensus_peer_status *r = replicas; r < replicas + count; r++) {
+        if (r->voter && r->active && !r->amnesiac && r->match >= status.commit && r->match > best_match &&
+            !peer_has_condition(n, node_peer_of(n, r->id), CONDITION_UNFIT_TO_LEAD)) {
+            best = r->id;
+            best_match = r->match;
+        }
+    }
+    return best;
+}

@@ -1,0 +1,44 @@
+/* Tells the peers of temporary conditions of this node that their decisions depend on. A node repeats its notice while
+ * any condition holds, and a notice that is not repeated expires. Releases before cluster version 9 send none.
+ *
+ * A notice only affects where leaderships and clients go, and how long a shutdown takes. No guarantee depends on it. */
+#ifndef SYN_NODES_BASE_NODE_PEERS_PEER_CONDITION_H
+#define SYN_NODES_BASE_NODE_PEERS_PEER_CONDITION_H
+
+#include "consensus/consensus.h"
+
+struct node;
+struct node_group;
+struct node_peer;
+
+/* The lowest newest cluster version of a release that sends and understands notices. */
+enum { CONDITION_FIRST_VERSION = 9 };
+
+/* These bits are sent to peers. */
+enum peer_condition {
+    CONDITION_UNFIT_TO_LEAD = 1, /* It is shutting down, or its disk is suspect (disk_health.h). */
+    CONDITION_DISK_FULL = 2,
+    CONDITION_OWES_REPLIES = 4, /* It is shutting down, and needs a quorum to answer its last commands. */
+    CONDITION_DISK_STALLED = 8,
+};
+
+/* Call several times a second, and when a shutdown makes progress: sends the notice if it has changed or is due. */
+void peer_condition_announce(struct node *n);
+
+/* Handles ADMIN_CONDITION, whose argument is a u8 of enum peer_condition. */
+void peer_condition_receive(struct node *n, struct node_peer *p, struct reader *r);
+
+/* Returns true if the peer's release sends notices, so that their absence means something. */
+bool peer_reports_conditions(const struct node_peer *p);
+
+/* Returns true if the peer is linked, and has recently reported the condition. `p` may be NULL. */
+bool peer_has_condition(const struct node *n, const struct node_peer *p, enum peer_condition condition);
+
+/* Returns true if peer_has_condition holds for any peer. */
+bool any_peer_has_condition(const struct node *n, enum peer_condition condition);
+
+/* Returns the replica to which this node should hand over its leadership of the group, or 0 if there is none. One that
+ * is unfit to lead is chosen only if no other has all committed entries. */
+node_id_t peer_condition_successor(struct node *n, const struct node_group *g);
+
+#endif

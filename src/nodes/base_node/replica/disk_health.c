@@ -1,0 +1,166 @@
+/* Bounds the queue of log writes, and moves leaderships away from a disk that has stalled (disk_health.h). */
+#include "nodes/base_node/replica/disk_health.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/peers/peer_condition.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/node_state.h"
+
+enum {
+    /* A longer gap between two checks means that the process did not run, which says nothing about the disk. */
+    CHECK_GAP_MS_MAX = 250,
+    /* The other replicas count as quicker if they commit a probe in this fraction of the time that this disk has taken.
+     * If all disks are equally slow, a probe takes at least as long as any single write. */
+    QUICKER_TIMES = 3,
+    /* A slow write or a stall counts against the disk for this long. */
+    MEMORY_MS = 10 * 1000,
+    /* A completed write predicts the next one only up to this duration. A longer one was a hang that has ended. */
+    EXPECTED_WAIT_MS_MAX = 2000,
+};
+
+void disk_health_on_write(struct node *n, uint64_t bytes)
+{
+    struct disk_health *h = &n->disk_health;
+    if (h->given_bytes == h->durable_bytes) {
+        h->checked_ms = n->now_ms;
+        h->mark_bytes = h->given_bytes + bytes;
+        h->mark_seq = n->log_seq;
+    }
+    h->given_bytes += bytes;
+}
+
+void disk_health_on_written(struct node *n)
+{
+    struct disk_health *h = &n->disk_health;
+    if (disk_is_stalled(n)) {
+        h->suspect_until_ms = n->now_ms + MEMORY_MS;
+        node_log(n, LOG_INFO, ABOUT(DISK_STALL), "the disk writes again, after a stall of %llu ms",
+                 (unsigned long long)h->wait_ms);
+    }
+    h->last_wait_ms = h->wait_ms < EXPECTED_WAIT_MS_MAX ? h->wait_ms : EXPECTED_WAIT_MS_MAX;
+    h->wait_ms = 0;
+    h->checked_ms = h->written_ms = n->now_ms;
+    if (n->log_done >= h->mark_seq) {
+        h->durable_bytes = n->log_done == n->log_seq ? h->given_bytes : h->mark_bytes;
+        h->mark_bytes = h->given_bytes;
+        h->mark_seq = n->log_seq;
+    }
+}
+
+uint64_t disk_unwritten_bytes(const struct node *n)
+{
+    return n->disk_health.given_bytes - n->disk_health.durable_bytes;
+}
+
+bool disk_is_overloaded(const struct node *n)
+{
+    return disk_unwritten_bytes(n) >= DISK_UNWRITTEN_BYTES_MAX;
+}
+
+bool disk_is_stalled(const struct node *n)
+{
+    return n->disk_health.wait_ms >= DISK_STALL_MS;
+}
+
+/* Returns how long the next write is expected to take. */
+static uint64_t expected_wait_ms(const struct node *n)
+{
+    const struct disk_health *h = &n->disk_health;
+    uint64_t last_ms = n->now_ms < h->written_ms + MEMORY_MS ? h->last_wait_ms : 0;
+    return h->wait_ms > last_ms ? h->wait_ms : last_ms;
+}
+
+bool disk_is_suspect(const struct node *n)
+{
+    return disk_is_stalled(n) || n->now_ms < n->disk_health.suspect_until_ms ||
+           expected_wait_ms(n) > n->opt.election_ms_max;
+}
+
+static void measure_wait(struct node *n)
+{
+    struct disk_health *h = &n->disk_health;
+    uint64_t gap_ms = n->now_ms - h->checked_ms;
+    bool was_stalled = disk_is_stalled(n);
+    /* A write that waits for room is not the disk's fault, and is reported as a full disk. */
+    bool waits = disk_unwritten_bytes(n) > 0 && !n->space_full;
+    h->wait_ms = waits ? h->wait_ms + (gap_ms < CHECK_GAP_MS_MAX ? gap_ms : CHECK_GAP_MS_MAX) : 0;
+    h->checked_ms = n->now_ms;
+    if (disk_is_stalled(n) && !was_stalled) {
+        metrics_add(&n->metrics, METRIC_WAL_STALLS_TOTAL, 1);
+        node_log(n, LOG_ERROR, ABOUT(DISK_STALL),
+                 "the disk has stalled: no write to the log has completed for %d ms. This node is not ready until one "
+                 "does, and hands its leaderships to nodes with quicker disks. Check the device",
+                 DISK_STALL_MS);
+    }
+}
+
+static void send_probe(struct node *n, struct node_group *g)
+{
+    static const uint8_t tick[] = {SERVICE_META, META_CLOCK};
+    uint64_t index = 0;
+    if (group_propose(n, g, slice_of(tick, sizeof tick), &index) == PROPOSE_BUSY && !g->may.keeps_proposals) {
+        struct consensus_status st; /* Too much is uncommitted for another entry, so the last one has to do. */
+        consensus_status(g->consensus, &st);
+        index = st.last;
+    }
+    g->disk_probe = (struct disk_probe){.index = index, .term = g->term, .sent_ms = n->now_ms};
+}
+
+/* Returns true if the other replicas have shown with the probe that they can go on without this one. Usually they
+ * commit it. Under Raft it is enough that one of them has it and a majority can elect that one, because the rest may be
+ * waiting for a snapshot from this very disk. */
+static bool probe_has_passed(struct node *n, const struct node_group *g)
+{
+    bool committed = g->ticket >= g->disk_probe.index;
+    if (committed || g->may.keeps_proposals) {
+        return committed;
+    }
+    struct consensus_peer_status peers[CONSENSUS_MEMBERS_MAX];
+    uint32_t count = consensus_peers(g->consensus, peers, CONSENSUS_MEMBERS_MAX), voters = 1, able = 0;
+    bool stored = false;
+    for (const struct consensus_peer_status *p = peers; p < peers + count; p++) {
+        bool can_vote = p->voter && p->active && !p->amnesiac &&
+                        !peer_has_condition(n, node_peer_of(n, p->id), CONDITION_DISK_STALLED);
+        voters += p->voter;
+        able += can_vote;
+        stored |= can_vote && p->match >= g->disk_probe.index;
+    }
+    return stored && able > voters / 2;
+}
+
+/* Repeats the probe until it passes quickly. */
+static void leave_to_quicker_disks(struct node *n, struct node_group *g)
+{
+    const struct disk_probe *probe = &g->disk_probe;
+    bool in_flight = probe->index != 0 && probe->term == g->term;
+    if (in_flight && !probe_has_passed(n, g)) {
+        return;
+    }
+    bool quicker = in_flight && (n->now_ms - probe->sent_ms) * QUICKER_TIMES <= n->disk_health.wait_ms;
+    node_id_t to = quicker ? peer_condition_successor(n, g) : 0;
+    if (to == 0 || !group_transfer(n, g, to)) {
+        send_probe(n, g);
+        return;
+    }
+    g->disk_probe.index = 0;
+    node_log(n, LOG_WARN, ABOUT_GROUP_PEER(HANDOVER, g->id, to),
+             "group %u: handing leadership to %s, because this node's disk has stalled", g->id, node_name_of(n, to));
+    group_touch(n, g);
+}
+
+void disk_health_duty(struct node *n)
+{
+    measure_wait(n);
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        struct node_group *g = &n->groups[i];
+        if (g->consensus == NULL) {
+            continue;
+        }
+        consensus_set_disk_delay(g->consensus, expected_wait_ms(n));
+        if (disk_is_stalled(n) && g->is_primary) {
+            leave_to_quicker_disks(n, g);
+        } else {
+            g->disk_probe.index = 0;
+        }
+    }
+}
