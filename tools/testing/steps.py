@@ -102,6 +102,15 @@ class Script(Step):
 
 
 @dataclass(frozen=True)
+class ServerScript(Script):
+    """A command that runs the server of the release build."""
+    build: Build | None = field(default=RELEASE, kw_only=True)
+
+    def targets(self) -> list[str]:
+        return ['synaxis']
+
+
+@dataclass(frozen=True)
 class BareMachine(Script):
     """A command in a clean clone on a bare Debian. It is skipped where namespaces are not available."""
 

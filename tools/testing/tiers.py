@@ -2,8 +2,8 @@
 from dataclasses import replace
 
 from builds import ASAN, RELEASE, TSAN, Build
-from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, Step, Structure,
-                   ToolTest, Unit)
+from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, ServerScript, Step,
+                   Structure, ToolTest, Unit)
 
 # With all kinds of fault at once, a cluster of this size would hardly get to serve a request.
 LARGE_CLUSTER = ('--nodes 50 --groups 100 --partitions 10000 --clients 32 --work both --seconds 10 --ample --operators add,remove '
@@ -143,6 +143,8 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'redis': ('process tests on nodes that store their state in Redis', [Processes('process-redis', '--tier full --store redis', env=LARGEST_SIZES)]),
     'tls': ('process tests over TLS', [Processes('process-tls', '--tier full --tls')]),
     'kubernetes': ('the Helm chart against a Kubernetes API server (needs root)', [Processes('process-kubernetes', '--tier long --jobs 2')]),
+    'soak': ('30 minutes of faults on a busy cluster with 7 GB of data (12 GB of memory, 50 GB of disk)',
+             [ServerScript('soak', ('tests/process/soak.py',), needs=('process', 'drivers'), passes=r'^soak: passed$')]),
     'asan-unit': ('unit tests and seeds under AddressSanitizer and UndefinedBehaviorSanitizer', ASAN_IN_PROCESS),
     'asan-process': ('process tests under the same sanitizers', ASAN_PROCESSES),
     'tsan': ('process tests under ThreadSanitizer', TSAN_PROCESSES),

@@ -19,7 +19,7 @@ if (process.argv[2] === 'work') {
   let more = true;
   process.stdin.on('end', () => { more = false; }).resume();
   for (let number = 0; more; number++) {
-    await queue.add('job', { number }).then(() => console.log(`added ${number}`), console.error);
+    await queue.add('job', { number }, { removeOnComplete: true }).then(() => console.log(`added ${number}`), console.error);
     await pause(10);
   }
   process.exit(0);
