@@ -135,8 +135,9 @@ static void test_the_survivor_waits_for_the_removed_voter(void **state)
     four_kill(f, leaving);
     lose_disk(staying);
     four_cut(f, leader, false);
+    uint64_t term = group_at(leader)->term;
     four_run(f, SETTLE_MS);
-    assert_false(group_leads(group_at(leader)));
+    assert_int_equal(group_at(leader)->term, term); /* It has not even been a candidate. */
     four_restart(f, leaving);
     assert_recovers("$5\r\nnewer\r\n");
 }
