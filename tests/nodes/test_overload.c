@@ -120,7 +120,7 @@ static void a_throttled_request_is_not_starved(void **state)
     o->slow_disk = true;
     send_pipelines(o, "SET", "value");
     struct buf request = {0};
-    buf_printf(&request, "GET /readyz HTTP/1.1\r\nHost: localhost\r\nX-Padding: %05000d\r\n\r\n", 0);
+    buf_printf(&request, "GET /livez HTTP/1.1\r\nHost: localhost\r\nX-Padding: %05000d\r\n\r\n", 0);
     one_open(o, PROBE + 1, DOOR_HTTP);
     one_send(o, PROBE + 1, (const char *)request.ptr);
     buf_fini(&request);
