@@ -112,7 +112,6 @@ struct shell {
     uint64_t read_ms;          /* what had come by then is read */
     uint64_t clients_polled_ms;       /* when clients that are not read were last looked at */
     uint64_t measured_ms;     /* when process_metrics.c last looked; 0: never */
-    uint64_t trimmed_ms;      /* when memory was last given back to the system */
     bool stopping;
     _Atomic int exit_code;     /* the monitor thread reads it */
     struct buf learned;       /* of EF_STOP with NODE_EXIT_RESTART */

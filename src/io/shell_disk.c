@@ -4,21 +4,7 @@
 #include "nodes/disk_job.h"
 #include "utils/assert.h"
 
-#include <malloc.h>
 #include <stdlib.h>
-
-enum { TRIM_MS = 2000, TRIM_KEEP_BYTES = 16 * 1024 * 1024 };
-
-/* A snapshot lets go of the log and the messages before it. Between blocks that stay, glibc keeps such memory for itself (418 MB for 72 MB in
- * use, measured); this gives it back to the system. */
-static void give_back_memory(struct shell *s)
-{
-    uint64_t now = uv_now(&s->loop);
-    if (now - s->trimmed_ms >= TRIM_MS) {
-        s->trimmed_ms = now;
-        malloc_trim(TRIM_KEEP_BYTES);
-    }
-}
 
 static void job_done(void *arg, struct log_job *done)
 {
@@ -27,9 +13,6 @@ static void job_done(void *arg, struct log_job *done)
     struct event ev;
     if (job->status != STORE_OK) {
         shell_log(s, LOG_WARN, ABOUT(SNAPSHOT_FAILED), done->text);
-    }
-    if (job->kind == JOB_SNAPSHOT_WRITE && job->last) {
-        give_back_memory(s);
     }
     if (disk_job_event(job, &ev)) {
         shell_event(s, &ev);
