@@ -63,6 +63,7 @@ test('stale_links', executable('test_stale_links', 'test_stale_links.c', link_wi
 test('overdue_snapshot', executable('test_overdue_snapshot', 'test_overdue_snapshot.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('long_commands', executable('test_long_commands', 'test_long_commands.c', link_with : four_nodes_lib, dependencies : [sim_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('late_resend', executable('test_late_resend', 'test_late_resend.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
+test('many_connections', executable('test_many_connections', 'test_many_connections.c', 'one_node.c', c_args : '-DONE_CONNS_MAX=50001', dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('dead_data', executable('test_dead_data', 'test_dead_data.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('pop_confirmation', executable('test_pop_confirmation', 'test_pop_confirmation.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

@@ -9,7 +9,9 @@
 #include "storage/files.h"
 #include "storage/store.h"
 
-enum { ONE_CONNS_MAX = 4096 }; /* ids are never used again */
+#ifndef ONE_CONNS_MAX
+#define ONE_CONNS_MAX 4096 /* ids are never used again */
+#endif
 
 struct one_conn {
     bool open, paused;

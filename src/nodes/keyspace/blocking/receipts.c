@@ -22,11 +22,15 @@ enum {
     /* Expiry is proposed this much after the oldest lease has ended, so that the elements that were popped for a failed
      * node go back together and in their order. */
     GATHER_MS = 1000,
+    /* Checking the deliveries pauses for a millisecond for every so many of them, which bounds its share of the loop.
+     */
+    DELIVERIES_PER_PAUSE_MS = 500,
 };
 
 /* A reply that the client may not have taken yet. */
 struct delivery {
     struct list link;
+    struct map_node by_conn;
     struct pop_receipt receipt;
     conn_id_t conn;
     uint64_t end_bytes; /* the reply is written when conn.written_bytes reaches this */
@@ -47,6 +51,8 @@ struct report {
 
 struct receipts {
     struct list deliveries;
+    struct map by_conn;       /* the same deliveries; a connection may have several */
+    uint64_t pause_until_ms;  /* They are not checked again before this time. */
     struct list unsent, sent; /* reports */
     uint64_t checked_ms;      /* when the deliveries were last checked */
 };
@@ -133,6 +139,7 @@ void receipts_await_write(struct node *n, const struct conn *c, const struct pop
                            .lease_ms = handover_lease_ms(c->unsent_bytes + c->out.len),
                            .by_sentinel = c->by_sentinel};
     list_push_back(&receipts_of(n)->deliveries, &d->link);
+    map_insert(&receipts_of(n)->by_conn, &d->by_conn, hash_u64(d->conn));
     receipts_of(n)->checked_ms = n->now_ms;
 }
 
@@ -160,17 +167,20 @@ static void check_delivery(struct node *n, struct delivery *d, const struct conn
     }
     if (taken || closed || busy_waited_ms(n, d->at_ms) > 2 * d->lease_ms) {
         list_remove(&d->link);
+        map_remove(&receipts_of(n)->by_conn, &d->by_conn);
         free(d);
     }
 }
 
+static bool is_of_conn(const struct map_node *node, const void *id)
+{
+    return CONTAINER_OF(node, struct delivery, by_conn)->conn == *(const conn_id_t *)id;
+}
+
 void receipts_conn_closed(struct node *n, const struct conn *c)
 {
-    list_each_safe (it, &receipts_of(n)->deliveries) {
-        struct delivery *d = CONTAINER_OF(it, struct delivery, link);
-        if (d->conn == c->id) {
-            check_delivery(n, d, c, true);
-        }
+    for (struct map_node *it; (it = map_find(&receipts_of(n)->by_conn, hash_u64(c->id), &c->id, is_of_conn)) != NULL;) {
+        check_delivery(n, CONTAINER_OF(it, struct delivery, by_conn), c, true);
     }
 }
 
@@ -233,9 +243,12 @@ void receipts_turn(struct node *n)
 {
     struct receipts *all = receipts_of(n);
     all->checked_ms = n->now_ms;
-    list_each_safe (it, &all->deliveries) {
-        struct delivery *d = CONTAINER_OF(it, struct delivery, link);
-        check_delivery(n, d, conn_find(n, d->conn), false);
+    if (n->now_ms >= all->pause_until_ms) {
+        list_each_safe (it, &all->deliveries) {
+            struct delivery *d = CONTAINER_OF(it, struct delivery, link);
+            check_delivery(n, d, conn_find(n, d->conn), false);
+        }
+        all->pause_until_ms = n->now_ms + all->by_conn.count / DELIVERIES_PER_PAUSE_MS;
     }
     list_each_safe (it, &all->unsent) {
         struct report *r = CONTAINER_OF(it, struct report, link);
@@ -275,6 +288,7 @@ struct receipts *receipts_new(void)
 {
     struct receipts *all = xcalloc(1, sizeof *all);
     list_init(&all->deliveries);
+    map_init(&all->by_conn);
     list_init(&all->unsent);
     list_init(&all->sent);
     return all;
@@ -291,5 +305,6 @@ void receipts_free(struct receipts *take_r)
     list_each_safe (it, &take_r->sent) {
         free_report(CONTAINER_OF(it, struct report, link));
     }
+    map_fini(&take_r->by_conn);
     free(take_r);
 }
