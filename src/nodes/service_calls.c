@@ -286,7 +286,7 @@ void services_request_failed(struct node *n, const struct request *r)
 
 void services_request_is_late(const struct node *n, struct request *r)
 {
-    if (cluster_version_of(n, &n->groups[r->group]) < FEATURE_LONG_COMMANDS) {
+    if (cluster_version_of(n, &n->groups[r->group]) < FEATURE_LATE_REQUESTS) {
         return;
     }
     if (belongs_to(buf_slice(&r->payload), SERVICE_LOCKS)) {

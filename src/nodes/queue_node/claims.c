@@ -544,7 +544,7 @@ void claims_renew(struct node *n)
     }
     queue_here(n)->renew_claims_ms = n->now_ms + age_ms / RENEWAL_ROUNDS;
     struct buf old = {0};
-    for (uint32_t i = 0; i < n->opt.groups && n->cluster_version >= FEATURE_LONG_COMMANDS; i++) {
+    for (uint32_t i = 0; i < n->opt.groups && n->cluster_version >= FEATURE_LATE_REQUESTS; i++) {
         list_each(it, &n->groups[i].pending[true]) {
             const struct request *r = CONTAINER_OF(it, struct request, in_group);
             if (n->now_ms - r->began_ms < age_ms) {

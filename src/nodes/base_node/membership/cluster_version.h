@@ -76,6 +76,11 @@ enum {
     /* One of two voters is made a learner before it is removed, so the other can recover from the loss of its disk. */
     FEATURE_TWO_VOTER_RECOVERY = 9,
     FEATURE_ZONES = 9, /* Adds META_NODE_ZONE. The placement spreads each group over the zones (zones.h). */
+    /* A replaced large value leaves the store with its entry, and a write waits for expired data to make room for it.
+     * Adds CACHE_ENTRY_KEEP. */
+    FEATURE_LIVE_MEMORY = 9,
+    /* A blocking request that is resent after its reply may have been forgotten is not executed again. */
+    FEATURE_LATE_REQUESTS = 9,
     CLUSTER_VERSION_NEWEST = 9,
 };
 

@@ -203,7 +203,7 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     case CACHE_ENTRY_ORDER: reader_u64(&r); return reader_done(&r);
     case CACHE_ENTRY_CLEAR: return reader_left(&r) == 0 || (sm_entry_has_version(m, e->kind, r) && reader_u8(&r) == 0 && reader_done(&r));
     case CACHE_ENTRY_REFILL: reader_u64(&r); return reader_done(&r) && m->cluster_version >= FEATURE_SCRIPT_BUDGET;
-    case CACHE_ENTRY_KEEP: return reader_left(&r) == CACHE_LARGE_REF_BYTES && m->cluster_version >= FEATURE_LONG_COMMANDS;
+    case CACHE_ENTRY_KEEP: return reader_left(&r) == CACHE_LARGE_REF_BYTES && m->cluster_version >= FEATURE_LIVE_MEMORY;
     case CACHE_ENTRY_PART: return sm_part_valid(r);
     case CACHE_ENTRY_VOTE: reader_u64(&r); return reader_done(&r) && m->opt.members > 0;
     case CACHE_ENTRY_MAX: break;

@@ -62,7 +62,7 @@ uint64_t cache_sm_expired_bytes(const struct cache_sm *m, uint64_t now_ms)
 
 bool cache_sm_expiry_makes_room(const struct cache_sm *m, uint64_t bytes)
 {
-    if (m->cluster_version < FEATURE_LONG_COMMANDS) {
+    if (m->cluster_version < FEATURE_LIVE_MEMORY) {
         return false;
     }
     struct expired_count count = count_expired(m, m->now_ms);

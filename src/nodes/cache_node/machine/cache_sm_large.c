@@ -117,7 +117,7 @@ static void drop(struct cache_sm *m, struct cache_large *l)
     m->larges.n--;
     map_remove(&m->larges.by_id, &l->by_id);
     list_remove(&l->link);
-    if (l->where == UNREFERENCED && m->cluster_version >= FEATURE_LONG_COMMANDS) {
+    if (l->where == UNREFERENCED && m->cluster_version >= FEATURE_LIVE_MEMORY) {
         l->next = m->larges.replaced;
         m->larges.replaced = l;
     } else {

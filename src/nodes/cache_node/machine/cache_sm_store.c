@@ -17,7 +17,7 @@ void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
 void cache_sm_end(struct cache_sm *m)
 {
     table_step(m->table);
-    while (m->larges.n > 0 && m->cluster_version >= FEATURE_LONG_COMMANDS && sm_large_evict_oldest(m)) {
+    while (m->larges.n > 0 && m->cluster_version >= FEATURE_LIVE_MEMORY && sm_large_evict_oldest(m)) {
     }
 }
 

@@ -324,7 +324,7 @@ static bool execute_report(struct execution *x, enum handover_action action, str
         if (h != NULL && h->index == index &&
             (action == HANDOVER_EXPIRE ? h->due_ms <= x->entry->time_ms : may_act_for(x, h->id))) {
             returned = action != HANDOVER_CONFIRM && put_back(x, h, action == HANDOVER_EXPIRE);
-            if (action == HANDOVER_EXPIRE && h->flags & HANDOVER_MOVED && x->version >= FEATURE_LONG_COMMANDS) {
+            if (action == HANDOVER_EXPIRE && h->flags & HANDOVER_MOVED && x->version >= FEATURE_LATE_REQUESTS) {
                 expired_moves_add(&engine_machine(x->g)->expired_moves, h->id);
             }
             handover_table_remove(table, h);

@@ -136,7 +136,7 @@ void lock_remember(struct lock_sm *sm, struct request_id req, struct idem_key id
 /* Removes the waiter of a node that is silent, and remembers that, so that the node may resend the request however old it is. */
 static void drop_unserved(struct lock_sm *sm, struct waiter *w)
 {
-    if (sm->cluster_version >= FEATURE_LONG_COMMANDS && dedup_find(&sm->dedup, w->req) == NULL) {
+    if (sm->cluster_version >= FEATURE_LATE_REQUESTS && dedup_find(&sm->dedup, w->req) == NULL) {
         dedup_add(&sm->dedup, w->req, sm->time_ms, UNSERVED, SLICE_NONE);
     }
     waiter_free(sm, w);

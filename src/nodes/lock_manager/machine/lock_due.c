@@ -120,7 +120,7 @@ void lock_sm_set_version(struct lock_sm *sm, uint32_t cluster_version, uint64_t 
     }
     bool first = sm->cluster_version == CLUSTER_VERSION_FIRST;
     sm->cluster_version = cluster_version;
-    sm->dedup.spares_quiet_origins = cluster_version >= FEATURE_LONG_COMMANDS;
+    sm->dedup.spares_quiet_origins = cluster_version >= FEATURE_LATE_REQUESTS;
     if (!first) {
         return;
     }

@@ -207,7 +207,7 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
 uint32_t lock_op_first_version(const struct lock_op *op)
 {
     /* The newest feature comes first. */
-    return op->late                           ? FEATURE_LONG_COMMANDS
+    return op->late                           ? FEATURE_LATE_REQUESTS
            : op->kind == LOCK_OP_BATCH        ? FEATURE_ENGINE
            : op->user != 0                    ? FEATURE_SCOPED_IDS
            : op->key.len > 0                  ? FEATURE_HOLDER_KEYS

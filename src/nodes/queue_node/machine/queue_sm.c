@@ -237,7 +237,7 @@ static void advance_time(struct queue_sm *sm, uint64_t time_ms, uint64_t wall_ms
 void queue_sm_set_version(struct queue_sm *sm, uint32_t cluster_version)
 {
     sm->cluster_version = cluster_version;
-    sm->dedup.spares_quiet_origins = cluster_version >= FEATURE_LONG_COMMANDS;
+    sm->dedup.spares_quiet_origins = cluster_version >= FEATURE_LATE_REQUESTS;
 }
 
 void queue_sm_set_wall(struct queue_sm *sm, uint64_t wall_ms)
