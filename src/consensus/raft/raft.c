@@ -263,6 +263,17 @@ static void advance_clock(struct replica *c, uint64_t now_ms)
     c->now_ms = now_ms > c->now_ms ? now_ms : c->now_ms;
 }
 
+/* A leader of an older release does not state its commit index in a heartbeat, and may have no append to send. Its heartbeat counts only if it lets the group
+ * quiesce, or if this follower has caught up with it before. */
+static void observe_leader_commit(struct replica *c, const struct raft_msg *m)
+{
+    bool heartbeat = m->type == MSG_HEARTBEAT;
+    if (m->type == MSG_APPEND || (heartbeat && (m->hint != 0 || m->sleep || c->caught_up_term == c->term))) {
+        catch_up_observe(&c->catch_up, c->commit, heartbeat && m->hint != 0 ? m->hint : m->commit, c->now_ms);
+        c->caught_up_term = c->catch_up.done ? c->term : c->caught_up_term;
+    }
+}
+
 static void on_msg(struct replica *c, const struct raft_msg *m)
 {
     if (raft_wakes(c, m)) {
@@ -282,8 +293,8 @@ static void on_msg(struct replica *c, const struct raft_msg *m)
         raft_heard_leader(c, m->from);
     }
     dispatch(c, m);
-    if (!c->catch_up.done && (m->type == MSG_APPEND || (m->type == MSG_HEARTBEAT && (m->hint != 0 || m->sleep)))) {
-        catch_up_observe(&c->catch_up, c->commit, m->type == MSG_HEARTBEAT && m->hint != 0 ? m->hint : m->commit, c->now_ms);
+    if (!c->catch_up.done) {
+        observe_leader_commit(c, m);
     }
 }
 
