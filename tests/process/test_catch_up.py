@@ -107,11 +107,15 @@ def installs(node):
     return node.metric('synaxis_snapshot_installs_total')
 
 
-def check_own_copy(cluster, node, data):
-    """Checks the data on the node's own replica, which under Raft must lead for that."""
+def make_leader(node):
     if not PBFT:
         with node.client(timeout=60) as client:
             wait_for(f'{node.name} to lead', lambda: client.cmd('CLUSTER.TRANSFER', 0, node.name) and node.raft()['role'] == 'LEADER', 60)
+
+
+def check_own_copy(node, data):
+    """Checks the data on the node's own replica, which under Raft must lead for that."""
+    make_leader(node)
     data.check(node)
 
 
@@ -154,7 +158,7 @@ def test_a_transfer_outlasts_newer_snapshots_and_a_broken_link():
         assert PBFT or installs(away) == 1
         assert got < data.mebibytes() + data.churned * (2 if PBFT else 1) + 12, (got, data.churned)
         cluster.proxy.heal()
-        check_own_copy(cluster, away, data)
+        check_own_copy(away, data)
 
 
 def test_an_empty_node_catches_up_while_the_log_outgrows_the_state():
@@ -168,7 +172,7 @@ def test_an_empty_node_catches_up_while_the_log_outgrows_the_state():
             shutil.rmtree(away.data)
         got = catch_up(away, data)
         assert got < 1.2 * data.mebibytes() + data.churned * (2 if PBFT else 1), (got, data.churned)
-        check_own_copy(cluster, away, data)
+        check_own_copy(away, data)
 
 
 def test_messages_that_a_follower_has_are_not_sent_again():
@@ -190,7 +194,7 @@ def test_messages_that_a_follower_has_are_not_sent_again():
         away.kill()  # The snapshot that it has put together must also open.
         away.start()
         cluster.wait_ready()
-        check_own_copy(cluster, away, data)
+        check_own_copy(away, data)
 
 
 def peak_mib(node):
@@ -213,17 +217,17 @@ def test_catching_up_needs_memory_for_one_copy_of_the_keys():
         away.start()
         wait_for('the follower to catch up', lambda: installs(away) == 1 and away.ready(), 120)
         assert size < peak_mib(away) < (1.3 * size + constant) * MEMORY_SLACK, peak_mib(away)
-        check_own_copy(cluster, away, data)
+        check_own_copy(away, data)
 
 
 def test_a_slow_backup_reads_each_byte_once():
     needs_one_program(EARLIER_RELEASE)
     with Cluster(env=SETTINGS) as cluster:
-        leader, _ = roles(cluster)
+        leader, follower = roles(cluster)
         data = Data(leader)
         data.add(key=8, stream=8, topic=8)
         path, taken = os.path.join(cluster.base, 'backup'), 0
-        words = [BINARY, 'backup', '-', '--quiet', '--nodes', f'127.0.0.1:{leader.resp}', *leader.tls_options()]
+        words = [BINARY, 'backup', '-', '--quiet', '--nodes', f'127.0.0.1:{follower.resp}', *leader.tls_options()]
         with subprocess.Popen(words, stdout=subprocess.PIPE) as backup, open(path, 'wb') as out:
             while piece := backup.stdout.read(4 * MIB):
                 taken += out.write(piece)
@@ -232,6 +236,8 @@ def test_a_slow_backup_reads_each_byte_once():
                 if taken == 4 * MIB:
                     retry(data.client.cmd, 'DEL', 'stream')  # Only the held snapshot still needs its files.
                 take_snapshot(leader)
+                if taken == 12 * MIB:
+                    make_leader(follower)
         assert backup.returncode == 0
         destroy(cluster.all)
         if IN_REDIS:
@@ -281,5 +287,5 @@ def test_a_transfer_that_runs_out_of_space_leaves_nothing_behind():
         wait_for('its files to be removed', lambda: not glob.glob(os.path.join(away.data, 'back-*')), 60)
         os.remove(ballast)
         wait_for('the follower to catch up', lambda: installs(away) == 1 and away.ready(), 60)
-        check_own_copy(cluster, away, data)
+        check_own_copy(away, data)
         away.kill()

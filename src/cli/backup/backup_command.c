@@ -6,7 +6,7 @@
  * in line with a newer list, but not with an older one. If NODE_TYPE gives services their own sets of groups, the first
  * group of each set holds such lists too, and comes just before group 0.
  *
- * A snapshot can disappear before it is downloaded, because the group's leader changed or its hold ended. The command
+ * A snapshot can disappear before it is downloaded, because its node restarted or its hold ended. The command
  * then requests a new snapshot of that group, and of the groups that come last.
  *
  * A PBFT cluster has only one group, which backup_pbft.c downloads. */
@@ -284,8 +284,8 @@ static int read_group(struct backup *b, uint32_t group)
         }
     }
     fprintf(b->c->err,
-            "synaxis: backup: the leader of group %" PRIu32
-            " keeps changing, so its snapshot cannot be read; see synaxis status\n",
+            "synaxis: backup: the snapshot of group %" PRIu32
+            " keeps disappearing, because nodes restart or their disks are nearly full; see synaxis status\n",
             group);
     return CLI_FAILED;
 }

@@ -12,6 +12,7 @@
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -252,6 +253,15 @@ static void route_try(struct node *n, struct request *r)
     /* Where replicas may lie a node asks for itself alone: what it cannot reach a quorum for is not asked at all, so that it is certainly not done. */
     if (r->uncertain == 0 && node_is_stalled(n)) {
         route_park(n, r);
+        return;
+    }
+    node_id_t source = r->kind == REQUEST_READ ? backup_read_source(n, buf_slice(&r->payload)) : 0;
+    if (source == n->opt.self) {
+        request_set_state(n, r, REQUEST_READING);
+        backup_read_here(n, g, r->seq, 0, buf_slice(&r->payload));
+        return;
+    }
+    if (source != 0 && route_forward(n, r, source)) {
         return;
     }
     if (group_leads(g) || (r->kind == REQUEST_READ && group_accepts_reads(g))) {

@@ -67,7 +67,8 @@ enum {
     FEATURE_ENGINE = 8,
     /* A PBFT replica may store the unverified votes of all replicas as a prepared certificate. */
     FEATURE_PBFT_LAZY_VERIFICATION = 8,
-    /* A PBFT group postpones its next snapshot while a replica is catching up. Adds META_SNAPSHOT_HOLD. */
+    /* A PBFT group postpones its next snapshot while a replica is catching up. Adds META_SNAPSHOT_HOLD. A former Raft
+     * leader goes on serving a backup. */
     FEATURE_SNAPSHOT_HOLD = 9,
     /* Commands and replies may exceed a frame, and may block a node for seconds (utils/version_limits.h). */
     FEATURE_LONG_COMMANDS = 9,

@@ -6,6 +6,8 @@
 #include "nodes/base_node/recovery/backup_source.h"
 
 #include "communication/resp.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/node_state.h"
@@ -143,6 +145,35 @@ enum query_result backup_query(struct node *n, struct node_group *g, const struc
         return reader_done(&r) ? query_snapshot(n, g, index, reply, kind) : QUERY_UNKNOWN;
     }
     return code == BACKUP_READ ? read_piece(n, g, rd, &r, reply) : QUERY_UNKNOWN;
+}
+
+node_id_t backup_read_source(const struct node *n, slice_t query)
+{
+    struct reader r = reader_of(query);
+    if (reader_u8(&r) != SERVICE_ADMIN || reader_u8(&r) != BACKUP_READ || consensus_is_bft(n->opt.protocol)) {
+        return 0;
+    }
+    uint64_t source = reader_u64(&r);
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct node_peer *p = &n->peers[i];
+        if (p->origin == source && peer_linked(p) && p->version_max >= FEATURE_SNAPSHOT_HOLD) {
+            return p->member.id;
+        }
+    }
+    return source == n->origin ? n->opt.self : 0;
+}
+
+void backup_read_here(struct node *n, struct node_group *g, uint64_t request, node_id_t from, slice_t query)
+{
+    struct reader r = reader_of(slice_of(query.ptr + 2, query.len - 2));
+    struct buf reply = {0};
+    if (!g->hosted ||
+        read_piece(n, g, &(struct pending_read){.req = request, .from = from}, &r, &reply) != QUERY_LATER) {
+        buf_clear(&reply);
+        resp_null(&reply);
+        reads_answer(n, request, from, (struct reply){REPLY_RESULT, buf_slice(&reply)});
+    }
+    buf_fini(&reply);
 }
 
 void backup_read(struct node *n, struct node_group *g, const struct event *ev)

@@ -12,8 +12,8 @@
  * requested one. If it is 0, the snapshot is being written, and the client repeats the query with the returned index.
  *
  * BACKUP_READ takes u64 source, u64 index, u64 offset and u32 bytes, and returns at most BACKUP_READ_MAX bytes. The
- * reply is [bytes, last], where `last` is 1 at the end of the snapshot. It is null if the snapshot is gone or the
- * leader has changed; the client then starts again with BACKUP_SNAPSHOT.
+ * reply is [bytes, last], where `last` is 1 at the end of the snapshot. It is null if the snapshot is gone or its
+ * source cannot be reached; the client then starts again with BACKUP_SNAPSHOT.
  *
  * Under PBFT the other two codes are used, whose replies are the same on all correct replicas.
  *
@@ -29,6 +29,14 @@ enum { BACKUP_SNAPSHOT = 1, BACKUP_READ = 2, BACKUP_MANIFEST = 3, BACKUP_PART = 
  * reply after a disk read, or QUERY_UNKNOWN if the query is malformed. */
 enum query_result backup_query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind);
+
+/* Returns the node that must serve the query if that is a BACKUP_READ whose source is this node or a linked peer.
+ * Otherwise it returns 0, and the query goes to the leader. A download thus outlasts a change of leader. */
+node_id_t backup_read_source(const struct node *n, slice_t query);
+
+/* Serves a query for which backup_read_source has returned this node, whether or not it leads the group. `from` is the
+ * requesting node, or 0 for this one. The reply may be sent before the function returns. */
+void backup_read_here(struct node *n, struct node_group *g, uint64_t request, node_id_t from, slice_t query);
 
 /* Replies to a BACKUP_READ query when its disk read completes, which is an EV_SNAP_RAW event with `seq` set. */
 void backup_read(struct node *n, struct node_group *g, const struct event *ev);

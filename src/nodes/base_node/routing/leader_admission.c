@@ -7,6 +7,7 @@
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/node_state.h"
 
 /* When disk space is low, only the rest of the current 16 MiB log segment is left. Writes that free space may use
@@ -73,6 +74,10 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
         return;
     }
     if (f->kind == FORWARD_ADMIN && wall_clock_receive(n, p, f->payload)) {
+        return;
+    }
+    if (f->kind == FORWARD_READ && backup_read_source(n, f->payload) == n->opt.self) {
+        backup_read_here(n, g, f->req, p->member.id, f->payload);
         return;
     }
     m.u.forward_reply.leader = g->leader;
