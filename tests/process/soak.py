@@ -31,6 +31,8 @@ from test_sick_disks import leaders
 MB = 1000 * 1000
 SKIPPED = 77
 HANG_SECONDS = 15
+# Messages are kept in files of 16 MiB. The oldest file of the stream and of each of the three partitions may be mostly consumed.
+CONSUMED_MB = 4 * 17
 # The share of the run, at its end, in which only the load continues and memory must be flat.
 CALM_SHARE = 0.2
 
@@ -159,7 +161,7 @@ class Soak:
 
     def back_up(self) -> str:
         path = pathlib.Path(self.cluster.base) / 'backup'
-        limit_mb = 1.2 * self.data_mb + 20
+        limit_mb = 1.2 * self.data_mb + CONSUMED_MB
         addresses = ','.join(f'{node.host}:{node.resp}' for node in self.cluster.all)
         with path.open('wb') as file, subprocess.Popen([BINARY, 'backup', '-', '--quiet', '--nodes', addresses], stdout=file) as backup:
             try:

@@ -9,12 +9,13 @@ import re
 import signal
 
 from faults import Faults
-from harness import CALM, SLOW, Cluster, acquire, blocked, expect_error, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, acquire, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
 from queue_help import consume
 from resp import ProtocolError, encode
 from test_job_queues import Process, javascript
 from test_programs import leader_of_database_0
 
+EARLIER_RELEASE = 'it does not drain its connections'
 PATIENT = {**CALM, 'REQUEST_TIMEOUT': '60s'}
 CLOSED = (OSError, ProtocolError, http.client.HTTPException)
 
@@ -87,6 +88,7 @@ def stop_under_load(cluster, nodes, round_name):
 
 
 def test_every_executed_command_is_answered():
+    needs_one_program(EARLIER_RELEASE)
     with Cluster(3, PATIENT) as cluster:
         wait_raised(cluster)
         stop_under_load(cluster, [leader_of_database_0(cluster)], 'leader')
@@ -157,6 +159,7 @@ def test_a_slow_write_is_answered_and_a_later_command_is_not_executed():
 
 
 def test_a_write_without_a_quorum_gets_an_error():
+    needs_one_program(EARLIER_RELEASE)
     with Cluster(3, PATIENT) as cluster:
         wait_raised(cluster)
         node = leader_of_database_0(cluster)
@@ -175,6 +178,7 @@ def test_a_write_without_a_quorum_gets_an_error():
 
 
 def test_a_rolling_restart_duplicates_and_stalls_no_bullmq_job():
+    needs_one_program(EARLIER_RELEASE)
     with Cluster(3, PATIENT) as cluster:
         wait_raised(cluster)
         env = {'NODE_PORTS': ' '.join(str(node.resp) for node in cluster.all)}

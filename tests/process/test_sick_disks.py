@@ -6,7 +6,7 @@ import signal
 import subprocess
 
 from faults import Faults
-from harness import BINARY, CALM, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, expect_error, free_port, needs_raft, retry, wait_for, wait_raised
+from harness import BINARY, CALM, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from queue_help import ack, consume
 from redis_state import RedisState
 from resp import RespError, as_map
@@ -15,12 +15,14 @@ from test_disk_space import send_all
 from test_programs import leader_of_database_0
 
 MIB = 1 << 20
+EARLIER_RELEASE = 'it does not react to a sick disk'
 PATIENT = {**CALM, 'REQUEST_TIMEOUT': '60s'}
 
 
 @contextlib.contextmanager
 def faulty_cluster(count=3, env=PATIENT):
     """Yields a started cluster whose leaders have settled, and the Faults of each node."""
+    needs_one_program(EARLIER_RELEASE)
     with Cluster(count, {**env, **SMALL_QUARANTINE}, start=False) as cluster:
         faults = {node: Faults(node) for node in cluster.all}
         cluster.start()
@@ -144,6 +146,7 @@ def test_a_leader_is_elected_although_all_disks_are_slower_than_the_election_tim
 
 
 def test_a_leader_whose_redis_hangs_hands_over():
+    needs_one_program(EARLIER_RELEASE)
     needs_raft('the disk tests cover the primary')
     with Cluster(3, PATIENT, start=False) as cluster, contextlib.ExitStack() as stack:
         stores = {node: stack.enter_context(RedisState(os.path.join(cluster.base, f'{node.name}-store'))) for node in cluster.all}
@@ -189,6 +192,7 @@ def names_itself(node):
 
 
 def test_consumers_get_in_when_a_backlog_has_filled_all_disks():
+    needs_one_program(EARLIER_RELEASE)
     with contextlib.ExitStack() as stack:
         places = [stack.enter_context(small_tmpfs('120m')) for _ in range(4)]
         cluster = stack.enter_context(Cluster(3, CALM, start=False))
