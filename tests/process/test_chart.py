@@ -135,3 +135,9 @@ def test_the_memory_request_covers_the_settings():
     request, limit = (mib(container['resources'][kind]['memory']) for kind in ('requests', 'limits'))
     # A script gets a quarter of the limit, and half as much for its reply. Recent log entries take 80 MiB (docs/sizing.md).
     assert 1.3 * keys + copies + clients + limit * 3 / 8 + 80 < request <= limit
+
+
+def test_the_memory_request_follows_the_limit_unless_it_is_set():
+    for value, request in ('resources.limits.memory=1Gi', '1Gi'), ('resources.requests.memory=2Gi', '2Gi'):
+        [container] = pods_of(render('replicas=3', value))['orders-synaxis']['spec']['containers']
+        assert container['resources']['requests'] == {'cpu': '500m', 'memory': request}, value

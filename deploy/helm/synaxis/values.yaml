@@ -87,9 +87,10 @@ monitoring:
   labels: {}
 
 # The memory covers 1.3 times CACHE_MEMORY for catching up, CACHE_SIZE, CLIENT_MEMORY, 80Mi of log entries, and three
-# eighths of the limit for a script and its reply. Kubernetes may evict a pod that uses more than its request.
+# eighths of the limit for a script and its reply. The memory request equals the limit unless you set it, because
+# Kubernetes may evict a pod that uses more than its request.
 resources:
-  requests: {cpu: 500m, memory: 3Gi}
+  requests: {cpu: 500m}
   limits: {memory: 3Gi}
 
 # The resources of the upgrade and backup jobs. The restore job gets those of a node.

@@ -147,6 +147,15 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{/* The resources of a node. The memory request follows the limit, so that lowering only the limit gives a valid pod. */}}
+{{- define "synaxis.resources" -}}
+{{- $resources := deepCopy (.Values.resources | default dict) -}}
+{{- with (get $resources "limits" | default dict).memory -}}
+{{- $_ := set $resources "requests" (merge (get $resources "requests" | default dict) (dict "memory" .)) -}}
+{{- end -}}
+{{- toYaml $resources -}}
+{{- end }}
+
 {{/* The spec of a claim. The argument has a size and a className. */}}
 {{- define "synaxis.claim" -}}
 accessModes: [ReadWriteOnce]

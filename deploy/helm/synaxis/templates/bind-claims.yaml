@@ -14,7 +14,7 @@ spec:
       {{- include "synaxis.container" . | nindent 6 }}
       command: ["true"]
       {{- /* The first node's volume has to be bound where there is room for a node. */}}
-      resources: {{- toYaml (ternary .Values.jobResources .Values.resources (empty .Values.restore.file)) | nindent 8 }}
+      resources: {{- ternary (toYaml .Values.jobResources) (include "synaxis.resources" .) (empty .Values.restore.file) | nindent 8 }}
       volumeMounts:
         {{- range $number, $_ := $claims }}
         - {name: claim-{{ $number }}, mountPath: /claims/{{ $number }}, readOnly: true}

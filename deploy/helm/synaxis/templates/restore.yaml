@@ -51,7 +51,7 @@ spec:
             - {name: FILE, value: {{ .Values.restore.file | quote }}}
             - {name: SYNAXIS_NODE_ID, value: {{ $name }}-0}
             {{- include "synaxis.nodeEnv" . | nindent 12 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
+          resources: {{- include "synaxis.resources" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/synaxis}
             - {name: backup, mountPath: /backup, readOnly: true}

@@ -112,7 +112,7 @@ spec:
           lifecycle:
             preStop:
               exec: {command: [sleep, "5"]}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
+          resources: {{- include "synaxis.resources" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/synaxis}
             {{- include "synaxis.secretMounts" . | nindent 12 }}
