@@ -11,7 +11,8 @@
 #include "consensus/raft/raft.h"
 
 /* Returns the oldest configuration that another replica may still be using to commit entries. An entry changes the
- * configuration only after the previous change was committed, so this is one of the last two. */
+ * configuration only after the previous change was committed, so this is one of the last two. The entry of
+ * raft_recovery_take_office does not wait, but it only brings back the members of the older one. */
 static const struct consensus_config *oldest_possible_config(const struct replica *c)
 {
     const struct raft_config_at *last = &c->configs[c->n_configs - 1];

@@ -166,8 +166,9 @@ void rejoin_asked(struct node *n, struct node_group *g, node_id_t who)
     if (group_leads(g) && g->ready) {
         admit(n, g, who);
     }
-    /* A leader of an older release may have removed this replica in one step, without its knowledge. That is not so if
-     * the replica has applied an entry of a later version, or if the upgraded cluster still places the group here. */
+    /* A leader of an older release removes one of two voters in a single step, possibly without that replica's
+     * knowledge. The replica must then not be elected, because the other voter went on alone. So a replica that the
+     * placement no longer names takes part only if it has itself applied an entry of a later version. */
     uint32_t version = config_find(&g->placement, n->opt.self) >= 0 ? cluster_version_of(n, g) : g->cluster_version;
     const struct node_peer *p = node_peer_of(n, who);
     if (g->hosted && g->consensus != NULL && version >= FEATURE_TWO_VOTER_RECOVERY && p != NULL && p->uuid != 0) {
