@@ -6,7 +6,8 @@ import signal
 import subprocess
 
 from faults import Faults
-from harness import BINARY, CALM, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import (BINARY, CALM, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry,
+                     wait_for, wait_raised)
 from queue_help import ack, consume
 from redis_state import RedisState
 from resp import RespError, as_map
