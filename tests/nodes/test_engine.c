@@ -16,14 +16,19 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-static int begin(void **state)
+static int begin_at_version(void **state, uint32_t version)
 {
     static struct one_node node;
     one_start(&node, 1);
-    one_set_version(&node, CLUSTER_VERSION_NEWEST);
+    one_set_version(&node, version);
     one_open(&node, 1, DOOR_RESP);
     *state = &node;
     return 0;
+}
+
+static int begin(void **state)
+{
+    return begin_at_version(state, CLUSTER_VERSION_NEWEST);
 }
 
 static int end(void **state)
@@ -69,12 +74,14 @@ enum { LARGE_BYTES = 1100 * 1000 };
 static void leave_room_for_one_large_value(struct node_options *options)
 {
     options->cache_memory_bytes = LARGE_BYTES + 100 * 1000;
+    options->version_max = FEATURE_LIVE_MEMORY - 1;
 }
 
+/* Later cluster versions keep a replaced value for its reader outside CACHE_MEMORY (test_dead_data.c). */
 static int begin_with_little_memory(void **state)
 {
     one_options = leave_room_for_one_large_value;
-    begin(state);
+    begin_at_version(state, FEATURE_LIVE_MEMORY - 1);
     one_options = NULL;
     one_open(*state, 2, DOOR_RESP);
     one_run(*state, 5000);
