@@ -271,7 +271,6 @@ def test_a_held_snapshot_is_removed_after_its_backup():
 
 def test_a_transfer_that_runs_out_of_space_leaves_nothing_behind():
     needs_one_program(EARLIER_RELEASE)
-    needs_raft('a failed transfer starts again at once, so its files are never absent for long')
     with small_tmpfs('200m') as disk, Cluster(env={**SETTINGS, 'STATE_STORE': 'embedded'}) as cluster:
         leader, away = roles(cluster)
         data = Data(leader)

@@ -125,6 +125,11 @@ void space_snapshot_failed(const struct node *n, struct node_group *g)
     g->space.retry_ms = n->now_ms + FAILED_RETRY_MS;
 }
 
+void space_transfer_failed(const struct node *n, struct node_group *g)
+{
+    g->space.receive_retry_ms = n->now_ms + FAILED_RETRY_MS;
+}
+
 void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes)
 {
     g->space.log_from = g->space.log_from_next;

@@ -21,7 +21,7 @@ struct group_space {
     uint64_t replay_work;         /* The work of the long entries since the newest snapshot was started. */
     uint64_t next_check_ms;       /* When dead_bytes is computed next. */
     uint64_t retry_ms;            /* The earliest time for the next snapshot attempt. */
-    uint64_t receive_retry_ms;    /* The earliest time for the next transfer from the leader, after a failed one. */
+    uint64_t receive_retry_ms;    /* The earliest time for the next snapshot transfer, after a failed one. */
 };
 
 /* Initializes the node's disk accounting, with the free space unknown. */
@@ -58,6 +58,9 @@ void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes);
 
 /* Delays the next attempt after a snapshot has failed. */
 void space_snapshot_failed(const struct node *n, struct node_group *g);
+
+/* Delays the next transfer after a received snapshot was refused. */
+void space_transfer_failed(const struct node *n, struct node_group *g);
 
 /* Returns an estimate of the size of the group's state in memory. */
 uint64_t space_estimate_state(const struct node_group *g);

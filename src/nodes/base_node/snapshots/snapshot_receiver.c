@@ -19,7 +19,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { READ_BYTES = 1 << 20, RESTORE_BYTES = 256 * 1024, RETRY_MS = 1000 };
+enum { READ_BYTES = 1 << 20, RESTORE_BYTES = 256 * 1024 };
 
 enum receive_phase {
     RECEIVE_HEAD,     /* The snapshot is decoded up to the end of its table of messages. */
@@ -83,7 +83,7 @@ static void refuse(struct node *n, struct node_group *g, const char *why)
              "group %u: received snapshot at index %" PRIu64 " refused: %s", g->id, g->receiver->decoder.index, why);
     if (!g->state_released) {
         abandon(n, g);
-        g->space.receive_retry_ms = n->now_ms + RETRY_MS;
+        space_transfer_failed(n, g);
     } else if (!n->version_too_old) {
         node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, g->id),
                  "group %u: stopping, because the received snapshot cannot be loaded and the earlier state is gone; if "

@@ -42,6 +42,7 @@ static void fail(struct node *n, struct node_group *g, const char *why)
     reset_receiver(n, g);
     snapshot_install_abandon(n, g);
     t->phase = TRANSFER_FAILED;
+    space_transfer_failed(n, g);
 }
 
 static const struct history_digest *digests_of(slice_t manifest, uint32_t from)
@@ -316,11 +317,12 @@ static void restore_step(struct node *n, struct node_group *g)
     group_touch(n, g);
 }
 
-/* Returns true if no further part should be accepted yet, because the disk or the state machines have a backlog. */
+/* Returns true if no further part should be accepted yet, because the disk or the state machines have a backlog, or
+ * because a transfer has just failed. */
 static bool is_busy(const struct node *n, const struct node_group *g)
 {
     const struct state_transfer_receiver *t = &g->checkpoints->receiver;
-    return t->phase == TRANSFER_WRITING ||
+    return t->phase == TRANSFER_WRITING || n->now_ms < g->space.receive_retry_ms ||
            (t->phase == TRANSFER_RUNS ? consensus_log_bytes(g->consensus) > ENTRIES_BYTES_MAX
                                       : snapshot_install_is_busy(n, g));
 }
