@@ -65,7 +65,7 @@ struct restore_state {
     uint64_t at;            /* file offset of the next record */
     uint32_t groups, cluster_version;
     /* The Unix time at which the backup ended, and the highest snapshot index in it. */
-    uint64_t wall_ms, highest;
+    uint64_t began_ms, wall_ms, highest; /* The backup began at began_ms, and ended at wall_ms. */
     /* For each group, the file offset of its last BACKUP_GROUP record, or 0 if it has none. A group has several such
      * records if the backup had to restart the download of its snapshot, and only the last one counts. The array is
      * owned. */
@@ -122,6 +122,7 @@ static int check_file(struct restore_state *s)
     if (code != 0) {
         return code;
     }
+    s->began_ms = s->r.wall_ms;
     s->groups = s->r.groups;
     if (s->groups == 0 || s->groups > NODE_GROUPS_MAX) {
         return damaged(s, "the number of groups is invalid");
@@ -360,7 +361,7 @@ static int prepare_options(struct restore_state *s)
 static void print_result(const struct restore_state *s)
 {
     char made[32];
-    format_time(s->wall_ms, made);
+    format_time(s->began_ms, made); /* Later writes may be missing. */
     buf_printf(s->report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&s->config)->name,
                (int)s->members.len, (const char *)s->members.ptr, made);
     s->steps->print_next_steps(s);
