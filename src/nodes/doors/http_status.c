@@ -37,7 +37,7 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
         snprintf(why, size, "group %u: this node reaches %u of %u members and needs %u", g->id, members_linked(n), n->opt.n_members, members_quorum(n));
         return true;
     }
-    if (st.overdue) {
+    if (st.overdue && !st.catching_up) {
         snprintf(why, size, "group %u: this node's requests are not executed; it has asked for a new primary", g->id);
         return true;
     }
