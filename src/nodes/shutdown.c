@@ -84,7 +84,7 @@ static bool has_own_work(struct node *n)
 /* Returns true if the node may stop. */
 static bool drain_step(struct node *n, uint64_t elapsed_ms)
 {
-    struct drain_status clients = doors_drain(n);
+    struct drain_status clients = doors_drain(n, n->shutdown.drain_began_ms, NULL);
     bool has_quorum = members_linked(n) >= members_quorum(n);
     n->shutdown.owes_replies = clients.unanswered > 0;
     if (n->shutdown.owes_replies && (!has_quorum || elapsed_ms >= RESULTS_MS_MAX)) {

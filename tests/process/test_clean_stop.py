@@ -9,7 +9,7 @@ import re
 import signal
 
 from faults import Faults
-from harness import CALM, SLOW, Cluster, acquire, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import CALM, SLOW, Cluster, acquire, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from queue_help import consume
 from resp import ProtocolError, encode
 from test_job_queues import Process, javascript
@@ -94,6 +94,28 @@ def test_every_executed_command_is_answered():
         stop_under_load(cluster, [leader_of_database_0(cluster)], 'leader')
         leader = leader_of_database_0(cluster)
         stop_under_load(cluster, [next(node for node in cluster.nodes if node is not leader)], 'follower')
+
+
+def test_a_removed_node_answers_sentinel_drivers_before_it_sends_them_away():
+    needs_one_program(EARLIER_RELEASE)
+    needs_raft('members cannot be removed')
+    with Cluster(4, PATIENT) as cluster:
+        wait_raised(cluster)
+        node = leader_of_database_0(cluster)
+        other = next(each for each in cluster.nodes if each is not node)
+        writers = {f'{writer.__name__}:{i}': writer for writer in (commands, pipelines, transactions, scripts) for i in range(2)}
+        heard = dict.fromkeys(writers, 0)
+        with node.client() as sentinel, other.client(timeout=60) as client, concurrent.futures.ThreadPoolExecutor(len(writers)) as pool:
+            sentinel.cmd('SUBSCRIBE', '+switch-master')  # The host's later connections count as those of drivers.
+            running = [pool.submit(until_closed, writer, node, key, heard) for key, writer in writers.items()]
+            try:
+                wait_for('every client to write', lambda: min(heard.values()) >= 5, 60)
+                retry(client.cmd, 'CLUSTER.REMOVE', node.name)
+                for each in running:
+                    each.result(60 * SLOW)
+            finally:
+                node.kill()
+            assert {key: int(retry(client.cmd, 'GET', key)) for key in heard} == heard
 
 
 def test_a_single_node_answers_too():

@@ -26,13 +26,13 @@ static bool only_listens(const struct conn *c)
     return c->subscriber != NULL || c->watcher != NULL || !list_empty(&c->monitors);
 }
 
-struct drain_status doors_drain(struct node *n)
+struct drain_status doors_drain(struct node *n, uint64_t began_ms, bool (*selects)(const struct conn *c))
 {
     struct drain_status status = {0};
-    bool out_of_time = n->now_ms - n->shutdown.drain_began_ms >= FINISH_MS;
+    bool out_of_time = n->now_ms - began_ms >= FINISH_MS;
     list_each (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
-        if (c->opened_while_draining) {
+        if (c->opened_while_draining || (selects != NULL && !selects(c))) {
             continue;
         }
         if (out_of_time || is_between_requests(c)) {

@@ -13,6 +13,7 @@
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/drain.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/serving.h"
 #include "nodes/doors/subscriptions.h"
@@ -25,6 +26,8 @@
 enum {
     DOWN_AFTER_MIN_MS = 1000,
     DOWN_AFTER_ELECTIONS = 3,
+    DRAIN_MS_MAX = 2000, /* A node that goes down waits at most this long for the replies that it owes to drivers. */
+    DRAIN_STEP_MS = 10,
     SUBSCRIBER_CHECK_MS = 1000,
     /* A node that recovers waits this long before it publishes +switch-master, so that its subscribers can
      * reconnect. */
@@ -38,7 +41,8 @@ enum {
 enum sentinel_state {
     SENTINEL_STARTING, /* The node has never been ready. */
     SENTINEL_UP,
-    SENTINEL_UNREADY, /* The node is not ready, but an election may be the reason. */
+    SENTINEL_UNREADY,  /* The node is not ready, but an election may be the reason. */
+    SENTINEL_DRAINING, /* The node answers the drivers' last commands before it sends them away. */
     SENTINEL_DOWN,
 };
 
@@ -51,6 +55,7 @@ struct sentinel_host {
 struct sentinel {
     enum sentinel_state state;
     uint64_t unready_since_ms;
+    uint64_t drain_began_ms, next_drain_ms;
     uint64_t down_since_ms;
     uint64_t announce_from_ms;
     bool disconnecting; /* Data connections from before down_since_ms may still be open. */
@@ -129,7 +134,7 @@ bool sentinel_serves(struct node *n)
 bool sentinel_is_master(struct node *n)
 {
     enum sentinel_state state = n->doors->sentinel->state;
-    return state == SENTINEL_UP || state == SENTINEL_UNREADY || sentinel_serves(n);
+    return (state != SENTINEL_STARTING && state != SENTINEL_DOWN) || sentinel_serves(n);
 }
 
 void sentinel_note_client(struct node *n, struct conn *c)
@@ -201,12 +206,29 @@ static void go_down(struct node *n, struct sentinel *s)
     doors_wake(n, n->now_ms); /* sentinel_check_subscriber closes the subscribers. */
 }
 
-/* Returns true for a Sentinel driver's data connection. Connections that were opened after the node went down, or whose
- * last command was administrative, are spared because they may be an operator's. */
-static bool must_disconnect(const struct sentinel *s, const struct conn *c)
+/* A connection whose last command was administrative is spared, because it may be an operator's. */
+static bool is_data_connection(const struct conn *c)
 {
-    bool administers = c->last_command != NULL && (c->last_command->flags & CMD_ADMIN) != 0;
-    return c->by_sentinel && c->opened_ms <= s->down_since_ms && !administers;
+    return c->by_sentinel && (c->last_command == NULL || (c->last_command->flags & CMD_ADMIN) == 0);
+}
+
+/* Drivers resend unanswered commands, so the node answers those that it has begun while the cluster can still execute
+ * them. Returns true if it may go down. */
+static bool drain_drivers(struct node *n, struct sentinel *s)
+{
+    bool is_cut_off = node_is_member(n, n->opt.self) && members_linked(n) < members_quorum(n);
+    if (is_cut_off || n->now_ms - s->drain_began_ms >= DRAIN_MS_MAX) {
+        return true;
+    }
+    if (n->now_ms >= s->next_drain_ms) {
+        struct drain_status status = doors_drain(n, s->drain_began_ms, is_data_connection);
+        if (status.unanswered + status.undelivered == 0) {
+            return true;
+        }
+        s->next_drain_ms = n->now_ms + DRAIN_STEP_MS;
+    }
+    doors_wake(n, s->next_drain_ms);
+    return false;
 }
 
 /* Closes data connections without waiting for their replies, since a blocked command might never get one. Returns true
@@ -216,8 +238,8 @@ static bool disconnect_drivers(struct node *n, const struct sentinel *s)
     uint32_t left = DISCONNECTS_PER_CALL;
     list_each (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
-        if (!must_disconnect(s, c)) {
-            continue;
+        if (!is_data_connection(c) || c->opened_ms > s->down_since_ms) {
+            continue; /* A later connection may be an operator's too. */
         }
         if (left-- == 0) {
             return true;
@@ -257,7 +279,14 @@ void doors_failover(struct node *n)
     if (!serves && s->state == SENTINEL_UP) {
         s->state = SENTINEL_UNREADY;
         s->unready_since_ms = n->now_ms;
-    } else if (s->state == SENTINEL_UNREADY && busy_waited_ms(n, s->unready_since_ms) >= down_after_ms(n)) {
+    }
+    /* A removed node does not wait: it will not be ready again, and its peers soon stop answering it. */
+    if (s->state == SENTINEL_UNREADY &&
+        (!node_is_member(n, n->opt.self) || busy_waited_ms(n, s->unready_since_ms) >= down_after_ms(n))) {
+        s->state = SENTINEL_DRAINING;
+        s->drain_began_ms = n->now_ms;
+    }
+    if (s->state == SENTINEL_DRAINING && drain_drivers(n, s)) {
         go_down(n, s);
     }
     s->disconnecting = s->disconnecting && disconnect_drivers(n, s);
