@@ -69,7 +69,7 @@ def test_a_sender_without_room_is_refused():
 
 
 def test_a_deleted_value_counts_against_its_readers():
-    """A deleted value counts against the clients that still read it. At the limit one is closed; the other finishes."""
+    """A deleted value that the node cannot keep counts against its readers. At the limit one is closed; the other finishes."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '40mb', 'CACHE_MEMORY': '40mb', 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         node, value = cluster.nodes[0], value_of(24 * MB)
@@ -83,6 +83,10 @@ def test_a_deleted_value_counts_against_its_readers():
             assert client.cmd('DEL', 'k') == 1
             for i in range(20):
                 assert client.cmd('SET', f'other{i}', b'x' * (MB - 100)) == 'OK', 'memory gives up the value for it'
+            assert client.cmd('DEL', *[f'other{i}' for i in range(20)]) == 20
+            assert put(client, 'SET', 'newer', value) == 'OK'
+            readers.append(node.client(timeout=60))
+            readers[2].send(encode('GETDEL', 'newer'))  # The node has room for only one deleted value, and keeps this one.
             wait_for('one to be closed', lambda: node.refused('output') == 1)
             assert client.cmd('PING') == 'PONG'
             whole = 0
@@ -91,5 +95,5 @@ def test_a_deleted_value_counts_against_its_readers():
                     whole += read_bulk(reader) == value
                 except (AssertionError, OSError):
                     pass
-            assert whole == 1, f'{whole} have all of it'
+            assert whole == 2, f'{whole} have all of it'
             assert node.refused('output') == 1
