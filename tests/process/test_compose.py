@@ -12,8 +12,8 @@ from test_manifests import COMPOSE, compose_config, installed, node, read, setti
 PATH = os.path.join(ROOT, 'compose.yaml')
 NODES = ('n1', 'n2', 'n3')
 # These settings describe the containers themselves, or need files inside them.
-FIXED = """NODE_ID NODE_HOST NODE_PORT NODE_TYPE STREAMS_WITH CLUSTER_NODES RESP_PORT PEER_PORT METRICS_PORT PROBE_PORT DATA_DIR CONSENSUS_TYPE
-           TLS_CERT TLS_KEY TLS_CA TLS_AUTH_CLIENTS TLS_PLAIN ACL_FILE PEER_KEYS""".split()
+FIXED = """NODE_ID NODE_HOST NODE_PORT NODE_TYPE NODE_ZONE STREAMS_WITH CLUSTER_NODES RESP_PORT PEER_PORT METRICS_PORT PROBE_PORT DATA_DIR
+           CONSENSUS_TYPE TLS_CERT TLS_KEY TLS_CA TLS_AUTH_CLIENTS TLS_PLAIN ACL_FILE PEER_KEYS""".split()
 
 
 @functools.cache
