@@ -221,13 +221,13 @@ def check_network_failures(cluster, monitor):
         cluster.proxy.set(*ends, hold=True)
     wait_for('the link to be down', lambda: len(monitor.alerts().get('LinkDown', ())) == 2, 40)
     assert {alert['peer'] for alert in monitor.alerts()['LinkDown']} == {first.name, second.name}
-    # Whether the two nodes stay ready depends on which groups they lead.
+    # Whether the two nodes stay ready, and whether a leader misses a replica, depends on which groups they lead.
     monitor.expect('one link down', ['LinkDown', 'NodeCutOff'], NEED_LINKS, BROKEN,
-                   {**WAITING, ('overview', 'Unreachable peers'): '2'}, {'NodeNotReady', 'Nodes that are not ready'})
+                   {**WAITING, ('overview', 'Unreachable peers'): '2'}, {'NodeNotReady', 'Nodes that are not ready', 'RedundancyLost'})
     cluster.proxy.heal()
     monitor.expect('the link to be back')
     cluster.proxy.isolate(cluster.leader().name)
-    monitor.expect('a node cut off', ['LinkDown', 'NodeCutOff', 'NodeNotReady'], NEED_LINKS,
+    monitor.expect('a node cut off', ['LinkDown', 'NodeCutOff', 'NodeNotReady', 'RedundancyLost'], NEED_LINKS,
                    BROKEN | {'Nodes that are not ready'}, {**WAITING, ('consensus', 'Reachable members'): '1'})
     cluster.proxy.heal()
     monitor.expect('the node to be back')
@@ -235,7 +235,7 @@ def check_network_failures(cluster, monitor):
 
 def check_dead_nodes(cluster, monitor):
     cluster.leader().kill()
-    monitor.expect('a node dead', ['NodeDown', 'NodeCutOff'], NEED_NODES | NEED_LINKS, BROKEN | NODES_MISSING,
+    monitor.expect('a node dead', ['NodeDown', 'NodeCutOff', 'RedundancyLost'], NEED_NODES | NEED_LINKS, BROKEN | NODES_MISSING,
                    {**WAITING, ('overview', 'Nodes that do not report'): '1'})
     leader = cluster.leader()
     next(node for node in cluster.all if node.alive() and node is not leader).kill()
