@@ -238,7 +238,9 @@ static bool promotes_laggard(const struct replica *c, const struct consensus_con
         const struct raft_peer *p = &c->peers[i];
         const struct consensus_member *m = find(next, p->id);
         if (m != NULL && m->voter && !p->voter) {
-            return p->match + RAFT_CATCH_UP_ENTRIES < entry_log_last(&c->log) || p->amnesiac;
+            /* A lower index may be a delayed reply of an earlier replica on that node, which was removed in this term. */
+            bool has_config = p->match >= c->configs[c->n_configs - 1].index;
+            return !has_config || p->match + RAFT_CATCH_UP_ENTRIES < entry_log_last(&c->log) || p->amnesiac;
         }
     }
     return false;
