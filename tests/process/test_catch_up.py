@@ -120,7 +120,7 @@ def check_own_copy(node, data):
 
 
 def catch_up(node, data, meanwhile=lambda mebibytes: None):
-    """Starts the node, and writes half as much as it downloads until it is ready. Returns the MiB that it downloaded."""
+    """Starts the node, and writes half as much as is transferred until it is ready. Returns the MiB that it downloaded."""
     before = data.churned
     node.start()
 
@@ -130,7 +130,9 @@ def catch_up(node, data, meanwhile=lambda mebibytes: None):
         got = downloaded(node)
         assert got < 10 * data.mebibytes(), 'the transfer does not end'
         meanwhile(got)
-        data.churn(0 if ready else min(int(got / 2) - (data.churned - before), 4))
+        written = data.churned - before
+        transferred = got - written if PBFT else got  # A PBFT replica also gets each new batch, which it cannot use yet.
+        data.churn(0 if ready else min(int(transferred / 2) - written, 4))
         return ready
     wait_for(f'{node.name} to catch up', step, 240)
     return downloaded(node)
