@@ -27,7 +27,9 @@ def not_upgraded(release, types, **options):
         # This program would take a cluster without an ID for a new one, and raise its version.
         for node in [] if PBFT else cluster.all:
             with node.client() as client:
-                retry(client.cmd, 'CLUSTER.UPGRADE')
+                wait_for("the peers' versions", lambda client=client: client.cmd('CLUSTER.UPGRADE'))
+                if 'cluster_id:' not in client.cmd('INFO', 'server'):  # a027c02 shows no ID, but a removal waits for it.
+                    assert 'no such member' in expect_error('ERR', retry, client.cmd, 'CLUSTER.REMOVE', 'n9')
                 wait_for('the cluster ID', lambda client=client: 'cluster_id:\r' not in client.cmd('INFO', 'server'))
         wait_raised(cluster)
         # A PBFT cluster upgrades itself unless one node keeps the release.
