@@ -277,7 +277,7 @@ void consensus_chunk(struct consensus *c, node_id_t to, uint64_t snapshot_index,
  * bytes. The node answers each chunk with one of install_progress, install_complete and install_failed; `data` is borrowed until then. */
 struct consensus_install { uint64_t index; uint64_t term; uint64_t offset; slice_t data; bool last; };
 bool consensus_take_install(struct consensus *c, struct consensus_install *out);
-/* Asks the leader for the chunk at `offset`, which may lie anywhere in the snapshot but at 0. */
+/* Asks the leader for the chunk at `offset`. The offset may be any position in the snapshot except 0. */
 void consensus_install_progress(struct consensus *c, uint64_t index, uint64_t offset);
 /* Reports that the node has all that it needs. Returns false if entries or an election have overtaken the snapshot; the node must then discard it. */
 bool consensus_install_complete(struct consensus *c, uint64_t index);

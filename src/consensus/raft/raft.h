@@ -77,7 +77,7 @@ struct raft_config_at {
 /* The state of an election without a voter that has lost its disk (raft_recovery.c). An ID of 0 stands for none. */
 struct raft_recovery {
     struct consensus_member reported; /* The lost voter with its new disk, until the group has a leader again. */
-    struct consensus_member lost;     /* The same, if the current campaign does without it. */
+    struct consensus_member lost;     /* The lost voter whose vote the current campaign does not need. */
     struct raft_peer witness;         /* The removed voter whose vote that campaign needs. */
 };
 

@@ -43,7 +43,7 @@ struct service_layout {
 struct layout_node {
     node_id_t id;
     uint32_t services;
-    uint32_t zone; /* The same number for all nodes of a zone, or 0 for none. */
+    uint32_t zone; /* Nodes in one zone share this number. It is 0 if the node has no zone. */
 };
 
 /* Returns the set of all services that NODE_TYPE can select. */

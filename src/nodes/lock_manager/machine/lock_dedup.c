@@ -3,7 +3,7 @@
 
 #include "communication/resp.h"
 
-/* The code of a remembered reply that is none. It says that the request's waiter was removed without being served. */
+/* This code is stored in place of a reply if the request's waiter was removed without being served. */
 enum { UNSERVED = 0xff };
 
 /* Forgets that a request's waiter was removed without being served. Returns false if that was not remembered. */
