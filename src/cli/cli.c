@@ -1,10 +1,11 @@
-/* The command table and the way from argv to a command; help and version are printed from the table.
+/* The command table and the way from argv to a command; help (terminal/help.c) is printed from the table.
  *
  * Not here: `server` and `sim` (src/main.c), options (cli_args.c), commands. Data goes to stdout, talk to stderr; colour only on a terminal
  * and without NO_COLOR. */
 #include "cli/cli.h"
 
 #include "cli/commands.h"
+#include "cli/terminal/help.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -19,6 +20,8 @@ const struct cli_command CLI_COMMANDS[] = {
     {"status", cmd_status, "", 0, 0, false, "watch interval can-stop check", "Shows the cluster's health, the leader of each group, and replica lag.",
      "synaxis status\nsynaxis status --watch\nsynaxis status --can-stop n2 && ssh n2 systemctl restart synaxis\nsynaxis status --json | jq .verdict\n"
      "synaxis status --check   # for Nagios: one line; exit code 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN"},
+    {"cluster status", cmd_status, "", 0, 0, false, "watch interval can-stop check", "Shows the cluster's health, like synaxis status.",
+     "synaxis cluster status"},
     {"cluster add", cmd_cluster_add, "ID@HOST:PORT", 1, 1, false, "wait quiet", "Adds a member, by its peer address. The change is complete when the node is ready and has its replicas.",
      "synaxis cluster add n4@10.0.0.4:7380\nsynaxis cluster add n4@10.0.0.4:7380 --wait --timeout 30m"},
     {"cluster remove", cmd_cluster_remove, "ID", 1, 1, false, "wait quiet", "Removes a member. The node may be stopped once it has no replicas.",
@@ -40,7 +43,7 @@ const struct cli_command CLI_COMMANDS[] = {
     {"lock info", cmd_lock_info, "NAME", 1, 1, false, "", "Shows holders, waiters and the newest token of a lock.", "synaxis lock info orders"},
     {"lock list", cmd_lock_list, "", 0, 0, false, "match", "Lists locks that are held or waited for.", "synaxis lock list --match 'orders*'"},
     {"lock watch", cmd_lock_watch, "NAME", 1, 1, false, "count interval",
-     "Prints a lock's state, then each grant, release and expiry until interrupted. It says when events may be missing.",
+     "Prints a lock's state, then each grant, release and expiry. It runs until interrupted, and says when events may be missing.",
      "synaxis lock watch orders\nsynaxis lock watch orders --count 1 --json   # the state and the next event"},
     {"lock graph", cmd_lock_graph, "", 0, 0, false, "dot", "Shows who waits for whom.", "synaxis lock graph --dot | dot -Tsvg >waits.svg"},
     {"lock force", cmd_lock_force, "NAME", 1, 1, false, "reason", "Releases a lock, whoever holds it, and logs the reason.",
@@ -57,14 +60,16 @@ const struct cli_command CLI_COMMANDS[] = {
     {"queue purge", cmd_queue_purge, "TOPIC", 1, 1, false, "yes",
      "Deletes all messages of a topic, after asking, and prints how many. Its settings and consumer groups remain.",
      "synaxis queue purge orders\nsynaxis queue purge orders --yes   # in a script"},
-    {"queue list", cmd_queue_list, "", 0, 0, false, "", "Lists the topics, with their depth and the lag of their slowest consumer group.", "synaxis queue list"},
-    {"queue publish", cmd_queue_publish, "TOPIC [PAYLOAD|-]", 1, 2, false, "key key-sep id id-prefix delay header file quiet",
+    {"queue list", cmd_queue_list, "", 0, 0, false, "", "Lists the topics, with their depth and their largest consumer lag.", "synaxis queue list"},
+    {"queue publish", cmd_queue_publish, "TOPIC [PAYLOAD|-]", 1, 2, false, "key key-sep id id-prefix delay priority header file quiet",
      "Publishes one message, or each line of standard input (-) or a file. Retries after a lost reply create no duplicates.",
      "synaxis queue publish orders 'one message' --key alice\nsynaxis queue publish orders --key-sep , <orders.csv\n"
-     "synaxis queue publish orders -f orders.txt --id-prefix import7-   # safe to run again"},
-    {"queue consume", cmd_queue_consume, "TOPIC", 1, 1, false, "group consumer count block visibility no-ack quiet",
+     "synaxis queue publish orders -f orders.txt --id-prefix import7-   # safe to run again\n"
+     "synaxis queue publish mail 'reset password' --priority 3\nsynaxis queue publish mail 'renewal reminder' --delay 330d"},
+    {"queue consume", cmd_queue_consume, "TOPIC", 1, 1, false, "group consumer shared count block visibility no-ack quiet",
      "Writes a consumer group's messages to standard output, one per line, and acknowledges each after writing it.",
-     "synaxis queue consume orders --group billing | ./bill\nsynaxis queue consume orders --group billing --block 0 --json   # only what is waiting now"},
+     "synaxis queue consume orders --group billing | ./bill\nsynaxis queue consume orders --group billing --block 0 --json   # only what is waiting now\n"
+     "synaxis queue consume mail --group senders --shared   # any idle consumer gets the next message"},
     {"queue tail", cmd_queue_tail, "TOPIC", 1, 1, false, "follow count interval",
      "Shows the last messages of each partition without consuming them. With --follow it polls for new ones every --interval.",
      "synaxis queue tail orders\nsynaxis queue tail orders -f --count 1 --json"},
@@ -95,7 +100,7 @@ const struct cli_command CLI_COMMANDS[] = {
     {"cache invalidate", cmd_cache_invalidate, "KEY", 1, 1, false, "",
      "Drops the cached copies of a key on all nodes, and prints how many. The key itself is not deleted.", "synaxis cache invalidate price:7"},
     {"user add", cmd_user_add, "USER [PATTERN...]", 1, NAMES_MAX, false, "role rules new-password-file replace",
-     "Creates a user with a role, for the keys, topics, locks and channels that match a pattern (default: all).",
+     "Creates a user with a role. It applies to the keys, topics, locks and channels that match a pattern (default: all).",
      "synaxis user add root --role admin   # prompts for the password\nsynaxis user add shop 'shop:*' --role app --new-password-file shop.secret\n"
      "synaxis user add mailer mail --role consumer <mailer.secret"},
     {"user list", cmd_user_list, "", 0, 0, false, "", "Lists the users and their rules, without password hashes.", "synaxis user list"},
@@ -109,7 +114,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis bench lock -c 64 -s 10\nsynaxis bench lock -c 64 --rate 5000 --json\nsynaxis bench lock --target redis --nodes 127.0.0.1:6379"},
     {"bench queue", cmd_bench_queue, "[publish|consume|latency]", 0, 1, false,
      "connections seconds warmup pipeline batch bytes partitions rate fill count consumers name server-pids kill-from-stdin quiet",
-     "Measures publishing, consuming with acknowledgements, or the time from publish to delivery, on a new topic or the one in --name.",
+     "Measures publishing, consuming, or the time from publish to delivery. It uses a new topic, or the one in --name.",
      "synaxis bench queue -c 64 -s 10\nsynaxis bench queue publish -c 4 -P 16 --batch 64 --partitions 6\n"
      "synaxis bench queue consume --fill 100000 --count 256\nsynaxis bench queue latency --rate 1000 --json"},
     {"bench cache", cmd_bench_cache, "[get|set|mixed]", 0, 1, false,
@@ -147,78 +152,6 @@ const struct cli_command CLI_COMMANDS[] = {
     {"help", cmd_help, "[COMMAND...]", 0, 2, false, "", "Prints help.", "synaxis help lock run"},
 };
 const uint32_t CLI_COMMAND_COUNT = sizeof CLI_COMMANDS / sizeof CLI_COMMANDS[0];
-
-static void print_overview(FILE *f)
-{
-    fputs("synaxis: locks that are really exclusive, queues that lose nothing, a cache that is never stale\n\n"
-          "  synaxis lock run nightly -- ./backup.sh     hold a lock while a command runs\n"
-          "  synaxis queue consume orders -g billing     messages as lines, acknowledged when written\n"
-          "  synaxis cache state price:7                 who has a copy of a key, and in which state\n"
-          "  synaxis status                              who leads, who lags\n\n"
-          "Commands:\n",
-          f);
-    fprintf(f, "  %-18s %s\n", "server", "Runs a node; settings come from the environment or flags (server --help).");
-    for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
-        fprintf(f, "  %-18s %s\n", CLI_COMMANDS[i].path, CLI_COMMANDS[i].summary);
-    }
-    fprintf(f, "  %-18s %s\n", "sim", "Runs the simulator: one seed, one history (sim --help).");
-    fputs("\nEvery command has --help. Options may come before or after the command.\n"
-          "Nodes: --nodes, SYNAXIS_NODES, RESP_PORT, else 127.0.0.1:7379,7389,7399.\n"
-          "Exit codes: 0 done, 1 not done, 2 usage, 3 no quorum, 4 lock not acquired, 5 lock lost, 6 no such key,\n"
-          "124 no answer in time.\n",
-          f);
-}
-
-static void print_indented(FILE *f, const char *lines)
-{
-    while (*lines != '\0') {
-        size_t n = strcspn(lines, "\n");
-        fprintf(f, "  %.*s\n", (int)n, lines);
-        lines += n + (lines[n] == '\n');
-    }
-}
-
-static void print_command_help(FILE *f, const struct cli_command *command)
-{
-    print_indented(f, command->examples);
-    fprintf(f, "\n%s\n\nusage: synaxis %s [options] %s\n\noptions:\n", command->summary, command->path, command->operands);
-    for (uint32_t i = 0; i < CLI_OPTION_COUNT; i++) {
-        const struct cli_option *o = &CLI_OPTIONS[i];
-        if (cli_takes(command, o)) {
-            char left[64];
-            snprintf(left, sizeof left, "%s%c%s--%s%s%s", o->letter ? "-" : "", o->letter ? o->letter : ' ', o->letter ? ", " : "   ", o->name,
-                     o->argument ? " " : "", o->argument ? o->argument : "");
-            fprintf(f, "  %-28s %s\n", left, o->help);
-        }
-    }
-    fputs("\nTIME is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d.\n", f);
-}
-
-/* Prints help for the first word or two; for one word with several commands (lock), all of them. */
-static int print_help_for(struct cli *c, char **words, int n)
-{
-    uint32_t found = 0;
-    for (uint32_t i = 0; i < CLI_COMMAND_COUNT && n > 0; i++) {
-        const char *path = CLI_COMMANDS[i].path;
-        size_t first = strcspn(path, " ");
-        bool same = strlen(words[0]) == first && strncmp(words[0], path, first) == 0;
-        if (same && (n < 2 || path[first] == '\0' || strcmp(words[1], path + first + 1) == 0)) {
-            fputs(found++ ? "\n\n" : "", c->out);
-            print_command_help(c->out, &CLI_COMMANDS[i]);
-        }
-    }
-    if (n == 0) {
-        print_overview(c->out);
-    } else if (found == 0) {
-        fprintf(c->err, "synaxis: no help for '%s'; synaxis help lists the commands\n", words[0]);
-    }
-    return n == 0 || found > 0 ? CLI_OK : CLI_USAGE;
-}
-
-int cmd_help(struct cli *c)
-{
-    return print_help_for(c, c->argv, c->argc);
-}
 
 int cmd_version(struct cli *c)
 {
@@ -382,7 +315,7 @@ static int without_command(struct cli *c, int n, char **words)
         c->opt.json = c->opt.json || (i < first && strcmp(words[i], "--json") == 0);
     }
     if (first == n || is_help(words[0])) {
-        print_overview(help ? c->out : c->err);
+        help_print_overview(help ? c->out : c->err);
         return help ? CLI_OK : CLI_USAGE;
     }
     if (is_option(words[first])) {
@@ -392,7 +325,7 @@ static int without_command(struct cli *c, int n, char **words)
         return unknown_option(c, words[second]);
     }
     if (second == n && help) {
-        return print_help_for(c, words + first, 1);
+        return help_print(c, words + first, 1);
     }
     if (second == n && half_command(c, words[first])) {
         return CLI_USAGE;
@@ -414,7 +347,7 @@ int cli_dispatch(struct cli *c, int n, char **words)
         return is_plugin ? status_check_failed(c, INVALID_CHECK) : CLI_USAGE;
     }
     if (c->opt.help) {
-        print_command_help(c->out, c->command);
+        help_print_command(c->out, c->command);
         return CLI_OK;
     }
     return c->command->run(c);

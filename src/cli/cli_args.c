@@ -4,7 +4,7 @@
  * that runs another program they end at the second operand, so that the program's own options stay its own. */
 #include "cli/cli_args.h"
 
-#include "utils/assert.h"
+#include "cli/terminal/option_warnings.h"
 #include "utils/database.h"
 #include "utils/limits.h"
 #include "utils/units.h"
@@ -15,7 +15,7 @@
 
 #define AT(field) offsetof(struct cli_options, field)
 const struct cli_option CLI_OPTIONS[] = {
-    {"nodes", 'n', OPT_TEXT, AT(nodes), 0, 0, "HOST:PORT,...", "RESP addresses to try in turn (SYNAXIS_NODES)"},
+    {"nodes", 'n', OPT_TEXT, AT(nodes), 0, 0, "HOST[:PORT],...", "RESP addresses to try in turn (SYNAXIS_NODES; default port 7379)"},
     {"user", 0, OPT_TEXT, AT(user), 0, 0, "NAME", "the user to log in as (SYNAXIS_USER; default: user default)"},
     {"password", 'a', OPT_TEXT, AT(password), 0, 0, "PASSWORD", "the password (prefer SYNAXIS_PASSWORD, which ps does not show)"},
     {"db", 0, OPT_NUMBER, AT(database), 0, DATABASES - 1, "N", "the database to use (default 0, or that of redis://HOST:PORT/N)"},
@@ -65,6 +65,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"ordered", 0, OPT_TEXT, AT(ordered), 0, 0, "key|none", "key: a message waits for earlier ones of its key to be acknowledged"},
     {"group", 'g', OPT_TEXT, AT(group), 0, 0, "NAME", "consumer group"},
     {"consumer", 0, OPT_TEXT, AT(consumer), 0, 0, "NAME", "name of this consumer in its group (default: this process)"},
+    {"shared", 0, OPT_FLAG, AT(shared), 0, 0, NULL, "use a shared consumer group, in which any idle consumer gets the next message"},
     {"count", 0, OPT_NUMBER, AT(count), 1, UINT32_MAX, "N", "at most this many messages, keys or events"},
     {"block", 0, OPT_DURATION, AT(block_ms), 0, 86400000, "TIME", "exit if no message arrives for this long (default: run until interrupted)"},
     {"no-ack", 0, OPT_FLAG, AT(no_ack), 0, 0, NULL, "do not acknowledge: the messages are delivered again"},
@@ -72,7 +73,8 @@ const struct cli_option CLI_OPTIONS[] = {
     {"key-sep", 0, OPT_TEXT, AT(key_sep), 0, 0, "TEXT", "each line is KEY, this text, PAYLOAD"},
     {"id", 0, OPT_TEXT, AT(id), 0, 0, "ID", "the message's deduplication ID: a repeat with the same ID is stored once"},
     {"id-prefix", 0, OPT_TEXT, AT(id_prefix), 0, 0, "TEXT", "give line n the ID TEXTn, so that a rerun creates no duplicates"},
-    {"delay", 0, OPT_DURATION, AT(delay_ms), 0, INT64_MAX, "TIME", "deliver no earlier than this"},
+    {"delay", 0, OPT_DURATION, AT(delay_ms), 0, INT64_MAX, "TIME", "deliver no earlier than this, which is at most 366d"},
+    {"priority", 0, OPT_NUMBER, AT(priority), 0, 3, "N", "from 0 (default) to 3; messages of a higher priority are delivered first"},
     {"header", 'H', OPT_LIST, AT(headers), 0, 0, "NAME=VALUE", "header of every message; may be repeated"},
     {"file", 'f', OPT_TEXT, AT(file), 0, 0, "FILE", "read lines from FILE instead of standard input"},
     {"follow", 'f', OPT_FLAG, AT(follow), 0, 0, NULL, "keep printing new messages until interrupted"},
@@ -114,6 +116,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"cert-key", 0, OPT_TEXT, AT(cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
 };
 const uint32_t CLI_OPTION_COUNT = sizeof CLI_OPTIONS / sizeof CLI_OPTIONS[0];
+_Static_assert(sizeof CLI_OPTIONS / sizeof CLI_OPTIONS[0] <= CLI_OPTIONS_MAX, "raise CLI_OPTIONS_MAX");
 
 static bool word_in(const char *list, const char *word)
 {
@@ -236,9 +239,8 @@ int cli_option_words(const struct cli_command *command, char *const *words)
 
 static void say_unknown(struct cli *c, const char *word)
 {
-    const char *names[128];
+    const char *names[CLI_OPTIONS_MAX];
     uint32_t n = 0;
-    syn_assert(CLI_OPTION_COUNT <= 128);
     for (uint32_t i = 0; i < CLI_OPTION_COUNT; i++) {
         if (cli_takes(c->command, &CLI_OPTIONS[i])) {
             names[n++] = CLI_OPTIONS[i].name;
@@ -263,6 +265,8 @@ static bool set_option(struct cli *c, const struct cli_option *o, const char *va
 {
     char *field = (char *)&c->opt + o->offset;
     uint64_t v = 0;
+    bool bare = o->kind == OPT_DURATION && value[strspn(value, "0123456789")] == '\0';
+    c->given[o - CLI_OPTIONS] = bare ? OPTION_WITHOUT_UNIT : OPTION_GIVEN;
     if (o->kind == OPT_FLAG) {
         *(bool *)(void *)field = true;
         return true;
@@ -282,10 +286,6 @@ static bool set_option(struct cli *c, const struct cli_option *o, const char *va
         fprintf(c->err, "synaxis: --%s %s: it takes ", o->name, value);
         fprintf(c->err, wants[o->kind], (unsigned long long)o->min, (unsigned long long)o->max);
         return false;
-    }
-    if (o->kind == OPT_DURATION && v > 0 && v < 1000 && value[strspn(value, "0123456789")] == '\0') {
-        c->short_time = o->name;
-        c->short_ms = (uint32_t)v;
     }
     *(uint64_t *)(void *)field = v;
     c->opt.wait_given |= o->offset == AT(wait_ms);
@@ -352,8 +352,6 @@ bool cli_parse(struct cli *c, int n, char **words)
     if (c->argc < n) {
         words[c->argc] = NULL; /* operands moved forward; what stood here is read */
     }
-    if (c->short_time != NULL && !c->opt.quiet) {
-        fprintf(c->err, "synaxis: --%s %u is %u milliseconds; seconds are %us\n", c->short_time, c->short_ms, c->short_ms, c->short_ms);
-    }
+    cli_warn_about_options(c);
     return count_operands(c);
 }

@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-enum { CLI_LIST_MAX = 16 };
+enum { CLI_LIST_MAX = 16, CLI_OPTIONS_MAX = 128 };
 #define CLI_UNSET UINT64_MAX /* a number that was not given, where the server's default is wanted */
 
 struct cli_list {
@@ -23,7 +23,8 @@ struct cli_options {
     const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered;
     struct cli_list headers; /* NAME=VALUE each */
     uint64_t partitions, replicas, max_deliver, visibility_ms, retention, max_age_ms, backoff_ms, backoff_max_ms, delay_ms, block_ms, count;
-    uint64_t batch, bytes, fill, consumers;
+    uint64_t batch, bytes, fill, consumers, priority;
+    bool shared;
     /* Cache. */
     const char *zipf;
     const char *out; /* keygen; NULL: the directory that its kind of keys has */
@@ -43,6 +44,8 @@ struct cli_options {
     bool json, help, version, watch, dot, kill, warn, quiet, once, wait_given, ttl_given, kill_from_stdin, no_ack, follow, nx, xx, preload, rotate, yes, tls, verify;
 };
 
+enum option_presence { OPTION_ABSENT, OPTION_GIVEN, OPTION_WITHOUT_UNIT /* a duration that is a bare number */ };
+
 struct cli {
     FILE *out, *err;
     struct cli_options opt;
@@ -51,8 +54,7 @@ struct cli {
     int argc;
     const struct cli_offline *offline;
     bool color; /* out is a terminal and NO_COLOR is not set */
-    const char *short_time; /* an option whose time has no unit and is less than a second, which may be a slip */
-    uint32_t short_ms;
+    uint8_t given[CLI_OPTIONS_MAX]; /* an enum option_presence for each row of CLI_OPTIONS */
 };
 
 struct cli_command {

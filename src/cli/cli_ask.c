@@ -16,6 +16,7 @@
 #include <time.h>
 
 #define DEFAULT_NODES "127.0.0.1:7379,127.0.0.1:7389,127.0.0.1:7399"
+enum { DEFAULT_PORT = 7379 };
 
 void words_add(struct words *w, const char *s)
 {
@@ -85,7 +86,9 @@ int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n)
         cli_own_address(port, own, sizeof own);
         text = own;
     }
-    *n = endpoints_parse(text != NULL ? text : DEFAULT_NODES, out, why, sizeof why);
+    long own_port = port != NULL ? strtol(port, NULL, 10) : 0;
+    uint16_t default_port = own_port > 0 && own_port <= UINT16_MAX ? (uint16_t)own_port : DEFAULT_PORT;
+    *n = endpoints_parse(text != NULL ? text : DEFAULT_NODES, default_port, out, why, sizeof why);
     if (*n == 0) {
         fprintf(c->err, "synaxis: --nodes: %s\n", why);
         return CLI_USAGE;

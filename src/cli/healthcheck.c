@@ -68,7 +68,7 @@ int cmd_healthcheck(struct cli *c)
     const char *port = probe_port != 0 ? probes : cli_server_setting("NODE_PORT");
     char own[300], why[300];
     cli_own_address(port != NULL ? port : "8000", own, sizeof own);
-    if (endpoints_parse(c->opt.http != NULL ? c->opt.http : own, e, why, sizeof why) != 1) {
+    if (endpoints_parse(c->opt.http != NULL ? c->opt.http : own, 8000, e, why, sizeof why) != 1) {
         fprintf(c->err, "synaxis: healthcheck: --http takes one host:port\n");
         return CLI_USAGE;
     }

@@ -71,6 +71,8 @@ cli_files = files(
   'session_commands.c',
   'status.c',
   'terminal/completion.c',
+  'terminal/help.c',
+  'terminal/option_warnings.c',
   'terminal/prompt.c',
 )
 cli_lib = static_library('cli',

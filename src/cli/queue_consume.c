@@ -54,8 +54,13 @@ static int claim(struct consumer *k, uint64_t block_ms, uint64_t until_ms, uint3
     words_add(&w, c->opt.group);
     words_add(&w, "CONSUMER");
     words_add(&w, k->name);
+    /* A shared consumer takes one message at a time, so that no message waits behind its output while another consumer is idle. */
+    uint64_t most = c->opt.shared ? 1 : CLAIM_COUNT;
     words_add(&w, "COUNT");
-    words_number(&w, left < CLAIM_COUNT ? left : CLAIM_COUNT);
+    words_number(&w, left < most ? left : most);
+    if (c->opt.shared) {
+        words_add(&w, "SHARED");
+    }
     if (block_ms > 0) {
         words_add(&w, "BLOCK");
         words_number(&w, block_ms);

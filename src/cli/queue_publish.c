@@ -49,8 +49,8 @@ struct publisher {
 static bool put_line(struct publisher *p, const struct line *l, struct buf *out)
 {
     const struct cli_options *o = &p->c->opt;
-    slice_t argv[10 + 3 * CLI_LIST_MAX], key = o->key != NULL ? slice_str(o->key) : SLICE_NONE, payload = l->text;
-    char id[300], delay[24];
+    slice_t argv[12 + 3 * CLI_LIST_MAX], key = o->key != NULL ? slice_str(o->key) : SLICE_NONE, payload = l->text;
+    char id[300], delay[24], priority[24];
     uint32_t n = 0;
     if (p->key_sep.len > 0) {
         const uint8_t *at = memmem(payload.ptr, payload.len, p->key_sep.ptr, p->key_sep.len);
@@ -75,6 +75,11 @@ static bool put_line(struct publisher *p, const struct line *l, struct buf *out)
         snprintf(delay, sizeof delay, "%" PRIu64, o->delay_ms);
         argv[n++] = SLICE_LIT("DELAY");
         argv[n++] = slice_str(delay);
+    }
+    if (o->priority > 0) {
+        snprintf(priority, sizeof priority, "%" PRIu64, o->priority);
+        argv[n++] = SLICE_LIT("PRIORITY");
+        argv[n++] = slice_str(priority);
     }
     for (uint32_t i = 0; i < o->headers.n; i++) {
         const char *equals = strchr(o->headers.v[i], '=');

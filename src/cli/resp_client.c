@@ -45,7 +45,7 @@ uint32_t login_database(const struct resp_login *l, const struct endpoint *e)
     return l->database != UINT32_MAX ? l->database : e->database;
 }
 
-static bool parse_one(const char *text, size_t len, struct endpoint *e)
+static bool parse_one(const char *text, size_t len, uint16_t default_port, struct endpoint *e)
 {
     const char *scheme = memmem(text, len, "://", 3);
     uint32_t database = 0;
@@ -59,8 +59,11 @@ static bool parse_one(const char *text, size_t len, struct endpoint *e)
         }
         len = slash != NULL ? (size_t)(slash - text) : len;
     }
-    const char *colon = memrchr(text, ':', len);
-    if (colon == NULL || colon == text) {
+    /* The last colon begins the port, unless it is part of an IPv6 address such as [::1] or fe80::1. */
+    const char *end_of_text = text + len, *colon = memrchr(text, ':', len);
+    bool in_address = colon != NULL && (text[len - 1] == ']' || (colon > text && colon - 1 == memmem(text, len, "::", 2)));
+    colon = colon == NULL || in_address ? end_of_text : colon;
+    if (colon == text) {
         return false;
     }
     const char *host = text;
@@ -70,12 +73,13 @@ static bool parse_one(const char *text, size_t len, struct endpoint *e)
         host_len -= 2;
     }
     char port[8] = {0}, *end;
-    size_t port_len = len - (size_t)(colon + 1 - text);
-    if (host_len == 0 || host_len >= sizeof e->host || port_len == 0 || port_len >= sizeof port) {
+    size_t port_len = colon < end_of_text ? (size_t)(end_of_text - colon - 1) : 0;
+    if (host_len == 0 || host_len >= sizeof e->host || port_len >= sizeof port) {
         return false;
     }
-    memcpy(port, colon + 1, port_len);
+    memcpy(port, end_of_text - port_len, port_len);
     unsigned long number = strtoul(port, &end, 10);
+    number = colon < end_of_text ? number : default_port;
     if (*end != '\0' || number == 0 || number > 65535) {
         return false;
     }
@@ -88,13 +92,13 @@ static bool parse_one(const char *text, size_t len, struct endpoint *e)
     return true;
 }
 
-uint32_t endpoints_parse(const char *text, struct endpoint *out, char *why, size_t why_size)
+uint32_t endpoints_parse(const char *text, uint16_t default_port, struct endpoint *out, char *why, size_t why_size)
 {
     uint32_t n = 0;
     for (const char *p = text;; p++) {
         size_t len = strcspn(p, ",");
-        if (n == ENDPOINTS_MAX || !parse_one(p, len, &out[n])) {
-            snprintf(why, why_size, "'%.*s' is not an address: it takes host:port,host:port,...", (int)(len < 100 ? len : 100), p);
+        if (n == ENDPOINTS_MAX || !parse_one(p, len, default_port, &out[n])) {
+            snprintf(why, why_size, "'%.*s' is not an address: it takes host[:port],host[:port],...", (int)(len < 100 ? len : 100), p);
             return 0;
         }
         n++;

@@ -19,8 +19,9 @@ struct endpoint {
     struct tls_context *tls; /* borrowed; NULL means plaintext */
 };
 
-/* Reads "host:port,host:port,..." ([v6]:port too), each perhaps behind redis:// or rediss://, and then with a database behind it. Returns how many, 0 with a sentence in why when malformed. */
-uint32_t endpoints_parse(const char *text, struct endpoint *out, char *why, size_t why_size);
+/* Reads "host:port,host:port,..." ([v6]:port too), each perhaps behind redis:// or rediss://, and then with a database behind it. Returns how many, 0 with a sentence in why when malformed.
+ * An address without a port gets default_port. */
+uint32_t endpoints_parse(const char *text, uint16_t default_port, struct endpoint *out, char *why, size_t why_size);
 
 /* A clock that never goes back, and goes on while the machine sleeps; deadlines below are in now_ms(). */
 uint64_t now_ms(void);

@@ -36,12 +36,13 @@ bool config_has_placeholder(slice_t value)
 }
 
 /* Returns true if a duration without a unit was probably meant as seconds. That is assumed for settings whose default
- * is at least a second, if the number is smaller and is no round count of milliseconds, such as 30 or 3600. */
+ * is at least a second, if the number is smaller and is no round count of milliseconds, such as 30 or 3600, or if it is
+ * round only in seconds, such as 86400. */
 static bool looks_like_seconds(const struct setting_info *info, uint64_t number)
 {
     uint64_t usual = 0;
-    return units_ms(slice_str(info->fallback), &usual) && usual >= 1000 && number > 0 && number < usual &&
-           (number < 1000 || number % 500 != 0);
+    return units_ms(slice_str(info->fallback), &usual) && usual >= 1000 && number > 0 &&
+           ((number < usual && (number < 1000 || number % 500 != 0)) || units_is_round_in_seconds(number));
 }
 
 void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where)

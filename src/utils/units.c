@@ -105,6 +105,11 @@ bool units_ms(slice_t s, uint64_t *ms)
     return factor > 0 && d.part * factor % d.scale == 0 && multiply(&d, factor, ms);
 }
 
+bool units_is_round_in_seconds(uint64_t number)
+{
+    return number % 60 == 0 && number % 500 != 0;
+}
+
 bool units_bytes(slice_t s, uint64_t *bytes)
 {
     struct decimal d;

@@ -11,6 +11,9 @@ bool units_digits(slice_t s, uint64_t *out, slice_t *unit);
  * milliseconds, and a number with a decimal point (5.0, 0.25) means seconds. Returns false if the text is invalid,
  * overflows, or is not a whole number of milliseconds. */
 bool units_ms(slice_t s, uint64_t *ms);
+/* Returns true if a duration that was written without a unit is a whole number of minutes when read as seconds, and no
+ * round number of milliseconds, such as 3600 or 86400. Its author probably meant seconds. */
+bool units_is_round_in_seconds(uint64_t number);
 /* Parses a size such as 1000, 1000b, 64k, 64mb, 1.5gb, 2Gi or "8 GiB", ignoring case. All units are powers of 1024, and
  * a fraction is rounded down to whole bytes. Returns false if the text is invalid or overflows. */
 bool units_bytes(slice_t s, uint64_t *bytes);

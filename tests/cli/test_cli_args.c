@@ -132,12 +132,19 @@ static void addresses(void **state)
     (void)state;
     struct endpoint e[ENDPOINTS_MAX];
     char why[200];
-    assert_int_equal(endpoints_parse("a:1,[::1]:7379,h.example:65535", e, why, sizeof why), 3);
+    assert_int_equal(endpoints_parse("a:1,[::1]:7379,h.example:65535", 7379, e, why, sizeof why), 3);
     assert_string_equal(e[1].host, "::1");
     assert_int_equal(e[2].port, 65535);
-    static const char *const bad[] = {"", "a", "a:", ":1", "a:0", "a:65536", "a:1,", "a:1,,b:2", "a:1x", "[]:1"};
+    static const struct { const char *text, *host; uint16_t port; } hosts[] = {
+        {"localhost", "localhost", 7379}, {"[::1]", "::1", 7379}, {"::1", "::1", 7379}, {"::1:7001", "::1", 7001}, {"redis://n1/2", "n1", 7379}};
+    for (uint32_t i = 0; i < sizeof hosts / sizeof hosts[0]; i++) {
+        assert_int_equal(endpoints_parse(hosts[i].text, 7379, e, why, sizeof why), 1);
+        assert_string_equal(e[0].host, hosts[i].host);
+        assert_int_equal(e[0].port, hosts[i].port);
+    }
+    static const char *const bad[] = {"", "[]", "a:", ":1", "a:0", "a:65536", "a:1,", "a:1,,b:2", "a:1x", "[]:1"};
     for (uint32_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_int_equal(endpoints_parse(bad[i], e, why, sizeof why), 0);
+        assert_int_equal(endpoints_parse(bad[i], 7379, e, why, sizeof why), 0);
     }
 }
 
@@ -152,6 +159,8 @@ static void addresses_from_the_environment(void **state)
         {{"RESP_PORT=tcp://10.96.0.10:7379"}, 3, "127.0.0.1", 7379},
         {{"RESP_PORT="}, 3, "127.0.0.1", 7379},
         {{"RESP_PORT=7001", "SYNAXIS_NODES=127.0.0.2:7003"}, 1, "127.0.0.2", 7003},
+        {{"SYNAXIS_NODES=localhost,n2:7003"}, 2, "localhost", 7379},
+        {{"RESP_PORT=7001", "SYNAXIS_NODES=localhost"}, 1, "localhost", 7001},
         {{"RESP_PORT=7001", "SYNAXIS_NODES="}, 1, "127.0.0.1", 7001},
         {{"SYNAXIS_PORT=tcp://10.96.0.10:7379", "SYNAXIS_SERVICE_HOST=10.96.0.10"}, 3, "127.0.0.1", 7379},
     };

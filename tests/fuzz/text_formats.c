@@ -140,7 +140,7 @@ static void check_addresses(slice_t input)
     syn_assert(ok == (error.len == 0));
     syn_assert(!ok || (strnlen(url.host, sizeof url.host) < sizeof url.host && url.host[0] != '\0' &&
                        strnlen(url.password, sizeof url.password) < sizeof url.password));
-    uint32_t n = endpoints_parse(text, endpoints, why, sizeof why);
+    uint32_t n = endpoints_parse(text, 7379, endpoints, why, sizeof why);
     syn_assert((n == 0) == (why[0] != '\0'));
     for (uint32_t i = 0; i < n; i++) {
         syn_assert(endpoints[i].port != 0 && strstr(text, endpoints[i].host) != NULL);

@@ -324,6 +324,8 @@ static void likely_mistakes_keep_their_meaning_and_get_a_warning(void **state)
     assert_int_equal(config_number(&c, SETTING_LOCK_TTL), 30);
     assert_true(has_warning("LOCK_TTL=30 (environment) means 30 milliseconds: write 30s"));
     assert_true(has_warning("3600 milliseconds") && has_warning("300 milliseconds") && has_warning("67108864 entries"));
+    accepts("| LOCK_TTL=86400");
+    assert_true(has_warning("LOCK_TTL=86400 (environment) means 86400 milliseconds"));
     accepts("| LOCK_TTL=30ms ACK_TIMEOUT=5000 TCP_KEEPALIVE=0 HEARTBEAT_INTERVAL=30 REQUIREPASS=pa$$word$X");
     assert_int_equal(c.warnings.len, 0);
     static const char *const placeholders[] = {"${HUNTER}", "$HUNTER", "$(HUNTER)", "{{HUNTER}}", "x${HUNTER:-y}"};

@@ -62,9 +62,8 @@ static bool parse_address(struct import *im, const char *text, struct endpoint *
     if (len == 0 || len >= ENDPOINT_HOST_BYTES || strpbrk(text, "?#,") != NULL) {
         return false;
     }
-    bool has_port = text[len - 1] != ']' && memchr(text, ':', len) != NULL;
-    snprintf(address, sizeof address, "%.*s%s", (int)len, text, has_port ? "" : ":6379");
-    if (endpoints_parse(address, parsed, why, sizeof why) != 1) {
+    snprintf(address, sizeof address, "%.*s", (int)len, text);
+    if (endpoints_parse(address, 6379, parsed, why, sizeof why) != 1) {
         return false;
     }
     *endpoint = parsed[0];

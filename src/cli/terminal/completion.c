@@ -3,6 +3,7 @@
  * `queue`. */
 #include "cli/cli.h"
 #include "cli/commands.h"
+#include "cli/terminal/option_warnings.h"
 #include "utils/buf.h"
 #include "utils/config.h"
 
@@ -96,7 +97,7 @@ static void put_first_words(FILE *f, const char *separator)
 static void put_bash_options(FILE *f, const struct cli_command *command)
 {
     for (uint32_t k = 0; k < CLI_OPTION_COUNT; k++) {
-        if (cli_takes(command, &CLI_OPTIONS[k])) {
+        if (cli_uses(command, &CLI_OPTIONS[k])) {
             fprintf(f, "--%s ", CLI_OPTIONS[k].name);
         }
     }
@@ -112,7 +113,7 @@ static void print_bash(FILE *f)
           "        at=$((at + 1))\n    done\n    local command=\"${COMP_WORDS[at]} ${COMP_WORDS[at + 1]}\"\n"
           "    if [ \"$COMP_CWORD\" = $at ]; then\n        [[ $word != -* ]] || list=\"",
           f);
-    put_bash_options(f, &(struct cli_command){.options = ""});
+    put_bash_options(f, &(struct cli_command){.path = "", .options = ""});
     fputs("\"\n    else\n        list=\n        case \"$command\" in\n        \"server \"*) list=\"", f);
     for (uint32_t i = 0; i < ACTION_COUNT; i++) {
         fprintf(f, "%s ", ACTIONS[i].name);
@@ -170,7 +171,7 @@ static void print_zsh_options(FILE *f)
         fprintf(f, "    %.*s\\ %s)\n        list=(\n", (int)n, CLI_COMMANDS[i].path,
                 is_family(i) ? CLI_COMMANDS[i].path + n + 1 : "*");
         for (uint32_t k = 0; k < CLI_OPTION_COUNT; k++) {
-            if (cli_takes(&CLI_COMMANDS[i], &CLI_OPTIONS[k])) {
+            if (cli_uses(&CLI_COMMANDS[i], &CLI_OPTIONS[k])) {
                 fprintf(f, "            '--%s:", CLI_OPTIONS[k].name);
                 put_quoted(f, CLI_OPTIONS[k].help);
                 fputs("'\n", f);
@@ -263,7 +264,7 @@ static void print_fish_option(FILE *f, const struct cli_option *o)
 {
     fputs("complete -c synaxis -n '__synaxis_is", f);
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
-        if (cli_takes(&CLI_COMMANDS[i], o)) {
+        if (cli_uses(&CLI_COMMANDS[i], o)) {
             fprintf(f, " \"%s\"", CLI_COMMANDS[i].path);
         }
     }

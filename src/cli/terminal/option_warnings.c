@@ -1,0 +1,175 @@
+/* Implements the warnings about ignored options and about durations without a unit (option_warnings.h). */
+#include "cli/terminal/option_warnings.h"
+
+#include "utils/units.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+static bool without_watch(const struct cli *c)
+{
+    return !c->opt.watch;
+}
+
+static bool with_can_stop(const struct cli *c)
+{
+    return c->opt.can_stop != NULL && !c->opt.check; /* With --check, the command refuses these options itself. */
+}
+
+static bool with_warn(const struct cli *c)
+{
+    return c->opt.warn;
+}
+
+static bool with_dot(const struct cli *c)
+{
+    return c->opt.dot;
+}
+
+static bool without_follow(const struct cli *c)
+{
+    return !c->opt.follow;
+}
+
+static bool without_tls(const struct cli *c)
+{
+    return !c->opt.tls;
+}
+
+static bool without_delete(const struct cli *c)
+{
+    return !c->opt.delete_extra;
+}
+
+static bool with_check(const struct cli *c)
+{
+    return c->opt.check;
+}
+
+static bool with_hold(const struct cli *c)
+{
+    return c->opt.hold > 0;
+}
+
+static bool with_name(const struct cli *c)
+{
+    return c->opt.name != NULL;
+}
+
+static bool measures_publish(const struct cli *c)
+{
+    return c->argc == 0 || strcmp(c->argv[0], "publish") == 0;
+}
+
+static bool measures_consume(const struct cli *c)
+{
+    return c->argc > 0 && strcmp(c->argv[0], "consume") == 0;
+}
+
+static bool measures_no_backlog(const struct cli *c)
+{
+    return !measures_consume(c);
+}
+
+#define CONNECTION "nodes user password db cacert cert cert-key timeout"
+
+/* The options that a command accepts and ignores. The first row that matches gives the reason. */
+static const struct ignored {
+    const char *commands;                 /* separated by commas; the name of a group stands for all of its commands */
+    const char *options;                  /* separated by spaces */
+    bool (*applies)(const struct cli *c); /* NULL if the options are always ignored */
+    const char *reason;
+} IGNORED[] = {
+    {"backup", "db", NULL, "a backup always contains all databases"},
+    {"restore,rescue,inspect", "db", NULL, "the command always covers all databases"},
+    {"restore,rescue,inspect,completion,version,help", CONNECTION " tls", NULL, "the command connects to no node"},
+    {"keygen", CONNECTION, NULL, "the command connects to no node"},
+    {"backup,restore,rescue,healthcheck,completion,help,lock run", "json", NULL, "the command has no JSON output"},
+    {"healthcheck", "nodes", NULL, "the command checks the node on this machine, or the one that --http names"},
+    {"healthcheck", "user password db", NULL, "the readiness check needs no login"},
+    {"status,cluster,session,user,cache stats", "db", NULL, "the command concerns no particular database"},
+    {"status,cluster status", "watch interval json", with_can_stop, "--can-stop answers once, with its exit code"},
+    {"status,cluster status", "interval", without_watch, "it applies only to --watch"},
+    {"lock run", "grace", with_warn, "with --warn, the command receives no signal"},
+    {"lock graph", "json", with_dot, "--dot selects another format"},
+    {"queue tail", "interval", without_follow, "it applies only to --follow"},
+    {"keygen", "days", without_tls, "only the certificates of --tls expire"},
+    {"import", "yes", with_check, "--check changes nothing"},
+    {"import", "yes", without_delete, "it applies only to --delete"},
+    {"bench lock", "seconds warmup", with_hold, "--hold runs until all locks are held"},
+    {"bench queue", "partitions", with_name, "the topic in --name keeps its partitions"},
+    {"bench queue", "connections pipeline batch rate", measures_consume, "consume fills the topic at full speed"},
+    {"bench queue", "consumers count", measures_publish, "publish runs no consumers"},
+    {"bench queue", "fill", measures_no_backlog, "it applies only to consume"},
+};
+
+/* The durations after which data is deleted. Without a unit they always get a warning. */
+static const struct {
+    const char *commands, *option, *what;
+} DELETING[] = {
+    {"queue", "max-age", "Messages are deleted, even unread ones,"},
+    {"cache", "ttl", "The key is deleted"},
+};
+
+/* Returns true if an item of the list is `name`, or the first word of `name`. */
+static bool is_listed(const char *list, const char *separator, const char *name)
+{
+    for (size_t len; *list != '\0'; list += len + (list[len] != '\0')) {
+        len = strcspn(list, separator);
+        if (strncmp(list, name, len) == 0 && (name[len] == '\0' || name[len] == ' ')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns why the command ignores the option, or NULL. If `c` is NULL, only the rows without a condition count. */
+static const char *reason_to_ignore(const struct cli_command *command, const struct cli_option *o, const struct cli *c)
+{
+    for (size_t i = 0; i < sizeof IGNORED / sizeof *IGNORED; i++) {
+        const struct ignored *row = &IGNORED[i];
+        if (is_listed(row->commands, ",", command->path) && is_listed(row->options, " ", o->name) &&
+            (row->applies == NULL || (c != NULL && row->applies(c)))) {
+            return row->reason;
+        }
+    }
+    return NULL;
+}
+
+bool cli_uses(const struct cli_command *command, const struct cli_option *option)
+{
+    return cli_takes(command, option) && reason_to_ignore(command, option, NULL) == NULL;
+}
+
+static void warn_about_unit(const struct cli *c, const struct cli_option *o)
+{
+    uint64_t ms;
+    memcpy(&ms, (const char *)&c->opt + o->offset, sizeof ms);
+    const char *deleted = NULL;
+    for (size_t i = 0; i < sizeof DELETING / sizeof *DELETING; i++) {
+        if (is_listed(DELETING[i].commands, ",", c->command->path) && strcmp(DELETING[i].option, o->name) == 0) {
+            deleted = DELETING[i].what;
+        }
+    }
+    if (ms == 0 || (deleted == NULL && ms >= 1000 && !units_is_round_in_seconds(ms))) {
+        return;
+    }
+    fprintf(c->err, "synaxis: --%s %" PRIu64 " is %" PRIu64 " milliseconds; seconds are %" PRIu64 "s\n", o->name, ms,
+            ms, ms);
+    if (deleted != NULL) {
+        fprintf(c->err, "  %s after %.15g s. If you mean that, write %" PRIu64 "ms.\n", deleted, (double)ms / 1000, ms);
+    }
+}
+
+void cli_warn_about_options(const struct cli *c)
+{
+    for (uint32_t i = 0; i < CLI_OPTION_COUNT && !c->opt.quiet && !c->opt.help; i++) {
+        const struct cli_option *o = &CLI_OPTIONS[i];
+        const char *reason = c->given[i] != OPTION_ABSENT ? reason_to_ignore(c->command, o, c) : NULL;
+        if (reason != NULL) {
+            fprintf(c->err, "synaxis: %s ignores --%s: %s\n", c->command->path, o->name, reason);
+        } else if (c->given[i] == OPTION_WITHOUT_UNIT) {
+            warn_about_unit(c, o);
+        }
+    }
+}

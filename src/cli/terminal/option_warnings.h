@@ -1,0 +1,15 @@
+/* Warns about options that are valid, but probably do not do what the user intends. They are not refused, because
+ * scripts that were written for earlier releases must keep working. */
+#ifndef SYN_CLI_TERMINAL_OPTION_WARNINGS_H
+#define SYN_CLI_TERMINAL_OPTION_WARNINGS_H
+
+#include "cli/cli_args.h"
+
+/* Returns true if the command takes the option, and the option can have an effect on it. */
+bool cli_uses(const struct cli_command *command, const struct cli_option *option);
+
+/* Prints a warning to c->err for each given option that c->command ignores, and for each duration without a unit that
+ * deletes data or was probably meant as seconds. It prints nothing with --quiet or --help. */
+void cli_warn_about_options(const struct cli *c);
+
+#endif
