@@ -1,5 +1,6 @@
 subdir('liar')
 subdir('legacy')
+subdir('client')
 
 # Each folder of src has its folder of tests; a new test is a new file and a line in that folder's meson.build.
 # A test that takes more than about 2.5 s of CPU time gets 'slow' as its second suite, which moves it to ./test --extended.

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Builds the Debian package from this checkout, including uncommitted changes to tracked files.
+# Builds the Debian packages from this checkout, including uncommitted changes to tracked files.
 #
-#   tools/package.sh DIRECTORY      writes synaxis_VERSION_ARCHITECTURE.deb, its debug symbols and the source package
+#   tools/package.sh DIRECTORY      writes the packages synaxis, libsynaxis0 and libsynaxis-dev, debug symbols and the source
 #
 # `tools/setup.sh package` installs the required tools. debian/control lists the build dependencies.
 set -euo pipefail
@@ -24,5 +24,5 @@ mkdir "$tree"
 git ls-files -z | while IFS= read -r -d '' name; do [ ! -e "$name" ] || printf '%s\0' "$name"; done | tar -c --null -T - | tar -x -C "$tree"
 (cd "$tree" && dpkg-buildpackage --no-sign "-j$(nproc)") >"$work/log" 2>&1 || { tail -40 "$work/log" && exit 1; }
 rm -r "$tree"
-mv "$work"/synaxis* "$out/"
-ls "$out"/synaxis_"$version"_*.deb
+mv "$work"/*synaxis* "$out/"
+ls "$out"/{synaxis,libsynaxis0,libsynaxis-dev}_"$version"_*.deb

@@ -7,45 +7,14 @@
 #include "cli/cli.h"
 #include "cli/cli_output.h"
 #include "communication/resp.h"
-#include "utils/assert.h"
 #include "utils/errors.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <sys/random.h>
 #include <time.h>
 
 #define DEFAULT_NODES "127.0.0.1:7379,127.0.0.1:7389,127.0.0.1:7399"
 enum { DEFAULT_PORT = 7379 };
-
-void words_add(struct words *w, const char *s)
-{
-    syn_assert(w->n < WORDS_MAX);
-    w->v[w->n++] = slice_str(s);
-}
-
-void words_number(struct words *w, uint64_t v)
-{
-    syn_assert(w->n < WORDS_MAX);
-    snprintf(w->text[w->n], sizeof w->text[0], "%" PRIu64, v);
-    words_add(w, w->text[w->n]);
-}
-
-void words_idem(struct words *w)
-{
-    words_add(w, "IDEM");
-    syn_assert(w->n < WORDS_MAX);
-    cli_random_id(w->text[w->n]);
-    words_add(w, w->text[w->n]);
-}
-
-void cli_random_id(char out[17])
-{
-    uint64_t r = 0;
-    ssize_t n = getrandom(&r, sizeof r, 0);
-    syn_assert(n == (ssize_t)sizeof r);
-    snprintf(out, 17, "%016" PRIx64, r);
-}
 
 const char *cli_server_setting(const char *name)
 {

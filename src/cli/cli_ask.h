@@ -4,22 +4,7 @@
 
 #include "cli/cli_args.h"
 #include "cli/resp_client.h"
-
-enum { WORDS_MAX = 24 };
-
-/* A command under construction; slices borrow what the caller passes, numbers are kept in text. */
-struct words {
-    slice_t v[WORDS_MAX];
-    uint32_t n;
-    char text[WORDS_MAX][48];
-};
-void words_add(struct words *w, const char *s);
-void words_number(struct words *w, uint64_t v);
-/* IDEM and an id that no other call has: what makes trying again safe. */
-void words_idem(struct words *w);
-
-/* 16 random hexadecimal digits and a NUL. */
-void cli_random_id(char out[17]);
+#include "client/words.h"
 
 /* What the environment says of the server on this machine: SYNAXIS_NAME, or else NAME, as the server reads them; then its settings file, once that was read.
  * NULL when none has it; an empty one is not set, nor is the address of a service (tcp://...), which Kubernetes and Docker set under such names. */

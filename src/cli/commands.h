@@ -96,10 +96,9 @@ int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *top
 
 /* --mode as the word of the protocol; NULL with a line on c->err when it is neither. */
 const char *lock_mode_word(struct cli *c);
-/* --lock-key or its variable; NULL: the lock has none. And as an option of LOCK.*. */
+/* --lock-key or its variable; NULL: the lock has none. */
 const char *lock_key(const struct cli *c);
 struct words;
-void words_lock_key(struct words *w, const char *key);
 /* Appends LOCK.ACQUIRE of c->argv[0] with the options of the command line and a new IDEM id. */
 void words_lock_acquire(struct words *w, const struct cli *c, const char *mode, const char *owner, uint64_t wait_ms);
 

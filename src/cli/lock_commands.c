@@ -31,14 +31,6 @@ const char *lock_key(const struct cli *c)
     return c->opt.lock_key != NULL ? c->opt.lock_key : getenv("SYNAXIS_LOCK_KEY");
 }
 
-void words_lock_key(struct words *w, const char *key)
-{
-    if (key != NULL && key[0] != '\0') {
-        words_add(w, "KEY");
-        words_add(w, key);
-    }
-}
-
 void words_lock_acquire(struct words *w, const struct cli *c, const char *mode, const char *owner, uint64_t wait_ms)
 {
     words_add(w, "LOCK.ACQUIRE");
@@ -121,14 +113,12 @@ static int acquire_and_verify(struct cli *c, const char *mode, const char *owner
 int cmd_lock_acquire(struct cli *c)
 {
     struct words w = {.n = 0};
-    char id[17], own_name[128], host[64] = "?";
+    char own_name[UNIQUE_NAME_BYTES];
     const char *mode = lock_mode_word(c);
     if (mode == NULL) {
         return CLI_USAGE;
     }
-    gethostname(host, sizeof host - 1);
-    cli_random_id(id);
-    snprintf(own_name, sizeof own_name, "cli:%s/%d/%s", host, (int)getpid(), id);
+    unique_name("cli", own_name);
     const char *owner = c->opt.owner != NULL ? c->opt.owner : own_name;
     if (c->opt.verify) {
         return acquire_and_verify(c, mode, owner);
@@ -151,12 +141,8 @@ int cmd_lock_release(struct cli *c)
 int cmd_lock_renew(struct cli *c)
 {
     struct words w = {.n = 0};
-    words_add(&w, "LOCK.RENEW");
-    words_add(&w, c->argv[0]);
-    words_add(&w, c->argv[1]);
+    words_lock_renew(&w, c->argv[0], c->argv[1], c->opt.ttl_ms);
     words_lock_key(&w, lock_key(c));
-    words_add(&w, "TTL");
-    words_number(&w, c->opt.ttl_ms);
     words_idem(&w);
     return cli_ask_and_show(c, &w, 0);
 }

@@ -1,4 +1,4 @@
-/* The renewal thread of `lock run`.
+/* The renewal thread of `lock run` and of the library's locks.
  *
  * I1: the lock counts as held until (start of the last successful renewal) + TTL by a clock that goes on while the machine sleeps. A renewal's
  *     own duration is on the safe side, since the server's TTL began no earlier than the command was sent.
@@ -6,15 +6,13 @@
  *     somebody else can hold the lock. An alarm says so, not the thread: that may be waiting for an answer, or for a name server. */
 #include "cli/lock_keeper.h"
 
-#include "cli/cli_ask.h"
-#include "cli/commands.h"
-#include "cli/locks/alarm_fd.h"
-#include "cli/locks/lock_verify.h"
-#include "communication/resp.h"
+#include "client/alarm_fd.h"
+#include "client/words.h"
 #include "utils/assert.h"
 
 #include <poll.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -23,11 +21,8 @@ enum { AGAIN_MS = 100 };
 
 struct lock_keeper {
     struct resp_client client;
-    const char *resource, *key;
-    char lock_id[32];
-    uint64_t ttl_ms;
-    bool renew_at_once;
-    struct lock_claim *claim;       /* NULL without --verify */
+    struct lock_keeper_options opt;
+    volatile sig_atomic_t stopping; /* interrupts a renewal */
     pthread_t thread;
     int stop_fd, renew_fd, lost_fd; /* the last two are alarms */
     pthread_mutex_t mutex;          /* of what follows; it does not change any more once it is lost */
@@ -51,72 +46,44 @@ static bool stopped_by(const struct lock_keeper *k, uint64_t at_ms)
 /* I2 */
 static uint64_t give_up_at(const struct lock_keeper *k)
 {
-    return k->base_ms + k->ttl_ms - k->ttl_ms / 5;
+    return k->base_ms + k->opt.ttl_ms - k->opt.ttl_ms / 5;
 }
 
-enum renewal { RENEWED, REFUSED, UNKNOWN };
-
-static enum renewal renew(struct lock_keeper *k, uint64_t deadline_ms, char *why, size_t why_size)
+/* A renewal is safe to repeat as it is. With an IDEM id, an older node could answer a retry from memory although the lock has expired since. */
+static void renew(struct lock_keeper *k, uint64_t deadline_ms, struct renewal *r)
 {
     struct words w = {.n = 0};
     slice_t reply;
-    words_add(&w, "LOCK.RENEW");
-    words_add(&w, k->resource);
-    words_add(&w, k->lock_id);
-    words_add(&w, "TTL");
-    words_number(&w, k->ttl_ms);
-    words_lock_key(&w, k->key);
-    words_idem(&w);
+    words_lock_renew(&w, k->opt.resource, k->opt.lock_id, k->opt.ttl_ms);
+    words_lock_key(&w, k->opt.key);
+    r->outcome = RENEWAL_UNKNOWN;
     if (resp_call(&k->client, deadline_ms, w.v, w.n, &reply) != CALL_OK) {
-        snprintf(why, why_size, "no renewal got through: %s", k->client.why);
-        return UNKNOWN;
+        snprintf(r->why, sizeof r->why, "no renewal got through: %s", k->client.why);
+    } else if (slice_eq(reply, SLICE_LIT(":1\r\n"))) {
+        r->outcome = RENEWAL_CONFIRMED;
+    } else {
+        snprintf(r->why, sizeof r->why, "%.*s", (int)(reply.len < 500 ? reply.len - 3 : 500), (const char *)reply.ptr + 1);
+        r->outcome = slice_eq(resp_error_word(reply), SLICE_LIT("STALE")) ? RENEWAL_REFUSED : RENEWAL_UNKNOWN;
     }
-    slice_t word = resp_error_word(reply);
-    if (word.len == 0) {
-        snprintf(why, why_size, "%s", STOOD_STILL);
-        return RENEWED;
-    }
-    snprintf(why, why_size, "%.*s", (int)(reply.len < 500 ? reply.len - 3 : 500), (const char *)reply.ptr + 1);
-    return slice_eq(word, SLICE_LIT("STALE")) ? REFUSED : UNKNOWN;
-}
-
-/* With --verify the renewing node's answer counts for nothing: f+1 nodes say how long the lock is held. If that is less
- * than a renewal gives, the next one goes to another node. *base_ms is when the renewal was sent, and may be lowered. */
-static enum renewal verify_renewal(struct lock_keeper *k, uint32_t asked, uint64_t *base_ms, char *why, size_t why_size)
-{
-    enum lock_verdict verdict = lock_verify(k->claim, give_up_at(k));
-    uint64_t expected_ms = *base_ms + k->ttl_ms;
-    if (verdict == VERDICT_NOT_HELD) {
-        snprintf(why, why_size, "%u nodes say that it is not held any more", quorum_needed(k->claim->quorum));
-        return REFUSED;
-    }
-    if (verdict == VERDICT_HELD && k->claim->until_ms + k->ttl_ms / 8 >= expected_ms) {
-        *base_ms -= k->claim->until_ms < expected_ms ? expected_ms - k->claim->until_ms : 0;
-        snprintf(why, why_size, "%s", STOOD_STILL);
-        return RENEWED;
-    }
-    snprintf(why, why_size, "no renewal was confirmed by %u nodes", quorum_needed(k->claim->quorum));
-    resp_client_close(&k->client);
-    k->client.at = (asked + 1) % k->client.n_endpoints;
-    return UNKNOWN;
 }
 
 /* When to renew next; 0: never again. */
-static uint64_t renewed(struct lock_keeper *k, enum renewal what, uint64_t started_ms, const char *why)
+static uint64_t renewed(struct lock_keeper *k, const struct renewal *r)
 {
-    uint64_t next_ms = now_ms() + (k->ttl_ms / 20 < AGAIN_MS ? k->ttl_ms / 20 : AGAIN_MS);
+    uint64_t ttl_ms = k->opt.ttl_ms, next_ms = now_ms() + (ttl_ms / 20 < AGAIN_MS ? ttl_ms / 20 : AGAIN_MS);
     pthread_mutex_lock(&k->mutex);
     if (!k->lost) {
-        snprintf(k->why, sizeof k->why, "%s", why);
-        k->refused = what == REFUSED;
+        snprintf(k->why, sizeof k->why, "%s", r->outcome == RENEWAL_CONFIRMED ? STOOD_STILL : r->why);
+        k->refused = r->outcome == RENEWAL_REFUSED;
+        k->lost = k->refused || now_ms() >= give_up_at(k); /* An alarm that has fired is never taken back. */
     }
-    if (k->lost || k->refused) {
+    if (k->lost) {
         alarm_fd_set(k->lost_fd, ALARM_NOW);
         next_ms = 0;
-    } else if (what == RENEWED) {
-        k->base_ms = started_ms; /* I1 */
+    } else if (r->outcome == RENEWAL_CONFIRMED) {
+        k->base_ms = r->base_ms; /* I1 */
         alarm_fd_set(k->lost_fd, give_up_at(k));
-        next_ms = started_ms + k->ttl_ms / 4;
+        next_ms = r->base_ms + ttl_ms / 4;
     }
     pthread_mutex_unlock(&k->mutex);
     return next_ms;
@@ -125,21 +92,35 @@ static uint64_t renewed(struct lock_keeper *k, enum renewal what, uint64_t start
 static void *keep(void *arg)
 {
     struct lock_keeper *k = arg;
-    uint64_t next_ms = k->renew_at_once ? ALARM_NOW : k->base_ms + k->ttl_ms / 4;
+    uint64_t next_ms = k->opt.renew_at_once ? ALARM_NOW : k->base_ms + k->opt.ttl_ms / 4;
     while (next_ms != 0 && !stopped_by(k, next_ms)) {
-        char why[sizeof k->why];
-        uint64_t started_ms = now_ms(), third_ms = started_ms + k->ttl_ms / 3, give_up_ms = give_up_at(k); /* this thread alone changes base_ms */
-        if (started_ms >= give_up_ms) {
+        struct renewal r = {.base_ms = now_ms()};
+        uint64_t third_ms = r.base_ms + k->opt.ttl_ms / 3, give_up_ms = give_up_at(k); /* this thread alone changes base_ms */
+        if (r.base_ms >= give_up_ms) {
             return NULL;
         }
         uint32_t asked = k->client.at;
-        enum renewal what = renew(k, third_ms < give_up_ms ? third_ms : give_up_ms, why, sizeof why);
-        if (k->claim != NULL) {
-            what = verify_renewal(k, asked, &started_ms, why, sizeof why);
+        renew(k, third_ms < give_up_ms ? third_ms : give_up_ms, &r);
+        if (k->opt.verify != NULL) {
+            k->opt.verify(k->opt.verify_arg, k->opt.ttl_ms, give_up_ms, &r);
         }
-        next_ms = renewed(k, what, started_ms, why);
+        if (k->opt.verify != NULL && r.outcome == RENEWAL_UNKNOWN) {
+            resp_client_close(&k->client);
+            k->client.at = (asked + 1) % k->client.n_endpoints;
+        }
+        next_ms = renewed(k, &r);
     }
     return NULL;
+}
+
+static bool start_thread(struct lock_keeper *k)
+{
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    bool started = pthread_create(&k->thread, NULL, keep, k) == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return started;
 }
 
 static void keeper_free(struct lock_keeper *k)
@@ -154,29 +135,25 @@ static void keeper_free(struct lock_keeper *k)
     free(k);
 }
 
-struct lock_keeper *lock_keeper_start(struct resp_client *take_client, const char *resource, const char *lock_id, const char *key,
-                                      uint64_t ttl_ms, uint64_t granted_ms, bool renew_at_once, struct lock_claim *claim)
+struct lock_keeper *lock_keeper_start(struct resp_client *take_client, const struct lock_keeper_options *o)
 {
     struct lock_keeper *k = calloc(1, sizeof *k);
     if (k == NULL) {
         return NULL;
     }
-    k->resource = resource;
-    k->key = key;
-    k->claim = claim;
-    snprintf(k->lock_id, sizeof k->lock_id, "%s", lock_id);
+    k->opt = *o;
     snprintf(k->why, sizeof k->why, "%s", STOOD_STILL);
-    k->ttl_ms = ttl_ms;
-    k->base_ms = granted_ms;
-    k->renew_at_once = renew_at_once;
+    k->base_ms = o->granted_ms;
     pthread_mutex_init(&k->mutex, NULL);
     k->stop_fd = eventfd(0, EFD_CLOEXEC);
     k->renew_fd = alarm_fd_new();
     k->lost_fd = alarm_fd_new();
     k->client = *take_client;
+    k->client.at_most_once = false;
+    k->client.stop = &k->stopping;
     if (k->stop_fd >= 0 && k->renew_fd >= 0 && k->lost_fd >= 0) {
         alarm_fd_set(k->lost_fd, give_up_at(k));
-        if (pthread_create(&k->thread, NULL, keep, k) == 0) {
+        if (start_thread(k)) {
             resp_client_init(take_client, k->client.endpoints, k->client.n_endpoints, k->client.login);
             return k;
         }
@@ -193,9 +170,9 @@ int lock_keeper_fd(const struct lock_keeper *k)
 bool lock_keeper_lost(struct lock_keeper *k)
 {
     pthread_mutex_lock(&k->mutex);
-    k->lost = k->lost || k->refused || now_ms() >= give_up_at(k);
+    bool lost = k->lost = k->lost || now_ms() >= give_up_at(k);
     pthread_mutex_unlock(&k->mutex);
-    return k->lost;
+    return lost;
 }
 
 const char *lock_keeper_why(const struct lock_keeper *k)
@@ -205,17 +182,19 @@ const char *lock_keeper_why(const struct lock_keeper *k)
 
 uint64_t lock_keeper_safe_until_ms(const struct lock_keeper *k)
 {
-    return k->refused ? 0 : k->base_ms + k->ttl_ms;
+    return k->refused ? 0 : k->base_ms + k->opt.ttl_ms;
 }
 
 bool lock_keeper_stop(struct lock_keeper *k, struct resp_client *client)
 {
     uint64_t one = 1;
+    __atomic_store_n(&k->stopping, 1, __ATOMIC_RELAXED);
     ssize_t n = write(k->stop_fd, &one, sizeof one);
     syn_assert(n == (ssize_t)sizeof one);
     pthread_join(k->thread, NULL);
     bool held = !lock_keeper_lost(k);
     *client = k->client;
+    client->stop = NULL;
     keeper_free(k);
     return held;
 }

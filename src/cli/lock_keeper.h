@@ -1,17 +1,35 @@
-/* Renews one lock on its own thread, so that nothing the caller waits for can make it late, and tells when it is lost. */
+/* Renews one lock on its own thread, so that nothing the caller waits for can make it late, and tells when it is lost.
+ * It is part of libsynaxis (src/client/). */
 #ifndef SYN_CLI_LOCK_KEEPER_H
 #define SYN_CLI_LOCK_KEEPER_H
 
 #include "cli/resp_client.h"
 
-struct lock_claim;
 struct lock_keeper;
 
-/* Takes over the connected client *take_client (emptied). key: the lock's, or NULL; it outlives the keeper, as resource does. granted_ms: a now_ms() at or before the moment the lock's TTL began; the
- * lock is believed in until granted_ms + ttl_ms and no longer, whatever the network or a sleeping machine does. NULL: no thread.
- * With a `claim`, which the keeper uses until it is stopped, only what f+1 nodes confirm extends or ends the lock. */
-struct lock_keeper *lock_keeper_start(struct resp_client *take_client, const char *resource, const char *lock_id, const char *key,
-                                      uint64_t ttl_ms, uint64_t granted_ms, bool renew_at_once, struct lock_claim *claim);
+/* The result of one attempt to renew a lock. */
+struct renewal {
+    enum { RENEWAL_CONFIRMED, RENEWAL_REFUSED, RENEWAL_UNKNOWN } outcome;
+    uint64_t base_ms; /* if confirmed: a now_ms() at or before the start of the new TTL */
+    char why[600];    /* otherwise: the reason */
+};
+
+/* The strings are borrowed until the keeper is stopped. */
+struct lock_keeper_options {
+    const char *resource, *lock_id;
+    const char *key; /* the lock's KEY, or NULL */
+    uint64_t ttl_ms;
+    uint64_t granted_ms; /* a now_ms() at or before the moment the lock's TTL began */
+    bool renew_at_once;
+    /* If not NULL, this decides the result of each renewal by deadline_ms, and the reply of the renewing node counts for nothing. It may lower
+     * r->base_ms. After RENEWAL_UNKNOWN, the next renewal goes to another node. */
+    void (*verify)(void *arg, uint64_t ttl_ms, uint64_t deadline_ms, struct renewal *r);
+    void *verify_arg;
+};
+
+/* Takes over the connected client *take_client (emptied). The lock is believed in until granted_ms + ttl_ms and no longer, whatever the network
+ * or a sleeping machine does. NULL: no thread. The thread receives no signals. */
+struct lock_keeper *lock_keeper_start(struct resp_client *take_client, const struct lock_keeper_options *o);
 
 /* Readable when lock_keeper_lost should be asked. */
 int lock_keeper_fd(const struct lock_keeper *k);

@@ -9,7 +9,7 @@
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/lock_keeper.h"
-#include "cli/locks/alarm_fd.h"
+#include "client/alarm_fd.h"
 #include "cli/locks/lock_verify.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
@@ -28,7 +28,7 @@
 struct run {
     struct cli *c;
     const char *resource, *mode;
-    char owner[128], lock_id[32], token[32];
+    char owner[UNIQUE_NAME_BYTES], lock_id[32], token[32];
     uint64_t granted_ms;
     bool waited;
     struct lock_claim claim; /* with --verify; otherwise its quorum is NULL */
@@ -291,8 +291,10 @@ static int run_command(struct run *r, struct resp_client *client)
     }
     struct lock_keeper *keeper = NULL;
     if (r->child > 0) {
-        keeper = lock_keeper_start(client, r->resource, r->lock_id, lock_key(r->c), r->c->opt.ttl_ms, r->granted_ms, r->waited,
-                                   r->c->opt.verify ? &r->claim : NULL);
+        struct lock_keeper_options o = {.resource = r->resource, .lock_id = r->lock_id, .key = lock_key(r->c), .ttl_ms = r->c->opt.ttl_ms,
+                                        .granted_ms = r->granted_ms, .renew_at_once = r->waited,
+                                        .verify = r->c->opt.verify ? lock_verify_renewal : NULL, .verify_arg = &r->claim};
+        keeper = lock_keeper_start(client, &o);
     }
     if (keeper == NULL) {
         fprintf(r->c->err, "synaxis: lock run: cannot start the command: %s\n", strerror(errno));
@@ -316,14 +318,11 @@ int cmd_lock_run(struct cli *c)
 {
     struct run r = {.c = c, .resource = c->argv[0], .mode = lock_mode_word(c), .own_group = !isatty(STDIN_FILENO)};
     struct resp_client client;
-    char id[17], host[64] = "?";
     if (r.mode == NULL || (c->opt.kill && c->opt.warn)) {
         fputs(r.mode == NULL ? "" : "synaxis: lock run: --kill and --warn exclude each other\n", c->err);
         return CLI_USAGE;
     }
-    gethostname(host, sizeof host - 1);
-    cli_random_id(id);
-    snprintf(r.owner, sizeof r.owner, "run:%s/%d/%s", host, (int)getpid(), id);
+    unique_name("run", r.owner);
     int code = cli_client(c, &client);
     if (code != CLI_OK) {
         return code;

@@ -38,7 +38,6 @@ cli_files = files(
   'cluster/status_check.c',
   'cluster/survey.c',
   'cluster/survival.c',
-  'connection/channel.c',
   'connection/cli_config.c',
   'connection/cli_tls.c',
   'connection/quorum.c',
@@ -51,9 +50,7 @@ cli_files = files(
   'import/server.c',
   'import/setup.c',
   'lock_commands.c',
-  'lock_keeper.c',
   'lock_run.c',
-  'locks/alarm_fd.c',
   'locks/lock_verify.c',
   'locks/lock_watch.c',
   'queue_commands.c',
@@ -64,7 +61,6 @@ cli_files = files(
   'queues/queue_groups.c',
   'queues/queue_list.c',
   'queues/queue_notice.c',
-  'resp_client.c',
   'security/keygen.c',
   'security/keygen_tls.c',
   'security/user_commands.c',
@@ -77,5 +73,5 @@ cli_files = files(
 )
 cli_lib = static_library('cli',
   cli_files,
-  include_directories : src_inc, dependencies : [communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
-cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
+  include_directories : src_inc, dependencies : [client_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
+cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [client_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])

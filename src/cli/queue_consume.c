@@ -191,7 +191,7 @@ int cmd_queue_consume(struct cli *c)
         return CLI_USAGE;
     }
     gethostname(host, sizeof host - 1);
-    cli_random_id(id);
+    random_id(id);
     snprintf(k.name, sizeof k.name, "cli:%s/%d/%s", host, (int)getpid(), id);
     if (c->opt.consumer != NULL) {
         snprintf(k.name, sizeof k.name, "%s", c->opt.consumer);

@@ -319,7 +319,7 @@ int cmd_queue_publish(struct cli *c)
         return code != CLI_OK ? code : CLI_FAILED;
     }
     char random[17];
-    cli_random_id(random);
+    random_id(random);
     p->c = c;
     p->single = c->argc == 2;
     p->bar = !c->opt.quiet && c->err == stderr && isatty(STDERR_FILENO);

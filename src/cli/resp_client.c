@@ -24,6 +24,8 @@
 enum {
     CONNECT_MS = 1000,
     RETRY_MS = 50,
+    PIECE_BYTES = 256 * 1024,     /* the most that is copied or encrypted for one send */
+    DIGESTED_BYTES_PER_MS = 32 * 1024, /* a node that has received a large command may be busy with it for that long */
     STOP_MS = 100,   /* how long a wait may not notice *stop, */
     ASLEEP_MS = 1000 /* and that the machine slept beyond its deadline: poll's own clock stands still meanwhile */
 };
@@ -193,8 +195,76 @@ void resp_client_init(struct resp_client *c, const struct endpoint *endpoints, u
 void resp_client_close(struct resp_client *c)
 {
     channel_close(&c->wire);
+    node_watch_close(&c->watch);
     c->reply_len = 0;
     buf_clear(&c->in);
+}
+
+void resp_client_trim(struct resp_client *c)
+{
+    if (c->in.len > c->reply_len) {
+        resp_client_close(c);
+    }
+    c->in.len = c->reply_len = 0;
+    if (c->in.cap > 4 * PIECE_BYTES) {
+        buf_fini(&c->in);
+    }
+}
+
+bool resp_client_is_stopped(const struct resp_client *c)
+{
+    return c->stop != NULL && __atomic_load_n(c->stop, __ATOMIC_RELAXED) != 0;
+}
+
+/* Chooses the address for the next try. */
+static void move_on(struct resp_client *c)
+{
+    c->at = c->successor > 0 ? c->successor - 1 : (c->at + 1) % c->n_endpoints;
+    c->successor = 0;
+}
+
+/* Returns true if the client should leave its node, and sets c->successor. */
+static bool has_better_node(struct resp_client *c, uint64_t deadline_ms)
+{
+    uint32_t better = 0;
+    c->successor = c->n_endpoints > 1 && node_watch_find_better(c, deadline_ms, &better) ? better + 1 : 0;
+    return c->successor > 0;
+}
+
+/* Waits until the socket is ready for `what`, and checks the node's health meanwhile, but not before quiet_ms have passed. CALL_UNREACHABLE means
+ * that the client should leave the node. */
+static enum call_status await_node(struct resp_client *c, short what, uint64_t deadline_ms, uint64_t quiet_ms)
+{
+    bool watched = c->n_endpoints > 1 && !(c->stays && c->was_asked);
+    for (uint64_t check_ms = now_ms() + quiet_ms + NODE_WATCH_INTERVAL_MS;; check_ms = now_ms() + NODE_WATCH_INTERVAL_MS) {
+        if (wait_socket(c->wire.fd, what, watched && check_ms < deadline_ms ? check_ms : deadline_ms, c->stop)) {
+            return CALL_OK;
+        }
+        if (now_ms() >= deadline_ms || resp_client_is_stopped(c)) {
+            return CALL_TIMEOUT;
+        }
+        if (has_better_node(c, deadline_ms)) {
+            return CALL_UNREACHABLE;
+        }
+        if (poll(&(struct pollfd){.fd = c->wire.fd, .events = what}, 1, 0) > 0) { /* The check may have lasted until the deadline. */
+            return CALL_OK;
+        }
+    }
+}
+
+/* Makes room for n more bytes. Unlike buf_reserve, it returns false when memory runs out, which a large command or reply can cause. */
+static bool try_reserve(struct buf *b, size_t n)
+{
+    size_t needed = b->len + n, cap = b->cap + b->cap / 2 > needed ? b->cap + b->cap / 2 : needed;
+    if (b->cap >= needed) {
+        return true;
+    }
+    uint8_t *grown = realloc(b->ptr, cap);
+    if (grown != NULL) {
+        b->ptr = grown;
+        b->cap = cap;
+    }
+    return grown != NULL;
 }
 
 void resp_client_fini(struct resp_client *c)
@@ -207,7 +277,10 @@ void resp_client_fini(struct resp_client *c)
 static void fail(struct resp_client *c, const char *what)
 {
     const struct endpoint *e = &c->endpoints[c->at];
-    snprintf(c->why, sizeof c->why, "%s:%u: %s", e->host, e->port, what);
+    snprintf(c->why, sizeof c->why, "%s:%u: %s", e->host, e->port, c->successor > 0 ? "the node is frozen or cut off" : what);
+    if (!resp_client_is_stopped(c)) {
+        channel_abort(&c->wire);
+    }
     resp_client_close(c);
 }
 
@@ -225,30 +298,49 @@ static bool send_all(struct resp_client *c, uint64_t deadline_ms, slice_t bytes)
 {
     size_t sent = 0;
     while (sent < bytes.len || channel_has_unsent(&c->wire)) {
-        ssize_t n = channel_send(&c->wire, slice_of(bytes.ptr + sent, bytes.len - sent));
+        size_t piece = channel_has_unsent(&c->wire) ? 0 : bytes.len - sent < PIECE_BYTES ? bytes.len - sent : PIECE_BYTES;
+        ssize_t n = channel_send(&c->wire, slice_of(bytes.ptr + sent, piece));
         sent += n > 0 ? (size_t)n : 0;
-        if ((n < 0 && errno != EAGAIN && errno != EINTR) || ((n <= 0 || channel_has_unsent(&c->wire)) && !wait_socket(c->wire.fd, POLLOUT, deadline_ms, c->stop))) {
+        if ((n < 0 && errno != EAGAIN && errno != EINTR) || ((n < 0 || channel_has_unsent(&c->wire)) && await_node(c, POLLOUT, deadline_ms, 0) != CALL_OK)) {
             return false;
         }
     }
+    c->sent_bytes += bytes.len;
     return true;
 }
 
+/* Large arguments are sent from where they are, without a copy. */
 static bool send_command(struct resp_client *c, uint64_t deadline_ms, const slice_t *argv, uint32_t argc)
 {
-    struct buf out;
-    buf_init(&out);
-    resp_command(&out, argv, argc);
-    bool ok = send_all(c, deadline_ms, buf_slice(&out));
+    struct buf out = {0};
+    bool ok = true;
+    buf_printf(&out, "*%u\r\n", argc);
+    for (uint32_t i = 0; i < argc && ok; i++) {
+        buf_printf(&out, "$%zu\r\n", argv[i].len);
+        if (out.len + argv[i].len > PIECE_BYTES) {
+            ok = send_all(c, deadline_ms, buf_slice(&out)) && send_all(c, deadline_ms, argv[i]);
+            buf_clear(&out);
+        } else {
+            buf_append_slice(&out, argv[i]);
+        }
+        buf_append_str(&out, "\r\n");
+    }
+    ok = ok && send_all(c, deadline_ms, buf_slice(&out));
     buf_fini(&out);
     return ok;
 }
 
 static enum call_status read_more(struct resp_client *c, uint64_t deadline_ms)
 {
-    if (!wait_socket(c->wire.fd, POLLIN, deadline_ms, c->stop)) {
+    enum call_status s = await_node(c, POLLIN, deadline_ms, c->sent_bytes / DIGESTED_BYTES_PER_MS);
+    c->sent_bytes = 0;
+    if (s != CALL_OK) {
         fail(c, "no answer in time");
-        return CALL_TIMEOUT;
+        return s;
+    }
+    if (!try_reserve(&c->in, CHANNEL_RECV_BYTES_MAX)) {
+        fail(c, "there is not enough memory for the reply");
+        return CALL_UNREACHABLE;
     }
     ssize_t n = channel_recv(&c->wire, &c->in);
     if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
@@ -283,7 +375,7 @@ bool resp_await_push(struct resp_client *c, uint64_t deadline_ms)
             fail(c, "the node sent a reply that was not asked for");
         }
         if (n > 0 || read_more(c, UINT64_MAX) != CALL_OK) {
-            c->at = (c->at + 1) % c->n_endpoints;
+            move_on(c);
             return false;
         }
     }
@@ -347,6 +439,12 @@ static enum call_status greet(struct resp_client *c, uint64_t deadline_ms, slice
     return exchange(c, deadline_ms, select, 2, reply);
 }
 
+bool resp_client_would_retry(const struct resp_client *c, slice_t reply)
+{
+    slice_t full = SLICE_LIT("-ERR max number of clients");
+    return resp_worth_retrying(reply) || (c->persistent && !c->was_asked && reply.len > full.len && memcmp(reply.ptr, full.ptr, full.len) == 0);
+}
+
 /* Connects when there is no connection; *reply is empty, or the error with which the node refused the greeting. */
 static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
 {
@@ -354,7 +452,8 @@ static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms
     if (c->wire.fd >= 0) {
         return CALL_OK;
     }
-    uint64_t limit = now_ms() + CONNECT_MS;
+    uint64_t began_ms = now_ms(), limit = began_ms + CONNECT_MS;
+    c->was_asked = false;
     if (!channel_open(&c->wire, &c->endpoints[c->at], limit < deadline_ms ? limit : deadline_ms, c->why, sizeof c->why)) {
         return CALL_UNREACHABLE;
     }
@@ -366,10 +465,11 @@ static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms
     enum call_status s = greet(c, deadline_ms, reply);
     if (s == CALL_OK && resp_error_word(*reply).len == 0) {
         *reply = SLICE_NONE;
+        node_watch_connected(&c->watch, now_ms() - began_ms);
     } else if (s == CALL_OK) {
         /* A retry on this connection would run as another user or in another database. */
         channel_close(&c->wire);
-        c->at = resp_worth_retrying(*reply) ? (c->at + 1) % c->n_endpoints : c->at;
+        c->at = resp_client_would_retry(c, *reply) ? (c->at + 1) % c->n_endpoints : c->at;
     }
     return s;
 }
@@ -378,12 +478,14 @@ static enum call_status call_once(struct resp_client *c, uint64_t deadline_ms, c
 {
     enum call_status s = be_connected(c, deadline_ms, reply);
     c->was_asked = s == CALL_OK && reply->len == 0;
-    return c->was_asked ? exchange(c, deadline_ms, argv, argc, reply) : s;
+    s = c->was_asked ? exchange(c, deadline_ms, argv, argc, reply) : s;
+    c->maybe_executed |= c->was_asked && (s != CALL_OK || slice_ieq(resp_error_word(*reply), "UNCERTAIN"));
+    return s;
 }
 
 slice_t resp_error_word(slice_t reply)
 {
-    if (reply.len == 0 || (reply.ptr[0] != '-' && reply.ptr[0] != '!')) {
+    if (!resp_is_error(reply)) {
         return SLICE_NONE;
     }
     const uint8_t *from = reply.ptr + 1, *end = reply.ptr + reply.len;
@@ -426,7 +528,17 @@ static bool should_ask_another(const struct resp_client *c, slice_t reply)
 static void leave_node(struct resp_client *c)
 {
     resp_client_close(c);
-    c->at = (c->at + 1) % c->n_endpoints;
+    move_on(c);
+}
+
+/* Prepares the next try after a reply that is worth retrying. A node that keeps giving such replies is checked like one that gives none. */
+static void after_refusal(struct resp_client *c, uint64_t deadline_ms, uint64_t *check_ms)
+{
+    bool due = now_ms() >= *check_ms;
+    if (should_ask_another(c, buf_slice(&c->refusal)) || (due && has_better_node(c, deadline_ms))) {
+        leave_node(c);
+    }
+    *check_ms = due ? now_ms() + NODE_WATCH_INTERVAL_MS : *check_ms;
 }
 
 /* renew_ms: how long a node that is asked instead of a lost one has; 0: what is left. */
@@ -434,11 +546,14 @@ static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64
 {
     uint32_t failures = 0;
     char tls_refusal[sizeof c->why] = "";
+    uint64_t check_ms = now_ms() + NODE_WATCH_INTERVAL_MS;
     buf_clear(&c->refusal);
+    c->maybe_executed = false;
     for (;;) {
         enum call_status s = call_once(c, deadline_ms, argv, argc, reply);
         uint64_t next_ms = now_ms() + RETRY_MS;
-        if (s == CALL_OK && (!resp_worth_retrying(*reply) || next_ms >= deadline_ms)) {
+        bool is_last = c->at_most_once && c->maybe_executed;
+        if (s == CALL_OK ? !resp_client_would_retry(c, *reply) || next_ms >= deadline_ms || is_last : resp_client_is_stopped(c)) {
             return s;
         }
         if (s == CALL_OK) {
@@ -446,9 +561,9 @@ static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64
             buf_append_slice(&c->refusal, *reply);
             failures = 0; /* A node is there, so the call lasts until its deadline. */
         } else {
-            c->at = (c->at + 1) % c->n_endpoints;
+            move_on(c);
         }
-        if (s == CALL_TIMEOUT) {
+        if (s == CALL_TIMEOUT || is_last) {
             return s;
         }
         if (s == CALL_UNREACHABLE) {
@@ -461,18 +576,19 @@ static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64
             if (c->was_asked && renew_ms > 0) {
                 deadline_ms = now_ms() + renew_ms;
             }
-            if (++failures > c->n_endpoints) { /* every address once, and the first again: it may have been a stale connection */
+            bool persists = c->persistent && (c->has_replied || tls_refusal[0] == '\0');
+            if (++failures > c->n_endpoints && !persists) { /* every address once, and the first again: it may have been a stale connection */
                 return s;
             }
         }
-        if (s == CALL_OK || failures == c->n_endpoints) {
+        if (s == CALL_OK || failures % c->n_endpoints == 0) {
             pause_until(next_ms < deadline_ms ? next_ms : deadline_ms);
         }
         if (now_ms() >= deadline_ms) {
             return s;
         }
-        if (s == CALL_OK && c->was_asked && should_ask_another(c, *reply)) {
-            leave_node(c);
+        if (s == CALL_OK && c->was_asked) {
+            after_refusal(c, deadline_ms, &check_ms);
         }
     }
 }
@@ -524,7 +640,7 @@ enum call_status resp_pipeline(struct resp_client *c, uint64_t deadline_ms, slic
 {
     enum call_status s = pipeline_once(c, deadline_ms, commands, n, fn, arg, refusal);
     if (s != CALL_OK) {
-        c->at = (c->at + 1) % c->n_endpoints;
+        move_on(c);
     }
     return s;
 }

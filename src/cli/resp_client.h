@@ -1,9 +1,10 @@
-/* A small RESP3 client over blocking calls with deadlines, for the command line: one connection at a time, the next address
- * when one fails. Not for programs (libsynaxis) and not for load (bench_loop.h). */
+/* A small RESP3 client over blocking calls with deadlines: one connection at a time, the next address when one fails. It is part of
+ * libsynaxis (src/client/), and all failover of the library and the command line happens here. Not for load (bench_loop.h). */
 #ifndef SYN_CLI_RESP_CLIENT_H
 #define SYN_CLI_RESP_CLIENT_H
 
-#include "cli/connection/channel.h"
+#include "client/channel.h"
+#include "client/node_watch.h"
 
 #include <signal.h>
 #include <sys/socket.h>
@@ -55,6 +56,13 @@ struct resp_client {
     char why[512];    /* of the last failure, naming the address */
     struct buf refusal; /* the last error for which the last call tried again; empty: there was none */
     bool was_asked;   /* the last try got as far as the command */
+    bool maybe_executed; /* a try of the last call had no reply, or UNCERTAIN */
+    bool persistent;  /* if true, a call keeps trying until its deadline even when no address can be reached */
+    bool at_most_once; /* if true, a call ends as soon as its command may have been executed */
+    bool stays;       /* if true, a command that was sent is awaited at its node, whatever that node's health */
+    struct node_watch watch;
+    size_t sent_bytes; /* since the last read */
+    uint32_t successor; /* where to go after a failure: an index of endpoints plus 1, or 0 for the next address */
     bool has_replied; /* true once any node has replied to this client */
     void (*on_push)(void *arg, slice_t push); /* receives each RESP3 push; if NULL, pushes are dropped */
     void *push_arg;
@@ -65,9 +73,16 @@ void resp_client_init(struct resp_client *c, const struct endpoint *endpoints, u
 void resp_client_fini(struct resp_client *c);
 void resp_client_close(struct resp_client *c);
 
+/* Discards the last reply, and frees the memory that a large one needed. */
+void resp_client_trim(struct resp_client *c);
+
+/* Returns true if *c->stop is set. */
+bool resp_client_is_stopped(const struct resp_client *c);
+
 /* Sends one command, waits for its reply (RESP3 bytes, borrowed until the next call). After a connection failure the next
  * address is tried, each once; the replies LOADING, UNCERTAIN, NOQUORUM and BUSY are tried again until the deadline, and the last
- * of them is then returned. After NOQUORUM the next address is tried. So a command that changes something must carry IDEM. */
+ * of them is then returned. After NOQUORUM the next address is tried. A node that is frozen or cut off is left for one
+ * that is not (node_watch.h). So a command that changes something must carry IDEM, unless c->at_most_once is set. */
 enum call_status resp_call(struct resp_client *c, uint64_t deadline_ms, const slice_t *argv, uint32_t argc, slice_t *reply);
 
 /* The same for a command that waits at the node: one that is asked anew, because the connection to another was lost, has all of each_ms too. */
@@ -88,6 +103,15 @@ void resp_command(struct buf *out, const slice_t *argv, uint32_t argc);
 
 /* True for the replies that resp_call tries again: what was asked for is worth trying again after a pause. */
 bool resp_worth_retrying(slice_t reply);
+
+/* The same for the last reply to `c`. A persistent client also tries again, at the next address, if a node has no room for its connection. */
+bool resp_client_would_retry(const struct resp_client *c, slice_t reply);
+
+/* Returns true if `reply` is an error. */
+static inline bool resp_is_error(slice_t reply)
+{
+    return reply.len > 0 && (reply.ptr[0] == '-' || reply.ptr[0] == '!');
+}
 
 /* The first word of an error reply; empty when the reply is no error. */
 slice_t resp_error_word(slice_t reply);

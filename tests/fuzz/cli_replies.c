@@ -13,7 +13,7 @@
 #include "cli/backup/cli_offline.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
-#include "cli/connection/channel.h"
+#include "client/channel.h"
 #include "cli/resp_client.h"
 #include "communication/resp.h"
 

@@ -2,6 +2,7 @@
 
 tests/packages/e2e.py tests the Debian package.
 """
+import glob
 import json
 import os
 import re
@@ -56,6 +57,8 @@ def check_files(prefix):
                  'share/synaxis/prometheus/synaxis.yml', 'share/synaxis/grafana/dashboards/overview.json',
                  'share/bash-completion/completions/synaxis', 'share/zsh/site-functions/_synaxis', 'share/fish/vendor_completions.d/synaxis.fish'):
         assert os.path.getsize(f'{prefix}/{name}') > 500, name
+    for name in ('include/synaxis.h', 'lib*/**/libsynaxis.so.0', 'lib*/**/libsynaxis.a', 'lib*/**/pkgconfig/synaxis.pc'):
+        assert glob.glob(f'{prefix}/{name}', recursive=True), name
     with open(f'{prefix}/lib/systemd/system/synaxis.service', encoding='utf-8') as unit:
         started = re.findall('^ExecStart=(.*)', unit.read(), re.M)
     assert len(started) == 1 and started[0].startswith(f'{prefix}/bin/synaxis server'), started

@@ -42,11 +42,13 @@ ARROWS = {
     'dns': {'dns', 'utils'},
     'tls': {'tls', 'utils'},
     'io': {'io', 'lua', 'dns', 'tls', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
-    'client': {'client', 'communication', 'utils'},
+    'client': {'client', 'dns', 'tls', 'communication', 'utils'},
     'cli': {'cli', 'client', 'dns', 'tls', 'communication', 'utils'},
     'main': {'main', 'cli', 'tls', 'sim', 'client', 'io', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
     'sim': {'sim', 'lua', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
 }
+# These files are part of the client library, although they are in the folder of the command line.
+CLIENT_FILES = {'src/cli/resp_client.c', 'src/cli/resp_client.h', 'src/cli/lock_keeper.c', 'src/cli/lock_keeper.h'}
 OPEN_HEADERS = {'consensus/consensus.h': {'communication', 'storage'}}
 # The node, its drivers and the simulator know a store by its table (storage/store.h): a particular one only where it is chosen, and in its tests.
 STORES = ('src/storage/embedded/', 'src/storage/redis/')
@@ -112,6 +114,8 @@ def room_of(name):
     parts = name.split('/')
     if name == 'src/main.c':
         return 'main'
+    if name in CLIENT_FILES:
+        return 'client'
     if parts[0] == 'src' and len(parts) > 2:
         return parts[1]
     return 'sim' if parts[0] == 'sim' else None

@@ -204,7 +204,7 @@ bool bench_load_run(const struct bench_plan *plan, struct bench_result *out, cha
     hist_init(&out->acquire);
     hist_init(&out->release);
     hist_init(&out->pair);
-    cli_random_id(id);
+    random_id(id);
     id[4] = '\0';
     wire_init(&l.wire, plan->redis, plan->ttl_ms, id);
     l.lanes = calloc(n_lanes, sizeof *l.lanes);

@@ -118,7 +118,7 @@ int cmd_bench_queue(struct cli *c)
     struct queue_plan *p = calloc(1, sizeof *p);
     char id[17], topic[32];
     int code = p != NULL ? make_plan(c, p) : CLI_FAILED;
-    cli_random_id(id);
+    random_id(id);
     snprintf(topic, sizeof topic, "bench-%s", id);
     bool own = c->opt.name == NULL;
     if (code == CLI_OK) {

@@ -388,7 +388,7 @@ int cmd_import(struct cli *c)
 {
     struct import *im = xcalloc(1, sizeof *im);
     char random[17];
-    cli_random_id(random);
+    random_id(random);
     im->seed = strtoull(random, NULL, 16);
     im->report = (struct import_report){.cli = c, .began_ms = now_ms()};
     int code = import_connect(im);

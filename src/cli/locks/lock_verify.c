@@ -14,7 +14,7 @@ int lock_claim_open(struct cli *c, const struct resp_client *client, const char 
     *claim = (struct lock_claim){.resource = c->argv[0], .mode = mode, .owner = owner, .unique_meta = c->opt.once};
     if (claim->unique_meta) {
         char id[17];
-        cli_random_id(id);
+        random_id(id);
         const char *meta = c->opt.meta != NULL ? c->opt.meta : "";
         snprintf(claim->meta, sizeof claim->meta, "%s%s#%s", meta, meta[0] != '\0' ? " " : "", id);
         c->opt.meta = claim->meta;
@@ -64,6 +64,23 @@ enum lock_verdict lock_verify(struct lock_claim *claim, uint64_t deadline_ms)
         return VERDICT_HELD;
     }
     return left_ms[n - needed] == 0 ? VERDICT_NOT_HELD : VERDICT_UNKNOWN;
+}
+
+void lock_verify_renewal(void *arg, uint64_t ttl_ms, uint64_t deadline_ms, struct renewal *r)
+{
+    struct lock_claim *claim = arg;
+    enum lock_verdict verdict = lock_verify(claim, deadline_ms);
+    uint64_t expected_ms = r->base_ms + ttl_ms;
+    if (verdict == VERDICT_NOT_HELD) {
+        r->outcome = RENEWAL_REFUSED;
+        snprintf(r->why, sizeof r->why, "%u nodes say that it is not held any more", quorum_needed(claim->quorum));
+    } else if (verdict == VERDICT_HELD && claim->until_ms + ttl_ms / 8 >= expected_ms) {
+        r->outcome = RENEWAL_CONFIRMED;
+        r->base_ms -= claim->until_ms < expected_ms ? expected_ms - claim->until_ms : 0;
+    } else {
+        r->outcome = RENEWAL_UNKNOWN;
+        snprintf(r->why, sizeof r->why, "no renewal was confirmed by %u nodes", quorum_needed(claim->quorum));
+    }
 }
 
 /* Verifies a node's grant reply. Only the token is read from the reply, and LOCK.VERIFY decides whether that token

@@ -4,6 +4,7 @@
 #define SYN_CLI_LOCKS_LOCK_VERIFY_H
 
 #include "cli/connection/quorum.h"
+#include "cli/lock_keeper.h"
 #include "utils/limits.h"
 
 /* A lock that this process wants or holds. The strings are borrowed. */
@@ -32,6 +33,10 @@ enum lock_verdict { VERDICT_HELD, VERDICT_NOT_HELD, VERDICT_UNKNOWN };
 
 /* Asks all nodes whether the claimed lock is held. On VERDICT_HELD it updates claim->until_ms. */
 enum lock_verdict lock_verify(struct lock_claim *claim, uint64_t deadline_ms);
+
+/* Decides the result of a renewal by what f+1 nodes confirm. It is the `verify` of lock_keeper_options, and `arg` is
+ * the claim. A lock that lasts much less than a renewal gives counts as not renewed. */
+void lock_verify_renewal(void *arg, uint64_t ttl_ms, uint64_t deadline_ms, struct renewal *r);
 
 /* Sends `acquire` to one node after another until f+1 nodes confirm a grant or return the same error. The command must
  * carry an IDEM (idempotency) id, so that repeating it cannot take a second lock.

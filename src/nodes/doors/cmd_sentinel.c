@@ -161,7 +161,10 @@ static void handle_sentinel(struct call *c)
     } else if (c->argc == 3 && !slice_eq(c->argv[2], SLICE_LIT(SENTINEL_MASTER))) {
         call_error(c, "ERR", "No such master with that name: it is called " SENTINEL_MASTER " here");
     } else {
-        sentinel_note_client(c->n, c->conn);
+        /* No driver finds its master with CKQUORUM. It is how libsynaxis checks a node. */
+        if (SUBS[i].fn != sentinel_quorum) {
+            sentinel_note_client(c->n, c->conn);
+        }
         SUBS[i].fn(c);
     }
 }

@@ -1,7 +1,7 @@
 /* A file descriptor that becomes readable at a given time. Unlike a poll() timeout, it keeps counting while the machine
  * is suspended. */
-#ifndef SYN_CLI_LOCKS_ALARM_FD_H
-#define SYN_CLI_LOCKS_ALARM_FD_H
+#ifndef SYN_CLIENT_ALARM_FD_H
+#define SYN_CLIENT_ALARM_FD_H
 
 #include <stdint.h>
 

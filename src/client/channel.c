@@ -1,12 +1,13 @@
-/* Implements the command-line client's connections (channel.h). Several threads may open connections at once, but
+/* Implements a client's connections (channel.h). Several threads may open connections at once, but
  * channel_configure_tls must be called before those threads start. */
-#include "cli/connection/channel.h"
+#include "client/channel.h"
 
 #include "cli/resp_client.h"
 #include "tls/tls_context.h"
 #include "tls/tls.h"
 #include "utils/assert.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
@@ -142,7 +143,9 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
  * the network, and certificates seldom list loopback addresses. */
 static bool is_this_machine(const char *host)
 {
-    return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 || strcmp(host, "localhost") == 0;
+    struct in_addr address;
+    return (inet_pton(AF_INET, host, &address) == 1 && ntohl(address.s_addr) >> 24 == 127) ||
+           strcmp(host, "::1") == 0 || strcmp(host, "localhost") == 0;
 }
 
 bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
@@ -159,6 +162,13 @@ bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline
         channel_close(c);
     }
     return failed == NULL;
+}
+
+void channel_abort(struct channel *c)
+{
+    if (c->fd >= 0) {
+        setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger));
+    }
 }
 
 void channel_close(struct channel *c)

@@ -1,7 +1,7 @@
-/* A non-blocking connection from the command-line client to a node, with or without TLS. Callers always send and
+/* A non-blocking connection from a client to a node, with or without TLS. Callers always send and
  * receive plaintext. */
-#ifndef SYN_CLI_CONNECTION_CHANNEL_H
-#define SYN_CLI_CONNECTION_CHANNEL_H
+#ifndef SYN_CLIENT_CHANNEL_H
+#define SYN_CLIENT_CHANNEL_H
 
 #include "utils/buf.h"
 
@@ -12,6 +12,9 @@ struct tls_context;
 struct tls_files;
 struct endpoint;
 
+/* The most buffer space that one channel_recv needs. */
+enum { CHANNEL_RECV_BYTES_MAX = 128 * 1024 };
+
 /* One connection. */
 struct channel {
     int fd;          /* -1 if closed */
@@ -19,8 +22,8 @@ struct channel {
     struct buf out;  /* encrypted bytes that have not been sent yet */
 };
 
-/* Sets the TLS files for all connections that are opened afterwards; NULL turns TLS off. Returns false and appends the
- * reason to `error` if the files cannot be used. */
+/* Sets the TLS files for all later connections to endpoints that have no `separate_tls`; NULL turns TLS off. Returns
+ * false and appends the reason to `error` if the files cannot be used. */
 bool channel_configure_tls(const struct tls_files *f, struct buf *error);
 
 /* Connects to `e` and completes the TLS handshake, if any, blocking until deadline_ms (by now_ms()) at most. On
@@ -28,6 +31,9 @@ bool channel_configure_tls(const struct tls_files *f, struct buf *error);
 bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size);
 /* Closes the connection and frees its buffers. Closing it again does nothing. */
 void channel_close(struct channel *c);
+/* Makes the next channel_close discard the bytes that have not reached the node. The kernel would otherwise keep
+ * sending them, and deliver an abandoned command when a partition heals. */
+void channel_abort(struct channel *c);
 /* Works like send(): returns the number of bytes accepted, or -1 with errno set. With TLS it accepts all bytes, and
  * buffers those that the socket has no room for. */
 ssize_t channel_send(struct channel *c, slice_t bytes);

@@ -1,5 +1,5 @@
 /* Implements alarms with a timerfd on CLOCK_BOOTTIME, which is the clock of now_ms() in resp_client.c. */
-#include "cli/locks/alarm_fd.h"
+#include "client/alarm_fd.h"
 
 #include "utils/assert.h"
 

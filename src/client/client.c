@@ -1,0 +1,358 @@
+/* Implements clients and their pools of connections, and turns the result of a call into a status (client.h). Failover
+ * and retries are in cli/resp_client.c, which the command line uses too. */
+#include "client/client.h"
+
+#include "tls/tls_context.h"
+#include "utils/database.h"
+#include "utils/limits.h"
+
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { DEFAULT_PORT = 7379, DEFAULT_TIMEOUT_MS = 30000, TIMEOUT_MS_MAX = 100000, SHOWN_BYTES_MAX = 500 };
+_Static_assert((int)TIMEOUT_MS_MAX < (int)LIMIT_IDEM_MS, "a retry must arrive while the server remembers its ID");
+
+/* --- Failures */
+
+static _Thread_local struct failure failure;
+
+struct failure *client_failure(void)
+{
+    return &failure;
+}
+
+const char *synaxis_error(void)
+{
+    return failure.text;
+}
+
+const char *synaxis_error_code(void)
+{
+    return failure.code;
+}
+
+const char *synaxis_version(void)
+{
+    return SYNAXIS_VERSION;
+}
+
+enum synaxis_status client_fail(enum synaxis_status status, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(failure.text, sizeof failure.text, format, arguments);
+    va_end(arguments);
+    failure.code[0] = '\0';
+    return status;
+}
+
+enum synaxis_status client_out_of_memory(void)
+{
+    return client_fail(SYNAXIS_NO_RESOURCES, "out of memory");
+}
+
+enum synaxis_status client_bad_reply(const char *command)
+{
+    return client_fail(SYNAXIS_UNKNOWN, "the reply to %s cannot be read: is this a Synaxis node?", command);
+}
+
+bool client_failed_with(const char *code)
+{
+    return strcmp(failure.code, code) == 0;
+}
+
+/* Records an error reply, with `preface` before its text. */
+static enum synaxis_status fail_with_reply(enum synaxis_status status, const char *preface, slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    struct resp_value error;
+    slice_t code = resp_error_word(reply), text = resp_next(&r, &error) ? error.str : code;
+    client_fail(status, "%s%.*s", preface, (int)(text.len < SHOWN_BYTES_MAX ? text.len : SHOWN_BYTES_MAX),
+                (const char *)text.ptr);
+    snprintf(failure.code, sizeof failure.code, "%.*s", code.len < sizeof failure.code ? (int)code.len : 0,
+             (const char *)code.ptr);
+    return status;
+}
+
+static enum synaxis_status status_of_error(slice_t reply)
+{
+    static const struct {
+        const char *code;
+        enum synaxis_status status;
+    } table[] = {
+        {"LOCKED", SYNAXIS_LOCKED},    {"TIMEOUT", SYNAXIS_LOCKED}, {"STALE", SYNAXIS_LOCK_LOST},
+        {"FENCED", SYNAXIS_LOCK_LOST}, {"NOAUTH", SYNAXIS_DENIED},  {"WRONGPASS", SYNAXIS_DENIED},
+        {"NOPERM", SYNAXIS_DENIED},
+    };
+    for (size_t i = 0; i < sizeof table / sizeof *table; i++) {
+        if (slice_ieq(resp_error_word(reply), table[i].code)) {
+            return table[i].status;
+        }
+    }
+    return SYNAXIS_REFUSED;
+}
+
+/* Records why a call has failed. `error` is its error reply, or empty if it has none. */
+static enum synaxis_status explain(const struct resp_client *resp, enum request_kind kind, slice_t error)
+{
+    static const char UNKNOWN[] = "the request may or may not have been executed: ";
+    slice_t last = error.len > 0 ? error : buf_slice(&resp->refusal);
+    /* The refusal of a retry does not show that an earlier attempt had no effect. */
+    if (resp->maybe_executed && kind != REQUEST_READ) {
+        return error.len > 0 ? fail_with_reply(SYNAXIS_UNKNOWN, UNKNOWN, error)
+                             : client_fail(SYNAXIS_UNKNOWN, "%s%s", UNKNOWN, resp->why);
+    }
+    if (error.len == 0 && !resp->has_replied && channel_is_tls_refusal(resp->why)) {
+        return client_fail(SYNAXIS_DENIED, "%s", resp->why);
+    }
+    if (last.len > 0) {
+        bool is_temporary = error.len == 0 || resp_client_would_retry(resp, error);
+        return fail_with_reply(is_temporary ? SYNAXIS_UNAVAILABLE : status_of_error(error), "", last);
+    }
+    return client_fail(SYNAXIS_UNAVAILABLE, "no node answered in time (%u tried; the last: %s)", resp->n_endpoints,
+                       resp->why);
+}
+
+/* --- Connections */
+
+static void connection_free(struct connection *c)
+{
+    resp_client_fini(&c->resp);
+    free(c);
+}
+
+struct connection *connection_take(struct synaxis *client)
+{
+    pthread_mutex_lock(&client->mutex);
+    struct connection *c = client->n_idle > 0 ? client->idle[--client->n_idle] : NULL;
+    pthread_mutex_unlock(&client->mutex);
+    if (c == NULL && (c = malloc(sizeof *c)) != NULL) {
+        c->client = client;
+        c->taken_at = 0;
+        resp_client_init(&c->resp, client->endpoints, client->n_endpoints, client->login);
+        c->resp.persistent = true;
+    }
+    return c;
+}
+
+void connection_return(struct connection *c)
+{
+    if (c == NULL) {
+        return;
+    }
+    struct synaxis *client = c->client;
+    c->resp.stop = NULL;
+    resp_client_trim(&c->resp);
+    pthread_mutex_lock(&client->mutex);
+    bool kept = client->n_idle < CLIENT_IDLE_MAX;
+    if (kept) {
+        client->idle[client->n_idle++] = c;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    if (!kept) {
+        connection_free(c);
+    }
+}
+
+/* If the connection has failed over, and is the first to leave the client's node, the others follow it. */
+static void share_failover(struct connection *c)
+{
+    struct synaxis *client = c->client;
+    pthread_mutex_lock(&client->mutex);
+    client->has_replied |= c->resp.has_replied;
+    if (client->preferred == c->taken_at) {
+        client->preferred = c->resp.at;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    c->taken_at = c->resp.at;
+}
+
+/* Moves the connection to the node that the client uses now, so that one failover serves all connections. It also
+ * discards a connection that the node has closed while it was idle, on which a request would have an unknown outcome.
+ */
+static void prepare(struct connection *c)
+{
+    struct pollfd p = {.fd = c->resp.wire.fd, .events = POLLIN};
+    share_failover(c); /* The thread that renews a lock may have moved it. */
+    pthread_mutex_lock(&c->client->mutex);
+    c->taken_at = c->client->preferred;
+    c->resp.has_replied = c->client->has_replied;
+    pthread_mutex_unlock(&c->client->mutex);
+    if (c->resp.at != c->taken_at || (p.fd >= 0 && poll(&p, 1, 0) > 0)) {
+        resp_client_close(&c->resp);
+        c->resp.at = c->taken_at;
+    }
+}
+
+enum synaxis_status connection_request(struct connection *c, enum request_kind kind, uint64_t limit_ms,
+                                       const slice_t *argv, uint32_t argc, slice_t *reply)
+{
+    for (uint32_t i = 0; i < argc; i++) {
+        if (argv[i].len > LIMIT_LARGE_BYTES) {
+            return client_fail(SYNAXIS_INVALID, "an argument has %zu bytes, and the limit is %d", argv[i].len,
+                               LIMIT_LARGE_BYTES);
+        }
+    }
+    if (resp_client_is_stopped(&c->resp)) {
+        return client_fail(SYNAXIS_STOPPED, "the stop flag was set");
+    }
+    prepare(c);
+    c->resp.at_most_once = kind == REQUEST_ONCE;
+    enum call_status status = resp_call(&c->resp, now_ms() + limit_ms, argv, argc, reply);
+    share_failover(c);
+    if (status == CALL_OK && !resp_is_error(*reply)) {
+        return SYNAXIS_OK;
+    }
+    if (status != CALL_OK && resp_client_is_stopped(&c->resp)) {
+        return client_fail(SYNAXIS_STOPPED, "the stop flag was set");
+    }
+    return explain(&c->resp, kind, status == CALL_OK ? *reply : SLICE_NONE);
+}
+
+enum synaxis_status client_request(struct synaxis *client, enum request_kind kind, const slice_t *argv, uint32_t argc)
+{
+    slice_t reply;
+    struct connection *c = connection_take(client);
+    enum synaxis_status status =
+        c != NULL ? connection_request(c, kind, client->timeout_ms, argv, argc, &reply) : client_out_of_memory();
+    connection_return(c);
+    return status;
+}
+
+/* --- Clients */
+
+enum synaxis_status client_check(const struct synaxis *client, const char *name, const char *what)
+{
+    if (client == NULL || name == NULL) {
+        return client_fail(SYNAXIS_INVALID, "the %s is NULL", client == NULL ? "client" : what);
+    }
+    if (client->pid != getpid()) {
+        return client_fail(SYNAXIS_INVALID, "the client was created before a fork: connect again in this process");
+    }
+    return SYNAXIS_OK;
+}
+
+/* Returns `given`, or else the environment variable unless that is empty. */
+static const char *or_variable(const char *given, const char *name)
+{
+    const char *value = secure_getenv(name);
+    return given != NULL ? given : value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+static enum synaxis_status configure_tls(struct synaxis *client, const char *nodes, const struct synaxis_options *o)
+{
+    struct tls_files files = {.ca = or_variable(o->tls_ca, "SYNAXIS_TLS_CA"),
+                              .cert = o->tls_cert,
+                              .key = o->tls_key != NULL ? o->tls_key : o->tls_cert};
+    if (o->tls_key != NULL && o->tls_cert == NULL) {
+        return client_fail(SYNAXIS_INVALID, "tls_key needs tls_cert");
+    }
+    enum synaxis_status status = SYNAXIS_OK;
+    if (o->tls || files.ca != NULL || files.cert != NULL || strstr(nodes, "rediss://") != NULL) {
+        struct buf error = {0};
+        client->tls = tls_context_new(TLS_ROLE_DIAL, &files, &error);
+        if (client->tls == NULL) {
+            status = client_fail(SYNAXIS_INVALID, "%.*s", (int)error.len, (const char *)error.ptr);
+        }
+        buf_fini(&error);
+    }
+    for (uint32_t i = 0; i < client->n_endpoints; i++) {
+        client->endpoints[i].separate_tls = true;
+        client->endpoints[i].tls = client->tls;
+    }
+    return status;
+}
+
+static enum synaxis_status configure(struct synaxis *client, const char *nodes, const struct synaxis_options *o)
+{
+    char why[300];
+    if (nodes == NULL) {
+        return client_fail(SYNAXIS_INVALID, "no nodes are given, and SYNAXIS_NODES is not set");
+    }
+    client->n_endpoints = endpoints_parse(nodes, DEFAULT_PORT, client->endpoints, why, sizeof why);
+    if (client->n_endpoints == 0) {
+        return client_fail(SYNAXIS_INVALID, "%s", why);
+    }
+    if (o->timeout_ms > TIMEOUT_MS_MAX || o->database >= DATABASES) {
+        return client_fail(SYNAXIS_INVALID, "timeout_ms is at most %d, and database at most %d", TIMEOUT_MS_MAX,
+                           DATABASES - 1);
+    }
+    client->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : DEFAULT_TIMEOUT_MS;
+    client->login.database = o->database;
+    for (uint32_t i = 0; i < client->n_endpoints; i++) {
+        uint32_t named = client->endpoints[i].database;
+        if (named != 0 && client->login.database != 0 && named != client->login.database) {
+            return client_fail(SYNAXIS_INVALID, "the addresses and options name different databases");
+        }
+        client->login.database = named != 0 ? named : client->login.database;
+    }
+    const char *user = or_variable(o->user, "SYNAXIS_USER"), *password = or_variable(o->password, "SYNAXIS_PASSWORD");
+    /* A user without a password still has to log in, or the commands would run as the default user. */
+    password = password == NULL && user != NULL ? "" : password;
+    if ((user != NULL && (client->login.user = strdup(user)) == NULL) ||
+        (password != NULL && (client->login.password = strdup(password)) == NULL)) {
+        return client_out_of_memory();
+    }
+    return configure_tls(client, nodes, o);
+}
+
+enum synaxis_status synaxis_connect(const char *nodes, const struct synaxis_options *options, struct synaxis **client)
+{
+    if (client == NULL) {
+        return client_fail(SYNAXIS_INVALID, "the pointer for the client is NULL");
+    }
+    *client = NULL;
+    struct synaxis *made = calloc(1, sizeof *made);
+    if (made == NULL) {
+        return client_out_of_memory();
+    }
+    made->pid = getpid();
+    made->references = 1;
+    pthread_mutex_init(&made->mutex, NULL);
+    enum synaxis_status status =
+        configure(made, or_variable(nodes, "SYNAXIS_NODES"), options != NULL ? options : &(struct synaxis_options){0});
+    if (status == SYNAXIS_OK) { /* Unlike PING, HELLO needs no permission. */
+        status = client_request(made, REQUEST_READ, &SLICE_LIT("HELLO"), 1);
+    }
+    if (status != SYNAXIS_OK) {
+        synaxis_close(made);
+        return status;
+    }
+    *client = made;
+    return SYNAXIS_OK;
+}
+
+void client_retain(struct synaxis *client)
+{
+    pthread_mutex_lock(&client->mutex);
+    client->references++;
+    pthread_mutex_unlock(&client->mutex);
+}
+
+void synaxis_close(struct synaxis *client)
+{
+    /* After a fork, the mutex may be held for ever, and closing a TLS connection would end it for the parent too. */
+    if (client == NULL || client->pid != getpid()) {
+        return;
+    }
+    pthread_mutex_lock(&client->mutex);
+    bool last = --client->references == 0;
+    pthread_mutex_unlock(&client->mutex);
+    if (!last) {
+        return;
+    }
+    while (client->n_idle > 0) {
+        connection_free(client->idle[--client->n_idle]);
+    }
+    if (client->login.password != NULL) {
+        explicit_bzero((char *)client->login.password, strlen(client->login.password));
+    }
+    free((char *)client->login.password);
+    free((char *)client->login.user);
+    tls_context_release(client->tls);
+    pthread_mutex_destroy(&client->mutex);
+    free(client);
+}

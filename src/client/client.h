@@ -1,0 +1,93 @@
+/* What the files of libsynaxis share: the pool of connections, sending a request, and reporting a failure. */
+#ifndef SYN_CLIENT_CLIENT_H
+#define SYN_CLIENT_CLIENT_H
+
+#include "cli/resp_client.h"
+#include "client/synaxis.h"
+#include "client/words.h"
+#include "communication/resp.h"
+
+#include <pthread.h>
+
+enum { CLIENT_IDLE_MAX = 64 };
+
+struct synaxis {
+    /* These do not change after synaxis_connect. */
+    struct endpoint endpoints[ENDPOINTS_MAX];
+    uint32_t n_endpoints;
+    struct resp_login login; /* Its strings belong to the client. */
+    struct tls_context *tls;
+    uint64_t timeout_ms;
+    pid_t pid;
+
+    pthread_mutex_t mutex; /* Guards the fields below. */
+    uint32_t references;   /* one for the application, and one for each lock */
+    bool has_replied;      /* A node has accepted this client's TLS settings. */
+    uint32_t preferred;    /* the index of the address that the latest failover went to */
+    struct connection *idle[CLIENT_IDLE_MAX];
+    uint32_t n_idle;
+};
+
+/* A connection of the pool, which one thread at a time uses. */
+struct connection {
+    struct synaxis *client;
+    struct resp_client resp;
+    uint32_t taken_at; /* resp.at when it was last compared with the client's `preferred` */
+};
+
+/* What may be done with a request whose reply is lost. */
+enum request_kind {
+    REQUEST_READ,       /* It is resent, and its outcome does not matter. */
+    REQUEST_IDEMPOTENT, /* It is resent. */
+    REQUEST_ONCE,       /* It is not resent. */
+};
+
+/* A failure, as synaxis_error() and synaxis_error_code() report it. */
+struct failure {
+    char text[768], code[32];
+};
+
+/* Returns this thread's latest failure. */
+struct failure *client_failure(void);
+
+/* Records a failure that has no code from the server, and returns `status`. */
+enum synaxis_status client_fail(enum synaxis_status status, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Records that memory has run out, and returns SYNAXIS_NO_RESOURCES. */
+enum synaxis_status client_out_of_memory(void);
+
+/* Records that a reply to `command` has the wrong form, so that its outcome is not known. Returns SYNAXIS_UNKNOWN. */
+enum synaxis_status client_bad_reply(const char *command);
+
+/* Returns true if the server's code for this thread's latest failure is `code`. */
+bool client_failed_with(const char *code);
+
+/* Returns SYNAXIS_INVALID if `client` or `name` is NULL, or if the client belongs to another process. `what` says what
+ * `name` is. */
+enum synaxis_status client_check(const struct synaxis *client, const char *name, const char *what);
+
+/* Adds a reference, which synaxis_close drops. */
+void client_retain(struct synaxis *client);
+
+/* Takes a connection from the pool, or makes a new one, which connects when it is used. Returns NULL without memory. */
+struct connection *connection_take(struct synaxis *client);
+
+/* Returns a connection, which may be NULL, to the pool. */
+void connection_return(struct connection *c);
+
+/* Sends a command, failing over and retrying for limit_ms. On SYNAXIS_OK *reply is no error, and is valid until the
+ * connection is used again or returned. */
+enum synaxis_status connection_request(struct connection *c, enum request_kind kind, uint64_t limit_ms,
+                                       const slice_t *argv, uint32_t argc, slice_t *reply);
+
+/* Sends a command whose reply is not needed through any connection, within the client's timeout. */
+enum synaxis_status client_request(struct synaxis *client, enum request_kind kind, const slice_t *argv, uint32_t argc);
+
+/* Parses a complete reply into one allocation, which the caller frees (command.c). Returns NULL without memory. */
+struct synaxis_reply *reply_parse(slice_t bytes);
+
+/* Appends the option FENCE if `lock` is not NULL (lock.c). Returns SYNAXIS_LOCK_LOST if the lock may be lost. */
+enum synaxis_status lock_add_fence(struct words *w, struct synaxis_lock *lock);
+
+#endif

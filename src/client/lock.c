@@ -1,0 +1,332 @@
+/* Implements the locks of libsynaxis (synaxis.h). cli/lock_keeper.c renews them, and decides when they are lost. */
+#include "client/client.h"
+
+#include "cli/lock_keeper.h"
+#include "client/alarm_fd.h"
+#include "utils/limits.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { DEFAULT_TTL_MS = 30000, TTL_MS_MIN = 100, LOST_RELEASE_MS = 500, RESEND_PAUSE_MS = 20 };
+
+struct synaxis_lock {
+    struct synaxis *client;
+    struct connection *connection; /* The keeper has its `resp` while it runs. */
+    struct lock_keeper *keeper;
+    char id[32];
+    uint64_t token, ttl_ms;
+    uint64_t granted_ms; /* a time at or before the start of the TTL */
+
+    /* These are for the thread that calls on_lost. */
+    void (*on_lost)(struct synaxis_lock *lock, void *arg);
+    void *arg;
+    pthread_t notifier;
+    int released_fd; /* an alarm that ends the thread; -1 if there is no thread */
+
+    char name[];
+};
+
+/* A call of synaxis_lock_acquire. Every resend of one request has the same IDEM id, and so keeps its place. */
+struct acquisition {
+    const struct synaxis_lock_options *options;
+    const char *owner;
+    uint64_t wait_until_ms; /* UINT64_MAX: no limit */
+    char idem[17];
+    uint64_t first_sent_ms; /* of the request with that id */
+    bool maybe_granted;     /* An attempt with that id has had no reply. */
+    bool was_unblocked;     /* The previous attempt with that id got UNBLOCKED. */
+};
+
+static void begin_request(struct acquisition *a)
+{
+    random_id(a->idem);
+    a->first_sent_ms = now_ms();
+    a->maybe_granted = a->was_unblocked = false;
+}
+
+static enum synaxis_status read_grant(struct synaxis_lock *lock, slice_t reply)
+{
+    struct resp_value id, token;
+    if (!resp_map_get(reply, "lock_id", &id) || (id.type != RT_BULK && id.type != RT_INT) ||
+        id.str.len >= sizeof lock->id || !resp_map_get(reply, "token", &token) || token.type != RT_INT) {
+        return client_bad_reply("LOCK.ACQUIRE");
+    }
+    snprintf(lock->id, sizeof lock->id, "%.*s", (int)id.str.len, (const char *)id.str.ptr);
+    lock->token = (uint64_t)token.num;
+    return SYNAXIS_OK;
+}
+
+/* Sends LOCK.ACQUIRE until it reaches a node. The caller resends it after a lost reply, with the wait that is left. */
+static enum synaxis_status send_acquire(struct synaxis_lock *lock, const struct acquisition *a, slice_t *reply)
+{
+    struct words w = {.n = 0};
+    uint64_t now = now_ms(), wait_ms = a->wait_until_ms > now ? a->wait_until_ms - now : 0;
+    words_add(&w, "LOCK.ACQUIRE");
+    words_add(&w, lock->name);
+    words_add(&w, a->options->shared ? "SHARED" : "EXCLUSIVE");
+    words_add(&w, "OWNER");
+    words_add(&w, a->owner);
+    words_add(&w, "TTL");
+    words_number(&w, lock->ttl_ms);
+    words_add(&w, "IDEM");
+    words_add(&w, a->idem);
+    if (a->wait_until_ms == UINT64_MAX) {
+        words_add(&w, "WAIT");
+        words_add(&w, "FOREVER");
+        wait_ms = UINT64_MAX / 2;
+    } else if (wait_ms > 0) {
+        words_add(&w, "WAIT");
+        words_number(&w, wait_ms);
+    }
+    return connection_request(lock->connection, REQUEST_ONCE, wait_ms + lock->client->timeout_ms, w.v, w.n, reply);
+}
+
+/* After a wait or a failover, the TTL may have begun at any time since the request was first sent. A renewal then gives
+ * it a known start. Returns SYNAXIS_LOCK_LOST if the grant has already expired. */
+static enum synaxis_status confirm_grant(struct synaxis_lock *lock)
+{
+    enum synaxis_status status = SYNAXIS_OK;
+    uint64_t give_up_ms = now_ms() + lock->client->timeout_ms;
+    while (status == SYNAXIS_OK && now_ms() > lock->granted_ms + lock->ttl_ms / 4) {
+        struct words w = {.n = 0};
+        slice_t reply;
+        lock->granted_ms = now_ms();
+        if (lock->granted_ms >= give_up_ms) {
+            return client_fail(SYNAXIS_UNAVAILABLE,
+                               "renewals take more than a quarter of the TTL: choose a longer one");
+        }
+        words_lock_renew(&w, lock->name, lock->id, lock->ttl_ms);
+        status = connection_request(lock->connection, REQUEST_READ, give_up_ms - lock->granted_ms, w.v, w.n, &reply);
+    }
+    return status;
+}
+
+static enum synaxis_status acquire(struct synaxis_lock *lock, struct acquisition *a)
+{
+    begin_request(a);
+    for (;;) {
+        slice_t reply;
+        enum synaxis_status status = send_acquire(lock, a, &reply);
+        bool unblocked = status == SYNAXIS_REFUSED && client_failed_with("UNBLOCKED");
+        uint64_t now = now_ms(), timeout_ms = lock->client->timeout_ms;
+        bool has_time = now < timeout_ms || now - timeout_ms < a->wait_until_ms;
+        if (status == SYNAXIS_OK) {
+            lock->granted_ms = a->first_sent_ms;
+            status = read_grant(lock, reply);
+            status = status == SYNAXIS_OK ? confirm_grant(lock) : status;
+            if (status != SYNAXIS_LOCK_LOST) {
+                return status;
+            }
+            begin_request(a);
+        } else if (unblocked && a->was_unblocked) { /* The request was withdrawn, and its id keeps that reply. */
+            begin_request(a);
+        } else if (unblocked || status == SYNAXIS_UNKNOWN) {
+            /* UNBLOCKED also comes when a node that was frozen delivers an earlier attempt, which takes the place. */
+            a->was_unblocked = unblocked;
+            a->maybe_granted = true;
+        } else if (status == SYNAXIS_UNAVAILABLE && a->maybe_granted) {
+            has_time = false;
+        } else {
+            return status;
+        }
+        if (!has_time) {
+            struct failure cause = *client_failure();
+            return client_fail(a->maybe_granted ? SYNAXIS_UNKNOWN : SYNAXIS_UNAVAILABLE, "%s: %s",
+                               a->maybe_granted ? "the lock may have been granted, and then expires with its TTL"
+                                                : "the lock was not acquired",
+                               cause.text);
+        }
+        poll(NULL, 0, RESEND_PAUSE_MS);
+    }
+}
+
+static enum synaxis_status send_release(struct synaxis_lock *lock, uint64_t limit_ms)
+{
+    struct words w = {.n = 0};
+    slice_t reply;
+    words_add(&w, "LOCK.RELEASE");
+    words_add(&w, lock->name);
+    words_add(&w, lock->id);
+    words_idem(&w);
+    return connection_request(lock->connection, REQUEST_IDEMPOTENT, limit_ms, w.v, w.n, &reply);
+}
+
+/* Releases a lock that the caller will not use, so that the next holder need not wait for the TTL. It tries only
+ * briefly, because the cluster is probably unreachable, and keeps the failure that was recorded. */
+static void give_back(struct synaxis_lock *lock)
+{
+    struct failure cause = *client_failure();
+    send_release(lock, LOST_RELEASE_MS);
+    *client_failure() = cause;
+}
+
+static void *notify(void *arg)
+{
+    struct synaxis_lock *lock = arg;
+    struct pollfd p[] = {{.fd = lock->released_fd, .events = POLLIN}, {.fd = synaxis_lock_fd(lock), .events = POLLIN}};
+    while (p[0].revents == 0) {
+        if (poll(p, 2, -1) > 0 && synaxis_lock_lost(lock)) {
+            lock->on_lost(lock, lock->arg);
+            break;
+        }
+    }
+    return NULL;
+}
+
+static bool start_threads(struct synaxis_lock *lock)
+{
+    struct lock_keeper_options o = {
+        .resource = lock->name, .lock_id = lock->id, .ttl_ms = lock->ttl_ms, .granted_ms = lock->granted_ms};
+    lock->keeper = lock_keeper_start(&lock->connection->resp, &o);
+    if (lock->keeper == NULL || lock->on_lost == NULL) {
+        return lock->keeper != NULL;
+    }
+    lock->released_fd = alarm_fd_new();
+    if (lock->released_fd >= 0 && pthread_create(&lock->notifier, NULL, notify, lock) == 0) {
+        return true;
+    }
+    lock_keeper_stop(lock->keeper, &lock->connection->resp);
+    return false;
+}
+
+static void lock_free(struct synaxis_lock *lock)
+{
+    if (lock->released_fd >= 0) {
+        close(lock->released_fd);
+    }
+    connection_return(lock->connection);
+    synaxis_close(lock->client);
+    free(lock);
+}
+
+static enum synaxis_status hold(struct synaxis_lock *lock, const struct synaxis_lock_options *o)
+{
+    char owner[UNIQUE_NAME_BYTES];
+    unique_name("c", owner);
+    struct acquisition a = {
+        .options = o,
+        .owner = o->owner != NULL ? o->owner : owner,
+        .wait_until_ms = o->wait_ms == 0 ? UINT64_MAX : now_ms() + (o->wait_ms == SYNAXIS_NO_WAIT ? 0 : o->wait_ms),
+    };
+    lock->connection->resp.stop = o->stop;
+    enum synaxis_status status = acquire(lock, &a);
+    lock->connection->resp.stop = NULL;
+    if (status == SYNAXIS_OK && !start_threads(lock)) {
+        status = client_fail(SYNAXIS_NO_RESOURCES, "cannot start the thread that renews the lock");
+    }
+    if (status != SYNAXIS_OK && lock->id[0] != '\0') {
+        give_back(lock);
+    }
+    return status;
+}
+
+enum synaxis_status synaxis_lock_acquire(struct synaxis *client, const char *name,
+                                         const struct synaxis_lock_options *options, struct synaxis_lock **lock)
+{
+    const struct synaxis_lock_options *o = options != NULL ? options : &(struct synaxis_lock_options){0};
+    if (lock == NULL) {
+        return client_fail(SYNAXIS_INVALID, "the pointer for the lock is NULL");
+    }
+    *lock = NULL;
+    enum synaxis_status status = client_check(client, name, "name");
+    if (status != SYNAXIS_OK) {
+        return status;
+    }
+    uint64_t ttl_ms = o->ttl_ms != 0 ? o->ttl_ms : DEFAULT_TTL_MS;
+    if (ttl_ms < TTL_MS_MIN || ttl_ms > LIMIT_TTL_MS || (o->wait_ms > LIMIT_TTL_MS && o->wait_ms != SYNAXIS_NO_WAIT)) {
+        return client_fail(SYNAXIS_INVALID, "ttl_ms is at least %d, and ttl_ms and wait_ms are at most %d", TTL_MS_MIN,
+                           LIMIT_TTL_MS);
+    }
+    struct synaxis_lock *made = calloc(1, sizeof *made + strlen(name) + 1);
+    if (made == NULL) {
+        return client_out_of_memory();
+    }
+    client_retain(client);
+    made->client = client;
+    made->ttl_ms = ttl_ms;
+    made->on_lost = o->on_lost;
+    made->arg = o->arg;
+    made->released_fd = -1;
+    memcpy(made->name, name, strlen(name) + 1);
+    made->connection = connection_take(client);
+    status = made->connection != NULL ? hold(made, o) : client_out_of_memory();
+    if (status != SYNAXIS_OK) {
+        lock_free(made);
+        return status;
+    }
+    *lock = made;
+    return SYNAXIS_OK;
+}
+
+static bool is_usable(const struct synaxis_lock *lock)
+{
+    return lock != NULL && lock->client->pid == getpid();
+}
+
+uint64_t synaxis_lock_token(const struct synaxis_lock *lock)
+{
+    return lock != NULL ? lock->token : 0;
+}
+
+bool synaxis_lock_lost(struct synaxis_lock *lock)
+{
+    return !is_usable(lock) || lock_keeper_lost(lock->keeper);
+}
+
+int synaxis_lock_fd(const struct synaxis_lock *lock)
+{
+    return is_usable(lock) ? lock_keeper_fd(lock->keeper) : -1;
+}
+
+bool synaxis_lock_wait_lost(struct synaxis_lock *lock, uint64_t timeout_ms)
+{
+    struct pollfd p = {.fd = synaxis_lock_fd(lock), .events = POLLIN};
+    uint64_t began_ms = now_ms();
+    for (uint64_t waited_ms = 0; waited_ms < timeout_ms && !synaxis_lock_lost(lock); waited_ms = now_ms() - began_ms) {
+        poll(&p, 1, timeout_ms - waited_ms < INT32_MAX ? (int)(timeout_ms - waited_ms) : INT32_MAX);
+    }
+    return synaxis_lock_lost(lock);
+}
+
+static enum synaxis_status fail_as_lost(const struct synaxis_lock *lock)
+{
+    return client_fail(SYNAXIS_LOCK_LOST, "the lock %.100s may be lost: %s", lock->name,
+                       is_usable(lock) ? lock_keeper_why(lock->keeper) : "it was acquired before a fork");
+}
+
+enum synaxis_status lock_add_fence(struct words *w, struct synaxis_lock *lock)
+{
+    if (lock == NULL) {
+        return SYNAXIS_OK;
+    }
+    words_add(w, "FENCE");
+    words_add(w, lock->name);
+    words_number(w, lock->token);
+    return synaxis_lock_lost(lock) ? fail_as_lost(lock) : SYNAXIS_OK;
+}
+
+enum synaxis_status synaxis_lock_release(struct synaxis_lock *lock)
+{
+    if (!is_usable(lock)) {
+        return lock == NULL ? SYNAXIS_OK : client_check(lock->client, lock->name, "name");
+    }
+    if (lock->released_fd >= 0) {
+        if (pthread_equal(pthread_self(), lock->notifier)) {
+            return client_fail(SYNAXIS_INVALID, "on_lost must not release its lock");
+        }
+        alarm_fd_set(lock->released_fd, ALARM_NOW);
+        pthread_join(lock->notifier, NULL);
+    }
+    enum synaxis_status status = synaxis_lock_lost(lock) ? fail_as_lost(lock) : SYNAXIS_OK;
+    lock_keeper_stop(lock->keeper, &lock->connection->resp);
+    if (status == SYNAXIS_OK) {
+        status = send_release(lock, lock->client->timeout_ms);
+    } else {
+        give_back(lock);
+    }
+    lock_free(lock);
+    return status;
+}

@@ -1,0 +1,72 @@
+/* Builds the arguments of a command, and the random IDs in them (words.h). */
+#include "client/words.h"
+
+#include "utils/assert.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+void words_bytes(struct words *w, slice_t bytes)
+{
+    syn_assert(w->n < WORDS_MAX);
+    w->v[w->n++] = bytes;
+}
+
+void words_add(struct words *w, const char *s)
+{
+    words_bytes(w, slice_str(s));
+}
+
+void words_number(struct words *w, uint64_t v)
+{
+    syn_assert(w->n < WORDS_MAX);
+    snprintf(w->text[w->n], sizeof w->text[0], "%" PRIu64, v);
+    words_add(w, w->text[w->n]);
+}
+
+void words_idem(struct words *w)
+{
+    words_add(w, "IDEM");
+    syn_assert(w->n < WORDS_MAX);
+    random_id(w->text[w->n]);
+    words_add(w, w->text[w->n]);
+}
+
+void words_lock_key(struct words *w, const char *key)
+{
+    if (key != NULL && key[0] != '\0') {
+        words_add(w, "KEY");
+        words_add(w, key);
+    }
+}
+
+void words_lock_renew(struct words *w, const char *resource, const char *lock_id, uint64_t ttl_ms)
+{
+    words_add(w, "LOCK.RENEW");
+    words_add(w, resource);
+    words_add(w, lock_id);
+    words_add(w, "TTL");
+    words_number(w, ttl_ms);
+}
+
+void random_id(char out[17])
+{
+    uint64_t r = 0;
+    ssize_t n;
+    do { /* A signal can interrupt the call while the machine is still gathering entropy. */
+        n = getrandom(&r, sizeof r, 0);
+    } while (n < 0 && errno == EINTR);
+    syn_assert(n == (ssize_t)sizeof r);
+    snprintf(out, 17, "%016" PRIx64, r);
+}
+
+void unique_name(const char *prefix, char out[UNIQUE_NAME_BYTES])
+{
+    char id[17], host[64] = "?";
+    gethostname(host, sizeof host - 1);
+    random_id(id);
+    snprintf(out, UNIQUE_NAME_BYTES, "%s:%s/%d/%s", prefix, host, (int)getpid(), id);
+}

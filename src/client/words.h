@@ -1,0 +1,38 @@
+/* Builds the arguments of a command. */
+#ifndef SYN_CLIENT_WORDS_H
+#define SYN_CLIENT_WORDS_H
+
+#include "utils/slice.h"
+
+enum { WORDS_MAX = 24 };
+
+/* A command under construction. It borrows the strings that are added, and stores the text of numbers. */
+struct words {
+    slice_t v[WORDS_MAX];
+    uint32_t n;
+    char text[WORDS_MAX][48];
+};
+
+/* Each of these appends one argument. There must be room for it. */
+void words_add(struct words *w, const char *s);
+void words_bytes(struct words *w, slice_t bytes);
+void words_number(struct words *w, uint64_t v);
+
+/* Appends IDEM and a new ID, which makes it safe to repeat the command. */
+void words_idem(struct words *w);
+
+/* Appends the option KEY of the lock commands, unless `key` is NULL or empty. */
+void words_lock_key(struct words *w, const char *key);
+
+/* Appends the command LOCK.RENEW. */
+void words_lock_renew(struct words *w, const char *resource, const char *lock_id, uint64_t ttl_ms);
+
+/* Writes 16 random hexadecimal digits and a NUL. */
+void random_id(char out[17]);
+
+enum { UNIQUE_NAME_BYTES = 128 };
+
+/* Writes a name of the form PREFIX:HOST/PID/RANDOM, for the owner of a lock or for a consumer. */
+void unique_name(const char *prefix, char out[UNIQUE_NAME_BYTES]);
+
+#endif
