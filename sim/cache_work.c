@@ -4,6 +4,7 @@
  * Whether a seed has a cache, and all that is drawn here, comes from generators of its own: a seed without is the run it always was. */
 #include "sim_cache.h"
 #include "sim_queue.h"
+#include "workloads/fill_workload.h"
 
 #include "communication/resp.h"
 
@@ -56,6 +57,7 @@ void cache_sim_open(struct sim *s)
     syn_assert(q != NULL);
     s->cache = q;
     prng_init(&q->prng, s->o.seed ^ 0x5bd1e995c3a5c85cull);
+    prng_init(&q->fill_prng, s->o.seed ^ 0x66696c6c);
     uint32_t work = s->o.work;
     q->alone = work == SIM_WORK_CACHE || work == SIM_WORK_TRANSACTIONS || work == SIM_WORK_STREAMS || keyspace_on(s);
     q->on = q->alone || work == SIM_WORK_ALL;
@@ -378,6 +380,7 @@ void cache_next(struct sim *s, struct sim_client *c)
         pipeline(s, c, SIM_EXPECT_MAX / 2);
         return;
     }
+    fill_next(s, c);
     act(s, c);
 }
 

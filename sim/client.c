@@ -85,12 +85,29 @@ void client_wake(struct sim *s, struct sim_client *c, uint64_t after_us)
     heap_push(&s->heap, ev);
 }
 
+/* Returns the highest cluster version that every group has applied on some running node. */
+static uint32_t version_of_all_groups(const struct sim *s)
+{
+    uint32_t lowest = UINT32_MAX;
+    for (uint32_t g = 0; g < s->n_groups; g++) {
+        uint32_t highest = 0;
+        for (uint32_t i = 0; i < s->n_nodes; i++) {
+            uint32_t version = s->nodes[i].up ? node_group_version(s->nodes[i].node, g) : 0;
+            highest = version > highest ? version : highest;
+        }
+        lowest = highest < lowest ? highest : lowest;
+    }
+    return lowest;
+}
+
 void op_send(struct sim *s, struct sim_client *c, uint64_t op)
 {
     syn_assert(c->conn >= 0 && c->expect_count < SIM_EXPECT_MAX);
     struct buf out = {0};
     s->ops[op].lead = s->ops[op].kind == OP_BANK ? bank_leading_replies(&s->ops[op]) : s->ops[op].kind == OP_KEYSPACE ? keyspace_leading_replies(s, &s->ops[op]) : 0;
     s->ops[op].node = (uint8_t)c->node;
+    s->ops[op].sent_us = s->now_us;
+    s->ops[op].sent_version = version_of_all_groups(s);
     op_write(s, op, &out);
     c->expect[(c->expect_at + c->expect_count++) % SIM_EXPECT_MAX] = op;
     struct sim_conn *k = &s->conns[c->conn];

@@ -5,8 +5,10 @@
 #include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
+#include "workloads/fill_workload.h"
 
 #include "communication/resp.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/errors.h"
 
 #include <stdio.h>
@@ -146,11 +148,25 @@ static void held_write(const struct sim_resource *r, const char *word, uint64_t 
     put_number(out, id);
 }
 
+/* All renewals of every other lock share one IDEM id. Each must still restart the TTL, or fail if the lock is lost (K14). */
+static uint32_t renew_idem_words(const struct sim_op *o, struct buf *b)
+{
+    char id[32];
+    if (o->owner % 2 != 0 || o->sent_version < FEATURE_CHECKED_REPEATS) {
+        return 0;
+    }
+    snprintf(id, sizeof id, "r%llu", (unsigned long long)o->owner);
+    put(b, "IDEM");
+    put(b, id);
+    return 2;
+}
+
 void op_write(struct sim *s, uint64_t op, struct buf *out)
 {
     const struct sim_op *o = &s->ops[op];
     const struct sim_resource *r = &s->resources[o->resource];
     struct buf key = {0};
+    uint32_t words;
     switch (o->kind) {
     case OP_ACQUIRE:
     case OP_ACQUIREALL: acquire_write(s, o, op, out); break;
@@ -158,7 +174,8 @@ void op_write(struct sim *s, uint64_t op, struct buf *out)
         held_write(r, "LOCK.RELEASE", o->lock_id, 3 + key_words(s, o->owner, &key), out);
         break;
     case OP_RENEW:
-        held_write(r, "LOCK.RENEW", o->lock_id, 5 + key_words(s, o->owner, &key), out);
+        words = 5 + renew_idem_words(o, &key);
+        held_write(r, "LOCK.RENEW", o->lock_id, words + key_words(s, o->owner, &key), out);
         put(out, "TTL");
         put_number(out, o->ttl_ms);
         break;
@@ -192,6 +209,7 @@ void op_write(struct sim *s, uint64_t op, struct buf *out)
     case OP_BANK: bank_ask_write(o, out); break;
     case OP_STREAM: streams_ask_write(s, op, out); break;
     case OP_KEYSPACE: keyspace_ask_write(s, o, out); break;
+    case OP_FILL: fill_write(o, out); break;
     case OP_LOAD: costs_ask_write(o, op, out); break;
     default: SYN_UNREACHABLE();
     }
@@ -319,8 +337,9 @@ static void note_safe(struct sim *s, struct sim_op *o)
     if (o->status != OP_OK || o->session != 0) {
         return;
     }
-    uint64_t safe = o->call_us + o->ttl_ms * 1000ull * (100 - TTL_MARGIN_PERCENT) / 100 - 3000;
-    struct sim_op *lock = o->kind == OP_RENEW ? &s->ops[o->owner] : o->kind == OP_ACQUIRE && !o->retried ? o : NULL;
+    bool restarts = !o->retried || o->sent_version >= FEATURE_CHECKED_REPEATS;
+    uint64_t safe = o->sent_us + o->ttl_ms * 1000ull * (100 - TTL_MARGIN_PERCENT) / 100 - 3000;
+    struct sim_op *lock = o->kind == OP_RENEW ? &s->ops[o->owner] : o->kind == OP_ACQUIRE && restarts ? o : NULL;
     if (lock != NULL && safe > lock->safe_until_us) {
         if (lock->ended && lock->expired && lock->end_us < safe) {
             sim_fail(s, "K5: o%llu expired although it was renewed or granted in time", (unsigned long long)(lock - s->ops));
@@ -342,6 +361,8 @@ static void answered(struct sim *s, struct sim_client *c, uint64_t op, slice_t r
     if (o->kind == OP_KEYSPACE) {
         *(v.type == RT_ERROR ? &s->r->answers_error : &s->r->answers_ok) += 1;
         keyspace_on_reply(s, o, reply);
+    } else if (o->kind == OP_FILL) {
+        fill_on_reply(s, o, reply);
     } else if (v.type == RT_ERROR) {
         on_error(s, o, reply, v.str);
     } else if (o->kind == OP_QUEUE) {

@@ -50,6 +50,7 @@ sim_files = files(
   'wgl.c',
   'workload.c',
   'workloads/bank_workload.c',
+  'workloads/fill_workload.c',
   'workloads/keyspace_model.c',
   'workloads/keyspace_requests.c',
   'workloads/keyspace_workload.c',

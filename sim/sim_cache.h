@@ -78,10 +78,17 @@ struct csim_key {
     uint64_t late_until_us;    /* until then a flush of who lost the key may still come */
 };
 
+/* The fill lease that a client holds (fill_workload.c). */
+struct csim_filler {
+    uint64_t lease;            /* The operation that got it, or 0. */
+    uint64_t ready_us;         /* When the client's query ends. */
+};
+
 struct sim_cache {
     bool on, alone;            /* alone: no locks, no queues */
     bool back, parts;          /* parts: some values are too long for one piece */
-    struct prng prng;
+    struct prng prng, fill_prng;
+    struct csim_filler fillers[SIM_CLIENTS_MAX];
     uint32_t entries, contended;
     uint64_t lease_ms, short_lease_ms, flush_ms, directory_keys;
     struct csim_key keys[CSIM_KEYS];

@@ -157,7 +157,7 @@ struct sim_node {
 
 enum op_kind {
     OP_ACQUIRE, OP_RELEASE, OP_RENEW, OP_CONVERT, OP_CHECK, OP_INFO, OP_ACQUIREALL, OP_SESSION_CREATE, OP_SESSION_KEEPALIVE,
-    OP_SESSION_END, OP_PING, OP_HELLO, OP_ADMIN, OP_QUEUE, OP_CACHE, OP_BANK, OP_STREAM, OP_KEYSPACE, OP_LOAD,
+    OP_SESSION_END, OP_PING, OP_HELLO, OP_ADMIN, OP_QUEUE, OP_CACHE, OP_BANK, OP_STREAM, OP_KEYSPACE, OP_LOAD, OP_FILL,
 };
 enum op_status { OP_PENDING, OP_OK, OP_REFUSED, OP_STALE, OP_NOT_DONE, OP_UNKNOWN };
 
@@ -170,6 +170,8 @@ struct sim_op {
     uint16_t accounts;         /* OP_BANK */
     uint64_t owner;            /* number of the acquire it belongs to; 0: none */
     uint64_t call_us, return_us;
+    uint64_t sent_us;          /* When it was last sent, which is after call_us if it was retried. */
+    uint32_t sent_version;     /* The lowest cluster version that all groups had reached by then. */
     uint64_t token;            /* got, or asked about (CHECK) */
     uint64_t newest;           /* CHECK's answer */
     uint64_t lock_id;

@@ -283,7 +283,8 @@ void client_answered(struct sim *s, struct sim_client *c, uint64_t op)
     } else if (c->hold != 0 && (o->kind == OP_RENEW || o->kind == OP_CONVERT) && o->status == OP_OK) {
         c->op = 0;
         c->state = CLIENT_HOLDS;
-        client_wake(s, c, draw_exp(&c->prng, 60000));
+        /* Some holders are late with their next renewal, so that the lock has expired. */
+        client_wake(s, c, draw_exp(&c->prng, 60000) + (op % 8 == 0 && c->renews > 0 ? o->ttl_ms * 1200ull : 0));
     } else {
         c->hold = 0;
         idle(s, c);

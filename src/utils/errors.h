@@ -87,8 +87,8 @@
       "XGROUP CREATE stream group $ MKSTREAM creates both. QUEUE.CONSUME creates its consumer group automatically.")   \
     X(BUSYGROUP, 409, "The consumer group already exists.", "Use it, or destroy it first.")                            \
     X(STALEFILL, 409,                                                                                                  \
-      "The fill token is no longer valid: the key was written or deleted since CACHE.LEASE, or another client holds "  \
-      "the fill lease.",                                                                                               \
+      "The fill token is no longer valid: the key has been written, filled or deleted since CACHE.LEASE, or the "      \
+      "lease was abandoned or is too old.",                                                                            \
       "Use the value for this request only, and do not cache it. Call CACHE.LEASE again next time.")                   \
     X(STALERECEIPT, 409,                                                                                               \
       "The receipt is no longer valid: the delivery was acknowledged, timed out, or went to another consumer. XACK "   \

@@ -1,5 +1,6 @@
 /* Rights to fill and last values in the cache's memory (cache_sm_fill.c), on two replicas whose tables differ; with a naive model of rights. */
 #include "memory_world.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "nodes/legacy/replay/cache_entries.h"
 
@@ -412,11 +413,60 @@ static void test_stale_of_existing_key(void **state)
     buf_fini(&saved);
 }
 
+/* Replaces the second replica by what a snapshot of the first restores. */
+static void restore_second_replica(void)
+{
+    struct buf saved = {0};
+    cache_sm_snapshot_begin(mem.sm[0], FEATURE_SLOW_FILLS);
+    while (!cache_sm_snapshot_step(mem.sm[0], 1000, &saved)) {
+    }
+    cache_sm_free(mem.sm[1]);
+    mem.sm[1] = mem_new(3, 0);
+    cache_sm_set_version(mem.sm[1], FEATURE_SLOW_FILLS);
+    assert_true(cache_sm_restore_piece(mem.sm[1], buf_slice(&saved)) && cache_sm_restore_end(mem.sm[1]));
+    assert_true(cache_sm_digest(mem.sm[1]) == cache_sm_digest(mem.sm[0]));
+    buf_fini(&saved);
+}
+
+static uint64_t expired_lease(slice_t key)
+{
+    uint64_t token = right(key, FILL_MS);
+    mem.now_ms += FILL_MS;
+    return token;
+}
+
+static void test_slow_fill(void **state)
+{
+    (void)state;
+    slice_t k = SLICE_LIT("k");
+    cache_sm_set_version(mem.sm[0], FEATURE_SLOW_FILLS);
+    cache_sm_set_version(mem.sm[1], FEATURE_SLOW_FILLS);
+    uint64_t before_delete = expired_lease(k);
+    mem_run_op(k, FAKE_DEL, 0, "");
+    uint64_t first = expired_lease(k), second = expired_lease(k), third = expired_lease(k);
+    assert_true(stats().fills == 1);
+    restore_second_replica();
+    assert_false(fill(k, before_delete));
+    assert_false(fill(k, third + 1));
+    assert_true(fill_until(k, first, mem.now_ms + 1, SLICE_LIT("brief")));
+    mem.now_ms += 1;
+    uint64_t after_expiry = expired_lease(k);
+    assert_false(fill(k, second));
+
+    mem.now_ms += 60 * 60 * 1000 - 1; /* A lease that nobody asks for again is kept for an hour. */
+    expired_lease(SLICE_LIT("other"));
+    assert_true(fill(k, after_expiry));
+    mem.now_ms += 60 * 60 * 1000;
+    expired_lease(SLICE_LIT("third"));
+    assert_false(cache_sm_filling(mem.sm[0], SLICE_LIT("other")));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_one_has_it, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_time, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(test_slow_fill, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_given_up, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_ends, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_due_keeps_it, mem_begin, mem_end),

@@ -72,10 +72,58 @@ static void an_older_cluster_applies_no_operation_with_a_user(void **state)
     world_fini(&w);
 }
 
+static void a_repeat_does_not_confirm_what_is_lost(void **state)
+{
+    struct world w;
+    (void)state;
+    for (uint32_t version = FEATURE_CHECKED_REPEATS - 1; version <= FEATURE_CHECKED_REPEATS; version++) {
+        bool checks = version == FEATURE_CHECKED_REPEATS;
+        world_init(&w, 0, version);
+        assert_reply_has(&w, "a acquire r X ttl 100 idem one user ann", "granted r X token 1");
+        assert_reply_has(&w, "a renew r 1 idem two user ann", ":1");
+        world_do(&w, "time 100");
+        assert_reply_has(&w, "b acquire r X", "granted r X");
+        world_reincarnate(&w, 50, 3);
+        assert_reply_has(&w, "a renew r 1 idem two user ann", checks ? "-STALE" : ":1");
+        assert_reply_has(&w, "a acquire r X ttl 100 idem one user ann", checks ? "-STALE" : "granted r X token 1");
+
+        assert_reply_has(&w, "c acquire p+q X idem three user ann", "granted");
+        assert_reply_has(&w, "c acquire p+q X idem three user ann", "granted");
+        assert_reply_has(&w, "c convert q S", "granted q S");
+        assert_reply_has(&w, "c acquire p+q X idem three user ann", checks ? "-STALE" : "granted");
+        world_fini(&w);
+    }
+}
+
+static void a_repeat_restarts_the_ttl_and_never_shortens_it(void **state)
+{
+    struct world w;
+    (void)state;
+    world_init(&w, 0, FEATURE_CHECKED_REPEATS);
+    assert_reply_has(&w, "a acquire r X ttl 100 idem one user ann", "granted r X token 1");
+    world_do(&w, "time 60");
+    assert_reply_has(&w, "a acquire r X ttl 100 idem one user ann", "granted r X token 1");
+    world_do(&w, "time 60");
+    assert_reply_has(&w, "a renew r 1 ttl 100 idem two user ann", ":1");
+    world_do(&w, "time 60");
+    assert_reply_has(&w, "a renew r 1 ttl 100 idem two user ann", ":1");
+    world_do(&w, "time 99");
+    assert_reply_has(&w, "a renew r 1 ttl 1000", ":1");
+    assert_reply_has(&w, "a renew r 1 ttl 100 idem two user ann", ":1");
+    world_do(&w, "time 999");
+    assert_int_equal(world_lock_id(&w, "r", "a"), 1);
+    assert_reply_has(&w, "a release r 1 idem four user ann", ":1"); /* The repeated acquire did not count twice. */
+    assert_int_equal(world_lock_id(&w, "r", "a"), 0);
+    assert_reply_has(&w, "a release r 1 idem four user ann", ":1");
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(stored_replies_are_scoped_by_user),
+        cmocka_unit_test(a_repeat_does_not_confirm_what_is_lost),
+        cmocka_unit_test(a_repeat_restarts_the_ttl_and_never_shortens_it),
         cmocka_unit_test(only_the_same_request_replaces_a_waiter),
         cmocka_unit_test(a_retry_is_recognised_with_and_without_its_user),
         cmocka_unit_test(an_older_cluster_applies_no_operation_with_a_user),

@@ -152,7 +152,7 @@ def test_lease_does_not_end_with_what_only_looks():
 
 
 def test_lease_of_a_dead_filler_goes_to_the_next():
-    """Nobody heard of the first filler's end: its time has to pass. It finds out when it comes late; one who waited and left is passed over."""
+    """Nobody heard of the first filler's end: its time has to pass. One who waited and left is passed over."""
     for env in POLICIES:
         with Cluster(3, env=env) as cluster:
             filler = cluster.nodes[0].client()
@@ -168,8 +168,8 @@ def test_lease_of_a_dead_filler_goes_to_the_next():
             wait_for('somebody to be told to fill', lambda: told)
             (second, after), = told
             assert second['result'] == 'fill' and second['token'] > first['token'] and after > 0.9, told
-            late(filler, 'k', first['token'])
             assert filler.cmd('SET', 'k', 'v', 'FILL', second['token']) == 'OK'
+            late(filler, 'k', first['token'])
             for thread in threads:
                 thread.join()
             assert [answer['value'] for answer, _ in told[1:]] == ['v'] * 5, told

@@ -73,6 +73,36 @@ def test_idem_ids_belong_to_a_user_and_a_request():
             assert (status, body['code']) == (422, 'IDEMREUSED'), body
 
 
+def test_a_repeat_confirms_no_lost_lock_or_session():
+    needs_one_program('repeats are checked from cluster version 9 on')
+    with Cluster(3, env=CALM) as cluster:
+        wait_raised(cluster)
+        add_users(cluster)
+        node = cluster.nodes[0]
+        with login(node, 'ann') as ann, login(cluster.nodes[1], 'ann') as again:
+            grant = ('LOCK.ACQUIRE', 'l', 'SHARED', 'TTL', 600000, 'IDEM', 'grant')
+            lock_id = as_map(retry(ann.cmd, *grant))['lock_id']
+            renew = ('LOCK.RENEW', 'l', lock_id, 'TTL', 600000, 'IDEM', 'renew')
+            commands = [grant, renew, ('LOCK.CONVERT', 'l', lock_id, 'EXCLUSIVE', 'IDEM', 'convert')]
+            assert [retry(ann.cmd, *command) for command in commands] == [retry(again.cmd, *command) for command in commands]
+            over_http = (node, 'ann', '/lock/renew', {'resource_id': 'l', 'lock_id': lock_id}, 'renew')
+            assert post(*over_http)[0] == 200
+
+            assert retry(ann.cmd, 'LOCK.RENEW', 'l', lock_id, 'TTL', 10) == 1
+            acquire(ann, 'l', 'WAIT', 30000)
+            for command in commands:
+                expect_error('STALE', retry, again.cmd, *command)
+            assert in_transaction(again, *renew).word == 'STALE'
+            status, body = post(*over_http)
+            assert (status, body['code']) == (409, 'STALE'), body
+
+            create = ('SESSION.CREATE', 'TTL', 600000, 'IDEM', 'session')
+            session = retry(ann.cmd, *create)
+            assert retry(again.cmd, *create) == session
+            assert retry(ann.cmd, 'SESSION.END', session) == 'OK'
+            expect_error('NOSESSION', retry, again.cmd, *create)
+
+
 def test_message_ids_belong_to_a_user():
     needs_one_program('ids are scoped from cluster version 7 on')
     with Cluster(3, env=CALM) as cluster:

@@ -13,6 +13,7 @@ locks_files = legacy_replay_files['locks'] + files(
   'machine/lock_owner.c',
   'machine/lock_pack.c',
   'machine/lock_query.c',
+  'machine/lock_repeat.c',
   'machine/lock_restore.c',
   'machine/lock_session.c',
   'machine/lock_signature.c',

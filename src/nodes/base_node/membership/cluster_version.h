@@ -76,6 +76,10 @@ enum {
     FEATURE_ENGINE_EVERYWHERE = 9,
     /* One of two voters is made a learner before it is removed, so the other can recover from the loss of its disk. */
     FEATURE_TWO_VOTER_RECOVERY = 9,
+    /* A repeated IDEM id confirms a lock or session only if that still exists, and restarts its TTL (lock_repeat.c). */
+    FEATURE_CHECKED_REPEATS = 9,
+    /* A fill lease stays valid when it passes to another client, and ends with FLUSHDB (cache_sm_fill.c). */
+    FEATURE_SLOW_FILLS = 9,
     FEATURE_ZONES = 9, /* Adds META_NODE_ZONE. The placement spreads each group over the zones (zones.h). */
     /* A replaced large value leaves the store with its entry, and a write waits for expired data to make room for it.
      * Adds CACHE_ENTRY_KEEP. */

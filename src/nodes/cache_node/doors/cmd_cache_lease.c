@@ -38,13 +38,12 @@ static bool right_words(struct call *c, struct right_words *o)
 /* Only ABANDON is a command of the engine. */
 static void abandon_command(struct command_context *c)
 {
-    struct key key;
     uint64_t token;
     if (c->nested || c->argc != 4 || !digits_u64(c->argv[3], &token)) {
         command_error(c, "ERR", "This Redis command is not allowed from script: 'CACHE.LEASE'");
     } else if (!cache_sm_holds_fill(cache_machine(c->run->g), c->argv[1], token)) {
         resp_int(c->reply, 0);
-    } else if (key_open_write(c, c->argv[1], KEY_ANY, &key)) { /* This ends the lease. */
+    } else if (key_abandon_fill(c, c->argv[1])) {
         resp_int(c->reply, 1);
     }
 }

@@ -3,16 +3,23 @@
  *
  * F1: a key has one right, whose token is the index of the entry that gave it. F2: a right ends with whatever is written to its key, and with every command that
  * would have written: a fill that was begun before comes too late. F3: rights and last values count in memory's bound; last values go first when it is
- * reached. F4: a key that lives has no last value. All of it is replicated: whoever leads next judges fills as the one before did. */
+ * reached. F4: a key that lives has no last value. All of it is replicated: whoever leads next judges fills as the one before did.
+ *
+ * From FEATURE_SLOW_FILLS on, a lease that passes to another client stays valid. A key's record then stands for all leases since its last write: their tokens are
+ * log indexes, so they are those from first_token to token. A write removes the record, and the next lease starts a new range (cache.md, MC14 and MC17). */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "utils/database.h"
 #include "utils/hash.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 
 enum {
     FILL_KEEP_MS = 60000,               /* a right whose time is over stays that long for a late fill, while nobody asks for it */
+    SLOW_FILL_KEEP_MS = 60 * 60 * 1000, /* The same from FEATURE_SLOW_FILLS on, while the leases take little memory. */
     FILL_LOOKS = 2,                     /* of the oldest rights, each time that one is given */
     STALE_KEEP_MS = 10 * 60 * 1000,     /* a last value is kept that long, ... */
     STALE_BYTES_MAX = 8 * 1024 * 1024,  /* ... and so much of them, ... */
@@ -21,6 +28,7 @@ enum {
 
 static slice_t fill_key(const struct fill *f);
 static slice_t stale_key(const struct stale *s);
+static uint64_t stale_bytes_max(const struct cache_sm *m);
 
 static void save_fill(const struct snap_item *x, struct buf *out)
 {
@@ -28,6 +36,9 @@ static void save_fill(const struct snap_item *x, struct buf *out)
     buf_put_u64(out, f->token);
     buf_put_u64(out, f->until_ms);
     buf_put_bytes(out, fill_key(f));
+    if (f->first_token != f->token) {
+        buf_put_u64(out, f->first_token);
+    }
 }
 
 static void save_stale(const struct snap_item *x, struct buf *out)
@@ -64,20 +75,22 @@ static struct fill *fill_find(const struct cache_sm *m, slice_t key)
     return n != NULL ? CONTAINER_OF(n, struct fill, by_key) : NULL;
 }
 
+/* The cost is replicated, so it leaves out first_token, which earlier releases do not have. */
 static uint64_t fill_cost(size_t key_len)
 {
-    return sizeof(struct fill) + key_len + CELL_COST;
+    return sizeof(struct fill) - sizeof(uint64_t) + key_len + CELL_COST;
 }
 
 static uint64_t fill_digest(const struct fill *f)
 {
-    return hash_u64(hash_bytes(f->token, fill_key(f)) ^ hash_u64(f->until_ms));
+    return hash_u64(hash_bytes(f->token, fill_key(f)) ^ hash_u64(f->until_ms)) + (f->token - f->first_token);
 }
 
-static void fill_add(struct cache_sm *m, slice_t key, uint64_t token, uint64_t until_ms)
+static void fill_add(struct cache_sm *m, slice_t key, uint64_t first_token, uint64_t token, uint64_t until_ms)
 {
     struct fill *f = malloc(sizeof *f + key.len);
     syn_assert(f != NULL && fill_find(m, key) == NULL); /* F1 */
+    f->first_token = first_token;
     f->token = token;
     f->until_ms = until_ms;
     f->key_len = (uint32_t)key.len;
@@ -102,7 +115,8 @@ static void fill_free(struct cache_sm *m, struct fill *f)
 /* Those who died with a right leave it behind: a few of the oldest are looked at, and go or have another turn. */
 static void fills_sweep(struct cache_sm *m)
 {
-    uint64_t keep_ms = m->fills.n >= LIMIT_FILL_LEASES / 2 ? 0 : FILL_KEEP_MS;
+    bool has_room = m->cluster_version >= FEATURE_SLOW_FILLS && m->fills.bytes <= stale_bytes_max(m) / 8;
+    uint64_t keep_ms = m->fills.n >= LIMIT_FILL_LEASES / 2 ? 0 : has_room ? SLOW_FILL_KEEP_MS : FILL_KEEP_MS;
     for (int i = 0; i < FILL_LOOKS && m->fills.n > 0; i++) {
         struct fill *f = CONTAINER_OF(m->fills.all.next, struct fill, in_age);
         if (m->now_ms >= f->until_ms && m->now_ms - f->until_ms >= keep_ms) {
@@ -120,6 +134,39 @@ void sm_fill_end(struct cache_sm *m, slice_t key)
     if (f != NULL) {
         fill_free(m, f);
     }
+}
+
+/* Makes `token` the newest lease of the key, and keeps the earlier ones valid. */
+static void fill_pass_on(struct cache_sm *m, struct fill *f, slice_t key, uint64_t token, uint64_t until_ms)
+{
+    uint64_t first_token = f->first_token;
+    fill_free(m, f);
+    fill_add(m, key, first_token, token, until_ms);
+}
+
+void cache_sm_abandon_fill(struct cache_sm *m, slice_t key)
+{
+    struct fill *f = fill_find(m, key);
+    if (f != NULL && f->first_token < f->token) {
+        fill_pass_on(m, f, key, f->token - 1, m->now_ms);
+    } else if (f != NULL) {
+        fill_free(m, f);
+    }
+}
+
+uint32_t cache_sm_end_fills_of(struct cache_sm *m, uint32_t database)
+{
+    if (m->cluster_version < FEATURE_SLOW_FILLS) {
+        return 0;
+    }
+    uint32_t examined = m->fills.n;
+    list_each_safe(it, &m->fills.all) {
+        struct fill *f = CONTAINER_OF(it, struct fill, in_age);
+        if (database_of(fill_key(f)) == database) {
+            fill_free(m, f);
+        }
+    }
+    return examined;
 }
 
 bool cache_sm_filling(const struct cache_sm *m, slice_t key)
@@ -284,6 +331,9 @@ void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct bu
     } else if (f != NULL && f->until_ms > m->now_ms) {
         put_lease(out, CACHE_LEASE_HELD, 0, f->until_ms - m->now_ms);
         put_stale(m, a->key, c, a->stale_ms, out);
+    } else if (f != NULL && m->cluster_version >= FEATURE_SLOW_FILLS && !MUTANT("MC17")) {
+        fill_pass_on(m, f, a->key, m->index, m->now_ms + a->fill_ms);
+        put_lease(out, CACHE_LEASE_GIVEN, m->index, a->fill_ms);
     } else {
         if (f != NULL) {
             fill_free(m, f);
@@ -294,12 +344,11 @@ void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct bu
             sm_say_full(out);
             return;
         }
-        fill_add(m, a->key, m->index, m->now_ms + a->fill_ms);
+        fill_add(m, a->key, MUTANT("MC14") ? 1 : m->index, m->index, m->now_ms + a->fill_ms);
         put_lease(out, CACHE_LEASE_GIVEN, m->index, a->fill_ms);
     }
 }
 
-/* A right that is not the newest, or that ended, is refused (F1, F2). */
 bool cache_sm_holds_fill(struct cache_sm *m, slice_t key, uint64_t token)
 {
     const struct fill *f = fill_find(m, key);
@@ -309,7 +358,8 @@ bool cache_sm_holds_fill(struct cache_sm *m, slice_t key, uint64_t token)
 bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out)
 {
     const struct cell *c = sm_cell(m, key);
-    if (cache_sm_holds_fill(m, key, token) && !(c != NULL && cell_lives(c, m->now_ms))) {
+    const struct fill *f = fill_find(m, key);
+    if (f != NULL && token >= f->first_token && token <= f->token && !(c != NULL && cell_lives(c, m->now_ms))) {
         return true;
     }
     resp_error(out, "STALEFILL", "the right %llu to fill is over, nothing was written: use the value for this one answer, and ask CACHE.LEASE again",
@@ -341,14 +391,15 @@ void sm_fills_fini(struct cache_sm *m)
     map_fini(&m->stales.by_key);
 }
 
-bool sm_fill_restore(struct cache_sm *m, struct reader *r)
+bool sm_fill_restore(struct cache_sm *m, struct reader *r, bool own_record)
 {
     uint64_t token = reader_u64(r), until_ms = reader_u64(r);
     slice_t key = reader_bytes(r);
-    if (!r->ok || m->fills.n == LIMIT_FILL_LEASES || key.len > LIMIT_STORED_KEY_BYTES || token > m->index || fill_find(m, key) != NULL) {
+    uint64_t first_token = own_record && reader_left(r) > 0 ? reader_u64(r) : token;
+    if (!r->ok || first_token > token || m->fills.n == LIMIT_FILL_LEASES || key.len > LIMIT_STORED_KEY_BYTES || token > m->index || fill_find(m, key) != NULL) {
         return false;
     }
-    fill_add(m, key, token, until_ms);
+    fill_add(m, key, first_token, token, until_ms);
     return true;
 }
 

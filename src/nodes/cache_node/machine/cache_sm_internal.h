@@ -162,6 +162,7 @@ struct fill {
     struct map_node by_key;
     struct snap_item in_age;
     uint64_t token;            /* index of the entry that gave it */
+    uint64_t first_token;      /* The oldest lease that may still fill the key, which has not been written since. */
     uint64_t until_ms;         /* from then on the next who asks gets it */
     uint32_t key_len;
     uint8_t key[];
@@ -347,7 +348,7 @@ void sm_stale_fit(struct cache_sm *m);                              /* the bound
 bool sm_stale_give_way(struct cache_sm *m);                         /* the oldest goes; false: there is none */
 void sm_fills_init(struct cache_sm *m);
 void sm_fills_fini(struct cache_sm *m);
-bool sm_fill_restore(struct cache_sm *m, struct reader *r);         /* one of them */
+bool sm_fill_restore(struct cache_sm *m, struct reader *r, bool own_record); /* one of them */
 bool sm_stale_restore(struct cache_sm *m, struct reader *r);
 void sm_fills_check(const struct cache_sm *m);
 

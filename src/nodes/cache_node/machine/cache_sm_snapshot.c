@@ -294,7 +294,7 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case REC_CHANGES: return sm_changes_restore(m, &r);
     case REC_FLOORS: return sm_floors_restore(m, &r);
     case REC_GRAVE: return graves_restore_one(&m->graves, &r, m->index) && reader_done(&r);
-    case REC_FILL: return sm_fill_restore(m, &r) && reader_done(&r);
+    case REC_FILL: return sm_fill_restore(m, &r, true) && reader_done(&r);
     case REC_STALE: return sm_stale_restore(m, &r) && reader_done(&r);
     case REC_LARGE: return sm_large_restore(m, &r);
     case REC_PART: return sm_part_restore(m, &r);

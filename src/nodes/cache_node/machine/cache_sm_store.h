@@ -96,15 +96,21 @@ bool cache_sm_is_fenced(struct cache_sm *m, slice_t key, slice_t resource, uint6
 /* Lowers the floor of `resource` in the database of `key` to `token`. Returns false if it was not higher. */
 bool cache_sm_lower_floor(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
 
-/* Returns true if `token` is the current lease to fill the key. */
+/* Returns true if `token` is the newest lease to fill the key. */
 bool cache_sm_holds_fill(struct cache_sm *m, slice_t key, uint64_t token);
 
-/* Returns true if `token` is the current lease to fill the key, and the key is absent. Otherwise it appends an error.
- */
+/* Returns true if `token` is a lease to fill the key, and the key has not been written since it began. Otherwise it
+ * appends an error. Before FEATURE_SLOW_FILLS, only the key's newest lease counts. */
 bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out);
 
-/* Ends the lease to fill a key. Returns false if there was none. */
+/* Ends all leases to fill a key. Returns false if there was none. */
 bool cache_sm_end_fill(struct cache_sm *m, slice_t key);
+
+/* Ends the newest lease to fill a key, so that the next client gets one at once. Earlier leases stay valid. */
+void cache_sm_abandon_fill(struct cache_sm *m, slice_t key);
+
+/* Ends the fill leases of all keys of a database, from FEATURE_SLOW_FILLS on. Returns how many leases it examined. */
+uint32_t cache_sm_end_fills_of(struct cache_sm *m, uint32_t database);
 
 /* Frees the uploaded parts of a large value that no key has taken. */
 void cache_sm_discard_large(struct cache_sm *m, slice_t reference);

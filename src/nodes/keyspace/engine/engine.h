@@ -93,8 +93,11 @@ bool key_delete(struct command_context *c, struct key *key);
  * cache the new value without having had the old one. */
 void key_overwritten(struct command_context *c);
 
-/* Returns true if `token` is the current lease to fill the key (CACHE.LEASE). Otherwise the reply has an error. */
+/* Returns true if `token` is a valid lease to fill the key (CACHE.LEASE). Otherwise the reply has an error. */
 bool key_may_fill(struct command_context *c, slice_t name, uint64_t token);
+
+/* Ends the newest lease to fill the key, and wakes the clients that wait for it. Returns false after an error. */
+bool key_abandon_fill(struct command_context *c, slice_t name);
 
 /* Gives a key that has no guard the floor of `resource`, into which the guards of long-deleted keys were folded. */
 void key_load_guard(struct command_context *c, struct key *key, slice_t resource);

@@ -241,6 +241,19 @@ bool key_open_write(struct command_context *c, slice_t name, enum key_type expec
     return true;
 }
 
+bool key_abandon_fill(struct command_context *c, slice_t name)
+{
+    struct key key;
+    if (!open_key(c, name, KEY_ANY, &key)) {
+        return false;
+    }
+    if (c->run->line == NULL) {
+        cache_sm_abandon_fill(cache_machine(c->run->g), name);
+        note_write(c->run, name);
+    }
+    return true;
+}
+
 bool key_may_fill(struct command_context *c, slice_t name, uint64_t token)
 {
     return command_needs_store(c) && cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply);

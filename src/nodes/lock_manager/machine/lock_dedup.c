@@ -100,7 +100,10 @@ bool lock_known(struct lock_sm *sm, const struct lock_op *op)
     }
     const struct idem *x = dedup_find_idem(&sm->dedup, op_idem(op));
     if (x != NULL) {
-        replay(sm, op->req, x->code, idem_reply(x));
+        struct buf reply = {0};
+        enum lock_code code = lock_repeat(sm, op, x, &reply);
+        replay(sm, op->req, (uint8_t)code, buf_slice(&reply));
+        buf_fini(&reply);
         return true;
     }
     struct waiter *w = waiter_find_idem(sm, op_idem(op));

@@ -330,6 +330,8 @@ struct idem_key op_idem(const struct lock_op *op);
 bool lock_idem_is_reused(struct lock_sm *sm, const struct lock_op *op, struct buf *reply);
 /* True when op was answered before (the reply is given again) or still waits: nothing must be applied. */
 bool lock_known(struct lock_sm *sm, const struct lock_op *op);
+/* lock_repeat.c: Appends the reply to `op`, which repeats the IDEM id of the answered request `first`, and returns its code. */
+enum lock_code lock_repeat(struct lock_sm *sm, const struct lock_op *op, const struct idem *first, struct buf *out);
 void lock_remember(struct lock_sm *sm, struct request_id req, struct idem_key idem, enum lock_code code, slice_t reply);
 /* What is asked as req from now on is a request that was withdrawn: it does nothing. */
 void lock_withdraw(struct lock_sm *sm, struct request_id req);

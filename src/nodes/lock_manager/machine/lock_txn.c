@@ -40,8 +40,8 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
            (s->op.key.len == 0 || lock_op_verify(&s->op));
 }
 
-/* Executes one operation and appends its reply. If the client's IDEM id has been used before, appends the remembered
- * reply instead, or an error if the id belonged to a different request. */
+/* Executes one operation and appends its reply. If the client's IDEM id has been used before, appends the reply to a
+ * repeat instead, or an error if the id belonged to a different request. */
 static void run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers)
 {
     uint8_t idem[LOCK_KEYED_IDEM_BYTES];
@@ -54,7 +54,7 @@ static void run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers
     }
     const struct idem *before = op->idem.len > 0 ? dedup_find_idem(&sm->dedup, op_idem(op)) : NULL;
     if (before != NULL) {
-        buf_append_slice(answers, idem_reply(before));
+        lock_repeat(sm, op, before, answers);
         return;
     }
     sm->answers = answers;

@@ -59,12 +59,15 @@ static void flush_keys(struct command_context *c)
     }
 }
 
-/* Elements that blocking pops have not delivered yet must not come back. A command that is sent alone and runs into a
+/* Elements that blocking pops have not delivered yet must not come back, and a fill that began earlier must not
+ * store its value. A command that is sent alone and runs into a
  * limit also counts, because its node goes on to delete the keys in portions. */
 static void flush_command(struct command_context *c)
 {
     flush_keys(c);
     bool flushes = c->reply->ptr[c->reply_start] != '-' || (!c->nested && options_are_valid(c->argv, c->argc));
+    uint32_t leases = flushes ? cache_sm_end_fills_of(cache_machine(c->run->g), c->db) : 0;
+    c->run->current.work_left -= (int64_t)leases * SCAN_STEP_WORK;
     if (flushes && handover_table_flush(&engine_machine(c->run->g)->handovers,
                                         c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->db)) {
         c->run->current.changed = true;
