@@ -80,6 +80,7 @@ rabbit_start_node() {
     launch "$work/rabbit/r$1.out" rabbit_env "$1" "$rabbit_bin/rabbitmq-server"
     rabbit_pid[$1]=$pid
     wait_until 60 "rabbitmq r$1 (see $work/rabbit/r$1.out)" port_is_open "${rabbit_port[$1]}"
+    wait_until 60 "rabbitmq r$1 to finish its start" rabbit_env "$1" "$rabbit_bin/rabbitmqctl" -q await_startup
     pids+=("$(rabbit_beam "$pid")") # ends with the script, as what launch started does
 }
 

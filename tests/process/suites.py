@@ -25,7 +25,7 @@ ON_PBFT = """
 IN_REDIS = """
     test_blocking_pops test_cache test_cache_scripts test_crash test_eval test_growth test_hashes_zsets test_keyspace_events
     test_lists_and_sets test_locks test_members test_pubsub test_pubsub_faults test_queue test_queue_crash test_queue_fence
-    test_script_calls test_script_table test_stream_transactions test_streams test_transactions
+    test_script_calls test_script_table test_slow_fill test_stream_transactions test_streams test_transactions
     test_catch_up.test_messages_that_a_follower_has_are_not_sent_again test_catch_up.test_a_slow_backup_reads_each_byte_once
     test_collection_storage.test_collections_survive_a_backup test_layouts.test_clusters_of_one_type test_layouts.test_three_types
     test_stream_sizes.test_entries_on_disk_are_replayed_transferred_and_backed_up test_clean_stop.test_every_executed_command_is_answered
