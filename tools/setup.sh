@@ -16,6 +16,7 @@
 #     lintian     the checker of Debian packages
 #     helm        Helm, for the chart
 #     site        MkDocs, which builds the manual as a site
+#     wheel       pip and setuptools, which build and install the Python library
 #   kubernetes  what ./test --long kubernetes needs besides Helm: the API server, the controller manager, kubectl and etcd
 #   bench       Valkey and a recent Redis, which the benchmarks compare with
 #   package     the compiler and libraries, and what tools/package.sh needs
@@ -251,6 +252,7 @@ packages_of() {
     package) echo "$run_packages $package_packages" ;;
     diagrams) echo graphviz mscgen fonts-liberation ;;
     site) echo mkdocs ;;
+    wheel) echo python3-pip python3-setuptools python3-wheel python3-venv python3-redis ;;
     fresh) echo debootstrap ;;
     engine) echo "$engine_packages" ;;
     fuzz) echo "$run_packages $test_libraries $fuzz_packages" ;;
@@ -279,7 +281,7 @@ dry=no
 [ $# -gt 0 ] || usage
 steps="" packages=""
 for step in "$@"; do
-    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues prometheus browser helm site package lintian ccache"
+    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues prometheus browser helm site wheel package lintian ccache"
     steps="$steps $step"
 done
 for step in $steps; do

@@ -177,7 +177,7 @@ def type_on_own_cluster(text, modules=None):
         installed = os.path.join(env['RUN_DIR'], 'bin')
         os.mkdir(installed)
         os.symlink(os.path.abspath(BINARY), os.path.join(installed, 'synaxis'))
-        terminal = Terminal(folder, {'PATH': f"{installed}:{os.environ['PATH']}", 'SYNAXIS_NODES': nodes})
+        terminal = Terminal(folder, {'PATH': f"{installed}:{os.environ['PATH']}", 'SYNAXIS_NODES': nodes, 'PYTHONPATH': f'{ROOT}/clients/python'})
         try:
             return type_page(text, translated(env), terminal)
         finally:

@@ -6,7 +6,7 @@
   cppcheck      C
   shellcheck    shell scripts, recognised by their extension or first line
   flake8        Python
-  mypy          Python except tests; every function needs type annotations
+  mypy          Python except tests; every function needs type annotations, and the Python library must pass --strict
   eslint, tsc   JavaScript (lint_js.mjs); all code except tests needs JSDoc types
 
 eslint and tsc come from npm. If they are not installed, JavaScript is skipped with a notice. A run over the whole tree
@@ -31,6 +31,7 @@ from lint_cache import CleanFiles
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console')  # the npm packages
 EXEMPT = 'tools/lint/lint_exempt.txt'
+PYTHON_LIBRARY = 'clients/python/synaxis'
 TOOLS = ('clang-format', 'clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy')
 JOBS = len(os.sched_getaffinity(0))
 BATCH = 8  # files per linter process; small batches keep all cores busy until the end
@@ -113,10 +114,13 @@ def flake8(root: str, build: str, names: list[str]) -> list[str]:
 
 
 def mypy(root: str, build: str, names: list[str]) -> list[str]:
+    folder = os.path.dirname(names[0])
+    # The library subclasses parts of redis-py that have no types. The examples are checked against the library's types.
+    extra = {PYTHON_LIBRARY: ['--strict', '--allow-subclassing-any'], 'examples': [os.path.join(ROOT, PYTHON_LIBRARY)]}.get(folder, [])
     # Despite --ignore-missing-imports, Debian 12's mypy reports libraries whose stubs it knows of, such as redis-py.
     return ['mypy', '--no-error-summary', '--no-color-output', f'--cache-dir={build}/mypy', '--follow-imports=silent', '--ignore-missing-imports',
             '--disable-error-code=import',
-            '--disallow-untyped-defs', '--disallow-any-generics', '--warn-return-any', '--warn-unused-ignores', '--strict-equality', *names]
+            '--disallow-untyped-defs', '--disallow-any-generics', '--warn-return-any', '--warn-unused-ignores', '--strict-equality', *extra, *names]
 
 
 def eslint(root: str, build: str, names: list[str]) -> list[str]:

@@ -32,6 +32,8 @@ PLANTED = {
     'start': ('#!/usr/bin/env bash\nrm $1\n', 'SC2086'),
     'tests/process/test_unused.py': ('import os\n', 'F401'),
     'tools/untyped.py': ('def add(a, b):\n    return a + b\n', 'no-untyped-def'),
+    'clients/python/synaxis/lax.py': ('from typing import cast\n\nONE = cast(int, len(""))\n', 'redundant-cast'),
+    'examples/misuse.py': ('import synaxis\n\nsynaxis.connect(timeout="5s")\n', 'arg-type'),
     'tools/wrong.py': ('def add(a: int) -> str:\n    return a + 1\n', 'Incompatible return value'),
 }
 

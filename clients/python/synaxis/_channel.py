@@ -1,0 +1,147 @@
+"""Sends requests, with retries and failover, and decides what a failure says about the outcome."""
+import enum
+import itertools
+import threading
+import time
+from typing import Any
+
+from ._cluster import Cluster, Node
+from ._connection import Connection, LinkError, OnStall, TlsError
+from ._errors import TRANSIENT, DeniedError, Error, StoppedError, UnavailableError, UnknownOutcomeError
+from ._protocol import Command, encode
+from ._time import now
+
+RETRY_PAUSE = 0.05
+# A node that has received a large command may be too busy with it to answer a health check.
+PROCESSED_BYTES_PER_SECOND = 32 << 20
+
+
+class Kind(enum.Enum):
+    """What may be done with a request whose reply is lost."""
+    READ = enum.auto()  # It is resent, and whether it was executed does not matter.
+    IDEMPOTENT = enum.auto()  # It is resent.
+    ONCE = enum.auto()  # It is not resent.
+
+
+class Channel:
+    """Keeps a connection to the client's current node for a series of requests. One thread at a time may use it."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        if cluster.closed:
+            raise ValueError('the client is closed')
+        self.cluster = cluster
+        self._node = cluster.current
+        self._connection: Connection | None = None
+
+    def request(self, kind: Kind, command: Command, timeout: float | None = None,
+                stop: threading.Event | None = None) -> Any:
+        """Returns the reply to a command. It keeps trying for `timeout` seconds, by default those of the client."""
+        timeout = self.cluster.timeout if timeout is None else timeout
+        return _Request(self, kind, command, timeout, stop).run()
+
+    def connection_to(self, node: Node, deadline: float, on_stall: OnStall) -> Connection:
+        if self._connection and not (self._node is node and self._connection.is_usable()):
+            self._connection.close()
+            self._connection = None
+        if not self._connection:
+            self._node, self._connection = node, node.take(deadline, on_stall)
+        return self._connection
+
+    def close(self) -> None:
+        """Returns the connection to its pool."""
+        connection, self._connection = self._connection, None
+        if connection:
+            self._node.put(connection)
+
+
+def request(cluster: Cluster, kind: Kind, command: Command, timeout: float | None = None) -> Any:
+    """Sends a single request, as Channel.request() does, on any connection of the pool."""
+    channel = Channel(cluster)
+    try:
+        return channel.request(kind, command, timeout)
+    finally:
+        channel.close()
+
+
+class _Request:
+    """The attempts to execute one command."""
+
+    def __init__(self, channel: Channel, kind: Kind, command: Command, timeout: float,
+                 stop: threading.Event | None) -> None:
+        self._channel = channel
+        self._cluster = channel.cluster
+        self._kind = kind
+        self._command = [encode(argument) for argument in command]
+        self._stop = stop
+        self._began = now()
+        self._deadline = self._began + timeout
+        self._node = self._cluster.current
+        self._sent = False  # The latest attempt has got as far as sending the command.
+        self._maybe_executed = False
+        self._refusal: Error | None = None  # This explains a failure better than another node that is down.
+
+    def run(self) -> Any:
+        for attempts in itertools.count(1):
+            self._check_stop()
+            try:
+                return self._attempt()
+            except StoppedError:
+                raise
+            except Error as error:
+                self._note(error)
+                tried_all = attempts % len(self._cluster.nodes) == 0
+                if tried_all and isinstance(self._refusal, TlsError) and not self._cluster.has_connected:
+                    raise DeniedError(str(self._refusal)) from None
+                if not self._may_retry(error):
+                    raise self._outcome(error) from None
+                if tried_all or not isinstance(error, LinkError):
+                    time.sleep(RETRY_PAUSE)
+
+    def _attempt(self) -> Any:
+        self._node = self._cluster.current
+        self._sent = False
+        connection = self._channel.connection_to(self._node, self._deadline, self._on_stall)
+        self._sent = True
+        return connection.call(self._command, self._on_stall)
+
+    def _check_stop(self) -> None:
+        if self._stop and self._stop.is_set():
+            raise StoppedError('the stop event was set')
+
+    def _on_stall(self, since: float) -> None:
+        self._check_stop()
+        if self._sent:
+            since += sum(map(len, self._command)) / PROCESSED_BYTES_PER_SECOND
+        if self._node.failed_at > since:
+            raise LinkError(f'{self._node.endpoint.address}: the node is frozen or cut off')
+        if now() >= self._deadline:
+            raise LinkError(f'{self._node.endpoint.address}: no answer in time')
+        self._cluster.suspect(self._node, since)
+
+    def _note(self, error: Error) -> None:
+        """Records what a failed attempt says about the command and about its node."""
+        if not isinstance(error, TRANSIENT):
+            return
+        if self._sent and isinstance(error, (LinkError, UnknownOutcomeError)):
+            self._maybe_executed = True
+        if error.code or isinstance(error, TlsError):
+            self._refusal = error
+        if not self._sent or isinstance(error, LinkError) or error.code == 'NOQUORUM':
+            self._cluster.leave(self._node, str(error))
+        else:  # A node that keeps refusing is checked like one that does not reply.
+            self._cluster.suspect(self._node, self._began)
+
+    def _may_retry(self, error: Error) -> bool:
+        if self._kind is Kind.ONCE and self._maybe_executed:
+            return False
+        return isinstance(error, TRANSIENT) and now() + RETRY_PAUSE < self._deadline
+
+    def _outcome(self, error: Error) -> Error:
+        """Returns the exception for the caller, given that of the last attempt."""
+        # The refusal of a retry does not show that an earlier attempt had no effect.
+        if self._maybe_executed and self._kind is not Kind.READ:
+            return UnknownOutcomeError(f'the request may or may not have been executed: {error}', error.code)
+        if isinstance(error, TRANSIENT):
+            cause = self._refusal or error
+            return UnavailableError(f'no node served the request in time: {cause}', cause.code)
+        return error

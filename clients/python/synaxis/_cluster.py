@@ -1,0 +1,209 @@
+"""A client's nodes: their idle connections, their health, and which of them the client uses.
+
+A node that is frozen, or cut off from its peers, looks like a healthy node at which a command blocks. While a request
+waits, the client therefore asks the node on another connection whether it is ready. It leaves only if another node
+gives a better answer, so a long wait at a healthy node continues. One check serves all requests that wait at a node.
+"""
+import contextlib
+import enum
+import logging
+import math
+import os
+import threading
+import time
+import weakref
+from collections.abc import Iterable
+
+from ._connection import Connection, LinkError, OnStall
+from ._endpoint import Endpoint
+from ._errors import TRANSIENT, DeniedError, Error, RefusedError
+from ._protocol import as_dict
+from ._time import now
+
+log = logging.getLogger('synaxis')
+
+IDLE_CONNECTIONS_MAX = 64
+CHECK_INTERVAL = 0.2  # how long a request waits before its node is checked, and between checks
+OWN_NODE_TIMEOUT = 0.7  # how long that node may take to answer
+OTHER_NODE_TIMEOUT = 0.5  # how long another node may take
+RECHECK_DELAY = 0.1  # how much later than others a healthy node may learn of a new leader
+
+
+class Health(enum.Enum):
+    READY = enum.auto()
+    NOT_READY = enum.auto()
+    SILENT = enum.auto()
+    UNREACHABLE = enum.auto()
+    REFUSING = enum.auto()  # The node is alive, but has refused the login.
+
+
+class Node:
+    """One node and its pool of connections."""
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        self.endpoint = endpoint
+        self.next_check = -math.inf  # This is infinite while a check runs.
+        self.failed_at = -math.inf  # This is when a check last found a better node.
+        self.connect_time = math.inf  # This is the shortest time that connecting and logging in has taken.
+        self._asks_role = False
+        self._mutex = threading.Lock()
+        self._idle: list[Connection] = []
+        self._closed = False
+
+    def take(self, deadline: float, on_stall: OnStall) -> Connection:
+        """Returns an idle connection, or a new one."""
+        while connection := self._pop():
+            if connection.is_usable():
+                return connection
+            connection.close()
+        began = now()
+        connection = Connection(self.endpoint, deadline, on_stall)
+        self.connect_time = min(self.connect_time, now() - began)
+        return connection
+
+    def put(self, connection: Connection) -> None:
+        """Takes back a connection, which may be closed."""
+        with self._mutex:
+            if not self._closed and len(self._idle) < IDLE_CONNECTIONS_MAX:
+                self._idle.append(connection)
+                return
+        connection.close()
+
+    def drop_idle(self) -> None:
+        while connection := self._pop():
+            connection.close()
+
+    def close(self) -> None:
+        self._closed = True
+        self.drop_idle()
+
+    def reset_after_fork(self) -> None:
+        self._mutex = threading.Lock()
+        self.next_check = -math.inf
+        self.drop_idle()
+
+    def health(self, timeout: float) -> Health:
+        """Asks the node whether it can serve requests."""
+        deadline = now() + timeout
+
+        def on_stall(since: float) -> None:
+            if now() >= deadline:
+                raise LinkError('no answer in time')
+
+        try:
+            connection = self.take(deadline, on_stall)
+            try:
+                return self._ask(connection, on_stall)
+            finally:
+                self.put(connection)
+        except LinkError:
+            return Health.SILENT if now() >= deadline else Health.UNREACHABLE
+        except Error as error:
+            # ERR means that the node has too many clients, which does not affect those that are connected.
+            return Health.NOT_READY if isinstance(error, TRANSIENT) and error.code != 'ERR' else Health.REFUSING
+
+    def _ask(self, connection: Connection, on_stall: OnStall) -> Health:
+        if not self._asks_role:
+            with contextlib.suppress(DeniedError, RefusedError):
+                connection.call([b'SENTINEL', b'CKQUORUM', b'mymaster'], on_stall)
+                return Health.READY
+            self._asks_role = True
+        # Every user may send HELLO, but the role in its reply changes a second later than the reply to CKQUORUM.
+        role = as_dict(connection.call([b'HELLO'], on_stall)).get('role')
+        return Health.READY if role == b'master' else Health.NOT_READY
+
+    def _pop(self) -> Connection | None:
+        with self._mutex:
+            return self._idle.pop() if self._idle else None
+
+
+class Cluster:
+    """The state that all threads of a client share. New requests go to the node `current`."""
+
+    def __init__(self, endpoints: Iterable[Endpoint], timeout: float) -> None:
+        self.nodes = [Node(endpoint) for endpoint in endpoints]
+        self.current = self.nodes[0]
+        self.timeout = timeout
+        self.closed = False
+        self._mutex = threading.Lock()
+        _clusters.add(self)
+
+    @property
+    def has_connected(self) -> bool:
+        return any(node.connect_time < math.inf for node in self.nodes)
+
+    def leave(self, node: Node, reason: str, successor: Node | None = None) -> None:
+        """Moves the client from `node` to `successor` or the next node, unless another thread has already moved it."""
+        with self._mutex:
+            if self.current is not node or len(self.nodes) == 1:
+                return
+            self.current = successor = successor or self._others(node)[0]
+        node.drop_idle()
+        log.info('failing over from %s to %s: %s', node.endpoint.address, successor.endpoint.address, reason)
+
+    def suspect(self, node: Node, since: float) -> None:
+        """Notes that a request has made no progress since that time, and starts a check of its node if one is due."""
+        with self._mutex:
+            if len(self.nodes) == 1 or now() < max(since + CHECK_INTERVAL, node.next_check):
+                return
+            node.next_check = math.inf
+            try:
+                threading.Thread(target=self._check, args=(node,), name='synaxis-check', daemon=True).start()
+            except RuntimeError:  # The process cannot start a thread now, which is no reason to fail the request.
+                node.next_check = now() + CHECK_INTERVAL
+
+    def close(self) -> None:
+        self.closed = True
+        for node in self.nodes:
+            node.close()
+
+    def reset_after_fork(self) -> None:
+        """Forgets the parent's connections, and the mutexes that its other threads may have held."""
+        self._mutex = threading.Lock()
+        for node in self.nodes:
+            node.reset_after_fork()
+
+    def _others(self, node: Node) -> list[Node]:
+        index = self.nodes.index(node)
+        return self.nodes[index + 1:] + self.nodes[:index]
+
+    def _check(self, node: Node) -> None:
+        try:
+            if better := self._find_better(node):
+                self.leave(node, 'the node is frozen or cut off', better)
+                node.failed_at = now()
+        finally:
+            node.next_check = now() + CHECK_INTERVAL
+
+    def _find_better(self, node: Node) -> Node | None:
+        # A slow link gets more time. The bound is for a login that an election has delayed.
+        slack = 2 * min(node.connect_time, OTHER_NODE_TIMEOUT) if node.connect_time < math.inf else 0
+        own = node.health(OWN_NODE_TIMEOUT + slack)
+        if own in (Health.READY, Health.REFUSING):
+            return None
+        better = None
+        for other in self._others(node):
+            health = other.health(OTHER_NODE_TIMEOUT + slack)
+            if health is Health.READY:
+                better = other
+                break
+            # Any node that answers is better than a frozen one, even if it waits for an election.
+            if own is Health.SILENT and health in (Health.NOT_READY, Health.REFUSING):
+                better = better or other
+        if better and own is not Health.SILENT:
+            time.sleep(RECHECK_DELAY)
+            if node.health(OWN_NODE_TIMEOUT + slack) is Health.READY:
+                return None
+        return better
+
+
+_clusters: weakref.WeakSet[Cluster] = weakref.WeakSet()
+
+
+def _reset_after_fork() -> None:
+    for cluster in _clusters:
+        cluster.reset_after_fork()
+
+
+if hasattr(os, 'register_at_fork'):
+    os.register_at_fork(after_in_child=_reset_after_fork)

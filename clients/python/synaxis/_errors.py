@@ -1,0 +1,55 @@
+"""The library's exceptions. A wrong argument raises TypeError or ValueError instead, before anything is sent."""
+
+
+class Error(Exception):
+    """The base of all failures. `code` is the server's error code, such as 'DEADLOCK', or '' if there is none."""
+
+    def __init__(self, message: str, code: str = '') -> None:
+        super().__init__(message)
+        self.code = code
+
+
+class LockedError(Error):
+    """The lock was not granted within the wait."""
+
+
+class LockLostError(Error):
+    """The lock may have another holder. A fenced write was not done."""
+
+
+class UnavailableError(Error):
+    """No node could serve the request in time. It was not executed."""
+
+
+class UnknownOutcomeError(Error):
+    """The request may have been executed, or may still be."""
+
+
+class DeniedError(Error):
+    """The password, the user's permissions or a certificate were refused."""
+
+
+class RefusedError(Error):
+    """The server replied with another error, which `code` names."""
+
+
+class StoppedError(Error):
+    """The `stop` event was set."""
+
+
+_CLASS_OF_CODE: dict[str, type[Error]] = {
+    'LOCKED': LockedError, 'TIMEOUT': LockedError,
+    'STALE': LockLostError, 'FENCED': LockLostError,
+    'LOADING': UnavailableError, 'NOQUORUM': UnavailableError, 'BUSY': UnavailableError,
+    'UNCERTAIN': UnknownOutcomeError,
+    'NOAUTH': DeniedError, 'WRONGPASS': DeniedError, 'NOPERM': DeniedError,
+}
+
+# These failures can pass without any change to the request.
+TRANSIENT = (UnavailableError, UnknownOutcomeError)
+
+
+def error_from_reply(text: str) -> Error:
+    """Returns the exception for an error reply."""
+    code = text.partition(' ')[0]
+    return _CLASS_OF_CODE.get(code, RefusedError)(text, code)
