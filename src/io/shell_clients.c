@@ -8,6 +8,7 @@
 #include "utils/assert.h"
 #include "utils/hash.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -18,6 +19,7 @@ enum {
     EFFECT_KEEP_BYTES = 128 * 1024,
     READ_BYTES_MIN = 4 * 1024,
     READ_SHARE = 4, /* One read from every client takes at most this fraction of CLIENT_MEMORY. */
+    STALL_MS = 500, /* This is less than the time after which the client libraries leave a silent node. */
 };
 
 struct client_write {
@@ -266,6 +268,15 @@ static bool client_begins_plain(struct client *c, slice_t bytes)
     return true;
 }
 
+/* Returns true if the client reset its connection while this node was frozen. Such a client has repeated its request at another node. The
+ * kernel still delivers the first copy, which could overwrite what the client has written since. */
+static bool client_left_during_stall(const struct client *c)
+{
+    struct pollfd p = {.fd = -1};
+    return shell_now_ms(c->shell) - c->shell->read_ms >= STALL_MS && uv_fileno((const uv_handle_t *)&c->tcp, &p.fd) == 0 &&
+           poll(&p, 1, 0) > 0 && (p.revents & POLLERR) != 0;
+}
+
 static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
 {
     struct client *c = stream->data;
@@ -280,7 +291,7 @@ static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
         }
         return;
     }
-    if (nread < 0) {
+    if (nread < 0 || client_left_during_stall(c)) {
         client_drop_soon(c);
         return;
     }
