@@ -150,7 +150,6 @@ static int ask_once(struct cli *c, struct resp_client *client, const struct word
     resp_command(&command, w->v, w->n);
     enum call_status status = CALL_OK;
     bool not_done = true;
-    client->stays = true;
     for (uint32_t tries = 0; not_done && tries < client->n_endpoints; tries++) {
         buf_clear(reply);
         status = resp_pipeline(client, now_ms() + c->opt.timeout_ms + transfer_ms(command.len), buf_slice(&command), 1, keep_reply, reply, &refusal);

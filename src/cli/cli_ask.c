@@ -86,6 +86,8 @@ int cli_client(struct cli *c, struct resp_client *client)
     int code = cli_endpoints(c, endpoints, &n);
     if (code == CLI_OK) {
         resp_client_init(client, endpoints, n, cli_login(c));
+        /* A node that is cut off executes an abandoned command if it rejoins soon. Commands for which that is harmless clear this flag. */
+        client->stays = true;
     }
     return code;
 }

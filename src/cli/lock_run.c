@@ -324,6 +324,7 @@ int cmd_lock_run(struct cli *c)
     }
     unique_name("run", r.owner);
     int code = cli_client(c, &client);
+    client.stays = false;
     if (code != CLI_OK) {
         return code;
     }

@@ -197,6 +197,7 @@ int cmd_queue_consume(struct cli *c)
         snprintf(k.name, sizeof k.name, "%s", c->opt.consumer);
     }
     int code = cli_client(c, &k.client);
+    k.client.stays = false;
     if (code != CLI_OK) {
         return code;
     }

@@ -330,6 +330,7 @@ int cmd_queue_publish(struct cli *c)
     buf_init(&p->in);
     buf_init(&p->error);
     p->code = cli_client(c, &p->client);
+    p->client.stays = false;
     if (p->code == CLI_OK) {
         if (p->single) {
             p->lines[0] = (struct line){.text = slice_str(c->argv[1]), .number = ++p->number};
