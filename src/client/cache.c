@@ -54,7 +54,7 @@ enum synaxis_status synaxis_cache_set(struct synaxis *client, const char *key, c
     struct words w = {.n = 0};
     words_set(&w, key, slice_of(value, len), options != NULL ? options->ttl_ms : 0);
     status = lock_add_fence(&w, options != NULL ? options->fence : NULL);
-    return status == SYNAXIS_OK ? client_request(client, REQUEST_IDEMPOTENT, w.v, w.n) : status;
+    return status == SYNAXIS_OK ? client_write_key(client, &w) : status;
 }
 
 enum synaxis_status synaxis_cache_delete(struct synaxis *client, const char *key)
@@ -63,7 +63,7 @@ enum synaxis_status synaxis_cache_delete(struct synaxis *client, const char *key
     if (status != SYNAXIS_OK) {
         return status;
     }
-    return client_request(client, REQUEST_IDEMPOTENT, (slice_t[]){SLICE_LIT("DEL"), slice_str(key)}, 2);
+    return client_write_key(client, &(struct words){.v = {SLICE_LIT("DEL"), slice_str(key)}, .n = 2});
 }
 
 enum synaxis_status synaxis_cache_get(struct synaxis *client, const char *key, char **value, size_t *len)

@@ -95,9 +95,9 @@ static enum synaxis_status status_of_error(slice_t reply)
     return SYNAXIS_REFUSED;
 }
 
-/* Records why a call has failed. `error` is its error reply, or empty if it has none. */
-static enum synaxis_status explain(const struct resp_client *resp, enum request_kind kind, slice_t error)
+enum synaxis_status connection_explain(const struct connection *c, enum request_kind kind, slice_t error)
 {
+    const struct resp_client *resp = &c->resp;
     static const char UNKNOWN[] = "the request may or may not have been executed: ";
     slice_t last = error.len > 0 ? error : buf_slice(&resp->refusal);
     /* The refusal of a retry does not show that an earlier attempt had no effect. */
@@ -209,7 +209,7 @@ enum synaxis_status connection_request(struct connection *c, enum request_kind k
     if (status != CALL_OK && resp_client_is_stopped(&c->resp)) {
         return client_fail(SYNAXIS_STOPPED, "the stop flag was set");
     }
-    return explain(&c->resp, kind, status == CALL_OK ? *reply : SLICE_NONE);
+    return connection_explain(c, kind, status == CALL_OK ? *reply : SLICE_NONE);
 }
 
 enum synaxis_status client_request(struct synaxis *client, enum request_kind kind, const slice_t *argv, uint32_t argc)
@@ -271,6 +271,11 @@ static enum synaxis_status configure(struct synaxis *client, const char *nodes, 
     char why[300];
     if (nodes == NULL) {
         return client_fail(SYNAXIS_INVALID, "no nodes are given, and SYNAXIS_NODES is not set");
+    }
+    /* These would be taken for part of a host name, which nobody might notice until a failover needs that node. */
+    if (strpbrk(nodes, "@ \t\r\n") != NULL) {
+        return client_fail(SYNAXIS_INVALID, "the addresses contain white space or '@': separate them with commas "
+                                            "alone, and pass the user and password as options");
     }
     client->n_endpoints = endpoints_parse(nodes, DEFAULT_PORT, client->endpoints, why, sizeof why);
     if (client->n_endpoints == 0) {

@@ -81,8 +81,14 @@ void connection_return(struct connection *c);
 enum synaxis_status connection_request(struct connection *c, enum request_kind kind, uint64_t limit_ms,
                                        const slice_t *argv, uint32_t argc, slice_t *reply);
 
+/* Records why a request has failed, and returns its status. `error` is its error reply, or empty if it has none. */
+enum synaxis_status connection_explain(const struct connection *c, enum request_kind kind, slice_t error);
+
 /* Sends a command whose reply is not needed through any connection, within the client's timeout. */
 enum synaxis_status client_request(struct synaxis *client, enum request_kind kind, const slice_t *argv, uint32_t argc);
+
+/* Sends a SET or DEL of one key (guarded_write.c). After SYNAXIS_OK, no abandoned attempt can change the key. */
+enum synaxis_status client_write_key(struct synaxis *client, const struct words *w);
 
 /* Parses a complete reply into one allocation, which the caller frees (command.c). Returns NULL without memory. */
 struct synaxis_reply *reply_parse(slice_t bytes);

@@ -69,6 +69,10 @@ static enum synaxis_status send_acquire(struct synaxis_lock *lock, const struct 
     words_add(&w, a->options->shared ? "SHARED" : "EXCLUSIVE");
     words_add(&w, "OWNER");
     words_add(&w, a->owner);
+    /* Reentrant grants share one TTL, so the renewal of one could shorten the time that another counts on. */
+    if (a->options->owner != NULL) {
+        words_add(&w, "ONCE");
+    }
     words_add(&w, "TTL");
     words_number(&w, lock->ttl_ms);
     words_add(&w, "IDEM");
@@ -121,7 +125,8 @@ static enum synaxis_status acquire(struct synaxis_lock *lock, struct acquisition
                 return status;
             }
             begin_request(a);
-        } else if (unblocked && a->was_unblocked) { /* The request was withdrawn, and its id keeps that reply. */
+        } else if (status == SYNAXIS_LOCK_LOST || (unblocked && a->was_unblocked)) {
+            /* An earlier attempt's grant is gone, or the request was withdrawn. Its id keeps that reply. */
             begin_request(a);
         } else if (unblocked || status == SYNAXIS_UNKNOWN) {
             /* UNBLOCKED also comes when a node that was frozen delivers an earlier attempt, which takes the place. */

@@ -12,7 +12,7 @@ endif
 # libsynaxis has its own build of what it needs from other folders: with hidden symbols, and without link-time
 # optimisation, so that any compiler can link the static library.
 libsynaxis_files = client_files + files(
-  'cache.c', 'client.c', 'command.c', 'lock.c', 'publish.c', 'worker.c',
+  'cache.c', 'client.c', 'command.c', 'guarded_write.c', 'lock.c', 'publish.c', 'worker.c',
   '../communication/resp_read.c', '../communication/resp_write.c',
   '../dns/name_lookup.c',
   '../tls/tls.c', '../tls/tls_chain.c', '../tls/tls_context.c', '../tls/tls_explain.c',

@@ -14,7 +14,8 @@
  *
  * The process. The library prints nothing, installs no signal handler and raises no SIGPIPE. Its descriptors are closed
  * on exec. Clients and locks belong to the process that created them: in the child of a fork(), calls on them fail with
- * SYNAXIS_INVALID, and locks count as lost. The child may connect anew. */
+ * SYNAXIS_INVALID, and locks count as lost. The child may connect anew. A value or reply that does not fit into memory
+ * is an error, but the failure of a small internal allocation aborts the process. */
 #ifndef SYNAXIS_H
 #define SYNAXIS_H
 
@@ -64,8 +65,7 @@ struct synaxis;
 struct synaxis_options {
     const char *user;     /* default: $SYNAXIS_USER, or else the user `default` */
     const char *password; /* default: $SYNAXIS_PASSWORD */
-    /* TLS is used if `tls` is true, if there is a CA or a client certificate, or if an address begins with rediss://.
-     */
+    /* A CA, a client certificate or an address that begins with rediss:// also turns TLS on. */
     bool tls;
     const char *tls_ca;   /* a PEM file; default: $SYNAXIS_TLS_CA, or else the system's authorities */
     const char *tls_cert; /* a PEM file with the client's certificate, if the nodes require one */
@@ -96,8 +96,8 @@ struct synaxis_lock_options {
     bool shared;      /* Shared holders exclude only exclusive ones. */
     uint64_t ttl_ms;  /* How long the lock outlasts this process: 100 ms to 24 hours; default: 30 s. */
     uint64_t wait_ms; /* How long to wait for the lock, or SYNAXIS_NO_WAIT; default: without limit. */
-    /* Requests with the same owner are reentrant, and deadlocks between owners are refused with the code DEADLOCK. By
-     * default each call is an owner of its own. */
+    /* Deadlocks between owners are refused with the code DEADLOCK. Locks are not reentrant: an owner that holds the
+     * lock or waits for it gets SYNAXIS_LOCKED. By default each call is an owner of its own. */
     const char *owner;
     /* Called once, on a thread of its own, when synaxis_lock_lost() becomes true. It must not release the lock. */
     void (*on_lost)(struct synaxis_lock *lock, void *arg);
@@ -106,7 +106,7 @@ struct synaxis_lock_options {
     uint64_t reserved[8];
 };
 
-/* Acquires the lock `name`. Waiters are served in the order of arrival, and keep their place through a failover. After
+/* Acquires the lock `name`. Waiters are served in the order of arrival, but a failover may cost one its place. After
  * SYNAXIS_UNKNOWN or SYNAXIS_STOPPED, a grant that the caller has not seen expires with its TTL. */
 enum synaxis_status synaxis_lock_acquire(struct synaxis *client, const char *name,
                                          const struct synaxis_lock_options *options, struct synaxis_lock **lock);
@@ -138,7 +138,7 @@ struct synaxis_set_options {
     uint64_t reserved[8];
 };
 
-/* Stores `len` bytes under `key`. */
+/* Stores `len` bytes under `key`. After SYNAXIS_OK, no attempt that a failover left behind can undo a later write. */
 enum synaxis_status synaxis_cache_set(struct synaxis *client, const char *key, const void *value, size_t len,
                                       const struct synaxis_set_options *options);
 
@@ -245,8 +245,8 @@ struct synaxis_reply {
 };
 
 struct synaxis_command_options {
-    /* True if executing the command twice is harmless, so that it is resent after a lost reply. Otherwise it is resent
-     * only if it was certainly not executed, and a lost reply gives SYNAXIS_UNKNOWN. */
+    /* True if executing the command twice is harmless, even after later commands. It is then resent after a lost reply.
+     * Otherwise it is resent only if it was certainly not executed, and a lost reply gives SYNAXIS_UNKNOWN. */
     bool idempotent;
     uint64_t wait_ms; /* How long the command itself may block, which is added to the client's timeout. */
     uint64_t reserved[8];

@@ -294,6 +294,8 @@ static void do_misuse(void)
     const enum synaxis_status results[] = {
         synaxis_connect("", NULL, &other),
         synaxis_connect("127.0.0.1:99999", NULL, &other),
+        synaxis_connect("127.0.0.1:1, 127.0.0.1:2", NULL, &other),
+        synaxis_connect("redis://ann:secret@127.0.0.1:1", NULL, &other),
         synaxis_connect("127.0.0.1:1", NULL, NULL),
         synaxis_connect("127.0.0.1:1", &(struct synaxis_options){.database = 16}, &other),
         synaxis_connect("127.0.0.1:1", &(struct synaxis_options){.timeout_ms = 100001}, &other),

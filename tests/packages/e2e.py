@@ -25,6 +25,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 
 import disasters  # noqa: E402
+from c_client import build_shop, library_environment  # noqa: E402
 from machines import Machines, NoMachine, isolated, make_base, run  # noqa: E402
 from manual import follow, know_each_other, terminal  # noqa: E402
 from manual_examples import read, type_page  # noqa: E402
@@ -92,6 +93,23 @@ def first_minutes(machine):
         shell.close()
     assert not complaints, '\n'.join(complaints)
     assert len(examples(text)) > 6
+
+
+def use_library(machine, folder):
+    """Builds the packaged example on this host, because a machine has no compiler, and runs it on the machine."""
+    [runtime], [development] = (glob.glob(f'{folder}/{name}_*.deb') for name in ('libsynaxis0', 'libsynaxis-dev'))
+    root = f'{folder}/library'
+    for package in runtime, development:
+        run('dpkg-deb', '--extract', package, root)
+    machine.give(runtime, '/srv')
+    machine.run('apt-get install -y ./libsynaxis0_*.deb')
+    for static in False, True:
+        program = build_shop(folder, library_environment(root), static, f'{root}/usr/share/doc/libsynaxis-dev/examples')
+        name = os.path.basename(program)
+        machine.give(program, '/srv')
+        machine.run(f'chmod +x {name} && synaxis queue publish mail {name} && systemd-run --unit {name} /srv/{name} localhost 0')
+        machine.wait('the mail', f"journalctl -u {name} | grep 'sent {name} at 42'")
+        machine.run(f'systemctl stop {name}')
 
 
 def is_back(machine):
@@ -166,6 +184,7 @@ def use_all(lab, folder):
     step('the package is installed', install, alone, folder)
     step('its service starts, for this machine only', start, alone)
     step('the five-minute tour', first_minutes, alone)
+    step('a program uses the library packages', use_library, alone, folder)
     step('killed, it comes back', killed, alone)
     step('a backup is restored', restored, alone)
     step('an upgrade keeps settings and data', upgrade, alone, folder)
@@ -198,7 +217,7 @@ def on_machines(base, folder):
 
 def prove(folder):
     if '--package' in sys.argv:
-        run('sh', '-c', 'cp "$1"/synaxis* "$2"', 'cp', sys.argv[sys.argv.index('--package') + 1], folder)
+        run('sh', '-c', 'cp "$1"/*synaxis* "$2"', 'cp', sys.argv[sys.argv.index('--package') + 1], folder)
     else:
         step('the package is built', run, os.path.join(ROOT, 'tools', 'package.sh'), folder)
     # Lintian runs in parallel, because the machines spend most of their time waiting.

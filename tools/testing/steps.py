@@ -25,6 +25,7 @@ PROCESS_RUNNER = 'tests/process/run.py'
 # What a process test needs besides synaxis, recognised by a pattern in its source or in a module that it imports.
 PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis-toy': 'synaxis-toy',
                    'tests/cache/ops_tool': 'ops_tool', 'tests/scripts/script_tool': 'script_tool',
+                   'tests/client/driver': 'client/driver', 'src/client/libsynaxis.a': r'libsynaxis\.a',
                    'tests/legacy/synaxis-legacy-traced': 'synaxis-legacy-traced', 'tests/legacy/synaxis-no-handlers': 'synaxis-no-handlers'}
 PROCESS_PACKAGES = {'drivers': r"'npm'|celery|\.m?js\b", 'more-drivers': r"'go'|golang|django|flask", 'job-queues': r'ruby-sidekiq|php-|python3-rq',
                     'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'"}
