@@ -45,7 +45,7 @@ run_packages="gcc libc6-dev meson ninja-build pkg-config python3 libuv1-dev libj
 libssl-dev libsodium-dev libhiredis-dev libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev $llhttp_package
 redis-tools curl ca-certificates"
 test_libraries="libcmocka-dev libmsgpack-dev"
-lint_packages="clang-format clang-tidy cppcheck shellcheck flake8 mypy"
+lint_packages="clang-format clang-tidy cppcheck shellcheck flake8 mypy librabbitmq-dev" # clang-tidy needs the headers that bench/ includes.
 process_packages="redis-tools curl git python3-redis python3-jsonschema iproute2 util-linux procps"
 libraries_of_redis="python3-django-redis python3-flask-limiter golang-gopkg-redis.v5-dev"
 job_queue_libraries="python3-rq ruby-sidekiq php-cli php-redis php-symfony-lock php-symfony-messenger php-symfony-redis-messenger
