@@ -22,6 +22,8 @@ nav:
       - docs/tour.md
       - docs/concepts.md
       - docs/clients.md
+      - docs/python-client.md
+      - docs/c-client.md
       - docs/promises.md
   - Use:
       - docs/locks.md

@@ -302,15 +302,21 @@ def test_tls():
 def test_the_installed_library_links_shared_and_static():
     declared = set(re.findall(r'(?m)^(?!typedef)\w.*\b(synaxis_\w+)\(', pathlib.Path(ROOT, 'src/client/synaxis.h').read_text('utf-8')))
     assert set(re.findall(r'synaxis_\w+', pathlib.Path(ROOT, 'debian/libsynaxis0.symbols').read_text('utf-8'))) == declared
-    with single_node() as (node, _):
+    with single_node() as (node, client):
         folder = pathlib.Path(node.data).parent
         env = install_library(folder)
+        manual = pathlib.Path(ROOT, 'docs/c-client.md').read_text('utf-8')
+        (folder / 'app.c').write_text(re.sub(r'localhost:[^"]*', addresses(node), re.search(r'(?s)```c\n(.*?)```', manual)[1]))
+        for command in re.findall(r'(?m)^cc .*', manual):
+            output('sh', '-c', f'{command} && ./a.out', cwd=folder, env=env)
+            assert client.cmd('GETDEL', 'report') == 'done'
         for static, name, table in (False, 'libsynaxis.so', '--dynamic'), (True, 'libsynaxis.a', '--extern-only'):
             symbols = output('nm', table, '--defined-only', f"{env['LD_LIBRARY_PATH']}/{name}")
             assert set(re.findall(r' [B-Z] (\w+)', symbols)) == declared, symbols
             program = build_shop(folder, env, static)
             assert ('libsynaxis.so.0' in output('readelf', '--dynamic', program)) != static
-            with subprocess.Popen([program, addresses(node), '0'], stdout=subprocess.PIPE, text=True, env=env) as shop:
+            with subprocess.Popen([program, addresses(node), '600'], stdout=subprocess.PIPE, text=True, env=env) as shop:
                 line = shop.stdout.readline()
                 shop.kill()
+            client.cmd('LOCK.FORCE', 'nightly', 'REASON', 'its holder was killed')
             assert line.startswith('report started'), line
