@@ -46,6 +46,7 @@ void services_turn(struct node *n)
         cache_turn(n);
     } while (engine_flush(n));
     access_turn(n);
+    offers_turn(n);
 }
 
 void services_flush(struct node *n)

@@ -82,6 +82,8 @@
     X(TOPICEXISTS, 409,                                                                                                \
       "A topic with this name already exists and has different options, or a stream has this name.",                   \
       "Inspect it with QUEUE.INFO. Change a topic with QUEUE.ALTER, or choose another name.")                          \
+    X(GROUPMODE, 409, "The request has SHARED and its consumer group assigns partitions, or the other way round.",     \
+      "Use the mode with which the consumer group was created, or choose another consumer group.")                     \
     X(NOGROUP, 404,                                                                                                    \
       "The consumer group or the stream does not exist.",                                                              \
       "XGROUP CREATE stream group $ MKSTREAM creates both. QUEUE.CONSUME creates its consumer group automatically.")   \

@@ -17,7 +17,7 @@ ON_PBFT = """
     test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_large_units test_command_sizes test_huge_arguments test_pubsub_sizes test_memory_returns
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
-    test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_c_client
+    test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
 """.split()
 
@@ -84,6 +84,8 @@ FULL_ONLY = [
     'test_queue_watches.test_a_publish_wakes_the_consumer_after_a_node_has_died',
     'test_queue_watches.test_silent_watches_do_not_count_as_empty_partitions',
     'test_queue_watches.test_claims_follow_the_leaders',
+    'test_work_queue.test_a_million_delayed_messages',
+    'test_work_queue.test_priorities_overtake_a_million_messages',
     'test_queue_watches.test_a_claim_is_resent_when_a_follower_misses_a_whole_term',
     'test_queue_watches.test_watches_follow_the_assignment_and_end_with_the_topic',
     'test_monitoring.test_every_query_of_every_dashboard_has_data_from_a_real_prometheus',

@@ -5,7 +5,7 @@ import os
 import signal
 from itertools import combinations
 
-from harness import RETRY_WORDS, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map
 from test_disk import small_tmpfs
 
@@ -90,6 +90,9 @@ def topic_with_an_unavailable_partition():
         survivor = next(node for node in cluster.nodes if node not in victims)
         with survivor.client() as client:
             retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1 + len(others))
+            for command in ('QUEUE.JOIN', 'QUEUE.LEAVE'):
+                retry(client.cmd, command, 'jobs', 'GROUP', 'g', 'CONSUMER', 'first')
+            retry(client.cmd, 'QUEUE.JOIN', 'jobs', 'GROUP', 'shared', 'CONSUMER', 'first', 'SHARED')
             publish(client, 'job')
         for node in victims:
             node.kill()
@@ -105,12 +108,31 @@ def test_a_client_with_a_short_timeout_reads_beside_an_unavailable_partition():
         wait_for('a message from an available partition', consume, 60)
 
 
-def test_an_idle_member_subscribes_when_a_partition_is_available_again():
+def test_a_new_group_needs_every_partition_and_an_existing_one_does_not():
+    member = ('jobs', 'GROUP', 'slow', 'CONSUMER', 'a')
     with topic_with_an_unavailable_partition() as (survivor, victims), survivor.client(timeout=30) as client:
-        retry(client.cmd, 'QUEUE.JOIN', 'jobs', 'GROUP', 'slow', 'CONSUMER', 'a', 'TTL', 3000, 'MAXPOLL', 600000)
+        assert retry(client.cmd, 'QUEUE.CONSUME', 'jobs', 'GROUP', 'shared', 'CONSUMER', 'new', 'SHARED', 'BLOCK', 0)
+        for command in ('QUEUE.JOIN', 'QUEUE.CONSUME'):
+            expect_error('NOQUORUM', client.cmd, command, *member)
         for node in victims:
             node.start()
-        wait_for('the member to subscribe', lambda: has_every_position(client, 'slow'), 60)
+        for command in ('QUEUE.JOIN', 'QUEUE.LEAVE'):
+            retry(client.cmd, command, *member, timeout=60)
+        assert has_every_position(client, 'slow')
+
+
+def test_a_node_that_missed_the_forget_starts_the_group_again():
+    member = ('jobs', 'GROUP', 'slow', 'CONSUMER', 'a')
+    needs_one_program('shared consumer groups need cluster version 9')
+    with Cluster(3) as cluster, cluster.nodes[0].client() as client, cluster.nodes[1].client() as other:
+        wait_raised(cluster)
+        retry(client.cmd, 'QUEUE.JOIN', *member, 'TTL', 600000, 'SHARED')
+        publish(client, 'old')
+        assert retry(other.cmd, 'QUEUE.LEAVE', *member) == 1
+        assert retry(other.cmd, 'QUEUE.FORGET', 'jobs', 'GROUP', 'slow') == 1
+        assert retry(client.cmd, 'QUEUE.CONSUME', *member, 'SHARED')
+        assert has_every_position(other, 'slow')
+        assert [as_map(group)['members'] for group in retry(other.cmd, 'QUEUE.GROUPS', 'jobs')] == [1]
 
 
 def test_consumer_groups_can_join_seek_and_be_forgotten_on_a_full_disk():

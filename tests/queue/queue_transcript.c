@@ -277,7 +277,7 @@ static void do_forget(struct script *s)
     print_topics(s);
     for (uint32_t p = 0; p < s->config.partitions && (code == TOPIC_DONE || code == TOPIC_NO_GROUP); p++) {
         world_begin(&s->q, QUEUE_OP_GROUP);
-        queue_put_group(&s->q.op, &(struct queue_group){WORLD_TOPIC, p, slice_str(s->words[1]), SLICE_NONE, GROUP_DESTROY, 0, 0});
+        queue_put_group(&s->q.op, &(struct queue_group){WORLD_TOPIC, p, slice_str(s->words[1]), SLICE_NONE, GROUP_DESTROY, 0, 0, 0});
         apply(s);
     }
 }

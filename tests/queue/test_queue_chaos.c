@@ -18,6 +18,7 @@ static struct prng g;
 static uint64_t last_offset;
 static struct { struct delivery d; uint64_t topic; slice_t group; } seen[64];
 static slice_t claimed; /* the group of the newest claim */
+static bool work_queues; /* Operations use FEATURE_SHARED_GROUPS, in most seeds. */
 static bool skips;      /* there are gaps, which rules 1 cannot write */
 
 static uint64_t below(uint64_t n)
@@ -66,6 +67,7 @@ static void put_publish(struct buf *b)
         struct publish_item it = {.topic = 1 + below(TOPICS), .partition = (uint32_t)below(PARTS), .body = slice_of(body, below(64))};
         it.delay_ms = below(5) == 0 ? below(300) : 0;
         it.key_hash = (uint32_t)below(4);
+        it.priority = work_queues && below(2) ? (uint8_t)below(LIMIT_PRIORITY + 1) : 0;
         it.dedup = below(3) == 0 ? name() : SLICE_NONE;
         it.guard = below(4) == 0 ? name() : SLICE_NONE;
         it.token = it.guard.len > 0 ? below(20) : 0;
@@ -85,6 +87,7 @@ static void put_claim(struct buf *b)
     struct queue_claim c = {.topic = 1 + below(TOPICS), .group = name(), .consumer = name(), .count = 1 + (uint32_t)below(8)};
     c.rotate = (uint32_t)prng_u64(&g);
     c.no_ack = below(10) == 0;
+    c.shared = work_queues && below(2);
     c.n_parts = 1 + (uint32_t)below(2);
     c.parts = slice_of(parts, c.n_parts * (size_t)12);
     claimed = c.group;
@@ -160,7 +163,7 @@ static void put_rare(struct buf *b, enum queue_op_kind kind)
     case QUEUE_OP_DROP: queue_put_drop(b, below(100) == 0 ? topic : 77); break;
     case QUEUE_OP_RELEASE: queue_put_release(b, &(struct queue_release){topic, name(), name()}); break;
     case QUEUE_OP_GROUP:
-        queue_put_group(b, &(struct queue_group){topic, part, name(), name(), (enum group_action)(1 + below(4)), to, some_offset()});
+        queue_put_group(b, &(struct queue_group){topic, part, name(), name(), (enum group_action)(1 + below(4 + work_queues)), to, some_offset(), work_queues ? below(3) : 0});
         break;
     case QUEUE_OP_SEEK: queue_put_seek(b, &(struct queue_seek){topic, part, name(), to, .offset = some_offset()}); break;
     case QUEUE_OP_REDRIVE: queue_put_redrive(b, &(struct queue_redrive){topic, name(), (uint32_t)below(5)}); break;
@@ -318,7 +321,7 @@ static void differ(const struct buf *a, const struct buf *b)
 static void one_round(struct queue_world *w)
 {
     struct buf snapshot = {0}, whole = {0}, ops = {0};
-    uint32_t rules = skips ? 2 + (uint32_t)below(CLUSTER_VERSION_NEWEST - 1) : 1 + (uint32_t)below(CLUSTER_VERSION_NEWEST);
+    uint32_t rules = skips || test_cluster_version() >= FEATURE_SHARED_GROUPS ? 2 + (uint32_t)below(CLUSTER_VERSION_NEWEST - 1) : 1 + (uint32_t)below(CLUSTER_VERSION_NEWEST);
     uint64_t times[LATER], hash = queue_sm_state_hash(w->sm), index = w->index;
     size_t ends[LATER];
     bool done = false;
@@ -366,6 +369,7 @@ int main(int argc, char **argv)
         memset(seen, 0, sizeof seen);
         last_offset = 0;
         world_init(&w);
+        work_queues = s % 4 != 2 && s % 16 != 0 && test_cluster_version() >= FEATURE_SHARED_GROUPS;
         skips = s % 2 == 0 && test_cluster_version() >= FEATURE_GAP_ERASED; /* A restore also raises the version. */
         for (int i = 0; i < rounds; i++) {
             one_round(&w);

@@ -48,7 +48,7 @@ static struct delivery claim1(const char *consumer, uint64_t generation)
 static void group_op(enum group_action action, const char *group, const char *consumer, enum seek_to start, uint64_t offset)
 {
     world_begin(&w, QUEUE_OP_GROUP);
-    queue_put_group(&w.op, &(struct queue_group){WORLD_TOPIC, 0, slice_str(group), slice_str(consumer), action, start, offset});
+    queue_put_group(&w.op, &(struct queue_group){WORLD_TOPIC, 0, slice_str(group), slice_str(consumer), action, start, offset, 0});
     world_apply(&w);
 }
 

@@ -14,6 +14,7 @@ static struct queue_world w;
 static void open_at_version(uint32_t version)
 {
     world_init(&w);
+    w.needs_new_snapshots = true;
     queue_sm_free(w.sm);
     w.sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
     queue_sm_set_version(w.sm, version);
@@ -21,12 +22,18 @@ static void open_at_version(uint32_t version)
     world_open(&w, 1, &(struct topic_config){.visibility_ms = 30000}, PARTITIONS);
 }
 
-static void subscribe(const char *group)
+static enum queue_code change_group(enum group_action action, const char *group, uint64_t as_of)
 {
     world_begin(&w, QUEUE_OP_GROUP);
-    queue_put_group(&w.op,
-                    &(struct queue_group){.topic = WORLD_TOPIC, .group = slice_str(group), .action = GROUP_SUBSCRIBE});
+    queue_put_group(&w.op, &(struct queue_group){
+                               .topic = WORLD_TOPIC, .group = slice_str(group), .action = action, .as_of = as_of});
     world_apply(&w);
+    return w.code;
+}
+
+static void subscribe(const char *group)
+{
+    change_group(GROUP_SUBSCRIBE, group, 0);
 }
 
 static void consume_one(const char *group, uint32_t partition)
@@ -76,12 +83,43 @@ static void an_older_cluster_version_refuses_it(void **state)
     world_fini(&w);
 }
 
+static void a_late_forget_spares_a_newer_group_of_the_same_name(void **state)
+{
+    (void)state;
+    open_at_version(FEATURE_SHARED_GROUPS);
+    change_group(GROUP_SUBSCRIBE, "g", 10);
+    change_group(GROUP_SUBSCRIBE, "g", 30);
+    world_restore(&w, 7);
+    assert_int_equal(change_group(GROUP_DESTROY, "g", 20), QUEUE_NO_GROUP);
+    assert_int_equal(world_part(&w, 0).groups, 1);
+    assert_int_equal(change_group(GROUP_DESTROY, "g", 40), QUEUE_DONE);
+    assert_int_equal(world_part(&w, 0).groups, 0);
+    world_fini(&w);
+}
+
+static void late_requests_do_not_revive_a_forgotten_group(void **state)
+{
+    (void)state;
+    open_at_version(FEATURE_SHARED_GROUPS);
+    change_group(GROUP_DESTROY, "g", 20);
+    world_restore(&w, 7);
+    assert_int_equal(change_group(GROUP_SUBSCRIBE, "g", 10), QUEUE_NO_GROUP);
+    world_claim(&w, "g", "c", 0, 1, 1);
+    assert_int_equal(w.code, QUEUE_NO_GROUP);
+    assert_int_equal(world_part(&w, 0).groups, 0);
+    assert_int_equal(change_group(GROUP_SUBSCRIBE, "g", 30), QUEUE_DONE);
+    assert_int_equal(world_part(&w, 0).groups, 1);
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(other_groups_do_not_delete_its_messages),
         cmocka_unit_test(existing_positions_are_unchanged),
         cmocka_unit_test(an_older_cluster_version_refuses_it),
+        cmocka_unit_test(a_late_forget_spares_a_newer_group_of_the_same_name),
+        cmocka_unit_test(late_requests_do_not_revive_a_forgotten_group),
     };
     return cmocka_run_group_tests_name("queue_subscribe", tests, NULL, NULL);
 }

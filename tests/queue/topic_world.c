@@ -77,6 +77,10 @@ static void take_reply(struct topic_world *w, enum topic_op_kind kind, struct re
     } else if (kind == TOPIC_OP_LEAVE && w->code == TOPIC_DONE) {
         take_joined(w, &r, w->code);
     }
+    w->as_of = (kind == TOPIC_OP_FORGET || kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW) && reader_left(&r) > 0 ? reader_u64(&r) : 0;
+    for (uint32_t i = 0; w->as_of != 0 && kind != TOPIC_OP_FORGET && i < w->n; i++) {
+        w->subscription = reader_u8(&r);
+    }
     syn_assert(reader_done(&r));
 }
 

@@ -27,6 +27,8 @@ struct topic_world {
     struct topic_row row;        /* CREATE, ALTER; the name lies in `out` */
     uint32_t groups[LIMIT_PARTITIONS];
     uint64_t value;              /* END, EXPIRE: its result; RENAME: what went for it */
+    uint64_t as_of;              /* FORGET, and JOIN with terms: the index of the entry */
+    enum subscription_state subscription; /* JOIN with terms: of the last member */
     uint32_t n;                  /* JOIN, LEAVE */
     struct joined joined[TOPIC_WORLD_JOINS];
 };

@@ -64,11 +64,12 @@ static uint32_t put_unlisted(struct buf *out, slice_t groups, slice_t partitions
     }
     for (uint32_t i = 0; i < m.count; i++) {
         if (!m.all[i].listed && (i == 0 || !slice_eq(m.all[i].name, m.all[i - 1].name))) {
-            resp_map(out, 4);
+            resp_map(out, 5);
             resp_field_bulk(out, "group", m.all[i].name);
             resp_field_u64(out, "generation", 0);
             resp_field_u64(out, "members", 0);
             resp_field_u64(out, "rebalances", 0);
+            resp_field_bulk(out, "mode", SLICE_LIT("none")); /* Its first member chooses one. */
             rows++;
         }
     }

@@ -38,6 +38,7 @@ struct wait_queue {
     struct list to_check; /* in group_queue.queues_to_check if its head may have something to take */
     struct parked_at *at;
     struct list waiting;  /* parked_link.in_queue of the claims that are not in the log, oldest first */
+    struct list offers;   /* the same for the watches with CLAIM_OFFERS, which take no turn */
     uint32_t n_claims;
     uint64_t requested;   /* the sum of COUNT over its claims that are in the log */
     uint64_t publish_no;  /* the last PUBLISH operation that it had a message in (group_queue.publishes) */
@@ -59,6 +60,8 @@ struct parked {
     uint64_t seq;
     bool wait;
     bool watch;
+    bool offers;
+    uint8_t level;       /* CLAIM_OFFERS: the one that its node knows */
     bool proposed;
     struct buf op;       /* owned; claim points into it */
     struct queue_claim claim;
@@ -133,6 +136,7 @@ static struct wait_queue *wait_queue_get(struct parked_at *a, slice_t group)
     buf_append_slice(&w->group, group);
     list_init(&w->to_check);
     list_init(&w->waiting);
+    list_init(&w->offers);
     list_push_back(&a->queues, &w->of_partition);
     return w;
 }
@@ -201,6 +205,7 @@ static void parked_free(struct group_queue *q, struct parked *p)
     syn_assert(q->n_parked > 0);
     q->n_parked--;
     q->n_watches -= p->watch;
+    q->n_offer_watches -= p->offers;
     buf_fini(&p->op);
     free(p);
 }
@@ -227,7 +232,9 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
     p->from = from;
     p->seq = seq;
     p->wait = (flags & CLAIM_WAITS) != 0;
-    p->watch = (flags & CLAIM_WATCHES) != 0;
+    p->offers = (flags & CLAIM_OFFERS) != 0;
+    p->level = flags >> CLAIM_LEVEL_SHIFT;
+    p->watch = (flags & CLAIM_WATCHES) != 0 && !p->offers;
     struct reader r = reader_of(p->claim.parts);
     for (uint32_t i = 0; i < p->claim.n_parts; i++) {
         uint32_t partition = reader_u32(&r);
@@ -236,13 +243,14 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
         l->claim = p;
         l->queue = wait_queue_get(at_get(q, p->claim.topic, partition), p->claim.group);
         l->queue->n_claims++;
-        list_push_back(&l->queue->waiting, &l->in_queue);
+        list_push_back(p->offers ? &l->queue->offers : &l->queue->waiting, &l->in_queue);
     }
     list_push_back(&q->parked, &p->all);
     map_insert(&q->parked_by_req, &p->by_req, request_id_hash(p->req));
     map_insert(&q->parked_by_requester, &p->by_requester, requester_hash(from, seq));
     q->n_parked++;
     q->n_watches += p->watch;
+    q->n_offer_watches += p->offers;
     return p;
 }
 
@@ -272,6 +280,48 @@ static void found_nothing(struct node *n, struct node_group *g, struct parked *p
     } else if (!p->wait) {
         answer_nothing(n, g, p);
     }
+}
+
+/* Answers a watch with CLAIM_OFFERS if its node no longer knows the offer well enough. Returns true if it did. */
+static bool report_offer(struct node *n, struct node_group *g, struct parked *p)
+{
+    const struct queue_sm *sm = queue_machine(g)->sm;
+    struct queue_offer offer = queue_sm_offer(sm, &p->claim);
+    if (!p->claim.shared) { /* A member with its own partitions needs to learn only of priorities. */
+        offer = (struct queue_offer){offer.level > 1 ? offer.level : 0, 1};
+    }
+    if (offer.level == p->level && offer.messages / 2 < p->claim.count) {
+        return false;
+    }
+    uint8_t bytes[11] = {QUEUE_DONE, [5] = offer.level, [10] = queue_sm_topic(sm, p->claim.topic, NULL, NULL, NULL)};
+    le32_put(bytes + 6, offer.messages);
+    answer(n, g, p, slice_of(bytes, sizeof bytes));
+    return true;
+}
+
+/* Returns true if it answered one of the queue's watches for offers, which may have freed the queue. */
+static bool wait_queue_report(struct node *n, struct node_group *g, struct wait_queue *w)
+{
+    if (list_empty(&w->offers) || wait_queue_is_covered(g, w)) { /* C3 */
+        return false;
+    }
+    list_each(it, &w->offers) {
+        if (report_offer(n, g, CONTAINER_OF(it, struct parked_link, in_queue)->claim)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true for a claim of a shared consumer group whose node seems to have failed. Its messages would wait for their
+ * visibility timeout while other consumers are idle. A node that is alive sends another claim after an empty reply. */
+static bool parked_is_deserted(struct node *n, const struct parked *p)
+{
+    if (!p->claim.shared || !p->wait || p->from == 0) {
+        return false;
+    }
+    const struct node_peer *peer = node_peer_of(n, p->from);
+    return peer == NULL || !peer_linked(peer) || n->now_ms > peer->heard_ms + n->opt.election_ms_max;
 }
 
 /* A watch is answered instead, which frees it and possibly its queues. */
@@ -346,6 +396,12 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     }
     struct parked *p = parked_new(group_queue(g), from, seq, payload.ptr[1], op);
     syn_assert(p != NULL);
+    if (p->offers) {
+        if (!report_offer(n, g, p) && !p->wait) {
+            answer_nothing(n, g, p);
+        }
+        return FORWARD_OK;
+    }
     const struct queue_sm *sm = queue_machine(g)->sm;
     /* Under PBFT this replica may lag behind a publish that another node has acknowledged. A claim that does not wait is
      * therefore ordered like any read, even if nothing is available here. */
@@ -388,7 +444,7 @@ bool queue_claim_applied(struct node *n, struct node_group *g, const struct queu
         parked_free(group_queue(g), p);
         return false;
     }
-    if (!p->wait) {
+    if (!p->wait && !(r->unfinished && parked_propose(n, g, p) == PROPOSE_OK)) {
         found_nothing(n, g, p);
     }
     return true;
@@ -410,11 +466,13 @@ static bool wait_queue_step(struct node *n, struct node_group *g, struct wait_qu
     bool available = p != NULL && queue_sm_available(sm, &p->claim);
     if (available && !queue_sm_topic(sm, w->at->topic, NULL, NULL, NULL)) {
         answer_deleted(n, g, p);
+    } else if (available && parked_is_deserted(n, p)) {
+        answer_nothing(n, g, p);
     } else if (available && !wait_queue_is_covered(g, w)) {
         return parked_propose(n, g, p) == PROPOSE_OK;
     } else if (p != NULL && !available && queue_sm_held_up(sm, &p->claim) != NULL) {
         found_nothing(n, g, p);
-    } else {
+    } else if (!wait_queue_report(n, g, w)) {
         list_remove(&w->to_check);
     }
     return true;
@@ -449,7 +507,7 @@ static void wait_queue_follow_publish(struct node *n, struct node_group *g, stru
         w->spare = 0;
     }
     struct parked *p = wait_queue_head(w);
-    if (w->spare == 0 && p != NULL && !p->watch && parked_propose(n, g, p) == PROPOSE_OK) {
+    if (w->spare == 0 && p != NULL && !p->watch && !parked_is_deserted(n, p) && parked_propose(n, g, p) == PROPOSE_OK) {
         w->spare = p->claim.count;
     }
     w->spare -= w->spare > 0;

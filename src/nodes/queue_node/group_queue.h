@@ -42,6 +42,7 @@ struct group_queue {
     uint64_t publishes;         /* counts the PUBLISH operations that were proposed while claims waited */
     uint32_t n_parked;
     uint32_t n_watches;         /* how many of n_parked are watches */
+    uint32_t n_offer_watches;   /* how many more of them are watches with CLAIM_OFFERS */
     struct list message_replies;          /* answers that wait for messages to be read, or to come (queue_node/message_replies.c) */
     uint32_t n_waiting_replies;
     uint32_t n_long_replies;      /* those that are being built, and may exceed FILL_BYTES_MAX by any amount */
@@ -79,11 +80,17 @@ enum {
      * From cluster version 9 on. */
     CLAIM_LATE = 4,
     CLAIM_RENEWS = 8,  /* Its node has ended its wait only to replace it with a new claim. The leader ignores this. */
+    /* A watch that ends when the queue_offer has another level than the one in the upper bits of these flags, or twice as
+     * many messages as its count. The empty reply is followed by u8 level, u32 messages, and u8 1 if the topic exists.
+     * From FEATURE_SHARED_GROUPS on. */
+    CLAIM_OFFERS = 16,
+    CLAIM_LEVEL_SHIFT = 5,
 };
+enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader replies at once. */
 
 /* Queries of the queue, after the service byte (queue_node/queries.c). Replies: u8 queue_code or topic_code, then
  *   TOPIC      topic row                      LIST       u32 n, then rows
- *   GROUPS     u32 n, then (name, u64 generation, u32 members, u64 rebalances)
+ *   GROUPS     u32 n, then (name, u64 generation, u32 members, u64 rebalances); with by_id, newer programs add a u8 for each: 1 if shared
  *   MEMBERS    u32 n, then (consumer, u64 node, u64 ttl_ms, u64 since heard, u32 n, u32 partitions)
  *   INFO       u32 n partitions, each: u32 number, the fields of partition_info in order as u64, u32 n groups, then group rows
  *   RANGE      u32 n messages (reply_put_message). With a name: none, or QUEUE_NO_TOPIC when a topic has that name by now

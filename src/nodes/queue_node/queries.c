@@ -95,6 +95,11 @@ static void put_topic_group(void *arg, const struct topic_group_info *g)
     rows->count++;
 }
 
+static void put_group_mode(void *out, const struct topic_group_info *g)
+{
+    buf_put_u8(out, g->shared);
+}
+
 static void put_member(void *arg, const struct topic_member_info *m)
 {
     struct rows *rows = arg;
@@ -193,6 +198,9 @@ static void topics_query(struct node_group *g, const struct queue_query *q, uint
         topics_list(queue_machine(g)->topics, q->first.ms, put_topic_row, &rows);
     } else if (q->kind == QQ_GROUPS) {
         topics_groups(queue_machine(g)->topics, q->topic, put_topic_group, &rows);
+        if (q->by_id) {
+            topics_groups(queue_machine(g)->topics, q->topic, put_group_mode, reply);
+        }
     } else {
         topics_members(queue_machine(g)->topics, q->topic, q->name, put_member, &rows);
     }

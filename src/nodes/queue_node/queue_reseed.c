@@ -5,6 +5,7 @@
  * receipts continue far above those that the old cluster issued, so that none is reused. All members of consumer groups
  * are removed, because they were clients of the old cluster; their deliveries stay in flight until the visibility
  * timeout. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/queue_node/group_queue.h"
@@ -19,6 +20,7 @@ struct reseeding {
     struct node *n;
     struct node_group *g;
     const struct topics *topics;
+    uint64_t index; /* the log index at which the new cluster continues */
     struct buf ops; /* the operations to apply, each with a u32 length prefix */
 };
 
@@ -48,18 +50,42 @@ static void drop_unknown(void *arg, uint64_t topic, slice_t name, const struct t
     }
 }
 
+struct resubscription {
+    struct reseeding *r;
+    struct queue_group op;
+};
+
+/* The directory may have been saved later than the partitions, and know consumer groups that they lack. */
+static void resubscribe(void *arg, const struct topic_group_info *group)
+{
+    struct resubscription *s = arg;
+    struct buf op = {0};
+    s->op.group = group->name;
+    queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_GROUP});
+    queue_put_group(&op, &s->op);
+    add_op(s->r, &op);
+    buf_fini(&op);
+}
+
 static bool reopen_topic(void *arg, const struct topic_row *row)
 {
     struct reseeding *r = arg;
-    bool here = false;
-    for (uint32_t p = 0; p < row->config.partitions; p++) {
-        here = here || row->groups[p] == r->g->id;
+    uint32_t first = 0;
+    while (first < row->config.partitions && row->groups[first] != r->g->id) {
+        first++;
     }
-    if (here) {
-        struct buf op = {0};
-        queue_put_carried(&op, &(struct queue_head){.kind = QUEUE_OP_OPEN}, row, r->g->id);
-        add_op(r, &op);
-        buf_fini(&op);
+    if (first == row->config.partitions) {
+        return true;
+    }
+    struct buf op = {0};
+    queue_put_carried(&op, &(struct queue_head){.kind = QUEUE_OP_OPEN}, row, r->g->id);
+    add_op(r, &op);
+    buf_fini(&op);
+    if (r->g->cluster_version >= FEATURE_ENGINE) {
+        uint64_t as_of = r->g->cluster_version >= FEATURE_SHARED_GROUPS ? r->index : 0;
+        struct resubscription s = {r,
+                                   {.topic = row->id, .partition = first, .action = GROUP_SUBSCRIBE, .as_of = as_of}};
+        topics_groups(r->topics, row->id, resubscribe, &s);
     }
     return true;
 }
@@ -210,7 +236,8 @@ void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
 {
     struct queue_machine *m = queue_machine(g);
     struct queue_out *out = &queue_here(n)->out;
-    struct reseeding r = {.n = n, .g = g, .topics = queue_machine(&n->groups[topics_group(n)])->topics};
+    struct reseeding r = {
+        .n = n, .g = g, .index = reseed->index, .topics = queue_machine(&n->groups[topics_group(n)])->topics};
     if (m->topics != NULL && !reseed_group_survived(g)) {
         adopt_topics(n, m->topics);
     }

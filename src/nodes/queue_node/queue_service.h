@@ -10,10 +10,13 @@ void queue_on_peer(struct node *n, const struct peer_msg *m);
 /* Drops the claims (requests for messages) and reads that the peer sent before its restart and that still wait here. */
 void queue_peer_restarted(struct node *n, node_id_t peer);
 
+/* Acts on what has changed in this turn for the consumers that follow offers (doors/queue_offers.h). */
+void offers_turn(struct node *n);
+
 /* The watches that this node's consumers have placed (doors/queue_watches.c). */
 struct watch_counts {
     uint64_t awaited;     /* The number of claims that blocked CONSUME commands would need without watches. */
-    uint64_t idle;        /* The watches of members that have no CONSUME. */
+    uint64_t idle;        /* The watches of members that have no CONSUME, and those for offers. */
     uint64_t idle_parked; /* Those of the idle watches that wait for their group to have a leader. */
 };
 

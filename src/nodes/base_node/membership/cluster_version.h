@@ -86,6 +86,9 @@ enum {
     FEATURE_LIVE_MEMORY = 9,
     /* A blocking request that is resent after its reply may have been forgotten is not executed again. */
     FEATURE_LATE_REQUESTS = 9,
+    /* Adds shared consumer groups, priorities and long delays. The directory records which consumer groups have a
+     * position at every partition. */
+    FEATURE_SHARED_GROUPS = 9,
     CLUSTER_VERSION_NEWEST = 9,
 };
 

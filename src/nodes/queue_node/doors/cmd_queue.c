@@ -24,6 +24,16 @@ bool arg_unknown(struct call *c, slice_t word)
     return false;
 }
 
+bool call_is_old_script(const struct call *c)
+{
+    return c->script != NULL && c->script->run->version < FEATURE_SHARED_GROUPS;
+}
+
+bool arg_delay(struct call *c, slice_t v, uint64_t *ms)
+{
+    return arg_u64(c, v, "DELAY", 0, call_is_old_script(c) ? LIMIT_TTL_MS : DELAY_MS_MAX, ms);
+}
+
 static bool config_number_option(struct call *c, slice_t word, slice_t v, struct topic_config *o, bool *known)
 {
     uint64_t x = 0;
@@ -282,13 +292,13 @@ static void handle_queue_delete(struct call *c)
 }
 
 /* Options with what follows them (struct name_spec). */
-#define PUBLISH_VALUES "KEY ID IDEM DELAY FENCE FENCE HEADER HEADER"
+#define PUBLISH_VALUES "KEY ID IDEM DELAY PRIORITY FENCE FENCE HEADER HEADER"
 
 struct publish_options {
     slice_t key, id;
     bool has_key;
     slice_t guard;         /* FENCE, empty: none */
-    uint64_t delay_ms, token;
+    uint64_t delay_ms, priority, token;
     uint32_t n_headers;
     slice_t headers[2 * LIMIT_MESSAGE_HEADERS];
 };
@@ -297,7 +307,7 @@ static bool publish_options(struct call *c, uint32_t from, struct publish_option
 {
     o->key = o->id = o->guard = SLICE_NONE;
     o->has_key = false;
-    o->delay_ms = 0;
+    o->delay_ms = o->priority = 0;
     o->n_headers = 0;
     for (uint32_t i = from; i < c->argc; i += 2) {
         slice_t word = c->argv[i], v;
@@ -313,7 +323,9 @@ static bool publish_options(struct call *c, uint32_t from, struct publish_option
             o->id = v;
             ok = arg_name(c, v, "ID", LIMIT_IDEM_BYTES);
         } else if (slice_ieq(word, "DELAY")) {
-            ok = arg_u64(c, v, "DELAY", 0, LIMIT_TTL_MS, &o->delay_ms);
+            ok = arg_delay(c, v, &o->delay_ms);
+        } else if (slice_ieq(word, "PRIORITY") && !call_is_old_script(c)) {
+            ok = arg_u64(c, v, "PRIORITY", 0, LIMIT_PRIORITY, &o->priority) && (o->priority == 0 || arg_needs_version(c, "PRIORITY", FEATURE_SHARED_GROUPS));
         } else if (slice_ieq(word, "FENCE")) {
             if (i + 2 >= c->argc) {
                 call_error(c, "ERR", "syntax error: FENCE resource token");
@@ -344,7 +356,7 @@ static bool publish_options(struct call *c, uint32_t from, struct publish_option
 /* Returns a message without its topic, partition and user. It points into `body`. */
 static struct publish_item item_of(slice_t payload, const struct publish_options *o, uint64_t wall_ms, struct buf *body)
 {
-    struct publish_item it = {.delay_ms = o->delay_ms, .dedup = o->id, .trim_maxlen = UINT64_MAX, .guard = o->guard, .token = o->token};
+    struct publish_item it = {.delay_ms = o->delay_ms, .priority = (uint8_t)o->priority, .dedup = o->id, .trim_maxlen = UINT64_MAX, .guard = o->guard, .token = o->token};
     if (o->has_key) {
         uint64_t h = hash_bytes(0x6b6579, o->key); /* the same on every node: it goes into the log */
         it.key_hash = (uint32_t)(h ^ h >> 32) | 1u;
@@ -398,7 +410,7 @@ static void handle_queue_publishbatch(struct call *c)
         return;
     }
     if (o.id.len > 0) {
-        call_error(c, "ERR", "ID names one message: a batch takes KEY, DELAY, HEADER and FENCE");
+        call_error(c, "ERR", "ID names one message: a batch takes KEY, DELAY, PRIORITY, HEADER and FENCE");
         return;
     }
     struct topic_ref *t = publish_headers_fit(c, o.headers, o.n_headers, count) ? call_topic(c, c->argv[1], WANT_OR_CREATE) : NULL;
@@ -462,7 +474,7 @@ bool arg_group(struct call *c, uint32_t at, slice_t *group)
     return arg_name(c, *group, "GROUP", LIMIT_CONSUMER_BYTES);
 }
 
-struct local_member_options { slice_t group, consumer; uint64_t ttl_ms, max_poll_ms; struct consume_options o; };
+struct local_member_options { slice_t group, consumer; uint64_t ttl_ms, max_poll_ms; bool shared; struct consume_options o; };
 
 static bool local_member_option(struct call *c, uint32_t i, struct local_member_options *m, bool consume)
 {
@@ -503,8 +515,10 @@ static bool local_member_option(struct call *c, uint32_t i, struct local_member_
 static bool local_member_options(struct call *c, struct local_member_options *m, bool consume)
 {
     *m = (struct local_member_options){.o = {.count = 1}};
-    for (uint32_t i = 2; i < c->argc; i += 2) {
-        if (!local_member_option(c, i, m, consume)) {
+    for (uint32_t i = 2; i < c->argc; i++) {
+        if (slice_ieq(c->argv[i], "SHARED")) {
+            m->shared = true;
+        } else if (!local_member_option(c, i++, m, consume)) {
             return false;
         }
     }
@@ -512,13 +526,13 @@ static bool local_member_options(struct call *c, struct local_member_options *m,
         call_error(c, "ERR", "syntax error: GROUP and CONSUMER must be given");
         return false;
     }
-    return true;
+    return !m->shared || arg_needs_version(c, "SHARED", FEATURE_SHARED_GROUPS);
 }
 
 /* Returns the member that a command names, with the TTL and MAXPOLL that the command gives it, if any. */
 static struct local_member *member_of(struct node *n, struct topic_ref *t, const struct local_member_options *o)
 {
-    struct local_member *member = (topic_is_key(n, t) ? local_member_of_stream : local_member_get)(n, t, o->group, o->consumer);
+    struct local_member *member = topic_is_key(n, t) ? local_member_of_stream(n, t, o->group, o->consumer) : local_member_get(n, t, o->group, o->consumer, o->shared);
     member->ttl_ms = o->ttl_ms > 0 ? o->ttl_ms : member->ttl_ms;
     member->max_poll_ms = o->max_poll_ms > 0 ? o->max_poll_ms : member->max_poll_ms;
     return member;
@@ -536,69 +550,6 @@ static void handle_queue_consume(struct call *c)
     }
 }
 
-enum { JOIN_SUBSCRIBE = 1 };
-
-/* Gives the consumer group a position at every partition. An unavailable Raft group is skipped, and left to
- * the member's own subscription. */
-static void subscribe_joined(struct multi *m)
-{
-    const struct topic_ref *t = m->topic;
-    m->skip_outages = m->sees_missing = true;
-    for (uint32_t g = 0; g < m->n->opt.groups && t->id == m->topic_id; g++) {
-        if (topic_has_group(t, g)) {
-            struct request *r = multi_op(m, g, QUEUE_OP_GROUP, JOIN_SUBSCRIBE);
-            subscription_put_op(&r->payload, t, g, buf_slice(&m->name));
-            request_submit(m->n, r);
-        }
-    }
-}
-
-/* JOIN and LEAVE: what the member has, or had. */
-static void joined(struct multi *m, uint32_t part, slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    uint8_t code = reader_u8(&r);
-    if (part == JOIN_SUBSCRIBE) {
-        if (code == QUEUE_NO_TOPIC) {
-            multi_no_topic(m, false);
-        }
-        return;
-    }
-    if (code == TOPIC_DONE && m->args[0] == TOPIC_OP_JOIN) {
-        reader_u32(&r);
-        code = reader_u8(&r);
-    }
-    if (code == TOPIC_UNKNOWN) {
-        multi_no_topic(m, false);
-        return;
-    }
-    if (code != TOPIC_DONE && code != TOPIC_NO_MEMBER) {
-        multi_fail_code(m, code, topic_name(m->topic));
-        return;
-    }
-    m->sum = code == TOPIC_DONE ? reader_u64(&r) : 0;
-    m->rows = code == TOPIC_DONE ? reader_u32(&r) : 0;
-    for (uint32_t i = 0; i < m->rows; i++) {
-        uint32_t partition = reader_u32(&r);
-        uint64_t since = reader_u64(&r);
-        resp_int(&m->out, partition);
-        (void)since;
-    }
-    if (m->n->cluster_version >= FEATURE_ENGINE) {
-        subscribe_joined(m);
-    }
-}
-
-static void end_joined(struct multi *m, struct buf *reply)
-{
-    resp_map(reply, 2);
-    resp_bulk_str(reply, "generation");
-    resp_int(reply, (int64_t)m->sum);
-    resp_bulk_str(reply, "partitions");
-    resp_array(reply, m->rows);
-    buf_append_slice(reply, buf_slice(&m->out));
-}
-
 static void handle_queue_join(struct call *c)
 {
     struct local_member_options o;
@@ -610,23 +561,11 @@ static void handle_queue_join(struct call *c)
         return;
     }
     struct local_member *member = member_of(c->n, t, &o);
-    if (topic_is_key(c->n, t)) { /* All consumers of a stream share its partition. */
+    if (member->stream) { /* All consumers of a stream share its partition. */
         buf_append_str(c->reply, "%2\r\n$10\r\ngeneration\r\n:1\r\n$10\r\npartitions\r\n*1\r\n:0\r\n");
         return;
     }
-    member->conn = c->conn->id;
-    member->force_join = true;
-    subscription_repeat(c->n, member);
-    local_member_join(c->n, member); /* this node keeps it alive from now on */
-    struct multi *m = multi_new(c, t, joined, end_joined);
-    m->args[0] = TOPIC_OP_JOIN;
-    buf_append_slice(&m->name, o.group);
-    struct request *r = multi_topic_op(m, TOPIC_OP_JOIN);
-    topic_put_join(&r->payload, 1);
-    topic_put_join_item(&r->payload, &(struct topic_join){.topic = t->id, .group = o.group, .consumer = o.consumer, .ttl_ms = member->ttl_ms,
-                                                          .node = c->n->opt.self});
-    request_submit(c->n, r);
-    multi_begin(m);
+    consume_begin(c, member, &(struct consume_options){.view = VIEW_JOIN});
 }
 
 /* What it has in flight is available at once, in every group of the topic. */
@@ -648,13 +587,17 @@ static void handle_queue_leave(struct call *c)
         return;
     }
     struct node *n = c->n;
-    struct local_member *member = local_member_find(n, t, o.group, o.consumer);
-    if (member != NULL) {
-        local_member_left(n, member);
+    bool was_here = false;
+    for (int shared = 0; shared < 2; shared++) {
+        struct local_member *member = local_member_find(n, t, o.group, o.consumer, shared);
+        if (member != NULL) {
+            was_here = true;
+            local_member_left(n, member);
+        }
     }
     struct multi *m = multi_new(c, t, left, multi_reply_sum);
     if (topic_is_key(n, t)) {
-        m->sum = member != NULL;
+        m->sum = was_here;
     } else {
         struct request *r = multi_topic_op(m, TOPIC_OP_LEAVE);
         topic_put_member(&r->payload, &(struct topic_member){.topic = t->id, .group = o.group, .consumer = o.consumer});
@@ -682,14 +625,14 @@ static const struct command ROWS[] = {
     {"QUEUE.DELETE", 2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message, and returns topic:partition:offset once a majority of the replicas has it on disk. Creates the topic if it does not exist.",
-     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), EXEC_BY_HANDLER},
+     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), EXEC_BY_HANDLER},
     {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, and returns a result for each.",
-     "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
+     "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",
-     "Delivers messages to a consumer, which joins its consumer group automatically. A message is delivered again unless it is acknowledged in time.",
-     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
+     "Delivers messages to a consumer, which joins its consumer group automatically. A message is delivered again unless it is acknowledged in time. With SHARED, any idle consumer gets the next message, instead of each having its own partitions.",
+     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds] [SHARED]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
     {"QUEUE.JOIN", -6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_join, "queue", "Adds a consumer to its consumer group, and returns the partitions assigned to it.",
-     "topic GROUP group CONSUMER consumer [TTL milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group CONSUMER consumer [TTL milliseconds] [MAXPOLL milliseconds] [SHARED]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.LEAVE", 6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_leave, "queue", "Removes a consumer from its consumer group. Its unacknowledged messages become available at once.",
      "topic GROUP group CONSUMER consumer", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };

@@ -260,6 +260,20 @@ static void handle_queue_lag(struct call *c)
     }
 }
 
+/* Returns a reader of the modes that follow the n rows of a QQ_GROUPS reply. It yields 0 if the reply has none. */
+static struct reader group_modes(struct reader rows, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        reader_bytes(&rows), reader_u64(&rows), reader_u32(&rows), reader_u64(&rows);
+    }
+    return rows;
+}
+
+static void put_mode(struct buf *b, const struct topic_ref *t, bool shared)
+{
+    resp_field_bulk(b, "mode", shared || t->config.stream ? SLICE_LIT("shared") : SLICE_LIT("assigned"));
+}
+
 static void take_groups(struct multi *m, uint32_t part, slice_t reply)
 {
     (void)part;
@@ -269,16 +283,18 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
         return;
     }
     uint32_t n = reader_u32(&r);
+    struct reader modes = group_modes(r, n);
     for (uint32_t i = 0; i < n; i++) {
         slice_t name = reader_bytes(&r);
         uint64_t generation = reader_u64(&r);
         uint32_t members = reader_u32(&r);
         uint64_t rebalances = reader_u64(&r);
-        resp_map(&m->out, 4);
+        resp_map(&m->out, 5);
         resp_field_bulk(&m->out, "group", name);
         resp_field_u64(&m->out, "generation", generation);
         resp_field_u64(&m->out, "members", members);
         resp_field_u64(&m->out, "rebalances", rebalances);
+        put_mode(&m->out, m->topic, reader_u8(&modes));
         m->rows++;
     }
 }
@@ -327,7 +343,7 @@ static void handle_queue_groups(struct call *c)
         return;
     }
     struct multi *m = multi_new(c, t, members ? take_members : take_groups, end_rows);
-    struct queue_query q = {.kind = members ? QQ_MEMBERS : QQ_GROUPS, .topic = t->id, .name = members ? c->argv[3] : SLICE_NONE};
+    struct queue_query q = {.kind = members ? QQ_MEMBERS : QQ_GROUPS, .topic = t->id, .by_id = true, .name = members ? c->argv[3] : SLICE_NONE};
     request_submit(c->n, multi_query(m, topic_owner_group(m->n, t), 0, &q));
     multi_begin(m);
 }
@@ -339,12 +355,15 @@ static void take_generation(struct multi *m, slice_t reply)
 {
     struct reader r = reader_of(reply);
     uint32_t n = reader_u8(&r) == TOPIC_DONE ? reader_u32(&r) : 0;
+    struct reader modes = group_modes(r, n);
     for (uint32_t i = 0; i < n; i++) {
         slice_t name = reader_bytes(&r);
         uint64_t generation = reader_u64(&r);
         reader_u32(&r);
         uint64_t rebalances = reader_u64(&r);
+        uint8_t shared = reader_u8(&modes);
         if (slice_eq(name, buf_slice(&m->name))) {
+            m->args[7] = shared;
             m->args[4] = generation;
             m->args[5] = rebalances;
             m->args[6]++;
@@ -369,7 +388,7 @@ static void end_group(struct multi *m, struct buf *b)
         topic_code_error(b, TOPIC_NO_GROUP, topic_name(m->topic));
         return;
     }
-    resp_map(b, 11);
+    resp_map(b, 12);
     resp_field_bulk(b, "group", buf_slice(&m->name));
     resp_field_bulk(b, "topic", topic_name(m->topic));
     resp_field_u64(b, "generation", m->args[4]);
@@ -384,6 +403,7 @@ static void end_group(struct multi *m, struct buf *b)
     buf_append_slice(b, buf_slice(&m->side));
     resp_bulk_str(b, "partitions");
     multi_put_rows(m, b);
+    put_mode(b, m->topic, m->args[7]);
 }
 
 static void group_info(struct call *c)
@@ -395,7 +415,7 @@ static void group_info(struct call *c)
     }
     struct multi *m = multi_new(c, t, take_group_part, end_group);
     buf_append_slice(&m->name, group);
-    struct queue_query q = {.kind = QQ_GROUPS, .topic = t->id};
+    struct queue_query q = {.kind = QQ_GROUPS, .topic = t->id, .by_id = true};
     request_submit(c->n, multi_query(m, topic_owner_group(m->n, t), PART_GROUPS, &q));
     q = (struct queue_query){.kind = QQ_MEMBERS, .topic = t->id, .name = group};
     request_submit(c->n, multi_query(m, topic_owner_group(m->n, t), PART_MEMBERS, &q));

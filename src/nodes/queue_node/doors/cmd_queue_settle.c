@@ -125,6 +125,19 @@ static void handle_queue_extend(struct call *c)
     }
 }
 
+/* Truncates a long reason, without splitting a UTF-8 character. */
+static bool arg_reason(struct call *c, slice_t v, slice_t *reason)
+{
+    *reason = v;
+    if (v.len > LIMIT_REASON_BYTES && !call_is_old_script(c)) {
+        reason->len = LIMIT_REASON_BYTES;
+        while (reason->len > LIMIT_REASON_BYTES - 3 && (v.ptr[reason->len] & 0xc0) == 0x80) {
+            reason->len--;
+        }
+    }
+    return arg_name(c, *reason, "REASON", LIMIT_REASON_BYTES);
+}
+
 static void handle_queue_nack(struct call *c)
 {
     slice_t group;
@@ -142,10 +155,9 @@ static void handle_queue_nack(struct call *c)
         } else if (slice_ieq(word, "FATAL")) {
             it.mode = NACK_FATAL;
         } else if (slice_ieq(word, "DELAY")) {
-            ok = arg_option(c, i++, &v) && arg_u64(c, v, "DELAY", 0, LIMIT_TTL_MS, &it.delay_ms);
+            ok = arg_option(c, i++, &v) && arg_delay(c, v, &it.delay_ms);
         } else if (slice_ieq(word, "REASON")) {
-            ok = arg_option(c, i++, &v) && arg_name(c, v, "REASON", LIMIT_REASON_BYTES);
-            it.reason = ok ? v : SLICE_NONE;
+            ok = arg_option(c, i++, &v) && arg_reason(c, v, &it.reason);
         } else {
             ok = arg_unknown(c, word);
         }
@@ -332,11 +344,12 @@ static void forgotten(struct multi *m, uint32_t part, slice_t reply)
         multi_fail_code(m, reply.ptr[0], topic_name(m->topic));
         return;
     }
+    uint64_t as_of = reply.len > sizeof(uint64_t) ? le64_get(reply.ptr + 1) : 0;
     m->missing_ok = true;
     for (uint32_t p = 0; p < m->topic->config.partitions; p++) {
         struct request *r = multi_op(m, m->topic->groups[p], QUEUE_OP_GROUP, p);
         queue_put_group(&r->payload, &(struct queue_group){.topic = m->topic->id, .partition = p, .group = buf_slice(&m->name),
-                                                           .action = GROUP_DESTROY});
+                                                           .action = GROUP_DESTROY, .as_of = as_of});
         request_submit(m->n, r);
     }
 }

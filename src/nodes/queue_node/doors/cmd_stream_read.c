@@ -564,6 +564,6 @@ void handle_xreadgroup(struct call *c)
     if (c->n->cluster_version >= FEATURE_LONG_COMMANDS && (t->config.stream || o.no_ack)) {
         co.max_bytes = multi_read_share(c);
     }
-    struct local_member *m = t->config.stream ? local_member_of_stream(c->n, t, o.group, o.consumer) : local_member_get(c->n, t, o.group, o.consumer);
+    struct local_member *m = t->config.stream ? local_member_of_stream(c->n, t, o.group, o.consumer) : local_member_get(c->n, t, o.group, o.consumer, false);
     consume_begin(c, m, &co);
 }

@@ -129,15 +129,17 @@ static bool message_options(struct json_in *in, struct args *a, slice_t idem)
 {
     slice_t id = idem;
     uint64_t delay_ms = UINT64_MAX;
-    if (!json_text(in, "id", false, LIMIT_IDEM_BYTES, &id) || !json_duration_named(in, NULL, "delay_ms", 0, LIMIT_TTL_MS, &delay_ms)) {
+    if (!json_text(in, "id", false, LIMIT_IDEM_BYTES, &id) || !json_duration_named(in, NULL, "delay_ms", 0, DELAY_MS_MAX, &delay_ms)) {
         return false;
     }
+    uint64_t priority = UINT64_MAX;
     slice_t key = SLICE_NONE;
-    if (!json_text(in, "key", false, LIMIT_KEY_BYTES, &key)) {
+    if (!json_text(in, "key", false, LIMIT_KEY_BYTES, &key) || !json_count(in, "priority", 0, LIMIT_PRIORITY, &priority)) {
         return false;
     }
     option(a, "KEY", key);
     option(a, "ID", id);
+    option_number(a, "PRIORITY", priority);
     option_number(a, "DELAY", delay_ms);
     return fence_option(in, a) && json_pairs(in, "headers", LIMIT_MESSAGE_HEADERS, take_header, a);
 }
@@ -162,7 +164,7 @@ static bool why(struct json_in *in, const char *text)
 /* Payload, how many words follow, and these. */
 static bool one_of_many(struct json_in *in, struct args *a)
 {
-    static const char *const fields[] = {"payload", "encoding", "key", "id", "delay_ms", "headers", "fence", NULL};
+    static const char *const fields[] = {"payload", "encoding", "key", "id", "delay_ms", "priority", "headers", "fence", NULL};
     if (!json_only(in, fields) || !payload(in, a)) {
         return false;
     }
@@ -178,7 +180,7 @@ static bool one_of_many(struct json_in *in, struct args *a)
 
 static bool many(struct json_in *in, struct args *a, size_t count)
 {
-    static const char *const alone[] = {"payload", "encoding", "key", "id", "delay_ms", "headers", "fence"};
+    static const char *const alone[] = {"payload", "encoding", "key", "id", "delay_ms", "priority", "headers", "fence"};
     for (size_t i = 0; i < sizeof alone / sizeof alone[0]; i++) {
         if (json_has(in, alone[i])) {
             return why(in, "messages is a list of messages: their fields belong into it");
@@ -200,7 +202,7 @@ static bool many(struct json_in *in, struct args *a, size_t count)
 
 static void http_publish(struct http_call *h)
 {
-    static const char *const fields[] = {"topic", "payload", "encoding", "key", "id", "delay_ms", "headers", "fence", "messages", NULL};
+    static const char *const fields[] = {"topic", "payload", "encoding", "key", "id", "delay_ms", "priority", "headers", "fence", "messages", NULL};
     struct json_in in;
     struct args a = {0};
     slice_t topic = SLICE_NONE;
@@ -225,10 +227,11 @@ static bool fill_consume(struct http_call *h, struct json_in *in, struct args *a
 {
     slice_t topic = SLICE_NONE, group = SLICE_NONE, consumer = SLICE_NONE;
     uint64_t count = MAX_MESSAGES_DEFAULT, wait_ms = 0, visibility_ms = UINT64_MAX, max_poll_ms = UINT64_MAX;
+    bool shared = false;
     (void)h;
     if (!json_text(in, "topic", true, LIMIT_KEY_BYTES, &topic) || !json_text(in, "consumer_group", true, LIMIT_CONSUMER_BYTES, &group) ||
         !json_text(in, "consumer_id", true, LIMIT_CONSUMER_BYTES, &consumer) ||
-        !json_count(in, "max_messages", 1, LIMIT_CLAIM_MESSAGES, &count) ||
+        !json_count(in, "max_messages", 1, LIMIT_CLAIM_MESSAGES, &count) || !json_flag(in, "shared", &shared) ||
         !json_duration_named(in, "timeout", "wait_ms", 0, LIMIT_TTL_MS, &wait_ms) ||
         !json_duration_named(in, NULL, "max_poll_ms", 100, LIMIT_TTL_MS, &max_poll_ms) ||
         !json_duration_named(in, NULL, "visibility_ms", 10, LIMIT_TTL_MS, &visibility_ms)) {
@@ -242,13 +245,16 @@ static bool fill_consume(struct http_call *h, struct json_in *in, struct args *a
     option_number(a, "BLOCK", wait_ms > 0 ? wait_ms : UINT64_MAX);
     option_number(a, "VISIBILITY", visibility_ms);
     option_number(a, "MAXPOLL", max_poll_ms);
+    if (shared) {
+        arg_str(a, "SHARED");
+    }
     return true;
 }
 
 static void http_consume(struct http_call *h)
 {
     static const char *const fields[] = {"topic",   "consumer_group", "consumer_id",   "max_messages",
-                                         "timeout", "wait_ms",        "visibility_ms", "max_poll_ms", NULL};
+                                         "timeout", "wait_ms",        "visibility_ms", "max_poll_ms", "shared", NULL};
     post(h, &(struct post){fields, fill_consume, view_consumed});
 }
 
@@ -352,8 +358,8 @@ static bool fill_nack(struct http_call *h, struct json_in *in, struct args *a)
     bool has = false;
     (void)h;
     if (!fill_delivery(in, a, "QUEUE.NACK", &has) || !json_text(in, "mode", false, 16, &mode) ||
-        !json_text(in, "reason", false, LIMIT_REASON_BYTES, &reason) ||
-        !json_duration_named(in, NULL, "delay_ms", 0, LIMIT_TTL_MS, &delay_ms)) {
+        !json_text(in, "reason", false, LIMIT_VALUE_BYTES, &reason) ||
+        !json_duration_named(in, NULL, "delay_ms", 0, DELAY_MS_MAX, &delay_ms)) {
         return false;
     }
     if (!has) {

@@ -9,15 +9,15 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
-enum { MEMBER_TTL_MS = 10000, JOIN_ITEMS_MAX = 512, MAX_POLL_DEFAULT_MIN_MS = 20000 };
+enum { MEMBER_TTL_MS = 10000, JOIN_ITEMS_MAX = 512, RENEW_RETRY_MS = 300, MAX_POLL_DEFAULT_MIN_MS = 20000 };
 
-struct local_member_key { uint64_t topic; slice_t group, consumer; };
+struct local_member_key { uint64_t topic; slice_t group, consumer; bool shared; };
 
 static bool key_eq(const struct map_node *x, const void *key)
 {
     const struct local_member *m = CONTAINER_OF(x, struct local_member, by_key);
     const struct local_member_key *k = key;
-    return m->topic_id == k->topic && slice_eq(local_member_group(m), k->group) && slice_eq(local_member_consumer(m), k->consumer);
+    return m->topic_id == k->topic && m->shared == k->shared && slice_eq(local_member_group(m), k->group) && slice_eq(local_member_consumer(m), k->consumer);
 }
 
 static uint64_t key_hash(const struct node *n, const struct local_member_key *k)
@@ -25,9 +25,9 @@ static uint64_t key_hash(const struct node *n, const struct local_member_key *k)
     return hash_u64(k->topic ^ hash_bytes(n->hash_key, k->group) ^ hash_u64(hash_bytes(n->hash_key ^ 1, k->consumer)));
 }
 
-struct local_member *local_member_find(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer)
+struct local_member *local_member_find(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer, bool shared)
 {
-    struct local_member_key k = {t->id, group, consumer};
+    struct local_member_key k = {t->id, group, consumer, shared};
     struct map_node *x = map_find(&queue_doors(n)->members, key_hash(n, &k), &k, key_eq);
     return x != NULL ? CONTAINER_OF(x, struct local_member, by_key) : NULL;
 }
@@ -35,9 +35,9 @@ struct local_member *local_member_find(struct node *n, struct topic_ref *t, slic
 /* A bare stream has one partition, which all consumers of a group read. */
 struct local_member *local_member_of_stream(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer)
 {
-    struct local_member *m = local_member_get(n, t, group, consumer);
+    struct local_member *m = local_member_get(n, t, group, consumer, false);
     if (!m->stream) {
-        m->stream = m->joined = true;
+        m->stream = m->joined = m->subscription.admits = true;
         m->parts = xmalloc(sizeof *m->parts);
         m->parts[0] = (struct local_member_part){.group = t->groups[0]};
         m->n_parts = 1;
@@ -45,13 +45,13 @@ struct local_member *local_member_of_stream(struct node *n, struct topic_ref *t,
     return m;
 }
 
-struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer)
+struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer, bool shared)
 {
-    struct local_member *m = local_member_find(n, t, group, consumer);
+    struct local_member *m = local_member_find(n, t, group, consumer, shared);
     if (m == NULL) {
-        struct local_member_key k = {t->id, group, consumer};
+        struct local_member_key k = {t->id, group, consumer, shared};
         m = xcalloc(1, sizeof *m + group.len + consumer.len);
-        *m = (struct local_member){.topic = t, .topic_id = t->id, .ttl_ms = MEMBER_TTL_MS, .group_len = (uint16_t)group.len,
+        *m = (struct local_member){.topic = t, .topic_id = t->id, .shared = shared, .ttl_ms = MEMBER_TTL_MS, .group_len = (uint16_t)group.len,
                              .consumer_len = (uint16_t)consumer.len};
         memcpy(m->bytes, group.ptr, group.len);
         memcpy(m->bytes + group.len, consumer.ptr, consumer.len);
@@ -72,7 +72,8 @@ static void release(struct queue_doors *d, struct local_member *m)
     topic_release(d, m->topic);
     free(m->parts);
     free(m->watches);
-    free(m->subscription.parts);
+    free(m->subscription.seqs);
+    buf_fini(&m->subscription.error);
     free(m);
 }
 
@@ -80,20 +81,23 @@ static void local_member_free(struct node *n, struct local_member *m)
 {
     prefetch_drop(n, m);
     watches_free(n, m);
-    subscription_abandon(n, m);
+    offers_leave(n, m);
+    subscription_reset(n, m);
     release(queue_doors(n), m);
+}
+
+void local_member_refuse(struct node *n, struct local_member *m, slice_t error)
+{
+    m->joined = m->rejoin = false;
+    m->used_ms = 0;
+    subscription_reset(n, m);
+    consumes_of_member(n, m, error);
 }
 
 void local_member_left(struct node *n, struct local_member *m)
 {
-    struct buf b = {0};
-    resp_error(&b, "UNBLOCKED", "the consumer left its group");
-    consumes_of_member(n, m, buf_slice(&b));
-    buf_fini(&b);
-    if (m->joining) {
-        m->joined = false; /* freed when the answer is there */
-        m->used_ms = 0;
-    } else {
+    local_member_refuse(n, m, SLICE_LIT("-UNBLOCKED the consumer left its group\r\n"));
+    if (!m->joining && list_empty(&m->consumes)) { /* else it is freed when the answer is there */
         local_member_free(n, m);
     }
 }
@@ -128,10 +132,12 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
     if (!r->ok || count > LIMIT_PARTITIONS) {
         return false;
     }
+    bool has_all = m != NULL && m->shared && count == 0;
+    count = has_all ? m->topic->config.partitions : count;
     struct local_member_part *parts = xmalloc((count + 1) * sizeof *parts);
     for (uint32_t i = 0; i < count; i++) {
-        parts[i].partition = reader_u32(r);
-        parts[i].since = reader_u64(r);
+        parts[i].partition = has_all ? i : reader_u32(r);
+        parts[i].since = has_all ? generation : reader_u64(r);
         bool known = m != NULL && parts[i].partition < m->topic->config.partitions && m->topic->id == m->topic_id;
         parts[i].group = known ? m->topic->groups[parts[i].partition] : 0;
     }
@@ -145,8 +151,8 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
     m->parts = parts;
     m->n_parts = count;
     m->generation = generation;
-    m->heard_ms = n->now_ms;
     if (changed) {
+        offers_leave(n, m);
         watches_withdraw(n, m);
     }
     return true;
@@ -156,6 +162,7 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
 struct join {
     struct list link;
     bool renew;                /* of members that must be members already */
+    bool has_terms;
     uint64_t sent_ms;
     uint32_t n;
     struct local_member *members[];
@@ -180,10 +187,11 @@ static void local_member_lost(struct node *n, struct local_member *m)
 }
 
 /* error: instead of a code. */
-static void join_answer(struct node *n, struct local_member *m, uint8_t code, uint64_t before, slice_t error)
+static void join_answer(struct node *n, struct local_member *m, uint8_t code, uint64_t before, slice_t error, enum subscription_state state, uint64_t as_of)
 {
     bool was = m->joined;
     m->joining = false;
+    local_member_renew_in(n, m, error.len > 0 ? RENEW_RETRY_MS : UINT64_MAX);
     if (m->used_ms == 0 && list_empty(&m->consumes)) {
         local_member_free(n, m);
         return;
@@ -205,13 +213,14 @@ static void join_answer(struct node *n, struct local_member *m, uint8_t code, ui
     } else if (code != TOPIC_DONE) {
         struct buf b = {0};
         topic_code_error(&b, code, topic_name(m->topic));
-        m->joined = false;
-        consumes_of_member(n, m, buf_slice(&b));
+        local_member_refuse(n, m, buf_slice(&b));
         buf_fini(&b);
     } else {
+        if (!was) { /* QUEUE.FORGET may have removed the positions while it was not a member. */
+            subscription_reset(n, m);
+        }
         m->joined = true;
-        m->subscription.has_begun &= was; /* QUEUE.FORGET may have removed the positions while it was not a member. */
-        subscription_send(n, m);
+        subscription_update(n, m, state, as_of);
         if (!was || m->generation != before) {
             consumes_of_member(n, m, SLICE_NONE);
         } else {
@@ -231,6 +240,10 @@ static void join_done(struct node *n, struct request *r, struct reply a)
     uint8_t all = reader_u8(&rd);
     bool ok = a.kind == REPLY_RESULT && all == TOPIC_DONE && reader_u32(&rd) == j->n;
     slice_t error = a.kind == REPLY_RESULT ? SLICE_NONE : a.bytes;
+    size_t tail = j->has_terms ? sizeof(uint64_t) + j->n : 0;
+    ok = ok && reader_left(&rd) >= tail;
+    struct reader states = reader_of(ok ? slice_of(a.bytes.ptr + a.bytes.len - tail, tail) : SLICE_NONE);
+    uint64_t as_of = reader_u64(&states); /* Without terms this is 0, and each state is SUBSCRIPTION_UNRECORDED. */
     list_remove(&j->link);
     for (uint32_t i = 0; i < j->n; i++) {
         struct local_member *m = j->members[i];
@@ -240,16 +253,16 @@ static void join_done(struct node *n, struct request *r, struct reply a)
         m->join_sent_ms = ok && code == TOPIC_DONE ? j->sent_ms : m->join_sent_ms;
         m->force_join = m->force_join && (j->renew || !ok || code != TOPIC_DONE);
         error = ok || all != TOPIC_DONE ? error : reply_malformed().bytes;
-        join_answer(n, m, code, before, error);
+        join_answer(n, m, code, before, error, reader_u8(&states), as_of);
     }
     free(j);
 }
 
-/* When the first of them must be heard of again. */
-static void note_due(struct queue_doors *d, const struct local_member *m)
+void local_member_renew_in(struct node *n, struct local_member *m, uint64_t ms)
 {
-    uint64_t due = m->heard_ms + m->ttl_ms / 3;
-    d->members_ms = due < d->members_ms ? due : d->members_ms;
+    struct queue_doors *d = queue_doors(n);
+    m->renew_ms = n->now_ms + (ms < m->ttl_ms / 3 ? ms : m->ttl_ms / 3);
+    d->members_ms = m->renew_ms < d->members_ms ? m->renew_ms : d->members_ms;
 }
 
 static void join_send(struct node *n, struct join *j)
@@ -262,10 +275,13 @@ static void join_send(struct node *n, struct join *j)
     for (uint32_t i = 0; i < j->n; i++) {
         struct local_member *m = j->members[i];
         m->joining = true;
-        m->heard_ms = n->now_ms;
-        note_due(queue_doors(n), m);
         topic_put_join_item(&r->payload, &(struct topic_join){.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m),
                                                               .ttl_ms = m->ttl_ms, .node = n->opt.self});
+    }
+    j->has_terms = n->cluster_version >= FEATURE_SHARED_GROUPS;
+    for (uint32_t i = 0; j->has_terms && i < j->n; i++) {
+        const struct subscription *s = &j->members[i]->subscription;
+        topic_put_join_terms(&r->payload, &(struct topic_join_terms){j->members[i]->shared, s->is_confirmed ? s->as_of : 0});
     }
     request_submit(n, r);
 }
@@ -313,7 +329,7 @@ static bool local_member_alive(struct node *n, const struct local_member *m)
         return true;
     }
     /* A member that hangs expires by its TTL. A LEAVE could remove a successor of the same name on another node. */
-    if (busy_waited_ms(n, m->polled_ms) >= max_poll_ms(m)) {
+    if (m->used_ms == 0 || busy_waited_ms(n, m->polled_ms) >= max_poll_ms(m)) {
         return false;
     }
     return (!m->stream && m->conn != 0 && conn_find(n, m->conn) != NULL) || busy_waited_ms(n, m->used_ms) < m->ttl_ms;
@@ -340,7 +356,7 @@ void local_members_timers(struct node *n)
         if (m->stream) {
             continue;
         }
-        uint64_t due = m->heard_ms + m->ttl_ms / 3;
+        uint64_t due = m->renew_ms;
         if (due > n->now_ms) {
             next = due < next ? due : next;
             continue;

@@ -12,15 +12,18 @@ static const struct route_table *const ROUTES[] = {&http_queue_routes, NULL};
 static void open_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
-    struct list *lists[] = {&d->put_off,         &d->put_off_fresh, &d->batches,    &d->batches_sent,
-                            &d->publish_retries, &d->members_all,   &d->joins,      &d->consumes,
-                            &d->prefetched,      &d->topics_all,    &d->multi_reads};
+    struct list *lists[] = {&d->put_off,         &d->put_off_fresh, &d->batches,     &d->batches_sent,
+                            &d->publish_retries, &d->members_all,   &d->joins,       &d->consumes,
+                            &d->prefetched,      &d->topics_all,    &d->multi_reads, &d->offers_all,
+                            &d->offers_changed};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
     map_init(&d->topics);
     map_init(&d->topics_by_id);
     map_init(&d->members);
+    map_init(&d->shared_offers);
+    wheel_init(&d->offers_wheel, n->now_ms);
     wheel_init(&d->consume_wheel, n->now_ms);
 }
 
@@ -30,6 +33,7 @@ static void close_doors(struct node *n)
     prefetch_fini(d);
     queue_consume_fini(d);
     local_members_fini(d);
+    offers_fini(d);
     queue_publish_fini(d);
     queue_topics_fini(d);
     buf_fini(&d->body);

@@ -3,7 +3,7 @@
  *
  * Invariants: X1 a consume is answered exactly once. X2 deliveries that came for a consume that was answered are its consumer's next
  * (queue_prefetch.c); else, and when its client is gone, they are given back uncounted. X3 it is freed only when none of its claims is on its way. */
-#include "nodes/queue_node/doors/queue_consume.h"
+#include "nodes/queue_node/doors/queue_offers.h"
 #include "utils/alloc.h"
 
 void consume_free(struct queue_doors *d, struct consume *x)
@@ -12,6 +12,7 @@ void consume_free(struct queue_doors *d, struct consume *x)
     prefetch_free_list(d, &x->prefetched);
     topic_release(d, x->topic);
     list_remove(&x->all);
+    list_remove(&x->of_offers);
     list_remove(&x->of_member);
     list_remove(&x->of_conn);
     buf_fini(&x->group);
@@ -25,6 +26,7 @@ void consume_free(struct queue_doors *d, struct consume *x)
 static struct conn *consume_end(struct node *n, struct consume *x)
 {
     syn_assert(x->state != CONSUME_ENDED);
+    offers_dequeue(n, x);
     x->state = CONSUME_ENDED;
     wheel_cancel(&queue_doors(n)->consume_wheel, &x->timer);
     list_remove(&x->of_member);
@@ -42,7 +44,7 @@ void consume_reply(struct node *n, struct consume *x, slice_t reply)
 {
     struct conn *c = consume_end(n, x);
     if (c != NULL) {
-        metrics_request(&n->metrics, METRIC_REQUEST_WRITE, METRIC_OPERATION_CONSUME, reply, n->now_ms - x->began_ms);
+        metrics_request(&n->metrics, METRIC_REQUEST_WRITE, x->o.view == VIEW_JOIN ? METRIC_OPERATION_QUEUE_CHANGE : METRIC_OPERATION_CONSUME, reply, n->now_ms - x->began_ms);
         conn_reply(n, c, x->slot, reply);
     }
 }
@@ -96,11 +98,12 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
 {
     struct node *n = c->n;
     struct consume *x = xcalloc(1, sizeof *x);
-    *x = (struct consume){.conn = c->conn->id, .slot = c->slot, .member = m, .topic = m->topic, .topic_id = m->topic_id, .o = *o,
+    *x = (struct consume){.conn = c->conn->id, .slot = c->slot, .member = m, .topic = m->topic, .topic_id = m->topic_id, .o = *o, .shared = m->shared,
                           .began_ms = c->began_ms != 0 ? c->began_ms : n->now_ms, .state = CONSUME_JOINING, .deferred = deferred_call_new(c)};
     x->until_ms = o->block && o->block_ms > 0 ? x->began_ms + o->block_ms : UINT64_MAX;
     timer_init(&x->timer);
     list_init(&x->prefetched);
+    list_init(&x->of_offers);
     buf_append_slice(&x->group, local_member_group(m));
     buf_append_slice(&x->consumer, local_member_consumer(m));
     topic_hold(x->topic);
@@ -108,13 +111,17 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
     list_push_back(&m->consumes, &x->of_member);
     list_push_back(&queue_conn(c->conn)->consumes, &x->of_conn);
     m->conn = c->conn->id;
-    m->visibility_ms = o->visibility_ms;
+    m->visibility_ms = o->view != VIEW_JOIN ? o->visibility_ms : m->visibility_ms;
     c->later = true;
     if (x->until_ms != UINT64_MAX) {
         wheel_set(&queue_doors(n)->consume_wheel, &x->timer, x->until_ms);
     }
     x->busy++;
-    if (!m->joined) {
+    if (o->view == VIEW_JOIN) {
+        m->force_join = true; /* It may have left through another node, and its consumer group may have been forgotten. */
+        m->subscription.admits = m->subscription.is_confirmed = false;
+        local_member_join(n, m);
+    } else if (!m->joined) {
         local_member_join(n, m);
     } else {
         consume_start(n, x);
@@ -166,20 +173,6 @@ void consumes_joined(struct node *n, struct local_member *m, slice_t error)
     }
 }
 
-void consumes_subscribed(struct node *n, struct local_member *m)
-{
-    struct list left;
-    list_replace(&m->consumes, &left);
-    for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
-        if (x->state == CONSUME_SUBSCRIBING && subscription_is_awaited(n, m)) {
-            consume_retry_later(n, x, subscription_pause_ms(n, m));
-        } else if (x->state == CONSUME_SUBSCRIBING) {
-            consume_start(n, x);
-        }
-        consume_leave(n, x);
-    }
-}
-
 void consumes_watch_ended(struct node *n, struct local_member *m, uint32_t group, bool deleted)
 {
     struct list left;
@@ -200,7 +193,7 @@ void consumes_topic_gone(struct node *n, struct local_member *m)
     struct list left;
     list_replace(&m->consumes, &left);
     for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
-        x->waited_there |= x->state == CONSUME_WAITING;
+        x->waited_there |= x->state == CONSUME_WAITING || x->state == CONSUME_SHARING;
         consume_topic_gone(n, x);
         consume_leave(n, x);
     }
@@ -237,7 +230,9 @@ static void consume_due(struct node *n, struct consume *x)
         }
         x->over = late;
         consume_start(n, x);
-    } else if (late && x->n_sent == 0 && (x->state == CONSUME_JOINING || x->state == CONSUME_SUBSCRIBING)) {
+    } else if (late && x->state == CONSUME_SHARING) {
+        shared_end_wait(n, x);
+    } else if (late && x->n_sent == 0 && (x->state == CONSUME_JOINING || x->state == CONSUME_SURVEYING)) {
         x->over = true; /* it has not looked yet: once, when it is a member */
     } else if (late && x->n_sent == 0) {
         consume_reply_nothing(n, x);

@@ -5,21 +5,25 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 enum consume_state {
-    CONSUME_JOINING, /* its member has no assignment yet, or a new one is on its way */
-    CONSUME_SUBSCRIBING, /* It waits for its member's subscription (queue_subscription.c). */
+    CONSUME_JOINING, /* its member has no assignment or subscription yet, or a new one is on its way */
+    CONSUME_SURVEYING, /* It waits for the first offers of its Raft groups (queue_offers.h). */
+    CONSUME_SHARING, /* It waits together with the other consumers of its shared consumer group (queue_shared.c). */
     CONSUME_TRYING,  /* one group is asked, at once */
     CONSUME_WAITING, /* parked at every group of its partitions, or nothing is assigned */
     CONSUME_RETRY,   /* a group did not know the topic yet */
     CONSUME_ENDED,   /* answered, or its client is gone: claims are being withdrawn */
 };
 
-struct claim_sent { uint64_t seq; uint32_t group; bool is_check; /* no claim: queue_prefetch.c */ };
+struct claim_sent { uint64_t seq; uint32_t group; bool is_check; /* no claim: queue_prefetch.c */ bool is_replaced; /* only messages in its reply matter */ };
 struct claimed { uint32_t group; slice_t reply; }; /* a claim's answer, with messages */
 
 struct consume {
     struct list all, of_member, of_conn;
     struct timer timer;
     enum consume_state state;
+    bool shared;              /* as its member */
+    struct list of_offers;    /* SURVEYING and SHARING: in a list of its member's offers */
+    struct offer *offer;      /* SHARING: that of the Raft group at which it has its claim, or NULL */
     conn_id_t conn;
     uint64_t slot;
     struct local_member *member;    /* NULL once it has left */
@@ -52,9 +56,6 @@ void consume_reply(struct node *n, struct consume *x, slice_t reply);  /* X1 */
 void consume_reply_nothing(struct node *n, struct consume *x);
 void consume_topic_gone(struct node *n, struct consume *x);            /* its call is run again instead of a reply */
 
-/* Resumes the commands that wait for the member's subscription, or makes them send it again after a pause. */
-void consumes_subscribed(struct node *n, struct local_member *m);
-
 /* Makes the member's waiting commands send a claim to `group`. `deleted` is true if the topic was deleted meanwhile. */
 void consumes_watch_ended(struct node *n, struct local_member *m, uint32_t group, bool deleted);
 
@@ -73,12 +74,19 @@ void consume_retry_later(struct node *n, struct consume *x, uint64_t pause_ms);
 /* Asks for its claims back. Answers may come at once: x may be freed behind the last of them unless it is busy. */
 void consume_withdraw(struct node *n, struct consume *x);
 void consume_sent(struct consume *x, const struct request *r, bool look); /* it ends no sooner than the answer is there */
-void consume_on_reply(struct consume *x, uint64_t seq);
+struct claim_sent consume_on_reply(struct consume *x, uint64_t seq);
+/* Withdraws its claims. It still takes their messages, but ignores any other reply to them. */
+void consume_replace_claims(struct node *n, struct consume *x);
 void consume_reply_messages(struct node *n, struct consume *x, const struct claimed *of, uint32_t n_of);
 /* All deliveries of a claim's answer, unseen. */
 void consume_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, slice_t reply);
 
 /* queue_watches.c */
+/* A watch of this age is replaced. If it was lost, other groups could otherwise keep the consumer busy for ever, and it
+ * would never ask that group again. */
+enum { WATCH_AGE_MS_MAX = 30000 };
+/* Withdraws the watch *seq unless that is 0, ignores its reply, and sets *seq to 0. */
+void watch_abandon(struct node *n, uint64_t *seq);
 /* Returns true if the member has partitions in too many groups to keep a claim at each of them. */
 bool watches_are_used(const struct node *n, const struct local_member *m);
 /* Ensures that the group of parts[first] is watched. The watch may end before this function returns. */

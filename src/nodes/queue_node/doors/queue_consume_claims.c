@@ -2,8 +2,10 @@
  *
  * Not here: its beginning, its end and its time (queue_consume.c), what a message looks like (queue_view.c). */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/doors/queue_consume.h"
+#include "nodes/queue_node/doors/queue_offers.h"
+#include "communication/resp_fields.h"
 #include "utils/array.h"
+#include "utils/hash.h"
 
 void consume_withdraw(struct node *n, struct consume *x)
 {
@@ -24,6 +26,14 @@ void consume_withdraw(struct node *n, struct consume *x)
         }
     }
     free(seqs);
+}
+
+void consume_replace_claims(struct node *n, struct consume *x)
+{
+    for (uint32_t i = 0; i < x->n_sent; i++) {
+        x->sent[i].is_replaced = true;
+    }
+    consume_withdraw(n, x);
 }
 
 void queue_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, uint32_t count, slice_t items)
@@ -102,12 +112,13 @@ void consume_reply_messages(struct node *n, struct consume *x, const struct clai
     buf_fini(&b);
 }
 
-void consume_on_reply(struct consume *x, uint64_t seq)
+struct claim_sent consume_on_reply(struct consume *x, uint64_t seq)
 {
     for (uint32_t i = 0; i < x->n_sent; i++) {
         if (x->sent[i].seq == seq) {
+            struct claim_sent sent = x->sent[i];
             x->sent[i] = x->sent[--x->n_sent];
-            return;
+            return sent;
         }
     }
     SYN_UNREACHABLE();
@@ -152,7 +163,7 @@ struct request *claim_request(struct node *n, const struct local_member *m, cons
     r->arg2 = n->groups[group].hosted ? n->groups[group].applied_time : 0; /* for claim_is_late() */
     struct buf parts = {0};
     struct queue_claim c = {.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m), .count = o->count,
-                            .visibility_ms = o->visibility_ms, .rotate = m->rotate, .no_ack = o->no_ack, .max_bytes = o->max_bytes};
+                            .visibility_ms = o->visibility_ms, .rotate = m->shared ? (uint32_t)hash_u64(r->seq) >> 1 : m->rotate, .no_ack = o->no_ack, .shared = m->shared, .max_bytes = o->max_bytes};
     for (uint32_t i = first; i < m->n_parts && m->parts[i].group == group; i++) {
         buf_put_u32(&parts, m->parts[i].partition);
         buf_put_u64(&parts, m->parts[i].since);
@@ -260,26 +271,67 @@ static void try_next(struct node *n, struct consume *x)
     }
 }
 
-/* A single claim that names every partition creates all the positions itself. */
-static bool must_await_subscription(const struct node *n, const struct local_member *m)
+static void reply_joined(struct node *n, struct consume *x)
 {
-    return subscription_is_awaited(n, m) && (m->n_parts < m->topic->config.partitions || member_groups(m) > 1);
+    const struct local_member *m = x->member;
+    bool has[LIMIT_PARTITIONS] = {0};
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->n_parts && m->parts[i].partition < LIMIT_PARTITIONS; i++) {
+        count += !has[m->parts[i].partition];
+        has[m->parts[i].partition] = true;
+    }
+    struct buf b = {0};
+    resp_map(&b, 2);
+    resp_field_u64(&b, "generation", m->generation);
+    resp_bulk_str(&b, "partitions");
+    resp_array(&b, count);
+    for (uint32_t p = 0; p < LIMIT_PARTITIONS; p++) {
+        if (has[p]) {
+            resp_int(&b, p);
+        }
+    }
+    consume_reply(n, x, buf_slice(&b));
+    buf_fini(&b);
+}
+
+/* Returns true if the offers have decided how x goes on. */
+static bool follow_offers(struct node *n, struct consume *x)
+{
+    struct offers *offers = offers_of(n, x->member);
+    if (offers == NULL || offers_await_survey(offers, x)) {
+        return offers != NULL;
+    }
+    if (x->shared && x->o.block && !x->over) {
+        shared_wait(n, x);
+        return true;
+    }
+    struct offer *best = offers_best(offers, false);
+    if (best != NULL) {
+        offer_asked(n, best);
+        watch_set_active(x->member, best->group, true);
+        x->first = (uint32_t)(best - offers->groups);
+        try_next(n, x);
+    }
+    return best != NULL;
 }
 
 void consume_start(struct node *n, struct consume *x)
 {
     struct local_member *m = x->member;
+    offers_dequeue(n, x);
     x->restart = false;
     x->tried = 0;
     x->first = m->rotate;
-    if (!m->joined || m->rejoin) {
+    if (!m->joined || m->rejoin || !m->subscription.admits) {
         x->state = CONSUME_JOINING;
         return;
     }
-    bool waits = must_await_subscription(n, m);
-    x->state = waits ? CONSUME_SUBSCRIBING : CONSUME_TRYING;
-    subscription_send(n, m);
-    if (waits) {
+    x->state = CONSUME_TRYING;
+    if (x->o.view == VIEW_JOIN) {
+        reply_joined(n, x);
+        return;
+    }
+    if (follow_offers(n, x)) {
         return;
     }
     if (m->n_parts == 0 && x->o.block && !x->over) {
@@ -321,7 +373,13 @@ static void claim_no_topic(struct node *n, struct consume *x, bool was_there)
 static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, struct reader *r)
 {
     x->waited_there |= code == QUEUE_DONE;
-    if (code == QUEUE_NO_GROUP) {
+    if (code == QUEUE_NO_GROUP && !x->topic->config.stream) { /* QUEUE.FORGET has removed its consumer group. */
+        x->state = CONSUME_JOINING;
+        x->member->force_join = x->member->subscription.is_missing = true;
+        x->member->subscription.admits = false;
+        local_member_join(n, x->member);
+        consume_withdraw(n, x);
+    } else if (code == QUEUE_NO_GROUP) {
         struct buf b = {0};
         resp_error(&b, "NOGROUP", "No such key '%.*s' or consumer group '%.*s' in XREADGROUP with GROUP option", (int)x->topic->name_len,
                    x->topic->name, (int)x->group.len, (const char *)x->group.ptr);
@@ -332,7 +390,7 @@ static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, 
         local_member_join(n, x->member);
         consume_withdraw(n, x); /* what it waits for under the old assignment */
     } else if (code == QUEUE_OLD_GENERATION) {
-        if (x->n_sent == 0) {
+        if (x->n_sent == 0 || x->shared) {
             consume_reply_nothing(n, x);
         }
     } else if (code == QUEUE_LIMIT) {
@@ -342,13 +400,15 @@ static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, 
         buf_fini(&b);
     } else if (code != QUEUE_DONE) {
         claim_no_topic(n, x, reader_left(r) > 0);
+    } else if (x->state == CONSUME_SHARING) {
+        shared_found_nothing(n, x);
     } else if (x->state == CONSUME_TRYING) {
         try_next(n, x);
     } else if (x->over) {
         if (x->n_sent == 0) {
             consume_reply_nothing(n, x);
         }
-    } else if (x->n_sent == 0 && x->state != CONSUME_JOINING) {
+    } else if (x->n_sent == 0 && x->state != CONSUME_JOINING && x->state != CONSUME_SURVEYING) {
         consume_start(n, x); /* its assignment changed, or a leader let it go */
     }
 }
@@ -356,7 +416,7 @@ static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, 
 /* It was answered, or its client is gone, before these messages came. */
 static void came_late(struct node *n, struct consume *x, uint32_t group, uint32_t count, slice_t reply)
 {
-    struct local_member *m = x->topic->id == x->topic_id ? local_member_find(n, x->topic, buf_slice(&x->group), buf_slice(&x->consumer)) : NULL;
+    struct local_member *m = x->topic->id == x->topic_id && !x->shared ? local_member_find(n, x->topic, buf_slice(&x->group), buf_slice(&x->consumer), false) : NULL;
     if (m != NULL) {
         watch_set_active(m, group, true);
     }
@@ -372,7 +432,7 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
 {
     struct consume *x = (struct consume *)(uintptr_t)r->arg;
     uint32_t group = r->group;
-    consume_on_reply(x, r->seq);
+    bool is_replaced = consume_on_reply(x, r->seq).is_replaced;
     struct reader rd = reader_of(a.bytes);
     uint8_t code = reader_u8(&rd);
     uint32_t count = a.kind == REPLY_RESULT && code == QUEUE_DONE ? reader_u32(&rd) : 0;
@@ -385,7 +445,17 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
         }
         return;
     }
+    if (is_replaced && count == 0) {
+        return;
+    }
     x->busy++;
+    struct delivery first;
+    if (count > 0 && queue_get_delivery(&rd, &first)) {
+        offers_delivered(n, x->member, group, first.id.ms);
+    }
+    if (x->state != CONSUME_SURVEYING || code != QUEUE_DONE) {
+        offers_dequeue(n, x);
+    }
     if (a.kind != REPLY_RESULT) {
         consume_reply(n, x, a.bytes);
     } else if (count > 0) {

@@ -44,6 +44,9 @@ struct queue_doors {
     struct list prefetched;         /* queue_prefetch.c: all that lies there, ... */
     size_t prefetch_bytes;         /* ... and its size */
     struct timer_wheel consume_wheel;
+    struct list offers_all, offers_changed; /* queue_offers.c, as are the next two */
+    struct map shared_offers;
+    struct timer_wheel offers_wheel;
     struct buf body;           /* a message being encoded */
     struct list multi_reads;       /* cmd_stream_multi_read.c */
 };
@@ -91,6 +94,10 @@ bool arg_option(struct call *c, uint32_t i, slice_t *v);     /* the value behind
 bool arg_unknown(struct call *c, slice_t word);               /* refuses; false */
 bool arg_group(struct call *c, uint32_t at, slice_t *group);  /* GROUP name */
 
+bool arg_delay(struct call *c, slice_t v, uint64_t *ms);      /* the value of DELAY */
+/* Returns true for a call of a script from before FEATURE_SHARED_GROUPS, which must fail with the errors of its release. */
+bool call_is_old_script(const struct call *c);
+#define DELAY_MS_MAX (LIMIT_DELAY_DAYS * 24ull * 60 * 60 * 1000)
 extern const struct command queue_publish_many; /* for the HTTP door */
 /* cmd_queue_query.c: a consumer group as one map: members, generation, lag; topic GROUP group */
 extern const struct command queue_group_info;
@@ -185,10 +192,16 @@ void queue_publish_fini(struct queue_doors *d);
 /* local_members.c */
 struct local_member_part { uint32_t partition; uint64_t since; uint32_t group; };
 struct subscription {
-    bool has_begun;                  /* Clear this to subscribe again, and to make commands wait for that. */
-    uint32_t n_pending;              /* The number of unanswered requests. */
-    uint64_t began_ms;
-    struct subscription_part *parts; /* Owned, and indexed by Raft group. It is NULL once all of them have confirmed. */
+    bool admits;        /* The member's commands may proceed. */
+    bool is_required;   /* The consumer group is new, so its commands fail if the subscription does. */
+    bool is_missing;    /* A claim has found no position, whatever the directory says. */
+    bool is_confirmed;  /* Every Raft group has confirmed the latest attempt. */
+    bool is_early;      /* A Raft group has refused the latest attempt, but will accept a later one. */
+    uint64_t as_of;     /* The latest attempt's queue_group.as_of. */
+    uint64_t began_ms;  /* When commands began to wait; 0 if none does. */
+    uint32_t n_pending; /* The number of unanswered requests. */
+    uint64_t *seqs;     /* Owned, and indexed by Raft group: those requests. NULL between attempts. */
+    struct buf error;   /* Why the latest attempt failed, as RESP. */
 };
 struct local_member {
     struct map_node by_key;
@@ -199,10 +212,14 @@ struct local_member {
     struct subscription subscription;
     bool force_join;                  /* a client asks for its JOIN: it may have left by another node */
     bool stream;                /* of a bare stream: no assignment, no generations */
+    bool shared;                /* It reads every partition, as do the other members of its consumer group. */
+    struct offers *offers;      /* NULL unless it follows offers (queue_offers.h) */
+    struct list of_offers;
     uint64_t generation;
     struct local_member_part *parts;  /* owned; sorted by group, then partition */
     uint32_t n_parts;
-    uint64_t ttl_ms, heard_ms, used_ms;
+    uint64_t ttl_ms, used_ms;
+    uint64_t renew_ms;          /* when its next JOIN or RENEW is due */
     uint64_t join_sent_ms;           /* when the newest JOIN that was answered with DONE left here */
     conn_id_t conn;             /* while it is open, the member lives, as long as it keeps polling */
     uint64_t polled_ms;         /* when its last CONSUME ended, or it joined */
@@ -227,17 +244,21 @@ static inline uint32_t topic_first_partition(const struct topic_ref *t, uint32_t
     }
     return p;
 }
-struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer);
+/* A consumer has a separate member for each mode, because only the directory knows which of them is right. */
+struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer, bool shared);
 struct local_member *local_member_of_stream(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer);
-struct local_member *local_member_find(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer);
+struct local_member *local_member_find(struct node *n, struct topic_ref *t, slice_t group, slice_t consumer, bool shared);
 void local_member_join(struct node *n, struct local_member *m);          /* consumes of it go on when the answer is there */
 void local_member_left(struct node *n, struct local_member *m);          /* forgets it; its consumes are answered */
+void local_member_renew_in(struct node *n, struct local_member *m, uint64_t ms);
+/* Fails the member's commands, and stops renewing it. It is freed later. */
+void local_member_refuse(struct node *n, struct local_member *m, slice_t error);
 uint64_t local_members_deadline(const struct node *n);
 void local_members_fini(struct queue_doors *d);
 
 /* queue_consume.c */
 /* Streams: XREADGROUP's view of the same. */
-enum consume_view { VIEW_QUEUE, VIEW_STREAM };
+enum consume_view { VIEW_QUEUE, VIEW_STREAM, VIEW_JOIN /* QUEUE.JOIN, which ends where a CONSUME would ask for messages */ };
 struct consume_options { uint32_t count, max_bytes /* see queue_claim */; uint64_t block_ms; bool block; uint64_t visibility_ms; bool no_ack; enum consume_view view; };
 void consume_begin(struct call *c, struct local_member *m, const struct consume_options *o);
 void consumes_of_member(struct node *n, struct local_member *m, slice_t error); /* its assignment is new, or (error) it cannot join */
@@ -255,19 +276,19 @@ uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
 
 /* queue_subscription.c */
-/* Appends the operation that creates the consumer group's positions at the topic's partitions in one Raft group. */
-void subscription_put_op(struct buf *payload, const struct topic_ref *t, uint32_t raft_group, slice_t consumer_group);
-/* Sends the member's subscription to each Raft group that has not confirmed it. Replies may arrive during the call. */
-void subscription_send(struct node *n, struct local_member *m);
-/* Returns true until every Raft group has confirmed, but for at most REQUEST_TIMEOUT: an unavailable one must not keep
- * the member from its other partitions. */
-bool subscription_is_awaited(const struct node *n, const struct local_member *m);
-/* Returns the pause before an awaited subscription is sent again. It grows, to spare a leader that replies BUSY. */
-uint64_t subscription_pause_ms(const struct node *n, const struct local_member *m);
-/* Makes the next subscription_send ask every Raft group again, without extending the time that commands wait. */
-void subscription_repeat(struct node *n, struct local_member *m);
-/* Ends the unanswered requests, which could revive a forgotten consumer group. Call it before the member is freed. */
-void subscription_abandon(struct node *n, struct local_member *m);
+/* Takes what the directory's entry `as_of` says about the member's consumer group, and subscribes if that is needed. `as_of`
+ * is 0 before FEATURE_SHARED_GROUPS. The attempt may end during the call. */
+void subscription_update(struct node *n, struct local_member *m, enum subscription_state state, uint64_t as_of);
+/* Ends the unanswered requests and forgets all results, so that the next update starts again. */
+void subscription_reset(struct node *n, struct local_member *m);
+
+/* queue_offers.c */
+/* Call this when the member's partitions change, and before it is freed. Its commands that wait for offers are left in
+ * CONSUME_JOINING. */
+void offers_leave(struct node *n, struct local_member *m);
+void offers_timers(struct node *n);
+uint64_t offers_deadline(const struct node *n);
+void offers_fini(struct queue_doors *d);
 
 /* queue_watches.c */
 /* Withdraws the member's watches after its partitions have changed. Their replies have the usual effect. */
@@ -311,7 +332,6 @@ struct multi {
     bool sees_missing;           /* its handler looks for NO_TOPIC itself */
     bool again;                  /* when all answers are in, `kept` is run instead of a reply */
     bool missing, lacking;       /* a group did not know the topic; it cannot be done without that group */
-    bool skip_outages;           /* Errors other than FULL and BUSY are ignored. */
     bool keep_errors;            /* an error counts in `stale` and ends nothing */
     multi_part_fn part;
     multi_end_fn end;

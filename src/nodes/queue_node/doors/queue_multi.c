@@ -6,7 +6,6 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "utils/array.h"
-#include "utils/errors.h"
 
 void multi_hold(struct multi *m, struct topic_ref *t)
 {
@@ -130,19 +129,13 @@ void multi_reply_sum(struct multi *m, struct buf *reply)
 
 _Static_assert((int)QUEUE_NO_TOPIC == (int)TOPIC_UNKNOWN, "group 0 and the others say it in one way");
 
-static bool is_full_or_busy(slice_t error)
-{
-    enum error_word word;
-    return error_find(error, &word) && (word == ERROR_FULL || word == ERROR_BUSY);
-}
-
 static void multi_refused(struct node *n, struct gather *g, uint32_t part, slice_t error)
 {
     (void)n, (void)part;
     struct multi *m = (struct multi *)g;
     if (m->keep_errors) {
         m->stale++;
-    } else if (!m->skip_outages || is_full_or_busy(error)) {
+    } else {
         gather_fail(g, error);
     }
 }

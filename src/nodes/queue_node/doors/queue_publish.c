@@ -244,6 +244,9 @@ static void put_refusal(struct buf *b, enum publish_status st, slice_t topic, ui
         resp_error(b, "BUSY", "the nodes keep as many messages as they can prove to each other: nothing was done, consume or delete some and retry");
         break;
     case PUBLISH_TOO_LARGE: resp_error(b, "LIMIT", "the message is too large: nothing was published"); break;
+    case PUBLISH_NO_PRIORITIES:
+        buf_append_str(b, QUEUE_NO_PRIORITIES);
+        break;
     case PUBLISH_IS_STRING: buf_append_str(b, "-" IS_STRING "\r\n"); break;
     case PUBLISH_FENCED:
         queue_get_item(&items, &it);
@@ -451,6 +454,7 @@ uint64_t doors_queue_deadline(const struct node *n)
 {
     uint64_t members = local_members_deadline(n), consumes = consume_deadline(n), hands = prefetch_deadline(n);
     uint64_t first = members < consumes ? members : consumes;
+    first = offers_deadline(n) < first ? offers_deadline(n) : first;
     return first < hands ? first : hands;
 }
 

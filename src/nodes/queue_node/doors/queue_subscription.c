@@ -1,128 +1,146 @@
-/* Gives a member's consumer group a position at every partition, so that other consumer groups cannot delete its
- * messages (docs/internals/queue.md, "Positions").
+/* Gives a consumer group a position at every partition, so that other consumer groups cannot delete its messages
+ * (docs/internals/queue.md, "Positions").
  *
- * The subscription belongs to the member, so it outlives the command that began it. A Raft group that has not confirmed
- * it is asked again at each renewal of the member, and at each QUEUE.CONSUME. */
+ * The directory records whether that has been done. Until it has, each member that joins sends GROUP_SUBSCRIBE to every
+ * Raft group of the topic, and reports success with its next renewal. No command of a new consumer group succeeds
+ * before the directory has that report. */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/doors/queue_consume.h"
+#include "nodes/queue_node/doors/queue_door.h"
+
 #include "utils/alloc.h"
+#include "utils/errors.h"
+#include "utils/mutant.h"
 
 /* A subscription that no command waits for is not sent while the node has this many unanswered ones. During an outage,
  * they would otherwise use up BOUND_PENDING_WORK, and throttle the clients of the other Raft groups. */
 enum { BACKGROUND_REQUESTS_MAX = 1024 };
 
-struct subscription_part {
-    uint64_t seq;    /* The unanswered request to this Raft group, or 0. */
-    bool is_missing; /* A further request must be sent. */
-};
-
-void subscription_put_op(struct buf *payload, const struct topic_ref *t, uint32_t raft_group, slice_t consumer_group)
+static void admit(struct subscription *s)
 {
-    queue_put_group(payload, &(struct queue_group){.topic = t->id,
-                                                   .partition = topic_first_partition(t, raft_group),
-                                                   .group = consumer_group,
-                                                   .action = GROUP_SUBSCRIBE});
+    s->admits = true;
+    s->began_ms = 0;
 }
 
-static bool can_subscribe(const struct node *n, const struct local_member *m)
-{
-    return n->cluster_version >= FEATURE_ENGINE && !m->stream && m->topic->id == m->topic_id;
-}
-
-bool subscription_is_awaited(const struct node *n, const struct local_member *m)
-{
-    const struct subscription *s = &m->subscription;
-    return can_subscribe(n, m) &&
-           (!s->has_begun || (s->parts != NULL && busy_waited_ms(n, s->began_ms) < n->opt.request_timeout_ms));
-}
-
-uint64_t subscription_pause_ms(const struct node *n, const struct local_member *m)
-{
-    const struct subscription *s = &m->subscription;
-    uint64_t waited_ms = s->has_begun ? busy_waited_ms(n, s->began_ms) : 0;
-    uint64_t pause_ms = RETRY_TOPIC_MS + waited_ms / 4, left_ms = n->opt.request_timeout_ms - waited_ms;
-    return pause_ms < left_ms ? pause_ms : left_ms;
-}
-
-/* Frees the parts if every Raft group has confirmed, and resumes the commands that need not wait any longer. */
-static void count_reply(struct node *n, struct local_member *m)
+static void end_attempt(struct node *n, struct local_member *m)
 {
     struct subscription *s = &m->subscription;
-    bool is_complete = --s->n_pending == 0;
-    for (uint32_t g = 0; g < n->opt.groups && is_complete; g++) {
-        is_complete = !s->parts[g].is_missing;
+    struct buf error = {0};
+    buf_swap(&error, &s->error);
+    free(s->seqs);
+    s->seqs = NULL;
+    s->is_confirmed = error.len == 0 && !s->is_early;
+    s->is_missing &= !s->is_confirmed;
+    uint64_t waited_ms = busy_waited_ms(n, s->began_ms);
+    if (s->is_confirmed && s->as_of != 0) {
+        local_member_join(n, m);
+    } else if (s->admits) {
+        /* No command waits. If the attempt has failed, the next renewal repeats it. */
+    } else if (error.len == 0 && s->is_early && waited_ms < n->opt.request_timeout_ms) {
+        local_member_renew_in(n, m, RETRY_TOPIC_MS + waited_ms / 4);
+    } else if (!s->is_confirmed && s->is_required) {
+        if (error.len == 0) {
+            resp_error(&error, "LOADING",
+                       "the topic's partitions were not ready for the new consumer group in time: retry");
+        }
+        local_member_refuse(n, m, buf_slice(&error));
+    } else {
+        admit(s);
+        consumes_joined(n, m, SLICE_NONE);
     }
-    if (is_complete) {
-        free(s->parts);
-        s->parts = NULL;
-    }
-    if (s->n_pending == 0 || !subscription_is_awaited(n, m)) {
-        consumes_subscribed(n, m);
+    buf_fini(&error);
+}
+
+static void note_refusal(struct subscription *s, uint32_t raft_group, struct reply a)
+{
+    enum error_word word;
+    if (a.kind == REPLY_RESULT && a.bytes.ptr[0] != QUEUE_LIMIT) {
+        s->is_early = true; /* The topic's OPEN is still in flight, or a QUEUE.FORGET was newer than this attempt. */
+    } else if (s->error.len > 0) {
+        return;
+    } else if (a.kind == REPLY_RESULT) {
+        queue_limit_error(&s->error, slice_of(a.bytes.ptr + 1, a.bytes.len - 1));
+    } else if (error_find(a.bytes, &word) && (word == ERROR_FULL || word == ERROR_BUSY)) {
+        buf_append_slice(&s->error, a.bytes);
+    } else {
+        resp_error(&s->error, "NOQUORUM",
+                   "a new consumer group needs every partition of its topic, and Raft group %u did not answer: "
+                   "retry; synaxis status says what is missing",
+                   raft_group);
     }
 }
 
 static void subscribe_done(struct node *n, struct request *r, struct reply a)
 {
     struct local_member *m = (struct local_member *)(uintptr_t)r->arg;
-    struct subscription_part *part = &m->subscription.parts[r->group];
-    part->seq = 0;
+    struct subscription *s = &m->subscription;
+    s->seqs[r->group] = 0;
     queue_doors(n)->n_subscribing--;
-    part->is_missing |= a.kind != REPLY_RESULT || a.bytes.ptr[0] != QUEUE_DONE;
-    if (a.kind == REPLY_RESULT && a.bytes.ptr[0] == QUEUE_NO_TOPIC) {
-        topic_refresh(n, m->topic);
+    if (a.kind != REPLY_RESULT || a.bytes.ptr[0] != QUEUE_DONE) {
+        note_refusal(s, r->group, a);
     }
-    count_reply(n, m);
-}
-
-void subscription_repeat(struct node *n, struct local_member *m)
-{
-    struct subscription *s = &m->subscription;
-    if (s->parts == NULL) {
-        s->parts = xcalloc(n->opt.groups, sizeof *s->parts);
-    }
-    for (uint32_t g = 0; g < n->opt.groups; g++) {
-        s->parts[g].is_missing = topic_has_group(m->topic, g);
+    if (--s->n_pending == 0) {
+        end_attempt(n, m);
     }
 }
 
-void subscription_send(struct node *n, struct local_member *m)
+static void begin_attempt(struct node *n, struct local_member *m, uint64_t as_of)
 {
     struct subscription *s = &m->subscription;
-    if (!can_subscribe(n, m) || (s->has_begun && s->parts == NULL)) {
-        return;
-    }
-    if (!subscription_is_awaited(n, m) && queue_doors(n)->n_subscribing >= BACKGROUND_REQUESTS_MAX) {
-        return;
-    }
-    if (!s->has_begun) {
-        s->has_begun = true;
-        s->began_ms = n->now_ms;
-        subscription_repeat(n, m);
-    }
-    s->n_pending++; /* This placeholder keeps an immediate reply from freeing the parts during the loop. */
-    for (uint32_t g = 0; g < n->opt.groups && can_subscribe(n, m); g++) {
-        if (s->parts[g].is_missing && s->parts[g].seq == 0) {
+    s->seqs = xcalloc(n->opt.groups, sizeof *s->seqs);
+    s->as_of = as_of;
+    s->is_confirmed = false;
+    s->is_early = m->topic->id != m->topic_id; /* The next renewal then learns that the topic was deleted. */
+    s->n_pending = 1; /* This placeholder keeps an immediate reply from ending the attempt during the loop. */
+    for (uint32_t g = 0; g < n->opt.groups && !s->is_early; g++) {
+        if (topic_has_group(m->topic, g)) {
             struct request *r = queue_request(n, g, QUEUE_OP_GROUP, subscribe_done);
             r->arg = (uintptr_t)m;
-            subscription_put_op(&r->payload, m->topic, g, local_member_group(m));
-            s->parts[g] = (struct subscription_part){.seq = r->seq};
+            queue_put_group(&r->payload, &(struct queue_group){.topic = m->topic_id,
+                                                               .partition = topic_first_partition(m->topic, g),
+                                                               .group = local_member_group(m),
+                                                               .action = GROUP_SUBSCRIBE,
+                                                               .as_of = as_of});
+            s->seqs[g] = r->seq;
             s->n_pending++;
             queue_doors(n)->n_subscribing++;
             request_submit(n, r);
         }
     }
-    count_reply(n, m);
+    if (--s->n_pending == 0) {
+        end_attempt(n, m);
+    }
 }
 
-void subscription_abandon(struct node *n, struct local_member *m)
+void subscription_update(struct node *n, struct local_member *m, enum subscription_state state, uint64_t as_of)
 {
-    const struct subscription *s = &m->subscription;
-    for (uint32_t g = 0; g < n->opt.groups && s->parts != NULL; g++) {
-        if (s->parts[g].seq != 0) {
-            struct request *r = request_find(n, s->parts[g].seq);
+    struct subscription *s = &m->subscription;
+    bool is_complete = as_of != 0 ? state == SUBSCRIPTION_COMPLETE : s->is_confirmed;
+    if ((is_complete && !s->is_missing) || n->cluster_version < FEATURE_ENGINE || MUTANT("Q15")) {
+        admit(s);
+        return;
+    }
+    s->is_required = state == SUBSCRIPTION_PENDING || s->is_missing;
+    s->admits &= !s->is_required;
+    s->began_ms = s->admits || s->began_ms != 0 ? s->began_ms : n->now_ms;
+    bool is_being_reported = s->is_confirmed && m->rejoin && !s->is_missing;
+    if (s->seqs == NULL && !is_being_reported &&
+        (!s->admits || queue_doors(n)->n_subscribing < BACKGROUND_REQUESTS_MAX)) {
+        begin_attempt(n, m, as_of);
+    }
+}
+
+void subscription_reset(struct node *n, struct local_member *m)
+{
+    struct subscription *s = &m->subscription;
+    for (uint32_t g = 0; g < n->opt.groups && s->seqs != NULL; g++) {
+        if (s->seqs[g] != 0) {
+            struct request *r = request_find(n, s->seqs[g]);
             r->done = request_done_ignore;
             request_expire(n, r);
             queue_doors(n)->n_subscribing--;
         }
     }
+    free(s->seqs);
+    buf_fini(&s->error);
+    *s = (struct subscription){0};
 }

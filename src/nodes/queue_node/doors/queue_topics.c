@@ -156,6 +156,8 @@ void topic_code_error(struct buf *b, uint8_t code, slice_t topic)
     case TOPIC_EXISTS: resp_error(b, "TOPICEXISTS", "topic '%.*s' exists with other options: QUEUE.INFO shows them, QUEUE.ALTER changes them", len, name); break;
     case TOPIC_BAD_CHANGE: resp_error(b, "ERR", "PARTITIONS and ORDERED of topic '%.*s' cannot change: create another topic", len, name); break;
     case TOPIC_NO_GROUP: resp_error(b, "NOGROUP", "topic '%.*s' has no such consumer group: QUEUE.GROUPS shows those there are", len, name); break;
+    case TOPIC_IS_SHARED: resp_error(b, "GROUPMODE", "this consumer group of topic '%.*s' is shared: add SHARED, or use another consumer group", len, name); break;
+    case TOPIC_NOT_SHARED: resp_error(b, "GROUPMODE", "this consumer group of topic '%.*s' assigns partitions: leave out SHARED, or use another consumer group", len, name); break;
     case TOPIC_HAS_MEMBERS: resp_error(b, "ERR", "the consumer group has consumers: end them first, or QUEUE.LEAVE for each"); break;
     default: resp_error(b, "LIMIT", "there are too many topics, consumer groups or consumers (code %u): delete some first", code); break;
     }

@@ -7,7 +7,7 @@
  *
  * Invariant: for each group of its partitions, a waiting CONSUME has its own claim there, or its member has a watch.
  * Whatever ends a watch, including an error, makes the waiting commands send a claim to that group. */
-#include "nodes/queue_node/doors/queue_consume.h"
+#include "nodes/queue_node/doors/queue_offers.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/queue_service.h"
@@ -18,9 +18,6 @@
 enum {
     /* Up to this many groups, a CONSUME waits with a claim at each. That saves a round of replication per delivery. */
     CLAIMED_GROUPS_MAX = 8,
-    /* A CONSUME replaces a watch of this age. If a watch was lost, other groups could otherwise keep the consumer busy
-     * for ever, and it would never ask that group again. */
-    WATCH_AGE_MS_MAX = 30000,
 };
 
 /* What a member knows of one group. */
@@ -60,13 +57,14 @@ static void watch_done(struct node *n, struct request *r, struct reply a)
     consumes_watch_ended(n, m, r->group, deleted);
 }
 
-/* Withdraws a watch, and ignores its reply. */
-static void watch_abandon(struct node *n, struct group_watch *w)
+void watch_abandon(struct node *n, uint64_t *seq)
 {
-    struct request *r = request_find(n, w->seq);
-    w->seq = 0;
-    r->done = request_done_ignore;
-    claim_withdraw(n, r->seq);
+    if (*seq != 0) {
+        struct request *r = request_find(n, *seq);
+        *seq = 0;
+        r->done = request_done_ignore;
+        claim_withdraw(n, r->seq);
+    }
 }
 
 void watch_place(struct node *n, struct local_member *m, uint32_t first)
@@ -76,7 +74,7 @@ void watch_place(struct node *n, struct local_member *m, uint32_t first)
     }
     struct group_watch *w = &m->watches[m->parts[first].group];
     if (w->seq != 0 && n->now_ms - request_find(n, w->seq)->began_ms >= WATCH_AGE_MS_MAX) {
-        watch_abandon(n, w);
+        watch_abandon(n, &w->seq);
     }
     if (w->seq == 0) {
         const struct consume_options options = {.count = 1};
@@ -99,9 +97,7 @@ void watches_withdraw(struct node *n, struct local_member *m)
 void watches_free(struct node *n, struct local_member *m)
 {
     for (uint32_t group = 0; m->watches != NULL && group < n->opt.groups; group++) {
-        if (m->watches[group].seq != 0) {
-            watch_abandon(n, &m->watches[group]);
-        }
+        watch_abandon(n, &m->watches[group].seq);
     }
     free(m->watches);
     m->watches = NULL;
@@ -129,7 +125,7 @@ static uint32_t watches_awaited(const struct consume *x, uint32_t pending)
 
 struct watch_counts queue_count_watches(struct node *n)
 {
-    struct watch_counts counts = {0};
+    struct watch_counts counts = offers_count(n);
     list_each (it, &queue_doors(n)->members_all) {
         struct local_member *m = CONTAINER_OF(it, struct local_member, all);
         uint32_t pending = 0, parked = 0;

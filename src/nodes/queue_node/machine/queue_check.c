@@ -1,10 +1,10 @@
 /* Every invariant of the queue state machine that holds between applies: structure, Q3 dense offsets with ascending ids, Q4 one message of a key, Q5
  * one live delivery, Q8 dead is dead and nothing else, Q12 the floor of a queue topic is behind every position. O(everything). */
-#include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_priority.h"
 
 #include "utils/hash.h"
 
-static void check_tree(struct pend *root, uint32_t n, uint8_t state)
+static uint32_t check_tree(struct pend *root, uint8_t state)
 {
     const struct pend *r = tree_from(root, 0);
     uint32_t seen = 0;
@@ -12,7 +12,7 @@ static void check_tree(struct pend *root, uint32_t n, uint8_t state)
         syn_assert(r->state == state);
         seen++;
     }
-    syn_assert(seen == n);
+    return seen;
 }
 
 static void check_pend(const struct pend *r)
@@ -23,7 +23,7 @@ static void check_pend(const struct pend *r)
     syn_assert(pend_find(pos, r->offset) == r);
     syn_assert(pos->index == NULL || position_seek(pos, 0, r->id) == r);
     syn_assert(r->consumer == NULL || r->consumer->index == NULL || consumer_seek(r->consumer, 0, r->id) == r);
-    syn_assert(c->stream || (r->offset < pos->next && r->offset >= pos->part->start));
+    syn_assert(c->stream || (position_has_taken(pos, r->offset) && r->offset >= pos->part->start));
     syn_assert((r->state == PEND_IN_FLIGHT) == (r->consumer != NULL));
     syn_assert((r->state == PEND_DEAD) == (r->note != NULL)); /* Q8 */
     syn_assert(r->delivery <= pos->part->deliveries);
@@ -35,24 +35,28 @@ static void check_pend(const struct pend *r)
         syn_assert(r->chain == NULL || (r->chain->active == r) == (r->state != PEND_BLOCKED)); /* Q4 */
     }
     syn_assert(r->key == 0 || c->ordered);
+    syn_assert(r->offset < pos->part->floor || r->priority == part_priority(pos->part, r->offset));
 }
 
 static void check_pends(const struct position *pos)
 {
-    uint32_t n[PEND_DEAD + 1] = {0};
+    uint32_t n[PEND_DEAD + 1] = {0}, delayed = 0, available = 0;
     const struct pend *before = NULL;
     list_each(it, (struct list *)&pos->pends) {
         const struct pend *r = CONTAINER_OF(it, struct pend, all);
         syn_assert(before == NULL || (before->offset < r->offset && stream_id_cmp(before->id, r->id) < 0));
         check_pend(r);
         n[r->state]++;
+        delayed += (r->state == PEND_WAITING || r->state == PEND_BLOCKED) && r->not_before_ms != 0;
         before = r;
     }
     syn_assert(n[PEND_IN_FLIGHT] == pos->n_in_flight && n[PEND_AVAILABLE] == pos->n_available && n[PEND_DEAD] == pos->n_dead);
     syn_assert(n[PEND_WAITING] + n[PEND_BLOCKED] == pos->n_waiting);
     syn_assert(pos->pends_by_offset.count == (size_t)position_unsettled(pos) + pos->n_dead);
-    check_tree(pos->available, pos->n_available, PEND_AVAILABLE);
-    check_tree(pos->dead, pos->n_dead, PEND_DEAD);
+    for (int priority = 0; priority < PRIORITIES; priority++) {
+        available += check_tree(pos->available[priority], PEND_AVAILABLE);
+    }
+    syn_assert(available == pos->n_available && delayed == pos->n_delayed && check_tree(pos->dead, PEND_DEAD) == pos->n_dead);
 }
 
 static void check_consumers(const struct position *pos)
@@ -81,7 +85,8 @@ static void check_chains(const struct position *pos)
 {
     for (struct map_node *m = map_first(&pos->keys); m != NULL; m = map_next(&pos->keys, m)) {
         const struct key_chain *ch = CONTAINER_OF(m, struct key_chain, by_key);
-        syn_assert(!list_empty(&ch->pends) && ch->active != NULL && ch->active->chain == ch);
+        syn_assert(!list_empty(&ch->pends));
+        syn_assert(ch->active != NULL ? ch->active->chain == ch : CONTAINER_OF(ch->pends.next, struct pend, in_chain)->offset >= pos->next);
         const struct pend *before = NULL;
         list_each(it, (struct list *)&ch->pends) {
             const struct pend *r = CONTAINER_OF(it, struct pend, in_chain);
@@ -131,7 +136,7 @@ static void check_partition(const struct partition *p)
     syn_assert(p->start <= p->floor && p->floor <= p->end && !p->dirty);
     syn_assert(!p->topic->config.stream || p->start == p->floor);
     check_messages(p);
-    syn_assert(small_is_complete(p));
+    syn_assert(small_is_complete(p) && lanes_are_consistent(p));
     list_each(it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         syn_assert(pos->part == p && pos->next >= p->floor && pos->next <= p->end); /* Q12 */

@@ -3,17 +3,26 @@
  * Invariants: Q4 first deliveries of a partition are in the order of offsets, and of a key at most one message is out; Q5 a partition is served
  * to one member of one generation, a message has one live delivery; Q7 each delivery counts one. What cannot be delivered yet is put aside
  * as a pend, and `next` goes on: one stuck key stops no other. A position at its bound takes nothing new. */
-#include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_priority.h"
 
 #include "utils/hash.h"
 #include "utils/version_limits.h"
 
 #define TOO_MANY_PENDING "pending entries of a consumer group: XACK takes them out of the way"
 
+/* From FEATURE_SHARED_GROUPS on, a claim at a topic looks at no more new messages than this, so that a million delayed
+ * ones do not stall the node. */
+enum { CLAIM_STEPS = 2 * LIMIT_CLAIM_MESSAGES };
+/* Publishers can fill a partition and a position with delayed messages. A position takes both, and as many again from
+ * NACK, before it is full. */
+enum { DELAYED_HEADROOM = 3 };
+
 struct claiming {
     const struct queue_claim *op;
     struct buf *out;
     uint32_t left, n;
+    uint8_t priority;      /* of the messages that it takes in this pass */
+    uint64_t steps;        /* how many more new messages it may look at */
     struct position *pos;
     struct consumer *consumer;
     struct id_cursor ids;
@@ -79,7 +88,7 @@ static bool claim_fits(struct claiming *cl, uint64_t offset)
 static void claim_available(struct queue_sm *sm, struct claiming *cl)
 {
     struct pend *r;
-    while (cl->left > 0 && (r = tree_from(cl->pos->available, 0)) != NULL) {
+    while (cl->left > 0 && (r = tree_from(cl->pos->available[cl->priority], 0)) != NULL) {
         if (cl->pos->part->topic->config.stream && part_deleted(cl->pos->part, r->offset)) {
             pend_done(sm, r);
         } else if (pend_exhausted(r)) { /* the limit was lowered meanwhile */
@@ -91,21 +100,21 @@ static void claim_available(struct queue_sm *sm, struct claiming *cl)
     }
 }
 
-/* The message at pos->next, which has no pend: delivered, or put aside. */
-static void claim_next(struct queue_sm *sm, struct claiming *cl)
+/* A message that the position has just taken: delivered, or put aside. */
+static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t offset, uint8_t priority)
 {
     struct position *pos = cl->pos;
     struct partition *p = pos->part;
-    uint64_t offset = pos->next++;
     struct stream_id id = ids_get(&p->ids, &cl->ids, offset);
     const struct delayed *d = p->n_delayed > 0 ? part_delayed(p, offset) : NULL;
-    uint32_t key = p->topic->config.ordered ? *(uint32_t *)vec_at(&p->keys, offset - p->floor - part_gaps(p, p->floor, offset), sizeof(uint32_t)) : 0;
+    uint32_t key = part_key(p, offset);
     if (cl->op->no_ack && d == NULL && key == 0) {
         count_delivery(sm, pos, id, false);
         put_delivery(cl, offset, ++p->deliveries, 1, id);
         return;
     }
     struct pend *r = pend_new(sm, pos, offset, id);
+    r->priority = priority;
     r->not_before_ms = d != NULL ? d->due.timer.at_ms : 0;
     if (!pend_take_key(sm, r, key)) {
         return;
@@ -131,15 +140,50 @@ static void claim_again(struct queue_sm *sm, struct claiming *cl, struct pend *r
     }
 }
 
-static bool position_full(const struct queue_sm *sm, const struct position *pos, bool no_ack)
+static bool has_work_queue_limits(const struct queue_sm *sm, const struct topic *t)
 {
-    return position_pends_full(sm, pos, no_ack) || bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead);
+    return sm->cluster_version >= FEATURE_SHARED_GROUPS && !t->config.stream;
+}
+
+/* Returns true if the position has no room for the next message of a lane, or for that at `next` if `priority` is 0.
+ * Each kind of pend has its own limit, and each priority some more room, so that what waits cannot keep out what could
+ * be delivered. Available pends need no limit, because they are delivered before new messages are taken. */
+static bool position_full(const struct queue_sm *sm, const struct position *pos, bool no_ack, uint64_t offset, uint8_t priority)
+{
+    const struct bounds *b = sm->opt.bounds;
+    const struct partition *p = pos->part;
+    if (!has_work_queue_limits(sm, p->topic)) {
+        return position_pends_full(sm, pos, no_ack) || bound_reached(b, BOUND_DEAD, pos->n_dead);
+    }
+    if (bound_reached(b, BOUND_DEAD, pos->n_dead) || bound_reached(b, BOUND_PENDING, pos->n_in_flight) ||
+        bound_reached(b, BOUND_DELAYED, pos->n_delayed / (DELAYED_HEADROOM * LIMIT_DELAYED_FACTOR))) {
+        return true;
+    }
+    return bound_reached(b, BOUND_PENDING, (pos->n_waiting - pos->n_delayed) / (1u + priority)) && !part_erased(p, offset) &&
+           (position_key_is_busy(sm, pos, part_key(p, offset)) || position_awaits_predecessor(pos, offset, priority));
 }
 
 uint64_t position_next_unread(const struct position *pos)
 {
     uint64_t after = pos->part->topic->config.stream ? part_offset_after(pos->part, pos->last_id) : 0;
     return after > pos->next ? after : pos->next;
+}
+
+/* Takes the messages of one lane, ahead of `next`. */
+static void claim_lane(struct queue_sm *sm, struct claiming *cl)
+{
+    struct position *pos = cl->pos;
+    uint64_t offset;
+    for (; cl->left > 0 && cl->steps > 0 && position_lane_left(pos, cl->priority, &offset) > 0; cl->steps--) {
+        if (position_full(sm, pos, cl->op->no_ack, offset, cl->priority) || !claim_fits(cl, offset)) {
+            break;
+        }
+        pos->lane_next[cl->priority] = offset + 1;
+        part_dirty(sm, pos->part);
+        if (!part_erased(pos->part, offset)) {
+            claim_message(sm, cl, offset, cl->priority);
+        }
+    }
 }
 
 static void claim_new(struct queue_sm *sm, struct claiming *cl)
@@ -151,9 +195,14 @@ static void claim_new(struct queue_sm *sm, struct claiming *cl)
     uint64_t last = list_empty(&pos->pends) ? 0 : CONTAINER_OF(pos->pends.prev, struct pend, all)->offset;
     bool ahead = !list_empty(&pos->pends) && last >= pos->next;
     uint64_t before = pos->next;
-    while (cl->left > 0 && pos->next < p->end && !position_full(sm, pos, cl->op->no_ack)) {
+    for (; cl->steps > 0 && pos->next < p->end; cl->steps--) {
         struct pend *r = ahead && pos->next <= last ? pend_find(pos, pos->next) : NULL;
-        if (hole < p->erased.len && offset_set_at(&p->erased, hole) == pos->next) {
+        if (position_has_taken(pos, pos->next)) {
+            hole = part_erased_from(p, ++pos->next);
+            chain_resume(sm, r != NULL ? r->chain : NULL);
+        } else if (cl->left == 0 || position_full(sm, pos, cl->op->no_ack, pos->next, 0)) {
+            break;
+        } else if (hole < p->erased.len && offset_set_at(&p->erased, hole) == pos->next) {
             size_t run = offset_set_run(&p->erased, pos->next, false);
             hole += run;
             pos->next += run;
@@ -164,7 +213,8 @@ static void claim_new(struct queue_sm *sm, struct claiming *cl)
         } else if (r != NULL) {
             claim_again(sm, cl, r);
         } else {
-            claim_next(sm, cl);
+            uint64_t offset = pos->next++;
+            claim_message(sm, cl, offset, part_priority(p, offset));
         }
     }
     if (pos->next != before) {
@@ -172,7 +222,8 @@ static void claim_new(struct queue_sm *sm, struct claiming *cl)
     }
 }
 
-/* Takes the position over under a newer generation; false: refused, *least is what it takes (S50, S51). Streams have no owners. */
+/* Takes the position over under a newer generation; false: refused, *least is what it takes (S50, S51). Streams have no owners,
+ * and neither have shared consumer groups, for which `c` is NULL. */
 static bool claim_generation(struct queue_sm *sm, struct position *pos, struct consumer *c, uint64_t generation, uint64_t *least)
 {
     if (pos->part->topic->config.stream || MUTANT("S50")) {
@@ -234,7 +285,7 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
         return;
     }
     struct position *pos = position_find(sm, p, cl->op->group);
-    if (pos == NULL && t->config.stream) {
+    if (pos == NULL && (t->config.stream || p->forgotten_as_of != 0)) { /* A late claim must not undo QUEUE.FORGET. */
         no->code = QUEUE_NO_GROUP;
         return;
     }
@@ -253,7 +304,10 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
         *no = (struct claim_refusal){.code = QUEUE_LIMIT, .limit = position_refuses_consumer(sm, pos, cl->op->consumer)};
         return;
     }
-    if (!claim_generation(sm, pos, c, part.generation, &no->least)) {
+    c->held = true;
+    bool is_current = claim_generation(sm, pos, cl->op->shared ? NULL : c, part.generation, &no->least);
+    c->held = false;
+    if (!is_current) {
         no->code = QUEUE_OLD_GENERATION;
         consumer_rest(sm, pos, c);
         return;
@@ -263,8 +317,13 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
     cl->ids = (struct id_cursor){0};
     cl->size.mark_end = 0;
     claim_available(sm, cl);
-    claim_new(sm, cl);
-    drop_idle_newcomer(sm, pos, c, consumers);
+    (cl->priority > 0 ? claim_lane : claim_new)(sm, cl);
+    cl->left = cl->steps > 0 ? cl->left : 0;
+    if (t->config.stream) {
+        drop_idle_newcomer(sm, pos, c, consumers);
+    } else {
+        consumer_rest(sm, pos, c);
+    }
 }
 
 /* A claim that brings nothing: refused when any of its partitions refused it, else parked again by whoever asks. */
@@ -291,6 +350,16 @@ static uint32_t capped_count(const struct queue_sm *sm, uint32_t count)
     return count < most ? count : most;
 }
 
+static bool has_lanes(const struct topic *t)
+{
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        if (t->parts[i]->lanes != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void queue_op_claim(struct queue_sm *sm, struct reader *r)
 {
     struct queue_claim c;
@@ -313,47 +382,75 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     struct claim_refusal no = {0};
     size_t count = cl.out->len;
     buf_put_u32(cl.out, 0);
-    for (uint32_t i = 0; i < c.n_parts; i++) { /* also when nothing is left to take: each begins, or is taken over, now */
-        uint32_t at = (uint32_t)(((uint64_t)c.rotate + i) % c.n_parts);
-        const uint8_t *part = c.parts.ptr + (size_t)at * 12;
-        claim_part(sm, &cl, t, (struct claim_part){le32_get(part), le64_get(part + 4)}, &no);
+    cl.steps = has_work_queue_limits(sm, t) && c.max_bytes == 0 ? CLAIM_STEPS : UINT64_MAX;
+    for (int priority = has_lanes(t) && !MUTANT("Q14") ? LIMIT_PRIORITY : 0; priority >= 0; priority--) {
+        cl.priority = (uint8_t)priority;
+        for (uint32_t i = 0; i < c.n_parts && (cl.left > 0 || priority == 0); i++) { /* also when nothing is left to take: each begins, or is taken over, now */
+            uint32_t at = (uint32_t)(((uint64_t)c.rotate + i) % c.n_parts);
+            const uint8_t *part = c.parts.ptr + (size_t)at * 12;
+            claim_part(sm, &cl, t, (struct claim_part){le32_get(part), le64_get(part + 4)}, &no);
+        }
     }
+    sm->out->results[sm->out->n_results - 1].unfinished = cl.steps == 0;
     le32_put(cl.out->ptr + count, cl.n);
     if (cl.n == 0) {
         claim_empty(sm, reply, &no);
     }
 }
 
-/* True when a claim at this position would be answered now, or would make or take over the position. */
-static bool part_available(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c, struct claim_part part)
+static struct queue_offer position_offer(const struct queue_sm *sm, const struct position *pos, bool no_ack)
 {
-    const struct partition *p = topic_part(t, part.partition);
+    for (int priority = pos->part->lanes != NULL ? LIMIT_PRIORITY : 0; priority >= 0; priority--) {
+        uint64_t first = pos->next, count = priority > 0 ? position_lane_left(pos, (uint8_t)priority, &first) : pos->part->end - first;
+        if (count > 0 && !position_has_taken(pos, first) && position_full(sm, pos, no_ack, first, (uint8_t)priority)) {
+            count = 0;
+        }
+        count += pos->available[priority] != NULL ? pos->n_available : 0;
+        if (count > 0) {
+            return (struct queue_offer){(uint8_t)(priority + 1), count < LIMIT_CLAIM_MESSAGES ? (uint32_t)count : LIMIT_CLAIM_MESSAGES};
+        }
+    }
+    return (struct queue_offer){0};
+}
+
+/* The offer is not empty when a claim at this position would be answered now, or would make or take over the position. */
+static struct queue_offer part_offer(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c, uint32_t i)
+{
+    static const struct queue_offer ANSWERED = {1, 1};
+    struct claim_part part = {le32_get(c->parts.ptr + (size_t)i * 12), le64_get(c->parts.ptr + (size_t)i * 12 + 4)};
+    const struct partition *p = t != NULL ? topic_part(t, part.partition) : NULL;
     const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
     uint64_t since;
     if (pos == NULL || !claim_assigned(sm, t, c, part, &since)) {
-        return true;
+        return ANSWERED;
     }
     const struct consumer *owner = pos->owner;
     bool other = part.generation > 0 && owner != NULL && !slice_eq(consumer_name(owner), c->consumer);
-    if (!t->config.stream && (part.generation != pos->generation || other)) {
-        return true;
-    }
-    return pos->n_available > 0 || (pos->next < p->end && !position_full(sm, pos, c->no_ack));
+    struct queue_offer offer = position_offer(sm, pos, c->no_ack);
+    return offer.level == 0 && !t->config.stream && (part.generation != pos->generation || other) ? ANSWERED : offer;
 }
 
 bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c)
 {
     const struct topic *t = topic_live(sm, c->topic);
-    if (t == NULL) {
-        return true;
-    }
     for (uint32_t i = 0; i < c->n_parts; i++) {
-        const uint8_t *part = c->parts.ptr + (size_t)i * 12;
-        if (part_available(sm, t, c, (struct claim_part){le32_get(part), le64_get(part + 4)})) {
+        if (part_offer(sm, t, c, i).level > 0) {
             return true;
         }
     }
     return false;
+}
+
+struct queue_offer queue_sm_offer(const struct queue_sm *sm, const struct queue_claim *c)
+{
+    const struct topic *t = topic_live(sm, c->topic);
+    struct queue_offer best = {0};
+    for (uint32_t i = 0; i < c->n_parts; i++) {
+        struct queue_offer offer = part_offer(sm, t, c, i);
+        best.messages += offer.level == best.level ? offer.messages : 0;
+        best = offer.level > best.level ? offer : best;
+    }
+    return best.level == 0 && queue_sm_held_up(sm, c) != NULL ? (struct queue_offer){1, 1} : best;
 }
 
 uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group)
@@ -431,7 +528,7 @@ static bool force_overflows(const struct queue_sm *sm, const struct position *po
 static struct pend *take_forced(struct queue_sm *sm, struct claiming *cl, const struct queue_take *o, uint64_t offset)
 {
     struct partition *p = cl->pos->part;
-    if (!forces(p, o, offset) || (sm->cluster_version < FEATURE_LONG_COMMANDS && position_full(sm, cl->pos, false))) {
+    if (!forces(p, o, offset) || (sm->cluster_version < FEATURE_LONG_COMMANDS && position_full(sm, cl->pos, false, offset, 0))) {
         return NULL;
     }
     struct pend *r = pend_new(sm, cl->pos, offset, ids_get(&p->ids, &cl->ids, offset));

@@ -6,7 +6,8 @@
 #include "utils/version_limits.h"
 
 enum { CLAIM_PART_BYTES = 4 + 8 };
-enum item_field { I_DELAY = 1, I_KEY = 2, I_ID = 4, I_DEDUP = 8, I_MAXLEN = 16, I_FENCE = 32, I_USER = 64, I_ALL = 127 };
+enum item_field { I_DELAY = 1, I_KEY = 2, I_ID = 4, I_DEDUP = 8, I_MAXLEN = 16, I_FENCE = 32, I_USER = 64, I_PRIORITY = 128 };
+enum claim_field { C_NO_ACK = 1, C_SHARED = 2 };
 enum settle_field { S_KIND = 3, S_MODE_SHIFT = 2, S_BY_ID = 16, S_DELAY = 32, S_REASON = 64, S_ALL = 127 };
 
 static void put_short(struct buf *out, slice_t s)
@@ -112,7 +113,7 @@ void queue_put_item(struct buf *out, const struct publish_item *it)
 {
     uint8_t m = (uint8_t)((it->delay_ms ? I_DELAY : 0) | (it->key_hash ? I_KEY : 0) | (it->id.ms || it->id.seq ? I_ID : 0) |
                           (it->dedup.len ? I_DEDUP : 0) | (it->trim_maxlen != UINT64_MAX ? I_MAXLEN : 0) | (it->guard.len ? I_FENCE : 0) |
-                          (it->user ? I_USER : 0));
+                          (it->user ? I_USER : 0) | (it->priority ? I_PRIORITY : 0));
     buf_put_u64(out, it->topic);
     buf_put_u32(out, it->partition);
     buf_put_u8(out, it->flags);
@@ -139,6 +140,9 @@ void queue_put_item(struct buf *out, const struct publish_item *it)
     if (m & I_USER) {
         buf_put_u64(out, it->user);
     }
+    if (m & I_PRIORITY) {
+        buf_put_u8(out, it->priority);
+    }
     buf_put_bytes(out, it->body);
 }
 
@@ -160,8 +164,10 @@ bool queue_get_item(struct reader *r, struct publish_item *it)
     it->guard = m & I_FENCE ? get_name(r) : SLICE_NONE;
     it->user = m & I_USER ? reader_u64(r) : 0;
     r->ok = r->ok && (!(m & I_USER) || it->user != 0);
+    it->priority = m & I_PRIORITY ? reader_u8(r) : 0;
+    r->ok = r->ok && (!(m & I_PRIORITY) || it->priority != 0);
     it->body = reader_bytes(r);
-    return r->ok && (m & ~I_ALL) == 0 && (it->flags & ~(MESSAGE_FIELDS | MESSAGE_ID | MESSAGE_ID_AUTO_SEQ)) == 0;
+    return r->ok && it->priority <= LIMIT_PRIORITY && (it->flags & ~(MESSAGE_FIELDS | MESSAGE_ID | MESSAGE_ID_AUTO_SEQ)) == 0;
 }
 
 void queue_put_claim(struct buf *out, const struct queue_claim *c)
@@ -172,7 +178,7 @@ void queue_put_claim(struct buf *out, const struct queue_claim *c)
     buf_put_u32(out, c->count);
     buf_put_u64(out, c->visibility_ms);
     buf_put_u32(out, c->rotate);
-    buf_put_u8(out, c->no_ack);
+    buf_put_u8(out, (uint8_t)((c->no_ack ? C_NO_ACK : 0) | (c->shared ? C_SHARED : 0)));
     buf_put_u32(out, c->n_parts);
     buf_append_slice(out, c->parts);
     if (c->max_bytes > 0) {
@@ -188,13 +194,14 @@ bool queue_get_claim(struct reader *r, uint32_t cluster_version, struct queue_cl
     c->count = reader_u32(r);
     c->visibility_ms = reader_u64(r);
     c->rotate = reader_u32(r);
-    uint8_t no_ack = reader_u8(r);
-    c->no_ack = no_ack != 0;
+    uint8_t flags = reader_u8(r), known = cluster_version >= FEATURE_SHARED_GROUPS ? C_NO_ACK | C_SHARED : C_NO_ACK;
+    c->no_ack = (flags & C_NO_ACK) != 0;
+    c->shared = (flags & C_SHARED) != 0;
     c->n_parts = reader_u32(r);
     c->parts = get_array(r, c->n_parts, CLAIM_PART_BYTES);
     c->max_bytes = cluster_version >= FEATURE_LONG_COMMANDS && reader_left(r) > 0 ? reader_u32(r) : 0;
     r->ok = r->ok && c->max_bytes <= LIMIT_UNIT_BYTES;
-    return reader_done(r) && no_ack <= 1 && c->count > 0 && c->n_parts > 0 && c->n_parts <= LIMIT_PARTS_PER_CLAIM;
+    return reader_done(r) && (flags & ~known) == 0 && c->count > 0 && c->n_parts > 0 && c->n_parts <= LIMIT_PARTS_PER_CLAIM;
 }
 
 void queue_put_settle(struct buf *out, uint64_t topic, slice_t group, uint32_t n)
@@ -277,6 +284,9 @@ void queue_put_group(struct buf *out, const struct queue_group *o)
     buf_put_u8(out, (uint8_t)o->action);
     buf_put_u8(out, (uint8_t)o->start);
     buf_put_u64(out, o->offset);
+    if (o->as_of != 0) {
+        buf_put_u64(out, o->as_of);
+    }
 }
 
 bool queue_get_group(struct reader *r, uint32_t cluster_version, struct queue_group *o)
@@ -289,6 +299,7 @@ bool queue_get_group(struct reader *r, uint32_t cluster_version, struct queue_gr
     o->action = (enum group_action)action;
     o->start = (enum seek_to)start;
     o->offset = reader_u64(r);
+    o->as_of = cluster_version >= FEATURE_SHARED_GROUPS && reader_left(r) > 0 ? reader_u64(r) : 0;
     bool start_ok = action == GROUP_CREATE ? start >= SEEK_BEGIN && start <= SEEK_OFFSET : start <= SEEK_OFFSET;
     bool named = action < GROUP_CREATE_CONSUMER || action == GROUP_SUBSCRIBE || o->consumer.len > 0;
     return reader_done(r) && action >= GROUP_CREATE && action <= GROUP_SUBSCRIBE && start_ok && named && (action != GROUP_SUBSCRIBE || cluster_version >= FEATURE_ENGINE);

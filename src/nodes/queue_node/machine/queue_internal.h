@@ -24,6 +24,7 @@
 
 enum { MARK_MESSAGES = 1024, MARK_BYTES = 256 * 1024, MARK_SHARE = 8 /* of RETENTION, of MAXAGE: how exact they are */ };
 enum { ID_BLOCK_BYTES = 440, PENDS_PER_SLAB = 128 };
+enum { PRIORITIES = LIMIT_PRIORITY + 1 };
 
 /* Of a cluster that began from a backup: the one before may have had a topic of that name, with messages from 0 on, that the backup does not know. */
 #define LATER_TOPICS (1ull << 40)
@@ -69,13 +70,14 @@ struct pend {
     uint32_t key;              /* 0: none, or the topic is not ORDERED */
     uint32_t saved;            /* as in struct snap_item */
     uint8_t state;
+    uint8_t priority;
 };
 
 /* The pends of one key: at most one is not BLOCKED (Q4). */
 struct key_chain {
     struct map_node by_key;
     struct list pends;
-    struct pend *active;
+    struct pend *active;       /* NULL while the first one waits for a message that it has overtaken */
     struct key_chain *next_free;
     uint32_t key;
 };
@@ -103,12 +105,15 @@ struct position {
     uint64_t generation;
     struct consumer *owner;    /* of that generation; NULL: none yet, or it left; streams have none */
     uint64_t next;
+    uint64_t lane_next[PRIORITIES]; /* The messages of a priority below this offset are taken too (queue_priority.h). */
+    uint64_t subscribed_as_of; /* the highest queue_group.as_of of its subscriptions */
     struct map pends_by_offset;
     struct list pends;
-    struct pend *available, *dead; /* roots of trees by offset */
+    struct pend *available[PRIORITIES], *dead; /* roots of trees by offset */
     struct pend *index;        /* a tree of `pends`; NULL until position_seek needs it */
     uint64_t pend_bytes, consumer_bytes; /* its share of queue_sm.group_bytes; the second includes the position itself */
     uint32_t n_in_flight, n_available, n_waiting /* and blocked */, n_dead;
+    uint32_t n_delayed;        /* those of n_waiting that have a not_before_ms */
     struct map keys;
     struct map consumers_by_name;
     struct list consumers;
@@ -182,6 +187,8 @@ struct partition {
     struct vec gaps;           /* struct gap, sorted, above floor, up to end. Mostly none */
     struct vec delayed;        /* struct delayed *, by offset; some are gone */
     uint32_t n_delayed;        /* those that are not */
+    struct lanes *lanes;       /* owned; NULL until a message has a priority (queue_priority.h) */
+    uint64_t forgotten_as_of;  /* the highest queue_group.as_of of a GROUP_DESTROY */
     struct queue_due age;
     struct map positions;
     struct list positions_all;
@@ -352,7 +359,7 @@ static inline bool part_bounded_by_memory(const struct queue_sm *sm, const struc
 static inline uint64_t pend_name_bytes(size_t name_len) { return name_len > LIMIT_CONSUMER_BYTES ? name_len : 0; }
 /* Returns true if the position may grow by so much even when memory is full, so that consumers can drain the stream. */
 bool position_has_allowance(const struct queue_sm *sm, const struct position *pos, uint64_t pend_bytes, uint64_t consumer_bytes);
-/* Returns true if the position has too many pends to deliver a new message. */
+/* Returns true if the position has too many pends to take a new message, where all of them count alike. */
 bool position_pends_full(const struct queue_sm *sm, const struct position *pos, bool no_ack);
 /* Returns the limit that rules out a new consumer, as the text of QUEUE_LIMIT, or NULL. */
 const char *position_refuses_consumer(const struct queue_sm *sm, const struct position *pos, slice_t name);
@@ -443,6 +450,9 @@ void part_delayed_tidy(struct partition *p);
 uint64_t part_live(const struct partition *p);  /* messages at or above the floor that are not erased */
 uint64_t part_floor_of_newest(const struct partition *p, uint64_t most); /* requires most <= part_live(p) */
 uint64_t part_bytes(const struct partition *p);
+uint32_t part_key(const struct partition *p, uint64_t offset); /* the key's hash of a message at or above the floor; 0 unless ORDERED */
+uint64_t part_depth(const struct partition *p);  /* part_live, without the messages that every position has taken early */
+uint64_t part_held(const struct partition *p);   /* the other stored messages: those that only pends keep; O(pends) */
 uint64_t part_min_next(const struct partition *p); /* of its positions; UINT64_MAX: it has none */
 void part_fini(struct queue_sm *sm, struct partition *p);
 /* As queue_get_item, but an item that is newer than the machine's cluster version is malformed. */
@@ -470,6 +480,9 @@ void pend_free(struct queue_sm *sm, struct pend *r);      /* PEND_NEW only */
 /* A key is asked for; true when it is free, false: r is BLOCKED now. */
 bool pend_take_key(struct queue_sm *sm, struct pend *r, uint32_t key);
 void pend_drop_key(struct queue_sm *sm, struct pend *r);  /* the next of its key is ready */
+/* Readies the first pend of a chain that has no active one, unless it must still wait. `ch` may be NULL. */
+void chain_resume(struct queue_sm *sm, struct key_chain *ch);
+bool position_key_is_busy(const struct queue_sm *sm, const struct position *pos, uint32_t key);
 void pend_ready(struct queue_sm *sm, struct pend *r);     /* WAITING until not_before_ms, or AVAILABLE */
 void pend_done(struct queue_sm *sm, struct pend *r);      /* acknowledged, or forgotten: it is freed */
 void pend_die(struct queue_sm *sm, struct pend *r, slice_t reason);
@@ -506,11 +519,7 @@ void queue_sizes_leave(struct queue_sm *sm, struct topic *t);
 void queue_sizes_touch(struct queue_sm *sm, struct partition *p);    /* it changes */
 void queue_sizes_drop(struct queue_sm *sm, struct partition *p);     /* it is about to go */
 void queue_sizes_check(const struct queue_sm *sm);
-static inline uint64_t position_lag(const struct position *pos)      /* messages at or beyond next */
-{
-    const struct partition *p = pos->part;
-    return p->end - pos->next - (p->erased.len - part_erased_from(p, pos->next)) - part_gaps(p, pos->next, p->end);
-}
+uint64_t position_lag(const struct position *pos);                   /* messages that it has not taken */
 
 /* queue_key_streams.c */
 void stream_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version); /* an empty one that belongs to a key */

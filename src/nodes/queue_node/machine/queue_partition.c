@@ -5,7 +5,7 @@
  * whatever the floor, `start` of a queue topic stays at or below every pend. Floor and start are looked at once per apply (part_dirty).
  *
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
-#include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_priority.h"
 #include "utils/alloc.h"
 #include "utils/version_limits.h"
 
@@ -33,6 +33,16 @@ bool part_deleted(const struct partition *p, uint64_t offset)
 uint64_t part_live(const struct partition *p)
 {
     return p->end - p->floor - p->erased.len - part_gaps(p, p->floor, p->end);
+}
+
+uint64_t part_depth(const struct partition *p)
+{
+    return part_live(p) - (p->lanes != NULL ? lanes_count_below(p, p->lanes->floor, p->floor) : 0);
+}
+
+uint32_t part_key(const struct partition *p, uint64_t offset)
+{
+    return p->topic->config.ordered ? *(uint32_t *)vec_at(&p->keys, offset - p->floor - part_gaps(p, p->floor, offset), sizeof(uint32_t)) : 0;
 }
 
 /* Bytes before the floor: exact at a mark, in proportion between two. */
@@ -147,18 +157,33 @@ void part_dirty(struct queue_sm *sm, struct partition *p)
     }
 }
 
+/* A message that has overtaken others may have waited for one of those that the position now skips. */
+static void position_raise(struct queue_sm *sm, struct position *pos, uint64_t to)
+{
+    struct pend *r = pos->part->lanes != NULL ? position_seek(pos, pos->next, (struct stream_id){0, 0}) : NULL;
+    pos->next = to;
+    for (; r != NULL && r->offset < to; r = pend_next(r)) {
+        chain_resume(sm, r->chain);
+    }
+}
+
 /* Positions that had not got there go there: what they miss is expired. */
 static void positions_raise(struct queue_sm *sm, struct partition *p, uint64_t to, uint64_t erased)
 {
-    uint64_t low = UINT64_MAX;
+    uint64_t low = UINT64_MAX, taken[PRIORITIES] = {0};
+    for (uint8_t priority = 1; p->lanes != NULL && priority < PRIORITIES; priority++) {
+        taken[priority] = lane_lowest_cursor(p, priority) < to ? lane_lowest_cursor(p, priority) : to;
+    }
     list_each(it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
         low = pos->next < low ? pos->next : low;
-        pos->next = pos->next < to ? to : pos->next;
+        if (pos->next < to) {
+            position_raise(sm, pos, to);
+        }
     }
     low = p->n_positions == 0 || low < p->floor ? p->floor : low;
     if (low < to && !p->topic->config.stream) {
-        uint64_t n = to - low;
+        uint64_t n = to - low - lanes_count_below(p, taken, low);
         n -= erased < n ? erased : n;
         p->expired += n;
         sm->stats.expired += n;
@@ -175,6 +200,7 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
     uint64_t low = part_min_next(p), gaps = part_gaps(p, p->floor, to), n = to - p->floor - erased - gaps;
     low = low < p->floor || low == UINT64_MAX ? p->floor : low;
     positions_raise(sm, p, to, low < to ? erased - part_erased_from(p, low) + part_gaps(p, low, to) : 0);
+    lanes_trim(sm, p, to);
     if (p->topic->config.ordered) {
         vec_pop_front(&p->keys, to - p->floor - gaps, sizeof(uint32_t));
     }
@@ -248,6 +274,9 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
     if (!c->stream) {
         uint64_t next = part_min_next(p);
         part_raise(sm, p, topic_is_log(p->topic) ? retention_floor(sm, p) : next == UINT64_MAX ? p->floor : next);
+        for (uint8_t priority = 1; p->lanes != NULL && !topic_is_log(p->topic) && priority < PRIORITIES; priority++) {
+            p->lanes->floor[priority] = lane_lowest_cursor(p, priority);
+        }
         age_arm(sm, p);
     }
     size_t front; /* erased ones at the front go with it */
@@ -293,6 +322,7 @@ void part_fini(struct queue_sm *sm, struct partition *p)
     wheel_cancel(&sm->wheel, &p->age.timer);
     map_fini(&p->positions);
     ids_fini(&p->ids);
+    lanes_free(p);
     free(p->small.ptr);
     vec_fini(&p->marks);
     vec_fini(&p->keys);
@@ -345,6 +375,9 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
 {
     mark_add(sm, p, it->body.len);
     ids_append(&p->ids, p->end, id);
+    if (it->priority > 0) {
+        lanes_append(sm, p, it->priority, it->key_hash);
+    }
     if (p->topic->config.ordered) {
         *(uint32_t *)vec_push(&p->keys, sizeof(uint32_t)) = it->key_hash;
     }
@@ -414,9 +447,23 @@ static void remember(struct queue_sm *sm, const struct publish_item *it, uint64_
     }
 }
 
+/* A delayed message becomes a pend when a position takes it, and the partition forgets it once all have. */
+static bool delays_are_full(const struct queue_sm *sm, const struct partition *p, uint32_t more)
+{
+    uint64_t most = p->n_delayed;
+    if (sm->cluster_version < FEATURE_SHARED_GROUPS || p->topic->config.stream) {
+        return bound_reached(sm->opt.bounds, BOUND_DELAYED, most + more);
+    }
+    list_each(it, (struct list *)&p->positions_all) {
+        uint32_t delayed = CONTAINER_OF(it, struct position, all)->n_delayed;
+        most = delayed > most ? delayed : most;
+    }
+    return bound_reached(sm->opt.bounds, BOUND_DELAYED, (most + more) / LIMIT_DELAYED_FACTOR);
+}
+
 bool part_is_full(const struct queue_sm *sm, const struct partition *p, const struct publish_item *it, uint32_t more)
 {
-    return (it->delay_ms > 0 && bound_reached(sm->opt.bounds, BOUND_DELAYED, p->n_delayed + more)) ||
+    return (it->delay_ms > 0 && delays_are_full(sm, p, more)) || (it->priority > 0 && bound_reached(sm->opt.bounds, BOUND_ORDERED, lanes_length(p) + more)) ||
            bound_reached(sm->opt.bounds, BOUND_ORDERED, p->keys.len + (p->topic->config.ordered ? more : 0));
 }
 
@@ -427,6 +474,9 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
     struct partition *p = t != NULL ? topic_part(t, it->partition) : NULL;
     if (p == NULL) {
         return PUBLISH_NO_TOPIC;
+    }
+    if (it->priority > 0 && t->config.stream) {
+        return PUBLISH_NO_PRIORITIES;
     }
     if (is_duplicate(sm, it, offset, id)) {
         return PUBLISH_DUPLICATE;
@@ -465,7 +515,8 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
 
 bool queue_parse_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it)
 {
-    return queue_get_item(r, it) && (it->user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS);
+    return queue_get_item(r, it) && (it->user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS) &&
+           (it->priority == 0 || sm->cluster_version >= FEATURE_SHARED_GROUPS);
 }
 
 void queue_op_publish(struct queue_sm *sm, struct reader *r)

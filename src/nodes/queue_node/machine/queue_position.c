@@ -6,7 +6,7 @@
  * Invariants: every message below `next` that has no pend is done for this group; a pend is in exactly the lists of its state; Q4 of a
  * key at most one pend is not BLOCKED (the chain's active one) unless it is dead; Q8 dead is a state, so a message is dead or in its queue, never
  * both. */
-#include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_priority.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -62,6 +62,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     pos->part = p;
     pos->serial = sm->next_serial++;
     pos->next = p->floor;
+    position_rewind_lanes(pos);
     pos->name_len = (uint16_t)name.len;
     memcpy(pos->name, name.ptr, name.len);
     map_init(&pos->pends_by_offset);
@@ -84,23 +85,23 @@ static void adopt(struct queue_sm *sm, struct position *pos, const struct pend *
         struct pend *mine = pend_new(sm, pos, r->offset, r->id);
         mine->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
         mine->key = r->key;
+        mine->priority = r->priority;
     }
 }
 
 void position_adopt(struct queue_sm *sm, struct position *pos)
 {
     struct partition *p = pos->part;
-    if (p->topic->config.stream || topic_is_log(p->topic) || p->start == p->floor) {
+    if (p->topic->config.stream || topic_is_log(p->topic) || (p->start == p->floor && p->lanes == NULL)) {
         return;
     }
     list_each(it, &p->positions_all) {
         struct position *other = CONTAINER_OF(it, struct position, all);
         for (struct list *in = other->pends.next; other != pos && in != &other->pends; in = in->next) {
             const struct pend *r = CONTAINER_OF(in, struct pend, all);
-            if (r->offset >= p->floor) {
-                break;
+            if (pend_has_passed(r)) {
+                adopt(sm, pos, r);
             }
-            adopt(sm, pos, r);
         }
     }
     position_ready_new(sm, pos); /* only now: one group holds what another has done (Q4) */
@@ -246,6 +247,9 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
 {
     struct position *pos = r->pos;
     queue_snap_pend(sm, r);
+    if (sm->out != NULL && !pos->part->topic->config.stream && position_unsettled(pos) >= bound_of(sm->opt.bounds, BOUND_PENDING)) {
+        queue_emit_woken(sm, pos->part); /* A consumer may be waiting for room. */
+    }
     switch (r->state) {
     case PEND_IN_FLIGHT:
         wheel_cancel(&sm->wheel, &r->due.timer);
@@ -262,14 +266,16 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
         sm->stats.in_flight--;
         break;
     case PEND_AVAILABLE:
-        tree_remove(&pos->available, TREE_OF_STATE, r);
+        tree_remove(&pos->available[r->priority], TREE_OF_STATE, r);
         pos->n_available--;
         break;
     case PEND_WAITING:
         wheel_cancel(&sm->wheel, &r->due.timer);
         pos->n_waiting--;
+        pos->n_delayed -= r->not_before_ms != 0;
         break;
-    case PEND_BLOCKED: pos->n_waiting--; break;
+    case PEND_BLOCKED: pos->n_waiting--;
+        pos->n_delayed -= r->not_before_ms != 0; break;
     case PEND_DEAD:
         tree_remove(&pos->dead, TREE_OF_STATE, r);
         free(r->note);
@@ -324,7 +330,7 @@ void pend_set_available(struct pend *r)
 {
     syn_assert(r->state == PEND_NEW);
     r->state = PEND_AVAILABLE;
-    tree_add(&r->pos->available, TREE_OF_STATE, r);
+    tree_add(&r->pos->available[r->priority], TREE_OF_STATE, r);
     r->pos->n_available++;
 }
 
@@ -334,6 +340,7 @@ void pend_set_waiting(struct queue_sm *sm, struct pend *r)
     r->state = PEND_WAITING;
     wheel_set(&sm->wheel, &r->due.timer, r->not_before_ms);
     r->pos->n_waiting++;
+    r->pos->n_delayed += r->not_before_ms != 0;
 }
 
 void pend_set_blocked(struct pend *r)
@@ -341,6 +348,7 @@ void pend_set_blocked(struct pend *r)
     syn_assert(r->state == PEND_NEW && r->chain != NULL);
     r->state = PEND_BLOCKED;
     r->pos->n_waiting++;
+    r->pos->n_delayed += r->not_before_ms != 0;
 }
 
 void pend_set_dead(struct queue_sm *sm, struct pend *r, uint64_t wall_ms, slice_t reason)
@@ -356,6 +364,12 @@ void pend_set_dead(struct queue_sm *sm, struct pend *r, uint64_t wall_ms, slice_
     tree_add(&r->pos->dead, TREE_OF_STATE, r);
     r->pos->n_dead++;
     sm->stats.dead++;
+}
+
+bool position_key_is_busy(const struct queue_sm *sm, const struct position *pos, uint32_t key)
+{
+    struct map_node *n = map_find((struct map *)&pos->keys, hash_u64(key ^ sm->opt.hash_key), &key, chain_eq);
+    return n != NULL && CONTAINER_OF(n, struct key_chain, by_key)->active != NULL;
 }
 
 struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, uint32_t key)
@@ -386,6 +400,17 @@ void chain_insert(struct key_chain *ch, struct pend *r)
     r->chain = ch;
 }
 
+void chain_resume(struct queue_sm *sm, struct key_chain *ch)
+{
+    struct pend *first = ch != NULL && ch->active == NULL ? CONTAINER_OF(ch->pends.next, struct pend, in_chain) : NULL;
+    if (first != NULL && !position_awaits_predecessor(first->pos, first->offset, first->priority)) {
+        syn_assert(first->state == PEND_BLOCKED);
+        ch->active = first;
+        pend_leave(sm, first);
+        pend_ready(sm, first);
+    }
+}
+
 bool pend_take_key(struct queue_sm *sm, struct pend *r, uint32_t key)
 {
     r->key = key;
@@ -394,7 +419,7 @@ bool pend_take_key(struct queue_sm *sm, struct pend *r, uint32_t key)
     }
     struct key_chain *ch = chain_get(sm, r->pos, key);
     chain_insert(ch, r);
-    if (ch->active == NULL) {
+    if (ch->active == NULL && ch->pends.next == &r->in_chain && !position_awaits_predecessor(r->pos, r->offset, r->priority)) {
         ch->active = r;
         return true;
     }
@@ -417,11 +442,7 @@ void pend_drop_key(struct queue_sm *sm, struct pend *r)
         ch->next_free = sm->free_chains;
         sm->free_chains = ch;
     } else if (was_active) {
-        struct pend *next = CONTAINER_OF(ch->pends.next, struct pend, in_chain);
-        syn_assert(next->state == PEND_BLOCKED);
-        ch->active = next;
-        pend_leave(sm, next);
-        pend_ready(sm, next);
+        chain_resume(sm, ch);
     }
 }
 

@@ -1,6 +1,6 @@
 /* Look-ins: what queries, the leader, drivers and checkers read. Nothing here changes anything that an apply could see (a map that is being
  * resized moves a bucket when it is searched, and that is all). */
-#include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_priority.h"
 
 static const struct partition *part_find(const struct queue_sm *sm, uint64_t topic, uint32_t number)
 {
@@ -55,45 +55,48 @@ void queue_sm_partitions(const struct queue_sm *sm, uint64_t topic, void (*fn)(v
 }
 
 /* The first pend of this position at or after offset, below the floor; NULL: none. */
-static const struct list *pend_below(const struct position *pos, const struct list *it, uint64_t offset)
+static const struct pend *pend_below(const struct position *pos, uint64_t offset)
 {
-    for (; it != &pos->pends; it = it->next) {
-        const struct pend *r = CONTAINER_OF(it, struct pend, all);
-        if (r->offset >= pos->part->floor) {
-            return NULL;
-        }
-        if (r->offset >= offset) {
-            return it;
-        }
-    }
-    return NULL;
+    const struct pend *r = position_seek(pos, offset, (struct stream_id){0, 0});
+    return r != NULL && r->offset < pos->part->floor ? r : NULL;
 }
 
-/* Messages below the floor that some position still has: the positions' pends there, merged. */
-static uint64_t kept_below(const struct partition *p)
+/* Counts the pends of messages that nothing else keeps. They come first, so the search starts at the end. */
+static uint64_t position_held(const struct position *pos)
 {
-    uint64_t n = 0;
-    if (p->topic->config.stream || p->start == p->floor) {
+    uint64_t n = pos->pends_by_offset.count;
+    for (const struct list *it = pos->pends.prev; it != &pos->pends && CONTAINER_OF(it, struct pend, all)->offset >= pos->part->floor; it = it->prev) {
+        n -= !pend_has_passed(CONTAINER_OF(it, struct pend, all));
+    }
+    return n;
+}
+
+/* The pends of several positions are merged by offset, so that each message counts once. */
+uint64_t part_held(const struct partition *p)
+{
+    if (p->topic->config.stream || p->n_positions == 0 || (p->start == p->floor && p->lanes == NULL)) {
         return 0;
     }
     if (p->n_positions == 1) {
-        const struct position *pos = CONTAINER_OF(p->positions_all.next, struct position, all);
-        for (const struct list *it = pend_below(pos, pos->pends.next, 0); it != NULL; it = pend_below(pos, it->next, 0)) {
-            n++;
-        }
-        return n;
+        return position_held(CONTAINER_OF(p->positions_all.next, struct position, all));
     }
-    for (uint64_t offset = p->start; offset < p->floor; offset++) {
-        uint64_t low = p->floor;
-        list_each(it, (struct list *)&p->positions_all) {
-            const struct position *pos = CONTAINER_OF(it, struct position, all);
-            const struct list *at = pend_below(pos, pos->pends.next, offset);
-            uint64_t first = at != NULL ? CONTAINER_OF(at, struct pend, all)->offset : p->floor;
-            low = first < low ? first : low;
-        }
-        n += low < p->floor;
-        offset = low;
+    const struct pend **heads = xcalloc(p->n_positions, sizeof *heads), *lowest = NULL;
+    uint32_t n_heads = 0;
+    uint64_t n = 0;
+    list_each(it, (struct list *)&p->positions_all) {
+        heads[n_heads] = position_seek(CONTAINER_OF(it, struct position, all), 0, (struct stream_id){0, 0});
+        n_heads += heads[n_heads] != NULL;
     }
+    do {
+        const struct pend *counted = lowest;
+        lowest = NULL;
+        for (uint32_t i = 0; i < n_heads; i++) {
+            heads[i] = heads[i] != NULL && counted != NULL && heads[i]->offset == counted->offset ? pend_next(heads[i]) : heads[i];
+            lowest = heads[i] != NULL && (lowest == NULL || heads[i]->offset < lowest->offset) ? heads[i] : lowest;
+        }
+        n += lowest != NULL && pend_has_passed(lowest);
+    } while (lowest != NULL);
+    free(heads);
     return n;
 }
 
@@ -114,7 +117,7 @@ bool queue_sm_partition(const struct queue_sm *sm, uint64_t topic, uint32_t part
         return false;
     }
     *out = (struct partition_info){.start = p->start, .end = p->end, .bytes = part_bytes(p), .delayed = p->n_delayed};
-    out->deleted = p->end - p->start - part_live(p) - kept_below(p);
+    out->deleted = p->end - p->start - part_depth(p) - part_held(p);
     out->published = p->published;
     out->expired = p->expired;
     out->last_id = p->last_id;
@@ -253,7 +256,7 @@ void queue_sm_consumers(const struct queue_sm *sm, uint64_t topic, uint32_t part
     }
 }
 
-/* Some position has a pend of [from, to], which lies below the floor. */
+/* Some position has a pend of [from, to]. */
 static bool pends_within(const struct partition *p, uint64_t from, uint64_t to)
 {
     list_each(it, (struct list *)&p->positions_all) {
@@ -265,8 +268,8 @@ static bool pends_within(const struct partition *p, uint64_t from, uint64_t to)
                 }
             }
         } else {
-            const struct list *at = pend_below(pos, pos->pends.next, from);
-            if (at != NULL && CONTAINER_OF(at, struct pend, all)->offset <= to) {
+            const struct pend *r = pend_below(pos, from);
+            if (r != NULL && r->offset <= to) {
                 return true;
             }
         }
@@ -295,8 +298,7 @@ uint64_t queue_sm_there(const struct queue_sm *sm, uint64_t topic, uint32_t part
     uint64_t found = reverse ? UINT64_MAX : p->floor;
     list_each(it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
-        const struct list *next = reverse ? NULL : pend_below(pos, pos->pends.next, offset);
-        const struct pend *r = next != NULL ? CONTAINER_OF(next, struct pend, all) : reverse ? pend_up_to(pos, offset) : NULL;
+        const struct pend *r = reverse ? pend_up_to(pos, offset) : pend_below(pos, offset);
         if (r != NULL && (reverse ? found == UINT64_MAX || r->offset > found : r->offset < found)) {
             found = r->offset;
         }
@@ -310,7 +312,7 @@ bool queue_sm_deleted(const struct queue_sm *sm, uint64_t topic, uint32_t partit
     if (p == NULL || offset < p->start || (offset >= p->floor && part_erased(p, offset))) {
         return true;
     }
-    return offset < p->floor && !pends_within(p, offset, offset);
+    return part_has_passed(p, offset) && !pends_within(p, offset, offset);
 }
 
 bool queue_sm_needs(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to)

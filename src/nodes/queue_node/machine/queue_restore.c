@@ -77,11 +77,12 @@ static bool load_key(struct queue_sm *sm, struct pend *r, uint8_t state)
     struct key_chain *ch = chain_get(sm, r->pos, r->key);
     bool first = list_empty(&ch->pends), only = ch->active == NULL;
     chain_insert(ch, r);
+    bool needs_active = CONTAINER_OF(ch->pends.next, struct pend, in_chain)->offset < r->pos->next || r->pos->part->lanes == NULL;
     if (state == PEND_BLOCKED) {
-        sm->restore->leaderless += first;
+        sm->restore->leaderless += first && needs_active;
         return true;
     }
-    sm->restore->leaderless -= only && !first;
+    sm->restore->leaderless -= only && !first && needs_active;
     ch->active = only ? r : ch->active;
     return only;
 }

@@ -3,7 +3,7 @@
  * no more than adding its partition to a list.
  *
  * These sizes are not replicated state, so they are not part of snapshots or digests. */
-#include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_priority.h"
 
 #include "utils/array.h"
 #include "utils/heap.h"
@@ -58,11 +58,11 @@ void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
 
 static struct topic_size size_of(const struct partition *p)
 {
-    struct topic_size s = {.messages = part_live(p), .bytes = part_bytes(p), .published = p->published};
+    struct topic_size s = {.messages = part_depth(p), .bytes = part_bytes(p), .published = p->published};
     s.memory = p->small.len + p->ids.blocks.len * (sizeof(struct id_block) + ID_BLOCK_BYTES) +
                p->marks.cap * sizeof(struct mark) + p->keys.cap * sizeof(uint32_t) + p->erased.len * sizeof(uint64_t) +
                p->delayed.len * (sizeof(struct delayed) + sizeof(struct delayed *)) +
-               p->n_positions * sizeof(struct position);
+               p->n_positions * sizeof(struct position) + lanes_length(p) * lane_item_bytes(p);
     list_each (it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         s.unsettled += position_unsettled(pos) + pos->n_dead;
@@ -160,6 +160,13 @@ uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_
     return n;
 }
 
+uint64_t position_lag(const struct position *pos)
+{
+    const struct partition *p = pos->part;
+    uint64_t holes = p->erased.len - part_erased_from(p, pos->next) + part_gaps(p, pos->next, p->end);
+    return p->end - pos->next - holes - lanes_count_below(p, pos->lane_next, pos->next);
+}
+
 void queue_sm_lags(const struct queue_sm *sm, uint64_t topic, void (*fn)(void *arg, const struct group_lag *l),
                    void *arg)
 {
@@ -181,7 +188,7 @@ uint64_t queue_sm_depth(const struct queue_sm *sm, uint64_t topic, uint32_t part
 {
     const struct topic *t = topic_find(sm, topic);
     const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
-    return p != NULL ? part_live(p) : 0;
+    return p != NULL ? part_depth(p) : 0;
 }
 
 uint32_t queue_sm_positions(const struct queue_sm *sm, uint64_t topic)

@@ -88,6 +88,7 @@ struct publish_item {
     uint64_t topic;        /* id */
     uint32_t partition;
     uint8_t flags;
+    uint8_t priority;      /* up to LIMIT_PRIORITY; always 0 before FEATURE_SHARED_GROUPS */
     uint64_t delay_ms;     /* 0: at once */
     uint32_t key_hash;     /* of its key; 0: no key. Only ORDERED looks at it */
     struct stream_id id;
@@ -99,7 +100,9 @@ struct publish_item {
     slice_t body;
 };
 
-enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */, PUBLISH_TOO_LARGE };
+enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */, PUBLISH_TOO_LARGE, PUBLISH_NO_PRIORITIES /* it is a stream */ };
+
+#define QUEUE_NO_PRIORITIES "-WRONGTYPE a stream has no priorities: nothing was done, leave out PRIORITY or use a topic\r\n"
 
 enum settle_kind { SETTLE_ACK = 1, SETTLE_NACK, SETTLE_EXTEND };
 enum nack_mode { NACK_FAIL = 0, NACK_SILENT, NACK_FATAL }; /* counts as a delivery; does not count; dead at once */
@@ -142,12 +145,15 @@ struct queue_claim {
     uint64_t visibility_ms;/* 0: the topic's */
     uint32_t rotate;       /* which of the partitions to look at first */
     bool no_ack;           /* XREADGROUP NOACK: delivered and done at once */
+    bool shared;           /* Other consumers read the partitions in the same generation. From FEATURE_SHARED_GROUPS on. */
     uint32_t n_parts;
     slice_t parts;         /* u32 partition, u64 generation each */
 };
 struct queue_settle { uint64_t topic; slice_t group; uint32_t n; slice_t items; };
 struct queue_release { uint64_t topic; slice_t group, consumer; };
-struct queue_group { uint64_t topic; uint32_t partition; slice_t group, consumer; enum group_action action; enum seek_to start; uint64_t offset; };
+/* `as_of` orders GROUP_SUBSCRIBE and GROUP_DESTROY: it is the index of the directory's entry that they follow from. It is 0
+ * for other operations, for streams, and before FEATURE_SHARED_GROUPS. */
+struct queue_group { uint64_t topic; uint32_t partition; slice_t group, consumer; enum group_action action; enum seek_to start; uint64_t offset, as_of; };
 struct queue_seek { uint64_t topic; uint32_t partition; slice_t group; enum seek_to to; uint64_t offset; struct stream_id id; };
 struct queue_redrive { uint64_t topic; slice_t group; uint32_t count; };
 struct queue_trim { uint64_t topic; uint32_t partition; uint64_t start; };
@@ -233,6 +239,7 @@ struct queue_result {
     uint64_t topic;        /* CLAIM, TAKE: of its deliveries */
     bool sized;            /* a CLAIM with max_bytes */
     bool again;            /* a CLAIM that found nothing: not remembered, the leader may park it again */
+    bool unfinished;       /* The CLAIM reached the limit of its work, so finding nothing proves nothing. */
     size_t reply_off, reply_len; /* in queue_out.replies */
 };
 
@@ -330,6 +337,13 @@ bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c);
 /* Returns an upper bound of the messages that a consumer group could claim at a partition now. Returns UINT64_MAX if
  * the group has no position there: every claim then creates one or is refused. */
 uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
+/* What a claim would find first. */
+struct queue_offer {
+    uint8_t level;     /* 0 if it would wait; otherwise 1 plus the highest priority */
+    uint32_t messages; /* an estimate of the messages of that priority; at least 1 unless `level` is 0 */
+};
+/* A claim that would be refused counts as finding one message without priority. */
+struct queue_offer queue_sm_offer(const struct queue_sm *sm, const struct queue_claim *c);
 /* For a claim that is not available, names the limit that keeps existing messages from its consumer group until a
  * client acts. Returns NULL if no limit is reached, so that the claim may wait. */
 const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim *c);

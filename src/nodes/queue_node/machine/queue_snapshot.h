@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_QUEUE_QUEUE_SNAPSHOT_H
 #define SYN_NODES_QUEUE_QUEUE_SNAPSHOT_H
 
-#include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_priority.h"
 
 /* PARTITION, POSITION and FENCES are those of rules 1: a partition with all that is known of its messages, a consumer group's position with all its consumers
  * and pends. Later rules write PART, what follows it up to GROUP, and for each GROUP its consumers and pends (queue_snapshot_write.c). */
@@ -11,9 +11,11 @@ enum queue_record_kind {
     QREC_HEAD = 10, QREC_TOPIC, QREC_PARTITION, QREC_POSITION, QREC_END, QREC_FENCES, QREC_FENCE,
     QREC_PART, QREC_MARKS, QREC_KEYS, QREC_ERASED, QREC_DELAYED, QREC_IDS, QREC_GROUP, QREC_CONSUMER, QREC_PEND,
     QREC_STREAMS, QREC_SMALL,  /* from FEATURE_ENGINE on: follows HEAD; follows the PART of a small stream */
+    QREC_LANE,                 /* from FEATURE_SHARED_GROUPS on: the lane of priority 1; the next two kinds are those of 2 and 3 */
 };
 enum { QAT_TOPICS = 1, QAT_ORIGINS, QAT_RECORDS, QAT_IDEMS, QAT_FENCES, QAT_PARTS, QAT_END }; /* tables in their order */
 enum { QUEUE_COUNTERS = 10 };
+enum { PEND_PRIORITY_SHIFT = 4 }; /* A pend's priority shares a byte with its state. */
 
 /* queue_snapshot_write.c */
 void queue_put_partition(struct partition *p, struct buf *out); /* all of its present state, for the state hash */

@@ -39,6 +39,7 @@ static bool position_complete(struct queue_restore *re)
 static bool arrays_complete(struct partition *p)
 {
     return marks_whole(p) && part_is_consistent(p) && part_find_gaps(p) && small_is_complete(p) &&
+           lanes_are_consistent(p) &&
            p->keys.len == (p->topic->config.ordered ? p->end - p->floor - part_gaps(p, p->floor, p->end) : 0);
 }
 
@@ -48,6 +49,15 @@ bool queue_load_complete(struct queue_sm *sm)
     bool ok = position_complete(re) && (!re->later || arrays_complete(re->part));
     re->later = false;
     return ok;
+}
+
+/* Reads a cursor for each lane. */
+static void load_cursors(const struct partition *p, uint64_t cursors[PRIORITIES], struct reader *r)
+{
+    for (unsigned priority = 1; priority < PRIORITIES; priority++) {
+        cursors[priority] = reader_u64(r);
+        r->ok = r->ok && cursors[priority] <= p->end;
+    }
 }
 
 static bool load_part(struct queue_sm *sm, struct reader *r)
@@ -73,6 +83,10 @@ static bool load_part(struct queue_sm *sm, struct reader *r)
     uint64_t age_at = reader_u64(r);
     if (age_at != UINT64_MAX) {
         wheel_set(&sm->wheel, &p->age.timer, age_at);
+    }
+    p->forgotten_as_of = reader_left(r) > 0 ? reader_u64(r) : 0;
+    if (reader_left(r) > 0) {
+        load_cursors(p, lanes_get(p)->floor, r);
     }
     bool ascends = p->serial > re->serial;
     re->serial = p->serial;
@@ -130,8 +144,10 @@ static bool load_item(struct queue_sm *sm, uint8_t kind, struct reader *r)
         return load_erased(p, r);
     case QREC_DELAYED:
         return load_delayed(sm, p, r);
-    default:
+    case QREC_IDS:
         return ids_load_block(&p->ids, r);
+    default:
+        return lane_load_item(p, (uint8_t)(1 + kind - QREC_LANE), r);
     }
 }
 
@@ -168,6 +184,14 @@ static bool load_group(struct queue_sm *sm, struct reader *r)
     pos->last_id = stream_id_read(r);
     buf_clear(&re->owner);
     buf_append_slice(&re->owner, reader_bytes(r));
+    pos->subscribed_as_of = reader_left(r) > 0 ? reader_u64(r) : 0;
+    if (p->lanes != NULL) {
+        load_cursors(p, pos->lane_next, r);
+    }
+    for (unsigned priority = 1; p->lanes != NULL && priority < PRIORITIES; priority++) {
+        r->ok =
+            r->ok && (pos->next >= p->lanes->floor[priority] || pos->lane_next[priority] >= p->lanes->floor[priority]);
+    }
     re->pos = pos;
     re->leaderless = 0;
     return reader_done(r) && pos->next >= p->floor && pos->next <= p->end;
@@ -190,25 +214,31 @@ static bool load_consumer(struct queue_sm *sm, struct reader *r)
 
 /* Returns true if a pending (unacknowledged) delivery may be appended to those of `pos`. Its offset and ID must exceed
  * those of the previous one. In a stream the offset must be below the partition's end. In a queue topic it must be at
- * least the partition's start, and below the next offset that the consumer group will read. */
-static bool pend_fits(const struct position *pos, uint64_t offset, struct stream_id id)
+ * least the partition's start, and the consumer group must have taken it. */
+static bool pend_fits(const struct position *pos, uint64_t offset, struct stream_id id, uint8_t priority)
 {
     const struct partition *p = pos->part;
+    if (offset >= p->floor || p->lanes == NULL ? priority != part_priority(p, offset) : priority > LIMIT_PRIORITY) {
+        return false;
+    }
     const struct pend *last = list_empty(&pos->pends) ? NULL : CONTAINER_OF(pos->pends.prev, struct pend, all);
-    bool within = p->topic->config.stream ? offset < p->end : offset >= p->start && offset < pos->next;
+    bool within = p->topic->config.stream ? offset < p->end : offset >= p->start && position_has_taken(pos, offset);
     return within && (last == NULL || (offset > last->offset && stream_id_cmp(id, last->id) > 0));
 }
 
 static bool load_pend(struct queue_sm *sm, struct reader *in)
 {
     struct position *pos = sm->restore->pos;
-    uint8_t state = reader_u8(in);
+    uint8_t first = reader_u8(in), priority = first >> PEND_PRIORITY_SHIFT,
+            state = first & ((1 << PEND_PRIORITY_SHIFT) - 1);
     uint64_t offset = reader_u64(in);
     struct stream_id id = stream_id_read(in);
-    if (!in->ok || pos == NULL || state < PEND_IN_FLIGHT || state > PEND_DEAD || !pend_fits(pos, offset, id)) {
+    if (!in->ok || pos == NULL || state < PEND_IN_FLIGHT || state > PEND_DEAD ||
+        !pend_fits(pos, offset, id, priority)) {
         return false;
     }
     struct pend *r = pend_new(sm, pos, offset, id);
+    r->priority = priority;
     r->deliveries = reader_u32(in);
     r->key = reader_u32(in);
     uint64_t *const fields[] = {&r->delivery, &r->generation, &r->delivered_ms, &r->visibility_ms, &r->not_before_ms};
@@ -249,6 +279,7 @@ bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
     case QREC_PEND:
         return load_pend(sm, r);
     default:
-        return kind >= QREC_MARKS && kind <= QREC_IDS && load_items(sm, kind, r);
+        return ((kind >= QREC_MARKS && kind <= QREC_IDS) || (kind >= QREC_LANE && kind < QREC_LANE + LIMIT_PRIORITY)) &&
+               load_items(sm, kind, r);
     }
 }

@@ -19,7 +19,7 @@
 #include <stdlib.h>
 
 /* The arrays of a partition, in the order in which they are written. The consumer groups' positions follow them. */
-enum section { MARKS, KEYS, ERASED, DELAYED, IDS, SECTIONS };
+enum section { MARKS, KEYS, ERASED, DELAYED, IDS, LANES, SECTIONS = LANES + LIMIT_PRIORITY };
 enum { ITEMS_PER_RECORD = 1024, BLOCKS_PER_RECORD = 16, VISITS_PER_STEP = 4096 };
 /* The high bits of the `what` argument of sort_key(). They order a consumer group's records: first its own record (0),
  * then its consumers, then its pending deliveries. */
@@ -65,6 +65,18 @@ static void put_small(const struct partition *p, struct buf *out)
     }
 }
 
+/* Ends the record of a partition or position with the fields of FEATURE_SHARED_GROUPS, as far as they are used.
+ * `cursors` is NULL if the partition has no lanes. */
+static void put_extension(uint64_t as_of, const uint64_t *cursors, struct buf *out)
+{
+    if (as_of != 0 || cursors != NULL) {
+        buf_put_u64(out, as_of);
+    }
+    for (unsigned priority = 1; cursors != NULL && priority < PRIORITIES; priority++) {
+        buf_put_u64(out, cursors[priority]);
+    }
+}
+
 static void put_part(const struct partition *p, struct buf *out)
 {
     size_t at = record_begin(out, QREC_PART);
@@ -78,6 +90,7 @@ static void put_part(const struct partition *p, struct buf *out)
     stream_id_write(out, p->last_id);
     stream_id_write(out, p->max_deleted_id);
     buf_put_u64(out, timer_armed(&p->age.timer) ? p->age.timer.at_ms : UINT64_MAX);
+    put_extension(p->forgotten_as_of, p->lanes != NULL ? p->lanes->floor : NULL, out);
     record_end(out, at);
 }
 
@@ -92,6 +105,7 @@ static void put_position(const struct position *pos, struct buf *out)
     }
     stream_id_write(out, pos->last_id);
     buf_put_bytes(out, pos->owner != NULL ? consumer_name(pos->owner) : SLICE_NONE);
+    put_extension(pos->subscribed_as_of, pos->part->lanes != NULL ? pos->lane_next : NULL, out);
     record_end(out, at);
 }
 
@@ -107,7 +121,7 @@ static void put_consumer(const struct consumer *c, struct buf *out)
 static void put_pend(const struct pend *r, struct buf *out)
 {
     size_t at = record_begin(out, QREC_PEND);
-    buf_put_u8(out, r->state);
+    buf_put_u8(out, (uint8_t)(r->state | r->priority << PEND_PRIORITY_SHIFT));
     buf_put_u64(out, r->offset);
     stream_id_write(out, r->id);
     buf_put_u32(out, r->deliveries);
@@ -129,8 +143,18 @@ static void put_pend(const struct pend *r, struct buf *out)
 /* Returns one of the partition's arrays. `erased` stands for its erased offsets, which are not kept as an array. */
 static struct vec *array_of(struct partition *p, struct vec *erased, unsigned section)
 {
-    struct vec *arrays[SECTIONS] = {&p->marks, &p->keys, erased, &p->delayed, &p->ids.blocks};
-    return arrays[section];
+    struct vec *arrays[LANES] = {&p->marks, &p->keys, erased, &p->delayed, &p->ids.blocks};
+    return section < LANES ? arrays[section] : &p->lanes->items[1 + section - LANES];
+}
+
+static unsigned sections_of(const struct partition *p)
+{
+    return p->lanes != NULL ? SECTIONS : LANES;
+}
+
+static uint8_t record_kind(unsigned section)
+{
+    return (uint8_t)(section < LANES ? QREC_MARKS + section : QREC_LANE + section - LANES);
 }
 
 void queue_view_open(struct queue_sm *sm, struct partition *p)
@@ -151,7 +175,7 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
         v->positions[v->n_positions++] = (struct view_position){pos, at, v->heads.len - at};
     }
     offset_set_list(&p->erased, &v->erased);
-    for (unsigned i = 0; i < SECTIONS; i++) {
+    for (unsigned i = 0; i < sections_of(p); i++) {
         v->n[i] = array_of(p, &v->erased, i)->len;
         array_of(p, &v->erased, i)->keep = true;
     }
@@ -173,6 +197,9 @@ static void view_close(struct partition *p)
     vec_release(&p->marks);
     vec_release(&p->keys);
     vec_release(&p->delayed);
+    for (unsigned i = LANES; i < sections_of(p); i++) {
+        vec_release(array_of(p, NULL, i));
+    }
     part_delayed_tidy(p);
     buf_fini(&v->heads);
     free(v->last_ids);
@@ -182,11 +209,15 @@ static void view_close(struct partition *p)
     p->view = NULL;
 }
 
-static const size_t ITEM_BYTES[SECTIONS] = {sizeof(struct mark), sizeof(uint32_t), sizeof(uint64_t),
-                                            sizeof(struct delayed *), sizeof(struct id_block *)};
+static size_t item_bytes(const struct partition *p, unsigned section)
+{
+    static const size_t BYTES[LANES] = {sizeof(struct mark), sizeof(uint32_t), sizeof(uint64_t),
+                                        sizeof(struct delayed *), sizeof(struct id_block *)};
+    return section < LANES ? BYTES[section] : lane_item_bytes(p);
+}
 
 /* Encodes one item of a partition's array. */
-static void put_item(unsigned section, const void *item, struct buf *out)
+static void put_item(const struct partition *p, unsigned section, const void *item, struct buf *out)
 {
     if (section == MARKS) {
         const struct mark *m = item;
@@ -196,8 +227,10 @@ static void put_item(unsigned section, const void *item, struct buf *out)
         buf_put_u64(out, m->last_ms);
     } else if (section == KEYS) {
         buf_put_u32(out, *(const uint32_t *)item);
-    } else if (section == ERASED) {
-        buf_put_u64(out, *(const uint64_t *)item);
+    } else if (section == ERASED || section >= LANES) {
+        for (size_t i = 0; i < item_bytes(p, section) / sizeof(uint64_t); i++) {
+            buf_put_u64(out, ((const uint64_t *)item)[i]);
+        }
     } else if (section == DELAYED) {
         const struct delayed *d = *(struct delayed *const *)item;
         buf_put_u64(out, d->offset);
@@ -215,10 +248,10 @@ static void put_viewed_item(const struct queue_sm *sm, struct partition *p, size
     const void *item = v->section == MARKS && last ? (const void *)&v->last_mark
                        : v->section == IDS && last
                            ? (const void *)&v->last_ids
-                           : vec_at_held(array_of(p, &p->view->erased, v->section), i, ITEM_BYTES[v->section]);
+                           : vec_at_held(array_of(p, &p->view->erased, v->section), i, item_bytes(p, v->section));
     const struct delayed *d = v->section == DELAYED ? *(struct delayed *const *)item : NULL;
     if (d == NULL || !d->gone || d->in_snapshot == sm->snap_writer.generation) {
-        put_item(v->section, item, out);
+        put_item(p, v->section, item, out);
     }
 }
 
@@ -228,12 +261,12 @@ void queue_put_partition(struct partition *p, struct buf *out)
     offset_set_list(&p->erased, &erased);
     put_part(p, out);
     put_small(p, out);
-    for (unsigned section = 0; section < SECTIONS; section++) {
-        size_t at = record_begin(out, (uint8_t)(QREC_MARKS + section));
+    for (unsigned section = 0; section < sections_of(p); section++) {
+        size_t at = record_begin(out, record_kind(section));
         for (size_t i = 0; i < array_of(p, &erased, section)->len; i++) {
-            const void *item = vec_at(array_of(p, &erased, section), i, ITEM_BYTES[section]);
+            const void *item = vec_at(array_of(p, &erased, section), i, item_bytes(p, section));
             if (section != DELAYED || !(*(struct delayed *const *)item)->gone) {
-                put_item(section, item, out);
+                put_item(p, section, item, out);
             }
         }
         record_end(out, at);
@@ -269,7 +302,7 @@ static bool put_items(const struct queue_sm *sm, struct partition *p, struct buf
     }
     size_t limit = v->section == IDS ? BLOCKS_PER_RECORD : ITEMS_PER_RECORD, left = v->n[v->section] - v->done,
            n = left < limit ? left : limit;
-    size_t at = record_begin(out, (uint8_t)(QREC_MARKS + v->section));
+    size_t at = record_begin(out, record_kind(v->section));
     for (size_t i = 0; i < n; i++) {
         put_viewed_item(sm, p, v->done++, out);
     }

@@ -59,17 +59,31 @@ static void group_create(struct queue_sm *sm, struct partition *p, const struct 
     }
 }
 
-/* A partition that has too many positions is skipped. The consumer's first claim there reports the limit. */
-static void group_subscribe(struct queue_sm *sm, const struct topic *t, slice_t group)
+/* A subscription without `as_of` skips a partition that has too many positions, and the first claim there reports the limit. */
+static void group_subscribe(struct queue_sm *sm, const struct topic *t, const struct queue_group *o)
 {
     uint64_t created = 0;
     for (uint32_t i = 0; i < t->n_parts && !t->config.stream; i++) {
         struct partition *p = t->parts[i];
-        if (position_find(sm, p, group) == NULL && !bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
-            queue_snap_touch(sm, p);
-            position_adopt(sm, position_new(sm, p, group));
+        struct position *pos = position_find(sm, p, o->group);
+        if (pos == NULL && o->as_of < p->forgotten_as_of) { /* QUEUE.FORGET may have overtaken it. */
+            queue_reply(sm, QUEUE_NO_GROUP);
+            return;
+        }
+        if (pos == NULL && bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
+            if (o->as_of == 0) {
+                continue;
+            }
+            queue_reply_limit(sm, "consumer groups of a partition");
+            return;
+        }
+        queue_snap_touch(sm, p);
+        if (pos == NULL) {
+            pos = position_new(sm, p, o->group);
+            position_adopt(sm, pos);
             created++;
         }
+        pos->subscribed_as_of = o->as_of > pos->subscribed_as_of ? o->as_of : pos->subscribed_as_of;
     }
     queue_reply_u64(sm, QUEUE_DONE, created);
 }
@@ -122,10 +136,17 @@ void queue_op_group(struct queue_sm *sm, struct reader *r)
         return;
     }
     struct position *pos = position_find(sm, p, o.group);
+    if (sm->opt.assigned != NULL && o.as_of > sm->index) { /* Under PBFT the directory shares this log, so the node has lied. */
+        o.as_of = sm->index;
+    }
+    if (o.action == GROUP_DESTROY && o.as_of != 0) {
+        p->forgotten_as_of = o.as_of > p->forgotten_as_of ? o.as_of : p->forgotten_as_of;
+        pos = pos != NULL && pos->subscribed_as_of > o.as_of ? NULL : pos; /* It belongs to a newer consumer group of that name. */
+    }
     if (o.action == GROUP_CREATE) {
         group_create(sm, p, &o);
     } else if (o.action == GROUP_SUBSCRIBE) {
-        group_subscribe(sm, p->topic, o.group);
+        group_subscribe(sm, p->topic, &o);
     } else if (pos == NULL) {
         queue_reply(sm, QUEUE_NO_GROUP);
     } else if (o.action == GROUP_DESTROY) {
@@ -139,12 +160,13 @@ void queue_op_group(struct queue_sm *sm, struct reader *r)
 
 /* All of a queue topic's position but what is dead and stays behind its new place, and what its new place is in front of and `next`, which
  * stops at the floor, is not: that begins anew, or nobody would get it any more (Q1, Q12). From the back: nothing becomes ready on the way. */
-static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t place, uint64_t next)
+static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t place, bool keeps_taken)
 {
     for (struct list *it = pos->pends.prev, *before; it != &pos->pends; it = before) {
         before = it->prev;
         struct pend *r = CONTAINER_OF(it, struct pend, all);
-        if (r->state == PEND_DEAD && r->offset < next) {
+        bool stays_taken = keeps_taken && position_has_taken(pos, r->offset);
+        if (r->state == PEND_DEAD && stays_taken) {
             continue;
         }
         struct consumer *c = r->consumer;
@@ -153,7 +175,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
             r->chain->active = r->chain->active == r ? NULL : r->chain->active;
             pend_drop_key(sm, r);
         }
-        if (r->offset >= place && r->offset < next) {
+        if (r->offset >= place && stays_taken) {
             r->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
             r->deliveries = 0;
         } else {
@@ -183,10 +205,11 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
     }
     o.offset = o.to == SEEK_ID ? part_offset_after(p, o.id) : o.offset;
     uint64_t next = seek_target(p, o.to, o.offset);
-    if (!p->topic->config.stream) {
-        forget_pends(sm, pos, o.to == SEEK_BEGIN ? 0 : o.to == SEEK_END ? p->end : o.offset, next);
-    }
     pos->next = next;
+    position_rewind_lanes(pos);
+    if (!p->topic->config.stream) {
+        forget_pends(sm, pos, o.to == SEEK_BEGIN ? 0 : o.to == SEEK_END ? p->end : o.offset, true);
+    }
     if (o.to == SEEK_BEGIN) {
         position_adopt(sm, pos);
     }
@@ -214,24 +237,6 @@ void queue_op_trim(struct queue_sm *sm, struct reader *r)
     }
 }
 
-/* Counts the messages below the floor that this consumer group still holds, and no later one of the partition does. */
-static uint64_t count_last_held(const struct partition *p, const struct position *pos)
-{
-    uint64_t n = 0;
-    list_each(it, (struct list *)&pos->pends) {
-        uint64_t offset = CONTAINER_OF(it, struct pend, all)->offset;
-        if (offset >= p->floor) {
-            break;
-        }
-        const struct list *later = pos->all.next;
-        while (later != &p->positions_all && pend_find(CONTAINER_OF(later, struct position, all), offset) == NULL) {
-            later = later->next;
-        }
-        n += later == &p->positions_all;
-    }
-    return n;
-}
-
 void queue_op_purge(struct queue_sm *sm, struct reader *r)
 {
     struct queue_trim o;
@@ -247,13 +252,11 @@ void queue_op_purge(struct queue_sm *sm, struct reader *r)
         queue_reply_u64(sm, QUEUE_DONE, 0);
         return;
     }
-    uint64_t deleted = 0, expired = p->expired;
+    uint64_t deleted = part_depth(p) + part_held(p), expired = p->expired;
     list_each(it, &p->positions_all) {
-        struct position *pos = CONTAINER_OF(it, struct position, all);
-        deleted += count_last_held(p, pos);
-        forget_pends(sm, pos, p->end, 0);
+        forget_pends(sm, CONTAINER_OF(it, struct position, all), p->end, false);
     }
-    deleted += part_raise(sm, p, p->end);
+    part_raise(sm, p, p->end);
     sm->stats.expired -= p->expired - expired; /* Only messages that are lost to retention count as expired. */
     p->expired = expired;
     part_dirty(sm, p);

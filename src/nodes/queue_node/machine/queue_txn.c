@@ -98,6 +98,10 @@ static bool validate_publish(struct queue_sm *sm, struct reader r, uint32_t *bef
         if (t == NULL || topic_part(t, it.partition) == NULL) {
             return fail_no_topic(why);
         }
+        if (it.priority > 0 && t->config.stream) {
+            buf_append_str(why, QUEUE_NO_PRIORITIES);
+            return false;
+        }
         if (part_is_full(sm, topic_part(t, it.partition), &it, *before)) {
             resp_error(why, "BUSY",
                        "a partition of the transaction has too many delayed messages: nothing was done, retry later");

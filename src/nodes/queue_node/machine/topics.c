@@ -307,7 +307,12 @@ static void execute(struct topics *t, enum topic_op_kind kind, struct reader *r,
     case TOPIC_OP_JOIN: topic_op_join(t, r, reply, false); break;
     case TOPIC_OP_RENEW: topic_op_join(t, r, reply, true); break;
     case TOPIC_OP_LEAVE: topic_op_leave(t, r, reply); break;
-    case TOPIC_OP_FORGET: topic_op_forget(t, r, reply); break;
+    case TOPIC_OP_FORGET:
+        topic_op_forget(t, r, reply);
+        if (t->cluster_version >= FEATURE_SHARED_GROUPS) {
+            buf_put_u64(reply, t->index);
+        }
+        break;
     case TOPIC_OP_TICK:
         if (t->cluster_version > CLUSTER_VERSION_FIRST) {
             members_expire(t, LIMIT_DUE_PER_ENTRY);

@@ -29,6 +29,17 @@ struct topic_head { enum topic_op_kind kind; struct request_id req; uint64_t low
 struct topic_create { slice_t name; bool maybe; struct topic_config config; };
 struct topic_confirm { uint64_t topic, version; uint32_t group; };
 struct topic_join { uint64_t topic; slice_t group, consumer; uint64_t ttl_ms; uint64_t node; /* node_id_t of the door it came in by */ };
+/* From FEATURE_SHARED_GROUPS on, the members of a JOIN or RENEW may be followed by one of these for each of them. */
+struct topic_join_terms {
+    bool shared;
+    uint64_t subscribed_as_of; /* Every Raft group of the topic has applied a GROUP_SUBSCRIBE with this `as_of`; 0: none */
+};
+/* Whether a consumer group has a position at every partition. These values are stored. */
+enum subscription_state {
+    SUBSCRIPTION_UNRECORDED, /* It dates from before FEATURE_SHARED_GROUPS, and may be in use without all of its positions. */
+    SUBSCRIPTION_PENDING,    /* It is new, and no command of it has succeeded. */
+    SUBSCRIPTION_COMPLETE,
+};
 struct topic_member { uint64_t topic; slice_t group, consumer; };
 
 void topic_put_head(struct buf *out, const struct topic_head *h);
@@ -41,6 +52,7 @@ void topic_put_confirm(struct buf *out, const struct topic_confirm *o);
 void topic_put_join(struct buf *out, uint32_t n);                      /* then n members */
 void topic_put_join_item(struct buf *out, const struct topic_join *j);
 bool topic_get_join(struct reader *r, struct topic_join *j);
+void topic_put_join_terms(struct buf *out, const struct topic_join_terms *terms);
 void topic_put_member(struct buf *out, const struct topic_member *m);  /* LEAVE, FORGET */
 
 /* Replies, binary: u8 topic_code, then
@@ -48,11 +60,13 @@ void topic_put_member(struct buf *out, const struct topic_member *m);  /* LEAVE,
  *   DELETE, CONFIRM    nothing
  *   JOIN, RENEW        u32 n, then per member: u8 topic_code; when OK: u64 generation, u32 n partitions, u32 partition and u64 since each.
  *                      One generation for all that joined; malformed: LIMIT alone, and nobody has joined
+ *                      A member of a shared consumer group has every partition since the generation, and none is listed.
+ *                      If the operation had terms: then u64 the entry's index, and a u8 subscription_state per member
  *   LEAVE              as one member of JOIN: what it had
- *   FORGET             nothing
+ *   FORGET             from FEATURE_SHARED_GROUPS on, u64 the entry's index, after any code
  *   END, EXPIRE, RENAME  see legacy/replay/topics_keys.h */
 enum topic_code { TOPIC_DONE = 0, TOPIC_UNKNOWN, TOPIC_EXISTS /* with another config */, TOPIC_BAD_CHANGE /* of what may not change */,
-                  TOPIC_LIMIT, TOPIC_NO_GROUP, TOPIC_HAS_MEMBERS, TOPIC_NO_MEMBER };
+                  TOPIC_LIMIT, TOPIC_NO_GROUP, TOPIC_HAS_MEMBERS, TOPIC_NO_MEMBER, TOPIC_IS_SHARED, TOPIC_NOT_SHARED };
 
 struct topic_row {
     uint64_t id;          /* index of the entry that made it: never used twice */
@@ -114,7 +128,7 @@ bool topics_find(const struct topics *t, slice_t name, struct topic_row *out);
 bool topics_find_id(const struct topics *t, uint64_t id, struct topic_row *out); /* not those being deleted */
 /* In the order of creation, those with an id > after; fn returns false to stop. */
 void topics_list(const struct topics *t, uint64_t after, bool (*fn)(void *arg, const struct topic_row *row), void *arg);
-struct topic_group_info { slice_t name; uint64_t generation; uint32_t members; uint64_t rebalances; };
+struct topic_group_info { slice_t name; uint64_t generation; uint32_t members; uint64_t rebalances; bool shared; };
 void topics_groups(const struct topics *t, uint64_t topic, void (*fn)(void *arg, const struct topic_group_info *g), void *arg);
 struct topic_member_info { slice_t consumer; uint64_t node; uint64_t ttl_ms, heard_ms; uint32_t n_parts; const uint32_t *parts; };
 void topics_members(const struct topics *t, uint64_t topic, slice_t group, void (*fn)(void *arg, const struct topic_member_info *m), void *arg);

@@ -92,6 +92,12 @@ bool topic_get_join(struct reader *r, struct topic_join *j)
     return r->ok;
 }
 
+void topic_put_join_terms(struct buf *out, const struct topic_join_terms *terms)
+{
+    buf_put_u8(out, terms->shared);
+    buf_put_u64(out, terms->subscribed_as_of);
+}
+
 void topic_put_member(struct buf *out, const struct topic_member *m)
 {
     buf_put_u64(out, m->topic);

@@ -37,6 +37,9 @@ struct consumer_group {
     struct topic *topic;
     uint64_t generation;
     uint64_t rebalances;
+    bool shared;              /* All members read every partition, so it has no assignment and keeps its generation. */
+    uint8_t subscription;     /* enum subscription_state */
+    uint64_t created;         /* the index of the entry that created it; 0 if that had no terms */
     struct list changing;     /* in topics.changing: has lost or got members in this operation */
     struct list members;      /* in the order of joining */
     uint32_t n_members;

@@ -7,6 +7,8 @@
 #include "utils/array.h"
 #include "utils/hash.h"
 
+enum { JOIN_TERMS_BYTES = 1 + 8 };
+
 struct name_key { const void *of; slice_t name; };
 
 static bool group_eq(const struct map_node *m, const void *key)
@@ -165,7 +167,7 @@ static void reassign(struct topics *t, struct consumer_group *g)
 /* An entry that changes the members of a consumer group, few or many, changes its assignment once. */
 static void mark_changed(struct topics *t, struct consumer_group *g)
 {
-    if (list_empty(&g->changing)) {
+    if (list_empty(&g->changing) && !g->shared) {
         list_push_back(&t->changing, &g->changing);
     }
 }
@@ -246,7 +248,8 @@ static void put_assignment(struct buf *reply, const struct consumer_group *g, co
     le32_put(reply->ptr + at, n);
 }
 
-static enum topic_code join_one(struct topics *t, const struct topic_join *j, bool renew, struct consumer_group **group, struct member_row **member)
+/* `terms` is NULL if the operation has none. */
+static enum topic_code join_one(struct topics *t, const struct topic_join *j, const struct topic_join_terms *terms, bool renew, struct consumer_group **group, struct member_row **member)
 {
     struct topic *x = topic_get(t, j->topic);
     if (x == NULL) {
@@ -261,6 +264,20 @@ static enum topic_code join_one(struct topics *t, const struct topic_join *j, bo
             return TOPIC_LIMIT;
         }
         g = consumer_group_new(t, x, j->group);
+        if (terms != NULL) {
+            g->shared = terms->shared;
+            g->generation += g->shared;
+            g->subscription = SUBSCRIPTION_PENDING;
+            g->created = t->index;
+        }
+    }
+    if (g->shared != (terms != NULL && terms->shared)) {
+        return g->shared ? TOPIC_IS_SHARED : TOPIC_NOT_SHARED;
+    }
+    /* A subscription from before the consumer group was created is that of a forgotten one with the same name. */
+    if (terms != NULL && terms->subscribed_as_of != 0 && terms->subscribed_as_of >= g->created) {
+        consumer_group_changes(t, g);
+        g->subscription = SUBSCRIPTION_COMPLETE;
     }
     struct member_row *m = member_row_find(t, g, j->consumer);
     if (m == NULL) {
@@ -288,14 +305,19 @@ static bool join_sane(const struct topic_join *j)
 }
 
 /* Once more for those that have joined is only to be heard of again: the second time writes what each has. */
-static void join_all(struct topics *t, struct reader r, bool renew, struct buf *reply)
+static void join_all(struct topics *t, struct reader r, slice_t all_terms, bool renew, struct buf *reply)
 {
     struct topic_join j;
+    struct reader in = reader_of(all_terms);
+    struct buf states = {0};
     uint32_t n = reader_u32(&r);
     for (uint32_t i = 0; i < n && topic_get_join(&r, &j); i++) {
         struct consumer_group *g = NULL;
         struct member_row *m = NULL;
-        enum topic_code code = join_sane(&j) ? join_one(t, &j, renew, &g, &m) : TOPIC_LIMIT;
+        struct topic_join_terms terms = {.shared = reader_u8(&in) != 0};
+        terms.subscribed_as_of = reader_u64(&in);
+        enum topic_code code = join_sane(&j) ? join_one(t, &j, in.ok ? &terms : NULL, renew, &g, &m) : TOPIC_LIMIT;
+        buf_put_u8(&states, g != NULL ? g->subscription : SUBSCRIPTION_PENDING);
         if (reply != NULL) {
             buf_put_u8(reply, (uint8_t)code);
         }
@@ -303,7 +325,11 @@ static void join_all(struct topics *t, struct reader r, bool renew, struct buf *
             put_assignment(reply, g, m);
         }
     }
-    syn_assert(reader_done(&r));
+    if (reply != NULL && all_terms.len > 0) {
+        buf_put_u64(reply, t->index);
+        buf_append_slice(reply, buf_slice(&states));
+    }
+    buf_fini(&states);
 }
 
 /* All join first: each then hears of the one assignment with all of them. */
@@ -314,14 +340,15 @@ void topic_op_join(struct topics *t, struct reader *r, struct buf *reply, bool r
     uint32_t n = reader_u32(r);
     for (uint32_t i = 0; i < n && topic_get_join(r, &j); i++) {
     }
+    slice_t terms = t->cluster_version >= FEATURE_SHARED_GROUPS && reader_left(r) > 0 ? reader_take(r, (size_t)n * JOIN_TERMS_BYTES) : SLICE_NONE;
     if (!reader_done(r)) {
         reply->ptr[reply->len - 1] = TOPIC_LIMIT;
         return;
     }
-    join_all(t, all, renew, NULL);
+    join_all(t, all, terms, renew, NULL);
     reassign_changed(t);
     buf_put_u32(reply, n);
-    join_all(t, all, renew, reply);
+    join_all(t, all, terms, renew, reply);
     syn_assert(list_empty(&t->changing));
 }
 
@@ -391,6 +418,10 @@ bool topics_assigned(const struct topics *t, uint64_t topic, slice_t group, slic
 {
     const struct topic *x = topic_get(t, topic);
     const struct consumer_group *g = x != NULL ? consumer_group_find(t, x, group) : NULL;
+    if (g != NULL && g->shared) {
+        *since = g->generation;
+        return generation == g->generation;
+    }
     *since = g != NULL && partition < x->config.partitions ? g->since[partition] : 0;
     const struct member_row *m = *since != 0 ? g->owner[partition] : NULL;
     return m != NULL && *since == generation && slice_eq(member_name(m), consumer);
@@ -405,7 +436,7 @@ void topics_groups(const struct topics *t, uint64_t topic, void (*fn)(void *arg,
     list_each(it, (struct list *)&x->consumer_groups) {
         const struct consumer_group *g = CONTAINER_OF(it, struct consumer_group, of_topic);
         struct topic_group_info info = {.name = consumer_group_name(g), .generation = g->generation, .members = g->n_members,
-                                        .rebalances = g->rebalances};
+                                        .rebalances = g->rebalances, .shared = g->shared};
         fn(arg, &info);
     }
 }

@@ -78,12 +78,12 @@ bool topic_get_saved(struct topics *t, slice_t body)
 const char *consumer_group_wrong(const struct consumer_group *g)
 {
     uint32_t *has = xcalloc(g->n_members + 1, sizeof *has), partitions = g->topic->config.partitions;
-    uint32_t least = g->n_members > 0 ? partitions / g->n_members : 0;
+    uint32_t least = g->n_members > 0 && !g->shared ? partitions / g->n_members : 0;
     uint64_t before = 0;
     const char *why = g->n_members > 0 && g->generation == 0 ? "members, but no generation" : NULL;
     members_number(g);
     for (uint32_t p = 0; p < partitions; p++) {
-        why = (g->owner[p] == NULL) != (g->n_members == 0) ? "Q10: not total" : g->since[p] > g->generation ? "Q5: since is to come" : why;
+        why = (g->owner[p] == NULL) != (g->n_members == 0 || g->shared) ? "Q10: not total" : g->since[p] > g->generation ? "Q5: since is to come" : why;
         if (g->owner[p] != NULL) {
             has[g->owner[p]->place]++;
         }
@@ -99,7 +99,7 @@ const char *consumer_group_wrong(const struct consumer_group *g)
 
 static uint64_t hash_group(const struct consumer_group *g)
 {
-    uint64_t h = hash_u64(hash_bytes(3, consumer_group_name(g)) ^ hash_u64(g->generation) ^ g->rebalances);
+    uint64_t h = hash_u64(hash_bytes(3, consumer_group_name(g)) ^ hash_u64(g->generation) ^ g->rebalances) ^ (g->created << 3 | g->subscription << 1 | g->shared);
     list_each(it, (struct list *)&g->members) {
         const struct member_row *m = CONTAINER_OF(it, struct member_row, of_group);
         h = hash_u64(h ^ hash_bytes(4, member_name(m)) ^ m->node ^ hash_u64(m->ttl_ms) ^ hash_u64(m->heard_ms ^ hash_u64(m->serial)));

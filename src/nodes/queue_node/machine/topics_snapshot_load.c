@@ -52,6 +52,13 @@ static bool load_group(struct topics *t, struct reader *r)
         g->since[p] = reader_u64(r);
         l->owner[p] = reader_u64(r);
     }
+    if (reader_left(r) > 0) {
+        g->subscription = reader_u8(r);
+        g->shared = reader_u8(r) != 0;
+        g->created = reader_u64(r);
+        r->ok = r->ok && (g->subscription == SUBSCRIPTION_PENDING || g->subscription == SUBSCRIPTION_COMPLETE) &&
+                g->created <= t->index;
+    }
     l->group = g;
     l->serial = 0;
     return reader_done(r);

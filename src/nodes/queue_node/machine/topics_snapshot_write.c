@@ -28,6 +28,11 @@ static void save_group(const struct snap_item *x, struct buf *out)
         buf_put_u64(out, g->since[p]);
         buf_put_u64(out, g->owner[p] != NULL ? g->owner[p]->serial : 0);
     }
+    if (g->subscription != SUBSCRIPTION_UNRECORDED) {
+        buf_put_u8(out, g->subscription);
+        buf_put_u8(out, g->shared);
+        buf_put_u64(out, g->created);
+    }
 }
 
 static void save_member(const struct snap_item *x, struct buf *out)

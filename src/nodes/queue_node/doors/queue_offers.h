@@ -1,0 +1,86 @@
+/* A node's knowledge of what each Raft group of a topic offers to its consumers (docs/internals/queue.md, "Offers").
+ *
+ * The node keeps a watch at each leader, which replies when the offer changes. The node's members of a shared consumer
+ * group use one set of offers together. A member with its own partitions has its own, and learns only of priorities.
+ *
+ * Offers only choose where to send a claim. An outdated one costs time, and never yields a wrong reply. */
+#ifndef SYN_NODES_QUEUE_NODE_DOORS_QUEUE_OFFERS_H
+#define SYN_NODES_QUEUE_NODE_DOORS_QUEUE_OFFERS_H
+
+#include "nodes/queue_node/doors/queue_consume.h"
+#include "nodes/queue_node/queue_service.h"
+
+/* What is known of one Raft group. */
+struct offer {
+    struct offers *offers;
+    uint32_t group;
+    uint32_t first_part;      /* the index of its first partition in local_member.parts */
+    struct queue_offer known; /* empty unless `is_reachable` */
+    bool is_reachable;
+    bool has_topic;
+    bool is_probed;     /* The pending watch asks for an immediate reply. */
+    uint64_t watch;     /* the pending watch, or 0 */
+    uint64_t watch_ms;  /* when the watch was sent; without one, when it may be sent */
+    uint64_t asked_ms;  /* since when a claim for offered messages has brought none; 0 if there is none */
+    uint64_t oldest_ms; /* the timestamp of the last message that it delivered */
+    struct list claims; /* the commands in CONSUME_SHARING that have their claim here */
+    uint32_t n_claims;
+    uint64_t requested; /* the sum of their COUNTs */
+};
+
+struct offers {
+    struct list all, changed;
+    struct map_node by_group; /* in queue_doors.shared_offers, if `shared` */
+    struct timer timer;
+    bool shared;
+    bool is_surveyed;      /* Every Raft group has reported once, or has had its time to. */
+    struct list members;   /* local_member.of_offers; they all have the same partitions and generation */
+    struct list surveying; /* the commands in CONSUME_SURVEYING */
+    struct list idle;      /* the commands in CONSUME_SHARING that have no claim, oldest first */
+    uint32_t n_asked;      /* counts the calls of offer_asked() */
+    uint32_t n_groups;
+    struct offer groups[];
+};
+
+/* --- queue_offers.c */
+
+/* Returns the offers that the member follows from now on, or NULL if it needs none. */
+struct offers *offers_of(struct node *n, struct local_member *m);
+
+/* Returns true if x must wait for the first offers. It is then started again when they are known. */
+bool offers_await_survey(struct offers *offers, struct consume *x);
+
+/* Returns the Raft group with the most urgent messages, or NULL if none offers any. With `unclaimed`, it skips those
+ * whose messages are covered by the claims of waiting commands. */
+struct offer *offers_best(struct offers *offers, bool unclaimed);
+
+/* Notes that a claim is about to be sent for offered messages. The offer is doubted unless they arrive soon. */
+void offer_asked(struct node *n, struct offer *offer);
+
+/* Notes that a Raft group has delivered a message with this timestamp to the member. */
+void offers_delivered(struct node *n, const struct local_member *m, uint32_t group, uint64_t timestamp_ms);
+
+/* Takes x out of the list of its offers, if it is in one. */
+void offers_dequeue(struct node *n, struct consume *x);
+
+/* Makes offers_turn() look at the offers and their waiting commands. */
+void offers_changed(struct node *n, struct offers *offers);
+
+/* Returns the share of all offers in queue_count_watches(). */
+struct watch_counts offers_count(struct node *n);
+
+/* --- queue_shared.c */
+
+/* Makes a blocking command of a shared consumer group wait for its turn. */
+void shared_wait(struct node *n, struct consume *x);
+
+/* Continues a command in CONSUME_SHARING whose claim was answered without messages. */
+void shared_found_nothing(struct node *n, struct consume *x);
+
+/* Ends the wait of a command in CONSUME_SHARING, because BLOCK has expired or was interrupted. */
+void shared_end_wait(struct node *n, struct consume *x);
+
+/* Sends claims for the waiting commands. */
+void shared_dispatch(struct node *n, struct offers *offers);
+
+#endif
