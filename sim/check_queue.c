@@ -110,7 +110,7 @@ static void on_appended(struct entry_of *e, const struct queue_appended *a, cons
     ask->published = true;
     ask->at_partition = a->partition;
     ask->at_offset = a->offset;
-    struct model_message m = {.op = op, .hash = hash_bytes(1, a->body), .key = it->key_hash};
+    struct model_message m = {.op = op, .hash = hash_bytes(1, a->body), .key = it->key_hash, .priority = ask->priority, .applied_us = s->now_us};
     m.due_ms = it->delay_ms > 0 ? e->time_ms + it->delay_ms : 0;
     message_add(p, m);
     TRACE(s, "group %u index %llu: %s:%u:%llu is o%llu", e->group, (unsigned long long)e->index, t->name, a->partition, (unsigned long long)a->offset,
@@ -146,7 +146,7 @@ static void on_publish(struct entry_of *e, struct reader *r, struct reader *repl
     }
 }
 
-/* Q4: in an ORDERED topic everything before it of its key is over; else what comes before it and is not delayed was delivered. */
+/* Q4: in an ORDERED topic everything before it of its key is over; else what comes before it with its priority and is not delayed was delivered. */
 static void check_order(struct sim *s, const struct model_topic *t, struct model_partition *p, struct model_position *pos, uint32_t number, uint64_t offset)
 {
     const struct model_message *m = &p->messages[offset];
@@ -160,13 +160,14 @@ static void check_order(struct sim *s, const struct model_topic *t, struct model
             return;
         }
     }
-    while (pos->first < offset && !t->config.ordered && !t->retains) {
-        const struct model_pend *x = model_pend(pos, pos->first);
-        if (x->state == MODEL_NEW && x->delivery == 0 && p->messages[pos->first].due_ms == 0) {
-            sim_fail(s, "Q4: %s:%u:%llu is delivered before %llu", t->name, number, (unsigned long long)offset, (unsigned long long)pos->first);
+    uint64_t *first = &pos->first[m->priority];
+    while (*first < offset && !t->config.ordered && !t->retains) {
+        const struct model_pend *x = model_pend(pos, *first);
+        if (x->state == MODEL_NEW && x->delivery == 0 && p->messages[*first].due_ms == 0 && p->messages[*first].priority == m->priority) {
+            sim_fail(s, "Q4: %s:%u:%llu is delivered before %llu", t->name, number, (unsigned long long)offset, (unsigned long long)*first);
             return;
         }
-        pos->first++;
+        (*first)++;
     }
 }
 
@@ -273,7 +274,7 @@ static void on_claim(struct entry_of *e, struct reader *r, struct reader *reply,
     uint64_t consumer = hash_bytes(3, c.consumer), visibility = c.visibility_ms > 0 ? c.visibility_ms : t->config.visibility_ms;
     uint32_t n = code == QUEUE_DONE ? reader_u32(reply) : 0, left = c.count;
     struct delivery d;
-    bool have = n > 0 && queue_get_delivery(reply, &d);
+    bool taken[LIMIT_PARTITIONS] = {0};
     for (uint32_t i = 0; i < c.n_parts && !e->s->failed; i++) {
         const uint8_t *part = c.parts.ptr + (size_t)((c.rotate + i) % c.n_parts) * 12;
         struct model_partition *p = le32_get(part) < t->config.partitions ? &t->parts[le32_get(part)] : NULL;
@@ -284,14 +285,21 @@ static void on_claim(struct entry_of *e, struct reader *r, struct reader *reply,
         if (!pos->exists) {
             model_position_open(t, p, group);
         }
-        bool taken = takes_over(pos, le64_get(part + 4), consumer);
-        while (taken && have && left > 0 && d.receipt.partition == le32_get(part) && !e->s->failed) {
-            on_delivered(e, t, &d, group, consumer, visibility);
-            left--;
-            have = --n > 0 && queue_get_delivery(reply, &d);
-        }
+        taken[le32_get(part)] = takes_over(pos, le64_get(part + 4), c.shared ? 0 : consumer);
     }
-    if (n > 0) {
+    for (; n > 0 && left > 0 && !e->s->failed && queue_get_delivery(reply, &d) && taken[d.receipt.partition]; n--, left--) {
+        struct model_partition *p = &t->parts[d.receipt.partition];
+        for (uint32_t k = 0; k < t->n_parts && d.receipt.offset < p->count; k++) {
+            if (taken[k]) {
+                queue_check_priority(e->s, t, k, group, p->messages[d.receipt.offset].priority);
+            }
+        }
+        if (c.shared && d.receipt.offset < p->count) {
+            queue_check_waited(e->s, number, group, &p->messages[d.receipt.offset], model_pend(&p->positions[group], d.receipt.offset));
+        }
+        on_delivered(e, t, &d, group, consumer, visibility);
+    }
+    if (n > 0 && !e->s->failed) {
         sim_fail(e->s, "Q5: a claim of %s for g%u under old generations, or of too many, is granted (index %llu)", t->name, group,
                  (unsigned long long)e->index);
     }
@@ -509,6 +517,17 @@ static void check_assignment(struct sim *s, uint64_t topic, slice_t group, slice
     }
 }
 
+static void note_joined(const struct sim_node *n, uint64_t topic, slice_t group, bool has_terms)
+{
+    struct topic_row row;
+    for (uint32_t i = 0; i < n->sim->queue->n_topics && group_number(group) != QSIM_NONE && topics_find_id(node_topics(n->node), topic, &row); i++) {
+        struct model_topic *t = &n->sim->queue->topics[i];
+        uint8_t bit = slice_eq(slice_str(t->name), row.name) ? (uint8_t)(1u << group_number(group)) : 0;
+        t->recorded_groups |= has_terms ? bit & ~t->joined_groups : 0;
+        t->joined_groups |= bit;
+    }
+}
+
 void topics_check_applied(void *arg, uint64_t index, slice_t op, const struct topics_out *out, uint32_t first)
 {
     struct sim_node *n = arg;
@@ -521,11 +540,16 @@ void topics_check_applied(void *arg, uint64_t index, slice_t op, const struct to
     reader_u8(&rd);
     uint32_t members = reader_u32(&rd);
     reader_u32(&r);
+    struct reader terms = r;
+    for (uint32_t i = 0; i < members; i++) {
+        topic_get_join(&terms, &(struct topic_join){0});
+    }
     for (uint32_t i = 0; i < members && rd.ok && r.ok; i++) {
         uint64_t topic = reader_u64(&r);
         slice_t group = reader_bytes(&r), consumer = reader_bytes(&r);
         reader_take(&r, 16);
         if (reader_u8(&rd) == TOPIC_DONE) {
+            note_joined(n, topic, group, reader_left(&terms) > 0);
             check_assignment(n->sim, topic, group, consumer, &rd);
         }
     }

@@ -150,6 +150,7 @@ static void position_due(struct model_topic *t, struct model_partition *p, struc
 void model_due(struct sim *s, uint32_t group, uint64_t now_ms)
 {
     struct sim_queue *q = s->queue;
+    q->tick_ms[group] = now_ms;
     if (now_ms < q->due_ms[group]) {
         return;
     }

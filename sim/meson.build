@@ -22,6 +22,7 @@ sim_files = files(
   'checks/check_placement.c',
   'checks/check_sessions.c',
   'checks/check_visibility.c',
+  'checks/check_work_queue.c',
   'checks/cluster_state.c',
   'client.c',
   'client_reply.c',

@@ -96,6 +96,9 @@ static void publish_words(struct words *w, const struct queue_ask *a, uint64_t o
         snprintf(text, sizeof text, "k%u", a->key);
         word(w, text);
     }
+    if (a->priority > 0) {
+        named(w, "PRIORITY", a->priority);
+    }
     if (a->has_id) {
         word(w, "ID");
         snprintf(text, sizeof text, "p%llu", (unsigned long long)op);
@@ -188,6 +191,9 @@ void queue_ask_write(struct sim *s, uint64_t op, struct buf *out)
     case ASK_PEEK: peek_words(&w, a); break;
     default: break;
     }
+    if (a->shared && (a->kind == ASK_CONSUME || a->kind == ASK_JOIN)) {
+        word(&w, "SHARED");
+    }
     buf_printf(out, "*%u\r\n", w.n);
     buf_append_slice(out, buf_slice(&w.b));
     buf_fini(&w.b);
@@ -258,6 +264,9 @@ void queue_on_ok(struct sim *s, struct sim_client *c, uint64_t op, slice_t reply
     struct resp_value v;
     resp_next(&r, &v);
     o->status = OP_OK;
+    if (a->kind == ASK_CONSUME || a->kind == ASK_JOIN) {
+        queue_check_member(s, o);
+    }
     switch (a->kind) {
     case ASK_CREATE: s->queue->topics[a->topic].made = true; break;
     case ASK_PUBLISH: on_published(s, op, &v, reply); break;
@@ -283,7 +292,7 @@ void queue_on_error(struct sim *s, struct sim_op *o, slice_t text)
     const struct queue_ask *a = queue_ask_of(s, o);
     enum error_word w = ERROR_ERR;
     bool known = error_find(text, &w);
-    if (!known || (w == ERROR_ERR && !client_was_cut_short(s, text)) || (w == ERROR_TOPICEXISTS && a->topic != QSIM_SCRATCH)) {
+    if (!known || w == ERROR_GROUPMODE || (w == ERROR_ERR && !client_was_cut_short(s, text)) || (w == ERROR_TOPICEXISTS && a->topic != QSIM_SCRATCH)) {
         surprise(s, a, text);
     } else if (w == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;

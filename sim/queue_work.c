@@ -6,6 +6,7 @@
 #include "sim_queue.h"
 
 #include "utils/alloc.h"
+#include "utils/hash.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,6 +34,9 @@ static void draw_topic(struct sim *s, uint32_t i)
         t->config.retention_bytes = 0;
         t->config.max_age_ms = 3600000; /* no run lasts that long */
     }
+    uint64_t drawn = s->o.costs ? 0 : hash_u64(s->o.seed * QSIM_TOPICS + i);
+    t->has_priorities = drawn & 1;
+    t->shared_groups = s->on[FAULT_OP_UPGRADE] ? 0 : (uint8_t)(drawn >> 1); /* Such a cluster may keep its old version. */
     t->n_parts = t->config.partitions;
     t->parts = xcalloc(t->n_parts, sizeof *t->parts);
     for (uint32_t k = 0; k < t->n_parts; k++) {
@@ -130,7 +134,7 @@ static uint64_t ask_new(struct sim *s, struct sim_client *c, enum ask_kind kind,
         syn_assert(q->asks != NULL);
     }
     q->asks[q->n_asks] = (struct queue_ask){.kind = (uint8_t)kind, .topic = (uint8_t)topic, .group = (uint8_t)group, .consumer = c->index,
-                                            .key = QSIM_NONE, .ms = UINT64_MAX};
+                                            .key = QSIM_NONE, .ms = UINT64_MAX, .shared = q->topics[topic].shared_groups >> group & 1};
     uint64_t op = op_new(s, c, OP_QUEUE, 0);
     s->ops[op].ask = (uint32_t)q->n_asks++;
     s->ops[op].untracked = true;
@@ -174,6 +178,7 @@ static uint64_t new_publish(struct sim *s, struct sim_client *c, uint32_t topic)
     a->key = prng_chance(&c->prng, 600000) ? (uint32_t)prng_below(&c->prng, QSIM_KEYS) : QSIM_NONE;
     a->has_id = prng_chance(&c->prng, 500000);
     a->ms = prng_chance(&c->prng, 120000) ? prng_range(&c->prng, 0, 3000) : UINT64_MAX;
+    a->priority = s->queue->topics[topic].has_priorities && op % 2 == 0 ? hash_u64(op) % (LIMIT_PRIORITY + 1) : 0;
     s->queue->messages++;
     return op;
 }

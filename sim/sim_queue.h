@@ -29,6 +29,8 @@ enum ask_kind {
 struct queue_ask {
     uint8_t kind, topic, group;
     uint8_t mode;              /* NACK: enum nack_mode */
+    uint8_t priority;
+    bool shared;
     bool has_id, acked;        /* PUBLISH ID; */
     uint32_t consumer;         /* number of its name */
     uint32_t partition, key;   /* key QSIM_NONE: none */
@@ -49,6 +51,8 @@ struct model_message {
     uint64_t due_ms;           /* 0: at once */
     uint32_t key;              /* hash; 0: none */
     uint32_t seen;             /* times the log had it */
+    uint8_t priority;
+    uint64_t applied_us;       /* the simulated time at which it was first applied */
 };
 
 enum model_state { MODEL_NEW = 0, MODEL_OUT, MODEL_FREE, MODEL_DEAD, MODEL_DONE, MODEL_NOT_MINE };
@@ -73,7 +77,7 @@ struct model_delivery {
 struct model_position {
     bool exists;
     uint64_t generation, owner;
-    uint64_t first;            /* every message below it that is not delayed was delivered once */
+    uint64_t first[LIMIT_PRIORITY + 1]; /* every message of a priority below it that is not delayed was delivered once */
     struct model_pend *pends;  /* owned; by offset */
     uint64_t cap;
     uint64_t out, dead;
@@ -95,6 +99,9 @@ struct model_topic {
     struct topic_config config;/* as asked for; visibility and so on are what OPEN said */
     bool made;                 /* some client was told so */
     bool checked, retains;
+    bool has_priorities;
+    uint8_t shared_groups;     /* a bit for each consumer group */
+    uint8_t joined_groups, recorded_groups; /* those that exist, and those that were created with FEATURE_SHARED_GROUPS */
     struct model_partition *parts; /* owned; n_parts of them */
     uint32_t n_parts;
 };
@@ -110,6 +117,7 @@ struct sim_queue {
     struct queue_ask *asks;
     uint64_t n_asks, cap_asks;
     uint64_t due_ms[SIM_GROUPS_MAX];  /* the earliest deadline, by group of the cluster */
+    uint64_t tick_ms[SIM_GROUPS_MAX]; /* the log time up to which deadlines have been processed */
     struct hash_slot *answered;       /* (group, request) -> hash of its answer */
     uint64_t answered_cap, answered_count;
     struct hash_slot *owners;         /* (topic, group, partition, generation) -> consumer */
@@ -154,6 +162,14 @@ uint64_t *model_slot(struct hash_slot **slots, uint64_t *cap, uint64_t *count, u
 /* check_queue.c */
 void queue_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t time_ms, slice_t op, const struct queue_out *out, uint32_t first);
 void topics_check_applied(void *arg, uint64_t index, slice_t op, const struct topics_out *out, uint32_t first);
+
+/* checks/check_work_queue.c */
+/* Q14: fails if the partition has a deliverable message whose priority is above that of the one being delivered. */
+void queue_check_priority(struct sim *s, struct model_topic *t, uint32_t partition, uint32_t group, uint8_t delivered);
+/* Q15, after a successful JOIN or CONSUME. */
+void queue_check_member(struct sim *s, const struct sim_op *o);
+/* Q16, for a message that a claim of a shared consumer group is about to deliver. */
+void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, const struct model_message *m, const struct model_pend *x);
 
 /* check_queue_seen.c */
 void queue_check_published(struct sim *s, uint64_t op, uint32_t partition, uint64_t offset);

@@ -1,0 +1,77 @@
+/* Checks priorities, the subscriptions of consumer groups, and shared consumer groups against the model of the queue
+ * (docs/internals/queue.md, Q14 to Q16). */
+#include "sim_queue.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+
+/* Without faults, this is enough for a consumer to join, and for a message to reach it. */
+enum { HANDOVER_US = 1000000 };
+
+/* Returns true if another message of the key comes first. A redriven message takes its turn after a later one. */
+static bool key_is_taken(const struct model_partition *p, struct model_position *pos, uint64_t offset)
+{
+    bool is_redriven = model_pend(pos, offset)->redriven;
+    for (uint64_t o = 0; o < p->count; o++) {
+        uint8_t state = model_pend(pos, o)->state;
+        bool is_unfinished = state == MODEL_NEW || state == MODEL_FREE || state == MODEL_OUT;
+        if (o != offset && p->messages[o].key == p->messages[offset].key && is_unfinished &&
+            (o < offset || is_redriven)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_reached_limits(const struct sim *s)
+{
+    return s->r->reached[BOUND_PENDING] + s->r->reached[BOUND_DEAD] + s->r->reached[BOUND_DELAYED] > 0;
+}
+
+void queue_check_priority(struct sim *s, struct model_topic *t, uint32_t partition, uint32_t group, uint8_t delivered)
+{
+    struct model_partition *p = &t->parts[partition];
+    struct model_position *pos = &p->positions[group];
+    uint64_t tick_ms = s->queue->tick_ms[p->group];
+    for (uint64_t o = 0; t->has_priorities && !t->retains && !has_reached_limits(s) && o < p->count; o++) {
+        const struct model_message *m = &p->messages[o];
+        const struct model_pend *x = model_pend(pos, o);
+        if (m->priority > delivered && (x->state == MODEL_NEW || x->state == MODEL_FREE) && m->due_ms <= tick_ms &&
+            x->not_before_ms <= tick_ms && !(t->config.ordered && m->key != 0 && key_is_taken(p, pos, o))) {
+            sim_fail(s, "Q14: g%u gets a message of priority %u while %s:%u:%llu of priority %u is ready", group,
+                     delivered, t->name, partition, (unsigned long long)o, m->priority);
+            return;
+        }
+    }
+}
+
+void queue_check_member(struct sim *s, const struct sim_op *o)
+{
+    const struct queue_ask *a = queue_ask_of(s, o);
+    const struct model_topic *t = &s->queue->topics[a->topic];
+    bool is_recorded = (t->recorded_groups >> a->group & 1) != 0;
+    for (uint32_t k = 0; t->checked && is_recorded && k < t->n_parts && !s->failed; k++) {
+        if (!t->parts[k].positions[a->group].exists) {
+            sim_fail(s, "Q15: a command of g%u has succeeded, but %s:%u keeps no messages for it", a->group, t->name,
+                     k);
+        }
+    }
+}
+
+void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, const struct model_message *m,
+                        const struct model_pend *x)
+{
+    bool was_ready = x->delivery == 0 && m->due_ms == 0 && (m->key == 0 || !s->queue->topics[topic].config.ordered);
+    if (!s->queue->polite || !was_ready || s->now_us < m->applied_us + HANDOVER_US || has_reached_limits(s)) {
+        return;
+    }
+    for (uint32_t i = 0; i < s->n_clients && !s->failed; i++) {
+        const struct sim_op *o = &s->ops[s->clients[i].op];
+        const struct queue_ask *a =
+            s->clients[i].state == CLIENT_WAITS && o->kind == OP_QUEUE ? queue_ask_of(s, o) : NULL;
+        if (a != NULL && a->kind == ASK_CONSUME && a->topic == topic && a->group == group &&
+            o->sent_version >= FEATURE_SHARED_GROUPS && s->now_us >= o->sent_us + HANDOVER_US) {
+            sim_fail(s, "Q16: the message of o%llu has waited while client %u of g%u was idle",
+                     (unsigned long long)m->op, i, group);
+        }
+    }
+}
