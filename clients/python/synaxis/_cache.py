@@ -34,12 +34,13 @@ class Cache:
         """Stores `value` for `ttl`, by default without limit.
 
         With `fence`, it raises LockLostError if that lock is lost, or if a later holder has written the key.
+        Once it has returned, no attempt that a failover left behind can undo a later write.
         """
-        request(self._cluster, Kind.IDEMPOTENT, ['SET', key, value, *_ttl_option(ttl), *fence_option(fence)])
+        request(self._cluster, Kind.GUARDED, ['SET', key, value, *_ttl_option(ttl), *fence_option(fence)])
 
     def delete(self, key: str) -> None:
         """Deletes `key` if it exists. A fill that is under way is then not stored."""
-        request(self._cluster, Kind.IDEMPOTENT, ['DEL', key])
+        request(self._cluster, Kind.GUARDED, ['DEL', key])
 
     def get_or_fill(self, key: str, load: Callable[[str], Value], *, ttl: Duration | None = None) -> bytes:
         """Returns the value of `key`. If it is missing, one caller in the cluster stores `load(key)` for `ttl`.

@@ -6,7 +6,7 @@ import time
 from typing import Any
 
 from ._cluster import Cluster, Node
-from ._connection import Connection, LinkError, OnStall, TlsError
+from ._connection import Connection, LinkError, OnStall, TlsError, checked
 from ._errors import TRANSIENT, DeniedError, Error, StoppedError, UnavailableError, UnknownOutcomeError
 from ._protocol import Command, encode
 from ._time import now
@@ -14,6 +14,8 @@ from ._time import now
 RETRY_PAUSE = 0.05
 # A node that has received a large command may be too busy with it to answer a health check.
 PROCESSED_BYTES_PER_SECOND = 32 << 20
+# A transaction needs copies of its value in the server.
+GUARDED_BYTES_MAX = 16 << 20
 
 
 class Kind(enum.Enum):
@@ -21,6 +23,7 @@ class Kind(enum.Enum):
     READ = enum.auto()  # It is resent, and whether it was executed does not matter.
     IDEMPOTENT = enum.auto()  # It is resent.
     ONCE = enum.auto()  # It is not resent.
+    GUARDED = enum.auto()  # It writes the key that is its first argument, and is resent if WATCH has guarded it.
 
 
 class Channel:
@@ -72,11 +75,13 @@ class _Request:
         self._cluster = channel.cluster
         self._kind = kind
         self._command = [encode(argument) for argument in command]
+        self._size = sum(map(len, self._command))
         self._stop = stop
         self._began = now()
         self._deadline = self._began + timeout
         self._node = self._cluster.current
         self._sent = False  # The latest attempt has got as far as sending the command.
+        self._repeatable = True  # The latest attempt may be repeated even if it was executed.
         self._maybe_executed = False
         self._refusal: Error | None = None  # This explains a failure better than another node that is down.
 
@@ -99,10 +104,43 @@ class _Request:
 
     def _attempt(self) -> Any:
         self._node = self._cluster.current
-        self._sent = False
-        connection = self._channel.connection_to(self._node, self._deadline, self._on_stall)
-        self._sent = True
+        if self._kind is Kind.GUARDED and self._size <= GUARDED_BYTES_MAX and (results := self._try_transaction()):
+            return checked(results[0])
+        connection = self._connect()
+        self._sent, self._repeatable = True, self._kind in (Kind.READ, Kind.IDEMPOTENT)
         return connection.call(self._command, self._on_stall)
+
+    def _connect(self) -> Connection:
+        self._sent = False
+        return self._channel.connection_to(self._node, self._deadline, self._on_stall)
+
+    def _try_transaction(self) -> list[Any] | None:
+        """Sends a write in a transaction that watches its key, and returns the reply to EXEC.
+
+        SET and DEL have no IDEM id, and a node that was cut off may still execute an attempt that was abandoned. With
+        WATCH, that attempt cannot undo a later write. None means that the write must be sent without a guard: the user
+        may not use transactions, or the key has other writers, which could starve one.
+        """
+        connection = self._connect()
+        is_clean = False  # The connection is neither watching nor inside MULTI.
+        try:
+            replies = connection.pipeline([[b'WATCH', self._command[1]], [b'MULTI']], self._on_stall)
+            is_clean = all(isinstance(reply, Error) for reply in replies)
+            for reply in replies:
+                checked(reply)
+            self._sent = self._repeatable = True
+            queued, executed = connection.pipeline([self._command, [b'EXEC']], self._on_stall)
+            checked(queued)
+            results: list[Any] | None = checked(executed)
+            is_clean = True
+            return results
+        except Error as error:
+            if error.code in ('NOPERM', 'EXECABORT'):
+                return None
+            raise
+        finally:
+            if not is_clean:
+                connection.close()
 
     def _check_stop(self) -> None:
         if self._stop and self._stop.is_set():
@@ -111,18 +149,22 @@ class _Request:
     def _on_stall(self, since: float) -> None:
         self._check_stop()
         if self._sent:
-            since += sum(map(len, self._command)) / PROCESSED_BYTES_PER_SECOND
+            since += self._size / PROCESSED_BYTES_PER_SECOND
         if self._node.failed_at > since:
             raise LinkError(f'{self._node.endpoint.address}: the node is frozen or cut off')
         if now() >= self._deadline:
             raise LinkError(f'{self._node.endpoint.address}: no answer in time')
         self._cluster.suspect(self._node, since)
 
+    def _is_unsettled(self, error: Error) -> bool:
+        """Returns True if the attempt that has failed with this error may have been executed."""
+        return self._sent and isinstance(error, (LinkError, UnknownOutcomeError))
+
     def _note(self, error: Error) -> None:
         """Records what a failed attempt says about the command and about its node."""
         if not isinstance(error, TRANSIENT):
             return
-        if self._sent and isinstance(error, (LinkError, UnknownOutcomeError)):
+        if self._is_unsettled(error):
             self._maybe_executed = True
         if error.code or isinstance(error, TlsError):
             self._refusal = error
@@ -132,7 +174,7 @@ class _Request:
             self._cluster.suspect(self._node, self._began)
 
     def _may_retry(self, error: Error) -> bool:
-        if self._kind is Kind.ONCE and self._maybe_executed:
+        if self._is_unsettled(error) and not self._repeatable:
             return False
         return isinstance(error, TRANSIENT) and now() + RETRY_PAUSE < self._deadline
 

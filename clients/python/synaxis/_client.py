@@ -11,7 +11,7 @@ from ._channel import Channel, Kind, request
 from ._cluster import Cluster
 from ._endpoint import Address, Endpoint, FilePath, tls_context
 from ._lock import Acquisition, Lock
-from ._protocol import Value, decode, encode, unique_name
+from ._protocol import Value, decode, encode
 from ._queue import Queue
 from ._time import DAY, Duration, seconds
 
@@ -38,7 +38,7 @@ class Client:
     def lock(self, name: str, *, shared: bool = False, ttl: Duration = 30, wait: Duration | None = None,
              owner: str | None = None, on_lost: Callable[[Lock], object] | None = None,
              stop: threading.Event | None = None) -> Lock:
-        """Acquires the lock `name`. Waiters are served in the order of arrival.
+        """Acquires the lock `name`. Waiters are served in the order of arrival, but a failover may cost one its place.
 
         After UnknownOutcomeError or an interruption, a grant that the caller has not seen expires with its TTL.
 
@@ -46,8 +46,8 @@ class Client:
             shared: Shared holders exclude only exclusive ones.
             ttl: How long the lock outlasts this process, from 0.1 s to 24 hours.
             wait: How long to wait before raising LockedError. The default is no limit, and 0 is a single attempt.
-            owner: Requests with the same owner are reentrant, and must have the same `ttl`. Deadlocks between owners
-                are refused with the code DEADLOCK. By default each call is an owner of its own.
+            owner: Deadlocks between owners are refused with the code DEADLOCK. Locks are not reentrant: an owner that
+                holds the lock or waits for it gets LockedError. By default each call is an owner of its own.
             on_lost: This is called once, on a thread of its own, if the lock may be lost before it is released.
             stop: The wait ends with StoppedError when this is set.
         """
@@ -57,7 +57,7 @@ class Client:
             raise TypeError(f'on_lost must be a function, not {type(on_lost).__name__}')
         channel = Channel(self._cluster)
         try:
-            grant = Acquisition(channel, name, shared, owner or unique_name(), ttl, wait, stop).run()
+            grant = Acquisition(channel, name, shared, owner, ttl, wait, stop).run()
         except BaseException:
             channel.close()
             raise
@@ -73,8 +73,8 @@ class Client:
         Connections are shared, so a command that changes one's state, such as SELECT or MULTI, raises ValueError.
 
         Args:
-            idempotent: True if executing the command twice is harmless, so that it is resent after a lost reply.
-                Otherwise a lost reply raises UnknownOutcomeError.
+            idempotent: True if executing the command twice is harmless, even after later commands. It is then resent
+                after a lost reply, which otherwise raises UnknownOutcomeError.
             wait: How long the command itself may block, which is added to the client's timeout.
         """
         if not name.strip():

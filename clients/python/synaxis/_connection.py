@@ -37,6 +37,13 @@ class TlsError(LinkError):
     """The client or the node does not accept the other's TLS settings."""
 
 
+def checked(reply: Any) -> Any:
+    """Returns a reply, or raises it if it is an error."""
+    if isinstance(reply, Exception):
+        raise reply
+    return reply
+
+
 @contextlib.contextmanager
 def _link_errors(address: Address) -> Iterator[None]:
     """Turns the failures of a socket into LinkError."""
@@ -195,12 +202,16 @@ class Connection:
             raise
 
     def call(self, command: Sequence[bytes], on_stall: OnStall) -> Any:
-        """Returns the reply to a command, or raises its error. Any other failure closes the connection."""
+        """Returns the reply to a command, or raises its error."""
+        return checked(self.pipeline([command], on_stall)[0])
+
+    def pipeline(self, commands: Sequence[Sequence[bytes]], on_stall: OnStall) -> list[Any]:
+        """Returns the replies to commands, including error replies. Any other failure closes the connection."""
         self._socket.on_stall = on_stall
         try:
             with _link_errors(self._address):
-                self._redis.send_command(*command)
-                reply = self._redis.read_response()
+                self._redis.send_packed_command(self._redis.pack_commands(commands))
+                return [self._redis.read_response() for _ in commands]
         except BaseException as error:
             self.close()  # A late reply would be taken for that of the next command.
             if isinstance(error, (redis.InvalidResponse, ValueError)):
@@ -208,9 +219,6 @@ class Connection:
             raise
         finally:
             self._socket.on_stall = None
-        if isinstance(reply, Exception):
-            raise reply
-        return reply
 
     def is_usable(self) -> bool:
         """Returns False if either side has closed the connection, so that a command's outcome would be unknown."""

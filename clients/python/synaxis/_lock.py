@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from ._channel import RETRY_PAUSE, Channel, Kind
 from ._errors import Error, LockLostError, RefusedError, UnavailableError, UnknownOutcomeError
-from ._protocol import Command, as_dict, random_id
+from ._protocol import Command, as_dict, random_id, unique_name
 from ._time import TICK, Duration, milliseconds, now, seconds
 
 log = logging.getLogger('synaxis')
@@ -57,13 +57,15 @@ class Grant:
 class Acquisition:
     """One call of Client.lock()."""
 
-    def __init__(self, channel: Channel, name: str, shared: bool, owner: str, ttl: float, wait: float,
+    def __init__(self, channel: Channel, name: str, shared: bool, owner: str | None, ttl: float, wait: float,
                  stop: threading.Event | None) -> None:
         self._channel = channel
         self._name = name
         self._ttl = ttl
         self._stop = stop
-        self._command: Command = ['LOCK.ACQUIRE', name, 'SHARED' if shared else 'EXCLUSIVE', 'OWNER', owner,
+        # ONCE forbids reentrant grants. They share one TTL, so a renewal could shorten what another holder counts on.
+        owner_option = ['OWNER', owner, 'ONCE'] if owner else ['OWNER', unique_name()]
+        self._command: Command = ['LOCK.ACQUIRE', name, 'SHARED' if shared else 'EXCLUSIVE', *owner_option,
                                   'TTL', milliseconds(ttl)]
         self._wait_until = now() + wait
         self._deadline = self._wait_until + channel.cluster.timeout

@@ -7,6 +7,7 @@ import contextlib
 import inspect
 import logging
 import math
+import os
 import signal
 import threading
 import time
@@ -62,6 +63,7 @@ class Message:
 @contextlib.contextmanager
 def _set_on_signal(event: threading.Event) -> Iterator[None]:
     """Sets the event at the first SIGINT or SIGTERM, and then restores the previous signal handlers."""
+    pid = os.getpid()
     # A handler that was not installed from Python cannot be restored, so it stays.
     previous = {number: handler for number in (signal.SIGINT, signal.SIGTERM)
                 if (handler := signal.getsignal(number)) is not None}
@@ -70,9 +72,12 @@ def _set_on_signal(event: threading.Event) -> Iterator[None]:
         for number, handler in previous.items():
             signal.signal(number, handler)
 
-    def on_signal(*_: object) -> None:
+    def on_signal(number: int, frame: object) -> None:
         restore()
-        event.set()
+        if os.getpid() == pid:
+            event.set()
+        else:  # A message handler has forked this process, which has no worker to stop.
+            signal.raise_signal(number)
 
     try:
         for number in previous:
