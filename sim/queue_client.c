@@ -191,7 +191,7 @@ void queue_ask_write(struct sim *s, uint64_t op, struct buf *out)
     case ASK_PEEK: peek_words(&w, a); break;
     default: break;
     }
-    if (a->shared && (a->kind == ASK_CONSUME || a->kind == ASK_JOIN)) {
+    if (a->shared) {
         word(&w, "SHARED");
     }
     buf_printf(out, "*%u\r\n", w.n);

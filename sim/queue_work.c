@@ -5,6 +5,7 @@
 #include "sim_cache.h"
 #include "sim_queue.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -36,7 +37,7 @@ static void draw_topic(struct sim *s, uint32_t i)
     }
     uint64_t drawn = s->o.costs ? 0 : hash_u64(s->o.seed * QSIM_TOPICS + i);
     t->has_priorities = drawn & 1;
-    t->shared_groups = s->on[FAULT_OP_UPGRADE] ? 0 : (uint8_t)(drawn >> 1); /* Such a cluster may keep its old version. */
+    t->shared_groups = (uint8_t)(drawn >> 1);
     t->n_parts = t->config.partitions;
     t->parts = xcalloc(t->n_parts, sizeof *t->parts);
     for (uint32_t k = 0; k < t->n_parts; k++) {
@@ -125,6 +126,19 @@ struct queue_ask *queue_ask_of(struct sim *s, const struct sim_op *o)
     return &s->queue->asks[o->ask];
 }
 
+/* A cluster may keep an older version for the whole run, so a consumer group that begins at one is not shared. */
+static bool is_shared(struct sim *s, const struct sim_client *c, uint32_t topic, uint32_t group)
+{
+    struct model_topic *t = &s->queue->topics[topic];
+    const struct sim_node *n = &s->nodes[c->node];
+    uint8_t bit = (uint8_t)(1u << group);
+    if (!(t->asked_groups & bit) && (!n->up || node_cluster_version(n->node) < FEATURE_SHARED_GROUPS)) {
+        t->shared_groups &= (uint8_t)~bit;
+    }
+    t->asked_groups |= bit;
+    return (t->shared_groups & bit) != 0;
+}
+
 static uint64_t ask_new(struct sim *s, struct sim_client *c, enum ask_kind kind, uint32_t topic, uint32_t group)
 {
     struct sim_queue *q = s->queue;
@@ -134,7 +148,7 @@ static uint64_t ask_new(struct sim *s, struct sim_client *c, enum ask_kind kind,
         syn_assert(q->asks != NULL);
     }
     q->asks[q->n_asks] = (struct queue_ask){.kind = (uint8_t)kind, .topic = (uint8_t)topic, .group = (uint8_t)group, .consumer = c->index,
-                                            .key = QSIM_NONE, .ms = UINT64_MAX, .shared = q->topics[topic].shared_groups >> group & 1};
+                                            .key = QSIM_NONE, .ms = UINT64_MAX, .shared = (kind == ASK_CONSUME || kind == ASK_JOIN) && is_shared(s, c, topic, group)};
     uint64_t op = op_new(s, c, OP_QUEUE, 0);
     s->ops[op].ask = (uint32_t)q->n_asks++;
     s->ops[op].untracked = true;

@@ -101,6 +101,7 @@ struct model_topic {
     bool checked, retains;
     bool has_priorities;
     uint8_t shared_groups;     /* a bit for each consumer group */
+    uint8_t asked_groups;      /* those whose mode is final, because a client has named them */
     uint8_t joined_groups, recorded_groups; /* those that exist, and those that were created with FEATURE_SHARED_GROUPS */
     struct model_partition *parts; /* owned; n_parts of them */
     uint32_t n_parts;
