@@ -25,6 +25,7 @@ foreach t : [
   'script_work',
   'service_layout',
   'snapshot_install',
+  'shared_consumers',
   'snapshot_turns',
   'snapshot_policy',
   'snapshots',

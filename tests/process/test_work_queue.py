@@ -5,7 +5,8 @@ import resource
 import select
 import subprocess
 
-from harness import BINARY, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import (BINARY, RETRY_WORDS, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
+                     wait_for, wait_raised)
 from openapi import Checked, load
 from resp import as_map, encode
 
@@ -196,6 +197,36 @@ def test_wrong_priorities_and_delays_are_refused():
             expect_error('ERR', client.cmd, 'QUEUE.PUBLISH', 'jobs', 'm', *option)
         retry(client.cmd, 'XADD', 'stream', '*', 'f', 'v')
         expect_error('WRONGTYPE', retry, client.cmd, 'QUEUE.PUBLISH', 'stream', 'm', 'PRIORITY', 1)
+
+
+def test_a_group_of_an_earlier_release_continues_through_the_upgrade():
+    needs_one_program('the test chooses its own releases')
+    needs_raft('the cluster version rises by itself')
+    script = "return redis.call('QUEUE.PUBLISH', KEYS[1], 'urgent', ARGV[1], ARGV[2])"
+    with Cluster(3, start=False) as cluster:
+        for node in cluster.nodes:
+            node.start(released('68e3423'))
+        cluster.wait_ready()
+        wait_for('version 8', lambda: all(cluster_version(node) == 8 for node in cluster.nodes))
+        client = cluster.nodes[0].client()
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', DAY_MS)
+        retry(client.cmd, 'QUEUE.PUBLISHBATCH', 'jobs', 5, *'abcde')
+        assert payloads(consume(client, 'w')) == ['a']
+        for node, expected in zip(cluster.nodes, 'bcd', strict=True):
+            node.terminate()
+            node.start(BINARY)
+            cluster.wait_ready()
+            client = node.client()
+            assert payloads(consume(client, 'w', 'BLOCK', 0)) == [expected]
+            expect_error('LOADING', client.cmd, 'QUEUE.JOIN', *GROUP, 'CONSUMER', 'w', 'SHARED')
+            expect_error('LOADING', client.cmd, 'QUEUE.PUBLISH', 'jobs', 'm', 'PRIORITY', 1)
+            for option in (('PRIORITY', 1), ('DELAY', 2 * DAY_MS)):
+                expect_error('ERR', retry, client.cmd, 'EVAL', script, 1, 'jobs', *option)
+        retry(client.cmd, 'CLUSTER.UPGRADE', words=(*RETRY_WORDS, 'BUSY'))
+        wait_raised(cluster)
+        retry(client.cmd, 'EVAL', script, 1, 'jobs', 'PRIORITY', 1)
+        expect_error('GROUPMODE', consume, client, 'x', 'SHARED')
+        assert payloads(consume(client, 'w', 'COUNT', 2, 'BLOCK', 0)) == ['urgent', 'e']
 
 
 def test_over_http_and_on_the_command_line():
