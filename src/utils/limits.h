@@ -110,11 +110,11 @@ enum {
     LIMIT_CONSUMER_BYTES = 128,                    /* names of consumer groups and consumers */
     LIMIT_BATCH_MESSAGES = 1024,                   /* of one PUBLISHBATCH */
     LIMIT_CLAIM_MESSAGES = 10 * 1000,              /* deliveries of one claim: 450 KB of reply, under 2 ms of applying */
-    LIMIT_PENDING_PER_POSITION = 100 * 1000,       /* in flight, available again or waiting; 25 MB; beyond, nothing new is taken */
+    LIMIT_PENDING_PER_POSITION = 100 * 1000,       /* in flight, and as many that wait for their key; 25 MB each; beyond, nothing new is taken */
     LIMIT_DEAD_PER_POSITION = 1000 * 1000,         /* 250 MB: a consumer that refuses everything is held up, not the node */
     LIMIT_DELAYED_PER_PARTITION = 100 * 1000,      /* up to cluster version 8; each has a timer; PUBLISH_LIMIT beyond */
     LIMIT_DELAYED_FACTOR = 20,                     /* later versions allow so many times more: 500 MB for each consumer group */
-    LIMIT_DELAY_DAYS = 366,                        /* the DELAY of a message, from cluster version 9 on */
+    LIMIT_DELAY_DAYS = 366,                        /* the DELAY of a message */
     LIMIT_PRIORITY = 3,                            /* the highest PRIORITY of a message; each level has its own index */
     LIMIT_ERASED_PER_PARTITION = 1000 * 1000,      /* deleted in the middle, 8 bytes each */
     LIMIT_CHECKPOINT_CHUNKS = 80 * 1000,               /* of a group's messages where nodes may lie; its state is a list of at most 98,000 parts */

@@ -138,7 +138,8 @@ static void idle_watches_do_not_delay_a_shutdown(void **state)
 static void a_resent_request_carries_its_withdrawal(void **state)
 {
     (void)state;
-    struct request *r = CONTAINER_OF(o.node->groups[1].pending[true].next, struct request, in_group);
+    struct request *r = CONTAINER_OF(o.node->groups[1].pending[true].prev, struct request, in_group);
+    assert_int_equal(r->payload.ptr[1], CLAIM_WAITS | CLAIM_WATCHES);
     r->payload.ptr[1] = CLAIM_WATCHES;
     request_again(o.node, r->seq);
     assert_int_equal(info("queue_watches:"), GROUPS - 1);

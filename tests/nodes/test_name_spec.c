@@ -96,7 +96,7 @@ static const char OTHER_ARGUMENTS[] =
     "function group id increment index last-id length lock_id message milliseconds "
     "min-idle-time name number numpayloads numkeys numreplicas numresources offset offset-or-time origin owner "
     "partition "
-    "password pattern payload protover reason receipt rule script seconds secret "
+    "password pattern payload priority protover reason receipt rule script seconds secret "
     "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time "
     "username value "
     "element encoding len limit max member min num-matches numfields pivot rank score stop weight ";

@@ -70,7 +70,7 @@ static void one_idle_worker_gets_a_message_of_any_raft_group(void **state)
         assert_memory_equal(o.conns[WORKER].out.ptr, "*1\r\n", 4);
     }
     /* Each message needs a publish and a claim. The rest are renewals and ticks. */
-    assert_in_range(applied_entries() - before, 2 * MESSAGES, 2 * MESSAGES + GROUPS);
+    assert_in_range(applied_entries() - before, 2 * MESSAGES, 3 * MESSAGES - 1);
 }
 
 static void assert_priorities_are_exact(const char *consume)

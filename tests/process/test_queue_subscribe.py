@@ -121,6 +121,18 @@ def test_a_new_group_needs_every_partition_and_an_existing_one_does_not():
         assert has_every_position(client, 'slow')
 
 
+def test_a_join_after_xgroup_destroy():
+    member = ('jobs', 'GROUP', 'slow', 'CONSUMER', 'a')
+    needs_one_program('subscriptions need cluster version 8')
+    with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
+        retry(client.cmd, 'QUEUE.JOIN', *member)
+        assert retry(client.cmd, 'XGROUP', 'DESTROY', 'jobs', 'slow') == 1
+        retry(client.cmd, 'QUEUE.JOIN', *member)
+        assert has_every_position(client, 'slow')
+
+
 def test_a_node_that_missed_the_forget_starts_the_group_again():
     member = ('jobs', 'GROUP', 'slow', 'CONSUMER', 'a')
     needs_one_program('shared consumer groups need cluster version 9')

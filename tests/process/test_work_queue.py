@@ -172,6 +172,19 @@ def test_priorities_overtake_a_million_messages():
     assert_priorities_overtake(1000000, 'SHARED')
 
 
+def test_a_priority_finds_its_key_anywhere_in_a_long_ordered_backlog():
+    with topic('PARTITIONS', 1, 'ORDERED', 'key') as (_, client):
+        client.cmd('QUEUE.PUBLISH', 'jobs', 'first', 'KEY', 'front')
+        publish_many(client, 40000)
+        client.cmd('QUEUE.PUBLISH', 'jobs', 'last', 'KEY', 'back')
+        for key in ('back', 'front', 'new'):
+            client.cmd('QUEUE.PUBLISH', 'jobs', key, 'KEY', key, 'PRIORITY', 3)
+        messages = consume(client, 'a', 'SHARED', 'COUNT', 3)
+        assert payloads(messages) == ['new', 'first', 'x' * 100]
+        client.cmd('QUEUE.ACK', *GROUP, messages[1]['receipt'])
+        assert payloads(consume(client, 'a', 'SHARED', 'COUNT', 2)) == ['front', 'x' * 100]
+
+
 def assert_delays_block_nothing(count, *options):
     with topic('PARTITIONS', 1) as (_, client):
         publish_many(client, count, 'DELAY', 366 * DAY_MS)

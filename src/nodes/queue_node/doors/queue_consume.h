@@ -37,6 +37,7 @@ struct consume {
     uint32_t tried;
     uint32_t first;            /* of the groups that are asked, in turn */
     bool restart;             /* its member's assignment changed while it waited */
+    bool skipped;             /* It has left out a silent Raft group, so it cannot reply that there are no messages. */
     bool gone;                /* its client */
     struct list prefetched;        /* queue_prefetch.c: what is to be its answer, while groups are asked about it */
     uint32_t n_checks;           /* ... on their way */

@@ -259,6 +259,10 @@ static void try_next(struct node *n, struct consume *x)
     if (x->o.block && !x->over && watches_are_used(n, x->member)) {
         skip_quiet_groups(n, x, groups);
     }
+    const struct offers *offers = x->shared ? x->member->offers : NULL;
+    for (; offers != NULL && x->tried < groups && offer_is_silent(n, &offers->groups[(x->first + x->tried) % groups]); x->tried++) {
+        x->skipped = true;
+    }
     if (x->tried < groups) {
         x->state = CONSUME_TRYING;
         uint32_t k = (x->first + x->tried++) % groups; /* each claim moves the member's own count on */
@@ -266,6 +270,11 @@ static void try_next(struct node *n, struct consume *x)
     } else if (x->o.block && !x->over) {
         x->member->idle = true;
         wait_everywhere(n, x);
+    } else if (x->skipped) {
+        struct buf b = {0};
+        route_no_leader(n, &b);
+        consume_reply(n, x, buf_slice(&b));
+        buf_fini(&b);
     } else {
         consume_reply_nothing(n, x);
     }
@@ -319,7 +328,7 @@ void consume_start(struct node *n, struct consume *x)
 {
     struct local_member *m = x->member;
     offers_dequeue(n, x);
-    x->restart = false;
+    x->restart = x->skipped = false;
     x->tried = 0;
     x->first = m->rotate;
     if (!m->joined || m->rejoin || !m->subscription.admits) {
@@ -450,8 +459,11 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
     }
     x->busy++;
     struct delivery first;
-    if (count > 0 && queue_get_delivery(&rd, &first)) {
-        offers_delivered(n, x->member, group, first.id.ms);
+    struct offer *offer = offer_find(x->member, group);
+    if (offer != NULL && count > 0 && queue_get_delivery(&rd, &first)) {
+        offer_delivered(n, offer, first.id.ms);
+    } else if (offer != NULL && a.kind != REPLY_RESULT) {
+        offer_asked(n, offer);
     }
     if (x->state != CONSUME_SURVEYING || code != QUEUE_DONE) {
         offers_dequeue(n, x);

@@ -130,7 +130,7 @@ struct offer *offers_best(struct offers *offers, bool unclaimed)
             continue;
         }
         if (best == NULL || offer->known.level > best->known.level ||
-            (offer->known.level == best->known.level && by_age && offer->oldest_ms < best->oldest_ms)) {
+            (offer->known.level == best->known.level && by_age && offer->last_timestamp_ms < best->last_timestamp_ms)) {
             best = offer;
         }
     }
@@ -146,15 +146,25 @@ void offer_asked(struct node *n, struct offer *offer)
     }
 }
 
-void offers_delivered(struct node *n, const struct local_member *m, uint32_t group, uint64_t timestamp_ms)
+bool offer_is_silent(const struct node *n, const struct offer *offer)
+{
+    return offer->is_probed && busy_waited_ms(n, offer->watch_ms) >= n->opt.request_timeout_ms;
+}
+
+struct offer *offer_find(const struct local_member *m, uint32_t group)
 {
     for (uint32_t i = 0; m->offers != NULL && i < m->offers->n_groups; i++) {
-        struct offer *offer = &m->offers->groups[i];
-        if (offer->group == group) {
-            offer->oldest_ms = timestamp_ms;
-            offer->asked_ms = offer->n_claims > 1 && offer->known.level > 0 ? n->now_ms : 0;
+        if (m->offers->groups[i].group == group) {
+            return &m->offers->groups[i];
         }
     }
+    return NULL;
+}
+
+void offer_delivered(const struct node *n, struct offer *offer, uint64_t timestamp_ms)
+{
+    offer->last_timestamp_ms = timestamp_ms;
+    offer->asked_ms = offer->n_claims > 1 && offer->known.level > 0 ? n->now_ms : 0;
 }
 
 /* --- Watches */

@@ -18,12 +18,12 @@ struct offer {
     struct queue_offer known; /* empty unless `is_reachable` */
     bool is_reachable;
     bool has_topic;
-    bool is_probed;     /* The pending watch asks for an immediate reply. */
-    uint64_t watch;     /* the pending watch, or 0 */
-    uint64_t watch_ms;  /* when the watch was sent; without one, when it may be sent */
-    uint64_t asked_ms;  /* since when a claim for offered messages has brought none; 0 if there is none */
-    uint64_t oldest_ms; /* the timestamp of the last message that it delivered */
-    struct list claims; /* the commands in CONSUME_SHARING that have their claim here */
+    bool is_probed;             /* The pending watch asks for an immediate reply. */
+    uint64_t watch;             /* the pending watch, or 0 */
+    uint64_t watch_ms;          /* when the watch was sent; without one, when it may be sent */
+    uint64_t asked_ms;          /* since when a claim for offered messages has brought none; 0 if there is none */
+    uint64_t last_timestamp_ms; /* the timestamp of the last message that it delivered */
+    struct list claims;         /* the commands in CONSUME_SHARING that have their claim here */
     uint32_t n_claims;
     uint64_t requested; /* the sum of their COUNTs */
 };
@@ -54,11 +54,18 @@ bool offers_await_survey(struct offers *offers, struct consume *x);
  * whose messages are covered by the claims of waiting commands. */
 struct offer *offers_best(struct offers *offers, bool unclaimed);
 
-/* Notes that a claim is about to be sent for offered messages. The offer is doubted unless they arrive soon. */
+/* Notes that a claim is about to be sent for offered messages, or has failed. The offer is doubted unless messages
+ * arrive soon. */
 void offer_asked(struct node *n, struct offer *offer);
 
-/* Notes that a Raft group has delivered a message with this timestamp to the member. */
-void offers_delivered(struct node *n, const struct local_member *m, uint32_t group, uint64_t timestamp_ms);
+/* Returns true if the Raft group has left a probe unanswered for as long as a claim would wait for it. */
+bool offer_is_silent(const struct node *n, const struct offer *offer);
+
+/* Returns the member's offer of a Raft group, or NULL if it follows none. */
+struct offer *offer_find(const struct local_member *m, uint32_t group);
+
+/* Notes that a Raft group has delivered a message with this timestamp. */
+void offer_delivered(const struct node *n, struct offer *offer, uint64_t timestamp_ms);
 
 /* Takes x out of the list of its offers, if it is in one. */
 void offers_dequeue(struct node *n, struct consume *x);

@@ -114,6 +114,8 @@ static void begin_attempt(struct node *n, struct local_member *m, uint64_t as_of
 void subscription_update(struct node *n, struct local_member *m, enum subscription_state state, uint64_t as_of)
 {
     struct subscription *s = &m->subscription;
+    /* XGROUP DESTROY accepts a topic with one partition, and the directory does not learn of it. */
+    s->is_missing |= as_of != 0 && !s->admits && !s->is_confirmed && m->topic->config.partitions == 1;
     bool is_complete = as_of != 0 ? state == SUBSCRIPTION_COMPLETE : s->is_confirmed;
     if ((is_complete && !s->is_missing) || n->cluster_version < FEATURE_ENGINE || MUTANT("Q15")) {
         admit(s);

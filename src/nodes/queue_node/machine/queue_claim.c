@@ -1,6 +1,6 @@
 /* Deliveries: CLAIM (CONSUME, XREADGROUP), TAKE (XCLAIM, XAUTOCLAIM) and AGAIN (XREADGROUP with an id).
  *
- * Invariants: Q4 first deliveries of a partition are in the order of offsets, and of a key at most one message is out; Q5 a partition is served
+ * Invariants: Q4 first deliveries of a priority are in the order of offsets, and of a key at most one message is out; Q5 an assigned partition is served
  * to one member of one generation, a message has one live delivery; Q7 each delivery counts one. What cannot be delivered yet is put aside
  * as a pend, and `next` goes on: one stuck key stops no other. A position at its bound takes nothing new. */
 #include "nodes/queue_node/machine/queue_priority.h"

@@ -78,6 +78,7 @@ struct key_chain {
     struct map_node by_key;
     struct list pends;
     struct pend *active;       /* NULL while the first one waits for a message that it has overtaken */
+    struct pend *inserted[PRIORITIES]; /* where the last insertion of each priority was; the next one is mostly near */
     struct key_chain *next_free;
     uint32_t key;
 };
@@ -276,6 +277,7 @@ struct queue_sm {
     struct dedup dedup;
     struct { struct map by_name; struct list in_use; uint32_t n; uint64_t bytes; } fences; /* queue_fence.c */
     struct timer_wheel wheel;
+    struct list overdue;       /* the timers that have left the wheel and wait for a TICK, in the order in which they are done */
     struct queue_due **due;    /* scratch: what is due in this apply */
     uint32_t cap_due;
     uint64_t index, term, time_ms;
@@ -509,6 +511,7 @@ void queue_op_settle(struct queue_sm *sm, struct reader *r);
 void queue_op_release(struct queue_sm *sm, struct reader *r);
 void queue_op_redrive(struct queue_sm *sm, struct reader *r);
 void queue_end_due(struct queue_sm *sm, uint32_t max);  /* what is due by sm->time_ms, the first max in a fixed order */
+void queue_due_renamed(struct queue_sm *sm, const struct topic *t); /* its ID has changed, and with it the order of its deadlines */
 void consumer_release(struct queue_sm *sm, struct position *pos, struct consumer *c);
 
 /* queue_sizes.c */

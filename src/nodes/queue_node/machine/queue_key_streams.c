@@ -94,6 +94,7 @@ void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_
     queue_keys_unname(sm, t);
     queue_names_leave(sm, t);
     t->id = o->topic;
+    queue_due_renamed(sm, t);
     t->version = o->version;
     topic_set_own_name(t, o->name);
     queue_keys_name(sm, t);
@@ -325,6 +326,7 @@ void stream_set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slic
         topic_set_own_name(t, name);
     }
     t->id = id;
+    queue_due_renamed(sm, t);
     t->version = version;
     queue_names_add(sm, t);
 }

@@ -392,12 +392,19 @@ struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, uint32_t 
 
 void chain_insert(struct key_chain *ch, struct pend *r)
 {
-    struct list *at = &ch->pends;
+    struct list *at = ch->inserted[r->priority] != NULL ? &ch->inserted[r->priority]->in_chain : ch->pends.next;
+    if (at != &ch->pends && CONTAINER_OF(ch->pends.prev, struct pend, in_chain)->offset < r->offset) {
+        at = &ch->pends;
+    }
+    while (at != &ch->pends && CONTAINER_OF(at, struct pend, in_chain)->offset < r->offset) {
+        at = at->next;
+    }
     while (at->prev != &ch->pends && CONTAINER_OF(at->prev, struct pend, in_chain)->offset > r->offset) {
         at = at->prev;
     }
     list_push_back(at, &r->in_chain);
     r->chain = ch;
+    ch->inserted[r->priority] = r;
 }
 
 void chain_resume(struct queue_sm *sm, struct key_chain *ch)
@@ -434,6 +441,7 @@ void pend_drop_key(struct queue_sm *sm, struct pend *r)
         return;
     }
     list_remove(&r->in_chain);
+    ch->inserted[r->priority] = ch->inserted[r->priority] == r ? NULL : ch->inserted[r->priority];
     r->chain = NULL;
     bool was_active = ch->active == r;
     ch->active = was_active ? NULL : ch->active;

@@ -41,6 +41,9 @@ bool part_has_passed(const struct partition *p, uint64_t offset)
 
 /* --- The newest message of each key and priority */
 
+/* One publish indexes this many messages at most, and searches the others, which is far cheaper for a single key. */
+enum { INDEX_STEP = 16384 };
+
 struct newest {
     struct map_node node;
     uint64_t name; /* the result of name_of() */
@@ -66,7 +69,8 @@ static struct newest *newest_find(const struct queue_sm *sm, struct lanes *lanes
 static void index_new_messages(const struct queue_sm *sm, struct partition *p)
 {
     uint64_t from = p->lanes->indexed_end > p->floor ? p->lanes->indexed_end : p->floor;
-    for (uint64_t offset = part_skip_gap(p, from); offset < p->end; offset = part_skip_gap(p, offset + 1)) {
+    uint64_t offset = part_skip_gap(p, from);
+    for (int i = 0; i < INDEX_STEP && offset < p->end; i++, offset = part_skip_gap(p, offset + 1)) {
         uint64_t name = name_of(part_key(p, offset), part_priority(p, offset));
         struct newest *newest = newest_find(sm, p->lanes, name);
         if (newest == NULL) {
@@ -76,7 +80,24 @@ static void index_new_messages(const struct queue_sm *sm, struct partition *p)
         }
         newest->offset = offset;
     }
-    p->lanes->indexed_end = p->end;
+    p->lanes->indexed_end = offset;
+}
+
+/* Fills in item->after for a message with this key. */
+static void find_predecessors(const struct queue_sm *sm, struct partition *p, uint32_t key, struct lane_item *item)
+{
+    index_new_messages(sm, p);
+    for (uint8_t priority = 0; priority <= LIMIT_PRIORITY; priority++) {
+        const struct newest *newest = newest_find(sm, p->lanes, name_of(key, priority));
+        item->after[priority] = newest != NULL ? newest->offset + 1 : 0;
+    }
+    uint64_t offset = p->lanes->indexed_end;
+    for (size_t i = offset - p->floor - part_gaps(p, p->floor, offset); i < p->keys.len; i++) {
+        if (*(const uint32_t *)vec_at(&p->keys, i, sizeof key) == key) {
+            item->after[part_priority(p, offset)] = offset + 1;
+        }
+        offset = p->gaps.len > 0 ? part_skip_gap(p, offset + 1) : offset + 1;
+    }
 }
 
 static void unindex_below(const struct queue_sm *sm, struct partition *p, uint64_t to)
@@ -108,11 +129,7 @@ void lanes_append(const struct queue_sm *sm, struct partition *p, uint8_t priori
     memset(item, 0, lane_item_bytes(p));
     item->offset = p->end;
     if (p->topic->config.ordered && key != 0) {
-        index_new_messages(sm, p);
-        for (uint8_t other = 0; other <= LIMIT_PRIORITY; other++) {
-            const struct newest *newest = newest_find(sm, p->lanes, name_of(key, other));
-            item->after[other] = newest != NULL ? newest->offset + 1 : 0;
-        }
+        find_predecessors(sm, p, key, item);
     }
 }
 

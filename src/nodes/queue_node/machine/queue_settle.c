@@ -274,24 +274,63 @@ static void due_one(struct queue_sm *sm, struct queue_due *d)
     }
 }
 
-/* At least the first max of what is due, and all of the last instant, taken out of the wheel. */
-static uint32_t due_gather(struct queue_sm *sm, uint32_t max)
+static struct queue_due *due_of(const struct list *link)
+{
+    return CONTAINER_OF(link, struct queue_due, timer.link);
+}
+
+void queue_due_renamed(struct queue_sm *sm, const struct topic *t)
+{
+    list_each_safe(it, &sm->overdue) {
+        if (due_part(due_of(it))->topic == t) {
+            wheel_set(&sm->wheel, &due_of(it)->timer, due_of(it)->timer.at_ms);
+        }
+    }
+}
+
+/* Merges the wheel's timers up to `at` into sm->overdue, and returns their number. Each is thus sorted once, however
+ * many entries it takes to work through them. */
+static uint32_t overdue_add(struct queue_sm *sm, uint64_t at)
 {
     struct list due;
     uint32_t n = 0;
     list_init(&due);
-    for (uint64_t at; n < max && (at = wheel_next_ms(&sm->wheel)) <= sm->time_ms;) {
-        wheel_advance(&sm->wheel, at, &due);
-        while (!list_empty(&due)) {
-            struct timer *t = CONTAINER_OF(due.next, struct timer, link);
-            struct queue_due *d = CONTAINER_OF(t, struct queue_due, timer);
-            queue_snap_touch(sm, due_part(d)); /* while it is armed: it was, at the cut */
-            if (d->kind == QDUE_PEND) {
-                queue_snap_pend(sm, CONTAINER_OF(d, struct pend, due));
-            }
-            list_remove(&t->link);
-            *array_push(sm->due, n, sm->cap_due) = CONTAINER_OF(t, struct queue_due, timer);
+    wheel_advance(&sm->wheel, at, &due);
+    for (; !list_empty(&due); list_remove(due.next)) {
+        *array_push(sm->due, n, sm->cap_due) = due_of(due.next);
+    }
+    if (n > 1) {
+        qsort(sm->due, n, sizeof(struct queue_due *), cmp_due);
+    }
+    struct list *before = &sm->overdue;
+    for (uint32_t i = n; i-- > 0; before = before->prev) {
+        while (before->prev != &sm->overdue && cmp_due(&(struct queue_due *){due_of(before->prev)}, &sm->due[i]) > 0) {
+            before = before->prev;
         }
+        list_push_back(before, &sm->due[i]->timer.link);
+    }
+    return n;
+}
+
+/* The first max of what is due, disarmed and in order in sm->due. */
+static uint32_t due_gather(struct queue_sm *sm, uint32_t max)
+{
+    uint32_t ready = 0, n = 0;
+    overdue_add(sm, sm->wheel.now_ms);
+    for (const struct list *it = sm->overdue.next; it != &sm->overdue && ready < max; it = it->next) {
+        ready++;
+    }
+    for (uint64_t at; ready < max && (at = wheel_next_ms(&sm->wheel)) <= sm->time_ms;) {
+        ready += overdue_add(sm, at);
+    }
+    while (n < max && !list_empty(&sm->overdue)) {
+        struct queue_due *d = due_of(sm->overdue.next);
+        queue_snap_touch(sm, due_part(d)); /* while it is armed: it was, at the cut */
+        if (d->kind == QDUE_PEND) {
+            queue_snap_pend(sm, CONTAINER_OF(d, struct pend, due));
+        }
+        list_remove(&d->timer.link);
+        *array_push(sm->due, n, sm->cap_due) = d;
     }
     wheel_pass(&sm->wheel, sm->time_ms);
     return n;
@@ -301,13 +340,7 @@ static uint32_t due_gather(struct queue_sm *sm, uint32_t max)
 void queue_end_due(struct queue_sm *sm, uint32_t max)
 {
     uint32_t n = due_gather(sm, max);
-    if (n > 1) {
-        qsort(sm->due, n, sizeof(struct queue_due *), cmp_due);
-    }
-    for (uint32_t i = max; i < n; i++) {
-        wheel_set(&sm->wheel, &sm->due[i]->timer, sm->due[i]->timer.at_ms);
-    }
-    for (uint32_t i = 0; i < n && i < max; i++) {
+    for (uint32_t i = 0; i < n; i++) {
         due_one(sm, sm->due[i]);
     }
     parts_settle(sm);

@@ -89,6 +89,7 @@ struct queue_sm *queue_sm_new(const struct queue_sm_options *o)
     queue_sizes_init(sm);
     queue_fences_init(sm);
     wheel_init(&sm->wheel, 0);
+    list_init(&sm->overdue);
     sm->next_serial = 1;
     return sm;
 }
@@ -306,7 +307,8 @@ bool queue_sm_answered(const struct queue_sm *sm, struct request_id req)
 
 uint64_t queue_sm_next_due_ms(const struct queue_sm *sm)
 {
-    return stream_first_flushed(sm) != NULL ? 0 : wheel_next_ms(&sm->wheel);
+    uint64_t at = list_empty(&sm->overdue) ? wheel_next_ms(&sm->wheel) : CONTAINER_OF(sm->overdue.next, struct timer, link)->at_ms;
+    return stream_first_flushed(sm) != NULL ? 0 : at;
 }
 
 bool queue_sm_has_pending(const struct queue_sm *sm)
