@@ -17,7 +17,7 @@ ON_PBFT = """
     test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_large_units test_command_sizes test_huge_arguments test_pubsub_sizes test_memory_returns
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
-    test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client
+    test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client test_c_worker
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
 """.split()
 
@@ -250,6 +250,9 @@ FULL_ONLY = [
     'test_upgrade_replicas.test_upgrade_and_back_with_every_record',
     'test_upgrade_switch.test_clients_do_not_notice_the_switch_with_write_back',
     # These wait for long timeouts.
+    'test_shop.test_a_holder_that_is_cut_off_stops_before_the_next_one_starts',
+    'test_shop.test_holders_take_turns_through_a_kill',
+    'test_shop.test_holders_take_turns_through_a_partition',
     'test_cli_data.test_a_watch_follows_failures_and_nothing_is_zero_without_a_majority',
     'test_examples.test_celery_tasks_survive_the_loss_of_their_node',
     'test_job_queues.test_bullmq_when_nodes_die',
