@@ -152,6 +152,18 @@ def test_ordered_keys_receipts_transactions_and_dead_letters():
         assert payloads(consume(client, 'd', 'SHARED')) == ['in a script']
 
 
+def test_a_pipelined_consume_gets_what_the_ack_before_it_unblocks():
+    with topic('ORDERED', 'key') as (_, client):
+        retry(client.cmd, 'QUEUE.PUBLISHBATCH', 'jobs', 20, *range(20), 'KEY', 'ann')
+        [message] = consume(client, 'a', 'SHARED')
+        for i in range(1, 20):
+            client.send(encode('QUEUE.ACK', *GROUP, message['receipt']) +
+                        encode('QUEUE.CONSUME', *GROUP, 'CONSUMER', 'a', 'SHARED', *(('BLOCK', 0) if i % 2 else ())))
+            assert client.cmd_reply() == 1
+            message = as_map(client.cmd_reply()[0])
+            assert message['payload'] == str(i)
+
+
 def assert_priorities_overtake(backlog, *mode):
     with topic() as (cluster, client):
         publish_many(client, backlog)

@@ -80,6 +80,21 @@ static bool asks_to_block(const struct call *c)
     return blocks;
 }
 
+/* Returns true for a QUEUE.CONSUME with BLOCK and SHARED. Such a worker may ask for its next message while it
+ * acknowledges the last one, because it also waits for a message that the acknowledgement unblocks. */
+static bool awaits_shared_message(const struct call *c)
+{
+    bool blocks = false, shared = false;
+    for (uint32_t i = 2; c->cmd->flags & CMD_BLOCKING && i < c->argc; i++) {
+        if (slice_ieq(c->argv[i], "SHARED")) {
+            shared = true;
+        } else {
+            blocks |= slice_ieq(c->argv[i++], "BLOCK");
+        }
+    }
+    return blocks && shared && lane_of(c) == LANE_MESSAGES;
+}
+
 static bool depends_on(const struct call *c, struct footprint names, const struct door_slot *earlier)
 {
     if (earlier->done || !(earlier->writes || (earlier->reads && c->cmd->flags & CMD_WRITE))) {
@@ -90,6 +105,10 @@ static bool depends_on(const struct call *c, struct footprint names, const struc
     }
     bool same_names = names.all || earlier->writes_many || earlier->reads_many || earlier->name_hash == names.hash;
     const struct doors *d = c->n->doors;
+    if (awaits_shared_message(c) && earlier->stats != NULL &&
+        d->table[earlier->stats - d->stats]->flags & CMD_SKIPS_BLOCKED) {
+        return false;
+    }
     bool repeats = c->cmd->flags & CMD_SELF_ORDERED && d->table[earlier->stats - d->stats] == c->cmd;
     return same_names && (!repeats || earlier->may_retry);
 }
