@@ -5,7 +5,6 @@
  * receipts continue far above those that the old cluster issued, so that none is reused. All members of consumer groups
  * are removed, because they were clients of the old cluster; their deliveries stay in flight until the visibility
  * timeout. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/queue_node/group_queue.h"
@@ -58,6 +57,9 @@ struct resubscription {
 /* The directory may have been saved later than the partitions, and know consumer groups that they lack. */
 static void resubscribe(void *arg, const struct topic_group_info *group)
 {
+    if (group->subscription != SUBSCRIPTION_COMPLETE) {
+        return;
+    }
     struct resubscription *s = arg;
     struct buf op = {0};
     s->op.group = group->name;
@@ -81,12 +83,8 @@ static bool reopen_topic(void *arg, const struct topic_row *row)
     queue_put_carried(&op, &(struct queue_head){.kind = QUEUE_OP_OPEN}, row, r->g->id);
     add_op(r, &op);
     buf_fini(&op);
-    if (r->g->cluster_version >= FEATURE_ENGINE) {
-        uint64_t as_of = r->g->cluster_version >= FEATURE_SHARED_GROUPS ? r->index : 0;
-        struct resubscription s = {r,
-                                   {.topic = row->id, .partition = first, .action = GROUP_SUBSCRIBE, .as_of = as_of}};
-        topics_groups(r->topics, row->id, resubscribe, &s);
-    }
+    struct resubscription s = {r, {.topic = row->id, .partition = first, .action = GROUP_SUBSCRIBE, .as_of = r->index}};
+    topics_groups(r->topics, row->id, resubscribe, &s);
     return true;
 }
 

@@ -128,7 +128,7 @@ bool topics_find(const struct topics *t, slice_t name, struct topic_row *out);
 bool topics_find_id(const struct topics *t, uint64_t id, struct topic_row *out); /* not those being deleted */
 /* In the order of creation, those with an id > after; fn returns false to stop. */
 void topics_list(const struct topics *t, uint64_t after, bool (*fn)(void *arg, const struct topic_row *row), void *arg);
-struct topic_group_info { slice_t name; uint64_t generation; uint32_t members; uint64_t rebalances; bool shared; };
+struct topic_group_info { slice_t name; uint64_t generation; uint32_t members; uint64_t rebalances; bool shared; enum subscription_state subscription; };
 void topics_groups(const struct topics *t, uint64_t topic, void (*fn)(void *arg, const struct topic_group_info *g), void *arg);
 struct topic_member_info { slice_t consumer; uint64_t node; uint64_t ttl_ms, heard_ms; uint32_t n_parts; const uint32_t *parts; };
 void topics_members(const struct topics *t, uint64_t topic, slice_t group, void (*fn)(void *arg, const struct topic_member_info *m), void *arg);

@@ -436,7 +436,8 @@ void topics_groups(const struct topics *t, uint64_t topic, void (*fn)(void *arg,
     list_each(it, (struct list *)&x->consumer_groups) {
         const struct consumer_group *g = CONTAINER_OF(it, struct consumer_group, of_topic);
         struct topic_group_info info = {.name = consumer_group_name(g), .generation = g->generation, .members = g->n_members,
-                                        .rebalances = g->rebalances, .shared = g->shared};
+                                        .rebalances = g->rebalances, .shared = g->shared,
+                                        .subscription = g->subscription};
         fn(arg, &info);
     }
 }
