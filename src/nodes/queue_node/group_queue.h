@@ -149,7 +149,7 @@ void queue_deliver(struct node *n, struct node_group *g);   /* results and wake-
 void queue_propose_due(struct node *n, struct node_group *g);
 uint64_t queue_next_due_ms(const struct node_group *g);     /* log time */
 
-/* queue_node/claims.c: consumers that wait at the leader */
+/* queue_node/claims.c and claim_requests.c: consumers that wait at the leader */
 /* A claim came in, from another node or (from = 0) from here. */
 enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_id_t from, uint64_t seq, slice_t payload);
 /* Sent or not, a claim of this node does not wait any more: it is answered soon, empty unless it was granted. */

@@ -24,6 +24,7 @@ queue_files = legacy_replay_files['queue'] + files(
   'machine/queue_authorize.c',
   'machine/queue_check.c',
   'machine/queue_claim.c',
+  'machine/queue_claimable.c',
   'machine/queue_codec.c',
   'machine/queue_fence.c',
   'machine/queue_ids.c',
@@ -60,6 +61,7 @@ queue_lib = static_library('queue',
   include_directories : src_inc)
 queue_dep = declare_dependency(link_with : [queue_lib, queue_log_lib], include_directories : src_inc, dependencies : [dedup_dep, communication_dep, utils_dep])
 service_files += files(
+  'claim_requests.c',
   'claims.c',
   'directory_streams.c',
   'doors/cmd_queue.c',

@@ -3,19 +3,14 @@
  * Invariants: Q4 first deliveries of a priority are in the order of offsets, and of a key at most one message is out; Q5 an assigned partition is served
  * to one member of one generation, a message has one live delivery; Q7 each delivery counts one. What cannot be delivered yet is put aside
  * as a pend, and `next` goes on: one stuck key stops no other. A position at its bound takes nothing new. */
-#include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_claimable.h"
 
 #include "utils/hash.h"
 #include "utils/version_limits.h"
 
-#define TOO_MANY_PENDING "pending entries of a consumer group: XACK takes them out of the way"
-
 /* From FEATURE_SHARED_GROUPS on, a claim at a topic looks at no more new messages than this, so that a million delayed
  * ones do not stall the node. */
 enum { CLAIM_STEPS = 2 * LIMIT_CLAIM_MESSAGES };
-/* Publishers can fill a partition and a position with delayed messages. A position takes both, and as many again from
- * NACK, before it is full. */
-enum { DELAYED_HEADROOM = 3 };
 
 struct claiming {
     const struct queue_claim *op;
@@ -140,29 +135,6 @@ static void claim_again(struct queue_sm *sm, struct claiming *cl, struct pend *r
     }
 }
 
-static bool has_work_queue_limits(const struct queue_sm *sm, const struct topic *t)
-{
-    return sm->cluster_version >= FEATURE_SHARED_GROUPS && !t->config.stream;
-}
-
-/* Returns true if the position has no room for the next message of a lane, or for that at `next` if `priority` is 0.
- * Each kind of pend has its own limit, and each priority some more room, so that what waits cannot keep out what could
- * be delivered. Available pends need no limit, because they are delivered before new messages are taken. */
-static bool position_full(const struct queue_sm *sm, const struct position *pos, bool no_ack, uint64_t offset, uint8_t priority)
-{
-    const struct bounds *b = sm->opt.bounds;
-    const struct partition *p = pos->part;
-    if (!has_work_queue_limits(sm, p->topic)) {
-        return position_pends_full(sm, pos, no_ack) || bound_reached(b, BOUND_DEAD, pos->n_dead);
-    }
-    if (bound_reached(b, BOUND_DEAD, pos->n_dead) || bound_reached(b, BOUND_PENDING, pos->n_in_flight) ||
-        bound_reached(b, BOUND_DELAYED, pos->n_delayed / (DELAYED_HEADROOM * LIMIT_DELAYED_FACTOR))) {
-        return true;
-    }
-    return bound_reached(b, BOUND_PENDING, (pos->n_waiting - pos->n_delayed) / (1u + priority)) && !part_erased(p, offset) &&
-           (position_key_is_busy(sm, pos, part_key(p, offset)) || position_awaits_predecessor(pos, offset, priority));
-}
-
 uint64_t position_next_unread(const struct position *pos)
 {
     uint64_t after = pos->part->topic->config.stream ? part_offset_after(pos->part, pos->last_id) : 0;
@@ -267,11 +239,6 @@ struct claim_refusal {
     uint64_t least;
     const char *limit;
 };
-
-static bool claim_assigned(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c, struct claim_part part, uint64_t *since)
-{
-    return sm->opt.assigned == NULL || t->config.stream || sm->opt.assigned(sm->opt.assigned_arg, t->id, c->group, c->consumer, part.partition, part.generation, since);
-}
 
 static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t, struct claim_part part, struct claim_refusal *no)
 {
@@ -396,92 +363,6 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     if (cl.n == 0) {
         claim_empty(sm, reply, &no);
     }
-}
-
-static struct queue_offer position_offer(const struct queue_sm *sm, const struct position *pos, bool no_ack)
-{
-    for (int priority = pos->part->lanes != NULL ? LIMIT_PRIORITY : 0; priority >= 0; priority--) {
-        uint64_t first = pos->next, count = priority > 0 ? position_lane_left(pos, (uint8_t)priority, &first) : pos->part->end - first;
-        if (count > 0 && !position_has_taken(pos, first) && position_full(sm, pos, no_ack, first, (uint8_t)priority)) {
-            count = 0;
-        }
-        count += pos->available[priority] != NULL ? pos->n_available : 0;
-        if (count > 0) {
-            return (struct queue_offer){(uint8_t)(priority + 1), count < LIMIT_CLAIM_MESSAGES ? (uint32_t)count : LIMIT_CLAIM_MESSAGES};
-        }
-    }
-    return (struct queue_offer){0};
-}
-
-/* The offer is not empty when a claim at this position would be answered now, or would make or take over the position. */
-static struct queue_offer part_offer(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c, uint32_t i)
-{
-    static const struct queue_offer ANSWERED = {1, 1};
-    struct claim_part part = {le32_get(c->parts.ptr + (size_t)i * 12), le64_get(c->parts.ptr + (size_t)i * 12 + 4)};
-    const struct partition *p = t != NULL ? topic_part(t, part.partition) : NULL;
-    const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
-    uint64_t since;
-    if (pos == NULL || !claim_assigned(sm, t, c, part, &since)) {
-        return ANSWERED;
-    }
-    const struct consumer *owner = pos->owner;
-    bool other = part.generation > 0 && owner != NULL && !slice_eq(consumer_name(owner), c->consumer);
-    struct queue_offer offer = position_offer(sm, pos, c->no_ack);
-    return offer.level == 0 && !t->config.stream && (part.generation != pos->generation || other) ? ANSWERED : offer;
-}
-
-bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c)
-{
-    const struct topic *t = topic_live(sm, c->topic);
-    for (uint32_t i = 0; i < c->n_parts; i++) {
-        if (part_offer(sm, t, c, i).level > 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-struct queue_offer queue_sm_offer(const struct queue_sm *sm, const struct queue_claim *c)
-{
-    const struct topic *t = topic_live(sm, c->topic);
-    struct queue_offer best = {0};
-    for (uint32_t i = 0; i < c->n_parts; i++) {
-        struct queue_offer offer = part_offer(sm, t, c, i);
-        best.messages += offer.level == best.level ? offer.messages : 0;
-        best = offer.level > best.level ? offer : best;
-    }
-    return best.level == 0 && queue_sm_held_up(sm, c) != NULL ? (struct queue_offer){1, 1} : best;
-}
-
-uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group)
-{
-    const struct topic *t = topic_live(sm, topic);
-    const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
-    const struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;
-    if (pos == NULL) {
-        return UINT64_MAX;
-    }
-    return pos->n_available + (pos->next < p->end ? p->end - pos->next : 0);
-}
-
-/* Pending messages of a queue topic come back by themselves, those of a stream do not. */
-const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim *c)
-{
-    const struct topic *t = topic_live(sm, c->topic);
-    for (uint32_t i = 0; t != NULL && i < c->n_parts; i++) {
-        const struct partition *p = topic_part(t, le32_get(c->parts.ptr + (size_t)i * 12));
-        const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
-        if (pos == NULL || pos->next >= p->end) {
-            continue;
-        }
-        if (bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead)) {
-            return "dead messages of a consumer group: QUEUE.REDRIVE or QUEUE.SEEK takes them out of the way";
-        }
-        if (t->config.stream && position_pends_full(sm, pos, c->no_ack)) {
-            return part_bounded_by_memory(sm, p) ? QUEUE_LIMIT_MEMORY : TOO_MANY_PENDING;
-        }
-    }
-    return NULL;
 }
 
 /* TAKE: a pend of a PEL that is no longer in flight under its deadline counts as pending too; never delivered or dead ones do not. */
