@@ -14,7 +14,7 @@ def missing(old, new, where=''):
                 for place in (missing(value, new[name], f'{where}/{name}') if name in new else [f'{where}/{name}'])]
     if isinstance(old, list) and isinstance(new, list):
         return [f'{where}: {item}' for item in old if not any(missing(item, other) == [] for other in new)]
-    raised = where.endswith('/maxLength') and new > old
+    raised = where.endswith(('/maxLength', '/maximum')) and new > old
     return [] if old == new or raised else [f'{where}: {old} is now {new}']
 
 

@@ -2,6 +2,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/resp_fields.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 
@@ -269,9 +270,17 @@ static struct reader group_modes(struct reader rows, uint32_t n)
     return rows;
 }
 
-static void put_mode(struct buf *b, const struct topic_ref *t, bool shared)
+/* During a rolling upgrade, every node gives the reply of the older release. */
+static bool shows_mode(const struct multi *m)
 {
-    resp_field_bulk(b, "mode", shared || t->config.stream ? SLICE_LIT("shared") : SLICE_LIT("assigned"));
+    return m->n->cluster_version >= FEATURE_SHARED_GROUPS;
+}
+
+static void put_mode(struct buf *b, const struct multi *m, bool shared)
+{
+    if (shows_mode(m)) {
+        resp_field_bulk(b, "mode", shared || m->topic->config.stream ? SLICE_LIT("shared") : SLICE_LIT("assigned"));
+    }
 }
 
 static void take_groups(struct multi *m, uint32_t part, slice_t reply)
@@ -289,12 +298,12 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
         uint64_t generation = reader_u64(&r);
         uint32_t members = reader_u32(&r);
         uint64_t rebalances = reader_u64(&r);
-        resp_map(&m->out, 5);
+        resp_map(&m->out, 4 + shows_mode(m));
         resp_field_bulk(&m->out, "group", name);
         resp_field_u64(&m->out, "generation", generation);
         resp_field_u64(&m->out, "members", members);
         resp_field_u64(&m->out, "rebalances", rebalances);
-        put_mode(&m->out, m->topic, reader_u8(&modes));
+        put_mode(&m->out, m, reader_u8(&modes));
         m->rows++;
     }
 }
@@ -388,7 +397,7 @@ static void end_group(struct multi *m, struct buf *b)
         topic_code_error(b, TOPIC_NO_GROUP, topic_name(m->topic));
         return;
     }
-    resp_map(b, 12);
+    resp_map(b, 11 + shows_mode(m));
     resp_field_bulk(b, "group", buf_slice(&m->name));
     resp_field_bulk(b, "topic", topic_name(m->topic));
     resp_field_u64(b, "generation", m->args[4]);
@@ -403,7 +412,7 @@ static void end_group(struct multi *m, struct buf *b)
     buf_append_slice(b, buf_slice(&m->side));
     resp_bulk_str(b, "partitions");
     multi_put_rows(m, b);
-    put_mode(b, m->topic, m->args[7]);
+    put_mode(b, m, m->args[7]);
 }
 
 static void group_info(struct call *c)
