@@ -453,11 +453,14 @@ static void test_slow_fill(void **state)
     uint64_t after_expiry = expired_lease(k);
     assert_false(fill(k, second));
 
-    mem.now_ms += 60 * 60 * 1000 - 1; /* A lease that nobody asks for again is kept for an hour. */
+    mem.now_ms += 24 * 60 * 60 * 1000; /* A lease that nobody asks for again is kept until there are many. */
     expired_lease(SLICE_LIT("other"));
     assert_true(fill(k, after_expiry));
     mem.now_ms += 60 * 60 * 1000;
-    expired_lease(SLICE_LIT("third"));
+    for (int i = 0; i < 600; i++) {
+        uint8_t key[1000] = {'k', (uint8_t)i, (uint8_t)(i >> 8)};
+        expired_lease(slice_of(key, sizeof key));
+    }
     assert_false(cache_sm_filling(mem.sm[0], SLICE_LIT("other")));
 }
 

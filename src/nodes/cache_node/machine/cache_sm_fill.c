@@ -115,6 +115,9 @@ static void fill_free(struct cache_sm *m, struct fill *f)
 /* Those who died with a right leave it behind: a few of the oldest are looked at, and go or have another turn. */
 static void fills_sweep(struct cache_sm *m)
 {
+    if (m->cluster_version >= FEATURE_SLOW_FILLS && m->fills.bytes <= stale_bytes_max(m) / 16) {
+        return; /* So few leases cost little, and a fill of any age may still use one. */
+    }
     bool has_room = m->cluster_version >= FEATURE_SLOW_FILLS && m->fills.bytes <= stale_bytes_max(m) / 8;
     uint64_t keep_ms = m->fills.n >= LIMIT_FILL_LEASES / 2 ? 0 : has_room ? SLOW_FILL_KEEP_MS : FILL_KEEP_MS;
     for (int i = 0; i < FILL_LOOKS && m->fills.n > 0; i++) {
