@@ -182,7 +182,7 @@ def test_a_new_cluster_whose_nodes_disagree_waits():
         for node in cluster.nodes:
             node.start()
         wait_for('the reason in a log', lambda: names_groups(cluster.nodes))
-        assert all(n.request('GET', '/readyz')[0] == 503 for n in cluster.nodes)
+        assert wait_for('every node to listen', lambda: [n.request('GET', '/readyz')[0] for n in cluster.nodes]) == [503] * 3
         odd.kill()
         shutil.rmtree(odd.data)
         del odd.env['GROUPS']
