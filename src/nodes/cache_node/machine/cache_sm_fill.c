@@ -20,6 +20,7 @@
 enum {
     FILL_KEEP_MS = 60000,               /* a right whose time is over stays that long for a late fill, while nobody asks for it */
     SLOW_FILL_KEEP_MS = 60 * 60 * 1000, /* The same from FEATURE_SLOW_FILLS on, while the leases take little memory. */
+    FILL_BYTES_KEPT = 4096,             /* Leases of this total size are kept however small the memory limit is. */
     FILL_LOOKS = 2,                     /* of the oldest rights, each time that one is given */
     STALE_KEEP_MS = 10 * 60 * 1000,     /* a last value is kept that long, ... */
     STALE_BYTES_MAX = 8 * 1024 * 1024,  /* ... and so much of them, ... */
@@ -115,7 +116,7 @@ static void fill_free(struct cache_sm *m, struct fill *f)
 /* Those who died with a right leave it behind: a few of the oldest are looked at, and go or have another turn. */
 static void fills_sweep(struct cache_sm *m)
 {
-    if (m->cluster_version >= FEATURE_SLOW_FILLS && m->fills.bytes <= stale_bytes_max(m) / 16) {
+    if (m->cluster_version >= FEATURE_SLOW_FILLS && (m->fills.bytes <= FILL_BYTES_KEPT || m->fills.bytes <= stale_bytes_max(m) / 16)) {
         return; /* So few leases cost little, and a fill of any age may still use one. */
     }
     bool has_room = m->cluster_version >= FEATURE_SLOW_FILLS && m->fills.bytes <= stale_bytes_max(m) / 8;
