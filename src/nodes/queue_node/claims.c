@@ -424,8 +424,9 @@ void queue_claim_cancel(struct node *n, struct node_group *g, node_id_t from, ui
         return;
     }
     struct parked *p = CONTAINER_OF(m, struct parked, by_requester);
+    bool waited = p->wait;
     p->wait = false;
-    if (!p->proposed) {
+    if (waited && !p->proposed) {
         answer_nothing(n, g, p);
     }
 }
@@ -441,7 +442,9 @@ bool queue_claim_applied(struct node *n, struct node_group *g, const struct queu
         parked_free(group_queue(g), p);
         return false;
     }
-    if (!p->wait && !(r->unfinished && parked_propose(n, g, p) == PROPOSE_OK)) {
+    if (!p->wait && r->unfinished) {
+        parked_propose(n, g, p); /* If the log accepts nothing now, its queue or the next leader proposes it. */
+    } else if (!p->wait) {
         found_nothing(n, g, p);
     }
     return true;
@@ -467,7 +470,7 @@ static bool wait_queue_step(struct node *n, struct node_group *g, struct wait_qu
         answer_nothing(n, g, p);
     } else if (available && !wait_queue_is_covered(g, w)) {
         return parked_propose(n, g, p) == PROPOSE_OK;
-    } else if (p != NULL && !available && queue_sm_held_up(sm, &p->claim) != NULL) {
+    } else if (p != NULL && !available && (!p->wait || queue_sm_held_up(sm, &p->claim) != NULL)) {
         found_nothing(n, g, p);
     } else if (!wait_queue_report(n, g, w)) {
         list_remove(&w->to_check);
