@@ -146,7 +146,7 @@ static void on_publish(struct entry_of *e, struct reader *r, struct reader *repl
     }
 }
 
-/* Q4: in an ORDERED topic everything before it of its key is over; else what comes before it with its priority and is not delayed was delivered. */
+/* Q4: in an ORDERED topic the earlier messages of its key are finished. Otherwise the earlier undelayed ones of its priority were delivered. */
 static void check_order(struct sim *s, const struct model_topic *t, struct model_partition *p, struct model_position *pos, uint32_t number, uint64_t offset)
 {
     const struct model_message *m = &p->messages[offset];

@@ -104,7 +104,7 @@ void resp_command(struct buf *out, const slice_t *argv, uint32_t argc);
 /* True for the replies that resp_call tries again: what was asked for is worth trying again after a pause. */
 bool resp_worth_retrying(slice_t reply);
 
-/* The same for the last reply to `c`. A persistent client also tries again, at the next address, if a node has no room for its connection. */
+/* Applies resp_worth_retrying() to the last reply to `c`. A persistent client also tries again, at the next address, if a node has no room for its connection. */
 bool resp_client_would_retry(const struct resp_client *c, slice_t reply);
 
 /* Returns true if `reply` is an error. */

@@ -14,7 +14,7 @@
  *
  * The process. The library prints nothing, installs no signal handler and raises no SIGPIPE. Its descriptors are closed
  * on exec. Clients and locks belong to the process that created them: in the child of a fork(), calls on them fail with
- * SYNAXIS_INVALID, and locks count as lost. The child may connect anew. A value or reply that does not fit into memory
+ * SYNAXIS_INVALID, and locks count as lost. The child may reconnect. A value or reply that does not fit into memory
  * is an error, but the failure of a small internal allocation aborts the process. */
 #ifndef SYNAXIS_H
 #define SYNAXIS_H

@@ -19,7 +19,7 @@
 
 enum {
     FILL_KEEP_MS = 60000,               /* a right whose time is over stays that long for a late fill, while nobody asks for it */
-    SLOW_FILL_KEEP_MS = 60 * 60 * 1000, /* The same from FEATURE_SLOW_FILLS on, while the leases take little memory. */
+    SLOW_FILL_KEEP_MS = 60 * 60 * 1000, /* This replaces FILL_KEEP_MS from FEATURE_SLOW_FILLS on, while the leases take little memory. */
     FILL_BYTES_KEPT = 4096,             /* Leases of this total size are kept however small the memory limit is. */
     FILL_LOOKS = 2,                     /* of the oldest rights, each time that one is given */
     STALE_KEEP_MS = 10 * 60 * 1000,     /* a last value is kept that long, ... */
