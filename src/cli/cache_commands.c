@@ -153,7 +153,7 @@ static int ask_once(struct cli *c, struct resp_client *client, const struct word
     for (uint32_t tries = 0; not_done && tries < client->n_endpoints; tries++) {
         buf_clear(reply);
         status = resp_pipeline(client, now_ms() + c->opt.timeout_ms + transfer_ms(command.len), buf_slice(&command), 1, keep_reply, reply, &refusal);
-        not_done = status != CALL_OK ? !client->was_asked : slice_ieq(resp_error_word(refusal.len > 0 ? refusal : buf_slice(reply)), "NOQUORUM");
+        not_done = status != CALL_OK ? !client->was_asked : resp_lacks_quorum(refusal.len > 0 ? refusal : buf_slice(reply));
     }
     buf_fini(&command);
     if (refusal.len > 0) {

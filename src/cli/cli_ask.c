@@ -98,6 +98,7 @@ static int code_of(enum error_word e)
     case ERROR_LOADING:
     case ERROR_UNCERTAIN:
     case ERROR_NOQUORUM:
+    case ERROR_NOREPLICAS:
         return CLI_NO_QUORUM;
     case ERROR_LOCKED:
     case ERROR_TIMEOUT:

@@ -500,9 +500,15 @@ slice_t resp_error_word(slice_t reply)
     return slice_of(from, (size_t)(p - from));
 }
 
+bool resp_lacks_quorum(slice_t reply)
+{
+    slice_t word = resp_error_word(reply);
+    return slice_ieq(word, "NOQUORUM") || slice_ieq(word, "NOREPLICAS");
+}
+
 bool resp_worth_retrying(slice_t reply)
 {
-    static const char *const words[] = {"LOADING", "UNCERTAIN", "NOQUORUM", "BUSY"};
+    static const char *const words[] = {"LOADING", "UNCERTAIN", "NOQUORUM", "NOREPLICAS", "BUSY"};
     slice_t word = resp_error_word(reply);
     for (uint32_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (slice_ieq(word, words[i])) {
@@ -522,7 +528,7 @@ static void pause_until(uint64_t at_ms)
 /* Returns true if the node cannot reach a majority and the client has another address, whose node may. */
 static bool should_ask_another(const struct resp_client *c, slice_t reply)
 {
-    return c->n_endpoints > 1 && slice_ieq(resp_error_word(reply), "NOQUORUM");
+    return c->n_endpoints > 1 && resp_lacks_quorum(reply);
 }
 
 static void leave_node(struct resp_client *c)

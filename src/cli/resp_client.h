@@ -103,6 +103,8 @@ void resp_command(struct buf *out, const slice_t *argv, uint32_t argc);
 
 /* True for the replies that resp_call tries again: what was asked for is worth trying again after a pause. */
 bool resp_worth_retrying(slice_t reply);
+/* Returns true for NOQUORUM, and for NOREPLICAS, which replaces it under STRICT_REDIS. */
+bool resp_lacks_quorum(slice_t reply);
 
 /* Applies resp_worth_retrying() to the last reply to `c`. A persistent client also tries again, at the next address, if a node has no room for its connection. */
 bool resp_client_would_retry(const struct resp_client *c, slice_t reply);

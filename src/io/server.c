@@ -4,6 +4,7 @@
 #include "io/security/acl_file.h"
 #include "io/network/address_check.h"
 #include "io/network/listen_address.h"
+#include "io/network/unix_socket.h"
 #include "io/security/certs.h"
 #include "io/security/sandbox.h"
 #include "io/files_posix.h"
@@ -229,6 +230,17 @@ static int listen_one(struct server *sv, uint16_t port, int what, const char *se
     return rc == 0 ? 0 : EXIT_UNAVAILABLE;
 }
 
+static int listen_unix(struct server *sv)
+{
+    const char *path = sv->options.unix_socket;
+    mode_t mode = (mode_t)strtoul(config_text(&sv->config, SETTING_UNIX_SOCKET_MODE), NULL, 8);
+    int rc = path[0] != '\0' ? shell_listen_unix(sv->shell, path, mode) : 0;
+    if (rc != 0) {
+        fprintf(stderr, "synaxis: cannot listen on %s (UNIX_SOCKET): %s\n", path, unix_socket_explain(rc));
+    }
+    return rc == 0 ? 0 : EXIT_UNAVAILABLE;
+}
+
 static int server_listen(struct server *sv)
 {
     int rc = listen_one(sv, (uint16_t)config_number(&sv->config, SETTING_PEER_PORT), 0, "PEER_PORT");
@@ -242,7 +254,10 @@ static int server_listen(struct server *sv)
     if (rc == 0 && probes != 0) {
         rc = listen_one(sv, probes, LISTEN_PROBES, "PROBE_PORT");
     }
-    return rc;
+    if (rc == 0 && sv->options.addresses.sentinel_port != 0) {
+        rc = listen_one(sv, sv->options.addresses.sentinel_port, LISTEN_SENTINEL, "SENTINEL_PORT");
+    }
+    return rc ? rc : listen_unix(sv);
 }
 
 static void server_logger(struct server *sv)
@@ -364,6 +379,7 @@ static int server_run(struct server *sv)
     sv->shell->notify = &sv->notify;
     sv->shell->keys = sv->options.keys != NULL ? &sv->keys : NULL;
     sv->shell->config = &sv->config;
+    sv->shell->announces_outside = strcmp(config_text(&sv->config, SETTING_ANNOUNCE_TO), "outside") == 0;
     if (certs_enabled(&sv->certs)) {
         sv->shell->certs = &sv->certs;
         certs_watch(&sv->certs, sv->shell);

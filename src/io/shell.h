@@ -9,6 +9,7 @@
 #include "communication/peer_codec.h"
 #include "io/log_thread.h"
 #include "io/monitoring/busy_monitor.h"
+#include "io/network/subnets.h"
 #include "io/network/transport.h"
 #include "io/standby.h"
 #include "nodes/node.h"
@@ -20,7 +21,7 @@
 #include <uv.h>
 
 enum { READ_BYTES = 64 * 1024, RECENT = 256 };
-enum { LISTEN_PROBES = -1 }; /* listener.what of PROBE_PORT */
+enum { LISTEN_PROBES = -1, LISTEN_SENTINEL = -2, LISTEN_UNIX = -3 }; /* listener.what of PROBE_PORT, SENTINEL_PORT and UNIX_SOCKET */
 
 struct shell;
 struct notify;
@@ -39,6 +40,7 @@ struct client {
     struct shell *shell;
     conn_id_t id;
     enum door_kind door;
+    bool unix_socket;          /* `tcp` holds a Unix socket, which libuv reads and writes in the same way. */
     struct transport transport;
     struct buf in;             /* bytes the node has not consumed */
     bool reading, closing;
@@ -80,7 +82,7 @@ struct listener {
     uv_timer_t backoff;           /* while nothing can be accepted */
     struct shell *shell;
     int fd;
-    int what;                  /* DOOR_RESP, DOOR_HTTP, LISTEN_PROBES, or 0 for peers */
+    int what;                  /* DOOR_RESP, DOOR_HTTP, LISTEN_*, or 0 for peers */
     uint16_t port;
     uint64_t next_warning_ms;           /* from when on it says again that it rests */
 };
@@ -96,8 +98,11 @@ struct shell {
     bool flush_due;            /* uv_run is to return, so that the main thread can flush the log */
     bool just_flushed;         /* it has, and the sockets have not been read since */
     uv_signal_t sigterm, sigint, sighup;
-    struct listener listeners[5];
+    struct listener listeners[7];
     uint32_t n_listeners;
+    const char *unix_path;     /* The path of the open Unix socket, or NULL. */
+    bool announces_outside;    /* ANNOUNCE_TO=outside */
+    struct subnets subnets;
     uint64_t timer_at_ms;      /* what the timer is armed for; UINT64_MAX: not */
     uint64_t clock_base_ns;
     int64_t wall_ahead_ms;     /* of now_ms; 0: not known yet */
@@ -169,8 +174,10 @@ void shell_log(const struct shell *s, enum log_level level, struct log_about abo
 void shell_refused(struct shell *s, enum refused_reason count, const uv_tcp_t *tcp, bool peer, const char *why);
 
 /* shell_listen.c */
-/* Binds and listens. what: DOOR_RESP, DOOR_HTTP, LISTEN_PROBES or 0 for peers. 0 or a negative libuv error. */
+/* Binds and listens. what: DOOR_RESP, DOOR_HTTP, LISTEN_PROBES, LISTEN_SENTINEL or 0 for peers. 0 or a negative libuv error. */
 int shell_listen(struct shell *s, const char *host, uint16_t port, int what);
+/* Listens on a Unix socket. `path` must outlive the shell. Returns 0 or an error of unix_socket.h. */
+int shell_listen_unix(struct shell *s, const char *path, mode_t mode);
 void listeners_close(struct shell *s); /* after their handles were closed */
 void shell_tune(int fd);
 
@@ -202,7 +209,7 @@ void client_drop(struct client *c, bool tell);
 /* Like client_drop(c, true), within the budget for endings. The client's input is discarded at once. */
 void client_drop_soon(struct client *c);
 void client_ended(struct client *c);
-void clients_accept(struct shell *s, enum door_kind door, int take_fd);
+void clients_accept(struct shell *s, int what, int take_fd); /* `what` is that of the listener. */
 void clients_reply(struct shell *s, struct effect *e);
 void clients_notify_drained(struct shell *s); /* of those whose answers have left since */
 void clients_close(struct shell *s, conn_id_t id);

@@ -42,6 +42,11 @@ static struct client *client_find(struct shell *s, conn_id_t id)
     return *recent;
 }
 
+static bool client_may_use_tls(const struct client *c)
+{
+    return c->shell->certs != NULL && !c->unix_socket;
+}
+
 /* Frees the input of a connection that ends. malloc would keep the pages resident, and after many evictions the process
  * would hold a multiple of CLIENT_MEMORY. */
 static void input_discard(struct client *c)
@@ -261,7 +266,8 @@ static void on_greeted(void *owner, const struct handshake_result *g)
 static bool client_begins_plain(struct client *c, slice_t bytes)
 {
     if (bytes.ptr[0] == 0x16 && tls_detect(bytes) != TLS_DETECT_PLAIN) {
-        client_refuse_speech(c, "this port speaks without TLS: use redis://", "this port speaks without TLS: use http://", "it speaks TLS, and TLS_CERT is not set here");
+        client_refuse_speech(c, "this port speaks without TLS: use redis://", "this port speaks without TLS: use http://",
+                             c->unix_socket ? "it uses TLS on UNIX_SOCKET" : "it speaks TLS, and TLS_CERT is not set here");
         return false;
     }
     c->transport.plain = true;
@@ -300,7 +306,7 @@ static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
     }
     if (!c->transport.plain) {
         slice_t bytes = slice_of(b->base, (size_t)nread);
-        if (c->shell->certs != NULL) {
+        if (client_may_use_tls(c)) {
             client_unseal(c, bytes);
             return;
         }
@@ -339,7 +345,7 @@ static void client_refuse(struct client *c)
     static char full_http[] = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
     char *text = c->door == DOOR_RESP ? full_resp : full_http;
     uv_buf_t b = uv_buf_init(text, (unsigned)strlen(text));
-    if (c->shell->certs != NULL) {
+    if (client_may_use_tls(c)) {
         shell_refused(c->shell, REFUSED_CONNECTIONS, &c->tcp, false, "max number of clients reached");
         uv_close((uv_handle_t *)&c->tcp, on_refused);
         return;
@@ -350,12 +356,27 @@ static void client_refuse(struct client *c)
     shell_event(c->shell, &ev);
 }
 
-void clients_accept(struct shell *s, enum door_kind door, int take_fd)
+static void client_report_opened(struct client *c, int what)
+{
+    struct shell *s = c->shell;
+    char remote[112], local[112];
+    unsigned origin = what == LISTEN_SENTINEL ? CONN_SENTINEL_PORT : c->unix_socket ? CONN_UNIX_SOCKET : 0;
+    transport_remote_address(&c->tcp, remote, sizeof remote);
+    transport_local_address(&c->tcp, local, sizeof local);
+    if (s->announces_outside && (c->unix_socket || subnets_contain_client(&s->subnets, remote, local, s->poll_ms))) {
+        origin |= CONN_DIRECT;
+    }
+    struct event ev = {.type = EV_CONN_OPENED, .conn = c->id, .door = c->door, .value = origin, .text = remote, .data = slice_str(local)};
+    shell_event(s, &ev);
+}
+
+void clients_accept(struct shell *s, int what, int take_fd)
 {
     struct client *c = calloc(1, sizeof *c);
     syn_assert(c != NULL);
     c->shell = s;
-    c->door = door;
+    c->door = what == DOOR_HTTP ? DOOR_HTTP : DOOR_RESP;
+    c->unix_socket = what == LISTEN_UNIX;
     list_init(&c->teardown);
     uv_tcp_init(&s->loop, &c->tcp);
     c->tcp.data = c;
@@ -377,12 +398,8 @@ void clients_accept(struct shell *s, enum door_kind door, int take_fd)
     c->id = s->next_id++;
     map_insert(&s->clients, &c->by_id, hash_u64(c->id));
     s->n_clients++;
-    char remote[64], local[64];
-    transport_remote_address(&c->tcp, remote, sizeof remote);
-    transport_local_address(&c->tcp, local, sizeof local);
-    struct event ev = {.type = EV_CONN_OPENED, .conn = c->id, .door = c->door, .text = remote, .data = slice_str(local)};
-    shell_event(s, &ev);
-    if (s->certs != NULL) {
+    client_report_opened(c, what);
+    if (client_may_use_tls(c)) {
         handshake_accept(s, &c->transport, &c->tcp, false, c, on_greeted);
     }
     client_read(c, true);
@@ -429,7 +446,7 @@ void clients_reply(struct shell *s, struct effect *e)
     if (c == NULL || c->postponed & TEARDOWN_DROP) {
         return;
     }
-    if (s->certs != NULL && !c->transport.plain && !transport_encrypt(s, &c->transport, &e->data)) {
+    if (client_may_use_tls(c) && !c->transport.plain && !transport_encrypt(s, &c->transport, &e->data)) {
         client_drained(c);
         return;
     }

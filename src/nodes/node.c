@@ -342,7 +342,7 @@ static void node_dispatch(struct node *n, struct event *ev)
         node_turn_end(n);
         break;
     case EV_TIMER: break; /* the turn's end looks at the clock */
-    case EV_CONN_OPENED: doors_opened(n, ev->conn, ev->door, ev->text, ev->data); break;
+    case EV_CONN_OPENED: doors_opened(n, ev->conn, ev->door, (unsigned)ev->value, ev->text, ev->data); break;
     case EV_CONN_DATA: ev->consumed = doors_data(n, ev->conn, ev->data); break;
     case EV_CONN_CLOSED: doors_closed(n, ev->conn); break;
     case EV_CONN_ENDED: ev->ok = doors_input_ended(n, ev->conn); break;

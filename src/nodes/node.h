@@ -27,10 +27,11 @@ struct node;
 enum event_type {
     EV_TURN_END = 1,     /* value: which look at the sockets the turn belongs to, where several turns may follow one; 0: its own */
     EV_TIMER,
-    EV_CONN_OPENED,      /* conn, door, text = remote address, data = local address */
+    EV_CONN_OPENED,      /* conn, door, text = remote address, data = local address, value = bits of enum conn_origin */
     EV_CONN_DATA,        /* conn, data = all unconsumed bytes; the node sets `consumed` */
     EV_CONN_CLOSED,      /* conn */
-    EV_CONN_ENDED,       /* conn: its client sends nothing more, and may still read; the node sets `ok` if an answer may take as long as others want */
+    EV_CONN_ENDED,       /* conn: its client sends nothing more, and may still read; the node sets `ok` if an answer may take as long as others want.
+                          * If value is 1, input remains unread, and the event comes again after it. */
     EV_CONN_DRAINED,     /* conn, or data = u64 numbers of several, little-endian: everything sent to them so far has left. The node may resume a paused reader, and sets `ok` if a
                           * turn is to follow */
     EV_CONN_CROWDED,     /* a client comes and all places are taken; the node sets `ok` if it has closed another for it */
@@ -65,6 +66,13 @@ enum store_reach {
 };
 
 enum door_kind { DOOR_RESP = 1, DOOR_HTTP = 2 };
+
+/* How a client has reached the node. */
+enum conn_origin {
+    CONN_SENTINEL_PORT = 1,
+    CONN_UNIX_SOCKET = 2,
+    CONN_DIRECT = 4, /* ANNOUNCE_TO is outside, and the client is inside. */
+};
 
 struct event {
     enum event_type type;
@@ -177,6 +185,13 @@ struct node_member {
     bool awaits_zone;                   /* It was added to a cluster with zones, and has not reported its own yet. */
 };
 
+/* A node's SENTINEL_PORT and ANNOUNCE_ settings (base_node/peers/announced_address.h). Those that are not set are zero. */
+struct address_settings {
+    uint16_t sentinel_port;
+    char announce_host[256];
+    uint16_t announce_port, announce_sentinel_port;
+};
+
 /* The KEYSPACE setting. A node on which it is unset follows its cluster, and prefers single for a new one. */
 enum keyspace_setting { KEYSPACE_SHARDED, KEYSPACE_SINGLE, KEYSPACE_UNSET };
 
@@ -208,6 +223,10 @@ struct node_options {
     uint64_t ack_timeout_ms;          /* likewise: visibility timeout */
     char client_host[256];
     uint16_t resp_port, http_port;
+    struct address_settings addresses;
+    char sentinel_master[64];         /* SENTINEL_MASTER; empty selects the default. */
+    char unix_socket[108];            /* UNIX_SOCKET, or empty. */
+    bool strict_redis;                /* STRICT_REDIS */
     const struct node_acl_file *acl_file; /* NULL: none. Outlives the node */
     void (*entropy)(void *out, size_t bytes); /* that nobody can foresee, for salts and passwords; NULL: they follow from the seed */
     void *(*script_memory)(size_t bytes);  /* see lua/scripts.h; NULL: malloc is searched */

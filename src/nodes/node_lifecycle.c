@@ -5,6 +5,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/sentinel.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
@@ -68,6 +69,9 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     n->opt = *o;
     services_attach(n);
     n->opt.bounds = bounds_or_default(o->bounds);
+    if (o->sentinel_master[0] == '\0') {
+        memcpy(n->opt.sentinel_master, SENTINEL_MASTER, sizeof SENTINEL_MASTER);
+    }
     for (uint32_t i = 0; i < o->n_members; i++) {
         if (o->members[i].id == o->self) {
             memcpy(n->name, o->members[i].name, sizeof n->name);

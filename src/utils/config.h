@@ -124,6 +124,7 @@ bool config_adopt_fixed(struct config *c, slice_t lines, struct buf *error);
 uint32_t config_node_number(slice_t name);
 bool config_name_ok(slice_t name); /* letters, digits, - and _, at most 63 */
 bool config_zone_ok(slice_t zone); /* Returns true for 1 to 63 letters, digits, dots, colons, - and _. */
+bool config_host_ok(slice_t host); /* Returns true for 1 to 255 such characters. */
 /* The number of a node that is named after its host: 10000 + crc32c(name) mod 2^31, whatever it ends in. */
 uint32_t config_host_number(slice_t name);
 /* A member's, or the one that a node of that name would have beside them. */

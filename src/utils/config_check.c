@@ -69,7 +69,7 @@ static bool check_size(struct config *c, struct buf *error)
     return true;
 }
 
-static const enum setting PORTS[] = {SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, SETTING_PROBE_PORT};
+static const enum setting PORTS[] = {SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, SETTING_PROBE_PORT, SETTING_SENTINEL_PORT};
 enum { N_PORTS = sizeof PORTS / sizeof *PORTS };
 
 static size_t place_of(const uint64_t ports[N_PORTS], size_t from, uint64_t port)
@@ -211,6 +211,33 @@ static bool check_key_events(struct config *c, struct buf *error)
     return !conflict;
 }
 
+static bool check_announced(struct config *c, struct buf *error)
+{
+    const char *host = config_text(c, SETTING_ANNOUNCE_HOST), *colon = strchr(host, ':');
+    if (strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0) {
+        buf_printf(error, "clients cannot connect to ANNOUNCE_HOST=%s: set the name or address by which they reach this node", host);
+    } else if (colon != NULL && colon == strrchr(host, ':')) {
+        buf_printf(error, "ANNOUNCE_HOST=%s contains a port: move it to ANNOUNCE_PORT", host);
+    } else if (number(c, SETTING_ANNOUNCE_SENTINEL_PORT) != 0 && number(c, SETTING_SENTINEL_PORT) == 0) {
+        buf_append_str(error, "ANNOUNCE_SENTINEL_PORT is set without SENTINEL_PORT: set both or neither");
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* The Unix socket has no TLS, so it must not let other users bypass client certificates. */
+static bool check_unix_socket(struct config *c, struct buf *error)
+{
+    bool bypasses = !empty(c, SETTING_UNIX_SOCKET) && number(c, SETTING_UNIX_SOCKET_MODE) != 0 && clients_need_secret(c) &&
+                    empty(c, SETTING_REQUIREPASS);
+    if (bypasses) {
+        buf_printf(error, "UNIX_SOCKET_MODE=%s would admit other users without the certificate that TLS_AUTH_CLIENTS requires: "
+                          "set REQUIREPASS, or use 0600", config_text(c, SETTING_UNIX_SOCKET_MODE));
+    }
+    return !bypasses;
+}
+
 /* Each with the settings that it looks at, -1 at the end. */
 static const struct check {
     bool (*holds)(struct config *c, struct buf *error);
@@ -220,11 +247,13 @@ static const struct check {
     {check_heartbeats, {SETTING_ELECTION_TIMEOUT_MIN, SETTING_HEARTBEAT_INTERVAL, -1}},
     {check_size, {SETTING_CLUSTER_NODES, SETTING_CONSENSUS_TYPE, SETTING_REPLICATION_FACTOR, SETTING_MIN_QUORUM, SETTING_GROUPS, SETTING_CACHE_WRITE_POLICY,
                   SETTING_PEER_KEYS, -1}},
-    {check_ports, {SETTING_CLUSTER_NODES, SETTING_NODE_ID, SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, SETTING_PROBE_PORT, -1}},
+    {check_ports, {SETTING_CLUSTER_NODES, SETTING_NODE_ID, SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, SETTING_PROBE_PORT, SETTING_SENTINEL_PORT, -1}},
     {check_exposure, {SETTING_NODE_HOST, SETTING_REQUIREPASS, SETTING_PEER_SECRET, SETTING_PEER_KEYS, SETTING_ACL_FILE, SETTING_TLS_AUTH_CLIENTS, SETTING_TLS_PLAIN, -1}},
     {check_tls, {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA, SETTING_TLS_AUTH_CLIENTS, SETTING_TLS_PLAIN, -1}},
     {check_old_secrets, {SETTING_REQUIREPASS, SETTING_REQUIREPASS_OLD, SETTING_PEER_SECRET, SETTING_PEER_SECRET_OLD, -1}},
     {check_key_events, {SETTING_NOTIFY_KEYSPACE_EVENTS, SETTING_CACHE_WRITE_POLICY, -1}},
+    {check_announced, {SETTING_ANNOUNCE_HOST, SETTING_ANNOUNCE_SENTINEL_PORT, SETTING_SENTINEL_PORT, -1}},
+    {check_unix_socket, {SETTING_UNIX_SOCKET, SETTING_UNIX_SOCKET_MODE, SETTING_REQUIREPASS, SETTING_TLS_AUTH_CLIENTS, -1}},
     {check_pairs, {SETTING_STATE_STORE, SETTING_REDIS_URL, -1}},
 };
 

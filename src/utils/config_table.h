@@ -11,7 +11,7 @@
  *   PORT     min to max (min 0: 0 switches it off)                    MS      a duration, min to max milliseconds
  *   CHOICE   one of choices, separated by |                           ROLES   some of choices, separated by commas
  *   CAPACITY entries, or bytes when it has a unit                     BYTES  min to max bytes
- *   ZONE     the name of a zone
+ *   ZONE     the name of a zone or of the master
  *   EVENTS   the letters of Redis' notify-keyspace-events
  *   POLICIES a list of eviction policies (eviction_policy.h) */
 #define CONFIG_TABLE(X)                                                                                                   \
@@ -39,6 +39,27 @@
     X(PROBE_PORT, PORT, "0", 0, 65535, "",                                                                             \
       "A port that serves only /livez, /readyz and /servez, in plain HTTP and without a password or certificate. "     \
       "0 turns it off.")                                                                                               \
+    X(UNIX_SOCKET, PATH, "", 0, 107, "",                                                                               \
+      "The path of a Unix socket for Redis clients on this machine. Passwords and users apply as on RESP_PORT, but "   \
+      "TLS does not. Under systemd, put it in /run/synaxis.")                                                          \
+    X(UNIX_SOCKET_MODE, CHOICE, "0600", 0, 0, "0600|0660|0666",                                                        \
+      "Who may connect to UNIX_SOCKET: only the node's user, also its group, or everybody.")                           \
+    X(SENTINEL_PORT, PORT, "0", 0, 65535, "",                                                                          \
+      "A port that acts only as a Redis Sentinel, with the same TLS and authentication as RESP_PORT. "                 \
+      "StackExchange.Redis needs it. 0 turns it off.")                                                                 \
+    X(SENTINEL_MASTER, ZONE, "mymaster", 0, 63, "",                                                                    \
+      "The name under which Sentinel drivers ask for the master. Give every node the same value.")                     \
+    X(ANNOUNCE_HOST, HOST, "", 0, 255, "",                                                                             \
+      "The name or address of this node that Sentinel drivers are given. With TLS, the node's certificate must "       \
+      "name it. If it is not set, it is the node's host in CLUSTER_NODES.")                                            \
+    X(ANNOUNCE_PORT, PORT, "0", 0, 65535, "",                                                                          \
+      "The port at ANNOUNCE_HOST that leads to RESP_PORT. 0 means the same number.")                                   \
+    X(ANNOUNCE_SENTINEL_PORT, PORT, "0", 0, 65535, "",                                                                 \
+      "The port at ANNOUNCE_HOST that leads to SENTINEL_PORT. 0 means the same number.")                               \
+    X(ANNOUNCE_TO, CHOICE, "all", 0, 0, "all|outside",                                                                 \
+      "Which clients are given the announced addresses. With outside, clients in the node's own IPv4 subnets, such "   \
+      "as other containers, get the hosts in CLUSTER_NODES and the real ports instead. The gateway, through which "    \
+      "a container's host connects, counts as outside.")                                                               \
     X(DATA_DIR, PATH, "data", 0, 1023, "",                                                                             \
       "The directory for this node's log and snapshots. Each node needs its own.")                                     \
     X(STATE_STORE, CHOICE, "embedded", 0, 0, "embedded|redis",                                                         \
@@ -61,6 +82,9 @@
       "The interval between a leader's heartbeats. It must be less than ELECTION_TIMEOUT_MIN.")                        \
     X(REQUEST_TIMEOUT, MS, "3000", 10, 600000, "",                                                                     \
       "How long a request waits for a leader before it fails with LOADING or NOQUORUM.")                               \
+    X(STRICT_REDIS, CHOICE, "no", 0, 0, "no|yes",                                                                      \
+      "With yes, Redis' commands fail in the ways that Redis' drivers expect: with NOREPLICAS instead of NOQUORUM, "   \
+      "and CLUSTER INFO is an error. PHP applications and JuiceFS need it. Give every node the same value.")           \
     X(MAX_RETRIES, NUMBER, "3", 0, 100, "",                                                                            \
       "This setting is accepted but has no effect. A node retries a request until REQUEST_TIMEOUT has passed.")        \
     X(REPLICATION_FACTOR, NUMBER, "3", 1, 15, "",                                                                      \

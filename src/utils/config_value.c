@@ -40,6 +40,7 @@ static const struct alias { const char *written, *choice; } ALIASES[] = {
     {"write_through", "through"}, {"writethrough", "through"}, {"write_back", "back"}, {"writeback", "back"},
     {"lock", "lock_manager"}, {"locks", "lock_manager"}, {"queue", "queue_node"}, {"queues", "queue_node"}, {"cache", "cache_node"},
     {"plain", "text"}, {"s3_fifo", "s3fifo"},
+    {"600", "0600"}, {"700", "0600"}, {"660", "0660"}, {"770", "0660"}, {"666", "0666"}, {"777", "0666"},
     {"true", "on"}, {"yes", "on"}, {"1", "on"}, {"enabled", "on"}, {"false", "off"}, {"no", "off"}, {"0", "off"}, {"disabled", "off"},
     {"true", "yes"}, {"on", "yes"}, {"1", "yes"}, {"enabled", "yes"}, {"false", "no"}, {"off", "no"}, {"0", "no"}, {"disabled", "no"},
     {"false", "none"}, {"off", "none"}, {"no", "none"}, {"0", "none"}, {"disabled", "none"},
@@ -138,7 +139,7 @@ static bool names_node(slice_t text)
     return ok;
 }
 
-static bool host_ok(slice_t s)
+bool config_host_ok(slice_t s)
 {
     for (size_t i = 0; i < s.len; i++) {
         uint8_t b = s.ptr[i];
@@ -151,7 +152,7 @@ static bool host_ok(slice_t s)
 
 bool config_zone_ok(slice_t zone)
 {
-    return host_ok(zone) && zone.len <= 63;
+    return config_host_ok(zone) && zone.len <= 63;
 }
 
 static bool text_ok(const struct setting_info *s, slice_t text)
@@ -173,7 +174,7 @@ bool setting_parse(const struct setting_info *s, slice_t text, struct setting_va
     case SETTING_TYPE_MEMBERS: return text_ok(s, text);
     case SETTING_TYPE_NAME: return names_node(text);
     case SETTING_TYPE_ZONE: return config_zone_ok(text);
-    case SETTING_TYPE_HOST: return host_ok(text);
+    case SETTING_TYPE_HOST: return config_host_ok(text);
     case SETTING_TYPE_CHOICE: return parse_choice(s->choices, text, &v->number);
     case SETTING_TYPE_POLICIES: return policy_choices_parse(text, &(struct policy_choices){0});
     case SETTING_TYPE_ROLES: return parse_roles(s->choices, text, &v->number);

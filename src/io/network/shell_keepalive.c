@@ -4,7 +4,8 @@
  * TCP keepalive detects a machine that has vanished. A client that sent FIN is harder: it may have closed its socket,
  * or only shut down its sending side, and TCP reveals which only when data is sent to it. If such a client has a
  * blocked command, it is therefore probed with one byte of urgent data (RFC 9293, section 3.8.5). A live client does
- * not see that byte in its stream, and a closed socket responds with a reset. */
+ * not see that byte in its stream, and a closed socket responds with a reset. A Unix socket needs no probe, because it
+ * reports a hang-up once the client has closed it. */
 #include "io/shell.h"
 
 #include "utils/alloc.h"
@@ -12,6 +13,7 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -57,6 +59,12 @@ static void on_unwatched(uv_handle_t *h)
     free(w);
 }
 
+/* Returns true if the socket reports one of the poll events, a hang-up or an error. */
+static bool has_event(int fd, short events)
+{
+    return poll(&(struct pollfd){.fd = fd, .events = events}, 1, 0) > 0;
+}
+
 static void on_event(uv_poll_t *poll, int status, int events)
 {
     struct client_watch *w = poll->data;
@@ -65,7 +73,7 @@ static void on_event(uv_poll_t *poll, int status, int events)
     (void)events;
     getsockopt(w->fd, SOL_SOCKET, SO_ERROR, &error, &len);
     uv_poll_stop(poll);
-    if (status < 0 || error != 0) {
+    if (status < 0 || error != 0 || (w->client->unix_socket && has_event(w->fd, 0))) {
         client_drop_soon(w->client);
     }
 }
@@ -92,7 +100,9 @@ void client_watch(struct client *c)
     w->poll.data = w;
     c->watch = w;
     uv_poll_start(&w->poll, UV_PRIORITIZED, on_event);
-    send(fd, "", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (!c->unix_socket) {
+        send(fd, "", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL);
+    }
 }
 
 /* Returns true if the connection is deadlocked: bytes are waiting in both directions, and neither amount has changed
@@ -123,11 +133,8 @@ void clients_poll_paused(struct shell *s)
     s->clients_polled_ms = now;
     for (struct map_node *m = map_first(&s->clients); m != NULL; m = map_next(&s->clients, m)) {
         struct client *c = CONTAINER_OF(m, struct client, by_id);
-        struct tcp_info info = {.tcpi_state = TCP_ESTABLISHED};
-        socklen_t len = sizeof info;
         uv_os_fd_t fd;
-        if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 &&
-            getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 && info.tcpi_state != TCP_ESTABLISHED) {
+        if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && has_event(fd, POLLRDHUP)) {
             if (c->watch == NULL && !teardown_postponed(c, TEARDOWN_PROBE)) {
                 client_watch(c);
             }

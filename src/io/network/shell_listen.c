@@ -5,6 +5,7 @@
  * listener pauses instead, and new connections wait in the kernel's backlog. */
 #include "io/shell.h"
 
+#include "io/network/unix_socket.h"
 #include "utils/assert.h"
 
 #include <errno.h>
@@ -42,9 +43,10 @@ static void back_off(struct listener *l, int err)
         return;
     }
     l->next_warning_ms = now_ms + WARN_INTERVAL_MS;
-    char text[256];
-    snprintf(text, sizeof text, "cannot accept connections on port %u: %s; new connections wait in the backlog%s",
-             l->port, uv_strerror(err),
+    char port[16], text[256];
+    snprintf(port, sizeof port, "port %u", l->port);
+    snprintf(text, sizeof text, "cannot accept connections on %s: %s; new connections wait in the backlog%s",
+             l->what == LISTEN_UNIX ? "UNIX_SOCKET" : port, uv_strerror(err),
              err == UV_EMFILE ? " (raise this process's limit: ulimit -n, LimitNOFILE)" : "");
     shell_log(l->shell, LOG_WARN, ABOUT(OTHER), text);
 }
@@ -63,7 +65,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         } else if (l->what == LISTEN_PROBES) {
             probes_accept(l->shell, fd);
         } else {
-            clients_accept(l->shell, (enum door_kind)l->what, fd);
+            clients_accept(l->shell, l->what, fd);
         }
     }
     if (err != 0 && err != UV_EAGAIN) {
@@ -96,14 +98,9 @@ static int open_socket(const struct shell *s, const struct sockaddr_storage *add
     return fd;
 }
 
-int shell_listen(struct shell *s, const char *host, uint16_t port, int what)
+/* Starts accepting on a listening socket. If `fd` is an error, it returns that. */
+static int add_listener(struct shell *s, int fd, uint16_t port, int what)
 {
-    struct sockaddr_storage addr;
-    int rc = uv_ip4_addr(host, port, (struct sockaddr_in *)&addr);
-    if (rc != 0) {
-        rc = uv_ip6_addr(host, port, (struct sockaddr_in6 *)&addr);
-    }
-    int fd = rc == 0 ? open_socket(s, &addr, what) : rc;
     if (fd < 0) {
         return fd;
     }
@@ -113,14 +110,36 @@ int shell_listen(struct shell *s, const char *host, uint16_t port, int what)
     uv_loop_t *loop = what == LISTEN_PROBES ? &s->monitor.loop : &s->loop;
     s->serves_probes |= what == LISTEN_PROBES;
     uv_timer_init(loop, &l->backoff);
-    rc = uv_poll_init_socket(loop, &l->poll, fd);
+    int rc = uv_poll_init_socket(loop, &l->poll, fd);
     l->poll.data = l->backoff.data = l;
     return rc == 0 ? uv_poll_start(&l->poll, UV_READABLE, on_readable) : rc;
+}
+
+int shell_listen(struct shell *s, const char *host, uint16_t port, int what)
+{
+    struct sockaddr_storage addr;
+    int rc = uv_ip4_addr(host, port, (struct sockaddr_in *)&addr);
+    if (rc != 0) {
+        rc = uv_ip6_addr(host, port, (struct sockaddr_in6 *)&addr);
+    }
+    int fd = rc == 0 ? open_socket(s, &addr, what) : rc;
+    return add_listener(s, fd, port, what);
+}
+
+int shell_listen_unix(struct shell *s, const char *path, mode_t mode)
+{
+    int fd = unix_socket_listen(path, mode, BACKLOG);
+    s->unix_path = fd >= 0 ? path : NULL;
+    return add_listener(s, fd, 0, LISTEN_UNIX);
 }
 
 void listeners_close(struct shell *s)
 {
     while (s->n_listeners > 0) {
         close(s->listeners[--s->n_listeners].fd);
+    }
+    if (s->unix_path != NULL) {
+        unix_socket_remove(s->unix_path);
+        s->unix_path = NULL;
     }
 }

@@ -8,6 +8,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/un.h>
 
 enum { KEEP_BYTES = 128 * 1024 };
 
@@ -74,6 +75,10 @@ void transport_shutdown(struct transport *w, uv_tcp_t *tcp)
 
 static void put_address(const struct sockaddr_storage *a, char *text, size_t size)
 {
+    if (a != NULL && a->ss_family == AF_UNIX) {
+        snprintf(text, size, "%s:0", ((const struct sockaddr_un *)a)->sun_path);
+        return;
+    }
     char ip[INET6_ADDRSTRLEN] = "?";
     int port = 0;
     if (a != NULL) {
@@ -99,7 +104,12 @@ void transport_remote_address(const uv_tcp_t *tcp, char *text, size_t size)
 {
     struct sockaddr_storage a;
     int len = sizeof a;
-    put_address(uv_tcp_getpeername(tcp, (struct sockaddr *)&a, &len) == 0 ? &a : NULL, text, size);
+    bool known = uv_tcp_getpeername(tcp, (struct sockaddr *)&a, &len) == 0;
+    if (known && a.ss_family == AF_UNIX) { /* Such a client has no address, so Redis shows that of the socket. */
+        transport_local_address(tcp, text, size);
+    } else {
+        put_address(known ? &a : NULL, text, size);
+    }
 }
 
 void transport_local_address(const uv_tcp_t *tcp, char *text, size_t size)
@@ -111,7 +121,7 @@ void transport_local_address(const uv_tcp_t *tcp, char *text, size_t size)
 
 bool transport_is_local(const uv_tcp_t *tcp)
 {
-    char remote[64], local[64];
+    char remote[112], local[112];
     transport_remote_address(tcp, remote, sizeof remote);
     transport_local_address(tcp, local, sizeof local);
     *strrchr(remote, ':') = *strrchr(local, ':') = '\0';

@@ -52,6 +52,19 @@ static void set_memory_budget(struct node_options *o)
     o->queue_young_bytes = share < 4 * MIB ? share : 4 * MIB;
 }
 
+/* Sets the options that decide how the node presents itself to Redis drivers. */
+static void set_redis_options(const struct config *c, struct node_options *o)
+{
+    struct address_settings *a = &o->addresses;
+    a->sentinel_port = (uint16_t)config_number(c, SETTING_SENTINEL_PORT);
+    a->announce_port = (uint16_t)config_number(c, SETTING_ANNOUNCE_PORT);
+    a->announce_sentinel_port = (uint16_t)config_number(c, SETTING_ANNOUNCE_SENTINEL_PORT);
+    snprintf(a->announce_host, sizeof a->announce_host, "%s", config_text(c, SETTING_ANNOUNCE_HOST));
+    snprintf(o->sentinel_master, sizeof o->sentinel_master, "%s", config_text(c, SETTING_SENTINEL_MASTER));
+    snprintf(o->unix_socket, sizeof o->unix_socket, "%s", config_text(c, SETTING_UNIX_SOCKET));
+    o->strict_redis = strcmp(config_text(c, SETTING_STRICT_REDIS), "yes") == 0;
+}
+
 void server_node_options(const struct config *c, struct node_options *o)
 {
     memset(o, 0, sizeof *o);
@@ -88,6 +101,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->ack_timeout_ms = config_number(c, SETTING_ACK_TIMEOUT);
     o->resp_port = (uint16_t)config_number(c, SETTING_RESP_PORT);
     o->http_port = (uint16_t)config_number(c, SETTING_NODE_PORT);
+    set_redis_options(c, o);
     set_memory_budget(o);
     o->cache_back = strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0;
     o->key_events = (uint32_t)config_number(c, SETTING_NOTIFY_KEYSPACE_EVENTS);

@@ -1,6 +1,7 @@
 /* Implements the probes of --check-config (start_probe.h), in the order in which a start would fail. */
 #include "io/startup/start_probe.h"
 
+#include "io/network/unix_socket.h"
 #include "io/redis_store/redis_link.h"
 #include "io/security/acl_file.h"
 #include "io/startup/store_backend.h"
@@ -99,7 +100,9 @@ static int try_port(const char *host, unsigned port)
 static int probe_ports(struct config *c, const char *host, bool node_runs, struct buf *error)
 {
     for (int s = 0; s < SETTING_COUNT; s++) {
-        unsigned port = setting_table[s].type == SETTING_TYPE_PORT ? (unsigned)config_number(c, (enum setting)s) : 0;
+        bool listens = setting_table[s].type == SETTING_TYPE_PORT && s != SETTING_ANNOUNCE_PORT &&
+                       s != SETTING_ANNOUNCE_SENTINEL_PORT;
+        unsigned port = listens ? (unsigned)config_number(c, (enum setting)s) : 0;
         int err = port != 0 ? try_port(host, port) : 0;
         if (err == EADDRINUSE && !node_runs) {
             buf_printf(&c->warnings, "%s:%u (%s) is in use: the node can start only once that port is free\n", host,
@@ -112,11 +115,26 @@ static int probe_ports(struct config *c, const char *host, bool node_runs, struc
     return 0;
 }
 
+static int probe_unix_socket(struct config *c, bool node_runs, struct buf *error)
+{
+    const char *path = config_text(c, SETTING_UNIX_SOCKET);
+    int err = path[0] != '\0' ? -unix_socket_check(path) : 0;
+    if (err == 0 || (err == EADDRINUSE && node_runs)) {
+        return 0;
+    }
+    /* A missing directory may be DATA_DIR, or one that systemd creates when it starts the node. */
+    bool may_change = err == EADDRINUSE || err == ENOENT;
+    buf_printf(may_change ? &c->warnings : error, "cannot listen on %s (UNIX_SOCKET): %s\n", path,
+               unix_socket_explain(-err));
+    return may_change ? 0 : EXIT_UNAVAILABLE;
+}
+
 int start_probe(struct config *c, const char *host, bool has_users, struct buf *error)
 {
     bool node_runs = false;
     int code = store_backend_is_directory(c) ? probe_directory(config_text(c, SETTING_DATA_DIR), &node_runs, error)
                                              : probe_redis(c, error);
     code = code != 0 ? code : probe_acl_file(c, has_users, error);
+    code = code != 0 ? code : probe_unix_socket(c, node_runs, error);
     return code != 0 ? code : probe_ports(c, host, node_runs, error);
 }

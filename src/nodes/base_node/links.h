@@ -49,6 +49,7 @@ struct node_peer {
     bool fresh;
     char client_host[256];
     uint16_t resp_port, http_port;
+    struct address_settings addresses;
     /* When data last arrived from the peer. */
     uint64_t heard_ms;
     uint64_t busy_until_ms; /* Until when the peer's claim of a pause is valid (clocks/busy.h). */

@@ -26,11 +26,12 @@ void client_describe(struct node *n, const struct conn *c, struct buf *out)
 {
     slice_t user = c->account != NULL ? buf_slice(&c->account->name) : SLICE_LIT("default");
     struct client_list_fields v = {.redirect = -1};
-    snprintf(v.flags, sizeof v.flags, "%s%s%s%s",
+    snprintf(v.flags, sizeof v.flags, "%s%s%s%s%s",
              !list_empty(&c->monitors) ? "O"
              : conn_is_subscriber(c)   ? "P"
                                        : "",
-             c->multi ? "x" : "", client_unblock(n, c, UNBLOCK_PROBE) ? "b" : "", c->no_evict ? "e" : "");
+             c->multi ? "x" : "", client_unblock(n, c, UNBLOCK_PROBE) ? "b" : "", c->unix_socket ? "U" : "",
+             c->no_evict ? "e" : "");
     apis_call(client_list_fields, c, &v);
     char cmd[COMMAND_NAME_MAX + 1] = "NULL";
     if (c->last_command != NULL) {

@@ -84,6 +84,7 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
     for (size_t i = 0; i < sizeof live / sizeof live[0]; i++) {
         visit_number(l, visit, live[i].name, live[i].value, live[i].why);
     }
+    visit(l, "unixsocket", n->opt.unix_socket, BY_SETTING("UNIX_SOCKET"));
     visit(l, "streams-with", n->layout.streams_apart || !n->layout.has_keys ? "queue" : "cache",
           AT_CREATION("STREAMS_WITH"));
     visit(l, "keyspace", keyspace_layout_name(n), AT_CREATION("KEYSPACE"));

@@ -94,7 +94,7 @@ static void handle_reset(struct call *c)
 
 static void hello_reply(struct call *c)
 {
-    resp_map(c->reply, 7);
+    resp_map(c->reply, c->conn->sentinel_only ? 6 : 7);
     resp_bulk_str(c->reply, "server");
     resp_bulk_str(c->reply, "redis");
     resp_bulk_str(c->reply, "version");
@@ -104,9 +104,11 @@ static void hello_reply(struct call *c)
     resp_bulk_str(c->reply, "id");
     resp_u64(c->reply, c->conn->id);
     resp_bulk_str(c->reply, "mode");
-    resp_bulk_str(c->reply, "standalone");
-    resp_bulk_str(c->reply, "role");
-    resp_bulk_str(c->reply, sentinel_is_master(c->n) ? "master" : "replica");
+    resp_bulk_str(c->reply, c->conn->sentinel_only ? "sentinel" : "standalone");
+    if (!c->conn->sentinel_only) {
+        resp_bulk_str(c->reply, "role");
+        resp_bulk_str(c->reply, sentinel_is_master(c->n) ? "master" : "replica");
+    }
     resp_bulk_str(c->reply, "modules");
     resp_array(c->reply, 0);
 }

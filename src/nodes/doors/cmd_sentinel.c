@@ -4,6 +4,7 @@
 #include "communication/resp_fields.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/sentinel.h"
+#include "nodes/doors/sentinel_port.h"
 
 #include <stdio.h>
 
@@ -33,12 +34,12 @@ static void put_node_info(struct buf *b, const struct sentinel_node_info *f, uin
     resp_field_str(b, "flags", f->flags);
 }
 
-static uint32_t count_linked_peers(struct node *n)
+static uint32_t count_linked_peers(struct node *n, const struct conn *asker)
 {
     uint32_t others = 0;
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
-        others += p != NULL && peer_linked(p);
+        others += p != NULL && peer_linked(p) && sentinel_port_for(n, p, asker) != 0;
     }
     return others;
 }
@@ -50,28 +51,25 @@ static bool names_itself(struct node *n)
     return sentinel_serves(n) || (sentinel_is_master(n) && !n->stopping && members_linked(n) >= members_quorum(n));
 }
 
-static void put_master(struct node *n, struct buf *b)
+void sentinel_put_master(struct call *c)
 {
-    const struct sentinel_node_info f = {.name = SENTINEL_MASTER,
-                                         .host = n->opt.client_host,
-                                         .port = n->opt.resp_port,
+    struct node *n = c->n;
+    struct buf *b = c->reply;
+    const struct sentinel_node_info f = {.name = n->opt.sentinel_master,
+                                         .host = announced_address(n, NULL, c->conn->direct).host,
+                                         .port = announced_address(n, NULL, c->conn->direct).resp_port,
                                          .node = node_name_of(n, n->opt.self),
                                          .flags = names_itself(n) ? "master" : "s_down,o_down,master"};
     put_node_info(b, &f, 3);
     put_count(b, "num-slaves", 0);
-    put_count(b, "num-other-sentinels", count_linked_peers(n));
+    put_count(b, "num-other-sentinels", count_linked_peers(n, c->conn));
     put_count(b, "quorum", 1);
 }
 
 static void sentinel_masters(struct call *c)
 {
     resp_array(c->reply, 1);
-    put_master(c->n, c->reply);
-}
-
-static void sentinel_master(struct call *c)
-{
-    put_master(c->n, c->reply);
+    sentinel_put_master(c);
 }
 
 static void sentinel_address(struct call *c)
@@ -81,9 +79,9 @@ static void sentinel_address(struct call *c)
         resp_null(c->reply); /* The driver then tries the next sentinel. */
         return;
     }
-    snprintf(port, sizeof port, "%u", c->n->opt.resp_port);
+    snprintf(port, sizeof port, "%u", announced_address(c->n, NULL, c->conn->direct).resp_port);
     resp_array(c->reply, 2);
-    resp_bulk_str(c->reply, c->n->opt.client_host);
+    resp_bulk_str(c->reply, announced_address(c->n, NULL, c->conn->direct).host);
     resp_bulk_str(c->reply, port);
 }
 
@@ -96,14 +94,14 @@ static void sentinel_sentinels(struct call *c)
         call_error(c, "NOQUORUM", NOT_SERVING);
         return;
     }
-    resp_array(c->reply, count_linked_peers(n));
+    resp_array(c->reply, count_linked_peers(n, c->conn));
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
-        if (p != NULL && peer_linked(p)) {
+        if (p != NULL && peer_linked(p) && sentinel_port_for(n, p, c->conn) != 0) {
             put_node_info(c->reply,
                           &(struct sentinel_node_info){.name = p->member.name,
-                                                       .host = p->client_host,
-                                                       .port = p->resp_port,
+                                                       .host = announced_address(n, p, c->conn->direct).host,
+                                                       .port = sentinel_port_for(n, p, c->conn),
                                                        .node = p->member.name,
                                                        .flags = "sentinel"},
                           0);
@@ -136,7 +134,7 @@ static const struct {
     command_fn fn;
 } SUBS[] = {
     {"GET-MASTER-ADDR-BY-NAME", 3, sentinel_address},
-    {"MASTER", 3, sentinel_master},
+    {"MASTER", 3, sentinel_put_master},
     {"MASTERS", 2, sentinel_masters},
     {"SENTINELS", 3, sentinel_sentinels},
     {"REPLICAS", 3, sentinel_replicas},
@@ -144,6 +142,13 @@ static const struct {
     {"CKQUORUM", 3, sentinel_quorum},
     {"MYID", 2, sentinel_myid},
 };
+
+/* Returns true if argv[2] names the master. Health checks send CKQUORUM with the default name, whatever the setting. */
+static bool names_master(const struct call *c, command_fn fn)
+{
+    return slice_eq(c->argv[2], slice_str(c->n->opt.sentinel_master)) ||
+           (fn == sentinel_quorum && slice_eq(c->argv[2], SLICE_LIT(SENTINEL_MASTER)));
+}
 
 static void handle_sentinel(struct call *c)
 {
@@ -158,8 +163,8 @@ static void handle_sentinel(struct call *c)
                    shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
     } else if (c->argc != SUBS[i].argc) {
         call_error(c, "ERR", "wrong number of arguments for 'sentinel|%s' command", SUBS[i].name);
-    } else if (c->argc == 3 && !slice_eq(c->argv[2], SLICE_LIT(SENTINEL_MASTER))) {
-        call_error(c, "ERR", "No such master with that name: it is called " SENTINEL_MASTER " here");
+    } else if (c->argc == 3 && !names_master(c, SUBS[i].fn)) {
+        call_error(c, "ERR", "No such master with that name: it is called %s here", c->n->opt.sentinel_master);
     } else {
         /* No driver finds its master with CKQUORUM. It is how libsynaxis checks a node. */
         if (SUBS[i].fn != sentinel_quorum) {
@@ -172,7 +177,7 @@ static void handle_sentinel(struct call *c)
 static const struct command ROWS[] = {
     {"SENTINEL", -2, CMD_READ, handle_sentinel, "cluster",
      "Emulates Redis Sentinel, so that drivers fail over to another node when theirs fails. The master is "
-     "called " SENTINEL_MASTER ".",
+     "called " SENTINEL_MASTER " by default.",
      "<GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID>",
      "0.4.0", NO_NAMES},
 };

@@ -9,6 +9,8 @@
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/multi.h"
 #include "nodes/doors/overload.h"
+#include "nodes/doors/sentinel_port.h"
+#include "nodes/doors/strict_redis.h"
 #include "nodes/legacy_handlers.h"
 
 
@@ -143,7 +145,7 @@ static void unknown_command(struct call *c)
         size_t len = c->argv[i].len < 128 ? c->argv[i].len : 128;
         buf_printf(&t, "'%.*s' ", (int)len, (const char *)c->argv[i].ptr);
     }
-    const char *reason = absent_command_reason(c->argv[0]);
+    const char *reason = c->conn->sentinel_only ? "this port is only a sentinel: send the command to RESP_PORT" : absent_command_reason(c->argv[0]);
     if (reason != NULL) {
         buf_printf(&t, "- %s", reason);
     }
@@ -301,6 +303,11 @@ bool call_size_ok(struct call *c, const struct version_limits *limits)
 
 bool command_resolve(struct call *c)
 {
+    if (c->conn->sentinel_only && !sentinel_port_knows(c->argv[0])) {
+        c->cmd = NULL;
+        unknown_command(c);
+        return false;
+    }
     c->conn->last_table_index = place_again(c->n->doors, c->conn, c->argv[0]);
     c->cmd = c->n->doors->table[c->conn->last_table_index];
     if (c->cmd == NULL && !command_refuse_missing_service(c)) {
@@ -331,11 +338,18 @@ bool command_execute(struct call *c)
     c->slot = conn_alloc_slot(conn);
     n->doors->total_commands++;
     conn->commands++;
+    if (n->opt.strict_redis) {
+        strict_redis_note_command(c);
+    }
     if (!command_resolve(c)) {
         conn->multi_refused = true;
     } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c))) {
         begin(c);
-        call_run(c);
+        if (conn->sentinel_only) {
+            sentinel_port_run(c);
+        } else {
+            call_run(c);
+        }
         if (!c->again) {
             monitors_feed(c, conn->db);
         }

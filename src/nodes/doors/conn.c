@@ -111,13 +111,16 @@ struct doors *doors_new(struct node *n)
     return d;
 }
 
-void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char *remote, slice_t local)
+void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, unsigned origin, const char *remote, slice_t local)
 {
     struct doors *d = n->doors;
     syn_assert(conn_find(n, id) == NULL);
     struct conn *c = conn_new(d);
     c->id = id;
     c->kind = kind;
+    c->sentinel_only = origin & CONN_SENTINEL_PORT;
+    c->unix_socket = origin & CONN_UNIX_SOCKET;
+    c->direct = origin & CONN_DIRECT;
     c->proto = 2;
     c->opened_ms = c->last_ms = c->unauthenticated_since_ms = n->now_ms;
     snprintf(c->remote, sizeof c->remote, "%s", remote ? remote : "?");
@@ -138,7 +141,9 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char 
     metrics_add_at(&n->metrics, METRIC_CONNECTIONS_TOTAL, kind == DOOR_RESP ? METRIC_DOOR_RESP : METRIC_DOOR_HTTP, 1);
     apis_call(conn_opened, c);
     conn_clock_opened(n, c);
-    sentinel_conn_opened(n, c);
+    if (!c->sentinel_only && !c->unix_socket) {
+        sentinel_conn_opened(n, c);
+    }
     c->opened_while_draining = n->shutdown.draining;
     if (c->opened_while_draining && kind == DOOR_RESP) {
         conn_close(n, c);

@@ -52,7 +52,8 @@ struct door_slot {
     /* If not NULL, the reply is one part of a combined reply. It is passed to this scatter-gather operation (gather.h)
      * instead of the client. */
     struct gather *part_of;
-    uint32_t part; /* the number under which part_of receives the reply */
+    uint32_t part;          /* the number under which part_of receives the reply */
+    uint32_t exec_commands; /* with STRICT_REDIS, if not 0, an error is sent as so many results (strict_redis.c) */
     /* These fields record the keys, topics or lock resources that the command reads and writes, so that later commands
      * of the pipeline can be ordered after it. name_hash is the hash of the one name, unless writes_many or reads_many
      * says that there are several. */
@@ -69,6 +70,7 @@ struct door_slot {
     /* If true, the request may have to be resent even without a failure, because its session may not be registered with
      * the group yet. A later call could then overtake it, so CMD_SELF_ORDERED does not apply. */
     bool may_retry;
+    bool own_errors; /* STRICT_REDIS does not apply to the command */
     bool big_reply;  /* the reply may be large, and counts in conn.n_big_replies */
     bool http_close; /* HTTP: the response says "Connection: close" */
     bool http_head;  /* HTTP: the method was HEAD, so the body is not sent */
@@ -121,6 +123,9 @@ struct conn {
     struct list unauthenticated; /* in doors.unauthenticated */
     conn_id_t id;
     enum door_kind kind;
+    bool sentinel_only;         /* the client connected to SENTINEL_PORT (sentinel_port.h) */
+    bool unix_socket;           /* the client connected to UNIX_SOCKET */
+    bool direct;                /* the client is given the nodes' real addresses instead of the announced ones */
     struct buf out;             /* output that is handed to the driver at the end of the turn */
     bool closing;               /* no more input is read; the connection closes once its replies are sent */
     bool paused;                /* no further commands are taken from the input */
@@ -228,7 +233,7 @@ struct conn {
     bool partial_reply;                 /* the oldest reply has been written only in part */
     struct buf held_pushes;             /* push messages that wait until the partial reply is complete */
     struct buf name, lib_name, lib_ver; /* the values of CLIENT SETNAME and CLIENT SETINFO (client_store_name) */
-    char remote[64], local[64];         /* the client's and the server's address */
+    char remote[112], local[112];       /* the client's and the server's address */
 };
 
 /* Returns a reply slot, which must be reserved and not yet written. Reserving another slot invalidates the pointer. */

@@ -7,6 +7,7 @@
 #include "nodes/doors/drain.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/pipeline_order.h"
+#include "nodes/doors/strict_redis.h"
 
 #include "utils/alloc.h"
 #include "utils/limits.h"
@@ -106,6 +107,17 @@ static void count_refusal(struct node *n, slice_t error)
     }
 }
 
+static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t error)
+{
+    struct buf translated = {0};
+    if (n->opt.strict_redis && c->kind == DOOR_RESP) {
+        error = strict_redis_error(conn_slot(c, slot), error, &translated);
+    }
+    count_refusal(n, error);
+    conn_answer(n, c, slot, error);
+    buf_fini(&translated);
+}
+
 void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
 {
     const struct door_slot *s = conn_slot(c, slot);
@@ -119,9 +131,10 @@ void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
     resp3 = n->shutdown.draining || c->by_sentinel ? drain_filter_reply(c, slot, resp3) : resp3;
     resp3 = s->db != 0 ? reply_strip_db_prefix(n, s, resp3) : resp3;
     if (resp3.len > 0 && resp3.ptr[0] == '-') {
-        count_refusal(n, resp3);
+        reply_error(n, c, slot, resp3);
+    } else {
+        conn_answer(n, c, slot, resp3);
     }
-    conn_answer(n, c, slot, resp3);
 }
 
 /* Retires the oldest slot, whose reply has just been written, and writes the filled slots that were waiting only for

@@ -14,8 +14,10 @@ struct doors *doors_new(struct node *n);
 /* Frees the doors and all connections, without sending anything. */
 void doors_free(struct node *n);
 
-/* Registers a new connection (EV_CONN_OPENED). `remote` and `local` are the client's and the server's address. */
-void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char *remote, slice_t local);
+/* Registers a new connection (EV_CONN_OPENED). `remote` and `local` are the client's and the server's address, and
+ * `origin` has bits of enum conn_origin. */
+void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, unsigned origin, const char *remote,
+                  slice_t local);
 
 /* Runs the commands in a connection's input (EV_CONN_DATA), and returns the number of bytes consumed. The driver must
  * keep the remaining bytes and deliver them again. */

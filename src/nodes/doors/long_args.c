@@ -31,7 +31,7 @@ size_t long_arg_begin(struct call *c, size_t used)
     struct conn *conn = c->conn;
     c->argv = conn->resp.argv;
     c->argc = conn->resp.long_at;
-    c->cmd = command_find(c->n->doors, c->argv[0]);
+    c->cmd = conn->sentinel_only ? NULL : command_find(c->n->doors, c->argv[0]);
     c->reply = &c->n->doors->scratch;
     buf_clear(c->reply);
     const struct long_arg_ops *ops = ops_of(c->cmd);

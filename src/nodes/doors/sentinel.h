@@ -5,7 +5,7 @@
 
 #include "nodes/doors/door.h"
 
-/* The name of the master. It is the one in Redis' own sentinel.conf, and in the examples of most drivers. */
+/* The default name of the master. It is the one in Redis' own sentinel.conf, and in the examples of most drivers. */
 #define SENTINEL_MASTER "mymaster"
 
 /* Returns the failover state of a node that has never been ready. The caller releases it with free(). */

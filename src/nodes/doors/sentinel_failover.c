@@ -16,7 +16,7 @@
 #include "nodes/doors/drain.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/serving.h"
-#include "nodes/doors/subscriptions.h"
+#include "nodes/doors/sentinel_port.h"
 #include "utils/alloc.h"
 #include "utils/glob.h"
 
@@ -35,7 +35,6 @@ enum {
     HOST_SLOTS = 1024,
     HOST_MEMORY_MS = 5000,      /* A driver connects within this time after it has asked for the master. */
     DISCONNECTS_PER_CALL = 512, /* This bounds the work of one loop iteration. */
-    EVENT_BYTES = 640,          /* An event has at most two host names of 255 bytes. */
 };
 
 enum sentinel_state {
@@ -163,16 +162,6 @@ void sentinel_check_subscriber(struct node *n, struct conn *c)
     doors_wake(n, n->now_ms + SUBSCRIBER_CHECK_MS);
 }
 
-/* Publishes that drivers should move from one node to another. NULL stands for this node. */
-static void announce_switch(struct node *n, const struct node_peer *from, const struct node_peer *to)
-{
-    char event[EVENT_BYTES];
-    snprintf(event, sizeof event, SENTINEL_MASTER " %s %d %s %d", from != NULL ? from->client_host : n->opt.client_host,
-             from != NULL ? from->resp_port : n->opt.resp_port, to != NULL ? to->client_host : n->opt.client_host,
-             to != NULL ? to->resp_port : n->opt.resp_port);
-    subscriptions_publish_here(n, "+switch-master", event);
-}
-
 /* Returns a connected member to which drivers can be sent when this node is down, preferably the leader of group 0.
  * Returns NULL if this node reaches no majority, because the members that it reaches are then cut off as well. */
 static const struct node_peer *successor(struct node *n)
@@ -201,7 +190,7 @@ static void go_down(struct node *n, struct sentinel *s)
      * happen if, for example, only its disk is full. */
     const struct node_peer *to = successor(n);
     if (to != NULL) {
-        announce_switch(n, NULL, to);
+        sentinel_publish_switch(n, NULL, to);
     }
     doors_wake(n, n->now_ms); /* sentinel_check_subscriber closes the subscribers. */
 }
@@ -264,7 +253,7 @@ static void watch_peers(struct node *n, struct sentinel *s)
             s->watched[i] = p->member.id;
         } else if (watched && may_announce && n->now_ms - p->heard_ms >= down_after_ms(n)) {
             s->watched[i] = 0;
-            announce_switch(n, p, NULL);
+            sentinel_publish_switch(n, p, NULL);
         }
     }
 }

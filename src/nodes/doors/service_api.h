@@ -32,7 +32,7 @@ struct client_subcommand {
 /* The fields of a connection's line in CLIENT LIST that a service may change. */
 struct client_list_fields {
     /* A NUL-terminated string of flag letters, to which a service appends its own. */
-    char flags[8];
+    char flags[16];
     /* The `redir` field: the REDIRECT target of CLIENT TRACKING, or -1 if tracking is off. */
     int64_t redirect;
 };

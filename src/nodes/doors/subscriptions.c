@@ -200,8 +200,9 @@ static void count_subscription(struct node *n, const struct subscription *s, int
     ch->count += (uint32_t)change;
     c->n_subscriptions[ch->kind] += (uint32_t)change;
     c->n_sentinel_subscriptions += ch->sentinel ? (uint32_t)change : 0;
-    c->subscriber->n_fed += ch->fed ? (uint32_t)change : 0;
-    table_of(n)->n_fed += ch->fed ? (uint64_t)change : 0;
+    bool fed = ch->fed && !c->sentinel_only;
+    c->subscriber->n_fed += fed ? (uint32_t)change : 0;
+    table_of(n)->n_fed += fed ? (uint64_t)change : 0;
     slice_t name = name_of(ch);
     int64_t bytes = (int64_t)subscriptions_bytes(&name, 1);
     conn_holds_long(n, c, change > 0 ? bytes : -bytes);
@@ -326,9 +327,21 @@ uint64_t subscriptions_output_limit(const struct conn *c)
 
 /* --- Delivering */
 
+/* Says which subscribers receive a message. */
+enum audience {
+    AUDIENCE_FEED,      /* A published message goes to all but the clients of SENTINEL_PORT. */
+    AUDIENCE_DIRECT,    /* This Sentinel event contains the real addresses. */
+    AUDIENCE_ANNOUNCED, /* This Sentinel event contains the announced addresses. */
+};
+
+static bool is_in_audience(const struct conn *c, enum audience audience)
+{
+    return audience == AUDIENCE_FEED ? !c->sentinel_only : c->direct == (audience == AUDIENCE_DIRECT);
+}
+
 struct delivery {
     const struct message *message;
-    bool from_feed;
+    enum audience audience;
     uint64_t bytes; /* that were added to the output of connections */
     uint64_t steps;
     struct shared_output *shared; /* the payload and its line end, once a connection shares them */
@@ -353,10 +366,10 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
     list_each (it, &ch->subscriptions) {
         struct conn *c = CONTAINER_OF(it, struct subscription, of_channel)->conn;
         d->steps++;
-        if (c->close_ms != 0) {
+        if (c->close_ms != 0 || !is_in_audience(c, d->audience)) {
             continue;
         }
-        if (d->from_feed && !(c->authenticated && admission_allows_push(n, c))) {
+        if (d->audience == AUDIENCE_FEED && !(c->authenticated && admission_allows_push(n, c))) {
             conn_end(n, c);
             continue;
         }
@@ -371,9 +384,9 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
     door_buf_used(encoded);
 }
 
-static uint64_t deliver(struct node *n, const struct message *m, bool from_feed)
+static uint64_t deliver(struct node *n, const struct message *m, enum audience audience)
 {
-    struct delivery d = {.message = m, .from_feed = from_feed, .steps = 1};
+    struct delivery d = {.message = m, .audience = audience, .steps = 1};
     const struct channel *named = find_channel(n, m->kind, m->channel);
     uint64_t matching_work = 0;
     if (named != NULL) {
@@ -393,12 +406,13 @@ static uint64_t deliver(struct node *n, const struct message *m, bool from_feed)
 
 uint64_t subscriptions_deliver(struct node *n, const struct message *m)
 {
-    return deliver(n, m, true);
+    return deliver(n, m, AUDIENCE_FEED);
 }
 
-void subscriptions_publish_here(struct node *n, const char *channel, const char *payload)
+void subscriptions_publish_here(struct node *n, const char *channel, const char *payload, bool direct)
 {
-    deliver(n, &(struct message){SUBSCRIPTION_CHANNEL, slice_str(channel), slice_str(payload), false}, false);
+    deliver(n, &(struct message){SUBSCRIPTION_CHANNEL, slice_str(channel), slice_str(payload), false},
+            direct ? AUDIENCE_DIRECT : AUDIENCE_ANNOUNCED);
 }
 
 /* --- Counting */

@@ -45,8 +45,9 @@ bool subscriptions_are_allowed(const struct conn *c);
 /* Returns how many bytes of unread messages close the connection. */
 uint64_t subscriptions_output_limit(const struct conn *c);
 
-/* Sends a message to this node's subscribers only, without the log. */
-void subscriptions_publish_here(struct node *n, const char *channel, const char *payload);
+/* Sends a message to this node's subscribers only, without the log. It goes to those whose conn.direct equals
+ * `direct`, because the messages of a sentinel contain addresses. */
+void subscriptions_publish_here(struct node *n, const char *channel, const char *payload, bool direct);
 
 /* Append this node's lines to the sections "clients" and "stats" of INFO. */
 void subscriptions_info_clients(const struct node *n, struct buf *out);

@@ -10,6 +10,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/announced_address.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
@@ -123,6 +124,7 @@ void cluster_version_send(struct node *n, struct node_peer *p)
         buf_put_u64(&op, n->opt.script_fingerprint);
     }
     zones_encode_setting(n, &op);
+    announced_address_encode(n, &op);
     admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
@@ -158,6 +160,7 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     uint64_t acl_version = reader_left(r) >= 8 ? reader_u64(r) : 0;
     uint64_t engine = reader_left(r) >= 8 ? reader_u64(r) : 0;
     zones_decode_setting(p, r);
+    announced_address_decode(p, r);
     if (peer_max >= FEATURE_DIGESTS && n->opt.version_max >= FEATURE_DIGESTS && engine != n->opt.script_fingerprint) {
         refuse_engine(n, p, engine);
         return;

@@ -75,7 +75,7 @@ static bool needs_feed(struct call *c, enum subscription_kind kind)
         needed =
             sentinel ? c->n->doors->use_engine && sentinel_is_master(c->n) : !channel_is_reserved(kind, c->argv[i]);
     }
-    return needed;
+    return needed && !c->conn->sentinel_only;
 }
 
 /* Returns true if the feed is ready. Otherwise the call waits, or has an error. */
