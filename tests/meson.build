@@ -12,7 +12,7 @@ if not (cmocka_dep.found() and hiredis_test_dep.found() and msgpackc_dep.found()
 endif
 # Meson would have malloc fill what it gives: megabytes for each of thousands of recoveries, and 4 GB of addresses in search of a place for a Lua state.
 unfilled = {'MALLOC_PERTURB_' : '0'}
-foreach d : ['utils', 'tls', 'communication', 'consensus', 'storage', 'state_machine', 'locks', 'queue', 'cache', 'scripts', 'nodes', 'io', 'toy', 'cli', 'fuzz']
+foreach d : ['utils', 'tls', 'communication', 'consensus', 'storage', 'state_machine', 'locks', 'queue', 'cache', 'rdb', 'scripts', 'nodes', 'io', 'toy', 'cli', 'fuzz']
   if fs.exists(meson.current_source_dir() / d / 'meson.build')
     subdir(d)
   endif

@@ -43,7 +43,7 @@ bookworm) llhttp_package=node-llhttp promtool_package='' docker_cli_package='' ;
 esac
 run_packages="gcc libc6-dev meson ninja-build pkg-config python3 libuv1-dev libjansson-dev libmpack-dev libzstd-dev
 libssl-dev libsodium-dev libhiredis-dev libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev $llhttp_package
-redis-tools curl ca-certificates"
+liblzf-dev redis-tools curl ca-certificates"
 test_libraries="libcmocka-dev libmsgpack-dev"
 lint_packages="clang-format clang-tidy cppcheck shellcheck flake8 mypy librabbitmq-dev" # clang-tidy needs the headers that bench/ includes.
 process_packages="redis-tools curl git python3-redis python3-jsonschema iproute2 util-linux procps"

@@ -74,4 +74,4 @@ cli_files = files(
 cli_lib = static_library('cli',
   cli_files,
   include_directories : src_inc, dependencies : [client_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
-cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [client_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
+cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [client_dep, rdb_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])

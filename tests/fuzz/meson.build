@@ -37,6 +37,7 @@ fuzz_targets = {
   'peer_frames' : [communication_dep, consensus_dep, utils_dep],
   'peer_messages' : [fuzz_node_dep],
   'raft_messages' : [consensus_dep],
+  'rdb_files' : [rdb_dep],
   'redis_replies' : [io_store_dep, wraps['redis_replies']],
   'resp_commands' : [communication_dep, utils_dep],
   'resp_replies' : [communication_dep, utils_dep, jansson_dep],

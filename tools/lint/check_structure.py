@@ -37,13 +37,14 @@ ARROWS = {
     'consensus': {'consensus', 'communication', 'utils'},
     'storage': {'storage', 'communication', 'utils'},
     'collections': {'collections', 'utils'},
+    'rdb': {'rdb', 'utils'},
     'lua': {'lua', 'communication', 'utils'},
-    'nodes': {'nodes', 'collections', 'lua', 'consensus', 'storage', 'communication', 'utils'},
+    'nodes': {'nodes', 'collections', 'rdb', 'lua', 'consensus', 'storage', 'communication', 'utils'},
     'dns': {'dns', 'utils'},
     'tls': {'tls', 'utils'},
     'io': {'io', 'lua', 'dns', 'tls', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
     'client': {'client', 'dns', 'tls', 'communication', 'utils'},
-    'cli': {'cli', 'client', 'dns', 'tls', 'communication', 'utils'},
+    'cli': {'cli', 'client', 'rdb', 'dns', 'tls', 'communication', 'utils'},
     'main': {'main', 'cli', 'tls', 'sim', 'client', 'io', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
     'sim': {'sim', 'lua', 'nodes', 'consensus', 'storage', 'communication', 'utils'},
 }
@@ -55,7 +56,7 @@ STORES = ('src/storage/embedded/', 'src/storage/redis/')
 STORE_CHOSEN = {'src/io/server.c', 'src/io/startup/store_backend.c', 'src/io/startup/store_backend.h', 'src/io/redis_store/redis_link.h', 'src/io/redis_store/redis_witness.h', 'src/io/offline/offline_node.c', 'sim/fakes/sim_storage.c', 'tests/nodes/four_nodes.c', 'tests/nodes/one_node.c'}
 STORE_TESTS = ('tests/storage/', 'tests/fuzz/')
 PROTOCOL = re.compile('src/consensus/[^/]+/')
-PURE = {'utils', 'communication', 'consensus', 'storage', 'collections', 'lua', 'nodes'}
+PURE = {'utils', 'communication', 'consensus', 'storage', 'collections', 'rdb', 'lua', 'nodes'}
 NODE_PARTS = ('lock_manager', 'queue_node', 'cache_node')
 # The public headers of services, each with the other services that may include it. Their PARTS_OF_THEIR_OWN still may not.
 SERVICE_ARROWS = {
