@@ -107,6 +107,7 @@ service_files += files(
   'doors/cmd_config.c',
   'doors/cmd_conn.c',
   'doors/cmd_info.c',
+  'doors/info_stats.c',
   'doors/cmd_sentinel.c',
   'doors/cmd_server.c',
   'doors/command_docs.c',

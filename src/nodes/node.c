@@ -446,7 +446,9 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
 
 void node_measured(struct node *n, const struct metrics_process *p)
 {
+    uint64_t peak = n->metrics.process.peak_resident_bytes;
     n->metrics.process = *p;
+    n->metrics.process.peak_resident_bytes = p->resident_bytes > peak ? p->resident_bytes : peak;
     n->metrics.process.started_wall_ms = n->started_wall_ms;
     metrics_set(&n->metrics, METRIC_TLS_CERTIFICATE_EXPIRY, p->certificate_until_s);
     const struct { const char *name; uint64_t until_s; } parts[] = {

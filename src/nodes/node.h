@@ -251,7 +251,10 @@ struct node_options {
     uint64_t cache_memory_bytes;      /* CACHE_MEMORY, which the node's groups share; with 0 the node proposes no bounds */
     uint64_t tcp_keepalive_ms;        /* shown by CONFIG GET; the driver's */
     uint64_t clients_max;             /* likewise; 0: LIMIT_CONNECTIONS */
-    uint64_t memory_limit_bytes;      /* The memory that the process may use, for metrics; 0 if unknown. */
+    uint64_t memory_limit_bytes;      /* The memory that the process may use; 0 if unknown. */
+    uint32_t process_id;              /* This and the next field are for INFO, and are empty in a simulation. */
+    char os[200];
+    char bind[256];                   /* NODE_HOST, for CONFIG GET */
     uint64_t client_memory_bytes;     /* CLIENT_MEMORY; 0: no bound */
     uint64_t cache_directory_keys;    /* of all homes of a node; 0: the default */
     uint64_t held_bytes_max;          /* entries and young messages in memory, all groups together: beyond it publishes are refused (BUSY), and what

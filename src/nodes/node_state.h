@@ -25,6 +25,7 @@
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/observability/protocol_trace.h"
 #include "nodes/base_node/observability/console_views.h"
+#include "nodes/base_node/observability/server_counters.h"
 #include "nodes/base_node/routing/reply_transfer.h"
 #include "nodes/node.h"
 #include "nodes/service.h"
@@ -201,6 +202,7 @@ struct node {
     struct views views;
     struct doors *doors;
     struct metrics metrics;
+    struct server_counters counters;
     struct effects *fx;             /* the output list of the current step; NULL between steps */
     struct effects startup_effects; /* effects produced during start-up, emitted by the first step */
     struct node_observer observer;

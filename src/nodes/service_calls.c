@@ -109,14 +109,16 @@ const char *services_why_no_key_events(const struct node *n)
     return cluster_uses_engine(n) ? NULL : engine_unavailable_text(n);
 }
 
-void services_set_cluster_config(struct call *c, const struct policy_choices *changes, uint32_t key_events)
+void services_set_cluster_config(struct call *c, const struct policy_changes *changes)
 {
-    eviction_set_policies(c, changes, key_events);
+    eviction_set_policies(c, changes);
 }
 
-uint64_t services_memory_limit(const struct node *n)
+struct memory_limits services_memory_limits(struct node *n)
 {
-    return n->opt.cache_memory_bytes;
+    uint64_t chosen = eviction_max_memory(n);
+    chosen = chosen == 0 ? n->opt.cache_memory_bytes : chosen == MAX_MEMORY_ALL ? 0 : chosen;
+    return (struct memory_limits){chosen, memory_sharing_capacity(n), memory_sharing_limit(n)};
 }
 
 /* --- Clients */

@@ -48,8 +48,13 @@ struct request_counts {
  * are left out, because nobody waits for their replies. */
 struct request_counts services_awaited_requests(struct node *n);
 
-/* Returns the configured limit on the memory for keys, in bytes, which INFO shows as maxmemory. */
-uint64_t services_memory_limit(const struct node *n);
+/* The limits on the memory for keys, in bytes. */
+struct memory_limits {
+    uint64_t chosen;    /* the value of CONFIG SET maxmemory, which may be 0, or else CACHE_MEMORY */
+    uint64_t capacity;  /* the most that this node can hold */
+    uint64_t effective; /* what this node enforces */
+};
+struct memory_limits services_memory_limits(struct node *n);
 
 /* Returns the eviction policy of a database, as far as this node knows. */
 enum eviction_policy services_eviction_policy(struct node *n, uint32_t database);
@@ -60,9 +65,8 @@ uint32_t services_key_events(struct node *n);
 /* Returns the reason why this cluster cannot have keyspace notifications, or NULL if it can. */
 const char *services_why_no_key_events(const struct node *n);
 
-/* Changes the eviction policies for CONFIG SET, and notify-keyspace-events if `key_events` has EVENTS_CHOSEN. It has
- * the duties of a command handler. */
-void services_set_cluster_config(struct call *c, const struct policy_choices *changes, uint32_t key_events);
+/* Changes replicated settings for CONFIG SET. It has the duties of a command handler. */
+void services_set_cluster_config(struct call *c, const struct policy_changes *changes);
 
 /* --- Clients */
 

@@ -60,4 +60,18 @@ static inline bool policy_evicts(enum eviction_policy policy, bool key_expires)
     return policy > POLICY_NOEVICTION && (key_expires || !policy_is_volatile(policy));
 }
 
+/* The keys that are sampled for each one that is evicted. */
+enum { EVICTION_SAMPLES = 8 };
+
+/* These values of max_memory stand for "maxmemory 0", and for "maxmemory default", which returns to CACHE_MEMORY. */
+#define MAX_MEMORY_ALL (UINT64_MAX - 1)
+#define MAX_MEMORY_DEFAULT UINT64_MAX
+
+/* What one CONFIG SET changes in the replicated settings. */
+struct policy_changes {
+    struct policy_choices policies; /* Entries that are POLICY_UNCHANGED are kept. */
+    uint32_t key_events;            /* notify-keyspace-events is kept unless this has EVENTS_CHOSEN. */
+    uint64_t max_memory;            /* in bytes; maxmemory is kept if this is 0 */
+};
+
 #endif

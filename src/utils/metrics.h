@@ -117,6 +117,9 @@ enum metric_cell {
 /* What the process costs; the driver fills it in now and then. All 0: process_* is left out. */
 struct metrics_process {
     uint64_t cpu_us;
+    uint64_t system_cpu_us;       /* the part of cpu_us that was spent in the kernel */
+    uint64_t allocated_bytes;     /* 0 if the allocator does not report it */
+    uint64_t peak_resident_bytes; /* the largest sample so far, which the node fills in */
     uint64_t resident_bytes, virtual_bytes;
     uint64_t open_fds, max_fds;
     uint64_t started_wall_ms;

@@ -54,7 +54,7 @@ HELLO x / HELLO 4 / HELLO 1 / HELLO "" / HELLO 2.0 / PING
             expect_error('ERR', client.cmd, 'CLIENT', *words)
         for words in ['SETINFO', 'lib-name', 'mine'], ['SETINFO', 'LIB-VER', '1.2'], ['SETNAME', 63 * 'x'], ['NO-TOUCH', 'ON']:
             assert client.cmd('CLIENT', *words) == 'OK', words
-        assert re.search(r' name=x{63} .* cmd=client .* lib-name=mine lib-ver=1\.2', client.cmd('CLIENT', 'INFO'))
+        assert re.search(r' name=x{63} .* cmd=client(\|info)? .* lib-name=mine lib-ver=1\.2', client.cmd('CLIENT', 'INFO'))
 
 
 def field(client, name):

@@ -62,7 +62,7 @@ def test_redis_cli_modes():
         assert 'redis_version:7.4.0' in run('redis-cli', '-p', port, 'INFO', 'server').stdout
         assert 'db0' not in run('redis-cli', '-p', port, 'INFO', 'keyspace').stdout
         run('redis-cli', '-p', port, input='SET a 1\nSET b 1 EX 1000\n')
-        assert 'db0:keys=2,expires=1,avg_ttl=0' in run('redis-cli', '-p', port, 'INFO', 'keyspace').stdout
+        assert 'db0:keys=2,expires=1,avg_ttl=' in run('redis-cli', '-p', port, 'INFO', 'keyspace').stdout
         wait_for('the memory to be measured', lambda: re.search(r'used_memory:[1-9]', run('redis-cli', '-p', port, 'INFO').stdout))
         piped = run('redis-cli', '-p', port, '--pipe', input='PING\r\n' * 1000)
         assert 'errors: 0, replies: 1000' in piped.stdout, piped

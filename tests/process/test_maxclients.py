@@ -40,7 +40,7 @@ def test_maxclients_limits_the_connections():
         client = stack.enter_context(node.client())
         assert shown_limit(client) == 20 and 'MAXCLIENTS is lowered' not in node.log()
         assert client.cmd('CONFIG', 'SET', 'maxclients', 20) == 'OK'
-        for name, setting in ('maxclients', 'MAXCLIENTS'), ('maxmemory', 'CACHE_MEMORY'), ('maxmemory-clients', 'CLIENT_MEMORY'):
+        for name, setting in ('maxclients', 'MAXCLIENTS'), ('maxmemory-clients', 'CLIENT_MEMORY'):
             assert f'change the setting {setting} ' in expect_error('ERR', client.cmd, 'CONFIG', 'SET', name, 21)
         fill_with_connections(node, client, stack).pop().close()
         wait_for('a free place', lambda: stack.enter_context(node.client()).cmd('PING') == 'PONG')

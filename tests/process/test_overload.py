@@ -60,7 +60,7 @@ def test_pipelines_back_up_during_an_outage():
                 door.sendall(b''.join(encode('GET', f'{number}:{i}') for i in range(BATCH)))
             assert probe.cmd('PING') == 'PONG'
             info = probe.cmd('INFO', 'all')
-            begun = int(re.search(r'keyspace_misses:(\d+)', info).group(1))
+            begun = int(re.search(r'cache_misses:(\d+)', info).group(1))
             timed_out = sum(int(count) for count in re.findall(r'errorstat_\w+:count=(\d+)', info))
             assert begun - timed_out < 30 * BATCH, f'{begun} reads were begun, and {timed_out} have timed out'
             assert sockets[0].recv(1, socket.MSG_PEEK) == b'-', 'the first read times out'

@@ -17,11 +17,25 @@ bool allocator_start_purging(void)
     return mallctl("background_thread", NULL, NULL, &enabled, sizeof enabled) == 0;
 }
 
+uint64_t allocator_allocated_bytes(void)
+{
+    uint64_t epoch = 1; /* Writing any epoch refreshes the statistics. */
+    size_t bytes = 0, size = sizeof bytes;
+    bool known = mallctl("epoch", NULL, NULL, &epoch, sizeof epoch) == 0 &&
+                 mallctl("stats.allocated", &bytes, &size, NULL, 0) == 0;
+    return known ? bytes : 0;
+}
+
 #else
 
 bool allocator_start_purging(void)
 {
     return false;
+}
+
+uint64_t allocator_allocated_bytes(void)
+{
+    return 0;
 }
 
 #endif

@@ -2,6 +2,7 @@
  * seconds, because metrics are rarely scraped more often.
  *
  * /proc is read on a libuv worker thread, because counting the descriptors of ten thousand connections is slow. */
+#include "io/memory/allocator.h"
 #include "io/security/certs.h"
 #include "io/shell.h"
 #include "utils/alloc.h"
@@ -59,9 +60,10 @@ static void on_measure(uv_work_t *w)
         fclose(f);
     }
     if (getrusage(RUSAGE_SELF, &used) == 0) {
-        p->cpu_us = (uint64_t)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) * 1000000 +
-                    (uint64_t)(used.ru_utime.tv_usec + used.ru_stime.tv_usec);
+        p->system_cpu_us = (uint64_t)used.ru_stime.tv_sec * 1000000 + (uint64_t)used.ru_stime.tv_usec;
+        p->cpu_us = p->system_cpu_us + (uint64_t)used.ru_utime.tv_sec * 1000000 + (uint64_t)used.ru_utime.tv_usec;
     }
+    p->allocated_bytes = allocator_allocated_bytes();
     p->max_fds = getrlimit(RLIMIT_NOFILE, &files) == 0 ? files.rlim_cur : 0;
     p->open_fds = count_fds();
 }

@@ -122,6 +122,10 @@ struct node_group {
     bool state_released;
     /* The index of the newest snapshot on this node's disk; 0 if there is none. */
     uint64_t snapshot_index;
+    /* For INFO: the writes that this replica has applied, how many of them its newest snapshot covers, the Unix time of
+     * that snapshot (0 if it is older than the process), and whether the latest attempt at one failed. */
+    uint64_t changes, saved_changes, saved_wall_ms;
+    bool save_failed;
     uint64_t members_retry_ms; /* When the leader next compares the configuration with the placement. */
     /* The heartbeat round that the remaining voters must answer before the leader removes a voter. It is valid only in
      * `removal_term`, which is 0 if no round has been started for the next removal. */

@@ -68,7 +68,7 @@ void snapshot_request(struct node *n, struct node_group *g)
     if (g->snap.making || g->install.loading || g->applied == g->snapshot_index) {
         return; /* two of one index could be mixed on their way to a follower */
     }
-    g->snap = (struct group_snapshot){.making = true, .attempt = g->snap.attempt + 1, .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time,
+    g->snap = (struct group_snapshot){.making = true, .changes = g->changes, .attempt = g->snap.attempt + 1, .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time,
                                       .cluster_version = g->cluster_version, .clock = g->clock, .next_step_ms = n->now_ms};
     space_snapshot_started(n, g);
     head_encode(n, g, &g->snap.head); /* Entries that are applied before the first step may change the configuration. */
@@ -244,6 +244,13 @@ void snapshot_slice_written(struct node *n, struct node_group *g, const struct e
     }
 }
 
+static void note_saved(const struct node *n, struct node_group *g, uint64_t changes)
+{
+    g->saved_changes = changes > g->saved_changes ? changes : g->saved_changes;
+    g->saved_wall_ms = n->wall_ms;
+    g->save_failed = false;
+}
+
 void snapshot_finish(struct node *n, struct node_group *g)
 {
     struct group_snapshot *s = &g->snap;
@@ -259,6 +266,7 @@ void snapshot_finish(struct node *n, struct node_group *g)
     }
     s->making = false;
     g->snapshot_index = s->index;
+    note_saved(n, g, s->changes);
     space_snapshot_done(n, g, s->offset);
     consensus_snapshot_made(g->consensus, s->index, s->term, 1);
     snapshot_holds_update(n, g);
@@ -519,6 +527,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     group_clock_set(g, &in->clock);
     g->last_time = in->time_ms > g->last_time ? in->time_ms : g->last_time;
     g->snapshot_index = in->index;
+    note_saved(n, g, g->changes);
     g->space = (struct group_space){.state_bytes = g->space.state_bytes, .file_bytes = g->space.file_bytes};
     space_restored(n, g, in->bytes);
     snapshot_free(g);

@@ -14,6 +14,7 @@ struct group_snapshot {        /* being made */
     bool trimmed;              /* the log was cut by it before it counts */
     uint64_t attempt;          /* numbers them: two may be of one index */
     uint64_t index, term, offset;
+    uint64_t changes;          /* node_group.changes when the snapshot began */
     uint64_t time_ms;          /* applied_time at index */
     uint32_t cluster_version;            /* likewise */
     struct group_clock clock;  /* likewise */

@@ -26,7 +26,7 @@ void cache_counts(const struct node *n, struct cache_counts *out)
     }
     if (n->cluster_version >= FEATURE_ENGINE) {
         out->memory.bytes = memory_sharing_used_bytes(n);
-        out->memory.bound = n->opt.cache_memory_bytes;
+        out->memory.bound = memory_sharing_limit(n);
     }
 }
 

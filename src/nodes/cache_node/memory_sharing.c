@@ -36,9 +36,25 @@ static uint64_t distance(uint64_t a, uint64_t b)
     return a > b ? a - b : b - a;
 }
 
+uint64_t memory_sharing_capacity(const struct node *n)
+{
+    uint64_t half = n->opt.memory_limit_bytes / 2;
+    return n->opt.cache_memory_bytes > half ? n->opt.cache_memory_bytes : half;
+}
+
+static uint64_t chosen_limit(const struct node *n)
+{
+    return cache_here(n)->eviction.policies.max_memory;
+}
+
+uint64_t memory_sharing_limit(const struct node *n)
+{
+    return chosen_limit(n) != 0 ? smaller(chosen_limit(n), memory_sharing_capacity(n)) : n->opt.cache_memory_bytes;
+}
+
 static uint64_t step_bytes(const struct node *n)
 {
-    return smaller(n->opt.cache_memory_bytes / STEP_DIVISOR, STEP_BYTES_MAX);
+    return smaller(memory_sharing_limit(n) / STEP_DIVISOR, STEP_BYTES_MAX);
 }
 
 static bool shares_by_use(const struct node *n, const struct node_group *g)
@@ -55,7 +71,7 @@ static bool has_only_streams(const struct node *n, uint32_t group)
 
 static struct memory_view stream_group_view(const struct node *n, uint64_t own)
 {
-    uint64_t limit = n->opt.cache_memory_bytes;
+    uint64_t limit = memory_sharing_limit(n);
     limit = limit == 0 || limit > STREAM_GROUP_BYTES_MIN ? limit : STREAM_GROUP_BYTES_MIN;
     return (struct memory_view){.limit = limit, .own = own, .groups = 1};
 }
@@ -80,7 +96,7 @@ uint64_t memory_sharing_directory_bytes(const struct node *n)
     struct cache_usage sum = node_usage(n);
     uint64_t bytes = sum.directory_keys <= DIRECTORY_KEYS ? sum.directory_bytes
                                                           : sum.directory_bytes / sum.directory_keys * DIRECTORY_KEYS;
-    return smaller(bytes, n->opt.cache_memory_bytes / DIRECTORY_SHARE);
+    return smaller(bytes, memory_sharing_limit(n) / DIRECTORY_SHARE);
 }
 
 uint64_t memory_sharing_used_bytes(const struct node *n)
@@ -104,20 +120,21 @@ static void send_report(struct node *n, struct node_group *g, const struct memor
     s->sent_bytes = view->others;
     s->sent_evictable = view->others_evictable;
     if (g->leader != 0 && g->leader != n->opt.self) {
-        cache_send(
-            n, g->leader,
-            &(struct cache_msg){
-                .kind = CACHE_MSG_USAGE, .group = g->id, .version = view->others, .txn = view->others_evictable});
+        cache_send(n, g->leader,
+                   &(struct cache_msg){.kind = CACHE_MSG_USAGE,
+                                       .group = g->id,
+                                       .version = view->others,
+                                       .txn = view->others_evictable,
+                                       .seq = memory_sharing_capacity(n)});
     }
 }
 
-void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, uint64_t others_bytes,
-                            uint64_t others_evictable)
+void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, struct memory_report report)
 {
     const struct node_peer *p = node_peer_of(n, from);
     if (p != NULL) {
-        group_cache(g)->sharing.reports[p - n->peers] =
-            (struct memory_report){others_bytes, others_evictable, n->now_ms + REPORT_VALID_MS};
+        report.valid_until_ms = n->now_ms + REPORT_VALID_MS;
+        group_cache(g)->sharing.reports[p - n->peers] = report;
         cache_here(n)->memory_reported = true;
     }
 }
@@ -136,6 +153,10 @@ static bool add_reports(struct node *n, const struct node_group *g, struct memor
         if (valid && report->others_bytes > view->others) {
             view->others = report->others_bytes;
             view->others_evictable = report->others_evictable;
+        }
+        /* CONFIG SET maxmemory must not overfill a smaller node, even one that is down at the moment. */
+        if (report != NULL && report->capacity != 0 && chosen_limit(n) != 0 && !has_only_streams(n, g->id)) {
+            view->limit = smaller(view->limit, report->capacity);
         }
         voters += member->voter;
         known += member->voter && (valid || member->id == n->opt.self);
@@ -238,7 +259,7 @@ static void update_bounds(struct node *n, uint64_t ignored)
         }
         struct group_cache *q = group_cache(g);
         uint64_t own = cache_sm_usage(cache_machine(g)).bytes, evictable = eviction_evictable_bytes(g);
-        struct memory_view view = {.limit = n->opt.cache_memory_bytes,
+        struct memory_view view = {.limit = memory_sharing_limit(n),
                                    .own = own,
                                    .expired = q->sharing.expired_bytes,
                                    .others = live - (own - q->sharing.expired_bytes),
@@ -297,11 +318,11 @@ static void limit_directories(struct node *n)
         }
         struct home_stats own;
         home_stats(home, &own);
-        uint64_t bytes = directory_part(n, g, n->opt.cache_memory_bytes / DIRECTORY_SHARE, all.home.bytes - own.bytes);
+        uint64_t bytes = directory_part(n, g, memory_sharing_limit(n) / DIRECTORY_SHARE, all.home.bytes - own.bytes);
         home_clock(home, n->now_ms);
         schedule_mark(n, i);
         home_set_limits(home, directory_part(n, g, keys, all.home.keys - own.keys) + 1,
-                        bytes == 0 || bytes > DIRECTORY_BYTES_MIN ? bytes : DIRECTORY_BYTES_MIN);
+                        memory_sharing_limit(n) == 0 || bytes > DIRECTORY_BYTES_MIN ? bytes : DIRECTORY_BYTES_MIN);
     }
 }
 

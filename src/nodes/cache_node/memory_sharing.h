@@ -8,6 +8,7 @@
 /* A follower's latest statement of how much memory its node uses for everything except one group. */
 struct memory_report {
     uint64_t others_bytes, others_evictable; /* as in struct memory_view */
+    uint64_t capacity;                       /* its memory_sharing_capacity(); 0 from an older release */
     uint64_t valid_until_ms;
 };
 
@@ -31,8 +32,13 @@ void memory_sharing_update(struct node *n);
 void memory_sharing_turn(struct node *n);
 
 /* Takes the report of the follower `from` of group `g`. */
-void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, uint64_t others_bytes,
-                            uint64_t others_evictable);
+void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, struct memory_report report);
+
+/* Returns the most memory that this node gives to keys: CACHE_MEMORY, or half of its memory if that is more. */
+uint64_t memory_sharing_capacity(const struct node *n);
+
+/* Returns the limit in effect on this node: that of CONFIG SET maxmemory, up to the capacity, or else CACHE_MEMORY. */
+uint64_t memory_sharing_limit(const struct node *n);
 
 /* Returns the memory that this node reserves for the directories of the groups that share memory by use. */
 uint64_t memory_sharing_directory_bytes(const struct node *n);

@@ -72,6 +72,11 @@ static struct acl_entry *entry_for(struct acl_log *l, uint64_t now_ms, enum acl_
 
 void acl_log_add(struct node *n, const struct conn *c, enum acl_reason why, slice_t user, slice_t object)
 {
+    static const enum server_counter counters[] = {[ACL_REASON_COMMAND] = COUNTER_DENIED_COMMAND,
+                                                   [ACL_REASON_KEY] = COUNTER_DENIED_KEY,
+                                                   [ACL_REASON_CHANNEL] = COUNTER_DENIED_CHANNEL,
+                                                   [ACL_REASON_AUTH] = COUNTER_DENIED_AUTH};
+    n->counters.total[counters[why]]++;
     struct acl_entry *e = entry_for(log_of(n->doors), n->wall_ms, why, truncated(user), truncated(object));
     e->count++;
     e->last_ms = n->wall_ms;

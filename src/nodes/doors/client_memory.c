@@ -50,6 +50,7 @@ static void evict(struct node *n, struct conn *c)
     c->evicted_bytes = conn_held(c);
     n->doors->evicted_bytes += c->evicted_bytes;
     metrics_refused(&n->metrics, REFUSED_OUTPUT);
+    n->counters.total[COUNTER_EVICTED_CLIENTS]++;
     conn_end(n, c);
 }
 

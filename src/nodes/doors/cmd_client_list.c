@@ -1,5 +1,6 @@
 /* Implements CLIENT LIST, CLIENT INFO and CLIENT KILL. The filters and error texts follow Redis. */
 #include "nodes/access/accounts.h"
+#include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/multi.h"
 
@@ -22,7 +23,7 @@ struct filter {
 };
 
 /* Appends the connection's line of CLIENT LIST, without the trailing newline. */
-void client_describe(struct node *n, const struct conn *c, struct buf *out)
+static void describe(struct node *n, const struct conn *c, size_t input_bytes, struct buf *out)
 {
     slice_t user = c->account != NULL ? buf_slice(&c->account->name) : SLICE_LIT("default");
     struct client_list_fields v = {.redirect = -1};
@@ -33,21 +34,26 @@ void client_describe(struct node *n, const struct conn *c, struct buf *out)
              c->multi ? "x" : "", client_unblock(n, c, UNBLOCK_PROBE) ? "b" : "", c->unix_socket ? "U" : "",
              c->no_evict ? "e" : "");
     apis_call(client_list_fields, c, &v);
-    char cmd[COMMAND_NAME_MAX + 1] = "NULL";
-    if (c->last_command != NULL) {
+    char cmd[ENTRY_NAME_MAX] = "NULL";
+    if (c->last_subcommand != 0) {
+        struct command_stats *stats = command_stats_of(n->doors, slice_str(c->last_command->name));
+        access_entry_name(command_stats_part(stats, c->last_subcommand)->entry, cmd);
+    } else if (c->last_command != NULL) {
         command_lower_name(c->last_command, cmd);
     }
     int queued = !c->multi ? -1 : c->multi_state != NULL ? (int)c->multi_state->n : 0;
     buf_printf(out, "id=%llu addr=%s laddr=%s fd=0 name=", (unsigned long long)c->id, c->remote, c->local);
     buf_append_slice(out, buf_slice(&c->name));
     buf_printf(out,
-               " age=%llu idle=%llu flags=%s db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%zu qbuf-free=0 argv-mem=0 "
-               "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%llu tot-mem=%llu events=r cmd=%s user=%.*s redir=%lld "
+               " age=%llu idle=%llu flags=%s db=%u sub=%u psub=%u ssub=%u multi=%d watch=%llu qbuf=%zu qbuf-free=0 "
+               "argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=0 oll=0 omem=%llu tot-mem=%llu events=r cmd=%s user=%.*s "
+               "redir=%lld "
                "resp=%d lib-name=",
                (unsigned long long)(n->now_ms - c->opened_ms) / 1000,
                (unsigned long long)(n->now_ms - c->last_ms) / 1000, v.flags[0] != '\0' ? v.flags : "N", c->db,
                c->n_subscriptions[SUBSCRIPTION_CHANNEL], c->n_subscriptions[SUBSCRIPTION_PATTERN],
-               c->n_subscriptions[SUBSCRIPTION_SHARD], queued, c->seen_bytes, (unsigned long long)conn_owed(c),
+               c->n_subscriptions[SUBSCRIPTION_SHARD], queued, (unsigned long long)multi_count_watched(n, c),
+               input_bytes, c->argv_bytes, c->multi ? c->multi_bytes : 0, (unsigned long long)conn_owed(c),
                (unsigned long long)conn_held(c), cmd, (int)user.len, (const char *)user.ptr, (long long)v.redirect,
                c->proto);
     buf_append_slice(out, buf_slice(&c->lib_name));
@@ -55,16 +61,21 @@ void client_describe(struct node *n, const struct conn *c, struct buf *out)
     buf_append_slice(out, buf_slice(&c->lib_ver));
 }
 
-static void client_line(struct node *n, const struct conn *c, struct buf *out)
+void client_describe(struct node *n, const struct conn *c, struct buf *out)
 {
-    client_describe(n, c, out);
+    describe(n, c, c->seen_bytes, out);
+}
+
+static void client_line(const struct call *c, const struct conn *o, struct buf *out)
+{
+    describe(c->n, o, o == c->conn ? c->n->doors->input_bytes : o->seen_bytes, out);
     buf_put_u8(out, '\n');
 }
 
 void client_info(struct call *c)
 {
     struct buf b = {0};
-    client_line(c->n, c->conn, &b);
+    client_line(c, c->conn, &b);
     resp_verbatim(c->reply, "txt", buf_slice(&b));
     buf_fini(&b);
 }
@@ -100,7 +111,7 @@ static void list_all(struct call *c, const struct filter *f, struct buf *out)
     list_each (it, &c->n->doors->all) {
         const struct conn *o = CONTAINER_OF(it, struct conn, all);
         if (matches_filter(c, o, f)) {
-            client_line(c->n, o, out);
+            client_line(c, o, out);
         }
     }
 }
@@ -117,7 +128,7 @@ static bool list_ids(struct call *c, struct buf *out)
         }
         const struct conn *o = id > 0 ? conn_find(c->n, (conn_id_t)id) : NULL;
         if (o != NULL) {
-            client_line(c->n, o, out);
+            client_line(c, o, out);
         }
         if (out->len > LIMIT_UNIT_BYTES) {
             call_error(c, "LIMIT", "the reply would be too large: list fewer clients at a time");

@@ -2,9 +2,11 @@
  * describe this server. A few can change at run time; any other change is refused with a reason. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/command_stats.h"
+#include "nodes/doors/info_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/service_calls.h"
 
+#include "utils/decimal.h"
 #include "utils/glob.h"
 #include "utils/key_event_classes.h"
 #include "utils/limits.h"
@@ -16,6 +18,7 @@
 #define BY_SETTING(setting) "it cannot be set at run time: change the setting " setting " and restart this node"
 #define AT_CREATION(setting) "it is fixed when the cluster is created, by the setting " setting
 #define KEY_EVENTS_NAME "notify-keyspace-events"
+#define PERCENTILES_NAME "latency-tracking-info-percentiles"
 #define ON_DISKS "acknowledged writes are always on a majority of disks"
 #define EVERY_NODE "every node accepts every command"
 #define NOT_RECORDED "slow commands and latency events are not recorded: use the histograms of GET /metrics"
@@ -32,6 +35,9 @@ static const struct {
     {"databases", "16", "there are always 16"},
     {"timeout", "0", "idle clients are never disconnected"},
     {"replica-read-only", "no", EVERY_NODE},
+    {"replicaof", "", EVERY_NODE},
+    {"slaveof", "", EVERY_NODE},
+    {"daemonize", "no", "it is immutable, because the server always runs in the foreground"},
     {"cluster-enabled", "no", EVERY_NODE},
     {"slowlog-log-slower-than", "-1", NOT_RECORDED},
     {"latency-monitor-threshold", "0", NOT_RECORDED},
@@ -73,6 +79,7 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
                 {"port", n->opt.resp_port, BY_SETTING("RESP_PORT")},
                 {"tcp-keepalive", n->opt.tcp_keepalive_ms / 1000, BY_SETTING("TCP_KEEPALIVE")},
                 {"maxmemory-clients", n->opt.client_memory_bytes, BY_SETTING("CLIENT_MEMORY")},
+                {"maxmemory-samples", EVICTION_SAMPLES, "this number is fixed"},
                 {"request-timeout", n->opt.request_timeout_ms, BY_SETTING("REQUEST_TIMEOUT")},
                 {"heartbeat-interval", n->opt.heartbeat_ms, BY_SETTING("HEARTBEAT_INTERVAL")},
                 {"election-timeout-min", n->opt.election_ms_min, BY_SETTING("ELECTION_TIMEOUT_MIN")},
@@ -88,6 +95,7 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
     visit(l, "streams-with", n->layout.streams_apart || !n->layout.has_keys ? "queue" : "cache",
           AT_CREATION("STREAMS_WITH"));
     visit(l, "keyspace", keyspace_layout_name(n), AT_CREATION("KEYSPACE"));
+    visit(l, "bind", n->opt.bind, BY_SETTING("NODE_HOST"));
     apis_each (k) {
         for (const struct config_setting *s = k->config; s != NULL && s->name != NULL; s++) {
             uint64_t value;
@@ -140,10 +148,24 @@ static void append_if_matched(struct config_lookup *l, const char *name, const c
     }
 }
 
+static void append_latency_options(struct config_lookup *l, const struct latency_options *latency)
+{
+    struct buf text = {0};
+    for (uint32_t i = 0; i < latency->count; i++) {
+        buf_printf(&text, "%s%g", i > 0 ? " " : "", latency->percentiles[i]);
+    }
+    buf_put_u8(&text, 0);
+    append_if_matched(l, "latency-tracking", latency->enabled ? "yes" : "no", NULL);
+    append_if_matched(l, PERCENTILES_NAME, (const char *)text.ptr, NULL);
+    buf_fini(&text);
+}
+
 static void config_get(struct call *c)
 {
     struct config_lookup l = {.call = c};
     settings_each(c->n, &l, append_if_matched);
+    append_latency_options(&l, c->n->doors->latency);
+    visit_number(&l, append_if_matched, "maxmemory", services_memory_limits(c->n).chosen, NULL);
     /* Job queues check maxmemory-policy, so it shows the policy of the connection's database. */
     for (uint32_t i = 0; i <= POLICY_OF_CLUSTER; i++) {
         enum eviction_policy policy = services_eviction_policy(c->n, i == POLICY_OF_CLUSTER ? c->conn->db : i);
@@ -158,6 +180,13 @@ static void config_get(struct call *c)
 }
 
 /* --- CONFIG SET */
+
+/* The checked arguments of one CONFIG SET. The settings of this node start with their present values. */
+struct config_changes {
+    struct policy_changes cluster;
+    uint64_t request_timeout_ms;
+    struct latency_options latency;
+};
 
 static void find_by_name(struct config_lookup *l, const char *name, const char *value, const char *why)
 {
@@ -205,6 +234,85 @@ static bool may_set_key_events(struct call *c, uint32_t i, uint32_t *key_events)
     return error == NULL;
 }
 
+/* Parses a size as Redis does, for which k, m and g without a b are powers of 1000. */
+static bool parse_memory(slice_t text, uint64_t *bytes)
+{
+    slice_t unit;
+    if (!units_digits(text, bytes, &unit)) {
+        return false;
+    }
+    uint64_t factor = slice_ieq(unit, "k")   ? 1000
+                      : slice_ieq(unit, "m") ? 1000000
+                      : slice_ieq(unit, "g") ? 1000000000
+                                             : 0;
+    return factor != 0 ? !__builtin_mul_overflow(*bytes, factor, bytes) : units_bytes(text, bytes);
+}
+
+/* Checks the value of maxmemory. A cluster that cannot replicate it accepts only the present value. */
+static bool may_set_max_memory(struct call *c, uint32_t i, uint64_t *max_memory)
+{
+    struct memory_limits limits = services_memory_limits(c->n);
+    bool is_default = slice_ieq(c->argv[i + 1], "default");
+    uint64_t bytes = 0;
+    if (!c->n->doors->use_engine || c->n->cluster_version < FEATURE_REDIS_7_4) {
+        if (is_default || (units_bytes(c->argv[i + 1], &bytes) && bytes == limits.chosen)) {
+            return true;
+        }
+        refuse(c, c->argv[i],
+               "it can be set from cluster version 9 on: retry if the cluster has just started; otherwise upgrade "
+               "every node and send CLUSTER.UPGRADE, or change the setting CACHE_MEMORY");
+        return false;
+    }
+    if (!is_default && !parse_memory(c->argv[i + 1], &bytes)) {
+        refuse(c, c->argv[i], "argument must be a memory value");
+        return false;
+    }
+    if (bytes > limits.capacity && bytes != limits.chosen) {
+        char why[256];
+        snprintf(why, sizeof why,
+                 "this node can hold at most %llu bytes of keys, because snapshots and clients need memory too: choose "
+                 "less, add memory, or raise the setting CACHE_MEMORY",
+                 (unsigned long long)limits.capacity);
+        refuse(c, c->argv[i], why);
+        return false;
+    }
+    *max_memory = is_default ? MAX_MEMORY_DEFAULT : bytes == 0 ? MAX_MEMORY_ALL : bytes;
+    return true;
+}
+
+static bool may_set_bool(struct call *c, uint32_t i, bool *value)
+{
+    *value = slice_ieq(c->argv[i + 1], "yes");
+    if (!*value && !slice_ieq(c->argv[i + 1], "no")) {
+        refuse(c, c->argv[i], "argument must be 'yes' or 'no'");
+        return false;
+    }
+    return true;
+}
+
+static bool may_set_percentiles(struct call *c, uint32_t i, struct latency_options *latency)
+{
+    struct buf text = {0};
+    buf_append_slice(&text, c->argv[i + 1]);
+    buf_put_u8(&text, 0);
+    const char *at = (const char *)text.ptr, *end = at + text.len - 1;
+    for (latency->count = 0; at < end && latency->count < LATENCY_PERCENTILES_MAX; at += strspn(at, " ")) {
+        double percent;
+        size_t len = decimal_parse(at, &percent);
+        if (len == 0 || !(percent >= 0 && percent <= 100) || (at[len] != ' ' && at + len < end)) {
+            break;
+        }
+        latency->percentiles[latency->count++] = percent;
+        at += len;
+    }
+    bool valid = at == end;
+    buf_fini(&text);
+    if (!valid) {
+        refuse(c, c->argv[i], "argument must be up to 16 numbers from 0 to 100");
+    }
+    return valid;
+}
+
 /* Returns true if the setting already has this value. CONFIG SET then succeeds, because applications often set what
  * they need without checking first. */
 static bool has_value(const struct config_lookup *l, slice_t value)
@@ -215,8 +323,7 @@ static bool has_value(const struct config_lookup *l, slice_t value)
            (is_number && units_bytes(value, &bytes) && bytes == strtoull(l->value, NULL, 10));
 }
 
-static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout, struct policy_choices *policies,
-                    uint32_t *key_events)
+static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
 {
     struct config_lookup l = {.name = c->argv[i]};
     settings_each(c->n, &l, find_by_name);
@@ -228,17 +335,26 @@ static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout, struc
     }
     for (uint32_t database = 0; database <= POLICY_OF_CLUSTER; database++) {
         if (slice_ieq(l.name, policy_name_of(database).text)) {
-            return may_set_policy(c, i, database, policies);
+            return may_set_policy(c, i, database, &changes->cluster.policies);
         }
     }
     if (slice_ieq(l.name, KEY_EVENTS_NAME)) {
-        return may_set_key_events(c, i, key_events);
+        return may_set_key_events(c, i, &changes->cluster.key_events);
+    }
+    if (slice_ieq(l.name, "maxmemory")) {
+        return may_set_max_memory(c, i, &changes->cluster.max_memory);
+    }
+    if (slice_ieq(l.name, "latency-tracking")) {
+        return may_set_bool(c, i, &changes->latency.enabled);
+    }
+    if (slice_ieq(l.name, PERCENTILES_NAME)) {
+        return may_set_percentiles(c, i, &changes->latency);
     }
     if (l.why[0] == '\0') {
         call_error(c, "ERR", "Unknown option or number of arguments for CONFIG SET - '%.*s'", shown_length(l.name),
                    (const char *)l.name.ptr);
     } else if (slice_ieq(l.name, "request-timeout")) {
-        return arg_u64(c, c->argv[i + 1], "request-timeout", 10, 600000, request_timeout);
+        return arg_u64(c, c->argv[i + 1], "request-timeout", 10, 600000, &changes->request_timeout_ms);
     } else if (has_value(&l, c->argv[i + 1])) {
         return true;
     } else {
@@ -250,27 +366,29 @@ static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout, struc
 /* Checks all arguments before it applies any, so that a refused CONFIG SET changes nothing. */
 static void config_set(struct call *c)
 {
-    uint64_t request_timeout = c->n->opt.request_timeout_ms;
-    uint32_t key_events = 0;
-    struct policy_choices unchanged, policies;
+    struct policy_choices unchanged;
     memset(&unchanged, POLICY_UNCHANGED, sizeof unchanged);
-    policies = unchanged;
+    struct config_changes changes = {.cluster.policies = unchanged,
+                                     .request_timeout_ms = c->n->opt.request_timeout_ms,
+                                     .latency = *c->n->doors->latency};
     if (c->argc % 2 != 0) {
         call_error(c, "ERR", "syntax error");
         return;
     }
     for (uint32_t i = 2; i < c->argc; i += 2) {
-        if (!may_set(c, i, &request_timeout, &policies, &key_events)) {
+        if (!may_set(c, i, &changes)) {
             return;
         }
     }
-    bool replicated = key_events != 0 || memcmp(&policies, &unchanged, sizeof policies) != 0;
+    bool replicated = changes.cluster.key_events != 0 || changes.cluster.max_memory != 0 ||
+                      memcmp(&changes.cluster.policies, &unchanged, sizeof unchanged) != 0;
     if (replicated && !call_alone(c)) {
         return;
     }
-    c->n->opt.request_timeout_ms = (uint32_t)request_timeout;
+    c->n->opt.request_timeout_ms = (uint32_t)changes.request_timeout_ms;
+    *c->n->doors->latency = changes.latency;
     if (replicated) {
-        services_set_cluster_config(c, &policies, key_events);
+        services_set_cluster_config(c, &changes.cluster);
     } else {
         resp_simple(c->reply, "OK");
     }
@@ -279,6 +397,7 @@ static void config_set(struct call *c)
 static void config_resetstat(struct call *c)
 {
     command_stats_reset(c->n->doors);
+    info_stats_reset(c->n);
     resp_simple(c->reply, "OK");
 }
 
@@ -292,6 +411,9 @@ static void config_help(struct call *c)
     static const char *const lines[] = {"CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
                                         "GET <pattern> [<pattern> ...]",
                                         "SET request-timeout <milliseconds>",
+                                        "SET latency-tracking <yes | no>",
+                                        "SET latency-tracking-info-percentiles <percentiles>",
+                                        "SET maxmemory <bytes | 0 | default>",
                                         "SET maxmemory-policy[-db<number>] <policy>",
                                         "SET notify-keyspace-events <classes>",
                                         "RESETSTAT"};
@@ -329,9 +451,9 @@ static void handle_config(struct call *c)
 
 static const struct command ROWS[] = {
     {"CONFIG", -2, CMD_ADMIN, handle_config, "server",
-     "Shows settings, and changes this node's request-timeout, or the cluster's notify-keyspace-events and eviction "
-     "policies (maxmemory-policy, and maxmemory-policy-db0 to maxmemory-policy-db15). "
-     "RESETSTAT resets the command and error counters.",
+     "Shows settings, and changes this node's request-timeout and latency-tracking, or the cluster's maxmemory, "
+     "notify-keyspace-events and eviction policies (maxmemory-policy, and maxmemory-policy-db0 to "
+     "maxmemory-policy-db15). RESETSTAT resets the counters of INFO.",
      "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", NO_NAMES},
 };
 const struct command_table cmd_config_rows = COMMAND_TABLE(ROWS);

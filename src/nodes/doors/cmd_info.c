@@ -4,18 +4,21 @@
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/doors/command_stats.h"
+#include "nodes/doors/info_stats.h"
+#include "nodes/doors/multi.h"
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/subscriptions.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/service_calls.h"
 
+#include <limits.h>
 #include <stdio.h>
 
 static bool is_section_requested(const struct call *c, const char *section)
 {
-    bool is_default =
-        strcmp(section, "commandstats") != 0; /* As in Redis, this long section is not shown by default. */
+    /* As in Redis, the long sections are not shown by default. */
+    bool is_default = strcmp(section, "commandstats") != 0 && strcmp(section, "latencystats") != 0;
     bool wanted = c->argc == 1 && is_default;
     for (uint32_t i = 1; i < c->argc; i++) {
         wanted = wanted || slice_ieq(c->argv[i], section) || slice_ieq(c->argv[i], "all") ||
@@ -44,6 +47,21 @@ static void info_server(struct node *n, struct buf *b)
                node_name_of(n, n->opt.self), (unsigned long long)n->opt.node_uuid,
                (unsigned long long)n->opt.incarnation, n->opt.resp_port, n->opt.http_port, (unsigned long long)up,
                (unsigned long long)up / 86400);
+    buf_printf(b, "os:%s\r\nmultiplexing_api:epoll\r\n", n->opt.os);
+    info_put(b, "arch_bits", sizeof(void *) * CHAR_BIT);
+    info_put(b, "process_id", n->opt.process_id);
+    info_put(b, "server_time_usec", n->wall_ms * 1000);
+}
+
+static void put_watchers(const struct node *n, struct buf *b)
+{
+    uint64_t clients = 0;
+    list_each (it, &n->doors->all) {
+        const struct multi_state *m = CONTAINER_OF(it, struct conn, all)->multi_state;
+        clients += m != NULL && m->watched.len > 0;
+    }
+    info_put(b, "watching_clients", clients);
+    info_put(b, "total_watched_keys", multi_count_watched(n, NULL));
 }
 
 static void info_clients(struct node *n, struct buf *b)
@@ -58,19 +76,16 @@ static void info_clients(struct node *n, struct buf *b)
                (unsigned long long)clients_limit(n));
     buf_printf(b, "pending_requests:%llu\r\n", (unsigned long long)services_awaited_requests(n).in_flight);
     subscriptions_info_clients(n, b);
+    put_watchers(n, b);
 }
 
 static void info_stats(struct node *n, struct buf *b)
 {
     struct request_counts requests = services_awaited_requests(n);
-    buf_printf(b, "# Stats\r\ntotal_connections_received:%llu\r\ntotal_commands_processed:%llu\r\n",
-               (unsigned long long)n->doors->total_conns, (unsigned long long)n->doors->total_commands);
-    buf_printf(b,
-               "total_net_input_bytes:%llu\r\ntotal_net_output_bytes:%llu\r\nrequests_in_flight:%llu\r\nrequests_"
-               "parked:%llu\r\n",
-               (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_IN_TOTAL),
-               (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_OUT_TOTAL),
-               (unsigned long long)requests.in_flight, (unsigned long long)requests.parked);
+    buf_append_str(b, "# Stats\r\n");
+    info_stats_put(n, b);
+    info_put(b, "requests_in_flight", requests.in_flight);
+    info_put(b, "requests_parked", requests.parked);
     subscriptions_info_stats(n, b);
     apis_each (k) {
         if (k->stats != NULL) {
@@ -103,43 +118,65 @@ static void info_synaxis(struct node *n, struct buf *b)
     members_info_removed(n, b);
 }
 
-/* Appends a size twice, as Redis does: in bytes, and in a "_human" field such as 1.50M. */
-static void put_bytes(struct buf *b, const char *name, uint64_t bytes)
-{
-    static const char units[] = "BKMGT";
-    double shown = (double)bytes;
-    size_t u = 0;
-    for (; shown >= 1024 && units[u + 1] != '\0'; u++) {
-        shown /= 1024;
-    }
-    buf_printf(b, "%s:%llu\r\n%s_human:%.*f%c\r\n", name, (unsigned long long)bytes, name, u > 0 ? 2 : 0, shown,
-               units[u]);
-}
-
 static void info_memory(struct node *n, struct buf *b)
 {
+    const struct metrics_process *p = &n->metrics.process;
     buf_append_str(b, "# Memory\r\n");
-    put_bytes(b, "used_memory", n->metrics.process.resident_bytes);
-    put_bytes(b, "used_memory_rss", n->metrics.process.resident_bytes);
-    put_bytes(b, "maxmemory", services_memory_limit(n));
+    info_put_size(b, "used_memory", p->resident_bytes);
+    info_put_size(b, "used_memory_rss", p->resident_bytes);
+    info_put_size(b, "used_memory_peak", p->peak_resident_bytes);
+    apis_call(memory, n, b);
+    if (p->allocated_bytes != 0) {
+        info_put(b, "allocator_allocated", p->allocated_bytes);
+        buf_printf(b, "mem_fragmentation_ratio:%.2f\r\n", (double)p->resident_bytes / (double)p->allocated_bytes);
+    }
+    if (n->opt.memory_limit_bytes != 0) {
+        info_put_size(b, "total_system_memory", n->opt.memory_limit_bytes);
+    }
+    info_put(b, "mem_clients_normal", n->doors->owed_bytes);
+    info_put_size(b, "maxmemory", services_memory_limits(n).effective);
 }
 
+/* Snapshots take the place of Redis' RDB file, and the log that of its append-only file, which is never rewritten. */
 static void info_persistence(struct node *n, struct buf *b)
 {
-    (void)n;
-    buf_append_str(b, "# Persistence\r\nloading:0\r\naof_enabled:1\r\n");
+    uint64_t changes = 0, saved_wall_ms = n->started_wall_ms;
+    bool saving = false, failed = false;
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        changes += g->changes - g->saved_changes;
+        saved_wall_ms = g->saved_wall_ms > saved_wall_ms ? g->saved_wall_ms : saved_wall_ms;
+        saving |= g->snap.making;
+        failed |= g->save_failed;
+    }
+    buf_append_str(b, "# Persistence\r\nloading:0\r\nasync_loading:0\r\n");
+    info_put(b, "rdb_changes_since_last_save", changes);
+    info_put(b, "rdb_bgsave_in_progress", saving);
+    info_put(b, "rdb_last_save_time", saved_wall_ms / 1000);
+    info_put(b, "rdb_saves", metrics_get(&n->metrics, METRIC_SNAPSHOTS_TOTAL));
+    buf_printf(b, "rdb_last_bgsave_status:%s\r\n", failed ? "err" : "ok");
+    buf_append_str(b, "aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0\r\n");
+    buf_printf(b, "aof_last_write_status:%s\r\n", n->space_full ? "err" : "ok");
+    info_put(b, "aof_current_size", n->disk.log);
 }
 
 static void info_replication(struct node *n, struct buf *b)
 {
     const char *role = sentinel_is_master(n) ? "master" : "slave\r\nmaster_link_status:down";
     buf_printf(b, "# Replication\r\nrole:%s\r\nconnected_slaves:0\r\n", role);
+    uint64_t entries = 0;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        entries += n->groups[i].applied;
+    }
+    info_put(b, "master_repl_offset", entries);
 }
 
-/* used_cpu_user includes the time spent in the kernel, so used_cpu_sys is always 0. */
+/* The server starts no child processes. */
 static void info_cpu(struct node *n, struct buf *b)
 {
-    buf_printf(b, "# CPU\r\nused_cpu_sys:0\r\nused_cpu_user:%.6f\r\n", (double)n->metrics.process.cpu_us / 1e6);
+    const struct metrics_process *p = &n->metrics.process;
+    buf_printf(b, "# CPU\r\nused_cpu_sys:%.6f\r\nused_cpu_user:%.6f\r\n", (double)p->system_cpu_us / 1e6,
+               (double)(p->cpu_us - p->system_cpu_us) / 1e6);
+    buf_append_str(b, "used_cpu_sys_children:0.000000\r\nused_cpu_user_children:0.000000\r\n");
 }
 
 /* Some client libraries check this section to detect Redis Cluster. It is reported as disabled, because every node
@@ -178,7 +215,8 @@ static void handle_info(struct call *c)
     static const struct info_section after[] = {{"synaxis", info_synaxis},           {"persistence", info_persistence},
                                                 {"replication", info_replication},   {"cpu", info_cpu},
                                                 {"commandstats", info_commandstats}, {"errorstats", info_errorstats},
-                                                {"cluster", info_cluster},           {"keyspace", info_keyspace}};
+                                                {"latencystats", info_latencystats}, {"cluster", info_cluster},
+                                                {"keyspace", info_keyspace}};
     struct buf b = {0};
     put_sections(c, before, sizeof before / sizeof before[0], &b);
     if (is_section_requested(c, "memory")) { /* This last line of the section depends on the connection. */

@@ -77,9 +77,9 @@ void commands_build(const struct node *n, struct doors *d)
         size *= 2;
     }
     d->table = calloc(size, sizeof *d->table);
-    d->stats = calloc(size, sizeof *d->stats);
-    syn_assert(d->table != NULL && d->stats != NULL);
+    syn_assert(d->table != NULL);
     d->table_mask = size - 1;
+    command_stats_open(d);
     apis_each(k) {
         for (const struct command_table *const *file = k->commands; api_missing_service(n, k) == NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++) {
@@ -111,7 +111,7 @@ void commands_choose(const struct node *n, struct doors *d)
 void commands_fini(struct doors *d)
 {
     free(d->table);
-    free(d->stats);
+    command_stats_close(d);
 }
 
 const struct command *command_find(const struct doors *d, slice_t name)
@@ -323,10 +323,9 @@ bool command_resolve(struct call *c)
 /* From here on its answer is what it came to. */
 static void begin(struct call *c)
 {
-    struct door_slot *s = conn_slot(c->conn, c->slot);
+    command_stats_begin(c, &c->n->doors->stats[c->conn->last_table_index]);
     c->conn->last_command = c->cmd;
-    s->stats = &c->n->doors->stats[c->conn->last_table_index];
-    s->began_ms = c->n->now_ms;
+    c->conn->last_subcommand = conn_slot(c->conn, c->slot)->subcommand;
 }
 
 bool command_execute(struct call *c)
@@ -369,7 +368,8 @@ bool command_execute(struct call *c)
         }
         slice_t reply = buf_slice(c->reply);
         if (conn_slot(conn, c->slot)->stats == NULL && c->cmd != NULL && reply.len > 0 && reply.ptr[0] == '-') {
-            n->doors->stats[conn->last_table_index].rejected++;
+            struct command_stats *stats = &n->doors->stats[conn->last_table_index];
+            command_stats_part(stats, command_stats_subcommand(n, stats, c->argv, c->argc))->rejected++;
         }
         metrics_request(&n->metrics, METRIC_REQUEST_LOCAL, c->cmd != NULL ? command_operation(c->cmd) : METRIC_OPERATION_OTHER, reply, 0);
         conn_reply(n, conn, c->slot, reply);

@@ -408,6 +408,8 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     }
     c->last_ms = n->now_ms;
     c->input_unparsed = false;
+    n->counters.total[COUNTER_READS] += data.len > c->seen_bytes;
+    n->doors->input_bytes = data.len;
     metrics_add(&n->metrics, METRIC_BYTES_IN_TOTAL, data.len > c->seen_bytes ? data.len - c->seen_bytes : 0);
     throttle_input_begins(c, data.len);
     size_t used = c->kind == DOOR_RESP ? resp_door_data(n, c, data) : http_door_data(n, c, data);

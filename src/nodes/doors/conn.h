@@ -60,7 +60,8 @@ struct door_slot {
     uint32_t name_hash;
     bool writes, writes_many;
     bool reads, reads_many;
-    uint8_t db; /* the connection's database when the slot was reserved */
+    uint8_t db;         /* the connection's database when the slot was reserved */
+    uint8_t subcommand; /* the part of `stats` that counts the command (command_stats_subcommand) */
     /* True once the slot has been filled. */
     bool done;
     /* If true, nothing is sent for this slot: its reply is part of another reply, was discarded (exec.c), or was
@@ -220,6 +221,7 @@ struct conn {
      * stays in effect until this number changes. */
     uint64_t non_client_commands;
     const struct command *last_command; /* NULL until the first command begins */
+    uint8_t last_subcommand;            /* as door_slot.subcommand */
     uint32_t last_table_index;          /* index in doors.table of the command that was looked up last */
     /* The service that receives the argument above LIMIT_VALUE_BYTES that is arriving (long_args.c). NULL if there is
      * no such argument, or if it is being discarded. */

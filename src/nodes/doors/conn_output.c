@@ -17,6 +17,7 @@
  * Later reads of its key are deferred with it (keyspace/routing/deferred_reads.c). */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/info_stats.h"
 #include "nodes/doors/output_chain.h"
 #include "nodes/doors/overload.h"
 #include "nodes/doors/subscriptions.h"
@@ -420,6 +421,7 @@ static bool entries_in_flight(const struct node *n)
 void doors_turn_begins(struct node *n, uint64_t poll_no)
 {
     struct doors *d = n->doors;
+    info_stats_sample(n);
     if (poll_no == 0 || poll_no != d->poll_no) {
         if (d->pause_until_ms == 0 && d->turn_bytes >= d->turn_max) {
             d->copied_ms = n->now_ms;

@@ -96,7 +96,7 @@ static void count_refusal(struct node *n, slice_t error)
                 {ERROR_NOAUTH, REFUSED_NOAUTH},
                 {ERROR_BUSY, REFUSED_BUSY}};
     enum error_word word;
-    error_stats_record(n->doors, error);
+    error_stats_record(n, error);
     if (!error_find(error, &word)) {
         return;
     }
@@ -186,7 +186,7 @@ static uint64_t reply_cost_bytes(const struct conn *c, uint64_t slot, slice_t re
 void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
 {
     struct door_slot *s = slot_complete(n, c, slot, reply_cost_bytes(c, slot, resp3));
-    command_stats_record(n, s, resp3.len > 0 && resp3.ptr[0] == '-');
+    command_stats_record(n, s, resp3);
     if (slot != c->first_slot) {
         conn_holds(n, c, (int64_t)resp3.len);
         buf_append_slice(&s->reply, resp3);
@@ -214,7 +214,7 @@ void conn_written(struct node *n, struct conn *c, uint64_t slot, size_t from)
 {
     syn_assert(slot == c->first_slot && from <= c->out.len);
     const struct door_slot *s = slot_complete(n, c, slot, c->out.len - from);
-    command_stats_record(n, s, false);
+    command_stats_record(n, s, SLICE_NONE);
     if (s->silent) {
         c->out.len = from;
     }

@@ -70,6 +70,7 @@ struct doors {
     struct list unauthenticated;     /* who has not authenticated, the oldest first (unauthenticated.c) */
     struct list transactions;  /* that are under way (exec.c) */
     struct list put_off;       /* transactions that begin later (exec_retry.c) */
+    struct list disk_waits;    /* WAITAOF calls that have no reply yet (cmd_waitaof.c) */
     struct list monitors;      /* who has sent MONITOR (monitor.c) */
     struct list watchers;      /* who reads GET /events (http_events.c) */
     uint32_t n_watchers;
@@ -77,6 +78,8 @@ struct doors {
     uint64_t next_scan_ms;     /* doors_timers does not visit the connections again before this time. */
     struct failed_logins failed_logins[LOGIN_BUCKETS];
     uint64_t total_conns, total_commands;
+    size_t input_bytes;        /* the input of the connection whose commands are being run */
+    struct latency_options *latency; /* command_stats.h */
     struct sentinel *sentinel; /* sentinel_failover.c */
     struct subscriptions *subscriptions; /* subscriptions.h */
     struct acl_log *acl_log;   /* NULL: nobody was refused */

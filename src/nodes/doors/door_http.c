@@ -7,6 +7,7 @@
  * turned into JSON by the view that its path chose. */
 #include "nodes/access/accounts.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/command_stats.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_cors.h"
@@ -140,8 +141,7 @@ void http_command_as(struct http_call *h, const struct command *cmd, const slice
     struct door_slot *s = conn_slot(h->conn, h->slot);
     s->view = view;
     if (!access_refuses(&c)) {
-        s->stats = command_stats_of(n->doors, slice_str(cmd->name));
-        s->began_ms = n->now_ms;
+        command_stats_begin(&c, command_stats_of(n->doors, slice_str(cmd->name)));
         if (cmd->flags & CMD_BIG_REPLY) {
             call_admit_big_reply(&c);
         }

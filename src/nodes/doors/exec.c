@@ -321,8 +321,7 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
     struct command_stats *stats = command_stats_of(d, argv[0]);
     c.cmd = d->table[stats - d->stats]; /* The two arrays have the same order. */
     c.slot = conn_alloc_slot(c.conn);
-    conn_slot(c.conn, c.slot)->stats = stats;
-    conn_slot(c.conn, c.slot)->began_ms = c.n->now_ms;
+    command_stats_begin(&c, stats);
     t->commands++;
     buf_clear(c.reply);
     /* Rights are checked again, because they may have been revoked since the command was queued. As in Redis, only that

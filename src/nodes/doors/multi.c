@@ -10,6 +10,7 @@
 #include "nodes/doors/overload.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
+#include "utils/hash.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -73,6 +74,44 @@ void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, ui
     /* EXEC will wait for another group first. That can also happen if the cluster is upgraded in the meantime. */
     c->multi_state->runs_alone |= (was & WATCH_UNPLACED) != 0 || (n->layout.streams_apart && !n->doors->use_engine);
     update_multi_bytes(n, c);
+}
+
+static void put_watched_hashes(const struct node *n, const struct conn *c, struct buf *hashes)
+{
+    struct reader r = reader_of(c->multi_state != NULL ? buf_slice(&c->multi_state->watched) : SLICE_NONE);
+    while (reader_left(&r) > 0) {
+        reader_u32(&r);
+        buf_put_u64(hashes, hash_bytes(n->hash_key, reader_bytes(&r)));
+        reader_u64(&r);
+        reader_u8(&r);
+    }
+}
+
+static int compare_hashes(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(uint64_t));
+}
+
+uint64_t multi_count_watched(const struct node *n, const struct conn *c)
+{
+    struct buf hashes = {0};
+    if (c != NULL) {
+        put_watched_hashes(n, c, &hashes);
+    } else {
+        list_each (it, &n->doors->all) {
+            put_watched_hashes(n, CONTAINER_OF(it, struct conn, all), &hashes);
+        }
+    }
+    if (hashes.len == 0) {
+        return 0;
+    }
+    uint64_t count = 1;
+    qsort(hashes.ptr, hashes.len / sizeof(uint64_t), sizeof(uint64_t), compare_hashes);
+    for (size_t at = sizeof(uint64_t); at < hashes.len; at += sizeof(uint64_t)) {
+        count += compare_hashes(hashes.ptr + at - sizeof(uint64_t), hashes.ptr + at) != 0;
+    }
+    buf_fini(&hashes);
+    return count;
 }
 
 /* Returns true, with an error in c->reply, if the transaction has no room for a command with `bytes` of arguments. */

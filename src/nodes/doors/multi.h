@@ -69,6 +69,9 @@ enum { WATCH_INDEX_UNKNOWN = 0 };
  * key's state at that index, and is passed on to the state machine. */
 void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, uint64_t index, uint8_t was);
 
+/* Returns the number of different keys that a connection watches, or that all connections do if `c` is NULL. */
+uint64_t multi_count_watched(const struct node *n, const struct conn *c);
+
 /* Returns true if the call is an EXEC that may be in flight together with the engine's other commands. */
 bool multi_exec_may_overlap(const struct call *c);
 

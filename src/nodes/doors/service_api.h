@@ -72,6 +72,10 @@ struct service_api {
     struct info_section info;
     /* Appends lines to the "stats" section of INFO, using Redis' field names. */
     void (*stats)(struct node *n, struct buf *out);
+    /* Copies the totals that the service keeps itself to node.counters. */
+    void (*counters)(struct node *n);
+    /* Appends lines to the "memory" section of INFO. */
+    void (*memory)(struct node *n, struct buf *out);
     /* Appends lines to the "keyspace" section of INFO. */
     void (*keyspace)(struct node *n, struct buf *out);
     /* Called before the metrics are rendered, to update gauges that are computed on demand. Metrics without a row in

@@ -158,6 +158,7 @@ static void open_here(struct node *n, struct node_group *g, const struct applied
 
 void queue_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
+    g->changes++;
     if (directory_streams_own_entry(g, e)) {
         directory_streams_apply(n, g, e);
     } else if (e->id == SERVICE_QUEUE) {

@@ -122,6 +122,7 @@ void space_snapshot_started(struct node *n, struct node_group *g)
 
 void space_snapshot_failed(const struct node *n, struct node_group *g)
 {
+    g->save_failed = true;
     g->space.retry_ms = n->now_ms + FAILED_RETRY_MS;
 }
 

@@ -53,6 +53,7 @@ static void start_snapshot(struct node *n, struct node_group *g)
 {
     struct group_checkpoints *p = g->checkpoints;
     g->snap = (struct group_snapshot){.making = true,
+                                      .changes = g->changes,
                                       .attempt = g->snap.attempt + 1,
                                       .index = g->applied,
                                       .term = g->applied_term,

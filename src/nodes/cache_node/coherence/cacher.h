@@ -50,7 +50,7 @@ struct cacher_io {
 };
 
 /* The first byte of an op that is a command of the engine, and the flags in its second byte (as in struct cacher_ops). */
-enum { CACHER_COMMAND = 0xf0, CACHER_COMMAND_PEEKS = 1, CACHER_COMMAND_OVERWRITES = 2 };
+enum { CACHER_COMMAND = 0xf0, CACHER_COMMAND_PEEKS = 1, CACHER_COMMAND_OVERWRITES = 2, CACHER_COMMAND_PREFETCHES = 4 };
 
 enum cacher_outcome { CACHER_DONE, CACHER_DONE_OWNED, CACHER_NOT_DONE, CACHER_UNSURE };
 

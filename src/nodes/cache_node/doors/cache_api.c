@@ -101,20 +101,18 @@ static void stats(struct node *n, struct buf *b)
     buf_printf(b, "unconfirmed_pops:%llu\r\n", (unsigned long long)receipts_open_handovers(n));
 }
 
-static const struct config_setting CONFIG[] = {
-    {"maxmemory", offsetof(struct node_options, cache_memory_bytes), "CACHE_MEMORY"}, {0}};
-
 const struct service_api cache_api = {
     .commands = COMMANDS,
     .routes = ROUTES,
     .info = {"cache", cache_info},
     .stats = stats,
+    .counters = cache_info_counters,
+    .memory = cache_info_memory,
     .keyspace = cache_info_keyspace,
     .metrics = cache_metrics,
     .client_subcommands = tracking_subcommands,
     .client_list_fields = tracking_list_fields,
     .unblock = unblock,
-    .config = CONFIG,
     .doors_bytes = sizeof(struct cache_doors),
     .conn_bytes = sizeof(struct cache_conn),
     .open = cache_doors_open,

@@ -79,6 +79,8 @@ extern const struct command_table cmd_cache_rows, cmd_cache_lease_rows, cmd_cach
 /* cache_metrics.c */
 void cache_info(struct node *n, struct buf *b);
 void cache_info_stats(struct node *n, struct buf *b);
+void cache_info_counters(struct node *n);
+void cache_info_memory(struct node *n, struct buf *b);
 void cache_info_keyspace(struct node *n, struct buf *b); /* the keys of the groups that are replicated here */
 void cache_metrics(struct node *n, struct buf *out);
 

@@ -1,5 +1,8 @@
 /* Reports the cache's statistics in INFO and /metrics. */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/machine/cache_sm_expiry.h"
+#include "nodes/doors/info_stats.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/service_calls.h"
 #include "nodes/state_machine/counts.h"
 #include "utils/database.h"
@@ -103,16 +106,41 @@ void cache_info(struct node *n, struct buf *b)
 
 void cache_info_stats(struct node *n, struct buf *b)
 {
-    struct cacher_stats s;
+    buf_printf(b, "tracking_total_keys:%llu\r\n", (unsigned long long)cache_doors(n)->tracked.count);
+}
+
+void cache_info_counters(struct node *n)
+{
     struct cache_counts k;
-    cache_line_counts(n, &s);
+    uint64_t *total = n->counters.total;
     cache_counts(n, &k);
-    buf_printf(b,
-               "expired_keys:%llu\r\nevicted_keys:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\ntracking_total_"
-               "keys:%llu\r\n",
-               (unsigned long long)k.memory.expired, (unsigned long long)cache_here(n)->eviction.evicted,
-               (unsigned long long)s.hits, (unsigned long long)s.misses,
-               (unsigned long long)cache_doors(n)->tracked.count);
+    total[COUNTER_EXPIRED_KEYS] = k.memory.expired;
+    total[COUNTER_EXPIRED_FIELDS] = k.memory.expired_fields;
+    total[COUNTER_EVICTED_KEYS] = cache_here(n)->eviction.evicted;
+    /* Only the engine counts lookups, so older clusters keep showing those of the cached copies. */
+    if (!n->doors->use_engine) {
+        struct cacher_stats s;
+        cache_line_counts(n, &s);
+        total[COUNTER_KEY_HITS] = s.hits;
+        total[COUNTER_KEY_MISSES] = s.misses;
+    }
+}
+
+void cache_info_memory(struct node *n, struct buf *b)
+{
+    struct cache_counts k;
+    uint64_t scripts = 0, script_bytes = 0;
+    cache_counts(n, &k);
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        const struct engine_machine *m = engine_machine(&n->groups[i]);
+        for (uint32_t class = 0; m != NULL && class < SCRIPT_CLASSES; class ++) {
+            scripts += m->scripts.classes[class].count;
+            script_bytes += m->scripts.classes[class].bytes;
+        }
+    }
+    info_put(b, "used_memory_dataset", k.memory.bytes);
+    info_put_size(b, "used_memory_scripts", script_bytes);
+    info_put(b, "number_of_cached_scripts", scripts);
 }
 
 /* Says so if some groups with keys have no replica here, because a missing line would otherwise mean zero keys. */
@@ -136,15 +164,20 @@ void cache_info_keyspace(struct node *n, struct buf *b)
 {
     for (uint32_t database = 0; database < DATABASES; database++) {
         struct cache_database sum = {0}, in_group;
+        double ttl_ms = 0;
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             const struct cache_sm *m = cache_machine(&n->groups[i]);
             in_group = m != NULL ? cache_sm_database(m, database) : (struct cache_database){0};
             counts_add(&sum, &in_group, sizeof in_group);
+            if (in_group.with_expiry > 0) {
+                ttl_ms += (double)in_group.with_expiry *
+                          (double)cache_sm_mean_ttl_ms(m, database, group_log_now(n, &n->groups[i]));
+            }
             sum.keys += services_directory_streams(&n->groups[i], database);
         }
         if (sum.keys > 0) {
-            buf_printf(b, "db%u:keys=%llu,expires=%llu,avg_ttl=0\r\n", database, (unsigned long long)sum.keys,
-                       (unsigned long long)sum.with_expiry);
+            buf_printf(b, "db%u:keys=%llu,expires=%llu,avg_ttl=%.0f\r\n", database, (unsigned long long)sum.keys,
+                       (unsigned long long)sum.with_expiry, sum.with_expiry > 0 ? ttl_ms / (double)sum.with_expiry : 0);
         }
     }
     put_coverage(n, b);

@@ -27,6 +27,7 @@ bool cache_get_hit(struct call *c)
     } else {
         resp_null(c->reply);
     }
+    c->n->counters.total[item.exists ? COUNTER_KEY_HITS : COUNTER_KEY_MISSES]++;
     if (cache_conn(c->conn)->tracking) {
         track_hit(c, c->argv[1]);
     }

@@ -96,7 +96,7 @@ uint64_t cache_sm_bound(const struct cache_sm *m);                  /* of memory
 uint64_t cache_sm_vote(const struct cache_sm *m, uint32_t member);  /* what it has said, or is counted with */
 uint64_t cache_sm_next_due_ms(const struct cache_sm *m);            /* UINT64_MAX: nothing expires */
 /* bytes: of keys; fill_bytes: of rights to fill and of last values; bound: what both together are bounded by, 0: nothing. */
-struct cache_sm_stats { uint64_t keys, bytes, bound, with_expiry, expired, flushes_refused, fills, stales, fill_bytes; };
+struct cache_sm_stats { uint64_t keys, bytes, bound, with_expiry, expired, flushes_refused, fills, stales, fill_bytes, expired_fields; };
 /* What a group takes from its node's CACHE_MEMORY. `bytes` leaves out last values, which give way to any write. The other
  * fields are the size of a directory that names every key; they are 0 under PBFT and before FEATURE_ENGINE. */
 struct cache_usage { uint64_t bytes, directory_keys, directory_bytes; };

@@ -383,6 +383,7 @@ void sm_fields_due(struct cache_sm *m, uint64_t until_ms)
         for (; expired > 0 && fields < DUE_FIELDS_MAX && bytes + bytes_before - x->bytes < DUE_BYTES_MAX; expired--) {
             indexed_remove_by_score(x, 0, 1);
             fields++;
+            m->stats.expired_fields++;
         }
         bytes += bytes_before - x->bytes;
         s->fields_expired_at = m->index;

@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
+#include "utils/database.h"
 #include "utils/heap.h"
 
 enum { SAMPLES = 256 };
@@ -73,4 +74,17 @@ bool cache_sm_expiry_makes_room(const struct cache_sm *m, uint64_t bytes)
 uint64_t cache_sm_expiries_added(const struct cache_sm *m)
 {
     return m->expiries_added;
+}
+
+uint64_t cache_sm_mean_ttl_ms(const struct cache_sm *m, uint32_t database, uint64_t now_ms)
+{
+    uint64_t stride = m->due.n / SAMPLES + 1, key_time_ms = now_ms + m->downtime_ms, keys = 0;
+    double sum = 0;
+    for (uint64_t i = stride / 2; i < m->due.n; i += stride) {
+        if (m->due.entries[i].at_ms > key_time_ms && database_of(cell_key(m->due.entries[i].cell)) == database) {
+            sum += (double)(m->due.entries[i].at_ms - key_time_ms);
+            keys++;
+        }
+    }
+    return keys > 0 ? (uint64_t)(sum / (double)keys) : 0;
 }

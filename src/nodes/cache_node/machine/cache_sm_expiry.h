@@ -16,4 +16,8 @@ bool cache_sm_expiry_makes_room(const struct cache_sm *m, uint64_t bytes);
 /* Returns how often this replica has given a key or a field an expiry time. It is not part of the replicated state. */
 uint64_t cache_sm_expiries_added(const struct cache_sm *m);
 
+/* Estimates from a sample the mean time to live, in milliseconds, of a database's keys that have one. As in Redis, the
+ * result is 0 if the sample has no such key. It differs between replicas. */
+uint64_t cache_sm_mean_ttl_ms(const struct cache_sm *m, uint32_t database, uint64_t now_ms);
+
 #endif

@@ -32,6 +32,7 @@ const struct command *execution_find_command(const struct execution *x, slice_t 
 void execute_command(struct command_context *c)
 {
     c->reply_start = c->reply->len;
+    c->run->change_counted = false;
     c->run->current.reply_limit = command_reply_limit(c);
     c->now_ms = c->run->now_ms;
     c->wall_ms = c->run->wall_ms;
@@ -86,6 +87,7 @@ void command_run_handler(struct command_context *c)
 void execution_use_service(struct execution *x, uint8_t service)
 {
     x->current.services |= 1u << service;
+    execution_count_change(x);
     x->current.changed = x->changed_services = true;
     x->current.reversible = false;
 }

@@ -85,6 +85,8 @@ struct execution {
     /* If `line` is set, the command's only key is this cached copy, and a change is described in `line_change`. */
     const struct cache_item *line;
     struct cache_change *line_change;
+    bool is_prefetch;    /* The read only fetches a cached copy, and counts as neither a hit nor a miss. */
+    bool change_counted; /* The current command has been counted in node_group.changes. */
 
     /* A command increments this to get a number that no other command of the batch has, even in another unit. */
     uint32_t serial;
@@ -133,6 +135,13 @@ const struct command *execution_find_command(const struct execution *x, slice_t 
 
 /* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */
 void execute_command(struct command_context *c);
+
+/* Counts the current command as a change in INFO, once however often this is called. */
+static inline void execution_count_change(struct execution *x)
+{
+    x->g->changes += x->entry != NULL && !x->change_counted;
+    x->change_counted = true;
+}
 
 /* Executes the current unit, appends its result, and returns its status. */
 enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out);

@@ -126,6 +126,7 @@ void command_clear_group(struct command_context *c)
 {
     struct execution *x = c->run;
     cache_sm_clear(cache_machine(x->g));
+    execution_count_change(x);
     x->current.reversible = false;
     x->current.changed = x->cleared = x->uses_cached_state = x->changed_services = true;
 }
@@ -217,6 +218,13 @@ static inline void note_write(struct execution *x, slice_t name)
     }
 }
 
+/* Counts a hit or a miss on one node only: the one that reads, or for a log entry the leader. */
+static void count_lookup(const struct execution *x, const struct key *key)
+{
+    bool counts = x->entry != NULL ? x->g->counts_metrics : !x->is_prefetch;
+    x->n->counters.total[key->type != KEY_ABSENT ? COUNTER_KEY_HITS : COUNTER_KEY_MISSES] += counts;
+}
+
 bool key_open_read(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
 {
     const struct unit *unit = c->run->current.unit;
@@ -224,7 +232,11 @@ bool key_open_read(struct command_context *c, slice_t name, enum key_type expect
         c->run->keys_read.len <= KEYS_READ_BYTES_MAX) {
         note_key(&c->run->keys_read, name);
     }
-    return open_key(c, name, expected, key);
+    bool opened = open_key(c, name, expected, key);
+    if (opened && c->cmd->flags & CMD_READ) {
+        count_lookup(c->run, key);
+    }
+    return opened;
 }
 
 bool key_open_write(struct command_context *c, slice_t name, enum key_type expected, struct key *key)

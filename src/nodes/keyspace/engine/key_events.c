@@ -51,6 +51,7 @@ static enum key_event_class class_of(enum key_type type)
 /* A command that runs on a cached copy has no entry. The replicas record its events when they execute it. */
 void key_event(struct command_context *c, slice_t name, enum key_type type, const char *event)
 {
+    execution_count_change(c->run);
     if (c->run->entry != NULL && is_enabled(c->run->g, class_of(type))) {
         record(c->run->g, name, class_of(type), event, true);
     }

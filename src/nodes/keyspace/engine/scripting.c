@@ -153,7 +153,10 @@ void scripts_end_unit(struct execution *x)
         access_rights_fini(x->current.caller.rights);
         free(x->current.caller.rights);
     }
-    script_table_trim(table_of(x), x->limits);
+    struct script_table *table = table_of(x);
+    uint64_t valid = table->by_sha.count - table->classes[SCRIPTS_INVALID].count;
+    script_table_trim(table, x->limits);
+    x->n->counters.total[COUNTER_EVICTED_SCRIPTS] += valid - table->by_sha.count;
 }
 
 /* --- redis.call */
@@ -286,7 +289,7 @@ static void execute_call(struct invocation *v, struct command_context *c)
 static void count_last_error(struct invocation *v)
 {
     if (v->last_error.len > 0) {
-        error_stats_record(v->eval->run->n->doors, buf_slice(&v->last_error));
+        error_stats_record(v->eval->run->n, buf_slice(&v->last_error));
         buf_clear(&v->last_error);
     }
 }
@@ -299,12 +302,18 @@ static void report_call(struct invocation *v, const struct command_context *c, c
     if (failed) {
         buf_append(&v->last_error, c->reply->ptr, c->reply->len - strlen("\r\n"));
     }
-    if (allowed && command_find(n->doors, argv[0]) != NULL) {
-        struct command_stats *stats = command_stats_of(n->doors, argv[0]);
-        stats->calls++;
-        stats->failed += failed;
-        monitors_feed(&(struct call){.n = n, .cmd = c->cmd, .argv = argv, .argc = c->argc}, c->db);
+    if (command_find(n->doors, argv[0]) == NULL) {
+        return;
     }
+    struct command_stats *stats = command_stats_of(n->doors, argv[0]);
+    stats = command_stats_part(stats, command_stats_subcommand(n, stats, argv, c->argc));
+    if (!allowed || v->last_limit == EXHAUSTED_MEMORY) {
+        stats->rejected++;
+        return;
+    }
+    stats->calls++;
+    stats->failed += failed;
+    monitors_feed(&(struct call){.n = n, .cmd = c->cmd, .argv = argv, .argc = c->argc}, c->db);
 }
 
 /* Implements script_host.call. One command may cost as much as the script has left. */

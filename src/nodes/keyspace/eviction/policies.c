@@ -1,10 +1,11 @@
-/* Replicates the eviction policies (docs/internals/eviction.md, "Policies").
+/* Replicates the eviction policies and maxmemory (docs/internals/eviction.md, "Policies").
  *
  * The first group of the cache decides every change. Each other group stores a copy, so that its replicas can check an
  * eviction against their own state. CONFIG SET updates the copies before it replies, and leaders repair those that it
  * missed. Nodes that host no such group learn the table from announcements. */
 #include "nodes/keyspace/eviction/eviction_internal.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/door.h"
 #include "nodes/doors/gather.h"
 #include "nodes/keyspace/eviction/key_usage.h"
@@ -60,6 +61,12 @@ uint32_t eviction_key_events(struct node *n)
     return policy_table_key_events(&eviction_here(n)->policies, n->opt.key_events);
 }
 
+uint64_t eviction_max_memory(struct node *n)
+{
+    learn_from_replicas(n);
+    return eviction_here(n)->policies.max_memory;
+}
+
 bool eviction_receive(struct node *n, const struct cache_msg *m)
 {
     struct key_usage *usage = eviction_here(n)->usage;
@@ -79,17 +86,24 @@ static bool decides_policies(const struct node *n, const struct node_group *g)
     return g->id == node_groups_of(n, SERVICE_CACHE).first;
 }
 
+/* Returns true if the argument has a maxmemory although the cluster version has none. */
+static bool is_too_new(const struct command_context *c, size_t head_bytes)
+{
+    return c->run->version < FEATURE_REDIS_7_4 && c->argv[1].len > head_bytes + POLICY_CHANGES_BYTES;
+}
+
 void change_policies_command(struct command_context *c)
 {
     struct policy_table *table = &engine_machine(c->run->g)->policies, changed = *table;
     struct reader r = reader_of(c->argv[1]);
     struct buf encoded = {0};
-    if (!decides_policies(c->run->n, c->run->g) || !policy_table_read_changes(&r, &changed)) {
+    if (!decides_policies(c->run->n, c->run->g) || is_too_new(c, 0) || !policy_table_read_changes(&r, &changed)) {
         command_syntax_error(c);
         return;
     }
     if (!same_choices(&changed.configured, &table->configured) ||
-        !same_choices(&changed.overrides, &table->overrides) || changed.key_events != table->key_events) {
+        !same_choices(&changed.overrides, &table->overrides) || changed.key_events != table->key_events ||
+        changed.max_memory != table->max_memory) {
         /* After a restore, another group's copy can be ahead of this table. The clock makes a change overtake it. */
         changed.version = c->wall_ms > table->version ? c->wall_ms : table->version + 1;
         *table = changed;
@@ -103,7 +117,8 @@ void change_policies_command(struct command_context *c)
 void copy_policies_command(struct command_context *c)
 {
     struct policy_table *table = &engine_machine(c->run->g)->policies, copy = {0};
-    if (decides_policies(c->run->n, c->run->g) || !policy_table_decode(c->argv[1], &copy)) {
+    if (decides_policies(c->run->n, c->run->g) || is_too_new(c, sizeof copy.version) ||
+        !policy_table_decode(c->argv[1], &copy)) {
         command_syntax_error(c);
         return;
     }
@@ -114,16 +129,19 @@ void copy_policies_command(struct command_context *c)
     resp_simple(c->reply, "OK");
 }
 
-/* Submits a change of the choices that are not NULL, and of `key_events` if it has EVENTS_CHOSEN. */
+/* Submits the choices of the setting and the changes of CONFIG SET. Either may be NULL. */
 static void submit_change(struct node *n, struct request *r, const struct policy_choices *configured,
-                          const struct policy_choices *overrides, uint32_t key_events)
+                          const struct policy_changes *changes)
 {
     struct policy_choices unchanged;
     struct buf argument = {0};
     memset(&unchanged, POLICY_UNCHANGED, sizeof unchanged);
     buf_append(&argument, configured != NULL ? configured->of : unchanged.of, sizeof unchanged.of);
-    buf_append(&argument, overrides != NULL ? overrides->of : unchanged.of, sizeof unchanged.of);
-    buf_put_u32(&argument, key_events);
+    buf_append(&argument, changes != NULL ? changes->policies.of : unchanged.of, sizeof unchanged.of);
+    buf_put_u32(&argument, changes != NULL ? changes->key_events : 0);
+    if (changes != NULL && changes->max_memory != 0) {
+        buf_put_u64(&argument, changes->max_memory);
+    }
     eviction_request_fill(n, r, EVICTION_CHANGE_POLICIES, buf_slice(&argument), SLICE_NONE);
     buf_fini(&argument);
     request_submit(n, r);
@@ -140,6 +158,12 @@ static void submit_copy(struct node *n, struct request *r)
 
 /* --- CONFIG SET. The number of a request in the gather is its group. */
 
+struct setting_change {
+    struct gather gather;
+    bool decided;       /* The first group has stored the change. */
+    bool awaits_bounds; /* A second round has yet to be sent. */
+};
+
 static struct request *gather_write(struct node *n, struct gather *g, uint32_t group)
 {
     struct request *r = request_new(n, group, REQUEST_WRITE, false, gather_done);
@@ -149,7 +173,8 @@ static struct request *gather_write(struct node *n, struct gather *g, uint32_t g
 
 static void set_refused(struct node *n, struct gather *g, uint32_t group, slice_t error)
 {
-    gather_fail(g, decides_policies(n, &n->groups[group])
+    (void)n, (void)group;
+    gather_fail(g, !((struct setting_change *)g)->decided
                        ? error
                        : SLICE_LIT("-UNCERTAIN the setting was changed, but a group has not confirmed it and may still "
                                    "follow the old one: repeat the command\r\n"));
@@ -170,26 +195,37 @@ static void set_answered(struct node *n, struct gather *g, uint32_t group, slice
             return;
         }
         learn(n, &table);
+        ((struct setting_change *)g)->decided = true;
         for (uint32_t other = groups.first + 1; other < groups.first + groups.count; other++) {
             submit_copy(n, gather_write(n, g, other));
         }
     }
 }
 
+/* A group proposes its new memory bound when it applies a new maxmemory. A second round, which changes nothing, follows
+ * those proposals through the logs, so that the client's next write meets the new bound. */
 static void set_done(struct node *n, struct gather *g, struct buf *reply)
 {
-    (void)n, (void)g;
+    struct setting_change *change = (struct setting_change *)g;
+    if (change->awaits_bounds) {
+        change->awaits_bounds = false;
+        submit_change(n, gather_write(n, g, node_groups_of(n, SERVICE_CACHE).first), NULL, NULL);
+    }
     resp_simple(reply, "OK");
 }
 
-static const struct gather_kind SET_POLICIES = {
-    .size = sizeof(struct gather), .take = set_answered, .refused = set_refused, .end = set_done, .counted = true};
+static const struct gather_kind SET_POLICIES = {.size = sizeof(struct setting_change),
+                                                .take = set_answered,
+                                                .refused = set_refused,
+                                                .end = set_done,
+                                                .counted = true};
 
-void eviction_set_policies(struct call *c, const struct policy_choices *changes, uint32_t key_events)
+void eviction_set_policies(struct call *c, const struct policy_changes *changes)
 {
-    struct gather *g = gather_new(c->n, &SET_POLICIES, c);
-    submit_change(c->n, gather_write(c->n, g, node_groups_of(c->n, SERVICE_CACHE).first), NULL, changes, key_events);
-    gather_go(c->n, g);
+    struct setting_change *change = gather_new(c->n, &SET_POLICIES, c);
+    change->awaits_bounds = changes->max_memory != 0;
+    submit_change(c->n, gather_write(c->n, &change->gather, node_groups_of(c->n, SERVICE_CACHE).first), NULL, changes);
+    gather_go(c->n, &change->gather);
 }
 
 /* --- The duties of leaders */
@@ -214,7 +250,7 @@ static void update_group(struct node *n, struct node_group *g)
     struct request *r = request_new(n, g->id, REQUEST_WRITE, false, update_done);
     state->updating_policies = true;
     if (decides) {
-        submit_change(n, r, &n->opt.eviction_policies, NULL, 0);
+        submit_change(n, r, &n->opt.eviction_policies, NULL);
     } else {
         submit_copy(n, r);
     }

@@ -10,7 +10,6 @@
 #include <stdlib.h>
 
 enum {
-    SAMPLES_PER_VICTIM = 8,
     SAMPLES_MIN = 64,
     VICTIMS_MAX = 1024,
     /* An urgent choice takes more keys, from a sample that is smaller in proportion. */
@@ -100,8 +99,8 @@ static void sort_candidates(struct sample *s)
 
 static bool is_large_enough(const struct sample *s, uint64_t bytes, bool urgent)
 {
-    return s->count >= (urgent ? URGENT_SAMPLES_PER_VICTIM * URGENT_VICTIMS_MAX : SAMPLES_PER_VICTIM * VICTIMS_MAX) ||
-           (s->count >= SAMPLES_MIN && s->bytes / SAMPLES_PER_VICTIM >= bytes);
+    return s->count >= (urgent ? URGENT_SAMPLES_PER_VICTIM * URGENT_VICTIMS_MAX : EVICTION_SAMPLES * VICTIMS_MAX) ||
+           (s->count >= SAMPLES_MIN && s->bytes / EVICTION_SAMPLES >= bytes);
 }
 
 void choose_victims(struct node *n, struct node_group *g, uint64_t bytes, bool urgent, struct buf *versions,
@@ -122,7 +121,7 @@ void choose_victims(struct node *n, struct node_group *g, uint64_t bytes, bool u
     uint32_t victims_max = urgent ? URGENT_VICTIMS_MAX : VICTIMS_MAX;
     bool takes_more = urgent || s.visited >= all.keys;
     for (uint32_t i = 0; i < s.count && i < victims_max && names->len < VICTIM_NAMES_BYTES; i++) {
-        if (i * SAMPLES_PER_VICTIM >= s.count && (!takes_more || chosen_bytes >= bytes)) {
+        if (i * EVICTION_SAMPLES >= s.count && (!takes_more || chosen_bytes >= bytes)) {
             break;
         }
         buf_put_u64(versions, s.candidates[i].version);

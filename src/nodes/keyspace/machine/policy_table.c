@@ -21,6 +21,9 @@ void policy_table_encode(const struct policy_table *t, struct buf *out)
     buf_append(out, t->configured.of, sizeof t->configured.of);
     buf_append(out, t->overrides.of, sizeof t->overrides.of);
     buf_put_u32(out, t->key_events);
+    if (t->max_memory != 0) {
+        buf_put_u64(out, t->max_memory);
+    }
 }
 
 /* Reads one set of choices over `choices`. Returns false if a value is no policy. */
@@ -41,6 +44,10 @@ bool policy_table_read_changes(struct reader *r, struct policy_table *t)
     bool valid = read_choices(r, &t->configured) && read_choices(r, &t->overrides);
     uint32_t key_events = reader_u32(r);
     t->key_events = key_events & EVENTS_CHOSEN ? key_events : t->key_events;
+    if (reader_left(r) > 0) {
+        uint64_t max_memory = reader_u64(r);
+        t->max_memory = max_memory != MAX_MEMORY_DEFAULT ? max_memory : 0;
+    }
     return valid && reader_done(r);
 }
 
@@ -57,5 +64,6 @@ uint64_t policy_table_hash(const struct policy_table *t)
 {
     uint64_t hash =
         hash_bytes(hash_u64(t->version) ^ t->key_events, slice_of(t->configured.of, sizeof t->configured.of));
+    hash ^= t->max_memory;
     return t->version != 0 ? hash_bytes(hash, slice_of(t->overrides.of, sizeof t->overrides.of)) : 0;
 }

@@ -12,6 +12,9 @@ struct policy_table {
     /* notify-keyspace-events shares the table, because every group needs it too. If this lacks EVENTS_CHOSEN, each
      * replica follows its node's setting. */
     uint32_t key_events;
+    /* The bytes of CONFIG SET maxmemory, or MAX_MEMORY_ALL. If it is 0, which it always is before cluster version 9,
+     * each node follows its CACHE_MEMORY, and the field is not encoded. */
+    uint64_t max_memory;
 };
 
 /* Returns the policy of a database, which is never POLICY_DEFAULT. A choice for the database comes before one for the
@@ -23,6 +26,9 @@ static inline uint32_t policy_table_key_events(const struct policy_table *t, uin
 {
     return t->key_events & EVENTS_CHOSEN ? t->key_events : setting;
 }
+
+/* The size of encoded changes without max_memory. An encoded table begins with 8 more bytes. */
+enum { POLICY_CHANGES_BYTES = 2 * sizeof(struct policy_choices) + sizeof(uint32_t) };
 
 void policy_table_encode(const struct policy_table *t, struct buf *out);
 

@@ -51,6 +51,7 @@ void line_command_run(void *node, uint32_t group, slice_t op, const struct cache
                           .wall_ms = clock.wall_ms,
                           .line = line,
                           .line_change = change,
+                          .is_prefetch = op.ptr[1] & CACHER_COMMAND_PREFETCHES,
                           .current = {.work_left = INT64_MAX}};
     execution_choose_version(&x);
     struct command_context c = {.cmd = row_of(op),

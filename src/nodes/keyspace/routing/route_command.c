@@ -249,11 +249,12 @@ static slice_t encode_step(struct node *n, const struct engine_call *e, uint32_t
 /* The operation is encoded into a buffer of its own, because the cacher may reply, and so run other commands, before it
  * has finished with the operation. */
 static void run_on_line(struct node *n, const struct command *cmd, struct cache_place at, slice_t key, slice_t step,
-                        uint64_t cookie)
+                        uint64_t cookie, bool is_prefetch)
 {
     struct buf op = {0};
     buf_swap(&op, &engine_node(n)->line_op);
     line_command_encode(&op, cmd, step);
+    op.ptr[1] |= is_prefetch ? CACHER_COMMAND_PREFETCHES : 0;
     cacher_op_at(cache_here(n)->cacher, at, key, buf_slice(&op), cmd->flags & CMD_WRITE ? CACHE_WRITES : CACHE_READS,
                  cookie);
     door_buf_used(&op);
@@ -269,7 +270,7 @@ void engine_read(struct node *n, const char *command, slice_t key, uint64_t cook
     if (cache_here(n)->is_bft) {
         engine_enqueue(n, &e, step, cookie, 0);
     } else {
-        run_on_line(n, e.cmd, cache_place(n, key), key, step, cookie);
+        run_on_line(n, e.cmd, cache_place(n, key), key, step, cookie, true);
     }
 }
 
@@ -430,7 +431,7 @@ static void submit_to_line(struct call *c, const struct engine_call *e, struct c
         cache_conn(c->conn)->lines_end = c->slot + 1;
     }
     cache_doors(n)->writer = c->conn->id;
-    run_on_line(n, e->cmd, at, key, begun.step, begun.cookie);
+    run_on_line(n, e->cmd, at, key, begun.step, begun.cookie, false);
     cache_doors(n)->writer = 0;
 }
 
