@@ -172,5 +172,5 @@ console_c = custom_target('console', input : console_files, output : 'console.c'
 node_files = service_files
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,
   include_directories : src_inc)
-nodes_dep = declare_dependency(link_with : [nodes_lib, legacy_handlers_lib], include_directories : src_inc,
+nodes_dep = declare_dependency(link_with : [nodes_lib, legacy_handlers_lib, keyspace_math_lib], include_directories : src_inc,
   dependencies : [locks_dep, queue_dep, cache_dep, cache_ops_dep, rdb_dep, dependency('libcrypto'), consensus_dep, storage_dep, communication_dep, utils_dep])

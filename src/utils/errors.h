@@ -11,6 +11,7 @@
       "The request is invalid: the command is unknown, or it has the wrong number of arguments or a bad argument.",    \
       "Correct the request.")                                                                                          \
     X(WRONGTYPE, 400, "The key holds a value of another type.", "Use the commands of that type, or another key.")      \
+    X(INVALIDOBJ, 400, "The key holds a damaged HyperLogLog.", "Delete the key, or set it to an intact copy.")         \
     X(NOAUTH, 401, "The connection is not authenticated.", "Send AUTH, or HELLO 3 AUTH user password.")                \
     X(WRONGPASS, 401,                                                                                                  \
       "The user name or the password is wrong.",                                                                       \

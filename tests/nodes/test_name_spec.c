@@ -72,6 +72,9 @@ static void test_names_of_each_kind(void **state)
         {"SET a FENCE IFEQ FENCE PX 5 FENCE c 5 NX", "k:a r:c"},
         {"MSET a 1 b 2", "k:a k:b"},
         {"MSET a 1 b", "k:a k:b"},
+        {"MSETEX 2 a 1 b 2 EX 5", "k:a k:b"},
+        {"MSETEX 2 a 1 b", ""},
+        {"GEORADIUS a 1 2 3 m STORE STOREDIST COUNT 1 STOREDIST b", "k:a k:STOREDIST k:b"},
         {"EVAL s 2 a b c", "k:a k:b"},
         {"EVAL s -1 a b c", ""},
         {"CACHE.LEASE a WAIT 5", "k:a"},
@@ -98,7 +101,7 @@ static const char OTHER_ARGUMENTS[] =
     "partition "
     "password pattern payload priority protover reason receipt rule script seconds secret "
     "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time "
-    "username value "
+    "username value height latitude longitude member1 member2 radius width "
     "element encoding len limit max member min num-matches numfields pivot rank score stop weight ";
 
 /* A command generated from its syntax, and the names that were put into it. */

@@ -13,7 +13,7 @@ ON_PBFT = """
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
     test_status test_stream_keys test_stream_sizes test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
-    test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage
+    test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage test_geo test_hyperloglog test_newer_commands
     test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_large_units test_command_sizes test_huge_arguments test_pubsub_sizes test_memory_returns
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
@@ -159,6 +159,7 @@ FULL_ONLY = [
     'test_random_commands.test_sizes_in_one_pipeline',
     'test_random_commands.test_sizes_on_all_paths',
     'test_random_commands.test_long_run',
+    'test_random_commands.test_long_run_of_geo_and_counters',
     'test_random_commands.test_long_run_of_hashes',
     'test_random_commands.test_long_run_of_hashes_beside_redis_7_4',
     'test_random_commands.test_long_run_of_hashes_with_write_back',

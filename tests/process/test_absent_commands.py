@@ -5,7 +5,7 @@ from harness import Cluster, expect_error, needs_one_program, needs_raft, releas
 from resp import Client, RespError
 from streams_compare import Redis
 
-ABSENT = {'GEOADD k 1 2 m': 'geospatial', 'geosearch k': 'geospatial', 'PFADD k a': 'HyperLogLog', 'DUMP k': 'DUMP',
+ABSENT = {'pfselftest': 'debugging', 'DUMP k': 'DUMP',
           'RESTORE k 0 x': 'RESTORE', 'MIGRATE h 1 k 0 1': 'MIGRATE', 'JSON.SET k $ 1': 'modules',
           'ft.search i q': 'modules', 'BGSAVE': 'persistence', 'REPLICAOF no one': 'replication'}
 REFUSED = {'FCALL f 0': 'functions', 'FUNCTION LIST': 'functions', 'MODULE LOAD x': 'modules'}
@@ -46,6 +46,7 @@ def test_acl_rules_may_name_absent_commands():
             wait_for('the file to be loaded', lambda: 'app' in retry(client.cmd, 'ACL', 'USERS'))
             assert ' '.join(RULES).lower() in ' '.join(client.cmd('ACL', 'LIST'))
             assert client.cmd('ACL', 'DRYRUN', 'app', 'GET', 'k') == 'OK'
+            assert client.cmd('ACL', 'DRYRUN', 'app', 'PFADD', 'k') == 'OK'
             assert client.cmd('ACL', 'SETUSER', 'app', '+cluster|failover') == 'OK'
             for command in (('SET', 'k', 'v'), ('CLUSTER', 'INFO')):
                 assert client.cmd('ACL', 'DRYRUN', 'app', *command) != 'OK', 'an absent name granted something else'

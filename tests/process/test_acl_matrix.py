@@ -33,6 +33,7 @@ incr decr incrby decrby incrbyfloat getdel getex getset setbit eval evalsha rena
 blpop brpop blmpop blmove brpoplpush bzpopmin bzpopmax bzmpop
 bitfield lpop rpop lmpop lmove rpoplpush spop smove sinterstore sunionstore sdiffstore bitop sort
 hincrby hincrbyfloat zincrby zpopmin zpopmax zmpop zrangestore zunionstore zinterstore zdiffstore
+hgetex hgetdel pfmerge georadius georadiusbymember geosearchstore
 cache.resetfence queue.resetfence""".split())
 # These reveal little more than whether the name exists. As in Redis, any right to the name is enough.
 EXISTENCE = set('exists touch type strlen xlen llen scard sismember hexists hlen hstrlen zcard object memory'.split())

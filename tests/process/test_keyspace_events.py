@@ -19,6 +19,8 @@ XGROUP DELCONSUMER s g c | XGROUP DELCONSUMER s g c | XGROUP DESTROY s g | XGROU
 EVAL "redis.call('SET', 'k', 1) redis.call('DEL', 'k')" 0 | MULTI | INCR k | EXPIRE k 100 | EXEC
 RPUSH l 1 2 | LPOP l | LMOVE l m LEFT RIGHT | SADD u 1 2 | SUNIONSTORE v u | SREM u 1 2 | SORT v STORE w | BITOP NOT x j
 HSET y f 1 | HINCRBY y f 1 | HDEL y f | ZADD z 1 m | ZINCRBY z 1 m | ZPOPMIN z
+PFADD pf | PFADD pf 1 | PFADD pf 1 | PFMERGE pg pf | GEOADD ga 1 2 m | GEOADD ga 1 2 m | GEORADIUS ga 1 2 1 km STORE gb
+GEOSEARCHSTORE gb ga FROMMEMBER m BYRADIUS 1 m | GEORADIUS ga 5 5 1 m STORE gb
 SELECT 3 | SET a 1 | RENAME a b | FLUSHDB
 """
 

@@ -13,6 +13,7 @@ import time
 
 from harness import CALM, HEAVY, PBFT, SLOW, Cluster, Skip, needs_one_program, needs_raft, wait_raised
 from random_commands import NAMES, OWN_NAMES, Commands, templates
+from random_geo_counters import GeoAndCounters
 from random_hashes_zsets import HashesAndSortedSets, portable_scores, repeatable_hash_or_zset
 from random_lists import EDGE_CASES, ListCommands
 from random_sizes import IN_ONE_PIPELINE, LONGEST, ON_ALL_PATHS, SizedCommands
@@ -20,6 +21,7 @@ from resp import Client, as_map, encode
 from streams_compare import Redis
 from test_cache_coherence import BACK
 from test_cache_ops import WORDS_THAT_ARE_WRONG
+from test_newer_commands import HASHES, STRINGS
 
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
 LENGTH = 150
@@ -385,6 +387,14 @@ def test_long_run_of_hashes_beside_redis_7_4():
             functools.partial(Redis, program=REDIS_7_4, version='7.4'))
 
 
+def test_short_run_of_geo_and_counters():
+    compare(range(SEED, SEED + SHORT_RUN // 3), CALM, GeoAndCounters)
+
+
+def test_long_run_of_geo_and_counters():
+    compare(range(SEED + 9000, SEED + 9000 + LONG_RUN // 4), CALM if PBFT else BACK, GeoAndCounters)
+
+
 def compare_sizes(seeds, rows, paths):
     with Redis() as redis, Cluster(3, env={**CALM, **HEAVY, 'REQUEST_TIMEOUT': '60s'}) as cluster, Comparison(redis, cluster) as both:
         for seed in seeds:
@@ -413,11 +423,13 @@ def test_invalid_arguments():
 
 def test_the_short_run_has_every_command():
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
-        listed = {name for category in ('string', 'bitmap', 'keyspace', 'stream', 'list', 'set', 'hash', 'sortedset')
+        listed = {name for category in ('string', 'bitmap', 'keyspace', 'stream', 'list', 'set', 'hash', 'sortedset', 'geo', 'hyperloglog')
                   for name in client.cmd('COMMAND', 'LIST', 'FILTERBY', 'ACLCAT', category)}
     assert {'get', 'setbit', 'del', 'xadd', 'xgroup|setid'} <= listed
     commands = [words for seed in range(1, 1 + SHORT_RUN) for words in Commands(seed, 1).sequence(LENGTH)]
     commands += [words for seed in range(1, 1 + SHORT_RUN // 2) for words in ListCommands(seed, 1).sequence(LENGTH)]
     commands += [words for seed in range(1, 1 + SHORT_RUN // 2) for words in HashesAndSortedSets(seed, 1, True).sequence(LENGTH)]
+    commands += [words for seed in range(1, 1 + SHORT_RUN // 3) for words in GeoAndCounters(seed, 1).sequence(LENGTH)]
+    commands += [line.split() for line, _, _ in HASHES + STRINGS]  # Redis 7.0 lacks these.
     generated = {'|'.join(words[:length]).lower() for words in commands for length in (1, 2)}
     assert not listed - generated, f'add templates to random_commands.py for {sorted(listed - generated)}'

@@ -2,17 +2,30 @@
  * receive the reasons in errors, so those texts are part of a cluster version. */
 #include "nodes/access/absent_commands.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
+
 #include <string.h>
 #include <strings.h>
 
-static const struct {
+struct absent_family {
     const char *names, *reason;
-} COMMANDS[] = {
+};
+
+/* The rows that scripts see instead of those in COMMANDS below FEATURE_REDIS_7_4. They must not change. */
+static const struct absent_family COMMANDS_OF_VERSION_8[] = {
     {"geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch "
      "geosearchstore",
      "Synaxis does not support geospatial indexes: keep that data in Redis"},
     {"pfadd pfcount pfdebug pfmerge pfselftest",
      "Synaxis does not support HyperLogLog: count with SADD and SCARD, or keep that data in Redis"},
+    {"dump migrate restore restore-asking",
+     "Synaxis does not support DUMP, RESTORE and MIGRATE: use COPY, synaxis import or synaxis backup"},
+    {"bgrewriteaof bgsave lastsave save waitaof",
+     "Synaxis does not support Redis' persistence commands: acknowledged writes are already on a majority of disks, "
+     "and synaxis backup saves a copy"},
+};
+
+static const struct absent_family COMMANDS[] = {
     {"fcall fcall_ro function",
      "Synaxis does not support functions: send the script with EVAL, or SCRIPT LOAD and EVALSHA"},
     {"dump migrate restore restore-asking",
@@ -28,7 +41,7 @@ static const struct {
      "synaxis import"},
     {"asking readonly readwrite",
      "Synaxis does not support the Redis Cluster protocol: every node accepts every command from a plain client"},
-    {"debug lolwut", "Synaxis does not support Redis' debugging commands: use INFO or GET /metrics"},
+    {"debug lolwut pfdebug pfselftest", "Synaxis does not support Redis' debugging commands: use INFO or GET /metrics"},
 };
 
 static const char SUBCOMMANDS[] =
@@ -54,14 +67,26 @@ static bool is_listed(const char *list, slice_t name)
     return false;
 }
 
-const char *absent_command_reason(slice_t name)
+static const char *find_reason(const struct absent_family *families, size_t n, slice_t name)
 {
-    for (size_t i = 0; i < sizeof COMMANDS / sizeof COMMANDS[0]; i++) {
-        if (is_listed(COMMANDS[i].names, name)) {
-            return COMMANDS[i].reason;
+    for (size_t i = 0; i < n; i++) {
+        if (is_listed(families[i].names, name)) {
+            return families[i].reason;
         }
     }
     return NULL;
+}
+
+const char *absent_command_reason(slice_t name)
+{
+    return find_reason(COMMANDS, sizeof COMMANDS / sizeof COMMANDS[0], name);
+}
+
+const char *absent_command_reason_at(slice_t name, uint32_t cluster_version)
+{
+    const char *old =
+        find_reason(COMMANDS_OF_VERSION_8, sizeof COMMANDS_OF_VERSION_8 / sizeof COMMANDS_OF_VERSION_8[0], name);
+    return cluster_version < FEATURE_REDIS_7_4 && old != NULL ? old : absent_command_reason(name);
 }
 
 bool is_absent_subcommand(slice_t name)

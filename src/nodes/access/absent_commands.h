@@ -9,6 +9,9 @@
  * that of such a command. A few of these commands, such as FCALL, have a row that only refuses them. */
 const char *absent_command_reason(slice_t name);
 
+/* Returns the reason that a script receives under a cluster version, which may lack commands that exist today. */
+const char *absent_command_reason_at(slice_t name, uint32_t cluster_version);
+
 /* Returns true for "command|subcommand" if Redis has that subcommand and Synaxis has only the command. */
 bool is_absent_subcommand(slice_t name);
 

@@ -129,7 +129,7 @@ struct name_spec {
      * are not names, and the search for the keyword starts after them. */
     bool has_count;
     /* If not NULL, this keyword is searched for from argv[first] on, and the argument after each occurrence is a
-     * name. */
+     * name. It may be several alternatives, separated by spaces. */
     const char *keyword;
     /* With `keyword`: the options that the search may meet, separated by spaces. Each is listed once per value that it
      * takes, so that values are skipped. The keyword itself is listed if more than the name follows it. */

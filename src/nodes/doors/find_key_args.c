@@ -27,8 +27,9 @@ static bool find_after_count(const struct name_spec *s, const slice_t *argv, uin
     uint64_t n;
     slice_t suffix;
     range->at = s->first + 1u;
+    range->step = s->step != 0 ? s->step : 1;
     bool fits = s->first < argc && units_digits(argv[s->first], &n, &suffix) && suffix.len == 0 && n < argc &&
-                range->at + n <= argc;
+                range->at + n * range->step <= argc;
     range->n = fits ? (uint32_t)n : 0;
     return false;
 }
@@ -67,7 +68,7 @@ static bool find_after_keyword(const struct name_spec *s, const slice_t *argv, u
             i += 2;
             continue;
         }
-        if (slice_ieq(argv[i], s->keyword)) {
+        if (count_option_values(s->keyword, argv[i]) > 0) {
             break;
         }
         i += 1 + count_option_values(s->options, argv[i]);

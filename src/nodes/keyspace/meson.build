@@ -1,3 +1,9 @@
+# Every replica must round alike, so the compiler may neither fuse a multiplication with an addition in these files, nor
+# inline their functions into other files.
+keyspace_math_lib = static_library('keyspace_math',
+  files('commands/geo/geohash.c', 'commands/geo/sphere.c', 'commands/hyperloglog/hll.c'),
+  c_args : ['-ffp-contract=off', '-fno-math-errno', '-fno-lto'], dependencies : [utils_dep, m_dep])
+
 service_files += files(
   'blocking/blocked_clients.c',
   'blocking/blocking_commands.c',
@@ -8,8 +14,11 @@ service_files += files(
   'commands/common/collection_operands.c',
   'commands/common/collection_sampling.c',
   'commands/common/collection_scan.c',
+  'commands/geo/geo.c',
+  'commands/geo/geo_search.c',
   'commands/hashes/hash_expiry.c',
   'commands/hashes/hashes.c',
+  'commands/hyperloglog/hyperloglog.c',
   'commands/keys/expire.c',
   'commands/keys/flush.c',
   'commands/keys/keys.c',

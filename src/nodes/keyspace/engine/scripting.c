@@ -235,7 +235,7 @@ static bool may_call(const struct invocation *v, struct command_context *c)
     if (cmd == NULL || cmd->traits & TRAIT_RUNS_SCRIPT || cmd->flags & CMD_ADMIN || cmd->exec == script_command) {
         bool too_new = cmd == NULL && engine_find_command(c->run->n, c->argv[0]) != NULL;
         bool exists = !too_new && access_command_id(access_catalogue_of(c->run->n), c->argv[0]) != UINT32_MAX;
-        const char *reason = absent_command_reason(c->argv[0]);
+        const char *reason = absent_command_reason_at(c->argv[0], c->run->version);
         return command_error(c, "ERR", "%s: '%.*s'%s%s",
                              exists ? "This Redis command is not allowed from script"
                                     : "Unknown Redis command called from script",

@@ -75,11 +75,10 @@ bool expiry_option_parse(const struct command_context *c, uint32_t *i, struct ex
 bool expiry_option_resolve(struct command_context *c, struct expiry_option *e)
 {
     int64_t ms;
-    if (e->kind == EXPIRY_OMITTED || e->kind >= EXPIRY_KEEPTTL) {
+    if (!expiry_option_has_time(e)) {
         return true;
     }
-    unsigned form =
-        (e->kind == EXPIRY_EX || e->kind == EXPIRY_EXAT ? IN_SECONDS : 0) | (e->kind >= EXPIRY_EXAT ? AS_UNIX_TIME : 0);
+    unsigned form = expiry_option_form(e);
     if (!parse_time(c, e->amount, form, &ms) || (ms <= 0 && !expiry_invalid_time(c))) {
         return false;
     }

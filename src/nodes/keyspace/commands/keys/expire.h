@@ -20,6 +20,21 @@ struct expiry_option {
     int64_t deadline_ms; /* set by expiry_option_resolve(), on the clock of the context; 0 if there is no amount */
 };
 
+#define EXPIRY_TIME_SYNTAX "EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds"
+
+/* Returns true if the option is EX, PX, EXAT or PXAT. */
+static inline bool expiry_option_has_time(const struct expiry_option *e)
+{
+    return e->kind != EXPIRY_OMITTED && e->kind < EXPIRY_KEEPTTL;
+}
+
+/* Returns the enum time_form bits of an option that has a time. */
+static inline unsigned expiry_option_form(const struct expiry_option *e)
+{
+    return (e->kind == EXPIRY_EX || e->kind == EXPIRY_EXAT ? IN_SECONDS : 0) |
+           (e->kind >= EXPIRY_EXAT ? AS_UNIX_TIME : 0);
+}
+
 /* Consumes the option at argv[*i] and its amount. Returns false if it is no expiry option, lacks its amount, or
  * contradicts an earlier one. */
 bool expiry_option_parse(const struct command_context *c, uint32_t *i, struct expiry_option *e);

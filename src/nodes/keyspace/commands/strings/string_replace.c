@@ -1,9 +1,11 @@
-/* Implements SET and the other commands that replace a whole string, and the conditional deletion DELEX. */
+/* Implements SET and the other commands that replace a whole string, and the conditional deletions. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/keys/expire.h"
 #include "nodes/keyspace/engine/string_value.h"
 #include "nodes/keyspace/routing/route_command.h"
 
+#include "utils/number.h"
 #include "utils/units.h"
 
 enum condition { ALWAYS, IF_ABSENT, IF_EXISTS, IF_EQUAL, IF_NOT_EQUAL };
@@ -131,6 +133,28 @@ static bool reply_set(struct command_context *c, const struct set_options *o, co
     return true;
 }
 
+/* Gives an opened key a value and an expiry. Returns false if an absent key stays absent, because the time has passed.
+ */
+static bool assign(const struct command_context *c, struct key *key, slice_t value, const struct expiry_option *expiry)
+{
+    bool existed = key->type != KEY_ABSENT;
+    key->type = KEY_STRING;
+    key->value = value;
+    key->expire_ms = expiry->kind == EXPIRY_KEEPTTL ? key->expire_ms : 0;
+    if (expiry_option_has_time(expiry)) {
+        key_set_deadline(c, key, expiry->deadline_ms);
+    }
+    return existed || key->type != KEY_ABSENT;
+}
+
+static void notify_set(struct command_context *c, const struct key *key, const struct expiry_option *expiry)
+{
+    key_event(c, key->name, KEY_STRING, "set");
+    if (expiry_option_has_time(expiry)) {
+        key_deadline_event(c, key);
+    }
+}
+
 static void set_key(struct command_context *c, struct set_options *o)
 {
     struct key key;
@@ -142,30 +166,21 @@ static void set_key(struct command_context *c, struct set_options *o)
         (o->fence_arg != 0 && !apply_fence(c, o, &key, &guard_raised))) {
         return;
     }
-    bool done, existed = key.type != KEY_ABSENT;
+    bool done, changes = false;
     if (!test_condition(c, o, &key, &done) || !reply_set(c, o, &key, done)) {
         return;
     }
     if (done) {
-        key.type = KEY_STRING;
-        key.value = value;
         key.large = c->large_arg == o->value_arg;
         key.filled = o->fill_arg != 0;
-        key.expire_ms = o->expiry.kind == EXPIRY_KEEPTTL ? key.expire_ms : 0;
-        if (o->expiry.kind != EXPIRY_OMITTED && o->expiry.kind != EXPIRY_KEEPTTL) {
-            key_set_deadline(c, &key, o->expiry.deadline_ms);
-        }
+        changes = assign(c, &key, value, &o->expiry);
     }
     if (o->condition == ALWAYS && o->fence_arg == 0 && o->expiry.kind <= EXPIRY_PX) {
         key_overwritten(c);
     }
     /* A token counts as seen even if the command's own condition has failed. */
-    bool changes = done && (existed || key.type != KEY_ABSENT);
     if ((guard_raised || changes) && key_modified(c, &key) && changes) {
-        key_event(c, key.name, KEY_STRING, "set");
-        if (o->expiry.kind != EXPIRY_OMITTED && o->expiry.kind != EXPIRY_KEEPTTL) {
-            key_deadline_event(c, &key);
-        }
+        notify_set(c, &key, &o->expiry);
     }
 }
 
@@ -197,24 +212,31 @@ static void psetex_command(struct command_context *c)
     set_key(c, &(struct set_options){.value_arg = 3, .expiry = {.kind = EXPIRY_PX, .amount = c->argv[2]}});
 }
 
-/* Checks the pairs of MSET or MSETNX before any is written. Sets *any_exists if one of the keys exists. */
-static bool check_pairs(struct command_context *c, bool *any_exists)
+/* The keys and values from argv[first] up to argv[end], which is not included, and the expiry that they get. */
+struct pairs {
+    uint32_t first, end;
+    struct expiry_option expiry;
+    bool any_exists, any_absent; /* set by check_pairs() */
+};
+
+/* Checks all pairs before any is written. */
+static bool check_pairs(struct command_context *c, struct pairs *p)
 {
     struct key key;
-    bool valid = c->argc % 2 == 1 || command_arity_error(c);
-    *any_exists = false;
-    for (uint32_t i = 1; i < c->argc && valid; i += 2) {
+    bool valid = (p->end - p->first) % 2 == 0 || command_arity_error(c);
+    for (uint32_t i = p->first; i < p->end && valid; i += 2) {
         valid = command_string_fits(c, c->argv[i + 1].len) && key_open_read(c, c->argv[i], KEY_ANY, &key);
-        *any_exists |= valid && key.type != KEY_ABSENT;
+        p->any_exists |= valid && key.type != KEY_ABSENT;
+        p->any_absent |= valid && key.type == KEY_ABSENT;
     }
     return valid;
 }
 
 /* Checks memory and work for all pairs, so that none of them can fail after the first. */
-static bool prepay_pairs(struct command_context *c)
+static bool prepay_pairs(struct command_context *c, const struct pairs *p)
 {
     uint64_t growth = 0, bytes = 0;
-    for (uint32_t i = 1; i < c->argc; i += 2) {
+    for (uint32_t i = p->first; i < p->end; i += 2) {
         growth += string_growth(c, c->argv[i], c->argv[i + 1].len);
         bytes += c->argv[i + 1].len;
     }
@@ -222,32 +244,32 @@ static bool prepay_pairs(struct command_context *c)
     return c->prepaid;
 }
 
-static bool set_pairs(struct command_context *c)
+static bool set_pairs(struct command_context *c, const struct pairs *p)
 {
     struct key key;
-    if (c->argc > 3 && command_limits(c)->runs_to_end && !prepay_pairs(c)) {
+    if (p->end - p->first > 2 && command_limits(c)->runs_to_end && !prepay_pairs(c, p)) {
         return false;
     }
-    for (uint32_t i = 1; i < c->argc; i += 2) {
+    for (uint32_t i = p->first; i < p->end; i += 2) {
         if (!key_open_write(c, c->argv[i], KEY_ANY, &key)) {
             return false;
         }
-        key.type = KEY_STRING;
-        key.value = c->argv[i + 1];
         key.large = false;
-        key.expire_ms = 0;
+        if (!assign(c, &key, c->argv[i + 1], &p->expiry)) {
+            continue;
+        }
         if (!key_modified(c, &key)) {
             return false;
         }
-        key_event(c, key.name, KEY_STRING, "set");
+        notify_set(c, &key, &p->expiry);
     }
     return true;
 }
 
 static void mset_command(struct command_context *c)
 {
-    bool any_exists;
-    if (check_pairs(c, &any_exists) && set_pairs(c)) {
+    struct pairs p = {.first = 1, .end = c->argc};
+    if (check_pairs(c, &p) && set_pairs(c, &p)) {
         key_overwritten(c);
         resp_simple(c->reply, "OK");
     }
@@ -255,30 +277,74 @@ static void mset_command(struct command_context *c)
 
 static void msetnx_command(struct command_context *c)
 {
-    bool any_exists;
-    if (check_pairs(c, &any_exists) && (any_exists || set_pairs(c))) {
-        resp_int(c->reply, !any_exists);
+    struct pairs p = {.first = 1, .end = c->argc};
+    if (check_pairs(c, &p) && (p.any_exists || set_pairs(c, &p))) {
+        resp_int(c->reply, !p.any_exists);
     }
 }
 
-static void delex_command(struct command_context *c)
+static bool parse_msetex(struct command_context *c, struct pairs *p, struct set_options *o)
 {
+    int64_t count;
+    if (!number_parse(c->argv[1], &count) || count < 1 || count > INT32_MAX) {
+        return command_error(c, "ERR", "invalid numkeys value");
+    }
+    if (count > (c->argc - p->first) / 2) {
+        return command_error(c, "ERR", "wrong number of key-value pairs");
+    }
+    p->end = p->first + 2 * (uint32_t)count;
+    for (uint32_t i = p->end; i < c->argc; i++) {
+        bool known = parse_condition(c, &i, o) || expiry_option_parse(c, &i, &p->expiry);
+        if (!known || o->condition >= IF_EQUAL || p->expiry.kind == EXPIRY_PERSIST) {
+            return command_syntax_error(c);
+        }
+    }
+    return expiry_option_resolve(c, &p->expiry);
+}
+
+static void msetex_command(struct command_context *c)
+{
+    struct pairs p = {.first = 2};
     struct set_options o = {0};
+    if (!parse_msetex(c, &p, &o) || !check_pairs(c, &p)) {
+        return;
+    }
+    bool refused = (o.condition == IF_ABSENT && p.any_exists) || (o.condition == IF_EXISTS && p.any_absent);
+    if (refused || set_pairs(c, &p)) {
+        resp_int(c->reply, !refused);
+    }
+}
+
+static void delete_if(struct command_context *c, const struct set_options *o)
+{
     struct key key;
-    uint32_t i = 2;
     bool holds;
-    if (c->argc > 4) {
-        command_arity_error(c);
-    } else if (c->argc > 2 && (!parse_condition(c, &i, &o) || o.condition < IF_EQUAL)) {
-        command_syntax_error(c);
-    } else if (key_open_write(c, c->argv[1], o.condition == ALWAYS ? KEY_ANY : KEY_STRING, &key) &&
-               test_condition(c, &o, &key, &holds)) {
+    if (key_open_write(c, c->argv[1], o->condition == ALWAYS ? KEY_ANY : KEY_STRING, &key) &&
+        test_condition(c, o, &key, &holds)) {
         bool deletes = key.type != KEY_ABSENT && holds;
         resp_int(c->reply, deletes);
         if (deletes && key_delete(c, &key)) {
             key_event(c, key.name, KEY_ANY, "del");
         }
     }
+}
+
+static void delex_command(struct command_context *c)
+{
+    struct set_options o = {0};
+    uint32_t i = 2;
+    if (c->argc > 4) {
+        command_arity_error(c);
+    } else if (c->argc > 2 && (!parse_condition(c, &i, &o) || o.condition < IF_EQUAL)) {
+        command_syntax_error(c);
+    } else {
+        delete_if(c, &o);
+    }
+}
+
+static void delifeq_command(struct command_context *c)
+{
+    delete_if(c, &(struct set_options){.condition = IF_EQUAL, .compared = c->argv[2]});
 }
 
 /* With the option GET the reply may be large. A cached copy knows neither the leases to fill nor the floors of fencing
@@ -324,6 +390,13 @@ static const struct command ROWS[] = {
     {"MSETNX", -3, KEY_WRITE | CMD_MANY_ARGS, engine_handle, "string",
      "Sets several keys atomically if none of them exists.", "key value [key value ...]", "0.3.0",
      PLAIN_NAMES(NAME_KEY, 1, -1, 2), msetnx_command, TRAIT_GROWS},
+    {"MSETEX", -4, KEY_WRITE | CMD_MANY_ARGS, engine_handle, "string",
+     "Sets several keys and their expiry atomically, always or if none or all of them exist.",
+     "numkeys key value [key value ...] [NX | XX] [" EXPIRY_TIME_SYNTAX " | KEEPTTL]", "0.7.0",
+     NAMES(0, 0, 0, {.kind = NAME_KEY, .first = 1, .step = 2, .has_count = true}), msetex_command, TRAIT_GROWS,
+     .cluster_version = FEATURE_REDIS_7_4},
+    {"DELIFEQ", 3, KEY_WRITE | CMD_FAST, engine_handle, "string", "The same as DELEX with IFEQ.", "key value", "0.7.0",
+     ONE_KEY, delifeq_command, TRAIT_CACHED | TRAIT_FREES, .cluster_version = FEATURE_REDIS_7_4},
     {"DELEX", -2, KEY_WRITE | CMD_FAST, engine_handle, "generic",
      "Deletes a key, optionally only if its value equals, or differs from, a given one.",
      "key [IFEQ value | IFNE value]", "0.3.0", ONE_KEY, delex_command, TRAIT_CACHED | TRAIT_FREES},
