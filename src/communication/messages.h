@@ -54,6 +54,7 @@ enum forward_status {
     FORWARD_REFUSED = 7,   /* payload: a RESP error; from version 2 on */
     /* From version 9 on, these carry a long reply (nodes/base_node/routing/reply_transfer.c). */
     FORWARD_OFFER = 8, FORWARD_PULL = 9, FORWARD_PIECE = 10,
+    FORWARD_WAITING = 11,  /* The request has its place among those that wait, and its reply follows. From version 9 on. */
 };
 
 struct peer_forward {

@@ -98,6 +98,7 @@ service_files += files(
   'doors/audit.c',
   'doors/client_memory.c',
   'doors/cluster_views.c',
+  'doors/blocked_status.c',
   'doors/cmd_acl.c',
   'doors/cmd_args.c',
   'doors/cmd_backup.c',

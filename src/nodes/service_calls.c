@@ -8,6 +8,8 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
 #include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/engine/key_events.h"
+#include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/routing/route_command.h"
@@ -337,6 +339,16 @@ void services_check_invariants(const struct node *n, const struct node_group *g)
 bool services_has_string(const struct node_group *g, slice_t name)
 {
     return cache_has_string(g, name);
+}
+
+bool services_has_collection(const struct node_group *g, slice_t name)
+{
+    return stream_name_is_collection(g, name);
+}
+
+void services_consumer_created(struct node_group *g, slice_t stream)
+{
+    key_events_new_consumer(g, stream);
 }
 
 bool services_streams_await_adoption(const struct node_group *g)

@@ -188,6 +188,12 @@ uint8_t services_message_store(void);
  * (base_node/replica/settled_index.h). */
 bool services_has_string(const struct node_group *g, slice_t name);
 
+/* Returns true if a list, set, hash or sorted set has this name. */
+bool services_has_collection(const struct node_group *g, slice_t name);
+
+/* Records the keyspace notification for a consumer that the entry being applied has added to this stream. */
+void services_consumer_created(struct node_group *g, slice_t stream);
+
 /* Returns true if the topic directory owns streams of this group, which are therefore missing from its key table. */
 bool services_streams_await_adoption(const struct node_group *g);
 

@@ -63,6 +63,18 @@ class Redis:
         shutil.rmtree(self.base, ignore_errors=True)
 
 
+def consumer_creations(words):
+    """Returns the commands with which Redis 7.0 creates the consumer that later versions create even if `words` finds
+    nothing. Their subcommand is in lower case, so that a test can tell them from its own."""
+    upper = [word.upper() for word in words]
+    if upper[0] in ('XCLAIM', 'XAUTOCLAIM'):
+        return [['XGROUP', 'createconsumer', *words[1:4]]]
+    if upper[:2] != ['XREADGROUP', 'GROUP'] or 'STREAMS' not in upper:
+        return []
+    rest = words[upper.index('STREAMS') + 1:]
+    return [['XGROUP', 'createconsumer', key, *words[2:4]] for key in rest[:len(rest) // 2]]
+
+
 def without_times(value):
     """Replaces the Unix times in the reply of XINFO STREAM FULL, which are its only large numbers."""
     if isinstance(value, dict):

@@ -47,9 +47,9 @@ SCENARIOS = {
         XAUTOCLAIM a g d 0 0 COUNT 9223372036854775807
         XAUTOCLAIM a g d 0 0 COUNT 576460752303423488
         XREADGROUP GROUP none c STREAMS a x
-        !reads XINFO STREAM a FULL
-        !reads XINFO STREAM a FULL COUNT 1
-        !reads XINFO STREAM a FULL COUNT 0
+        !reads,inactive XINFO STREAM a FULL
+        !reads,inactive XINFO STREAM a FULL COUNT 1
+        !reads,inactive XINFO STREAM a FULL COUNT 0
         XINFO STREAM none FULL x
     ''',
     'xadd': '''
@@ -322,7 +322,7 @@ SCENARIOS = {
         XREAD STREAMS a x
         XREAD STREAMS a >
         XREAD STREAMS a -
-        XREAD STREAMS a +
+        !last XREAD STREAMS a +
         XREAD STREAMS a 1-x
         XREAD STREAMS a b 0 x
         XREAD STREAMS none x
@@ -402,18 +402,18 @@ SCENARIOS = {
         XINFO CONSUMERS a g
         XGROUP CREATE a g 0
         XGROUP CREATE a b $
-        !reads XINFO GROUPS a
+        XINFO GROUPS a
         XINFO CONSUMERS a g
         XREADGROUP GROUP g zoe COUNT 1 STREAMS a >
         XREADGROUP GROUP g bob COUNT 1 STREAMS a >
-        !reads XINFO GROUPS a
+        XINFO GROUPS a
         !inactive XINFO CONSUMERS a g
         XACK a g 1-1
-        !reads XINFO GROUPS a
+        XINFO GROUPS a
         !inactive XINFO CONSUMERS a g
         XDEL a 1-1
         XINFO STREAM a
-        !reads XINFO GROUPS a
+        XINFO GROUPS a
         XDEL a 1-3
         XINFO STREAM a
         !reads XINFO GROUPS a
@@ -423,8 +423,8 @@ SCENARIOS = {
         XTRIM a MAXLEN 0
         XINFO STREAM a
         !reads XINFO GROUPS a
-        !reads XINFO STREAM a FULL
-        !reads XINFO STREAM a FULL COUNT 1
+        !reads,inactive XINFO STREAM a FULL
+        !reads,inactive XINFO STREAM a FULL COUNT 1
         XINFO
         XINFO HELP
         XINFO BOGUS

@@ -11,7 +11,7 @@ ON_PBFT = """
     test_locks test_lists_and_sets test_log_events test_machine_moves test_many_keys test_maxmemory test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
-    test_status test_stream_keys test_stream_sizes test_stream_storage test_stream_transactions test_streams
+    test_status test_stream_keys test_stream_references test_stream_sizes test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage test_geo test_hyperloglog test_newer_commands
     test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover

@@ -18,7 +18,7 @@ from random_hashes_zsets import HashesAndSortedSets, portable_scores, repeatable
 from random_lists import EDGE_CASES, ListCommands
 from random_sizes import IN_ONE_PIPELINE, LONGEST, ON_ALL_PATHS, SizedCommands
 from resp import Client, as_map, encode
-from streams_compare import Redis
+from streams_compare import Redis, consumer_creations
 from test_cache_coherence import BACK
 from test_cache_ops import WORDS_THAT_ARE_WRONG
 from test_newer_commands import HASHES, STRINGS
@@ -254,10 +254,10 @@ def portable(words, reply, newer_redis=False):
         return portable_scores(reply, exact=newer_redis and words[0] != 'ZSCAN')
     if command == 'OBJECT ENCODING':
         return 'a string' if reply in ('$int', '$embstr', '$raw') else reply
-    if command in ('OBJECT REFCOUNT', 'MEMORY USAGE'):
+    if command in ('OBJECT REFCOUNT', 'MEMORY USAGE') or words[:2] == ['XGROUP', 'createconsumer']:
         return reply[0]
     if words[0] == 'XINFO':
-        return without(reply, ('$radix-tree-keys', '$radix-tree-nodes', '$entries-read', '$lag'))
+        return without(reply, ('$radix-tree-keys', '$radix-tree-nodes', '$entries-read', '$lag', '$active-time'))
     return reply
 
 
@@ -332,6 +332,7 @@ def compare(seeds, env, generator=Commands, redis_server=Redis):
     with redis_server() as redis, Cluster(3, env=env) as cluster, Comparison(redis, cluster, env.get('CACHE_WRITE_POLICY') == 'back') as both:
         for seed in seeds:
             commands = generator(seed, both.other_database).sequence(LENGTH)
+            commands = [each for words in commands for each in (words, *consumer_creations(words))]
             both.check([words for words in commands if not (both.write_back and words[0] in LISTING)], seed, 2 + seed % 2)
 
 
@@ -432,4 +433,5 @@ def test_the_short_run_has_every_command():
     commands += [words for seed in range(1, 1 + SHORT_RUN // 3) for words in GeoAndCounters(seed, 1).sequence(LENGTH)]
     commands += [line.split() for line, _, _ in HASHES + STRINGS]  # Redis 7.0 lacks these.
     generated = {'|'.join(words[:length]).lower() for words in commands for length in (1, 2)}
+    generated |= {'xackdel', 'xdelex'}  # Redis 7.0 lacks these; see test_stream_references.py.
     assert not listed - generated, f'add templates to random_commands.py for {sorted(listed - generated)}'

@@ -5,7 +5,7 @@ from harness import SLOW, Cluster, wait_raised
 from resp import RespError, encode
 from streams_compare import KEYS, Redis, Replies, steps_of
 from streams_script import SCENARIOS
-from test_streams import answer, differs
+from test_streams import answer, differs, oracle_step
 
 # An entry of this size makes a stream too large for the replicated state.
 LARGE = 'x' * 300_000
@@ -43,7 +43,7 @@ def compare_scenarios(path, proto, skipped):
                 continue
             with Replies(redis.port, proto, f's{number}:') as theirs, path(cluster.nodes[0].resp, proto, f's{number}:') as ours:
                 for line, known, again in steps_of(script):
-                    expected = theirs.step(line)
+                    expected = oracle_step(theirs, line)
                     if line.startswith(('X', 'x', 'DEL ', 'SET ')) and not skipped(expected):
                         # Here XREADGROUP checks all of its streams first, as Redis does.
                         why = differs((line, () if known == ('several',) else known, again), expected, ours.step(line))

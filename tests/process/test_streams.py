@@ -5,7 +5,7 @@ import re
 
 from harness import BESIDE, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
-from streams_compare import Redis, Replies, documented, steps_of
+from streams_compare import Redis, Replies, consumer_creations, documented, steps_of
 from streams_script import SCENARIOS
 from test_client_unblock import waits
 from test_drivers import node_modules, run
@@ -39,8 +39,9 @@ KNOWN = {
     'reads': ('XINFO', without('entries-read', 'lag')),
     'limit': ('Reply sizes', None),
     'cut': ('Reply sizes', None),
-    'words': ('Replies of Redis 7.2', unbalanced),
-    'inactive': ('Replies of Redis 7.2', without('inactive')),
+    'words': ('Replies of Redis 7.4', unbalanced),
+    'inactive': ('Replies of Redis 7.4', without('inactive', 'active-time')),
+    'last': ('Replies of Redis 7.4', lambda reply, ours: is_error(reply, ours) != ours),
     'names': ('Names', lambda reply, ours: is_error(reply, ours) == ours),
     'pending': ('Pending entries', None),  # See test_stream_sizes.py.
     'lower': ('XSETID', lambda reply, ours: is_error(reply, ours) == ours),
@@ -82,10 +83,18 @@ def differs(step, theirs, ours):
     return None if theirs == ours else f'{line}\n    differs in more than {", ".join(known)}\n    Redis:   {theirs}\n    Synaxis: {ours}'
 
 
+def oracle_step(redis, line):
+    """Returns the reply of Redis 7.0, and creates the consumers that a later version would have created."""
+    reply = redis.step(line)
+    for words in [] if is_error(reply, False) else consumer_creations(line.split()):
+        redis.step(' '.join(words))
+    return reply
+
+
 def run_scenario(name, script, redis, synaxis):
     wrong = []
     for step in steps_of(script):
-        theirs, ours = redis.step(step[0]), synaxis.step(step[0])
+        theirs, ours = oracle_step(redis, step[0]), synaxis.step(step[0])
         why = differs(step, theirs, ours)
         wrong += [f'[{name}] {why}'] if why else []
     return wrong

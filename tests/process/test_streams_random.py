@@ -14,7 +14,7 @@ import select
 
 from harness import SLOW, Cluster, needs_raft, wait_for, wait_raised
 from resp import encode
-from streams_compare import Redis, Replies
+from streams_compare import Redis, Replies, consumer_creations
 from test_streams import unbalanced, without
 
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
@@ -39,7 +39,7 @@ XCLAIM key group consumer 0 ids RETRYCOUNT few
 XCLAIM key group consumer 100000000 ids|XAUTOCLAIM key group consumer 0 0-0|XAUTOCLAIM key group consumer 0 from COUNT few
 XAUTOCLAIM key group consumer 0 0-0 JUSTID|XINFO STREAM key
 XINFO STREAM key FULL COUNT few|RENAME key key|SET key 1|EXPIRE key expiry|XINFO GROUPS key|XINFO CONSUMERS key group|DEL key""".replace('\n', '|').split('|')
-DIFFER = without('radix-tree-keys', 'radix-tree-nodes', 'entries-read', 'lag', 'inactive')
+DIFFER = without('radix-tree-keys', 'radix-tree-nodes', 'entries-read', 'lag', 'inactive', 'active-time')
 
 
 # Redis 7.0 ends a blocked XREADGROUP with these errors. Redis 7.2 and Synaxis run the command again instead.
@@ -129,9 +129,15 @@ class Server(Replies):
 def common(line, reply):
     """Reduces a reply to the parts that must match on both servers."""
     words = line.split()
+    if ' createconsumer ' in line:
+        return None
     if reply in ENDED:
         return f"-NOGROUP No such key '{streams_of(line)[0]}' or consumer group '{words[2]}' in XREADGROUP with GROUP option"
     return unbalanced(reply, None) if isinstance(reply, str) else DIFFER(reply, None)
+
+
+def blocked_clients(client):
+    return int(client.cmd('INFO', 'clients').split('blocked_clients:')[1].split()[0])
 
 
 def streams_of(line):
@@ -162,13 +168,14 @@ class Compared:
 
     def waiting(self):
         """Returns the number of clients blocked on Redis. The same clients must be blocked on the cluster."""
-        return int(self.control.cmd('INFO', 'clients').split('blocked_clients:')[1].split()[0])
+        return blocked_clients(self.control)
 
     def both_wait(self):
         """Waits until each blocked client has one request per stream pending on the cluster. This fixes the order."""
         questions = sum(len(streams_of(line)) for line in self.waits.values())
         wait_for(f'{questions} questions to wait (seed {self.seed}, {self.waits}, after {self.told[-1:]})',
-                 lambda: sum(n.metric('synaxis_queue_waiting') for n in self.nodes) == questions)
+                 lambda: sum(n.metric('synaxis_queue_waiting') for n in self.nodes) == questions and
+                 sum(blocked_clients(self.ours.client(str(100 + i))) for i in range(len(self.nodes))) == len(self.waits))
 
     def answers(self, name, line):
         replies = []
@@ -178,6 +185,7 @@ class Compared:
             except TimeoutError:
                 replies.append('no answer')
         self.same(line, *replies, f'{name} waited for ' if name in self.waits else '')
+        return replies[0]
 
     def woken(self, waits_now):
         woken = False
@@ -199,17 +207,19 @@ class Compared:
         self.ours.step(f'@{name}& {line}')
         if waits and not self.theirs.answered(name):
             self.waits[name] = line
-        else:
-            self.answers(name, line)
+        elif str(self.answers(name, line)).startswith('-'):
+            return
+        for words in consumer_creations(line.split()):
+            self.control.cmd(*words)
 
     def pipeline(self):
-        """Pipelines six commands from one client. No client may be blocked, as its reply would depend on timing."""
+        """Pipelines about six commands from one client. No client may be blocked, as its reply would depend on timing."""
         name, lines = self.words.pick('1', '2', '3'), []
         while len(lines) < 6:
             line = ' '.join(self.words.command())
             # Generated IDs are left out, because two streams could get the same one within a millisecond.
             if not any(word in line for word in (' BLOCK ', 'DEL ', ' * ')) and not self.words.wrong:
-                lines.append(line)
+                lines += [line, *map(' '.join, consumer_creations(line.split()))]
         for server in (self.theirs, self.ours):
             server.client(name).send(b''.join(encode(*line.split()) for line in lines))
         for line in lines:
@@ -223,6 +233,9 @@ class Compared:
         # Avoid the known differences from Redis that test_streams.py labels "woken" and "empty".
         if (line.startswith(('XGROUP SETID ', 'XSETID ')) or may_trim_its_own_entry(line)) and self.waits:
             line = 'XINFO GROUPS a'
+        # Redis 7.0 creates a waiting consumer again only when it serves it.
+        if line.startswith('XGROUP DELCONSUMER ') and self.waits:
+            line = 'XINFO GROUPS b'
         # Redis 7.0 has errors of its own for readers whose stream is replaced while they wait.
         if line.startswith(('RENAME ', 'SET ')) and self.waits:
             line = 'XLEN a'

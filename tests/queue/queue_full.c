@@ -150,8 +150,8 @@ static void fill_erased(struct queue_full *q)
             le64_put(offsets + (size_t)i * 8, next);
         }
         begin(q, QUEUE_OP_ERASE);
-        queue_put_erase(&q->op,
-                        &(struct queue_erase){FULL_STREAM, 0, q->batch, slice_of(offsets, (size_t)q->batch * 8)});
+        queue_put_erase(
+            &q->op, &(struct queue_erase){FULL_STREAM, 0, q->batch, slice_of(offsets, (size_t)q->batch * 8), false});
         apply(q);
     }
     free(offsets);

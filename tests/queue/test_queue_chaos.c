@@ -151,7 +151,7 @@ static void put_erase(struct buf *b)
         le64_put(offsets + (size_t)i * 8, some_offset());
     }
     bool stream = below(3) > 0;
-    queue_put_erase(b, &(struct queue_erase){stream ? 4 : 1 + below(TOPICS), stream ? 0 : (uint32_t)below(PARTS), n, slice_of(offsets, (size_t)n * 8)});
+    queue_put_erase(b, &(struct queue_erase){stream ? 4 : 1 + below(TOPICS), stream ? 0 : (uint32_t)below(PARTS), n, slice_of(offsets, (size_t)n * 8), false});
 }
 
 static void put_rare(struct buf *b, enum queue_op_kind kind)

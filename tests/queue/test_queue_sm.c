@@ -71,7 +71,7 @@ static void erase(uint64_t offset)
     uint8_t bytes[8];
     le64_put(bytes, offset);
     world_begin(&w, QUEUE_OP_ERASE);
-    queue_put_erase(&w.op, &(struct queue_erase){WORLD_TOPIC, 0, 1, slice_of(bytes, 8)});
+    queue_put_erase(&w.op, &(struct queue_erase){WORLD_TOPIC, 0, 1, slice_of(bytes, 8), false});
     world_apply(&w);
 }
 

@@ -3,6 +3,7 @@
  * A read waits twice: for the round (is this still the leader?), then until the state machine has applied the index that the
  * round names. Invariants: a read's index is at least the commit index at its arrival (R11); a context is never used twice;
  * reads of a lost leadership are never answered, their askers ask the next leader. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
@@ -89,6 +90,16 @@ void reads_redirect(struct node *n, uint64_t req, node_id_t from)
         m.u.forward_reply.req = req;
         m.u.forward_reply.status = FORWARD_NOT_READY;
         links_send(n, p, &m);
+    }
+}
+
+void reads_report_waiting(struct node *n, uint64_t req, node_id_t from)
+{
+    struct node_peer *p = node_peer_of(n, from);
+    if (from == 0) {
+        request_is_waiting(n, req);
+    } else if (p != NULL && peer_linked(p) && p->version_max >= FEATURE_REDIS_7_4) {
+        links_send(n, p, &(struct peer_msg){.kind = PEER_FORWARD_REPLY, .u.forward_reply = {.req = req, .status = FORWARD_WAITING}});
     }
 }
 

@@ -32,6 +32,9 @@ void reads_answer(struct node *n, uint64_t req, node_id_t from, struct reply a);
 /* Replies NOT_READY to read `req` of peer `from`, which then retries it at the current leader. */
 void reads_redirect(struct node *n, uint64_t req, node_id_t from);
 
+/* Tells node `from` (0 for this node) that its request `req` has taken its place among those that wait here. */
+void reads_report_waiting(struct node *n, uint64_t req, node_id_t from);
+
 /* Makes the requester retry the read shortly, whether it is this node or a peer. Does not free `rd`. */
 void reads_retry_later(struct node *n, const struct pending_read *rd);
 

@@ -65,6 +65,8 @@ struct request {
     uint64_t began_ms;
     struct buf payload; /* The service ID, followed by the operation or query. */
     request_done_fn done;
+    /* If not NULL, this is called whenever a leader reports that the request waits there. It must not end requests. */
+    void (*on_waiting)(struct node *n, struct request *r);
     conn_id_t conn; /* The client's connection; 0 for an internal request, or if the client has gone. */
     /* The position reserved for the reply, which keeps the connection's replies in the order of its commands. */
     uint64_t slot;
@@ -119,6 +121,9 @@ void request_done_ignore(struct node *n, struct request *r, struct reply a);
 
 /* Passes `a` to the callback of request `seq`, and frees the request. Does nothing if it has already finished. */
 void request_answer(struct node *n, uint64_t seq, struct reply a);
+
+/* Calls the on_waiting callback of request `seq`, if it is still pending and has one. */
+void request_is_waiting(struct node *n, uint64_t seq);
 
 /* Passes the reply to the request's callback, and frees the request. */
 void request_finish(struct node *n, struct request *r, struct reply a);

@@ -6,7 +6,7 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/info_stats.h"
 #include "nodes/doors/multi.h"
-#include "nodes/doors/pipeline_order.h"
+#include "nodes/doors/blocked_status.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/subscriptions.h"
 #include "nodes/doors/sentinel.h"
@@ -66,14 +66,9 @@ static void put_watchers(const struct node *n, struct buf *b)
 
 static void info_clients(struct node *n, struct buf *b)
 {
-    uint64_t blocked = 0;
-    list_each (it, &n->doors->all) {
-        const struct conn *c = CONTAINER_OF(it, struct conn, all);
-        blocked += c->kind == DOOR_RESP ? pipeline_is_blocked(c) : client_unblock(n, c, UNBLOCK_PROBE);
-    }
-    buf_printf(b, "# Clients\r\nconnected_clients:%llu\r\nblocked_clients:%llu\r\nmaxclients:%llu\r\n",
-               (unsigned long long)n->doors->n_conns, (unsigned long long)blocked,
+    buf_printf(b, "# Clients\r\nconnected_clients:%llu\r\nmaxclients:%llu\r\n", (unsigned long long)n->doors->n_conns,
                (unsigned long long)clients_limit(n));
+    blocked_status_info(n, b);
     buf_printf(b, "pending_requests:%llu\r\n", (unsigned long long)services_awaited_requests(n).in_flight);
     subscriptions_info_clients(n, b);
     put_watchers(n, b);

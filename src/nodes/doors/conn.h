@@ -68,6 +68,8 @@ struct door_slot {
      * suppressed by CLIENT REPLY. */
     bool silent;
     bool blocks; /* the command has WAIT or BLOCK (pipeline_order.c) */
+    /* The command may block on keys, and has not yet taken its place among their waiters (blocked_status.h). */
+    bool lacks_place;
     /* If true, the request may have to be resent even without a failure, because its session may not be registered with
      * the group yet. A later call could then overtake it, so CMD_SELF_ORDERED does not apply. */
     bool may_retry;
@@ -185,6 +187,7 @@ struct conn {
     /* The number of deferred replies (struct deferred_reply) that have not been built yet. */
     uint32_t n_deferred;
     struct conn_pipeline order;
+    struct buf blocking_keys; /* those of its newest blocking command (blocked_status.c) */
     /* Each turn may copy only a limited amount of large values. This links the connection into doors.ready if its
      * deferred reply or CMD_BIG_REPLY command waits for nothing but that budget. */
     struct list ready;

@@ -55,6 +55,7 @@ void conn_free_slots(struct conn *c)
     for (uint32_t i = 0; i < c->slots_cap; i++) {
         buf_fini(&c->slots[i].reply);
     }
+    buf_fini(&c->blocking_keys);
     free(c->slots);
     c->slots = NULL;
     c->slots_cap = 0;

@@ -60,6 +60,7 @@ struct parked {
     bool offers;
     uint8_t level;       /* CLAIM_OFFERS: the one that its node knows */
     bool proposed;
+    bool registers;      /* It is in the log only to create its consumer, so its turn has not come yet. */
     struct buf op;       /* owned; claim points into it */
     struct queue_claim claim;
     uint32_t n_links;
@@ -171,7 +172,7 @@ static void wait_queue_check_later(struct group_queue *q, struct wait_queue *w)
     }
 }
 
-/* The claim has left the log. It returns to the head of its queues, which are checked again (C3). */
+/* The claim has left the log. It returns to its place in its queues, which are checked again (C3). */
 static void parked_left_log(struct group_queue *q, struct parked *p)
 {
     if (!p->proposed) {
@@ -181,9 +182,10 @@ static void parked_left_log(struct group_queue *q, struct parked *p)
     for (uint32_t i = 0; i < p->n_links; i++) {
         struct wait_queue *w = p->links[i].queue;
         w->requested -= p->claim.count;
-        list_push_front(&w->waiting, &p->links[i].in_queue);
+        (p->registers ? list_push_back : list_push_front)(&w->waiting, &p->links[i].in_queue);
         wait_queue_check_later(q, w);
     }
+    p->registers = false;
 }
 
 static void parked_free(struct group_queue *q, struct parked *p)
@@ -264,6 +266,14 @@ static void answer_nothing(struct node *n, struct node_group *g, struct parked *
     answer(n, g, p, slice_of(bytes, sizeof bytes));
 }
 
+/* Tells the node of an XREADGROUP that its claim has a place in the queue. */
+static void report_waiting(struct node *n, const struct parked *p)
+{
+    if (p->claim.keeps_consumer) {
+        reads_report_waiting(n, p->seq, p->from);
+    }
+}
+
 /* There is nothing for it now: it waits, if it may and that can help. */
 static void found_nothing(struct node *n, struct node_group *g, struct parked *p)
 {
@@ -276,6 +286,8 @@ static void found_nothing(struct node *n, struct node_group *g, struct parked *p
         buf_fini(&b);
     } else if (!p->wait) {
         answer_nothing(n, g, p);
+    } else {
+        report_waiting(n, p);
     }
 }
 
@@ -383,6 +395,8 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     if (parked_find(group_queue(g), h.req) != NULL) {
         if ((payload.ptr[1] & CLAIM_WAITS) == 0) {
             queue_claim_cancel(n, g, from, seq); /* Its withdrawal may have been lost with a link. */
+        } else {
+            report_waiting(n, parked_find(group_queue(g), h.req));
         }
         return FORWARD_OK; /* asked again; C1 */
     }
@@ -403,7 +417,9 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     /* Under PBFT this replica may lag behind a publish that another node has acknowledged. A claim that does not wait is
      * therefore ordered like any read, even if nothing is available here. */
     bool must_order = consensus_is_bft(n->opt.protocol) && !p->wait && !p->watch;
-    if (must_order || queue_sm_answered(sm, p->req) || (queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p))) {
+    bool has_turn = must_order || queue_sm_answered(sm, p->req) || (queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p));
+    p->registers = queue_sm_note_poll(queue_machine(g)->sm, &p->claim, group_log_now(n, g)) && !has_turn;
+    if (has_turn || p->registers) {
         switch (parked_propose(n, g, p)) {
         case PROPOSE_OK: break;
         case PROPOSE_BUSY: parked_free(group_queue(g), p); return FORWARD_BUSY;
@@ -446,6 +462,8 @@ bool queue_claim_applied(struct node *n, struct node_group *g, const struct queu
         parked_propose(n, g, p); /* If the log accepts nothing now, its queue or the next leader proposes it. */
     } else if (!p->wait) {
         found_nothing(n, g, p);
+    } else {
+        report_waiting(n, p);
     }
     return true;
 }

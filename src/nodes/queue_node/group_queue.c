@@ -11,6 +11,7 @@
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/service_calls.h"
 
 static struct queue_out *out_for(struct node *n, const struct node_group *g, const struct applied_op *e)
 {
@@ -70,6 +71,10 @@ static void apply_queue(struct node *n, struct node_group *g, const struct appli
     queue_sm_apply(queue_machine(g)->sm, e->index, e->term, e->time_ms, e->op, out);
     if (n->observer.on_output != NULL) {
         n->observer.on_output(n->observer.arg, g->id, e, out, first);
+    }
+    slice_t name;
+    if (out->n_results > first && out->results[first].new_consumer && queue_sm_topic(queue_machine(g)->sm, out->results[first].topic, NULL, &name, NULL)) {
+        services_consumer_created(g, name);
     }
     take_messages(n, g, out);
     tell_keys(n, g, out, e);

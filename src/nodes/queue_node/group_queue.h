@@ -109,6 +109,8 @@ enum queue_query_kind {
     QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
     QQ_MAX
 };
+/* What follows TOPIC_UNKNOWN in the reply to QQ_STREAM. NAME_OF_COLLECTION needs FEATURE_REDIS_7_4. */
+enum name_use { NAME_OF_NOTHING, NAME_OF_STRING, NAME_OF_COLLECTION };
 struct queue_query {
     enum queue_query_kind kind;
     slice_t name;               /* TOPIC, KEY: of the topic. MEMBERS, DEAD, PENDING, CONSUMERS, HELD: of the consumer group; INFO: that group only.

@@ -35,6 +35,7 @@ queue_files = legacy_replay_files['queue'] + files(
   'machine/queue_position.c',
   'machine/queue_priority.c',
   'machine/queue_query.c',
+  'machine/queue_read_counter.c',
   'machine/queue_restore.c',
   'machine/queue_settle.c',
   'machine/queue_sizes.c',

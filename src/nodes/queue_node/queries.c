@@ -1,6 +1,7 @@
 /* Queries of the queue, answered by a group's leader after a confirmed read: how they travel, and those that need no message.
  *
  * What reads messages (RANGE, DEAD, SEEK, RESOLVE) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
@@ -260,7 +261,8 @@ static void stream_query(struct node_group *g, slice_t name, struct buf *reply)
         put_stream_row(&(struct rows){.out = reply, .q = m}, queue_topic_id(t));
     } else {
         buf_put_u8(reply, TOPIC_UNKNOWN);
-        buf_put_u8(reply, services_has_string(g, name));
+        bool is_collection = cluster_version_of(m->n, g) >= FEATURE_REDIS_7_4 && services_has_collection(g, name);
+        buf_put_u8(reply, services_has_string(g, name) ? NAME_OF_STRING : is_collection ? NAME_OF_COLLECTION : NAME_OF_NOTHING);
     }
 }
 

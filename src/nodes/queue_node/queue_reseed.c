@@ -221,7 +221,7 @@ static void chunk_lost(void *arg, uint64_t topic, uint32_t partition, uint64_t f
         buf_put_u64(&offsets, offset);
     }
     struct queue_erase o = {queue_sm_topic_now(queue_machine(l->r->g)->sm, topic), partition,
-                            (uint32_t)(last - first + 1), buf_slice(&offsets)};
+                            (uint32_t)(last - first + 1), buf_slice(&offsets), false};
     l->reseed->lost_messages += o.n;
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_ERASE});
     queue_put_erase(&op, &o);

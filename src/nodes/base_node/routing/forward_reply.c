@@ -42,10 +42,20 @@ void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f
     }
 }
 
+void request_is_waiting(struct node *n, uint64_t seq)
+{
+    struct request *r = request_find(n, seq);
+    if (r != NULL && r->on_waiting != NULL) {
+        r->on_waiting(n, r);
+    }
+}
+
 void route_on_forward_reply(struct node *n, struct node_peer *p, const struct peer_forward_reply *f)
 {
     if (f->status == FORWARD_OK || f->status == FORWARD_RESULT || f->status == FORWARD_REFUSED) {
         request_on_forward_reply(n, f);
+    } else if (f->status == FORWARD_WAITING) {
+        request_is_waiting(n, f->req);
     } else if (f->status >= FORWARD_OFFER) {
         reply_transfer_receive(n, p, f);
     } else {

@@ -3,8 +3,10 @@
 #include "nodes/keyspace/blocking/blocking.h"
 
 #include "nodes/access/freshness.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/blocked_status.h"
 #include "nodes/keyspace/blocking/blocking_commands.h"
 #include "nodes/keyspace/machine/handover_table.h"
 #include "nodes/keyspace/routing/route_command.h"
@@ -250,6 +252,12 @@ static void wait_done(struct node *n, struct request *r, struct reply a)
     }
 }
 
+static void wait_has_place(struct node *n, struct request *r)
+{
+    const struct blocked_client *b = (const struct blocked_client *)(uintptr_t)r->arg;
+    blocked_status_confirm(n, b->conn, b->slot);
+}
+
 /* --- Requests. Their callbacks may run at once and free the client, so sending comes last. */
 
 static void send_wait(struct node *n, struct blocked_client *b)
@@ -257,6 +265,10 @@ static void send_wait(struct node *n, struct blocked_client *b)
     struct request *r = request_new(n, b->group, REQUEST_WRITE, true, wait_done);
     r->wait_ms = consensus_is_bft(n->opt.protocol) ? WAIT_FOREVER : REPEAT_WAIT_MS;
     r->arg = (uintptr_t)b;
+    r->on_waiting = wait_has_place;
+    if (n->cluster_version < FEATURE_REDIS_7_4) { /* The leader may run a release that does not report this. */
+        wait_has_place(n, r);
+    }
     b->wait_seq = r->seq;
     wait_request_put(&r->payload,
                      &(struct wait_request){b->id, b->group, b->began_wall_ms, (uint8_t)(b->conn + n->origin / 2),
@@ -371,6 +383,7 @@ void blocked_clients_handle(struct call *c)
     }
     map_insert(&all->by_conn, &b->by_conn, hash_u64(b->conn));
     *array_push(all->heap, all->len, all->cap) = b;
+    blocked_status_begin(c, pop.keys, pop.n_keys, false);
     c->later = true;
     if (b->withdrawn) {
         wake_at(n, b, UINT64_MAX);

@@ -44,7 +44,8 @@ struct place {
 
 struct waiter {
     struct map_node by_id;
-    struct list link; /* in waiters.all */
+    struct list link;    /* in waiters.all */
+    struct list arrived; /* in waiters.arrived, or in no list */
     struct request_id id;
     uint32_t group;
     node_id_t from; /* this and `seq` identify the WAIT request */
@@ -71,6 +72,7 @@ struct waiters {
     struct map by_id, keys;
     struct list all;
     struct list changed; /* the keys that may have elements for their waiters */
+    struct list arrived; /* the waiters that are reported to their nodes unless this turn serves them */
     uint64_t bytes;
     bool recheck;
 };
@@ -227,6 +229,7 @@ static struct waiter *add_waiter(struct node *n, node_id_t from, const struct wa
                          .flags = request->flags,
                          .moves = pop->destination != NULL,
                          .bytes = bytes + 3 * request->command.len + pop->n_keys * sizeof(struct waited_key)};
+    list_init(&w->arrived);
     set_order(n, &n->groups[group], w, request->since_ms);
     buf_append_slice(&w->command, request->command);
     if (n->opt.cache_back) {
@@ -254,6 +257,7 @@ static void free_waiter(struct waiters *all, struct waiter *take_w)
     }
     map_remove(&all->by_id, &take_w->by_id);
     list_remove(&take_w->link);
+    list_remove(&take_w->arrived);
     all->bytes -= take_w->bytes;
     buf_fini(&take_w->command);
     buf_fini(&take_w->declared_keys);
@@ -311,6 +315,8 @@ static void pop_done(struct node *n, void *arg, struct reply a)
     /* If another client has taken the element first, the waiter keeps its place. */
     if (!executed || result.outcome != POP_AGAIN || w->dropped) {
         finish_waiter(n, w, &result);
+    } else {
+        reads_report_waiting(n, w->seq, w->from);
     }
 }
 
@@ -379,11 +385,18 @@ void waiters_turn(struct node *n)
         list_remove(&key->changed);
         serve_key(n, key);
     }
+    while (!list_empty(&all->arrived)) {
+        struct waiter *w = CONTAINER_OF(all->arrived.next, struct waiter, arrived);
+        list_remove(&w->arrived);
+        if (!w->serving) {
+            reads_report_waiting(n, w->seq, w->from);
+        }
+    }
 }
 
 bool waiters_have_work(const struct node *n)
 {
-    return !list_empty(&waiters_of(n)->changed);
+    return !list_empty(&waiters_of(n)->changed) || !list_empty(&waiters_of(n)->arrived);
 }
 
 void waiters_keys_changed(struct node *n, slice_t keys)
@@ -471,6 +484,8 @@ static enum forward_status admit_pop(struct node *n, const struct leader_request
     w = is_new ? add_waiter(n, a->from, request, pop) : w;
     w->from = a->from;
     w->seq = a->seq;
+    list_remove(&w->arrived);
+    list_push_back(&waiters_of(n)->arrived, &w->arrived);
     announce(n, a->payload);
     if (is_new) {
         start_waiter(n, g, w);
@@ -605,6 +620,7 @@ struct waiters *waiters_new(void)
     map_init(&all->keys);
     list_init(&all->all);
     list_init(&all->changed);
+    list_init(&all->arrived);
     return all;
 }
 

@@ -20,9 +20,10 @@ extern const struct command_table scan_rows, flush_rows, reset_fence_rows;
         &zset_combine_rows, &hyperloglog_rows, &geo_rows, &geo_search_rows
 
 extern const struct command_table stream_write_rows, stream_read_rows, stream_groups_rows, stream_claim_rows,
-    stream_info_rows;
+    stream_info_rows, stream_delete_rows;
 
 #define STREAM_COMMAND_TABLES                                                                                          \
-    &stream_write_rows, &stream_read_rows, &stream_groups_rows, &stream_claim_rows, &stream_info_rows
+    &stream_write_rows, &stream_read_rows, &stream_groups_rows, &stream_claim_rows, &stream_info_rows,                 \
+        &stream_delete_rows
 
 #endif

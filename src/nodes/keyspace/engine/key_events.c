@@ -86,3 +86,8 @@ void key_created_event(struct command_context *c, slice_t name)
 {
     record(c->run->g, name, EVENTS_NEW, "new", true);
 }
+
+void key_events_new_consumer(struct node_group *g, slice_t name)
+{
+    record(g, name, EVENTS_STREAM, "xgroup-createconsumer", false);
+}

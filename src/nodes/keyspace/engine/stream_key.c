@@ -347,6 +347,14 @@ uint64_t stream_key_root(void *group, slice_t name)
     return root_in(&item);
 }
 
+bool stream_name_is_collection(const struct node_group *g, slice_t name)
+{
+    struct cache_item item;
+    struct store_position position;
+    cache_sm_read(cache_machine(g), name, g->applied_time, &item, &position);
+    return item.exists && item.type != 0 && item.type != KEY_STREAM - KEY_STRING;
+}
+
 void stream_key_update(struct node *n, struct node_group *g, const struct applied_op *e, slice_t name, uint64_t ttl_ms)
 {
     struct queue_sm *sm = sm_of(g);

@@ -59,16 +59,22 @@ static bool next_name(struct reader *r, unsigned uses, slice_t *name)
     return found;
 }
 
-/* Returns true for XACK, and for XADD with NOMKSTREAM among the options before its ID. */
+/* Returns true for XACK and XACKDEL, and for XADD with NOMKSTREAM among the options before its ID. */
 static bool stream_is_optional(const struct engine_call *e)
 {
     if (strcmp(e->cmd->name, "XADD") != 0) {
-        return strcmp(e->cmd->name, "XACK") == 0;
+        return strcmp(e->cmd->name, "XACK") == 0 || strcmp(e->cmd->name, "XACKDEL") == 0;
     }
     uint32_t i = 2;
-    while (i + 3 < e->argc &&
-           (slice_ieq(e->argv[i], "MAXLEN") || slice_ieq(e->argv[i], "MINID") || slice_ieq(e->argv[i], "LIMIT"))) {
-        i += slice_ieq(e->argv[i + 1], "~") || slice_ieq(e->argv[i + 1], "=") ? 3 : 2;
+    while (i + 3 < e->argc) {
+        slice_t word = e->argv[i];
+        if (slice_ieq(word, "MAXLEN") || slice_ieq(word, "MINID") || slice_ieq(word, "LIMIT")) {
+            i += slice_ieq(e->argv[i + 1], "~") || slice_ieq(e->argv[i + 1], "=") ? 3 : 2;
+        } else if (slice_ieq(word, "KEEPREF") || slice_ieq(word, "DELREF") || slice_ieq(word, "ACKED")) {
+            i++;
+        } else {
+            break;
+        }
     }
     return slice_ieq(e->argv[i], "NOMKSTREAM");
 }

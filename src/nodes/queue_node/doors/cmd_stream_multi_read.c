@@ -11,6 +11,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/resp.h"
+#include "nodes/doors/blocked_status.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -86,6 +87,7 @@ static void read_one(struct node *n, struct multi_read *x, struct conn *conn, ui
                      .deferred = &deferred,
                      .began_ms = n->now_ms};
     c.slot = x->slots[i] = conn_alloc_part_slot(conn, &x->g, i);
+    conn_slot(conn, c.slot)->lacks_place = true;
     c.cmd->fn(&c);
     if (!c.later) {
         conn_reply(n, conn, c.slot, buf_slice(&reply));
@@ -195,6 +197,7 @@ static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
     } else if (x->may_block && !x->stopping && conn != NULL && n->now_ms < x->until_ms) {
         x->waits = true;
         x->started = 0;
+        blocked_status_confirm(n, g->conn, g->slot); /* From now on, the slots of the subcommands decide. */
         read_more(n, x);
     } else if (x->unblocked) {
         buf_append_slice(reply, UNBLOCKED_REPLY);

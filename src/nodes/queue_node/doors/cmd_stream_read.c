@@ -5,6 +5,7 @@
  * keeps the question until one is. XREADGROUP with > is a claim like QUEUE.CONSUME's; with an id, and in transactions, the engine executes it
  * (keyspace/commands/streams/stream_read.c). */
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/blocked_status.h"
 #include "nodes/doors/overload.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/routing/handlers.h"
@@ -24,6 +25,7 @@ struct xread_key {
     struct stream_id after;
     uint32_t word;
     uint32_t found;          /* the number of its entries that have arrived */
+    bool only_last;          /* Its ID is "+". */
 };
 
 /* The state of an XREAD, in multi.name. Each page of entries is a row, whose key orders it by stream and arrival. */
@@ -140,7 +142,7 @@ static void ask_key(struct multi *m, uint32_t i, uint32_t step)
     struct xread_key *k = &keys_of(m)[i];
     slice_t name = k->topic == NULL ? m->deferred->call.argv[k->word] : SLICE_NONE;
     struct queue_query q = {.kind = QQ_RANGE, .topic = k->topic_id, .name = name, .by_id = true, .first = k->after,
-                            .last = {UINT64_MAX, UINT64_MAX}, .count = step == STEP_WATCH ? 0 : m->want - k->found};
+                            .last = {UINT64_MAX, UINT64_MAX}, .count = step == STEP_WATCH ? 0 : k->only_last ? 1 : m->want - k->found, .reverse = k->only_last};
     if (++q.first.seq == 0 && ++q.first.ms == 0) {
         q.last = (struct stream_id){0}; /* nothing is behind the greatest id */
     }
@@ -175,7 +177,7 @@ static bool take_page(struct multi *m, uint32_t i, slice_t page)
     }
     multi_row_end(m);
     x->full |= m->out.len >= FILL_BYTES_MAX && !gather_hold(m->n, &m->g, m->g.conn, x->request_bytes + m->out.len);
-    return page.len >= FILL_BYTES_MAX && k->found < m->want && !x->full && doors_limits(m->n)->runs_to_end;
+    return page.len >= FILL_BYTES_MAX && k->found < m->want && !k->only_last && !x->full && doors_limits(m->n)->runs_to_end;
 }
 
 /* In the order in which the streams were named. */
@@ -228,6 +230,7 @@ static void next_round(struct multi *m)
     if (m->rows > 0 || !xread_of(m)->blocks || !gather_is_wanted(m->n, &m->g) || m->n->now_ms >= xread_of(m)->until_ms) {
         return;
     }
+    blocked_status_confirm(m->n, m->g.conn, m->g.slot); /* All IDs are fixed, so it cannot miss a later entry. */
     xread_of(m)->woken = false;
     for (uint32_t i = 0; i < xread_of(m)->n_keys && !m->g.over; i++) {
         ask_key(m, i, xread_of(m)->n_keys > STREAMS_IN_FLIGHT ? STEP_WATCH : STEP_WAIT);
@@ -392,6 +395,7 @@ static bool xread_ids(struct call *c, const struct read_options *o, struct xread
         if (!arg_topic(c, c->argv[o->keys_at + i], WANT_IF_THERE)) {
             return false;
         }
+        keys[i].only_last = stream_reads_last(&args, o, i);
         *ends |= end;
     }
     return true;
@@ -411,6 +415,10 @@ static bool xread_topic(struct call *c, uint32_t word, uint32_t i, bool waits, s
     }
     c->missing = false;
     *t = call_stream(c, c->argv[word], makes ? WANT_OR_CREATE_STREAM : WANT_IF_THERE);
+    if (*t == NULL && waits && !makes && slice_eq(buf_slice(c->reply), SLICE_LIT("-" IS_STRING "\r\n")) && !conn_slot(c->conn, c->slot)->lacks_place) {
+        buf_clear(c->reply); /* A reader that has blocked keeps waiting while its key has another type. */
+        c->missing = true;
+    }
     if (*t == NULL && c->missing) {
         while (c->deferred->absent.len <= i) { /* what is missing was asked for, so this is no first run */
             buf_put_u8(&c->deferred->absent, 0);
@@ -461,7 +469,7 @@ static bool find_streams(struct call *c, const struct read_options *o, struct xr
             return false;
         }
         if (t != NULL || o->block) {
-            x->keys[x->n_keys++] = (struct xread_key){.topic = t, .topic_id = t != NULL ? t->id : 0, .after = x->keys[i].after, .word = o->keys_at + i};
+            x->keys[x->n_keys++] = (struct xread_key){.topic = t, .topic_id = t != NULL ? t->id : 0, .after = x->keys[i].after, .word = o->keys_at + i, .only_last = x->keys[i].only_last};
         }
     }
     if (x->n_keys == 0) {
@@ -480,6 +488,10 @@ void handle_xread(struct call *c)
     struct command_context args = context_of(c);
     if (!stream_in_turn(c, STREAM_READS) || !stream_read_options(&args, doors_limits(c->n), false, &o) || !streams_fit(c, &o)) {
         return;
+    }
+    o.knows_last = c->n->cluster_version >= FEATURE_REDIS_7_4;
+    if (o.block && c->deferred == NULL) {
+        blocked_status_begin(c, &c->argv[o.keys_at], o.n_keys, false);
     }
     struct buf state = {0};
     struct xread *x = (struct xread *)(void *)buf_reserve(&state, sizeof *x + o.n_keys * sizeof x->keys[0]);
@@ -526,6 +538,10 @@ void handle_xreadgroup(struct call *c)
     if (!stream_read_options(&args, doors_limits(c->n), true, &o)) {
         return;
     }
+    o.knows_last = c->n->cluster_version >= FEATURE_REDIS_7_4;
+    if (o.block && c->deferred == NULL) {
+        blocked_status_begin(c, &c->argv[o.keys_at], o.n_keys, true);
+    }
     for (uint32_t i = 0; i < o.n_keys; i++) {
         if (!stream_read_id(&args, &o, i, &after, &fresh)) {
             refuse_id(c, &o);
@@ -565,5 +581,8 @@ void handle_xreadgroup(struct call *c)
         co.max_bytes = multi_read_share(c);
     }
     struct local_member *m = t->config.stream ? local_member_of_stream(c->n, t, o.group, o.consumer) : local_member_get(c->n, t, o.group, o.consumer, false);
+    if (!t->config.stream || c->n->cluster_version < FEATURE_REDIS_7_4) { /* No leader reports these claims. */
+        blocked_status_confirm(c->n, c->conn->id, c->slot);
+    }
     consume_begin(c, m, &co);
 }

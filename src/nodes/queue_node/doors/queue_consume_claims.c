@@ -2,6 +2,7 @@
  *
  * Not here: its beginning, its end and its time (queue_consume.c), what a message looks like (queue_view.c). */
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/blocked_status.h"
 #include "nodes/queue_node/doors/queue_offers.h"
 #include "communication/resp_fields.h"
 #include "utils/array.h"
@@ -164,6 +165,7 @@ struct request *claim_request(struct node *n, const struct local_member *m, cons
     struct buf parts = {0};
     struct queue_claim c = {.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m), .count = o->count,
                             .visibility_ms = o->visibility_ms, .rotate = m->shared ? (uint32_t)hash_u64(r->seq) >> 1 : m->rotate, .no_ack = o->no_ack, .shared = m->shared, .max_bytes = o->max_bytes};
+    c.keeps_consumer = o->view == VIEW_STREAM && m->topic->config.stream && n->cluster_version >= FEATURE_REDIS_7_4;
     for (uint32_t i = first; i < m->n_parts && m->parts[i].group == group; i++) {
         buf_put_u32(&parts, m->parts[i].partition);
         buf_put_u64(&parts, m->parts[i].since);
@@ -179,10 +181,17 @@ struct request *claim_request(struct node *n, const struct local_member *m, cons
     return r;
 }
 
+static void claim_waits(struct node *n, struct request *r)
+{
+    const struct consume *x = (const struct consume *)(uintptr_t)r->arg;
+    blocked_status_confirm(n, x->conn, x->slot);
+}
+
 static void send_claim(struct node *n, struct consume *x, uint32_t first, bool wait)
 {
     struct request *r = claim_request(n, x->member, &x->o, first, wait ? CLAIM_WAITS : 0, claim_done);
     r->arg = (uintptr_t)x;
+    r->on_waiting = claim_waits;
     x->member->rotate++;
     watch_set_active(x->member, r->group, false);
     consume_sent(x, r, false);

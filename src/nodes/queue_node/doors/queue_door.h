@@ -74,6 +74,7 @@ struct topic_ref {
     bool asked_create;          /* ... and was to make it if there is none */
     bool only_stream;           /* The row is for stream commands alone (topics_exclude_streams). */
     bool no_stream, is_string;  /* what the group of the name has answered to that question */
+    bool is_collection;        /* A list, set, hash or sorted set has the name, which matters only to stream commands. */
     struct topic_config config;
     uint32_t *groups;           /* owned; config.partitions of them */
     uint32_t turn;              /* partition of messages without a key ... */

@@ -329,7 +329,8 @@ static void done_stream(struct node *n, struct request *r, struct reply a)
         return;
     }
     t->no_stream = true;
-    t->is_string = a.bytes.len > 1 && a.bytes.ptr[1] != 0;
+    t->is_string = a.bytes.len > 1 && a.bytes.ptr[1] == NAME_OF_STRING;
+    t->is_collection = a.bytes.len > 1 && a.bytes.ptr[1] == NAME_OF_COLLECTION;
     if (t->only_stream) {
         r->arg2 = 0;
         done_row(n, r, a);
@@ -439,7 +440,11 @@ static struct topic_ref *answer_missing(struct call *c, const struct topic_ref *
 {
     static const char none[] = "-NOTOPIC";
     c->missing = want == WANT_IF_THERE && t->error.len >= sizeof none && memcmp(t->error.ptr, none, sizeof none - 1) == 0;
-    if (!c->missing) {
+    if (c->missing && t->is_collection && strcmp(c->cmd->group, "stream") == 0) {
+        c->missing = false;
+        buf_clear(c->reply);
+        buf_append_str(c->reply, "-" IS_STRING "\r\n");
+    } else if (!c->missing) {
         buf_clear(c->reply);
         buf_append_slice(c->reply, buf_slice(&t->error));
     }

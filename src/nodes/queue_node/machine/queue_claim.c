@@ -39,7 +39,10 @@ static void count_delivery(struct queue_sm *sm, struct position *pos, struct str
     sm->stats.delivered++;
     sm->stats.redelivered += again;
     queue_event(sm, again ? QUEUE_EV_REDELIVERED : QUEUE_EV_DELIVERED, pos->part->topic, pos);
-    pos->last_id = stream_id_cmp(id, pos->last_id) > 0 ? id : pos->last_id;
+    if (stream_id_cmp(id, pos->last_id) > 0) {
+        position_count_read(pos, id);
+        pos->last_id = id;
+    }
 }
 
 static void put_delivery(struct claiming *cl, uint64_t offset, uint64_t delivery, uint32_t deliveries, struct stream_id id)
@@ -225,7 +228,7 @@ static struct consumer *claim_consumer(struct queue_sm *sm, struct position *pos
     return c;
 }
 
-/* As in Redis 7.0, an operation on a stream that delivers nothing does not create its consumer. `before` is the number of consumers that the group had. */
+/* Removes a stream's new consumer if its operation has delivered nothing. `before` is the number of consumers that the group had. */
 static void drop_idle_newcomer(struct queue_sm *sm, struct position *pos, struct consumer *c, uint32_t before)
 {
     if (sm->cluster_version >= FEATURE_ENGINE && pos->part->topic->config.stream && pos->n_consumers > before && c->active_ms == UINT64_MAX) {
@@ -286,7 +289,9 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
     claim_available(sm, cl);
     (cl->priority > 0 ? claim_lane : claim_new)(sm, cl);
     cl->left = cl->steps > 0 ? cl->left : 0;
-    if (t->config.stream) {
+    if (t->config.stream && cl->op->keeps_consumer) {
+        sm->out->results[sm->out->n_results - 1].new_consumer |= pos->n_consumers > consumers;
+    } else if (t->config.stream) {
         drop_idle_newcomer(sm, pos, c, consumers);
     } else {
         consumer_rest(sm, pos, c);
@@ -499,7 +504,9 @@ void queue_op_take(struct queue_sm *sm, struct reader *r)
     }
     c->held = false;
     consumer_rest(sm, pos, c);
-    drop_idle_newcomer(sm, pos, c, consumers);
+    if (sm->cluster_version < FEATURE_REDIS_7_4) {
+        drop_idle_newcomer(sm, pos, c, consumers);
+    }
     le32_put(cl.out->ptr + at + 8, cl.n);
     buf_put_u32(cl.out, (uint32_t)(gone.len / 8));
     buf_append_slice(cl.out, buf_slice(&gone));

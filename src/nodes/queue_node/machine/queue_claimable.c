@@ -78,6 +78,18 @@ bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c)
     return false;
 }
 
+bool queue_sm_note_poll(struct queue_sm *sm, const struct queue_claim *c, uint64_t now_log_ms)
+{
+    const struct topic *t = c->keeps_consumer ? topic_live(sm, c->topic) : NULL;
+    const struct partition *p = t != NULL && t->config.stream ? topic_part(t, 0) : NULL;
+    const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
+    struct consumer *consumer = pos != NULL ? consumer_find(sm, pos, c->consumer) : NULL;
+    if (consumer != NULL) {
+        consumer->polled_ms = now_log_ms;
+    }
+    return pos != NULL && consumer == NULL && position_refuses_consumer(sm, pos, c->consumer) == NULL;
+}
+
 struct queue_offer queue_sm_offer(const struct queue_sm *sm, const struct queue_claim *c)
 {
     const struct topic *t = topic_live(sm, c->topic);

@@ -7,7 +7,7 @@
 
 enum { CLAIM_PART_BYTES = 4 + 8 };
 enum item_field { I_DELAY = 1, I_KEY = 2, I_ID = 4, I_DEDUP = 8, I_MAXLEN = 16, I_FENCE = 32, I_USER = 64, I_PRIORITY = 128 };
-enum claim_field { C_NO_ACK = 1, C_SHARED = 2 };
+enum claim_field { C_NO_ACK = 1, C_SHARED = 2, C_KEEPS_CONSUMER = 4 };
 enum settle_field { S_KIND = 3, S_MODE_SHIFT = 2, S_BY_ID = 16, S_DELAY = 32, S_REASON = 64, S_ALL = 127 };
 
 static void put_short(struct buf *out, slice_t s)
@@ -178,7 +178,7 @@ void queue_put_claim(struct buf *out, const struct queue_claim *c)
     buf_put_u32(out, c->count);
     buf_put_u64(out, c->visibility_ms);
     buf_put_u32(out, c->rotate);
-    buf_put_u8(out, (uint8_t)((c->no_ack ? C_NO_ACK : 0) | (c->shared ? C_SHARED : 0)));
+    buf_put_u8(out, (uint8_t)((c->no_ack ? C_NO_ACK : 0) | (c->shared ? C_SHARED : 0) | (c->keeps_consumer ? C_KEEPS_CONSUMER : 0)));
     buf_put_u32(out, c->n_parts);
     buf_append_slice(out, c->parts);
     if (c->max_bytes > 0) {
@@ -195,6 +195,8 @@ bool queue_get_claim(struct reader *r, uint32_t cluster_version, struct queue_cl
     c->visibility_ms = reader_u64(r);
     c->rotate = reader_u32(r);
     uint8_t flags = reader_u8(r), known = cluster_version >= FEATURE_SHARED_GROUPS ? C_NO_ACK | C_SHARED : C_NO_ACK;
+    known |= cluster_version >= FEATURE_REDIS_7_4 ? C_KEEPS_CONSUMER : 0;
+    c->keeps_consumer = (flags & C_KEEPS_CONSUMER) != 0;
     c->no_ack = (flags & C_NO_ACK) != 0;
     c->shared = (flags & C_SHARED) != 0;
     c->n_parts = reader_u32(r);
@@ -315,6 +317,9 @@ void queue_put_seek(struct buf *out, const struct queue_seek *o)
     if (o->to == SEEK_ID) {
         stream_id_write(out, o->id);
     }
+    if (o->sets_read) {
+        buf_put_u64(out, o->entries_read);
+    }
 }
 
 bool queue_get_seek(struct reader *r, uint32_t cluster_version, struct queue_seek *o)
@@ -327,6 +332,8 @@ bool queue_get_seek(struct reader *r, uint32_t cluster_version, struct queue_see
     o->offset = reader_u64(r);
     o->id.ms = to == SEEK_ID ? reader_u64(r) : 0;
     o->id.seq = to == SEEK_ID ? reader_u64(r) : 0;
+    o->sets_read = to == SEEK_ID && cluster_version >= FEATURE_REDIS_7_4 && reader_left(r) > 0;
+    o->entries_read = o->sets_read ? reader_u64(r) : 0;
     return reader_done(r) && to >= SEEK_BEGIN && to <= (cluster_version >= FEATURE_ENGINE ? SEEK_ID : SEEK_OFFSET);
 }
 
@@ -366,15 +373,19 @@ void queue_put_erase(struct buf *out, const struct queue_erase *o)
     buf_put_u32(out, o->partition);
     buf_put_u32(out, o->n);
     buf_append_slice(out, o->offsets);
+    if (o->trims) {
+        buf_put_u8(out, 1);
+    }
 }
 
-bool queue_get_erase(struct reader *r, struct queue_erase *o)
+bool queue_get_erase(struct reader *r, uint32_t cluster_version, struct queue_erase *o)
 {
     o->topic = reader_u64(r);
     o->partition = reader_u32(r);
     o->n = reader_u32(r);
     o->offsets = get_array(r, o->n, 8);
-    return reader_done(r);
+    o->trims = cluster_version >= FEATURE_REDIS_7_4 && reader_left(r) > 0;
+    return (!o->trims || reader_u8(r) == 1) && reader_done(r);
 }
 
 void queue_put_set_id(struct buf *out, const struct queue_set_id *o)

@@ -93,10 +93,16 @@ struct consumer {
     uint32_t saved;            /* as in struct snap_item */
     uint64_t order;            /* ascends in position.consumers; this replica's own */
     uint64_t seen_ms;          /* log time of its last operation */
+    uint64_t polled_ms;        /* log time of its last claim at this replica, even one that wrote no entry; not replicated */
     uint64_t active_ms;        /* of its last delivery; UINT64_MAX: none */
     uint16_t name_len;
     uint8_t name[];
 };
+
+/* The values of position.entries_read that are not counts. The first is Redis' -1. With the second, the count is derived
+ * from offsets, as for all consumer groups before FEATURE_REDIS_7_4. */
+#define ENTRIES_READ_UNKNOWN UINT64_MAX
+#define ENTRIES_READ_DERIVED (UINT64_MAX - 1)
 
 struct position {
     struct map_node by_name;
@@ -121,6 +127,7 @@ struct position {
     uint32_t n_consumers;
     uint32_t in_view;          /* its place in partition.view, while there is one */
     uint64_t delivered, redelivered, acked, dead_lettered, redriven;
+    uint64_t entries_read;     /* see queue_read_counter.c */
     struct stream_id last_id;
     uint16_t name_len;
     uint8_t name[];
@@ -320,7 +327,7 @@ static inline int stream_id_cmp(struct stream_id a, struct stream_id b)
 bool queue_knows_op(const struct queue_sm *sm, enum queue_op_kind kind);
 bool queue_get_seek(struct reader *r, uint32_t cluster_version, struct queue_seek *o);
 bool queue_get_trim(struct reader *r, struct queue_trim *o);
-bool queue_get_erase(struct reader *r, struct queue_erase *o);
+bool queue_get_erase(struct reader *r, uint32_t cluster_version, struct queue_erase *o);
 bool queue_get_set_id(struct reader *r, struct queue_set_id *o);
 bool queue_get_take(struct reader *r, uint32_t cluster_version, struct queue_take *o);
 bool queue_get_again(struct reader *r, uint32_t cluster_version, struct queue_again *o);
@@ -376,6 +383,15 @@ uint64_t part_counted_group_bytes(const struct queue_sm *sm, const struct partit
  * for ascending offsets. size_bound_add adds a message and returns the new bound. */
 struct size_bound { uint64_t bytes, offset, mark_end; };
 uint64_t size_bound_add(struct size_bound *bound, const struct partition *p, uint64_t offset);
+
+/* queue_read_counter.c. The functions that return a count return ENTRIES_READ_UNKNOWN if it is not known. */
+/* Returns the number of entries that were ever added up to and including this ID, where Redis can tell it. */
+uint64_t part_entries_up_to(const struct partition *p, struct stream_id id);
+uint64_t position_entries_read(const struct position *pos);
+/* Advances the counter for the delivery of an entry above pos->last_id. Call it before last_id changes. */
+void position_count_read(struct position *pos, struct stream_id id);
+/* Computes the lag that XINFO reports. Returns false if it reports null. */
+bool position_reported_lag(const struct position *pos, int64_t *lag);
 
 /* queue_ids.c */
 void ids_append(struct id_index *ix, uint64_t offset, struct stream_id id); /* offsets consecutive, ids ascending */

@@ -261,6 +261,7 @@ static void copy_position(struct queue_sm *sm, struct partition *p, struct posit
     pos->generation = from->generation;
     pos->next = from->next;
     pos->last_id = from->last_id;
+    pos->entries_read = from->entries_read;
     pos->delivered = from->delivered;
     pos->redelivered = from->redelivered;
     pos->acked = from->acked;

@@ -62,6 +62,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     pos->part = p;
     pos->serial = sm->next_serial++;
     pos->next = p->floor;
+    pos->entries_read = ENTRIES_READ_DERIVED;
     position_rewind_lanes(pos);
     pos->name_len = (uint16_t)name.len;
     memcpy(pos->name, name.ptr, name.len);

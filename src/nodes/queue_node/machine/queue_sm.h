@@ -146,6 +146,7 @@ struct queue_claim {
     uint32_t rotate;       /* which of the partitions to look at first */
     bool no_ack;           /* XREADGROUP NOACK: delivered and done at once */
     bool shared;           /* Other consumers read the partitions in the same generation. From FEATURE_SHARED_GROUPS on. */
+    bool keeps_consumer;   /* A stream's new consumer stays even if it gets nothing. From FEATURE_REDIS_7_4 on. */
     uint32_t n_parts;
     slice_t parts;         /* u32 partition, u64 generation each */
 };
@@ -154,10 +155,12 @@ struct queue_release { uint64_t topic; slice_t group, consumer; };
 /* `as_of` orders GROUP_SUBSCRIBE and GROUP_DESTROY: it is the index of the directory's entry that they follow from. It is 0
  * for other operations, for streams, and before FEATURE_SHARED_GROUPS. */
 struct queue_group { uint64_t topic; uint32_t partition; slice_t group, consumer; enum group_action action; enum seek_to start; uint64_t offset, as_of; };
-struct queue_seek { uint64_t topic; uint32_t partition; slice_t group; enum seek_to to; uint64_t offset; struct stream_id id; };
+/* sets_read needs SEEK_ID and FEATURE_REDIS_7_4. Without it, the consumer group's counter becomes ENTRIES_READ_DERIVED. */
+struct queue_seek { uint64_t topic; uint32_t partition; slice_t group; enum seek_to to; uint64_t offset; struct stream_id id; bool sets_read; uint64_t entries_read; };
 struct queue_redrive { uint64_t topic; slice_t group; uint32_t count; };
 struct queue_trim { uint64_t topic; uint32_t partition; uint64_t start; };
-struct queue_erase { uint64_t topic; uint32_t partition; uint32_t n; slice_t offsets; /* u64 each */ };
+/* `trims` needs FEATURE_REDIS_7_4, and leaves the highest deleted ID as it is. */
+struct queue_erase { uint64_t topic; uint32_t partition; uint32_t n; slice_t offsets; /* u64 each */ bool trims; };
 /* may_lower needs FEATURE_ENGINE. With it, `id` may be as low as part_lowest_last_id(), and max_deleted is stored unless it is 0-0. */
 struct queue_set_id { uint64_t topic; uint32_t partition; struct stream_id id; uint64_t added; bool may_lower; struct stream_id max_deleted; };
 struct queue_take {        /* XCLAIM for `offsets`; XAUTOCLAIM when n is 0: from `from` on, up to count, idle for at least min_idle_ms */
@@ -238,6 +241,7 @@ struct queue_result {
     enum queue_op_kind kind;
     uint64_t topic;        /* CLAIM, TAKE: of its deliveries */
     bool sized;            /* a CLAIM with max_bytes */
+    bool new_consumer;     /* A CLAIM with keeps_consumer has created its consumer. */
     bool again;            /* a CLAIM that found nothing: not remembered, the leader may park it again */
     bool unfinished;       /* The CLAIM reached the limit of its work, so finding nothing proves nothing. */
     size_t reply_off, reply_len; /* in queue_out.replies */
@@ -334,6 +338,9 @@ bool queue_sm_has_pending(const struct queue_sm *sm);
 /* True when a claim would be answered now, as far as this replica has applied: it would find something, or be refused. Also when it would make
  * its position or take it over (which is done once). No allocation, O(partitions asked for). */
 bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c);
+/* Notes at the leader that the consumer of a claim with keeps_consumer has asked for entries at this log time, which
+ * changes no replicated state. Returns true if that consumer is new, so that only a log entry can create it. */
+bool queue_sm_note_poll(struct queue_sm *sm, const struct queue_claim *c, uint64_t now_log_ms);
 /* Returns an upper bound of the messages that a consumer group could claim at a partition now. Returns UINT64_MAX if
  * the group has no position there: every claim then creates one or is refused. */
 uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);

@@ -184,7 +184,9 @@ static bool load_group(struct queue_sm *sm, struct reader *r)
     pos->last_id = stream_id_read(r);
     buf_clear(&re->owner);
     buf_append_slice(&re->owner, reader_bytes(r));
-    pos->subscribed_as_of = reader_left(r) > 0 ? reader_u64(r) : 0;
+    if (reader_left(r) > 0) {
+        *(p->topic->config.stream ? &pos->entries_read : &pos->subscribed_as_of) = reader_u64(r);
+    }
     if (p->lanes != NULL) {
         load_cursors(p, pos->lane_next, r);
     }

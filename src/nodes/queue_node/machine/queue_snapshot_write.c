@@ -105,6 +105,9 @@ static void put_position(const struct position *pos, struct buf *out)
     }
     stream_id_write(out, pos->last_id);
     buf_put_bytes(out, pos->owner != NULL ? consumer_name(pos->owner) : SLICE_NONE);
+    if (pos->entries_read != ENTRIES_READ_DERIVED) { /* Only a stream has this counter, and it has no extension. */
+        buf_put_u64(out, pos->entries_read);
+    }
     put_extension(pos->subscribed_as_of, pos->part->lanes != NULL ? pos->lane_next : NULL, out);
     record_end(out, at);
 }

@@ -219,6 +219,7 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
     struct id_cursor c = {0};
     pos->last_id = next > p->floor ? ids_get(&p->ids, &c, part_before(p, next)) : (struct stream_id){0, 0};
     pos->last_id = o.to == SEEK_ID && p->topic->config.stream ? o.id : pos->last_id;
+    pos->entries_read = o.sets_read && p->topic->config.stream ? o.entries_read : ENTRIES_READ_DERIVED;
     part_dirty(sm, p);
     queue_emit_woken(sm, p);
     queue_reply_u64(sm, QUEUE_DONE, next);
@@ -277,7 +278,7 @@ static bool erase_pends(struct queue_sm *sm, struct partition *p, uint64_t offse
     return was;
 }
 
-static bool erase_one(struct queue_sm *sm, struct partition *p, uint64_t offset)
+static bool erase_one(struct queue_sm *sm, struct partition *p, uint64_t offset, bool trims)
 {
     bool was = !p->topic->config.stream && erase_pends(sm, p, offset);
     if (offset < p->floor || offset >= p->end || part_erased(p, offset)) {
@@ -285,7 +286,7 @@ static bool erase_one(struct queue_sm *sm, struct partition *p, uint64_t offset)
     }
     struct id_cursor c = {0};
     struct stream_id id = ids_get(&p->ids, &c, offset);
-    p->max_deleted_id = stream_id_cmp(id, p->max_deleted_id) > 0 ? id : p->max_deleted_id;
+    p->max_deleted_id = !trims && stream_id_cmp(id, p->max_deleted_id) > 0 ? id : p->max_deleted_id;
     offset_set_add(&p->erased, offset);
     part_dirty(sm, p);
     return true;
@@ -294,7 +295,7 @@ static bool erase_one(struct queue_sm *sm, struct partition *p, uint64_t offset)
 void queue_op_erase(struct queue_sm *sm, struct reader *r)
 {
     struct queue_erase o;
-    if (!queue_get_erase(r, &o)) {
+    if (!queue_get_erase(r, sm->cluster_version, &o)) {
         sm->stats.refused_malformed++;
         return;
     }
@@ -308,7 +309,7 @@ void queue_op_erase(struct queue_sm *sm, struct reader *r)
     }
     uint64_t n = 0;
     for (uint32_t i = 0; i < o.n; i++) {
-        n += erase_one(sm, p, slice_u64_at(o.offsets, i));
+        n += erase_one(sm, p, slice_u64_at(o.offsets, i), o.trims);
     }
     queue_reply_u64(sm, QUEUE_DONE, n);
 }

@@ -126,23 +126,30 @@ bool stream_read_options(struct command_context *c, const struct version_limits 
                         name_fits(c, o->consumer, "the consumer", limits->consumer_bytes));
 }
 
+bool stream_reads_last(const struct command_context *c, const struct read_options *o, uint32_t i)
+{
+    return o->knows_last && slice_eq(c->argv[o->keys_at + o->n_keys + i], SLICE_LIT("+"));
+}
+
 bool stream_read_id(struct command_context *c, const struct read_options *o, uint32_t i, struct stream_id *after,
                     bool *only_new)
 {
     slice_t id = c->argv[o->keys_at + o->n_keys + i];
     bool grouped = o->group.len > 0, last = slice_eq(id, SLICE_LIT("$")), unread = slice_eq(id, SLICE_LIT(">"));
     *only_new = last || unread;
-    *after = STREAM_ID_MAX;
-    if (grouped && last) {
+    bool only_last = stream_reads_last(c, o, i);
+    *after = only_last ? (struct stream_id){0, 0} : STREAM_ID_MAX;
+    if (grouped && (last || only_last)) {
         return command_error(c, "ERR",
-                             "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
-                             "this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID "
-                             "would just return an empty result set.");
+                             "The %c ID is meaningless in the context of XREADGROUP: you want to read the history of "
+                             "this consumer by specifying a proper ID, or use the > ID to get new messages. The %c ID "
+                             "would just return an empty result set.",
+                             id.ptr[0], id.ptr[0]);
     }
     if (!grouped && unread) {
         return command_error(
             c, "ERR",
             "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
     }
-    return *only_new || stream_arg_id(c, id, after);
+    return *only_new || only_last || stream_arg_id(c, id, after);
 }

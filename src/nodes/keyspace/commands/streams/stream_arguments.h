@@ -37,6 +37,7 @@ bool stream_arg_name(struct command_context *c, slice_t name, const char *what);
 struct read_options {
     uint32_t count;
     bool block, no_ack;
+    bool knows_last; /* The cluster version has the ID "+". The caller of stream_read_options() sets this. */
     uint64_t block_ms;
     uint32_t keys_at, n_keys;
     slice_t group, consumer; /* empty for XREAD */
@@ -45,6 +46,9 @@ struct read_options {
 /* Parses the options of XREADGROUP if `grouped` is true, and otherwise those of XREAD. It does not check the IDs. */
 bool stream_read_options(struct command_context *c, const struct version_limits *limits, bool grouped,
                          struct read_options *o);
+
+/* Returns true if the ID of stream number `i` is "+", which selects the last of the entries after 0-0. */
+bool stream_reads_last(const struct command_context *c, const struct read_options *o, uint32_t i);
 
 /* Parses the ID after which stream number `i` is read. *only_new is set for "$" in XREAD and ">" in XREADGROUP. */
 bool stream_read_id(struct command_context *c, const struct read_options *o, uint32_t i, struct stream_id *after,

@@ -45,11 +45,23 @@ static bool taken_entries_fit(struct command_context *c, const struct stream *s,
         }
     }
     uint32_t n = taken.n;
-    bool fits = n == 0 || (stream_group_has_room(c, s, group, o->consumer, pend_bytes) &&
-                           (o->just_id || stream_list_fits(c, s, &taken, o->count > 0)));
+    bool fits = stream_group_has_room(c, s, group, o->consumer, pend_bytes) &&
+                (n == 0 || o->just_id || stream_list_fits(c, s, &taken, o->count > 0));
     o->count = taken.n < n ? taken.n : o->count;
     free(taken.items);
     return fits;
+}
+
+/* Applies the operation. *result points into `op`, which must be empty and which the caller frees. */
+static bool take(struct command_context *c, const struct stream *s, const struct queue_take *o, struct buf *op,
+                 struct reader *result)
+{
+    const struct position *group = stream_find_group(s, o->group);
+    uint32_t consumers = group->n_consumers;
+    queue_put_take(op, o);
+    bool done = stream_change(c, s, QUEUE_OP_TAKE, op, result);
+    stream_report_new_consumer(c, s, group, consumers);
+    return done;
 }
 
 /* Appends an array of the entries that a TAKE operation has delivered, which come next in its result. */
@@ -118,7 +130,7 @@ static bool claim_listed(struct command_context *c, const struct stream *s, stru
 {
     struct buf offsets = {0}, op = {0};
     struct reader result;
-    if (list->n == 0) {
+    if (list->n == 0 && !stream_follows_7_4(c)) {
         resp_array(c->reply, 0);
         return true;
     }
@@ -127,9 +139,12 @@ static bool claim_listed(struct command_context *c, const struct stream *s, stru
     }
     o.topic = s->topic;
     o.n = list->n;
+    if (o.n == 0) { /* A scan from the end takes nothing, but creates the consumer or updates its idle time. */
+        o.from = UINT64_MAX;
+        o.count = 1;
+    }
     o.offsets = buf_slice(&offsets);
-    queue_put_take(&op, &o);
-    bool done = stream_change(c, s, QUEUE_OP_TAKE, &op, &result);
+    bool done = take(c, s, &o, &op, &result);
     reader_u64(&result); /* Only XAUTOCLAIM has a cursor. */
     done = done && put_taken(c, s, &result, o.just_id);
     buf_fini(&offsets);
@@ -156,7 +171,7 @@ static void xclaim_command(struct command_context *c)
                 (!stream_has_old_limits(c) || command_charge(c, old_list_work(group, &o, &list, last_id))) &&
                 taken_entries_fit(c, &s, group, &o, &list) && claim_listed(c, &s, o, &list);
     if (done && !stream_is_queue(&s) && stream_id_less(group->last_id, last_id)) {
-        stream_set_group_id(c, &s, o.group, last_id);
+        stream_set_group_id(c, &s, o.group, last_id, ENTRIES_READ_DERIVED);
     }
     free(list.items);
 }
@@ -233,8 +248,7 @@ static void xautoclaim_command(struct command_context *c)
     o.from = examined.n > 0 ? examined.items[0].offset : UINT64_MAX;
     bool allowed = may_take(c, &s, &o, examined.n < o.count ? examined.n : o.count) &&
                    taken_entries_fit(c, &s, group, &o, &examined);
-    queue_put_take(&op, &o);
-    if (allowed && stream_change(c, &s, QUEUE_OP_TAKE, &op, &result)) {
+    if (allowed && take(c, &s, &o, &op, &result)) {
         put_autoclaimed(c, &s, &result, o.just_id, &examined);
     }
     free(examined.items);

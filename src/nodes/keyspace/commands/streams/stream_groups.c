@@ -27,8 +27,8 @@ static void xgroup_help(struct command_context *c)
     command_help(c->reply, "XGROUP", LINES, sizeof LINES / sizeof LINES[0]);
 }
 
-/* Parses the options of CREATE and SETID. ENTRIESREAD has no effect, because the lag is computed from offsets. */
-static bool parse_group_options(struct command_context *c, bool create, bool *make_stream)
+/* Parses the options of CREATE and SETID. */
+static bool parse_group_options(struct command_context *c, bool create, bool *make_stream, uint64_t *entries_read)
 {
     for (uint32_t i = 5; i < c->argc; i++) {
         int64_t read;
@@ -40,6 +40,8 @@ static bool parse_group_options(struct command_context *c, bool create, bool *ma
             return false;
         } else if (read < -1) {
             return command_error(c, "ERR", "value for ENTRIESREAD must be positive or -1");
+        } else {
+            *entries_read = read < 0 ? ENTRIES_READ_UNKNOWN : (uint64_t)read;
         }
     }
     return true;
@@ -80,18 +82,18 @@ static bool new_group_has_room(struct command_context *c, const struct stream *s
 }
 
 /* The group is created at the beginning and then moved, because a queue drops what all of its groups have passed. */
-static void xgroup_create(struct command_context *c, struct stream *s)
+static void xgroup_create(struct command_context *c, struct stream *s, uint64_t entries_read)
 {
     struct stream_id id;
     if (parse_group_id(c, s, true, &id) && (s->topic != 0 ? new_group_has_room(c, s) : stream_create(c, s)) &&
         change_group(c, s, (struct queue_group){.action = GROUP_CREATE, .start = SEEK_BEGIN}) >= 0 &&
-        stream_set_group_id(c, s, c->argv[3], id)) {
+        stream_set_group_id(c, s, c->argv[3], id, entries_read)) {
         key_event(c, c->argv[2], KEY_STREAM, "xgroup-create");
         resp_simple(c->reply, "OK");
     }
 }
 
-static void xgroup_setid(struct command_context *c, const struct stream *s)
+static void xgroup_setid(struct command_context *c, const struct stream *s, uint64_t entries_read)
 {
     const struct position *group = stream_find_group(s, c->argv[3]);
     struct stream_id id;
@@ -99,7 +101,7 @@ static void xgroup_setid(struct command_context *c, const struct stream *s)
     if ((stream_is_queue(s) || stream_need_group(c, s, c->argv[3]) != NULL) && parse_group_id(c, s, false, &id) &&
         command_charge(c, group != NULL && (stream_is_queue(s) || stream_has_old_limits(c)) ? group_work(group) / 16
                                                                                             : 0) &&
-        stream_set_group_id(c, s, c->argv[3], id)) {
+        stream_set_group_id(c, s, c->argv[3], id, entries_read)) {
         key_event(c, c->argv[2], KEY_STREAM, "xgroup-setid");
         resp_simple(c->reply, "OK");
     }
@@ -140,13 +142,14 @@ static void xgroup_command(struct command_context *c)
 {
     int sub = c->subcommand;
     bool make_stream = false;
+    uint64_t entries_read = ENTRIES_READ_UNKNOWN;
     struct stream s;
     if (sub == XGROUP_HELP) {
         xgroup_help(c);
         return;
     }
-    if (!stream_arg_name(c, c->argv[3], "the group") || !parse_group_options(c, sub == XGROUP_CREATE, &make_stream) ||
-        !stream_open(c, c->argv[2], &s)) {
+    if (!stream_arg_name(c, c->argv[3], "the group") ||
+        !parse_group_options(c, sub == XGROUP_CREATE, &make_stream, &entries_read) || !stream_open(c, c->argv[2], &s)) {
         return;
     }
     if (s.topic == 0 && !make_stream) {
@@ -154,9 +157,9 @@ static void xgroup_command(struct command_context *c)
                       "The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the "
                       "MKSTREAM option to create an empty stream automatically.");
     } else if (sub == XGROUP_CREATE) {
-        xgroup_create(c, &s);
+        xgroup_create(c, &s, entries_read);
     } else if (sub == XGROUP_SETID) {
-        xgroup_setid(c, &s);
+        xgroup_setid(c, &s, entries_read);
     } else if (sub == XGROUP_DESTROY) {
         xgroup_destroy(c, &s);
     } else {
@@ -165,38 +168,6 @@ static void xgroup_command(struct command_context *c)
 }
 
 /* --- XACK */
-
-/* Acknowledges those of the listed entries that are pending, and replies with their number. */
-static void acknowledge(struct command_context *c, const struct stream *s, const struct position *group,
-                        const struct entry_list *list)
-{
-    struct buf items = {0}, op = {0};
-    struct reader result = {0};
-    uint32_t n = 0, acknowledged = 0;
-    for (uint32_t i = 0; i < list->n; i++) {
-        const struct pend *r = pend_find(group, list->items[i].offset);
-        if (r != NULL) {
-            /* A receipt spares the operation a second search, but only an entry that a consumer holds has one. */
-            queue_put_settle_item(&items, &(struct settle_item){.kind = SETTLE_ACK,
-                                                                .by_id = r->consumer == NULL,
-                                                                .id = r->id,
-                                                                .receipt = {0, r->generation, r->offset, r->delivery}});
-            n++;
-        }
-    }
-    if (n > 0) {
-        queue_put_settle(&op, s->topic, c->argv[2], n);
-        buf_append_slice(&op, buf_slice(&items));
-    }
-    if (n == 0 || stream_change(c, s, QUEUE_OP_SETTLE, &op, &result)) {
-        for (uint32_t left = n > 0 ? reader_u32(&result) : 0; left > 0; left--) {
-            acknowledged += reader_u8(&result) == SETTLE_OK;
-        }
-        resp_int(c->reply, acknowledged);
-    }
-    buf_fini(&items);
-    buf_fini(&op);
-}
 
 static void xack_command(struct command_context *c)
 {
@@ -207,7 +178,10 @@ static void xack_command(struct command_context *c)
     }
     const struct position *group = stream_find_group(&s, c->argv[2]);
     if (group == NULL || stream_list_ids(c, &s, group, 3, c->argc - 3, &list)) {
-        acknowledge(c, &s, group, &list);
+        int64_t count = stream_acknowledge(c, &s, group, &list);
+        if (count >= 0) {
+            resp_int(c->reply, count);
+        }
     }
     free(list.items);
 }

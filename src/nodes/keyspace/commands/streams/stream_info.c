@@ -2,6 +2,7 @@
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_state.h"
 #include "communication/resp_fields.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "utils/slice_order.h"
 
 enum { XINFO_STREAM, XINFO_GROUPS, XINFO_CONSUMERS, XINFO_HELP };
@@ -30,14 +31,27 @@ static void put_named_map(struct buf *reply, uint32_t fields, slice_t name)
     resp_field_bulk(reply, "name", name);
 }
 
+static void put_number_if_known(struct buf *reply, const char *field, bool known, int64_t value)
+{
+    resp_bulk_str(reply, field);
+    known ? resp_int(reply, value) : resp_null(reply);
+}
+
 static void put_group_progress(struct buf *reply, const struct position *group)
 {
-    const struct partition *p = group->part;
-    uint64_t next = position_next_unread(group);
-    uint64_t lag = p->end - next - (p->erased.len - part_erased_from(p, next)) - part_gaps(p, next, p->end);
+    uint64_t read = position_entries_read(group);
+    int64_t lag;
+    bool has_lag = position_reported_lag(group, &lag);
     put_id(reply, "last-delivered-id", group->last_id);
-    put_number(reply, "entries-read", p->entries_added > lag ? p->entries_added - lag : 0);
-    put_number(reply, "lag", lag);
+    put_number_if_known(reply, "entries-read", read != ENTRIES_READ_UNKNOWN, (int64_t)read);
+    put_number_if_known(reply, "lag", has_lag, lag);
+}
+
+/* Only the leader knows of an XREADGROUP that found nothing, so a log entry must not depend on it. */
+static uint64_t consumer_idle_ms(const struct command_context *c, const struct consumer *consumer)
+{
+    uint64_t idle_ms = stream_elapsed_ms(c, consumer->seen_ms), unpolled_ms = stream_elapsed_ms(c, consumer->polled_ms);
+    return c->run->entry == NULL && consumer->polled_ms != 0 && unpolled_ms < idle_ms ? unpolled_ms : idle_ms;
 }
 
 /* Appends the fields "pel-count" and "pending" of a group, or of one of its consumers if that is not NULL. */
@@ -76,15 +90,19 @@ static bool put_consumers(struct command_context *c, const struct position *grou
     bool ok = true;
     resp_array(c->reply, group->n_consumers);
     for (uint32_t i = 0; ok && i < group->n_consumers; i++) {
-        uint64_t idle_ms = stream_elapsed_ms(c, all[i]->seen_ms), active_ms = all[i]->active_ms;
-        put_named_map(c->reply, 4, consumer_name(all[i]));
+        uint64_t idle_ms = consumer_idle_ms(c, all[i]), inactive_ms = stream_elapsed_ms(c, all[i]->active_ms);
+        bool was_active = all[i]->active_ms != UINT64_MAX;
+        put_named_map(c->reply, full_count > 0 && stream_follows_7_4(c) ? 5 : 4, consumer_name(all[i]));
         if (full_count > 0) {
             put_number(c->reply, "seen-time", c->wall_ms - idle_ms);
+            if (stream_follows_7_4(c)) {
+                put_number(c->reply, "active-time", was_active ? c->wall_ms - inactive_ms : UINT64_MAX);
+            }
             ok = put_full_pending(c, group, all[i], full_count);
         } else {
             put_number(c->reply, "pending", all[i]->n_pends);
             put_number(c->reply, "idle", idle_ms);
-            put_number(c->reply, "inactive", active_ms == UINT64_MAX ? UINT64_MAX : stream_elapsed_ms(c, active_ms));
+            put_number(c->reply, "inactive", was_active ? inactive_ms : UINT64_MAX);
         }
     }
     free((void *)all);

@@ -54,12 +54,13 @@ struct source {
     struct stream s;
     const struct position *group; /* NULL for XREAD */
     struct stream_id after;
-    bool only_new;
+    bool only_new, only_last;
 };
 
 static bool open_source(struct command_context *c, const struct read_options *o, uint32_t i, struct source *from)
 {
     from->group = NULL;
+    from->only_last = stream_reads_last(c, o, i);
     if (!stream_open(c, c->argv[o->keys_at + i], &from->s)) {
         return false;
     }
@@ -155,7 +156,10 @@ static bool prepare_group_read(struct command_context *c, const struct source *f
         return command_error(c, "LIMIT", "too many %s", limit);
     }
     uint64_t n = position_lag(from->group) + from->group->n_available;
-    return (!by_memory || n == 0 || new_entries_fit(c, from, o, n < o->count ? n : o->count, needs)) &&
+    if (by_memory && n == 0) {
+        return stream_group_has_room(c, &from->s, from->group, o->consumer, 0);
+    }
+    return (!by_memory || new_entries_fit(c, from, o, n < o->count ? n : o->count, needs)) &&
            command_charge(c, 2 * stream_list_work(&from->s, n < o->count ? n : o->count));
 }
 
@@ -166,6 +170,7 @@ static bool claim_new_entries(struct command_context *c, const struct source *fr
     struct queue_claim claim = claim_of(from, o);
     struct buf op = {0};
     struct reader result;
+    claim.keeps_consumer = stream_follows_7_4(c);
     queue_put_claim(&op, &claim);
     bool done = stream_change(c, &from->s, QUEUE_OP_CLAIM, &op, &result);
     stream_list_deliveries(&result, done ? reader_u32(&result) : 0, list);
@@ -213,7 +218,8 @@ static bool read_history(struct command_context *c, const struct source *from, c
 static bool read_after(struct command_context *c, const struct source *from, uint32_t count, uint32_t *found)
 {
     const struct partition *p = stream_partition(&from->s);
-    struct stream_range range = {.first = from->after, .last = STREAM_ID_MAX, .count = count};
+    struct stream_range range = {
+        .first = from->after, .last = STREAM_ID_MAX, .count = from->only_last ? 1 : count, .reverse = from->only_last};
     uint64_t offset = part_offset_after(p, from->after);
     if (stream_next_entry(p, offset) == p->end) {
         return !stream_has_old_limits(c) ||
@@ -234,7 +240,9 @@ static bool read_source(struct command_context *c, const struct source *from, co
         return s->topic == 0 || read_after(c, from, o->count, found);
     }
     struct entry_list list = {0};
+    uint32_t consumers = from->group->n_consumers;
     bool done = from->only_new ? claim_new_entries(c, from, o, &list) : read_history(c, from, o, &list);
+    stream_report_new_consumer(c, s, from->group, consumers);
     if (done && (list.n > 0 || !from->only_new)) {
         put_streams_key(c->reply, c->proto, s->key.name);
         ++*found;
@@ -252,6 +260,7 @@ static void read_streams(struct command_context *c, bool grouped)
     uint32_t found = 0;
     bool ok = stream_read_options(c, command_limits(c), grouped, &o) &&
               command_charge(c, (uint64_t)o.n_keys * 2 * ENTRY_WORK);
+    o.knows_last = stream_follows_7_4(c);
     for (uint32_t i = 0; ok && i < o.n_keys; i++) {
         ok = open_source(c, &o, i, &from) && stream_may_return_entries(c, &from.s) &&
              (!grouped || prepare_group_read(c, &from, &o, &needs));

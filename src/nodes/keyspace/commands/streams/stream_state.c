@@ -4,8 +4,10 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "utils/slice_order.h"
 
-/* The offset of an entry that has not been found. */
-#define NO_OFFSET UINT64_MAX
+bool stream_follows_7_4(const struct command_context *c)
+{
+    return c->run->version >= FEATURE_REDIS_7_4;
+}
 
 bool stream_open(struct command_context *c, slice_t name, struct stream *s)
 {
@@ -96,14 +98,27 @@ bool stream_group_has_room(struct command_context *c, const struct stream *s, co
            command_has_room(c, pend_bytes + consumer_bytes);
 }
 
-bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id)
+bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id,
+                         uint64_t entries_read)
 {
     /* A queue's beginning also has the messages that other groups still hold. */
     bool to_begin = stream_is_queue(s) && id.ms == 0 && id.seq == 0;
     struct buf op = {0};
-    queue_put_seek(
-        &op, &(struct queue_seek){.topic = s->topic, .group = group, .to = to_begin ? SEEK_BEGIN : SEEK_ID, .id = id});
+    queue_put_seek(&op, &(struct queue_seek){.topic = s->topic,
+                                             .group = group,
+                                             .to = to_begin ? SEEK_BEGIN : SEEK_ID,
+                                             .id = id,
+                                             .sets_read = stream_follows_7_4(c) && !stream_is_queue(s),
+                                             .entries_read = entries_read});
     return stream_change_count(c, s, QUEUE_OP_SEEK, &op) >= 0;
+}
+
+void stream_report_new_consumer(struct command_context *c, const struct stream *s, const struct position *group,
+                                uint32_t before)
+{
+    if (group->n_consumers > before && stream_follows_7_4(c)) {
+        key_event(c, s->key.name, KEY_STREAM, "xgroup-createconsumer");
+    }
 }
 
 bool stream_subcommand_syntax_error(struct command_context *c)
@@ -145,10 +160,21 @@ static uint64_t find_trimmed(const struct position *group, struct stream_id id)
     return r != NULL && r->offset < group->part->floor && stream_id_cmp(r->id, id) == 0 ? r->offset : NO_OFFSET;
 }
 
+uint64_t stream_find_offset(const struct stream *s, struct stream_id id)
+{
+    const struct partition *p = stream_partition(s);
+    uint64_t offset = part_skip_gap(p, queue_sm_find_id(s->sm, s->topic, 0, id));
+    return offset < p->end && stream_id_cmp(stream_id_at(p, offset), id) == 0 ? offset : NO_OFFSET;
+}
+
+const struct pend *stream_find_pending(const struct position *group, struct stream_id id, uint64_t offset)
+{
+    return pend_find(group, offset != NO_OFFSET ? offset : find_trimmed(group, id));
+}
+
 bool stream_list_ids(struct command_context *c, const struct stream *s, const struct position *group, uint32_t first,
                      uint32_t n, struct entry_list *list)
 {
-    const struct partition *p = stream_partition(s);
     struct stream_id id, highest_missing = {0, 0};
     if (!command_charge(c, (uint64_t)n * ENTRY_WORK)) {
         return false;
@@ -157,8 +183,8 @@ bool stream_list_ids(struct command_context *c, const struct stream *s, const st
         if (!stream_arg_id(c, c->argv[i], &id)) {
             return false;
         }
-        uint64_t offset = part_skip_gap(p, queue_sm_find_id(s->sm, s->topic, 0, id));
-        bool found = offset < p->end && stream_id_cmp(stream_id_at(p, offset), id) == 0;
+        uint64_t offset = stream_find_offset(s, id);
+        bool found = offset != NO_OFFSET;
         highest_missing = !found && stream_id_less(highest_missing, id) ? id : highest_missing;
         offset = found ? offset : find_trimmed(group, id);
         if (offset != NO_OFFSET) {
@@ -166,6 +192,36 @@ bool stream_list_ids(struct command_context *c, const struct stream *s, const st
         }
     }
     return group == NULL || !stream_has_old_limits(c) || command_charge(c, old_trimmed_work(group, highest_missing));
+}
+
+int64_t stream_acknowledge(struct command_context *c, const struct stream *s, const struct position *group,
+                           const struct entry_list *list)
+{
+    struct buf items = {0}, op = {0};
+    struct reader result = {0};
+    uint32_t n = 0, acknowledged = 0;
+    for (uint32_t i = 0; i < list->n; i++) {
+        const struct pend *r = pend_find(group, list->items[i].offset);
+        if (r != NULL) {
+            /* A receipt spares the operation a second search, but only an entry that a consumer holds has one. */
+            queue_put_settle_item(&items, &(struct settle_item){.kind = SETTLE_ACK,
+                                                                .by_id = r->consumer == NULL,
+                                                                .id = r->id,
+                                                                .receipt = {0, r->generation, r->offset, r->delivery}});
+            n++;
+        }
+    }
+    if (n > 0) {
+        queue_put_settle(&op, s->topic, position_name(group), n);
+        buf_append_slice(&op, buf_slice(&items));
+    }
+    bool done = n == 0 || stream_change(c, s, QUEUE_OP_SETTLE, &op, &result);
+    for (uint32_t left = done && n > 0 ? reader_u32(&result) : 0; left > 0; left--) {
+        acknowledged += reader_u8(&result) == SETTLE_OK;
+    }
+    buf_fini(&items);
+    buf_fini(&op);
+    return done ? (int64_t)acknowledged : -1;
 }
 
 void stream_list_deliveries(struct reader *result, uint32_t n, struct entry_list *list)

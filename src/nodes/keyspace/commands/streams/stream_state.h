@@ -15,6 +15,9 @@
 
 /* --- Streams and consumer groups (stream_state.c) */
 
+/* Returns true if the command runs under a cluster version with FEATURE_REDIS_7_4. */
+bool stream_follows_7_4(const struct command_context *c);
+
 /* Opens a stream, for writing if the command is a write. */
 bool stream_open(struct command_context *c, slice_t name, struct stream *s);
 
@@ -47,8 +50,13 @@ int64_t stream_change_count(struct command_context *c, const struct stream *s, e
 bool stream_group_has_room(struct command_context *c, const struct stream *s, const struct position *group,
                            slice_t consumer, uint64_t pend_bytes);
 
-/* Sets the last delivered ID of a consumer group that exists. */
-bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id);
+/* Sets the last delivered ID of a consumer group that exists, and its position.entries_read. */
+bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id,
+                         uint64_t entries_read);
+
+/* Records the keyspace notification for a new consumer if the group has more of them than `before`. */
+void stream_report_new_consumer(struct command_context *c, const struct stream *s, const struct position *group,
+                                uint32_t before);
 
 /* Replies that a subcommand of XGROUP or XINFO has invalid options. Always returns false. */
 bool stream_subcommand_syntax_error(struct command_context *c);
@@ -64,6 +72,14 @@ static inline struct stream_id stream_id_at(const struct partition *p, uint64_t 
     return ids_get(&p->ids, &(struct id_cursor){0}, offset);
 }
 
+#define NO_OFFSET UINT64_MAX
+
+/* Returns the offset of an entry that has not been trimmed, even if it is deleted, or NO_OFFSET. */
+uint64_t stream_find_offset(const struct stream *s, struct stream_id id);
+
+/* Returns the group's pending entry with this ID, or NULL. `offset` is the result of stream_find_offset(). */
+const struct pend *stream_find_pending(const struct position *group, struct stream_id id, uint64_t offset);
+
 /* A list of entries. Only their offsets and IDs are set, unless they come from stream_list_pending(). */
 struct entry_list {
     struct pending_info *items; /* the caller frees it */
@@ -74,6 +90,10 @@ struct entry_list {
  * deleted entries, and all that are pending in `group` unless that is NULL. It charges for processing each of them. */
 bool stream_list_ids(struct command_context *c, const struct stream *s, const struct position *group, uint32_t first,
                      uint32_t n, struct entry_list *list);
+
+/* Acknowledges those of the listed entries that are pending. Returns their number, or -1 after an error. */
+int64_t stream_acknowledge(struct command_context *c, const struct stream *s, const struct position *group,
+                           const struct entry_list *list);
 
 /* Appends the n deliveries that come next in the result of a CLAIM or TAKE operation. */
 void stream_list_deliveries(struct reader *result, uint32_t n, struct entry_list *list);

@@ -1,100 +1,6 @@
-/* The commands that add and remove entries of a stream: XADD, XTRIM, XDEL and XSETID. */
+/* The commands that change the ends of a stream: XADD, XTRIM and XSETID. */
 #include "nodes/keyspace/commands/command_tables.h"
-#include "nodes/keyspace/commands/streams/stream_state.h"
-
-/* The trimming options of XADD and XTRIM. "~" trims exactly, so LIMIT is checked but has no effect. */
-struct trim_options {
-    enum { TRIM_NOTHING, TRIM_MAXLEN, TRIM_MINID } strategy;
-    bool approximate, limited, no_create;
-    int64_t maxlen;
-    struct stream_id minid;
-};
-
-/* Parses "MAXLEN|MINID [=|~] threshold" at argv[*i], and leaves *i at the threshold. */
-static bool parse_threshold(struct command_context *c, uint32_t *i, struct trim_options *o)
-{
-    if (o->strategy != TRIM_NOTHING) {
-        return command_error(c, "ERR", "syntax error, MAXLEN and MINID options at the same time are not compatible");
-    }
-    o->strategy = slice_ieq(c->argv[(*i)++], "MAXLEN") ? TRIM_MAXLEN : TRIM_MINID;
-    bool more = *i + 1 < c->argc;
-    o->approximate = more && slice_eq(c->argv[*i], SLICE_LIT("~"));
-    *i += o->approximate || (more && slice_eq(c->argv[*i], SLICE_LIT("=")));
-    if (o->strategy == TRIM_MINID) {
-        return stream_arg_id(c, c->argv[*i], &o->minid);
-    }
-    return command_int(c, c->argv[*i], &o->maxlen) &&
-           (o->maxlen >= 0 || command_error(c, "ERR", "The MAXLEN argument must be >= 0."));
-}
-
-/* Parses the options from argv[*i] on, and leaves *i at the first argument that is none. */
-static bool parse_trim_options(struct command_context *c, uint32_t *i, bool is_xadd, struct trim_options *o)
-{
-    bool valid = true;
-    for (; valid && *i < c->argc; ++*i) {
-        slice_t word = c->argv[*i];
-        bool has_value = *i + 1 < c->argc;
-        int64_t limit;
-        if (has_value && (slice_ieq(word, "MAXLEN") || slice_ieq(word, "MINID"))) {
-            valid = parse_threshold(c, i, o);
-        } else if (has_value && slice_ieq(word, "LIMIT")) {
-            o->limited = true;
-            valid = command_int(c, c->argv[++*i], &limit) &&
-                    (limit >= 0 || command_error(c, "ERR", "The LIMIT argument must be >= 0."));
-        } else if (is_xadd && slice_ieq(word, "NOMKSTREAM")) {
-            o->no_create = true;
-        } else {
-            return is_xadd || command_syntax_error(c);
-        }
-    }
-    return valid;
-}
-
-static bool trim_options_agree(struct command_context *c, const struct trim_options *o)
-{
-    if (o->limited && o->strategy == TRIM_NOTHING) {
-        return command_error(c, "ERR", "syntax error, LIMIT cannot be used without specifying a trimming strategy");
-    }
-    return !o->limited || o->approximate ||
-           command_error(c, "ERR", "syntax error, LIMIT cannot be used without the special ~ option");
-}
-
-/* Trimming moves every consumer group. The entries that it removes were paid for when they were added. */
-static uint64_t trim_work(const struct command_context *c, const struct stream *s, const struct trim_options *o)
-{
-    uint64_t groups = s->topic != 0 && o->strategy != TRIM_NOTHING ? stream_partition(s)->n_positions : 0;
-    return groups * command_limits(c)->trimmed_group_work;
-}
-
-/* Returns the number of entries that were removed, or -1 after an error. */
-static int64_t trim(struct command_context *c, const struct stream *s, const struct trim_options *o)
-{
-    const struct partition *p = stream_partition(s);
-    uint64_t start = p->floor;
-    if (o->strategy == TRIM_MINID) {
-        start = queue_sm_find_id(s->sm, s->topic, 0, o->minid);
-    } else if (o->strategy == TRIM_MAXLEN && (uint64_t)o->maxlen < part_live(p)) {
-        start = part_floor_of_newest(p, (uint64_t)o->maxlen);
-    }
-    if (start == p->floor) {
-        return 0;
-    }
-    struct buf op = {0};
-    queue_put_trim(&op, &(struct queue_trim){.topic = s->topic, .start = start});
-    return stream_change_count(c, s, QUEUE_OP_TRIM, &op);
-}
-
-/* Replies with the number of entries that XTRIM or XDEL has removed, unless that is -1. */
-static void reply_removed(struct command_context *c, struct stream *s, int64_t removed, const char *event)
-{
-    if (removed > 0) {
-        key_event(c, c->argv[1], KEY_STREAM, event);
-        stream_modified(c, s);
-    }
-    if (removed >= 0) {
-        resp_int(c->reply, removed);
-    }
-}
+#include "nodes/keyspace/commands/streams/stream_removal.h"
 
 /* Parses "*", "ms-*" or an explicit ID. */
 static bool parse_new_id(struct command_context *c, slice_t arg, struct publish_item *item)
@@ -168,13 +74,30 @@ static bool charge_entry(struct command_context *c, uint32_t first, uint64_t oth
            stream_charge_stored(c, bytes + (c->argc - first) * sizeof(uint32_t), LIMIT_UNIT_BYTES);
 }
 
+/* Reports the new entry, and trims the stream. */
+static void finish_add(struct command_context *c, struct stream *s, const struct trim_options *o)
+{
+    /* ACKED may use up the work budget, after which the key could no longer be marked as modified. */
+    bool may_stop = o->policy == REFERENCES_ACKED;
+    key_event(c, c->argv[1], KEY_STREAM, "xadd");
+    if (may_stop) {
+        stream_modified(c, s);
+    }
+    if (stream_trim(c, s, o) > 0) {
+        key_event(c, c->argv[1], KEY_STREAM, "xtrim");
+    }
+    if (!may_stop) {
+        stream_modified(c, s);
+    }
+}
+
 static void xadd_command(struct command_context *c)
 {
     struct publish_item item = {.flags = MESSAGE_FIELDS, .trim_maxlen = UINT64_MAX};
     struct trim_options o = {0};
     struct stream s;
     uint32_t i = 2;
-    if (!parse_trim_options(c, &i, true, &o) || (i < c->argc && !parse_new_id(c, c->argv[i], &item)) ||
+    if (!trim_options_parse(c, &i, true, &o) || (i < c->argc && !parse_new_id(c, c->argv[i], &item)) ||
         !trim_options_agree(c, &o)) {
         return;
     }
@@ -186,7 +109,7 @@ static void xadd_command(struct command_context *c)
         command_error(c, "ERR", "The ID specified in XADD must be greater than 0-0");
         return;
     }
-    if (!stream_open(c, c->argv[1], &s) || !charge_entry(c, i + 1, trim_work(c, &s, &o))) {
+    if (!stream_open(c, c->argv[1], &s) || !charge_entry(c, i + 1, stream_trim_work(c, &s, &o))) {
         return;
     }
     bool is_new = s.topic == 0;
@@ -197,11 +120,7 @@ static void xadd_command(struct command_context *c)
     } else if (is_new && !stream_create(c, &s)) {
         return;
     } else if (add_entry(c, &s, item, i + 1)) {
-        key_event(c, c->argv[1], KEY_STREAM, "xadd");
-        if (trim(c, &s, &o) > 0) {
-            key_event(c, c->argv[1], KEY_STREAM, "xtrim");
-        }
-        stream_modified(c, &s);
+        finish_add(c, &s, &o);
     } else if (is_new) {
         key_delete(c, &s.key);
     }
@@ -212,50 +131,10 @@ static void xtrim_command(struct command_context *c)
     struct trim_options o = {0};
     struct stream s;
     uint32_t i = 2;
-    if (parse_trim_options(c, &i, false, &o) && trim_options_agree(c, &o) && stream_open(c, c->argv[1], &s) &&
-        command_charge(c, trim_work(c, &s, &o))) {
-        reply_removed(c, &s, s.topic != 0 ? trim(c, &s, &o) : 0, "xtrim");
+    if (trim_options_parse(c, &i, false, &o) && trim_options_agree(c, &o) && stream_open(c, c->argv[1], &s) &&
+        command_charge(c, stream_trim_work(c, &s, &o))) {
+        stream_reply_removed(c, &s, s.topic != 0 ? stream_trim(c, &s, &o) : 0, "xtrim");
     }
-}
-
-static int compare_offsets(const void *a, const void *b)
-{
-    uint64_t x = ((const struct pending_info *)a)->offset, y = ((const struct pending_info *)b)->offset;
-    return (x > y) - (x < y);
-}
-
-/* Deletes the listed entries. Returns how many existed, or -1 after an error. */
-static int64_t erase(struct command_context *c, const struct stream *s, struct entry_list *list)
-{
-    const struct partition *p = stream_partition(s);
-    struct buf offsets = {0}, op = {0};
-    uint64_t work = (uint64_t)list->n * p->n_positions * STEP_WORK * stream_is_queue(s);
-    /* Each offset is inserted into a sorted set, which renumbers the higher ones. Ascending order affects the fewest.
-     */
-    qsort(list->items, list->n, sizeof *list->items, compare_offsets);
-    uint64_t moved_per_work = command_limits(c)->renumbered_per_work;
-    for (uint32_t i = 0; i < list->n; i++) {
-        work += (p->erased.len - part_erased_from(p, list->items[i].offset)) / moved_per_work;
-    }
-    if (!command_charge(c, work)) {
-        return -1;
-    }
-    for (uint32_t i = 0; i < list->n; i++) {
-        buf_put_u64(&offsets, list->items[i].offset);
-    }
-    queue_put_erase(&op, &(struct queue_erase){.topic = s->topic, .n = list->n, .offsets = buf_slice(&offsets)});
-    buf_fini(&offsets);
-    return stream_change_count(c, s, QUEUE_OP_ERASE, &op);
-}
-
-static void xdel_command(struct command_context *c)
-{
-    struct entry_list list = {0};
-    struct stream s;
-    if (stream_open(c, c->argv[1], &s) && (s.topic == 0 || stream_list_ids(c, &s, NULL, 2, c->argc - 2, &list))) {
-        reply_removed(c, &s, list.n > 0 ? erase(c, &s, &list) : 0, "xdel");
-    }
-    free(list.items);
 }
 
 /* Parses the option of XSETID at argv[i]. */
@@ -314,12 +193,12 @@ static void xsetid_command(struct command_context *c)
 static const struct command ROWS[] = {
     {"XADD", -5, STREAM_WRITE(PUBLISH) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream",
      "Appends an entry to a stream. Creates the stream if it does not exist.",
-     "key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
+     "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field "
+     "value [field value ...]",
      "0.2.0", ONE_STREAM, xadd_command, TRAIT_GROWS},
-    {"XDEL", -3, STREAM_WRITE(QUEUE_CHANGE) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream", "Deletes entries.",
-     "key id [id ...]", "0.2.0", ONE_STREAM, xdel_command, TRAIT_FREES},
     {"XTRIM", -4, STREAM_WRITE(QUEUE_CHANGE), engine_handle, "stream", "Deletes the oldest entries.",
-     "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]", "0.2.0", ONE_STREAM, xtrim_command, TRAIT_FREES},
+     "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]", "0.2.0", ONE_STREAM,
+     xtrim_command, TRAIT_FREES},
     {"XSETID", -3, STREAM_WRITE(QUEUE_CHANGE) | CMD_FAST, engine_handle, "stream", "Sets a stream's last ID.",
      "key last-id [ENTRIESADDED count] [MAXDELETEDID id]", "0.2.0", ONE_STREAM, xsetid_command},
 };
