@@ -124,10 +124,11 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis bench cache set --rate 20000 --json"},
     {"healthcheck", cmd_healthcheck, "", 0, 0, false, "http", "Exits with 0 if the node on this machine is ready.",
      "synaxis healthcheck"},
-    {"import", cmd_import, "redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]", 1, 1, false,
-     "match delete check yes source-cacert source-cert source-cert-key quiet",
-     "Copies the keys of a running Redis or Synaxis into the cluster, replacing keys of the same name, and verifies them. It can be repeated.",
+    {"import", cmd_import, "FILE.rdb|redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]", 1, 1, false,
+     "follow match delete check yes source-db source-cacert source-cert source-cert-key quiet",
+     "Copies the keys of an RDB file or a running server into the cluster, replacing keys of the same name. With --follow, it replicates a Redis.",
      "synaxis import redis://old-redis:6379 --nodes n1:7379,n2:7379,n3:7379\nsynaxis import redis://old-redis/2 --db 0 --match 'bull:*' --delete\n"
+     "synaxis import dump.rdb\nsynaxis import --follow redis://old-redis   # to cut over, stop the writers and press Ctrl-C\n"
      "SYNAXIS_SOURCE_PASSWORD=secret synaxis import rediss://reader:@old-redis:6380 --check"},
     {"backup", cmd_backup, "FILE|-|--dir DIR", 0, 1, false, "dir keep verify quiet",
      "Writes all data of the running cluster to a file, which appears only when it is complete, or to standard output (-).",

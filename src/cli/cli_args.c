@@ -77,7 +77,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"priority", 0, OPT_NUMBER, AT(priority), 0, 3, "N", "from 0 (default) to 3; messages of a higher priority are delivered first"},
     {"header", 'H', OPT_LIST, AT(headers), 0, 0, "NAME=VALUE", "header of every message; may be repeated"},
     {"file", 'f', OPT_TEXT, AT(file), 0, 0, "FILE", "read lines from FILE instead of standard input"},
-    {"follow", 'f', OPT_FLAG, AT(follow), 0, 0, NULL, "keep printing new messages until interrupted"},
+    {"follow", 'f', OPT_FLAG, AT(follow), 0, 0, NULL, "keep printing new messages until interrupted; import: replicate the source until then"},
     {"batch", 'B', OPT_NUMBER, AT(batch), 1, 10000, "N", "messages in one QUEUE.PUBLISHBATCH (default: one in a QUEUE.PUBLISH)"},
     {"bytes", 0, OPT_NUMBER, AT(bytes), 16, 65536, "N", "bytes of each payload or value (default 128)"},
     {"fill", 0, OPT_NUMBER, AT(fill), 1, 100000000, "N", "consume: messages published before the clock starts (default 100000)"},
@@ -101,6 +101,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"consumers", 0, OPT_NUMBER, AT(consumers), 1, 1000, "N", "consumers of one group (default 1)"},
     {"delete", 0, OPT_FLAG, AT(delete_extra), 0, 0, NULL, "delete the keys that exist only in the target; if the source is empty, this needs --yes"},
     {"check", 0, OPT_FLAG, AT(check), 0, 0, NULL, "status: one line and an exit code for Nagios; import: only compare, and change nothing"},
+    {"source-db", 0, OPT_NUMBER, AT(source_database), 0, INT32_MAX, "N", "import only this database of the source"},
     {"source-cacert", 0, OPT_TEXT, AT(source_cacert), 0, 0, "FILE", "the CA of a rediss:// source (default: the system's)"},
     {"source-cert", 0, OPT_TEXT, AT(source_cert), 0, 0, "FILE", "client certificate for a rediss:// source"},
     {"source-cert-key", 0, OPT_TEXT, AT(source_cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
@@ -142,6 +143,7 @@ void cli_options_init(struct cli_options *o)
 {
     *o = (struct cli_options){
         .database = CLI_UNSET,
+        .source_database = CLI_UNSET,
         .timeout_ms = 5000,
         .ttl_ms = 30000,
         .grace_ms = 5000,

@@ -36,6 +36,7 @@ struct cli_options {
     const char *can_stop; /* status */
     bool until_done, timeout_given; /* cluster */
     const char *source_cacert, *source_cert, *source_cert_key; /* import */
+    uint64_t source_database;
     bool delete_extra, check;
     uint64_t keys, reads;
     const char *type; /* cache keys */

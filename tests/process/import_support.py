@@ -12,7 +12,7 @@ from resp import RespError, as_map, encode
 
 
 def command_line(source, target, *options):
-    """`source` is a URL or a port. `target` is a cluster or a list of ports."""
+    """`source` is a URL, a path or a port. `target` is a cluster or a list of ports."""
     ports = target if isinstance(target, list) else [node.resp for node in target.all]
     url = source if isinstance(source, str) else f'redis://127.0.0.1:{source}'
     return [BINARY, 'import', url, '--nodes', ','.join(f'127.0.0.1:{port}' for port in ports), *options]
@@ -106,10 +106,13 @@ def assert_same(source, target):
 
 class Tap:
     """A relay on loopback in front of a server, and a context manager. When the client has sent `trigger` for the
-    `count`th time, the relay calls `action` before it forwards those bytes. `rewrite` may change the replies."""
+    `count`th time, the relay calls `action` before it forwards those bytes. `rewrite` may change the replies.
+    With `divert`, it instead passes both sockets and those bytes to that function, and stops relaying between them."""
 
-    def __init__(self, port, trigger=None, count=1, action=None, rewrite=lambda data: data):
-        self.port, self.fired = free_port(), False
+    repeats = False  # If true, `action` is also called for each later `trigger`.
+
+    def __init__(self, port, trigger=None, count=1, action=None, rewrite=lambda data: data, divert=None):
+        self.port, self.fired, self._divert = free_port(), False, divert
         self._server_port, self._trigger, self._left, self._action, self._rewrite = port, trigger, count, action, rewrite
         self._listener = socket.create_server(('127.0.0.1', self.port))
         threading.Thread(target=self._accept, daemon=True).start()
@@ -140,5 +143,10 @@ class Tap:
                     tail = (tail + data)[1 - len(self._trigger):]
                     if self._left <= 0:
                         self.fired = True
+                        if self._divert:
+                            self._divert((client.dup(), server.dup(), data))
+                            return
                         self._action()
+                elif self.repeats and self._trigger in data:
+                    self._action()
                 server.sendall(data)

@@ -197,7 +197,6 @@ def test_what_cannot_be_copied_is_reported():
         assert '16385 bytes' in reasons['n' * 16385] and 'ReJSON-RL' in reasons['module']
         assert all(f'{64 * MIB + 1} bytes' in reasons[key] for key in ('wide', 'wide entry'))
         assert 'the target answered: LIMIT' in reasons['long group'] and 'database 1' in reasons['{db#1}reserved']
-        assert list(named['hyperloglog']) == ['visitors']
         assert new.cmd('GET', 'wide') == 'before' and sorted(new.cmd('KEYS', '*')) == ['places', 'visitors', 'wide']
 
 

@@ -2,7 +2,7 @@
  * depend on the size of the key. A digest is a sum of hashes, because the servers scan in different orders.
  *
  * TTLs are equal only within a tolerance, so they cannot be part of a digest. A hash field that has a TTL is instead
- * looked up in the other server. */
+ * looked up in the other server. A file allows no lookups, so the target's fields with a TTL are then only counted. */
 #include "cli/import/import.h"
 
 #include "communication/resp.h"
@@ -15,7 +15,7 @@ enum { TTL_TOLERANCE_MS = 2000, SCORE_BYTES = 400 };
 
 /* What one server has under a key. */
 struct summary {
-    uint64_t elements, position, groups;
+    uint64_t elements, position, groups, timed_fields;
     bool fields_differ, field_ttls_differ;
 };
 
@@ -144,7 +144,11 @@ static void summarize(void *arg, uint32_t index, struct key_reader *r)
     for (uint32_t i = 0; i < r->n_records; i++) {
         const struct record *record = &r->records[i];
         if (record->expiry.latest_ms != 0) {
-            queue_field_check(side, summary, r->key, record);
+            bool in_target = side->other == &side->im->source;
+            summary->timed_fields += !in_target || !import_expires_soon(side->im, record->expiry);
+            if (!in_target || side->im->file == NULL) {
+                queue_field_check(side, summary, r->key, record);
+            }
             continue;
         }
         bool is_data = record->kind == RECORD_ELEMENT || record->kind == RECORD_ENTRY;
@@ -160,10 +164,14 @@ static struct side *read_side(struct import *im, struct import_server *server, s
     side->other = server == &im->source ? &im->target : &im->source;
     side->readers = xcalloc(n, sizeof *side->readers);
     side->summaries = xcalloc(n, sizeof *side->summaries);
-    for (uint32_t i = 0; i < n; i++) {
-        side->readers[i].key = keys[i]->name;
+    if (server == &im->source) {
+        import_read_source(im, keys, side->readers, n, summarize, side);
+    } else {
+        for (uint32_t i = 0; i < n; i++) {
+            side->readers[i].key = keys[i]->name;
+        }
+        import_read_keys(server, side->readers, n, summarize, side);
     }
-    import_read_keys(server, side->readers, n, summarize, side);
     run_field_checks(side);
     return side;
 }
@@ -194,7 +202,8 @@ static bool headers_agree(const struct stream_header *a, const struct stream_hea
 static void judge_contents(const struct import *im, struct import_key *key, const struct key_reader *from,
                            const struct summary *a, const struct key_reader *to, const struct summary *b)
 {
-    bool values_differ = a->elements != b->elements || a->fields_differ || b->fields_differ;
+    bool values_differ = a->elements != b->elements || a->fields_differ || b->fields_differ ||
+                         (im->file != NULL && b->timed_fields > a->timed_fields);
     if (values_differ && from->length != to->length) {
         key->state = STATE_DIFFERENT;
         snprintf(key->reason, sizeof key->reason,

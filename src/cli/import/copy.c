@@ -2,10 +2,15 @@
  *
  * A short string is one SET, and a small collection is one transaction. Any other value is built under a
  * staging key, which is renamed when every write has succeeded. If the outcome of a write is unknown, the key starts
- * over under a new staging name. No command is ever repeated on the same value, so no list item is added twice. */
+ * over under a new staging name. No command is ever repeated on the same value, so no list item is added twice.
+ *
+ * With --follow, the commands that make a value visible go through the batch instead of a transaction of their own,
+ * because an abandoned one that arrived late would undo the commands of the replication stream. */
 #include "cli/import/import.h"
 
 #include "cli/cli.h"
+#include "cli/import/follow/write_batch.h"
+#include "cli/import/follow/held_ttls.h"
 #include "communication/resp.h"
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -23,7 +28,6 @@ enum {
     /* The commands for a stream's consumer groups wait in memory until its entries are written. */
     GROUP_COMMANDS_BYTES = 1024 * 1024 * 1024,
     ATTEMPTS_MIN = 5,
-    HASH_SLOTS = 16384,
 };
 
 /* The result of an attempt at copying a key, as far as it is known. */
@@ -47,8 +51,8 @@ struct copy {
     struct import_key *key;
     enum copy_status status;
     bool alone;
-    /* True once the target has answered the command that makes the new value visible. */
-    bool complete;
+    /* True once the commands that make the new value visible are being queued, and once the target has answered one. */
+    bool publishing, complete;
     /* The staging key's name, which is empty if there is none. */
     char staging[96];
     bool staging_exists;
@@ -104,7 +108,7 @@ static void check_write(void *owner, slice_t reply)
     give_up(c, resp_worth_retrying(error) ? COPY_INTERRUPTED : COPY_FAILED, reason);
 }
 
-static void check_last_write(void *owner, slice_t reply)
+static void check_visible_write(void *owner, slice_t reply)
 {
     struct copy *c = owner;
     check_write(c, reply);
@@ -133,55 +137,57 @@ static bool flush(struct import *im)
     if (answered && now_ms() - began_ms > im->slowest_write_ms) {
         im->slowest_write_ms = now_ms() - began_ms;
     }
-    return answered;
+    return (im->held == NULL || held_ttls_commit(im->held)) && answered;
 }
 
 /* This must not be called inside a transaction, whose commands have to go over one connection. */
 static void flush_if_full(struct import *im)
 {
-    if (im->target.commands.len >= PIPELINE_BYTES) {
+    if (im->target.commands.len >= PIPELINE_BYTES || (im->batch != NULL && write_batch_is_full(im->batch, 1))) {
         flush(im);
     }
 }
 
 static void put(struct copy *c, const slice_t *argv, uint32_t argc)
 {
-    import_queue(&c->im->target, check_write, c, argv, argc);
+    struct import *im = c->im;
+    import_handler handler = c->publishing ? check_visible_write : check_write;
+    if (c->publishing && im->batch != NULL) {
+        lane_add_handled(write_batch_lane(im->batch, im->target.client.login.database, c->key->name), handler, c, argv,
+                         argc);
+    } else {
+        import_queue(&im->target, handler, c, argv, argc);
+    }
 }
 
-static void put_last(struct copy *c, const slice_t *argv, uint32_t argc)
+/* Begins or ends the transaction that makes the new value visible. `command` is MULTI or EXEC. */
+static void put_boundary(struct copy *c, slice_t command)
 {
-    import_queue(&c->im->target, check_last_write, c, argv, argc);
+    c->publishing = true;
+    if (c->im->batch == NULL) {
+        put(c, ARGS(command));
+    }
 }
 
-/* Returns the TTL that remains. It is at least 1, because servers refuse 0 or treat it specially. */
-static uint64_t remaining_ms(struct expiry expiry)
+/* Returns the TTL to write for the key or for one of its fields. One that was read from the target is already held. */
+static uint64_t ttl_ms(struct copy *c, struct expiry expiry, bool of_field)
 {
-    uint64_t now = now_ms();
-    return expiry.latest_ms > now ? expiry.latest_ms - now : 1;
+    struct import *im = c->im;
+    if (im->held == NULL || c->key->origin != NULL) {
+        return import_remaining_ms(expiry.latest_ms);
+    }
+    uint32_t database = im->target.client.login.database;
+    return (of_field ? held_ttls_set_field : held_ttls_set)(im->held, database, c->key->name, expiry.latest_ms);
 }
 
 /* --- Staging keys */
 
-/* Returns a hash tag for the slot of a key, so that RENAME also works in a sharded cluster. */
-static uint32_t slot_tag(struct import *im, slice_t key)
-{
-    if (im->slot_tags == NULL) {
-        im->slot_tags = xcalloc(HASH_SLOTS, sizeof *im->slot_tags);
-        for (uint32_t tag = 1, found = 0; found < HASH_SLOTS; tag++) {
-            uint32_t *slot = &im->slot_tags[hash_slot(NUMBER(tag))];
-            found += *slot == 0;
-            *slot = tag;
-        }
-    }
-    return im->slot_tags[hash_slot(key)];
-}
-
+/* The name has the slot of the key, so that RENAME also works in a sharded cluster. */
 static slice_t staging_key(struct copy *c)
 {
     if (c->staging[0] == '\0') {
-        snprintf(c->staging, sizeof c->staging, STAGING_PREFIX "{%" PRIu32 "}%" PRIx64, slot_tag(c->im, c->key->name),
-                 hash_u64(c->im->seed + c->im->staging_keys++));
+        snprintf(c->staging, sizeof c->staging, STAGING_PREFIX "{%" PRIu32 "}%" PRIx64,
+                 import_slot_tag(c->im, hash_slot(c->key->name)), hash_u64(c->im->seed + c->im->staging_keys++));
     }
     return slice_str(c->staging);
 }
@@ -203,16 +209,16 @@ static void mark_if_stream(struct copy *c, slice_t name)
 
 static void commit_staging(struct copy *c)
 {
-    put(c, ARGS(WORD("MULTI")));
+    put_boundary(c, WORD("MULTI"));
     mark_if_stream(c, staging_key(c));
     if (c->expiry.latest_ms != 0) {
-        put(c, ARGS(WORD("PEXPIRE"), staging_key(c), NUMBER(remaining_ms(c->expiry))));
+        put(c, ARGS(WORD("PEXPIRE"), staging_key(c), NUMBER(ttl_ms(c, c->expiry, false))));
     } else {
         put(c, ARGS(WORD("PERSIST"), staging_key(c)));
     }
     put(c, ARGS(WORD("RENAME"), staging_key(c), c->key->name));
     mark_if_stream(c, c->key->name);
-    put_last(c, ARGS(WORD("EXEC")));
+    put_boundary(c, WORD("EXEC"));
 }
 
 /* --- Strings */
@@ -221,10 +227,11 @@ static void write_string(struct copy *c, const struct key_reader *r)
 {
     slice_t value = r->records[0].name;
     c->key->is_hyperloglog = value.len >= 16 && memcmp(value.ptr, "HYLL", 4) == 0;
+    c->publishing = true;
     if (r->expiry.latest_ms != 0) {
-        put_last(c, ARGS(WORD("SET"), r->key, value, WORD("PX"), NUMBER(remaining_ms(r->expiry))));
+        put(c, ARGS(WORD("SET"), c->key->name, value, WORD("PX"), NUMBER(ttl_ms(c, r->expiry, false))));
     } else {
-        put_last(c, ARGS(WORD("SET"), r->key, value));
+        put(c, ARGS(WORD("SET"), c->key->name, value));
     }
 }
 
@@ -282,7 +289,7 @@ static void write_elements(struct copy *c, slice_t key, const struct key_reader 
     for (uint32_t i = 0; i < r->n_records; i++) {
         const struct record *e = &r->records[i];
         if (e->expiry.latest_ms != 0) {
-            put(c, ARGS(WORD("HPEXPIRE"), key, NUMBER(remaining_ms(e->expiry)), WORD("FIELDS"), WORD("1"), e->name));
+            put(c, ARGS(WORD("HPEXPIRE"), key, NUMBER(ttl_ms(c, e->expiry, true)), WORD("FIELDS"), WORD("1"), e->name));
         }
     }
 }
@@ -300,13 +307,13 @@ static bool fits_transaction(const struct key_reader *r)
 static void write_collection(struct copy *c, const struct key_reader *r)
 {
     if (r->status == READ_DONE && !c->staging_exists && fits_transaction(r)) {
-        put(c, ARGS(WORD("MULTI")));
-        put(c, ARGS(WORD("DEL"), r->key));
-        write_elements(c, r->key, r);
+        put_boundary(c, WORD("MULTI"));
+        put(c, ARGS(WORD("DEL"), c->key->name));
+        write_elements(c, c->key->name, r);
         if (r->expiry.latest_ms != 0) {
-            put(c, ARGS(WORD("PEXPIRE"), r->key, NUMBER(remaining_ms(r->expiry))));
+            put(c, ARGS(WORD("PEXPIRE"), c->key->name, NUMBER(ttl_ms(c, r->expiry, false))));
         }
-        put_last(c, ARGS(WORD("EXEC")));
+        put_boundary(c, WORD("EXEC"));
         return;
     }
     if (c->staging_exists) {
@@ -334,7 +341,10 @@ static void defer(struct copy *c, const slice_t *argv, uint32_t argc)
 static void defer_group_record(struct copy *c, const struct record *e)
 {
     slice_t key = staging_key(c);
-    if (e->kind == RECORD_GROUP) {
+    if (e->kind == RECORD_GROUP && e->entries_read >= 0) {
+        defer(c, ARGS(WORD("XGROUP"), WORD("CREATE"), key, e->group, ENTRY_ID(e->id), WORD("ENTRIESREAD"),
+                      NUMBER((uint64_t)e->entries_read)));
+    } else if (e->kind == RECORD_GROUP) {
         defer(c, ARGS(WORD("XGROUP"), WORD("CREATE"), key, e->group, ENTRY_ID(e->id)));
     } else if (e->kind == RECORD_CONSUMER) {
         defer(c, ARGS(WORD("XGROUP"), WORD("CREATECONSUMER"), key, e->group, e->name));
@@ -520,6 +530,7 @@ static void settle_staging_keys(struct import *im, struct copy *copies, uint32_t
     for (uint32_t i = 0; i < n; i++) {
         if (copies[i].status != COPY_OK && copies[i].staging[0] != '\0') {
             import_queue(&im->target, ignore_reply, NULL, ARGS(WORD("DEL"), staging_key(&copies[i])));
+            im->interrupted_copies++;
         }
     }
     import_send_until_answered(&im->target, 0);
@@ -529,10 +540,12 @@ static void settle_staging_keys(struct import *im, struct copy *copies, uint32_t
 static void attempt(struct import *im, struct copy *copies, uint32_t n)
 {
     struct key_reader *readers = xcalloc(n, sizeof *readers);
+    struct import_key **keys = xcalloc(n, sizeof *keys);
     for (uint32_t i = 0; i < n; i++) {
-        readers[i].key = copies[i].key->name;
+        keys[i] = copies[i].key;
     }
-    import_read_keys(&im->source, readers, n, write_records, copies);
+    import_read_source(im, keys, readers, n, write_records, copies);
+    free((void *)keys);
     free(readers);
     if (copies[0].mid_command) {
         resp_client_close(&im->target.client);

@@ -9,6 +9,7 @@
 #define STAGING_PREFIX "synaxis-import-staging:"
 
 enum { ALL_DATABASES = -1 };
+#define NOT_IMPORTED UINT64_MAX
 
 struct import {
     struct import_report report;
@@ -19,10 +20,18 @@ struct import {
     struct buf source_user, source_password;
     /* The source's reply to INFO when the import began. */
     struct buf source_info;
+    /* The file that is imported, or NULL if the source is a server. */
+    struct snapshot *file;
+    /* The Unix time, by the source's clock, at which now_ms() was 0. */
+    int64_t source_epoch_ms;
+    bool target_is_sharded;
+    /* Both are NULL without --follow. With it, every visible write goes through them. */
+    struct write_batch *batch;
+    struct held_ttls *held;
     /* A random number for this run, which keys the digests and appears in the names of staging keys. */
     uint64_t seed;
-    uint64_t staging_keys;
-    /* For each hash slot, a number whose digits hash to that slot. It is NULL until a key is staged. */
+    uint64_t staging_keys, interrupted_copies;
+    /* For each hash slot, a number whose digits hash to that slot. It is NULL until it is needed. */
     uint32_t *slot_tags;
     /* The longest time that a pipeline of writes has taken. A TTL may have been extended by that much. */
     uint64_t slowest_write_ms;
@@ -44,6 +53,10 @@ enum import_state {
 
 struct import_key {
     slice_t name;
+    /* The value is `stored`, or else that of origin_name in `origin`. If both are NULL, the source server has it. */
+    const struct stored_value *stored;
+    struct import_server *origin;
+    slice_t origin_name;
     enum import_state state;
     bool in_target, is_hyperloglog;
     char reason[IMPORT_REASON_BYTES]; /* explains a difference or a failure */
@@ -63,6 +76,53 @@ bool import_source_is_synaxis(const struct import *im);
 uint64_t import_listed_keys(const struct import *im, uint64_t database);
 /* Reports the source's databases that have keys but no counterpart in Synaxis. */
 void import_report_extra_databases(struct import *im);
+/* Asks the source once for its replication offset. Returns false if it does not answer in time, or if its replication
+ * ID is not `id`. */
+bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms, uint64_t *offset);
+
+/* --- keys.c */
+
+/* Returns the database that receives one of the source, or NOT_IMPORTED. Synaxis may not have that many. */
+uint64_t import_target_database(const struct import *im, uint64_t from);
+/* Returns true if a database of the target receives one of the source. */
+bool import_writes_to(const struct import *im, uint32_t to);
+/* Returns true if the command line selects this key of a source's database. */
+bool import_selects(const struct import *im, uint64_t from, slice_t name);
+/* Returns true if the target can have a key of this name in a database, and otherwise writes the reason. */
+bool import_accepts_name(uint64_t to, slice_t name, char reason[IMPORT_REASON_BYTES]);
+bool import_is_staging_key(slice_t name);
+/* Returns a number that, as a hash tag, puts a key into a slot. */
+uint32_t import_slot_tag(struct import *im, uint16_t slot);
+/* Compares two uint64_t, for qsort and bsearch. */
+int import_compare_hashes(const void *a, const void *b);
+
+/* Says what --delete is about to remove from a target's database that has `keys` keys: all selected ones, or only
+ * those that the source lacks. */
+void import_announce_deletion(struct import *im, uint32_t database, uint64_t keys, bool all);
+/* Stops the import if --delete would replace the target's keys by an empty source, unless --yes allows that. */
+void import_check_empty_source(struct import *im, uint64_t source_keys, uint64_t target_keys);
+
+/* Converts a Unix time of the source to the clock of now_ms(). Only 0, which means no TTL, yields 0. */
+uint64_t import_deadline(const struct import *im, uint64_t unix_ms);
+/* Returns how long ago a Unix time of the source was. */
+uint64_t import_age_ms(const struct import *im, int64_t unix_ms);
+/* Returns the time until a deadline. It is at least 1, because servers refuse a TTL of 0 or treat it specially. */
+uint64_t import_remaining_ms(uint64_t deadline_ms);
+/* Returns true if a key or field is left out because of its deadline. With --follow, only the source expires keys. */
+bool import_has_expired(const struct import *im, uint64_t deadline_ms);
+
+/* Processes one page of keys. It may reorder and overwrite the array. */
+typedef void (*import_page_handler)(void *arg, struct import_key **keys, uint32_t n);
+/* Runs one pass over the keys of a server that match a pattern, which may be NULL. */
+void import_scan(struct import_server *s, const char *pattern, import_page_handler handler, void *arg);
+/* Reads the values of keys with zeroed readers, like import_read_keys(). All must have them in the same place. */
+void import_read_source(struct import *im, struct import_key *const *keys, struct key_reader *readers, uint32_t n,
+                        record_consumer consume, void *arg);
+
+/* --- follow/follow.c */
+
+/* Follows the source as its replica, until the cut-over is complete or the import stops. */
+void import_follow(struct import *im);
 
 /* --- compare.c */
 

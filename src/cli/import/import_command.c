@@ -1,13 +1,14 @@
-/* Implements `synaxis import`, which copies the keys of a running Redis or Synaxis into a cluster (docs/import.md).
+/* Implements `synaxis import`, which copies the keys of a server or an RDB file into a cluster (docs/import.md).
  *
- * Each database takes up to four passes, which work on one page of SCAN at a time: clean the target, copy the keys that
+ * Each database takes up to four passes, which work on one page of keys at a time: clean the target, copy the keys that
  * differ, compare all keys again, and list the keys that only the target has. The command keeps no state between runs,
- * so repeating it is also how an interrupted import is resumed. */
+ * so repeating it is also how an interrupted import is resumed. --follow is in follow/. */
 #include "cli/import/import.h"
 
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
+#include "cli/import/snapshot.h"
 #include "communication/resp.h"
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -16,7 +17,7 @@
 
 /* A key is reported as different only if it differs this many times. A single comparison can be wrong, because a key
  * may expire during it and SCAN may return an element twice. */
-enum { COMPARISONS = 3, SCAN_COUNT = 500 };
+enum { COMPARISONS = 3 };
 
 /* The import of one database. */
 struct database_import {
@@ -30,70 +31,14 @@ struct database_import {
     uint32_t n_failed, cap_failed;
 };
 
-/* Processes one page of keys. It may reorder and overwrite the array. */
-typedef void (*page_handler)(struct database_import *d, struct import_key **keys, uint32_t n);
-
 static const struct cli_options *options(const struct database_import *d)
 {
     return &d->im->report.cli->opt;
 }
 
-static bool is_staging_key(slice_t name)
-{
-    return name.len >= strlen(STAGING_PREFIX) && memcmp(name.ptr, STAGING_PREFIX, strlen(STAGING_PREFIX)) == 0;
-}
-
 static void report_key(struct database_import *d, enum import_outcome outcome, const struct import_key *key)
 {
     import_report_key(&d->im->report, outcome, key->name, key->reason);
-}
-
-/* --- SCAN */
-
-/* Passes the keys of a SCAN reply to the handler, and returns the next cursor. It is empty if the reply is invalid. */
-static slice_t handle_page(struct database_import *d, slice_t reply, page_handler handler)
-{
-    struct reader in = reader_of(reply);
-    struct resp_value head, cursor, name;
-    if (!resp_next(&in, &head) || head.type != RT_ARRAY || !resp_next(&in, &cursor) || cursor.type != RT_BULK ||
-        !resp_next(&in, &head) || head.type != RT_ARRAY) {
-        return SLICE_NONE;
-    }
-    struct import_key *keys = xcalloc(head.count, sizeof *keys), **list = xcalloc(head.count, sizeof *list);
-    uint32_t n = 0;
-    for (; n < head.count && resp_next(&in, &name) && name.type == RT_BULK; n++) {
-        keys[n].name = name.str;
-        list[n] = &keys[n];
-    }
-    handler(d, list, n);
-    d->im->report.done += n;
-    free(keys);
-    free((void *)list);
-    return n == head.count ? cursor.str : SLICE_NONE;
-}
-
-/* Runs one pass over the keys of a server that match a pattern, which may be NULL. */
-static void scan(struct database_import *d, struct import_server *s, const char *pattern, page_handler handler)
-{
-    struct buf reply = {0}, cursor = {0};
-    char reason[IMPORT_REASON_BYTES];
-    buf_append_str(&cursor, "0");
-    for (bool more = !s->lacks_database; more;) {
-        slice_t argv[] = {WORD("SCAN"),       buf_slice(&cursor), WORD("COUNT"),
-                          NUMBER(SCAN_COUNT), WORD("MATCH"),      slice_str(pattern != NULL ? pattern : "")};
-        if (!import_call(s, &reply, argv, pattern != NULL ? 6 : 4)) {
-            break;
-        }
-        slice_t next = handle_page(d, buf_slice(&reply), handler);
-        if (next.len == 0) {
-            import_stop(s->report, CLI_FAILED, "SCAN failed: %s", import_describe_error(s, buf_slice(&reply), reason));
-        }
-        more = !slice_eq(next, WORD("0"));
-        buf_clear(&cursor);
-        buf_append_slice(&cursor, next);
-    }
-    buf_fini(&reply);
-    buf_fini(&cursor);
 }
 
 /* --- Keys that only the target has */
@@ -110,10 +55,14 @@ static uint32_t keep_only_in_target(struct database_import *d, struct import_key
         for (uint32_t i = 0; i < n; i++) {
             readers[i] = (struct key_reader){.key = keys[i]->name, .skip_value = true};
         }
-        import_read_keys(servers[side], readers, n, NULL, NULL);
+        bool in_file = servers[side] == &im->source && im->file != NULL;
+        if (!in_file) {
+            import_read_keys(servers[side], readers, n, NULL, NULL);
+        }
         for (uint32_t i = 0; i < n; i++) {
             const struct key_reader *r = &readers[i];
-            bool absent = r->status == READ_DONE && r->type == VALUE_NONE;
+            bool absent =
+                in_file ? !snapshot_has(im->file, d->to, r->key) : r->status == READ_DONE && r->type == VALUE_NONE;
             if (servers[side] == &im->source ? absent : !absent && !import_expires_soon(im, r->expiry)) {
                 keys[kept++] = keys[i];
             }
@@ -135,16 +84,18 @@ static void note_deletion(void *owner, slice_t reply)
     }
 }
 
-static void delete_keys(struct database_import *d, struct import_key **keys, uint32_t n)
+static void delete_keys(void *arg, struct import_key **keys, uint32_t n)
 {
+    struct database_import *d = arg;
     for (uint32_t i = 0; i < n; i++) {
         import_queue(&d->im->target, note_deletion, keys[i], ARGS(WORD("DEL"), keys[i]->name));
     }
     import_send_until_answered(&d->im->target, 0);
 }
 
-static void handle_target_page(struct database_import *d, struct import_key **keys, uint32_t n)
+static void handle_target_page(void *arg, struct import_key **keys, uint32_t n)
 {
+    struct database_import *d = arg;
     const struct cli_options *o = options(d);
     n = keep_only_in_target(d, keys, n);
     if (o->delete_extra && !o->check && n > 0) {
@@ -169,12 +120,6 @@ static void handle_target_page(struct database_import *d, struct import_key **ke
 
 /* --- Keys of the source */
 
-static int compare_hashes(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static void report_failure(struct database_import *d, const struct import_key *key, bool remember)
 {
     report_key(d, OUTCOME_FAILED, key);
@@ -187,27 +132,17 @@ static void report_failure(struct database_import *d, const struct import_key *k
  * how many keys remain. */
 static uint32_t keep_importable(struct database_import *d, struct import_key **keys, uint32_t n, bool copying)
 {
-    size_t limit = LIMIT_NAME_BYTES;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < n; i++) {
         struct import_key *key = keys[i];
         uint64_t hash = hash_bytes(d->im->seed, key->name);
-        if (!copying && d->n_failed > 0 && bsearch(&hash, d->failed, d->n_failed, sizeof hash, compare_hashes)) {
+        if (!copying && d->n_failed > 0 && bsearch(&hash, d->failed, d->n_failed, sizeof hash, import_compare_hashes)) {
             continue;
         }
-        if (is_staging_key(key->name)) {
-            snprintf(key->reason, sizeof key->reason, "its name is reserved for the unfinished copies of an import");
-            report_failure(d, key, copying);
-        } else if (d->to == 0 && database_of(key->name) != 0) {
-            snprintf(key->reason, sizeof key->reason, "in Synaxis, this name refers to a key of database %" PRIu32,
-                     database_of(key->name));
-            report_failure(d, key, copying);
-        } else if (key->name.len > limit) {
-            snprintf(key->reason, sizeof key->reason, "its name has %zu bytes, and Synaxis allows %zu", key->name.len,
-                     limit);
-            report_failure(d, key, copying);
-        } else {
+        if (import_accepts_name(d->to, key->name, key->reason)) {
             keys[kept++] = key;
+        } else {
+            report_failure(d, key, copying);
         }
     }
     return kept;
@@ -218,8 +153,9 @@ static bool differs(const struct import_key *key)
     return key->state == STATE_MISSING || key->state == STATE_DIFFERENT || key->state == STATE_DIFFERENT_TTL;
 }
 
-static void copy_page(struct database_import *d, struct import_key **keys, uint32_t n)
+static void copy_page(void *arg, struct import_key **keys, uint32_t n)
 {
+    struct database_import *d = arg;
     uint32_t n_wanted = 0;
     n = keep_importable(d, keys, n, true);
     import_compare(d->im, keys, n, true);
@@ -241,8 +177,7 @@ static void copy_page(struct database_import *d, struct import_key **keys, uint3
             import_report_key(&d->im->report, key->in_target ? OUTCOME_REPLACED : OUTCOME_COPIED, key->name, "");
         }
         if (key->state == STATE_COPIED && key->is_hyperloglog) {
-            import_report_key(&d->im->report, OUTCOME_HYPERLOGLOG, key->name,
-                              "its bytes were copied, but Synaxis has no PFADD or PFCOUNT");
+            import_report_key(&d->im->report, OUTCOME_HYPERLOGLOG, key->name, "");
         }
     }
 }
@@ -262,8 +197,9 @@ static void repair_ttls(struct database_import *d, struct import_key **keys, uin
     free((void *)wanted);
 }
 
-static void verify_page(struct database_import *d, struct import_key **keys, uint32_t n)
+static void verify_page(void *arg, struct import_key **keys, uint32_t n)
 {
+    struct database_import *d = arg;
     n = keep_importable(d, keys, n, false);
     for (int round = 1; n > 0; round++) {
         uint32_t left = 0;
@@ -316,11 +252,16 @@ static uint64_t count_keys(struct database_import *d, struct import_server *s)
     return v.type == RT_INT ? (uint64_t)v.num : 0;
 }
 
-static void run_pass(struct database_import *d, const char *activity, struct import_server *s, page_handler handler)
+static void run_pass(struct database_import *d, const char *activity, struct import_server *s,
+                     import_page_handler handler)
 {
     const char *pattern = options(d)->match;
     import_pass_begin(&d->im->report, activity, pattern == NULL && s == &d->im->source ? d->source_keys : 0);
-    scan(d, s, pattern, handler);
+    if (s == &d->im->source && d->im->file != NULL) {
+        snapshot_scan(d->im->file, d->to, handler, d);
+    } else {
+        import_scan(s, pattern, handler, d);
+    }
     import_pass_end(&d->im->report);
 }
 
@@ -332,7 +273,7 @@ static void import_database(struct database_import *d)
     select_database(d);
     if (!o->check && d->target_keys > 0) {
         /* Deleting comes first, because it makes room for the copies. */
-        scan(d, &im->target, STAGING_PREFIX "*", delete_keys);
+        import_scan(&im->target, STAGING_PREFIX "*", delete_keys, d);
         if (o->delete_extra) {
             run_pass(d, "looking for keys to delete", &im->target, handle_target_page);
         }
@@ -341,13 +282,13 @@ static void import_database(struct database_import *d)
         run_pass(d, "copying", &im->source, copy_page);
     }
     if (d->n_failed > 1) {
-        qsort(d->failed, d->n_failed, sizeof *d->failed, compare_hashes);
+        qsort(d->failed, d->n_failed, sizeof *d->failed, import_compare_hashes);
     }
     run_pass(d, "verifying", &im->source, verify_page);
     d->verified = true;
     if (im->staging_keys > staged_before) {
         /* A write that was given up during a failover may have been applied after its staging key was deleted. */
-        scan(d, &im->target, STAGING_PREFIX "*", delete_keys);
+        import_scan(&im->target, STAGING_PREFIX "*", delete_keys, d);
     }
     run_pass(d, "looking for keys that are only in the target", &im->target, handle_target_page);
     free(d->failed);
@@ -365,13 +306,15 @@ static void import_databases(struct import *im)
         *d = (struct database_import){
             .im = im, .from = all ? i : (uint32_t)im->source_database, .to = all ? i : (uint32_t)im->target_database};
         select_database(d);
-        source_keys += d->source_keys = count_keys(d, &im->source);
+        source_keys += d->source_keys = im->file != NULL ? im->file->live_keys[d->to] : count_keys(d, &im->source);
         target_keys += d->target_keys = count_keys(d, &im->target);
     }
-    if (o->delete_extra && !o->check && !o->yes && source_keys == 0 && target_keys > 0) {
-        import_stop(&im->report, CLI_FAILED,
-                    "the source is empty, so --delete would only delete keys. Check the URL, or confirm with --yes");
+    for (uint32_t i = 0; i < n && !import_stopped(&im->report); i++) {
+        if (o->delete_extra && !o->check && databases[i].target_keys > 0) {
+            import_announce_deletion(im, databases[i].to, databases[i].target_keys, databases[i].source_keys == 0);
+        }
     }
+    import_check_empty_source(im, source_keys, target_keys);
     for (uint32_t i = 0; i < n && !import_stopped(&im->report); i++) {
         if (databases[i].source_keys > 0 || databases[i].target_keys > 0) {
             import_database(&databases[i]);
@@ -396,7 +339,11 @@ int cmd_import(struct cli *c)
         if (import_source_is_synaxis(im) && !c->opt.quiet) {
             import_say(&im->report, "only keys are copied; for locks, topics and users, use synaxis backup");
         }
-        import_databases(im);
+        if (c->opt.follow) {
+            import_follow(im);
+        } else if (im->file == NULL || snapshot_check(im->file)) {
+            import_databases(im);
+        }
         code = import_report_finish(&im->report);
     }
     import_disconnect(im);

@@ -145,7 +145,10 @@ static void begin_next_group(struct key_reader *r, struct reader *in)
     r->next_id = (struct entry_id){0, 0};
     r->step = STEP_CONSUMERS;
     struct entry_id delivered = parse_id(in, map_field(in, map, "last-delivered-id", RT_BULK).str);
-    add_record(r, (struct record){.kind = RECORD_GROUP, .group = r->group, .id = delivered});
+    struct resp_value v;
+    int64_t entries_read = resp_map_get(map, "entries-read", &v) && v.type == RT_INT ? v.num : -1;
+    add_record(r,
+               (struct record){.kind = RECORD_GROUP, .group = r->group, .id = delivered, .entries_read = entries_read});
 }
 
 static void parse_groups(struct key_reader *r, struct reader *in)

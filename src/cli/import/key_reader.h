@@ -32,6 +32,7 @@ struct record {
     /* The ID of an entry, or the last ID that a group has delivered. */
     struct entry_id id;
     uint64_t deliveries, idle_ms;
+    int64_t entries_read; /* of a group; -1 if it is not known */
     struct expiry expiry;
 };
 

@@ -21,7 +21,7 @@ static const struct {
     [OUTCOME_UNCHANGED] = {"unchanged", "unchanged", false},
     [OUTCOME_DELETED] = {"deleted", "deleted", true},
     [OUTCOME_ONLY_IN_TARGET] = {"only_in_target", "only in the target", true},
-    [OUTCOME_HYPERLOGLOG] = {"hyperloglog", "HyperLogLog", true},
+    [OUTCOME_HYPERLOGLOG] = {"hyperloglog", "HyperLogLog", false},
     [OUTCOME_FAILED] = {"not_copied", "not copied", true},
     [OUTCOME_VERIFIED] = {"verified", "verified", false},
     [OUTCOME_DIFFERS] = {"different", "different", true},
@@ -68,6 +68,25 @@ bool import_stop(struct import_report *r, int code, const char *format, ...)
     return false;
 }
 
+static bool is_terminal(const struct import_report *r)
+{
+    return isatty(fileno(r->cli->err)) == 1;
+}
+
+static bool is_progress_due(const struct import_report *r)
+{
+    uint64_t elapsed_ms = now_ms() - r->shown_ms;
+    return !r->cli->opt.quiet && elapsed_ms >= TERMINAL_EVERY_MS && (elapsed_ms >= PIPE_EVERY_MS || is_terminal(r));
+}
+
+static void end_progress(struct import_report *r, bool stays)
+{
+    fputs(stays ? "\n" : "", r->cli->err);
+    fflush(r->cli->err);
+    r->line_open = !stays;
+    r->shown_ms = now_ms();
+}
+
 static void print_progress(struct import_report *r, bool stays)
 {
     FILE *f = r->cli->err;
@@ -76,10 +95,8 @@ static void print_progress(struct import_report *r, bool stays)
     if (r->total > r->done) {
         fprintf(f, " of %" PRIu64, r->total);
     }
-    fprintf(f, " keys, %.1f MB read%s", (double)r->bytes / 1e6, stays ? "\n" : "");
-    fflush(f);
-    r->line_open = !stays;
-    r->shown_ms = now_ms();
+    fprintf(f, " keys, %.1f MB read", (double)r->bytes / 1e6);
+    end_progress(r, stays);
 }
 
 void import_pass_begin(struct import_report *r, const char *activity, uint64_t total)
@@ -100,13 +117,38 @@ void import_pass_end(struct import_report *r)
 
 void import_show_progress(struct import_report *r)
 {
-    uint64_t elapsed_ms = now_ms() - r->shown_ms;
-    if (r->cli->opt.quiet || r->activity == NULL || elapsed_ms < TERMINAL_EVERY_MS) {
-        return;
+    if (r->activity != NULL && is_progress_due(r)) {
+        print_progress(r, !is_terminal(r));
     }
-    bool terminal = isatty(fileno(r->cli->err)) == 1;
-    if (terminal || elapsed_ms >= PIPE_EVERY_MS) {
-        print_progress(r, !terminal);
+}
+
+void import_show_status(struct import_report *r, const char *format, ...)
+{
+    if (is_progress_due(r)) {
+        va_list args;
+        va_start(args, format);
+        clear_progress(r);
+        vfprintf(r->cli->err, format, args);
+        va_end(args);
+        end_progress(r, !is_terminal(r));
+    }
+}
+
+void import_show_lag(struct import_report *r, bool connected, uint64_t bytes, uint64_t lag_ms)
+{
+    FILE *f = r->cli->out;
+    if (r->cli->opt.json) {
+        clear_progress(r);
+        if (connected) {
+            fprintf(f, "{\"lag_ms\":%" PRIu64 ",\"lag_bytes\":%" PRIu64 "}\n", lag_ms, bytes);
+        } else {
+            fputs("{\"lag_ms\":null,\"lag_bytes\":null}\n", f);
+        }
+        fflush(f);
+    } else if (connected) {
+        import_show_status(r, "following, lag %" PRIu64 " ms, %" PRIu64 " bytes", lag_ms, bytes);
+    } else {
+        import_show_status(r, "following, lag unknown: the source does not answer");
     }
 }
 
@@ -158,16 +200,22 @@ static void print_summary(struct import_report *r, bool ok)
         for (int i = 0; i < OUTCOME_COUNT; i++) {
             fprintf(f, ",\"%s\":%" PRIu64, OUTCOMES[i].field, r->counts[i]);
         }
+        if (r->cli->opt.follow) {
+            fprintf(f, ",\"writes\":%" PRIu64, r->writes);
+        }
         fprintf(f, ",\"seconds\":%.3f}\n", seconds);
         return;
     }
     fprintf(f, "%s after %.1f s", import_stopped(r) ? "stopped" : "finished", seconds);
     const char *separator = ":";
     for (int i = 0; i < OUTCOME_COUNT; i++) {
-        if (r->counts[i] > 0 || i == OUTCOME_VERIFIED) {
+        if (r->counts[i] > 0 || i == (r->cli->opt.follow ? OUTCOME_COPIED : OUTCOME_VERIFIED)) {
             fprintf(f, "%s %" PRIu64 " %s", separator, r->counts[i], OUTCOMES[i].label);
             separator = ",";
         }
+    }
+    if (r->cli->opt.follow) {
+        fprintf(f, ", %" PRIu64 " writes followed", r->writes);
     }
     fputc('\n', f);
 }

@@ -23,6 +23,7 @@ enum import_outcome {
 struct import_report {
     struct cli *cli;
     uint64_t counts[OUTCOME_COUNT];
+    uint64_t writes; /* of the source's clients, which --follow has applied */
     /* The exit code of the error that has ended the import, or CLI_OK while it may continue. */
     int stop_code;
     /* The pass that is running. `total` is 0 if it is not known. */
@@ -38,6 +39,9 @@ static inline bool import_stopped(const struct import_report *r)
     return r->stop_code != 0;
 }
 
+/* Expands to the arguments of "%.*s" for the beginning of a name. */
+#define SHOWN(name) (int)((name).len < 100 ? (name).len : 100), (name).len > 0 ? (const char *)(name).ptr : ""
+
 /* Prints a line on standard error, with control characters escaped. */
 void import_say(struct import_report *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints an error and ends the import with an exit code. Only the first call has an effect. Returns false. */
@@ -48,6 +52,10 @@ void import_pass_begin(struct import_report *r, const char *activity, uint64_t t
 void import_pass_end(struct import_report *r);
 /* Shows the progress of the pass, unless it was shown recently. */
 void import_show_progress(struct import_report *r);
+/* Shows any other progress in the same way. */
+void import_show_status(struct import_report *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Shows how far the target is behind the source, which is unknown unless `connected`. */
+void import_show_lag(struct import_report *r, bool connected, uint64_t bytes, uint64_t lag_ms);
 
 /* Counts a key of the current database, and names it if the outcome needs attention. `reason` may be empty. */
 void import_report_key(struct import_report *r, enum import_outcome outcome, slice_t key, const char *reason);

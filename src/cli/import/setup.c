@@ -4,6 +4,8 @@
 
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
+#include "cli/import/snapshot.h"
+#include "utils/alloc.h"
 #include "communication/resp.h"
 #include "tls/tls_context.h"
 #include "utils/units.h"
@@ -12,6 +14,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
 
 /* The first cluster version that has all types of keys. */
 enum { TARGET_VERSION_MIN = 8, POLL_MS = 50, PROBE_TTL_S = 3600 };
@@ -121,6 +126,41 @@ static bool prepare_source(struct import *im)
     return true;
 }
 
+static bool prepare_file(struct import *im)
+{
+    const struct cli *c = im->report.cli;
+    const char *path = c->argv[0];
+    struct stat status;
+    if (c->opt.follow || c->opt.source_cacert != NULL || c->opt.source_cert != NULL || c->opt.source_cert_key != NULL) {
+        return import_stop(&im->report, CLI_USAGE, "with %s, the source must be a URL such as redis[s]://HOST:PORT",
+                           c->opt.follow ? "--follow" : "certificates");
+    }
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return import_stop(&im->report, CLI_USAGE,
+                           "cannot open %s: %s; the source must be a URL such as redis://HOST:PORT, or an RDB file",
+                           strpbrk(path, ":@") != NULL ? "the file" : path, strerror(errno));
+    }
+    im->file = xcalloc(1, sizeof *im->file);
+    *im->file = (struct snapshot){.im = im, .fd = fd, .name = path};
+    return (fstat(fd, &status) == 0 && S_ISREG(status.st_mode)) ||
+           import_stop(&im->report, CLI_USAGE, "%s must be a regular file, because it is read several times", path);
+}
+
+static bool check_options(struct import *im)
+{
+    const struct cli_options *o = &im->report.cli->opt;
+    if (o->source_database != CLI_UNSET) {
+        if (im->source_database != ALL_DATABASES) {
+            return import_stop(&im->report, CLI_USAGE,
+                               "give the source's database in the URL or with --source-db, not both");
+        }
+        im->source_database = (int64_t)o->source_database;
+    }
+    return !(o->follow && o->check) ||
+           import_stop(&im->report, CLI_USAGE, "--check changes nothing, so it cannot be combined with --follow");
+}
+
 static bool prepare_target(struct import *im)
 {
     struct cli *c = im->report.cli;
@@ -139,7 +179,7 @@ static bool prepare_target(struct import *im)
     im->target_database = chosen ? database : im->source_database;
     if (chosen && im->source_database == ALL_DATABASES) {
         return import_stop(&im->report, CLI_USAGE,
-                           "a target database needs a source database: add one to the URL, as in redis://HOST/0");
+                           "a target database needs a source database: use --source-db, or a URL like redis://HOST/0");
     }
     return im->target_database < DATABASES ||
            import_stop(&im->report, CLI_USAGE, "Synaxis has databases 0 to %d; choose one of them with --db",
@@ -231,10 +271,15 @@ static bool check_source(struct import *im)
     if (info_number(info, "cluster_enabled:") != 0) {
         return import_stop(&im->report, CLI_FAILED,
                            "the source is a node of a Redis Cluster, which is not supported: it has only some of the "
-                           "keys. Load each master's RDB file into a standalone Redis, and import those");
+                           "keys. Import the RDB file of each master instead");
     }
     if (info_field(info, "sentinel_masters:").len > 0 && !import_source_is_synaxis(im)) {
         return import_stop(&im->report, CLI_FAILED, "the source is a Sentinel; give the address of its master");
+    }
+    if (im->report.cli->opt.follow && import_source_is_synaxis(im)) {
+        return import_stop(&im->report, CLI_FAILED,
+                           "the source refuses replication, because it is a Synaxis cluster. Stop the writers and copy "
+                           "the keys with the same command without --follow");
     }
     return !slice_ieq(info_field(info, "master_link_status:"), "down") ||
            import_stop(&im->report, CLI_FAILED,
@@ -303,14 +348,44 @@ static bool check_distinct(struct import *im, const struct buf *target_info)
     return !import_stopped(&im->report);
 }
 
+/* The times in a file, and those of a server that does not report its clock, are taken to be on this machine's. */
+static void read_source_clock(struct import *im)
+{
+    struct timespec local;
+    clock_gettime(CLOCK_REALTIME, &local);
+    int64_t unix_ms = (int64_t)(info_number(&im->source_info, "server_time_usec:") / 1000);
+    im->source_epoch_ms = (unix_ms != 0 ? unix_ms : local.tv_sec * 1000 + local.tv_nsec / 1000000) - (int64_t)now_ms();
+}
+
+bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms, uint64_t *offset)
+{
+    struct buf info = {0};
+    slice_t reply, rest;
+    if (resp_call(&im->source.client, now_ms() + timeout_ms, ARGS(WORD("INFO"), WORD("replication")), &reply) ==
+        CALL_OK) {
+        buf_append_slice(&info, reply);
+    }
+    bool known = slice_eq(info_field(&info, "master_replid:"), slice_str(id)) &&
+                 !slice_ieq(info_field(&info, "master_link_status:"), "down") &&
+                 units_digits(info_field(&info, "master_repl_offset:"), offset, &rest);
+    buf_fini(&info);
+    return known;
+}
+
 int import_connect(struct import *im)
 {
     struct buf target_info = {0};
     im->source = (struct import_server){.role = "source", .report = &im->report, .client.wire.fd = -1};
     im->target = (struct import_server){.role = "target", .report = &im->report, .client.wire.fd = -1};
     im->source_database = ALL_DATABASES;
-    bool ready = prepare_source(im) && prepare_target(im) && check_target(im, &target_info) &&
-                 fetch_info(&im->source, &im->source_info) && check_source(im) && check_distinct(im, &target_info);
+    bool is_url = strstr(im->report.cli->argv[0], "://") != NULL;
+    bool ready = (is_url ? prepare_source(im) : prepare_file(im)) && check_options(im) && prepare_target(im) &&
+                 check_target(im, &target_info);
+    if (ready && is_url) {
+        ready = fetch_info(&im->source, &im->source_info) && check_source(im) && check_distinct(im, &target_info);
+    }
+    read_source_clock(im);
+    im->target_is_sharded = !slice_ieq(info_field(&target_info, "keyspace_layout:"), "single");
     buf_fini(&target_info);
     return ready ? CLI_OK : im->report.stop_code;
 }
@@ -323,13 +398,17 @@ void import_disconnect(struct import *im)
     buf_fini(&im->source_user);
     buf_fini(&im->source_password);
     buf_fini(&im->source_info);
+    if (im->file != NULL) {
+        snapshot_fini(im->file);
+        free(im->file);
+    }
 }
 
 /* The cursors of Synaxis stay valid across restarts and failovers. Those of Redis do not. */
 void import_check_source_restart(struct import *im)
 {
     struct buf info = {0};
-    if (!import_source_is_synaxis(im) && import_call(&im->source, &info, ARGS(WORD("INFO"))) &&
+    if (im->file == NULL && !import_source_is_synaxis(im) && import_call(&im->source, &info, ARGS(WORD("INFO"))) &&
         !slice_eq(info_field(&info, "run_id:"), info_field(&im->source_info, "run_id:"))) {
         import_stop(&im->report, CLI_FAILED,
                     "the source was restarted or replaced, so keys may have been missed; import again");

@@ -1,8 +1,9 @@
 // BullMQ with the settings for several nodes from docs/job-queues.md. The argument is `produce` or `work`.
+// With REDIS_PORT instead of NODE_PORTS, it uses a single Redis.
 import { setTimeout as pause } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 
-const connection = {
+const connection = process.env.REDIS_PORT ? { host: '127.0.0.1', port: Number(process.env.REDIS_PORT) } : {
   name: 'mymaster',
   sentinels: process.env.NODE_PORTS.split(' ').map((port) => ({ host: '127.0.0.1', port: Number(port) })),
   sentinelCommandTimeout: 500,

@@ -1,0 +1,191 @@
+/* What all kinds of import know about the source's keys: which are selected, where they go, and when they expire. */
+#include "cli/import/import.h"
+
+#include "cli/cli.h"
+#include "cli/import/stored_value.h"
+#include "communication/resp.h"
+#include "utils/alloc.h"
+#include "utils/glob.h"
+#include "utils/hash.h"
+#include "utils/hash_ring.h"
+
+#include <inttypes.h>
+
+enum { SCAN_COUNT = 500 };
+
+/* --- Names */
+
+uint64_t import_target_database(const struct import *im, uint64_t from)
+{
+    if (im->source_database == ALL_DATABASES) {
+        return from;
+    }
+    return from == (uint64_t)im->source_database ? (uint64_t)im->target_database : NOT_IMPORTED;
+}
+
+bool import_writes_to(const struct import *im, uint32_t to)
+{
+    return im->target_database == ALL_DATABASES || im->target_database == to;
+}
+
+bool import_selects(const struct import *im, uint64_t from, slice_t name)
+{
+    const char *pattern = im->report.cli->opt.match;
+    return import_target_database(im, from) != NOT_IMPORTED &&
+           (pattern == NULL || glob_match(slice_str(pattern), name));
+}
+
+bool import_is_staging_key(slice_t name)
+{
+    return name.len >= strlen(STAGING_PREFIX) && memcmp(name.ptr, STAGING_PREFIX, strlen(STAGING_PREFIX)) == 0;
+}
+
+bool import_accepts_name(uint64_t to, slice_t name, char reason[IMPORT_REASON_BYTES])
+{
+    if (to >= DATABASES) {
+        snprintf(reason, IMPORT_REASON_BYTES,
+                 "Synaxis has databases 0 to %d; import this one by itself, with --source-db and --db", DATABASES - 1);
+    } else if (import_is_staging_key(name)) {
+        snprintf(reason, IMPORT_REASON_BYTES, "its name is reserved for the unfinished copies of an import");
+    } else if (to == 0 && database_of(name) != 0) {
+        snprintf(reason, IMPORT_REASON_BYTES, "in Synaxis, this name refers to a key of database %" PRIu32,
+                 database_of(name));
+    } else if (name.len > LIMIT_NAME_BYTES) {
+        snprintf(reason, IMPORT_REASON_BYTES, "its name has %zu bytes, and Synaxis allows %zu", name.len,
+                 (size_t)LIMIT_NAME_BYTES);
+    } else {
+        return true;
+    }
+    return false;
+}
+
+uint32_t import_slot_tag(struct import *im, uint16_t slot)
+{
+    if (im->slot_tags == NULL) {
+        im->slot_tags = xcalloc(RING_SLOTS, sizeof *im->slot_tags);
+        for (uint32_t tag = 1, found = 0; found < RING_SLOTS; tag++) {
+            uint32_t *known = &im->slot_tags[hash_slot(NUMBER(tag))];
+            found += *known == 0;
+            *known = tag;
+        }
+    }
+    return im->slot_tags[slot];
+}
+
+int import_compare_hashes(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* --- Deleting */
+
+void import_announce_deletion(struct import *im, uint32_t database, uint64_t keys, bool all)
+{
+    if (all && im->report.cli->opt.match == NULL) {
+        import_say(&im->report, "--delete will empty database %" PRIu32 " of the target, which has %" PRIu64 " keys",
+                   database, keys);
+    } else {
+        import_say(&im->report, "--delete will remove %s%s from database %" PRIu32 " of the target",
+                   im->report.cli->opt.match != NULL ? "all matching keys" : "all keys",
+                   all ? "" : " that the source lacks", database);
+    }
+}
+
+void import_check_empty_source(struct import *im, uint64_t source_keys, uint64_t target_keys)
+{
+    const struct cli_options *o = &im->report.cli->opt;
+    if (o->delete_extra && !o->check && !o->yes && source_keys == 0 && target_keys > 0) {
+        import_stop(&im->report, CLI_FAILED,
+                    "the source is empty, so --delete would only delete keys. Check the %s, or confirm with --yes",
+                    im->file != NULL ? "file" : "URL");
+    }
+}
+
+/* --- Time */
+
+uint64_t import_deadline(const struct import *im, uint64_t unix_ms)
+{
+    /* The limit leaves room for the target to add its own time to the TTL. */
+    const int64_t latest_ms = INT64_MAX - INT32_MAX;
+    int64_t deadline_ms = (unix_ms < (uint64_t)latest_ms ? (int64_t)unix_ms : latest_ms) - im->source_epoch_ms;
+    return unix_ms == 0 ? 0 : deadline_ms > 0 ? (uint64_t)deadline_ms : 1;
+}
+
+uint64_t import_age_ms(const struct import *im, int64_t unix_ms)
+{
+    int64_t now = im->source_epoch_ms + (int64_t)now_ms();
+    return unix_ms >= 0 && unix_ms < now ? (uint64_t)(now - unix_ms) : 0;
+}
+
+uint64_t import_remaining_ms(uint64_t deadline_ms)
+{
+    uint64_t now = now_ms();
+    return deadline_ms > now ? deadline_ms - now : 1;
+}
+
+bool import_has_expired(const struct import *im, uint64_t deadline_ms)
+{
+    return deadline_ms != 0 && !im->report.cli->opt.follow && deadline_ms <= now_ms();
+}
+
+/* --- Reading */
+
+void import_read_source(struct import *im, struct import_key *const *keys, struct key_reader *readers, uint32_t n,
+                        record_consumer consume, void *arg)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        readers[i].key = keys[i]->origin != NULL ? keys[i]->origin_name : keys[i]->name;
+        if (keys[i]->stored != NULL) {
+            stored_value_read(im, keys[i]->stored, &readers[i], i, consume, arg);
+        }
+    }
+    if (n > 0 && keys[0]->stored == NULL) {
+        import_read_keys(keys[0]->origin != NULL ? keys[0]->origin : &im->source, readers, n, consume, arg);
+    }
+}
+
+/* Passes the keys of a SCAN reply to the handler, and returns the next cursor. It is empty if the reply is invalid. */
+static slice_t handle_page(struct import_server *s, slice_t reply, import_page_handler handler, void *arg)
+{
+    struct reader in = reader_of(reply);
+    struct resp_value head, cursor, name;
+    if (!resp_next(&in, &head) || head.type != RT_ARRAY || !resp_next(&in, &cursor) || cursor.type != RT_BULK ||
+        !resp_next(&in, &head) || head.type != RT_ARRAY) {
+        return SLICE_NONE;
+    }
+    struct import_key *keys = xcalloc(head.count, sizeof *keys), **list = xcalloc(head.count, sizeof *list);
+    uint32_t n = 0;
+    for (; n < head.count && resp_next(&in, &name) && name.type == RT_BULK; n++) {
+        keys[n].name = name.str;
+        list[n] = &keys[n];
+    }
+    handler(arg, list, n);
+    s->report->done += n;
+    free(keys);
+    free((void *)list);
+    return n == head.count ? cursor.str : SLICE_NONE;
+}
+
+void import_scan(struct import_server *s, const char *pattern, import_page_handler handler, void *arg)
+{
+    struct buf reply = {0}, cursor = {0};
+    char reason[IMPORT_REASON_BYTES];
+    buf_append_str(&cursor, "0");
+    for (bool more = !s->lacks_database; more;) {
+        slice_t argv[] = {WORD("SCAN"),       buf_slice(&cursor), WORD("COUNT"),
+                          NUMBER(SCAN_COUNT), WORD("MATCH"),      slice_str(pattern != NULL ? pattern : "")};
+        if (!import_call(s, &reply, argv, pattern != NULL ? 6 : 4)) {
+            break;
+        }
+        slice_t next = handle_page(s, buf_slice(&reply), handler, arg);
+        if (next.len == 0) {
+            import_stop(s->report, CLI_FAILED, "SCAN failed: %s", import_describe_error(s, buf_slice(&reply), reason));
+        }
+        more = !slice_eq(next, WORD("0"));
+        buf_clear(&cursor);
+        buf_append_slice(&cursor, next);
+    }
+    buf_fini(&reply);
+    buf_fini(&cursor);
+}

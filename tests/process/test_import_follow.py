@@ -1,0 +1,289 @@
+"""Tests `synaxis import --follow` against a real Redis."""
+import contextlib
+import json
+import os
+import queue
+import signal
+import socket
+
+from harness import SLOW, Skip, free_port, tls_settings, wait_for
+from import_support import Tap, assert_same, command_line, contents, pipeline, run_import
+from resp import Client
+from streams_compare import Redis
+from test_import import HOUR, add_collections, add_everything, add_streams, servers
+from test_job_queues import Process, javascript
+
+AT_ONCE = ('--repl-diskless-sync-delay', '0')
+FROM_DISK = ('--repl-diskless-sync', 'no')
+YEAR = 365 * 24 * HOUR
+
+
+class Follower(Process):
+    """A running import. Entering the context waits until it has caught up."""
+
+    def __init__(self, source, target, *options):
+        super().__init__(command_line(source, target, '--follow', *options), {})
+
+    def __enter__(self):
+        self.wait_to_say('the target has caught up.')
+        return self
+
+    def wait_to_say(self, words, times=1):
+        wait_for(repr(words), lambda: self.text().count(words) >= times or self.child.poll() is not None, 90)
+        assert self.text().count(words) >= times, self.text()
+
+    def wait_to_end(self, code):
+        assert self.child.wait(90 * SLOW) == code
+        return self.text()
+
+    def cut_over(self):
+        self.child.terminate()
+        return self.wait_to_end(0)
+
+    @contextlib.contextmanager
+    def frozen(self):
+        self.child.send_signal(signal.SIGSTOP)
+        os.waitpid(self.child.pid, os.WUNTRACED)
+        yield
+        self.child.send_signal(signal.SIGCONT)
+
+
+def run_lines(client, text):
+    pipeline(client, (command.split() for line in text.strip().splitlines() for command in line.split(';')))
+
+
+def wait_applied(source):
+    """The import acknowledges only what the target has committed."""
+    wait_for('the acknowledgement', lambda: source.cmd('WAIT', 1, 200) == 1, 60)
+
+
+def write_every_kind(client):
+    run_lines(client, """
+        SET a 1 EX 7200; INCR a; INCRBYFLOAT a 0.5; SETEX b 7200 v; GETEX b PERSIST; PSETEX c 7200000 v; GETSET c w
+        SETNX d 1; SET d 2 XX; EXPIRE d 50; EXPIRE d 7200 GT; APPEND d x; SETRANGE d 5 y; SETBIT {t}e 9 1; GETDEL c
+        MSET m1 1 m2 2 m3 3 m4 4; MSETNX n1 1 n2 2 n3 3 n4 4; UNLINK m1 m2 m3; BITOP NOT {t}f {t}e; EXPIRE n1 -1
+        RPUSH {t}l 5 3 4 1 2 6; BLPOP {t}l 0; BLMOVE {t}l {t}m LEFT RIGHT 0; BRPOPLPUSH {t}l {t}m 0; SORT {t}l STORE {t}o
+        SADD {t}s a b c d e; SMOVE {t}s {t}u a; SPOP {t}s 2; SUNIONSTORE {t}v {t}s {t}u; HINCRBYFLOAT h f 0.1; HSET h g 1
+        ZADD {t}z 1 a 2 b 3 c; BZPOPMIN {t}z 0; ZUNIONSTORE {t}y 2 {t}z {t}s; ZRANGESTORE {t}x {t}z 0 0; HDEL h g
+        XADD x MAXLEN ~ 5 LIMIT 10 * LIMIT 1; XADD x * a 2; XADD x * a 3; XGROUP CREATE x g 0; XGROUP CREATE x late $
+        XREADGROUP GROUP g ann COUNT 2 STREAMS x >; XAUTOCLAIM x g bob 0 0 COUNT 1; XADD x * a 4
+        XREADGROUP GROUP late c NOACK STREAMS x >; XGROUP DELCONSUMER x g ann; XSETID x 9999999999999-0
+        COPY x x1; COPY x x2; COPY x x3 DB 4; RENAME a a1; RENAME a1 a2; RENAME a2 a3; RENAME a3 a3; MOVE d 1; MOVE h 2
+        MULTI; INCR n2; INCR n3; SELECT 6; SET gone 1; FLUSHDB; SET kept 1; SELECT 0; PUBLISH news hello; EXEC
+        EVAL redis.call('SET','scripted',redis.call('TIME')[2]) 0""")
+    client.cmd('RESTORE', 'restored', 2 * HOUR * 1000, *pipeline(client, [('DUMP', 'x')]))
+
+
+def follows_every_kind(*redis_options, **cluster_options):
+    with servers(*redis_options, **cluster_options) as (redis, cluster, old, new), cluster.nodes[0].client() as listener:
+        pipeline(old, [('SET', 'flushed', 1), ('SELECT', 9), ('SET', 'flushed', 1), ('SELECT', 0)])
+        listener.cmd('SUBSCRIBE', 'news')
+        with Follower(redis.port, cluster) as follower:
+            old.cmd('FLUSHALL')
+            write_every_kind(old)
+            add_streams(old)
+            follower.cut_over()
+        assert_same(old, new)
+        assert listener.cmd_reply() == ['message', 'news', 'hello']
+
+
+def test_every_kind_of_write_is_followed():
+    follows_every_kind(*AT_ONCE)
+
+
+def test_every_kind_of_write_is_followed_into_a_sharded_cluster():
+    follows_every_kind(*FROM_DISK, sharded=True, env={'GROUPS': '5'})
+
+
+def test_the_leader_dies_while_the_snapshot_is_loaded():
+    with servers(*AT_ONCE, nodes=3) as (redis, cluster, old, _):
+        add_everything(old)
+        leader = cluster.leader()
+        others = [node for node in cluster.all if node is not leader]
+
+        def write_and_kill():
+            add_collections(old)
+            leader.kill()
+
+        with Tap(leader.resp, b'\r\nRPUSH\r\n', 2, write_and_kill) as tap:
+            with Follower(redis.port, [tap.port, *(node.resp for node in others)]) as follower:
+                assert 'retrying' in follower.cut_over() and tap.fired
+        with others[0].client() as new:
+            assert_same(old, new)
+
+
+def test_a_batch_applies_once_if_its_reply_is_lost_or_if_it_arrives_late():
+    for late in (False, True):
+        caught = queue.Queue()
+        with servers(*AT_ONCE) as (redis, cluster, old, new), Tap(cluster.nodes[0].resp, b'counter', divert=caught.put) as tap:
+            with Follower(redis.port, [tap.port]) as follower:
+                old.cmd('INCR', 'counter')
+                client, server, batch = caught.get(timeout=60 * SLOW)
+                with client, server, server.makefile('rb') as replies:
+                    if late:
+                        client.shutdown(socket.SHUT_RDWR)
+                        wait_applied(old)
+                    server.sendall(batch)
+                    assert next(line for line in replies if line != b'+QUEUED\r\n')
+                old.cmd('INCR', 'counter')
+                follower.cut_over()
+            assert new.cmd('GET', 'counter') == '2' and new.cmd('DBSIZE') == 1
+
+
+def test_only_the_source_expires_keys():
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        run_lines(old, 'SET loaded 1 EX 100; SET distant 1 EX 7200')
+        with Follower(redis.port, cluster) as follower:
+            with follower.frozen():
+                run_lines(old, """
+                    MULTI; SET renewed 1 PX 1; PEXPIRE renewed 100000; SET kept 1 PX 1; PERSIST kept; EXEC
+                    SET lock 1 EX 100; RENAME lock renamed; SET moved 1 EX 100; MOVE moved 1; SET brief 1 PX 20
+                    SADD emptied a; EXPIRE emptied 100; SPOP emptied; SADD emptied b""")
+                wait_for('the key to expire', lambda: not old.cmd('EXISTS', 'brief'))
+            old.cmd('SET', 'approaching', 1, 'PX', 120_300)
+            wait_for('the TTL to be held', lambda: new.cmd('TTL', 'approaching') > YEAR)
+            assert new.cmd('TTL', 'loaded') > YEAR and new.cmd('TTL', 'renamed') > YEAR and new.cmd('TTL', 'distant') < YEAR
+            follower.cut_over()
+        assert_same(old, new)
+
+
+def test_a_broken_link_is_resumed_or_starts_over():
+    with servers(*AT_ONCE, '--repl-backlog-size', '16384') as (redis, cluster, old, new):
+        with Follower(redis.port, cluster) as follower:
+            run_lines(old, 'SELECT 2; INCR n')
+            wait_applied(old)
+            run_lines(old, 'CLIENT KILL TYPE replica; INCR n')
+            wait_applied(old)
+            assert 'sync_full:1\r\nsync_partial_ok:1\r\n' in old.cmd('INFO', 'stats')
+            assert contents(new)[2, b'n'][1] == b'2'
+            with follower.frozen():
+                pipeline(old, [('CLIENT', 'KILL', 'TYPE', 'replica'), ('DEL', 'n'), *[('SET', 'big', 'x' * 20000)] * 50])
+            follower.wait_to_say('the target has caught up.', 2)
+            old.cmd('SWAPDB', 2, 3)
+            follower.wait_to_say('the target has caught up.', 3)
+            assert 'repl-backlog-size' in follower.cut_over()
+        assert_same(old, new)
+
+
+def test_a_replaced_source_does_not_empty_the_target():
+    with servers(*AT_ONCE, '--enable-debug-command', 'yes') as (redis, cluster, old, new):
+        old.cmd('SET', 'lock', 1, 'EX', 110)
+        with Follower(redis.port, cluster) as follower:
+            run_lines(old, 'MULTI; CLIENT KILL TYPE replica; DEBUG CHANGE-REPL-ID; FLUSHALL; EXEC')
+            assert 'restarted or replaced' in follower.wait_to_end(1)
+        assert new.cmd('KEYS', '*') == ['lock'] and 0 < new.cmd('TTL', 'lock') < HOUR
+
+
+def test_a_replica_can_be_the_source():
+    with servers(*FROM_DISK) as (redis, cluster, old, new), Redis(*FROM_DISK, '--replicaof', '127.0.0.1', str(redis.port)) as replica:
+        for _ in range(2):
+            run_lines(old, 'SELECT 4; INCR n')
+            wait_applied(old)
+        with Follower(replica.port, cluster) as follower:
+            old.cmd('INCR', 'n')
+            wait_applied(old)
+            follower.cut_over()
+        assert_same(old, new)
+
+
+def test_only_selected_keys_are_deleted_and_followed():
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        run_lines(old, 'SET job:elsewhere 1; SELECT 2; MSET job:1 1 other 1')
+        new.cmd('MSET', 'job:stale', 1, 'mine', 1)
+        arguments = (f'redis://127.0.0.1:{redis.port}/2', cluster, '--db', '0', '--match', 'job:*')
+        assert 'must start without any' in run_import(*arguments, '--follow', code=1).stderr
+        with Follower(*arguments, '--delete') as follower:
+            assert 'will remove all matching keys from database 0' in follower.text()
+            assert new.cmd('KEYS', 'job:*') == ['job:1']
+            run_lines(old, 'FLUSHALL; MSET job:2 1 job:3 1 other 1; RENAME job:3 mine; DEL mine; SELECT 0; SET job:4 1; SELECT 2')
+            wait_applied(old)
+            old.cmd('RENAME', 'other', 'job:5')
+            assert 'cannot apply RENAME "other"' in follower.wait_to_end(1)
+        assert set(contents(new)) == {(0, b'job:2'), (0, b'mine')}
+
+
+def test_a_command_that_the_target_refuses_stops_the_import():
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        new.cmd('ACL', 'SETUSER', 'limited', 'on', '>secret', '~*', '+@all', '-sadd')
+        old.cmd('SET', 'a', 1)
+        for at_target, at_source, words in (
+                ('SET jobs 1', 'RPUSH jobs 1', 'cannot apply RPUSH "jobs" in database 0: the target answered: WRONGTYPE'),
+                ('FLUSHDB', 'INCR a', "has lost the import's position"),
+                ('PING', 'INCR a; SADD s 1', 'cannot apply SADD "s" in database 0: the target answered: NOPERM')):
+            with Follower(redis.port, cluster, '--delete', '--user', 'limited', '--password', 'secret') as follower:
+                run_lines(new, at_target)
+                run_lines(old, at_source)
+                assert words in follower.wait_to_end(1) and 'Keep the application on the source' in follower.text()
+
+
+def test_a_source_that_refuses_replication_is_offered_a_copy():
+    with servers('--rename-command', 'PSYNC', '') as (redis, cluster, old, new):
+        old.cmd('ACL', 'SETUSER', 'reader', 'on', '>secret', '+info')
+        new.cmd('SET', 'mine', 1)
+        for source in (redis.port, f'redis://reader:secret@127.0.0.1:{redis.port}'):
+            error = run_import(source, cluster, '--follow', '--delete', code=1).stderr
+            assert 'refuses replication' in error and 'without --follow' in error, error
+        assert new.cmd('KEYS', '*') == ['mine']
+
+
+def test_the_source_may_need_tls_and_a_user():
+    with servers(*AT_ONCE) as (_, cluster, old, new):
+        if not old.cmd('CONFIG', 'GET', 'tls-port'):
+            raise Skip('this Redis was built without TLS')
+        os.mkdir(folder := os.path.join(cluster.base, 'source'))
+        files, port = tls_settings(folder, ['redis'])['redis'], free_port()
+        old.cmd('CONFIG', 'SET', 'tls-cert-file', files['TLS_CERT'], 'tls-key-file', files['TLS_KEY'],
+                'tls-auth-clients', 'no', 'tls-port', port, 'requirepass', 'other')
+        old.cmd('ACL', 'SETUSER', 'replica', 'on', '>secret', '+psync', '+replconf', '+info')
+        old.cmd('SET', 'before', os.urandom(300_000))
+        with Follower(f'rediss://replica:secret@127.0.0.1:{port}', cluster, '--source-cacert', files['TLS_CA'], '--json') as follower:
+            old.cmd('SET', 'after', os.urandom(300_000))
+            follower.wait_to_say('"lag_bytes":0}')
+            summary = json.loads(follower.cut_over().splitlines()[-1])
+        assert (summary['ok'], summary['copied'], summary['writes']) == (True, 1, 1)
+        assert_same(old, new)
+
+
+def test_the_cut_over_waits_for_the_writers():
+    with servers(*AT_ONCE) as (redis, cluster, old, new), Client(redis.port) as writer:
+        # A write precedes each question for the offset, so the source never looks idle.
+        with Tap(redis.port, b'\r\nreplication\r\n', action=lambda: writer.cmd('INCR', 'n')) as tap:
+            tap.repeats = True
+            with Follower(tap.port, cluster) as follower:
+                follower.child.terminate()
+                follower.wait_to_say('clients still write')
+                follower.child.terminate()
+                assert 'cancelled' in follower.wait_to_end(1)
+            with Follower(tap.port, cluster, '--delete') as follower:
+                follower.child.terminate()
+                follower.wait_to_say('clients still write')
+                tap.repeats = False
+                follower.wait_to_end(0)
+        assert_same(old, new)
+
+
+def test_bullmq_loses_no_job_in_a_cut_over_after_a_failover():
+    produce, work = (javascript('bullmq_failover.mjs', role) for role in ('produce', 'work'))
+    with servers(*AT_ONCE, nodes=3) as (redis, cluster, _, _):
+        leader = cluster.leader()
+        others = [node for node in cluster.all if node is not leader]
+        env = {'REDIS_PORT': str(redis.port)}
+        with Process(produce, env) as producer, Process(work, env) as worker:
+            def wait_for_more(process, verb):
+                before = len(process.jobs(verb))
+                wait_for(f'more jobs to be {verb}', lambda: len(process.jobs(verb)) > before + 20, 45)
+
+            wait_for_more(worker, 'ran')
+            with Follower(redis.port, [node.resp for node in (leader, *others)]) as follower:
+                wait_for_more(worker, 'ran')
+                leader.kill()
+                wait_for_more(worker, 'ran')
+                worker.kill()
+                wait_for_more(producer, 'added')
+                producer.child.stdin.close()
+                assert producer.child.wait(20 * SLOW) == 0
+                assert 'retrying' in follower.cut_over()
+            waiting = producer.jobs('added') - worker.jobs('ran')
+        assert len(waiting) >= 10
+        with Process(work, {'NODE_PORTS': ' '.join(str(node.resp) for node in others)}) as worker:
+            wait_for('the remaining jobs to run', lambda: waiting <= worker.jobs('ran'), 90)
