@@ -43,7 +43,7 @@ class Client:
         self.library, self.role, self.number = library, role, number
         self.machine = number if role == 'produce' or options.workers == 'beside' else None
         self.path = f'{options.folder}/{library}-{role}-{number}'
-        # Each Synaxis node names itself as the master, so this order gives every node a producer and a worker.
+        # Each sentinel is the first in the list of one producer and one worker.
         order = MACHINES[number - 1:] + MACHINES[:number - 1]
         self.env = {'JOBS_SENTINELS': ','.join(f'{address(machine)}:{system.sentinel_port}' for machine in order), 'JOBS_PASSWORD': PASSWORD,
                     'JOBS_JOURNAL': f'{self.path}.journal', 'JOBS_RATE': str(options.rate), 'JOBS_HOLD': f'{options.folder}/hold'}

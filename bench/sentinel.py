@@ -22,11 +22,12 @@ sentinel_drivers = importlib.import_module('sentinel_drivers')
 def trial(commands: dict[str, list[str]], fault: str) -> dict[str, float]:
     """Returns each driver's pause in seconds. It leaves out drivers that an election had moved to another node."""
     with proxy.ProxiedCluster(3) as cluster, sentinel_drivers.running(commands, cluster) as drivers:
-        with cluster.nodes[0].client() as monitor:
+        master = sentinel_drivers.agreed_master(cluster.all)
+        with master.client() as monitor:
             monitor.cmd('MONITOR')
             monitor.closed_by_server(0.3)  # collects the MONITOR output for 0.3 s
             drivers = [driver for driver in drivers if f'"{driver.name}"'.encode() in monitor.buffer]
-        sentinel_drivers.FAULTS[fault](cluster)
+        sentinel_drivers.FAULTS[fault](cluster, master)
         began = time.monotonic()
         pauses = {driver.name: driver.wait_for_results(began, 2)[1] - began for driver in drivers}
         cluster.proxy.heal()  # This closes the connections that the proxy holds.

@@ -14,7 +14,7 @@ SENTINEL_OPTIONS = {"socket_timeout": 0.5, "retry": Retry(NoBackoff(), 0)}
 
 
 def connect() -> Redis:
-    """Returns a client for the cluster. Every node acts as a sentinel, and names itself as the master."""
+    """Returns a client for the cluster. Every node acts as a sentinel."""
     addresses = [(host, int(port)) for host, port in (node.rsplit(":", 1) for node in NODES)]
     sentinel = Sentinel(addresses, sentinel_kwargs=SENTINEL_OPTIONS)
     client: Redis = sentinel.master_for("mymaster", socket_timeout=5, decode_responses=True, encoding_errors="replace")

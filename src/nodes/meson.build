@@ -54,6 +54,7 @@ service_files += files(
   'base_node/peers/announced_address.c',
   'base_node/peers/hello.c',
   'base_node/peers/links_send.c',
+  'base_node/peers/master_choice.c',
   'base_node/peers/peer_condition.c',
   'base_node/peers/peer_messages.c',
   'base_node/peers/peer_table.c',

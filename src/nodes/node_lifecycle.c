@@ -161,6 +161,7 @@ void node_free(struct node *n)
         free(n->priv[(*s)->id]);
     }
     links_fini(n);
+    buf_fini(&n->master_choice.referred);
     views_fini(n);
     metrics_fini(&n->metrics);
     request_pool_fini(n);

@@ -86,6 +86,7 @@ struct node {
     /* The last notice that the peers were sent (enum peer_condition), and when. */
     uint8_t conditions_sent;
     uint64_t conditions_sent_ms;
+    struct master_choice master_choice;
     struct disk_health disk_health;
     /* space_low means that the disk has no room for another log segment, so only writes that free space are accepted.
      * space_full means that the current segment cannot grow either. */

@@ -5,6 +5,7 @@
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/doors/doors.h"
 #include "nodes/doors/drain.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
@@ -111,6 +112,7 @@ void shutdown_timers(struct node *n)
         return;
     }
     s->next_step_ms = n->now_ms + STEP_MS;
+    doors_failover(n); /* The peers must name another master before this node closes its connections. */
     uint64_t elapsed_ms = n->now_ms - s->began_ms;
     if (!s->draining && (elapsed_ms >= SERVICES_MS_MAX || !services_delay_shutdown(n, elapsed_ms))) {
         s->draining = true;

@@ -17,6 +17,7 @@
       "A peer connection was closed because of the peer's identity, settings or messages.")                            \
     X(LEADING, "leading", "This node became the leader of a Raft group.")                                              \
     X(NOT_LEADING, "not_leading", "This node stopped leading a Raft group; `peer` is the new leader, if known.")       \
+    X(SENTINEL_MASTER, "sentinel_master", "This node now names `peer` as the master to Sentinel clients.")             \
     X(HANDOVER, "handover", "Leadership is being transferred to `peer`.")                                              \
     X(REPLICA, "replica", "A replica was added, removed or given another role, or the replication factor changed.")    \
     X(CATCH_UP, "catch_up", "A replica is fetching state from other nodes.")                                           \

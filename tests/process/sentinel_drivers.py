@@ -1,4 +1,4 @@
-"""Runs real Sentinel drivers against a cluster whose first node fails. test_sentinel.py and bench/sentinel.py use it."""
+"""Runs real Sentinel drivers against a cluster whose master fails. test_sentinel.py and bench/sentinel.py use it."""
 import contextlib
 import os
 import signal
@@ -6,17 +6,33 @@ import subprocess
 import threading
 import time
 
-from harness import ROOT, Skip, wait_for
+from harness import BESIDE, ROOT, Skip, wait_for
 from manual_examples import GO, PYTHON
 from test_drivers import need, node_modules, run
 
 PROGRAMS = os.path.join(ROOT, 'tests', 'programs')
+ASK = ('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster')
 FAULTS = {
-    'kill': lambda cluster: cluster.nodes[0].kill(),
-    'freeze': lambda cluster: cluster.nodes[0].signal(signal.SIGSTOP),
+    'kill': lambda _cluster, node: node.kill(),
+    'freeze': lambda _cluster, node: node.signal(signal.SIGSTOP),
     # Clients can still reach the isolated node.
-    'partition': lambda cluster: cluster.proxy.isolate(cluster.nodes[0].name),
+    'partition': lambda cluster, node: cluster.proxy.isolate(node.name),
 }
+
+
+def named_port(node):
+    """Returns the port of the master that the node names on a new connection, or None."""
+    with node.client() as client:
+        address = client.cmd(*ASK)
+        return address and int(address[1])
+
+
+def agreed_master(nodes):
+    """Waits until these nodes name the same one of them, and returns it. Beside an older release, the first decides."""
+    def agreed():
+        ports = {named_port(node) for node in (nodes[:1] if BESIDE else nodes)}
+        return next((node for node in nodes if ports == {node.resp}), None)
+    return wait_for('the nodes to name one master', agreed, 40)
 
 
 def redis_py(_folder):
@@ -63,8 +79,10 @@ class Driver:
         self.name = name
         self.results = []
         self.errors_path = os.path.join(cluster.base, f'{name}.errors')
+        master = agreed_master(cluster.all)
+        nodes = sorted(cluster.all, key=lambda node: node is not master)  # The driver loses its first sentinel too.
         with open(self.errors_path, 'wb') as errors:
-            self.process = subprocess.Popen([*command, *(str(node.resp) for node in cluster.nodes)],
+            self.process = subprocess.Popen([*command, *(str(node.resp) for node in nodes)],
                                             stdout=subprocess.PIPE, stderr=errors, env={**os.environ, 'COUNTER': name})
         self.reader = threading.Thread(target=self._read, daemon=True)
         self.reader.start()

@@ -186,10 +186,10 @@ def probe(node, path):
         return node.request('GET', path)[0], plain.getresponse().status
 
 
-def names_itself(node):
+def takes_drivers(node):
     with node.client() as client:
         address = client.cmd('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster')
-        return address is not None and int(address[1]) == node.resp and client.cmd('ROLE')[0] == 'master'
+        return address is not None and client.cmd('ROLE')[0] == 'master'
 
 
 def test_consumers_get_in_when_a_backlog_has_filled_all_disks():
@@ -224,7 +224,7 @@ def test_consumers_get_in_when_a_backlog_has_filled_all_disks():
 
         wait_for('the disks to fill', lambda: top_up() or (all_are_full() and stays_full(cluster.nodes[0])), 90)
         for node in cluster.all:
-            wait_for(f'{node.name} to take clients', lambda node=node: probe(node, '/servez') == (200, 200) and names_itself(node))
+            wait_for(f'{node.name} to take clients', lambda node=node: probe(node, '/servez') == (200, 200) and takes_drivers(node))
         with cluster.nodes[1].client(timeout=60) as consumer:
             expect_error('FULL', consumer.cmd, 'QUEUE.CONSUME', 'new', 'GROUP', 'g', 'CONSUMER', 'c')
             consumer.cmd('XGROUP', 'CREATE', 'events', 'g', 0, 'MKSTREAM')

@@ -1,5 +1,5 @@
 // sentinel_go_redis PORT...: go-redis finds a node through Sentinel and prints what INCR answers, again and again.
-// The options are those of docs/clients.md.
+// The timeouts are those of docs/clients.md.
 package main
 
 import (
@@ -18,7 +18,7 @@ func main() {
 	client := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName:    "mymaster",
 		SentinelAddrs: nodes,
-		DialTimeout:   time.Second,
+		DialTimeout:   10 * time.Second,
 		ReadTimeout:   time.Second,
 	})
 	for {

@@ -461,6 +461,8 @@ void links_down(struct node *n, link_id_t id)
         node_log(n, LOG_WARN, ABOUT_PEER(LINK_LOST, p->member.id), "lost the link with %s", node_name_of(n, p->member.id));
         route_peer_lost(n, p->member.id);
         services_peer_disconnected(n, p->member.id);
+        p->master = (struct master_exchange){0};
+        master_choice_update(n);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             if (n->groups[i].hosted) {
                 consensus_peer_lost(n->groups[i].consensus, p->member.id, n->now_ms);

@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/clocks/wall_clock.h"
+#include "nodes/base_node/peers/master_choice.h"
 #include "nodes/node.h"
 #include "utils/buf.h"
 #include "utils/map.h"
@@ -56,6 +57,7 @@ struct node_peer {
     /* The peer's last notice (enum peer_condition), and until when it is valid. */
     uint8_t conditions;
     uint64_t conditions_until_ms;
+    struct master_exchange master;
     struct wall_sample wall;
     /* When to connect next; UINT64_MAX if no attempt is scheduled, for example because the peer connects to this
      * node. */

@@ -305,7 +305,7 @@ static void handle_cluster_rebalance(struct call *c)
     uint64_t moved = 0;
     for (uint32_t i = 0; i < c->n->opt.groups; i++) {
         struct node_group *g = &c->n->groups[i];
-        if (g->placement.count > 0 && g->leader != g->placement.members[0].id) {
+        if (g->placement.count > 0 && g->leader != placement_preferred_leader(c->n, g)) {
             placement_rebalance(c->n, g);
             moved++;
         }

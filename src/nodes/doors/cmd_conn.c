@@ -155,6 +155,10 @@ static void handle_hello(struct call *c)
                                 "version at the same time");
         return;
     }
+    if (c->argc > 1 && sentinel_turns_away(c->n, c->conn)) {
+        call_error(c, "NOQUORUM", "this node is cut off from its cluster and does not know the master: ask another sentinel");
+        return;
+    }
     if (name != NULL && !client_try_set_name(c, *name)) {
         return;
     }

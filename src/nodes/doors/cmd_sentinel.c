@@ -1,5 +1,5 @@
 /* Implements the SENTINEL command, so that client libraries ("drivers") with Redis Sentinel support can find a working
- * node and fail over to another. Every node that is ready names itself as the master. */
+ * node and fail over to another. */
 #include "nodes/base_node/members.h"
 #include "communication/resp_fields.h"
 #include "nodes/base_node/peers/peer_table.h"
@@ -16,10 +16,10 @@ struct sentinel_node_info {
 };
 
 /* Appends a numeric field as a string, as Redis Sentinel does. */
-static void put_count(struct buf *b, const char *name, uint32_t value)
+static void put_count(struct buf *b, const char *name, uint64_t value)
 {
-    char text[16];
-    snprintf(text, sizeof text, "%u", value);
+    char text[24];
+    snprintf(text, sizeof text, "%llu", (unsigned long long)value);
     resp_field_str(b, name, text);
 }
 
@@ -34,36 +34,39 @@ static void put_node_info(struct buf *b, const struct sentinel_node_info *f, uin
     resp_field_str(b, "flags", f->flags);
 }
 
-static uint32_t count_linked_peers(struct node *n, const struct conn *asker)
+/* Fills `peers` with the other sentinels that the client should use, and returns their number. A node that is cut off
+ * lists those that it cannot reach too, because the client may reach them. */
+static uint32_t other_sentinels(const struct call *c, const struct node_peer *peers[static NODE_MEMBERS_MAX])
 {
-    uint32_t others = 0;
+    struct node *n = c->n;
+    bool is_cut_off = !master_choice_is_current(n);
+    uint32_t count = 0;
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
-        others += p != NULL && peer_linked(p) && sentinel_port_for(n, p, asker) != 0;
+        if (p != NULL && (is_cut_off || peer_linked(p)) && sentinel_port_for(n, p, c->conn) != 0) {
+            peers[count++] = p;
+        }
     }
-    return others;
-}
-
-/* Returns true if drivers should connect to this node. That includes an election, during which no node is ready and
- * commands wait. If all nodes named no master then, drivers would fail every command that needs a new connection. */
-static bool names_itself(struct node *n)
-{
-    return sentinel_serves(n) || (sentinel_is_master(n) && !n->stopping && members_linked(n) >= members_quorum(n));
+    return count;
 }
 
 void sentinel_put_master(struct call *c)
 {
     struct node *n = c->n;
-    struct buf *b = c->reply;
+    struct sentinel_answer answer = sentinel_find_master(n, c->conn);
+    node_id_t id = answer.master != 0 ? answer.master : n->opt.self;
+    struct client_address address = announced_address(n, node_peer_of(n, id), c->conn->direct);
     const struct sentinel_node_info f = {.name = n->opt.sentinel_master,
-                                         .host = announced_address(n, NULL, c->conn->direct).host,
-                                         .port = announced_address(n, NULL, c->conn->direct).resp_port,
-                                         .node = node_name_of(n, n->opt.self),
-                                         .flags = names_itself(n) ? "master" : "s_down,o_down,master"};
-    put_node_info(b, &f, 3);
-    put_count(b, "num-slaves", 0);
-    put_count(b, "num-other-sentinels", count_linked_peers(n, c->conn));
-    put_count(b, "quorum", 1);
+                                         .host = address.host,
+                                         .port = address.resp_port,
+                                         .node = node_name_of(n, id),
+                                         .flags = answer.confirmed ? "master" : "s_down,o_down,master"};
+    const struct node_peer *peers[NODE_MEMBERS_MAX];
+    put_node_info(c->reply, &f, 4);
+    put_count(c->reply, "num-slaves", 0);
+    put_count(c->reply, "num-other-sentinels", other_sentinels(c, peers));
+    put_count(c->reply, "quorum", members_quorum(n));
+    put_count(c->reply, "config-epoch", n->master_choice.own.epoch);
 }
 
 static void sentinel_masters(struct call *c)
@@ -74,38 +77,40 @@ static void sentinel_masters(struct call *c)
 
 static void sentinel_address(struct call *c)
 {
-    char port[16];
-    if (!names_itself(c->n)) {
-        resp_null(c->reply); /* The driver then tries the next sentinel. */
+    node_id_t master = sentinel_find_master(c->n, c->conn).master;
+    c->conn->got_master = master != 0;
+    if (master == 0) {
+        resp_null(c->reply);
         return;
     }
-    snprintf(port, sizeof port, "%u", announced_address(c->n, NULL, c->conn->direct).resp_port);
+    struct client_address address = announced_address(c->n, node_peer_of(c->n, master), c->conn->direct);
+    char port[16];
+    snprintf(port, sizeof port, "%u", address.resp_port);
     resp_array(c->reply, 2);
-    resp_bulk_str(c->reply, announced_address(c->n, NULL, c->conn->direct).host);
+    resp_bulk_str(c->reply, address.host);
     resp_bulk_str(c->reply, port);
 }
 
 static void sentinel_sentinels(struct call *c)
 {
     struct node *n = c->n;
-    if (!names_itself(n)) {
-        /* Reply with an error, because only that makes the node-redis library try the next sentinel. If it merely sees
-         * the master flagged as down (s_down), it waits. */
+    bool is_usable = sentinel_find_master(n, c->conn).confirmed && sentinel_is_master(n) && !n->stopping;
+    /* Only an error makes node-redis try the next sentinel. Redisson, however, fails to start if it gets the master's
+     * address and then no list. */
+    if (!is_usable && !c->conn->got_master) {
         call_error(c, "NOQUORUM", NOT_SERVING);
         return;
     }
-    resp_array(c->reply, count_linked_peers(n, c->conn));
-    for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
-        if (p != NULL && peer_linked(p) && sentinel_port_for(n, p, c->conn) != 0) {
-            put_node_info(c->reply,
-                          &(struct sentinel_node_info){.name = p->member.name,
-                                                       .host = announced_address(n, p, c->conn->direct).host,
-                                                       .port = sentinel_port_for(n, p, c->conn),
-                                                       .node = p->member.name,
-                                                       .flags = "sentinel"},
-                          0);
-        }
+    const struct node_peer *peers[NODE_MEMBERS_MAX];
+    uint32_t count = other_sentinels(c, peers);
+    resp_array(c->reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct sentinel_node_info f = {.name = peers[i]->member.name,
+                                             .host = announced_address(n, peers[i], c->conn->direct).host,
+                                             .port = sentinel_port_for(n, peers[i], c->conn),
+                                             .node = peers[i]->member.name,
+                                             .flags = "sentinel"};
+        put_node_info(c->reply, &f, 0);
     }
 }
 
@@ -166,11 +171,11 @@ static void handle_sentinel(struct call *c)
     } else if (c->argc == 3 && !names_master(c, SUBS[i].fn)) {
         call_error(c, "ERR", "No such master with that name: it is called %s here", c->n->opt.sentinel_master);
     } else {
+        SUBS[i].fn(c);
         /* No driver finds its master with CKQUORUM. It is how libsynaxis checks a node. */
         if (SUBS[i].fn != sentinel_quorum) {
             sentinel_note_client(c->n, c->conn);
         }
-        SUBS[i].fn(c);
     }
 }
 

@@ -141,9 +141,7 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, unsigned or
     metrics_add_at(&n->metrics, METRIC_CONNECTIONS_TOTAL, kind == DOOR_RESP ? METRIC_DOOR_RESP : METRIC_DOOR_HTTP, 1);
     apis_call(conn_opened, c);
     conn_clock_opened(n, c);
-    if (!c->sentinel_only && !c->unix_socket) {
-        sentinel_conn_opened(n, c);
-    }
+    sentinel_conn_opened(n, c);
     c->opened_while_draining = n->shutdown.draining;
     if (c->opened_while_draining && kind == DOOR_RESP) {
         conn_close(n, c);

@@ -206,6 +206,9 @@ struct conn {
     size_t argv_bytes;       /* memory that the parser holds for a command with many arguments */
     void *priv[SERVICE_IDS]; /* per-connection state of each service (service_api.h), by service id */
     bool by_sentinel;        /* the client probably found this node through SENTINEL (sentinel_failover.c) */
+    bool uses_sentinel;      /* it has sent SENTINEL, or has subscribed to Sentinel events */
+    bool got_master;         /* its last request for the master's address was answered with one */
+    bool missed_events;      /* it was subscribed to Sentinel events while the node was down */
     uint8_t db;              /* the selected database (databases.c) */
     bool selected;           /* a database other than 0 has been selected at some time */
     bool multi;              /* the client has sent MULTI, and no EXEC or DISCARD yet */

@@ -53,18 +53,18 @@ void conn_clock_data(struct node *n, struct conn *c)
     doors_wake(n, overdue_ms(n, c));
 }
 
-uint64_t conn_host_hash(const struct node *n, const struct conn *c)
+slice_t conn_host(const struct conn *c)
 {
     slice_t address = slice_str(c->remote);
     while (address.len > 0 && address.ptr[address.len - 1] != ':') {
         address.len--; /* the port is new each time */
     }
-    return hash_bytes(n->hash_key, address);
+    return address;
 }
 
 static struct failed_logins *failed_logins_of(struct node *n, const struct conn *c)
 {
-    struct failed_logins *g = &n->doors->failed_logins[conn_host_hash(n, c) % LOGIN_BUCKETS];
+    struct failed_logins *g = &n->doors->failed_logins[hash_bytes(n->hash_key, conn_host(c)) % LOGIN_BUCKETS];
     uint64_t forgiven = (n->now_ms - g->at_ms) / FAILED_MS;
     g->count -= forgiven < g->count ? (uint32_t)forgiven : g->count;
     g->at_ms += forgiven * FAILED_MS;

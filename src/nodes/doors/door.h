@@ -131,7 +131,7 @@ void long_arg_resume(struct node *n, struct conn *c, slice_t error); /* its take
 void doors_wake(struct node *n, uint64_t at_ms);                      /* doors_timers by then */
 void conn_clock_opened(struct node *n, struct conn *c);
 void conn_clock_data(struct node *n, struct conn *c);
-uint64_t conn_host_hash(const struct node *n, const struct conn *c);  /* of the client's address without its port */
+slice_t conn_host(const struct conn *c); /* the client's address without its port */
 /* A wrong password. True: too many of them came from there, the reply place is filled later. */
 bool conn_login_failed(struct node *n, struct conn *c, uint64_t slot);
 uint32_t conn_failed_logins(struct node *n, const struct conn *c);    /* of late, from its address */

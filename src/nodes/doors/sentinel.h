@@ -1,5 +1,5 @@
-/* Failover for client libraries ("drivers") that use Redis Sentinel. Every node acts as a sentinel that names itself as
- * the master (docs/internals/decisions/035-every-node-is-its-own-sentinel.md). */
+/* Failover for client libraries ("drivers") that use Redis Sentinel. Every node acts as a sentinel, and all of them
+ * name the same master (docs/internals/decisions/035-every-node-is-a-sentinel.md). */
 #ifndef SYN_NODES_DOORS_SENTINEL_H
 #define SYN_NODES_DOORS_SENTINEL_H
 
@@ -20,8 +20,20 @@ bool sentinel_serves(struct node *n);
  * long as an election may take. */
 bool sentinel_is_master(struct node *n);
 
-/* Records that a connection uses this node as a sentinel. A driver opens separate "data connections" for its commands,
- * so connections from the same host soon afterwards are taken to be those. This connection itself is not. */
+struct sentinel_answer {
+    node_id_t master; /* It is 0 if this node can name none. */
+    bool confirmed;   /* Otherwise this node is cut off, and predicts the choice of the others. */
+};
+
+/* Returns the node to which this connection's driver should be sent. Call it before sentinel_note_client(). */
+struct sentinel_answer sentinel_find_master(struct node *n, const struct conn *c);
+
+/* Returns true if this connection's handshake must fail, because its host has asked for the master and this node cannot
+ * name one reliably. Nothing else makes Lettuce try its next sentinel. */
+bool sentinel_turns_away(struct node *n, const struct conn *c);
+
+/* Records that a connection uses this node as a sentinel, and notifies the master. A driver opens separate "data
+ * connections" for its commands, so connections from the same host soon afterwards are taken to be those. */
 void sentinel_note_client(struct node *n, struct conn *c);
 
 /* Decides whether a new connection counts as the data connection of a Sentinel driver. */

@@ -1,12 +1,12 @@
 /* Moves client libraries that use Redis Sentinel ("drivers") away from a node that has failed.
  *
- * Every node is a sentinel that names itself as the master. A node that has not been ready for longer than an election
- * takes is "down": it reports the role of a replica, and it disconnects Sentinel drivers so that they ask the next
- * sentinel. A frozen node can do neither, so each node that is ready publishes +switch-master when it loses a peer.
+ * A node that has not been ready for longer than an election takes is "down": it reports the role of a replica, and it
+ * disconnects Sentinel drivers so that they ask for the master again. A frozen node can do neither, so every node also
+ * publishes +switch-master when the master changes (master_choice.h).
  *
  * The connections on which such drivers send commands ("data connections") must be told apart from plain clients, which
  * are promised error replies instead of a closed connection. Both send the same commands, so a data connection is
- * recognised by its address: the same host has just used this node as a sentinel. */
+ * recognised by its address: the same host has just used a node as a sentinel. */
 #include "nodes/doors/sentinel.h"
 
 #include "nodes/base_node/members.h"
@@ -19,6 +19,7 @@
 #include "nodes/doors/sentinel_port.h"
 #include "utils/alloc.h"
 #include "utils/glob.h"
+#include "utils/hash.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,6 +34,8 @@ enum {
      * reconnect. */
     RESUBSCRIBE_MS = 2000,
     HOST_SLOTS = 1024,
+    REFERRAL_MS = 1000,         /* The master is told of a host this often, and the notice may be this late. */
+    RETRY_MEMORY_MS = 30000,    /* A driver that cannot reach the predicted master asks again within this time. */
     HOST_MEMORY_MS = 5000,      /* A driver connects within this time after it has asked for the master. */
     DISCONNECTS_PER_CALL = 512, /* This bounds the work of one loop iteration. */
 };
@@ -45,10 +48,14 @@ enum sentinel_state {
     SENTINEL_DOWN,
 };
 
-/* A host that has used this node as a sentinel. A later host that hashes to the same array index replaces it. */
+/* A host that has used a node as a sentinel. A later host that hashes to the same array index replaces it. */
 struct sentinel_host {
     uint64_t hash;
-    uint64_t until_ms;
+    uint64_t until_ms; /* Until then, its new connections are data connections. */
+    uint64_t refer_ms; /* When `referred_to` needs the next notice of it. */
+    node_id_t referred_to;
+    bool sentinel_only;        /* It last used SENTINEL_PORT. */
+    uint64_t retries_until_ms; /* This is set when it uses this node while the node is cut off. */
 };
 
 struct sentinel {
@@ -57,8 +64,11 @@ struct sentinel {
     uint64_t drain_began_ms, next_drain_ms;
     uint64_t down_since_ms;
     uint64_t announce_from_ms;
-    bool disconnecting; /* Data connections from before down_since_ms may still be open. */
-    /* By index in node.peers: the peer whose loss will be published as +switch-master, or 0. */
+    bool disconnecting;     /* Data connections from before down_since_ms may still be open. */
+    uint64_t had_quorum_ms; /* When this node last heard from a quorum. */
+    uint64_t referrals_ms;  /* When take_referrals last ran. */
+    node_id_t announced;    /* The master that the subscribers know. */
+    /* By index in node.peers: a peer of an older release, whose loss will be published as +switch-master, or 0. */
     node_id_t watched[NODE_PEERS_MAX];
     struct sentinel_host hosts[HOST_SLOTS];
 };
@@ -136,62 +146,197 @@ bool sentinel_is_master(struct node *n)
     return (state != SENTINEL_STARTING && state != SENTINEL_DOWN) || sentinel_serves(n);
 }
 
+/* --- The hosts of drivers */
+
+/* Returns the entry of the connection's host, or NULL. */
+static const struct sentinel_host *find_host(const struct node *n, const struct conn *c)
+{
+    uint64_t hash = hash_bytes(n->hash_key, conn_host(c));
+    const struct sentinel_host *host = &n->doors->sentinel->hosts[hash % HOST_SLOTS];
+    return host->hash == hash ? host : NULL;
+}
+
+static struct sentinel_host *add_host(struct node *n, slice_t address)
+{
+    uint64_t hash = hash_bytes(n->hash_key, address);
+    struct sentinel_host *host = &n->doors->sentinel->hosts[hash % HOST_SLOTS];
+    if (host->hash != hash) {
+        *host = (struct sentinel_host){.hash = hash};
+    }
+    host->until_ms = n->now_ms + HOST_MEMORY_MS;
+    return host;
+}
+
 void sentinel_note_client(struct node *n, struct conn *c)
 {
-    uint64_t hash = conn_host_hash(n, c);
-    n->doors->sentinel->hosts[hash % HOST_SLOTS] = (struct sentinel_host){hash, n->now_ms + HOST_MEMORY_MS};
+    struct sentinel_host *host = add_host(n, conn_host(c));
+    c->uses_sentinel = true;
     c->by_sentinel = false;
+    host->sentinel_only = c->sentinel_only;
+    host->retries_until_ms = master_choice_is_current(n) ? 0 : n->now_ms + RETRY_MEMORY_MS;
+    if (host->referred_to != n->master_choice.own.master || n->now_ms >= host->refer_ms) {
+        host->referred_to = n->master_choice.own.master;
+        host->refer_ms = n->now_ms + REFERRAL_MS;
+        master_choice_refer(n, conn_host(c));
+    }
 }
 
 void sentinel_conn_opened(struct node *n, struct conn *c)
 {
-    uint64_t hash = conn_host_hash(n, c);
-    const struct sentinel_host *host = &n->doors->sentinel->hosts[hash % HOST_SLOTS];
-    c->by_sentinel = c->kind == DOOR_RESP && host->hash == hash && n->now_ms < host->until_ms;
+    const struct sentinel_host *host = find_host(n, c);
+    bool may_carry_data = c->kind == DOOR_RESP && !c->uses_sentinel && !c->sentinel_only && !c->unix_socket;
+    c->by_sentinel |= may_carry_data && host != NULL && n->now_ms < host->until_ms;
 }
+
+/* Records the hosts that peers have sent here. A driver can arrive before the notice does, so the newest connections
+ * are examined again. */
+static void take_referrals(struct node *n, struct sentinel *s)
+{
+    struct buf *referred = &n->master_choice.referred;
+    for (struct reader r = reader_of(buf_slice(referred)); reader_left(&r) > 0;) {
+        add_host(n, reader_bytes(&r));
+    }
+    for (struct list *it = n->doors->all.prev; referred->len > 0 && it != &n->doors->all; it = it->prev) {
+        struct conn *c = CONTAINER_OF(it, struct conn, all);
+        if (c->opened_ms + REFERRAL_MS < s->referrals_ms) {
+            break;
+        }
+        sentinel_conn_opened(n, c);
+    }
+    buf_clear(referred);
+    s->referrals_ms = n->now_ms;
+}
+
+/* --- Naming the master */
+
+static void update_choice(struct node *n)
+{
+    enum sentinel_state state = n->doors->sentinel->state;
+    enum availability availability =
+        state == SENTINEL_DRAINING || n->stopping ? AVAILABILITY_DRAINING : AVAILABILITY_UP;
+    n->master_choice.own.availability =
+        state == SENTINEL_STARTING || state == SENTINEL_DOWN ? AVAILABILITY_DOWN : availability;
+    master_choice_update(n);
+}
+
+/* Returns the confirmed master if this node knows its address, and otherwise 0. */
+static node_id_t known_master(struct node *n)
+{
+    node_id_t master = master_choice_confirmed(n);
+    const struct node_peer *p = node_peer_of(n, master);
+    return master == n->opt.self || (p != NULL && p->resp_port != 0) ? master : 0;
+}
+
+static uint32_t members_unreachable(const struct node *n)
+{
+    return n->opt.n_members - (members_linked(n) - !node_is_member(n, n->opt.self));
+}
+
+/* Returns true if a cut-off node should not repeat its prediction to this host. If the unreachable members are exactly
+ * a quorum, the cluster works only while all of them run, so any of them will do. If there are more, the predicted
+ * master may have failed too, and a driver that was always sent there would never ask another sentinel. */
+static bool prediction_is_spent(struct node *n, const struct conn *c)
+{
+    const struct sentinel_host *host = find_host(n, c);
+    return host != NULL && n->now_ms < host->retries_until_ms && host->sentinel_only == c->sentinel_only &&
+           (members_unreachable(n) > members_quorum(n) || master_choice_predict(n) == 0);
+}
+
+bool sentinel_turns_away(struct node *n, const struct conn *c)
+{
+    return !sentinel_is_master(n) && members_unreachable(n) >= members_quorum(n) && prediction_is_spent(n, c);
+}
+
+struct sentinel_answer sentinel_find_master(struct node *n, const struct conn *c)
+{
+    bool serves = sentinel_serves(n);
+    n->master_choice.wanted = true;
+    update_choice(n);
+    node_id_t master = known_master(n);
+    if (master != 0) {
+        return (struct sentinel_answer){master, true};
+    }
+    /* In a large cluster, a node's groups can work without a quorum of all members. */
+    if (serves && (master_choice_is_current(n) || n->now_ms - n->doors->sentinel->had_quorum_ms >= down_after_ms(n))) {
+        return (struct sentinel_answer){n->opt.self, true};
+    }
+    /* Drivers that keep their connection to a sentinel move on if they get no address. Those that open one for a single
+     * question, such as Lettuce, fail instead. */
+    bool predicts = !c->uses_sentinel && members_unreachable(n) >= members_quorum(n) && !prediction_is_spent(n, c);
+    return (struct sentinel_answer){predicts ? master_choice_predict(n) : 0, false};
+}
+
+/* --- Events */
 
 void sentinel_check_subscriber(struct node *n, struct conn *c)
 {
     if (c->n_sentinel_subscriptions == 0) {
         return;
     }
+    struct sentinel *s = n->doors->sentinel;
+    c->missed_events |= !sentinel_is_master(n);
+    if (s->announced == 0) {
+        n->master_choice.wanted = true;
+        update_choice(n);
+        s->announced = n->master_choice.own.master;
+    }
     sentinel_note_client(n, c);
-    if (!sentinel_is_master(n)) {
+    /* Drivers subscribe again without a pause, so closing a new connection at once would make them spin. */
+    if (c->missed_events && n->now_ms - c->opened_ms >= SUBSCRIBER_CHECK_MS) {
         conn_close(n, c);
     }
     doors_wake(n, n->now_ms + SUBSCRIBER_CHECK_MS);
 }
 
-/* Returns a connected member to which drivers can be sent when this node is down, preferably the leader of group 0.
- * Returns NULL if this node reaches no majority, because the members that it reaches are then cut off as well. */
-static const struct node_peer *successor(struct node *n)
+/* Returns true if this node's subscribers are connected, or have had the time to reconnect. */
+static bool has_audience(const struct node *n, const struct sentinel *s)
 {
-    if (members_linked(n) < members_quorum(n)) {
-        return NULL;
+    return s->state != SENTINEL_DOWN && n->now_ms >= s->announce_from_ms;
+}
+
+/* Publishes +switch-master if the master has changed. Drivers then drop their connections without waiting for replies,
+ * so the event waits while the old master drains, or is about to because it was removed. */
+static void announce_master(struct node *n, struct sentinel *s, node_id_t master)
+{
+    node_id_t old = s->announced;
+    enum availability availability = master_choice_availability(n, old);
+    if (old == master || availability == AVAILABILITY_DRAINING ||
+        (availability == AVAILABILITY_UP && !node_is_member(n, old))) {
+        return;
     }
-    const struct node_peer *found = NULL;
+    const struct node_peer *from = node_peer_of(n, old);
+    if (from != NULL && !has_audience(n, s)) {
+        return;
+    }
+    if (from != NULL || old == n->opt.self) {
+        sentinel_publish_switch(n, from, node_peer_of(n, master));
+        doors_wake(n, n->now_ms); /* sentinel_check_subscriber refers the subscribers to the new master. */
+    }
+    s->announced = master;
+}
+
+/* A peer of an older release names itself as the master, so its loss is published as a switch too. */
+static void watch_older_peers(struct node *n, struct sentinel *s, node_id_t master)
+{
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
-        bool leads = p->member.id == group_leader_hint(n, &n->groups[0]);
-        if (peer_linked(p) && node_is_member(n, p->member.id) && (found == NULL || leads)) {
-            found = p;
+        bool watched = s->watched[i] != 0 && s->watched[i] == p->member.id;
+        if (peer_linked(p)) {
+            s->watched[i] = peer_reports_conditions(p) ? 0 : p->member.id;
+        } else if (watched && master != 0 && has_audience(n, s) && n->now_ms - p->heard_ms >= down_after_ms(n)) {
+            s->watched[i] = 0;
+            sentinel_publish_switch(n, p, node_peer_of(n, master));
         }
     }
-    return found;
 }
+
+/* --- Going down */
 
 static void go_down(struct node *n, struct sentinel *s)
 {
     s->state = SENTINEL_DOWN;
     s->down_since_ms = n->now_ms;
     s->disconnecting = true;
-
-    /* This node must publish the switch itself. The peers do so only when they lose their link to it, which does not
-     * happen if, for example, only its disk is full. */
-    const struct node_peer *to = successor(n);
-    if (to != NULL) {
-        sentinel_publish_switch(n, NULL, to);
-    }
     doors_wake(n, n->now_ms); /* sentinel_check_subscriber closes the subscribers. */
 }
 
@@ -239,31 +384,8 @@ static bool disconnect_drivers(struct node *n, const struct sentinel *s)
     return false;
 }
 
-/* Publishes +switch-master from each lost peer to this node, once per loss. That waits until this node is ready and
- * connected to a majority. Readiness alone is not enough, because a node that has just resumed after a freeze may still
- * look ready although it is cut off. */
-static void watch_peers(struct node *n, struct sentinel *s)
+static void advance_state(struct node *n, struct sentinel *s)
 {
-    bool may_announce =
-        s->state == SENTINEL_UP && n->now_ms >= s->announce_from_ms && members_linked(n) >= members_quorum(n);
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        const struct node_peer *p = &n->peers[i];
-        bool watched = s->watched[i] != 0 && s->watched[i] == p->member.id;
-        if (peer_linked(p)) {
-            s->watched[i] = p->member.id;
-        } else if (watched && may_announce && n->now_ms - p->heard_ms >= down_after_ms(n)) {
-            s->watched[i] = 0;
-            sentinel_publish_switch(n, p, NULL);
-        }
-    }
-}
-
-void doors_failover(struct node *n)
-{
-    struct sentinel *s = n->doors->sentinel;
-    if (n->stopping) {
-        return; /* Drivers leave when drain.c closes their connections. An earlier move would cost them replies. */
-    }
     bool serves = sentinel_serves(n);
     if (!serves && s->state == SENTINEL_UP) {
         s->state = SENTINEL_UNREADY;
@@ -279,5 +401,22 @@ void doors_failover(struct node *n)
         go_down(n, s);
     }
     s->disconnecting = s->disconnecting && disconnect_drivers(n, s);
-    watch_peers(n, s);
+}
+
+void doors_failover(struct node *n)
+{
+    struct sentinel *s = n->doors->sentinel;
+    if (n->stopping) {
+        update_choice(n);
+        return; /* Drivers leave when drain.c closes their connections. An earlier move would cost them replies. */
+    }
+    take_referrals(n, s);
+    advance_state(n, s);
+    update_choice(n);
+    s->had_quorum_ms = master_choice_is_current(n) ? n->now_ms : s->had_quorum_ms;
+    node_id_t master = known_master(n);
+    if (master != 0) {
+        announce_master(n, s, master);
+    }
+    watch_older_peers(n, s, master);
 }

@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/announced_address.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
@@ -28,6 +29,9 @@ static void encode_peer_keys(const struct node *n, struct buf *out)
 {
     static const uint8_t no_key[PEER_KEY_BYTES];
     size_t start = out->len;
+    if (n->cluster_version >= FEATURE_REDIS_7_4) {
+        buf_put_u32(out, 0); /* Another list follows, so even an empty one needs its marker. */
+    }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         if (p->member.id == 0 || memcmp(p->key, no_key, sizeof no_key) == 0) {
@@ -39,6 +43,22 @@ static void encode_peer_keys(const struct node *n, struct buf *out)
         buf_put_u32(out, p->member.id);
         buf_put_bytes(out, slice_of(p->key, sizeof p->key));
     }
+}
+
+/* Appends the addresses at which clients reach each peer. This list too begins with the node number 0. */
+static void encode_peer_addresses(const struct node *n, struct buf *out)
+{
+    struct buf saved = {0};
+    buf_put_u32(out, 0);
+    for (const struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
+        if (p->member.id != 0 && p->resp_port != 0) {
+            buf_clear(&saved);
+            announced_address_save(p, &saved);
+            buf_put_u32(out, p->member.id);
+            buf_put_bytes(out, buf_slice(&saved));
+        }
+    }
+    buf_fini(&saved);
 }
 
 static void encode(struct node *n, struct buf *out)
@@ -83,6 +103,9 @@ static void encode(struct node *n, struct buf *out)
     if (n->cluster_version >= FEATURE_ENGINE) {
         encode_peer_keys(n, out);
     }
+    if (n->cluster_version >= FEATURE_REDIS_7_4) {
+        encode_peer_addresses(n, out);
+    }
     buf_fini(&members);
 }
 
@@ -100,8 +123,8 @@ static void decode_initial_members(struct node *n, struct reader *r, bool typed)
     n->meta.n_initial_members = r->ok ? count : 0;
 }
 
-/* Consumes the number that begins the list of encode_peer_keys, and returns true, if it comes next. */
-static bool begins_peer_keys(struct reader *r)
+/* Consumes the number that begins the list of keys or of addresses, and returns true, if it comes next. */
+static bool begins_next_list(struct reader *r)
 {
     struct reader ahead = *r;
     bool begins = reader_u32(&ahead) == 0 && ahead.ok;
@@ -111,7 +134,7 @@ static bool begins_peer_keys(struct reader *r)
 
 static void decode_peer_keys(struct node *n, struct reader *r)
 {
-    while (r->ok && reader_left(r) > 0) {
+    while (r->ok && reader_left(r) > 0 && !begins_next_list(r)) {
         struct node_peer *p = node_peer_of(n, reader_u32(r));
         slice_t key = reader_bytes(r);
         r->ok = r->ok && key.len == PEER_KEY_BYTES;
@@ -121,10 +144,19 @@ static void decode_peer_keys(struct node *n, struct reader *r)
     }
 }
 
+static void decode_peer_addresses(struct node *n, struct reader *r)
+{
+    while (r->ok && reader_left(r) > 0) {
+        struct node_peer *p = node_peer_of(n, reader_u32(r));
+        slice_t saved = reader_bytes(r);
+        r->ok = r->ok && (p == NULL || announced_address_load(p, saved));
+    }
+}
+
 static void decode_peers(struct node *n, struct reader *r)
 {
     struct node_member m;
-    while (r->ok && reader_left(r) > 0 && !begins_peer_keys(r)) {
+    while (r->ok && reader_left(r) > 0 && !begins_next_list(r)) {
         if (!member_decode(r, &m)) {
             r->ok = false;
             return;
@@ -173,6 +205,7 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     }
     decode_peers(n, &r);
     decode_peer_keys(n, &r);
+    decode_peer_addresses(n, &r);
     return reader_done(&r);
 }
 

@@ -343,11 +343,20 @@ static bool config_matches(const struct consensus_config *c, const struct consen
     return same;
 }
 
+node_id_t placement_preferred_leader(const struct node *n, const struct node_group *g)
+{
+    node_id_t master = master_choice_for_group(n, g->id);
+    if (config_find(&g->placement, master) >= 0) {
+        return master;
+    }
+    return g->placement.count > 0 ? g->placement.members[0].id : 0;
+}
+
 /* Transfers leadership to the preferred leader, which spreads the leaders over the nodes. To avoid churn, a
  * leader waits for STABLE_MS after its election and between attempts. */
 static void transfer_to_preferred(struct node *n, struct node_group *g)
 {
-    node_id_t preferred = g->placement.count > 0 ? g->placement.members[0].id : 0;
+    node_id_t preferred = placement_preferred_leader(n, g);
     if (preferred == 0 || preferred == n->opt.self || n->stopping || n->now_ms - g->led_since_ms < STABLE_MS ||
         n->now_ms < g->transfer_retry_ms ||
         peer_has_condition(n, node_peer_of(n, preferred), CONDITION_UNFIT_TO_LEAD)) {
@@ -418,6 +427,6 @@ void placement_rebalance(struct node *n, struct node_group *g)
     struct request *r = request_new(n, g->id, REQUEST_ADMIN, false, request_done_ignore);
     buf_put_u8(&r->payload, SERVICE_ADMIN);
     buf_put_u8(&r->payload, ADMIN_TRANSFER);
-    buf_put_u32(&r->payload, g->placement.members[0].id);
+    buf_put_u32(&r->payload, placement_preferred_leader(n, g));
     request_submit(n, r);
 }

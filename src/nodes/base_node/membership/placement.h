@@ -26,8 +26,12 @@ void placement_initial(const struct node *n, struct consensus_config *out);
 bool placement_initial_is_valid(const struct initial_member *members, uint32_t count, uint32_t replicas);
 
 /* On a leader, makes one configuration change that brings the group's replicas closer to the nodes that should host
- * them. If they are already there, transfers leadership to the first of those nodes, the preferred leader. */
+ * them. If they are already there, transfers leadership to the preferred leader. */
 void placement_duty(struct node *n, struct node_group *g);
+
+/* Returns the node that should lead the group, or 0 if it has no placement. That is the first node of the placement,
+ * except that database 0 follows the Sentinel master: moving a leadership disturbs clients less than moving them. */
+node_id_t placement_preferred_leader(const struct node *n, const struct node_group *g);
 
 /* Requests the group's leader to transfer leadership to the preferred node now. The reply is ignored. */
 void placement_rebalance(struct node *n, struct node_group *g);

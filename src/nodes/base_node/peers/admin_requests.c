@@ -18,7 +18,8 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
     static const uint8_t FIRST_VERSION[UINT8_MAX + 1] = {
         [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,       [ADMIN_DIGESTS] = FEATURE_DIGESTS,
         [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,      [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
-        [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,
+        [ADMIN_CONDITION] = CONDITION_FIRST_VERSION, [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
+        [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,
     };
     if (to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[op.ptr[1]]) {
         return false;
@@ -31,11 +32,32 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
 bool admin_for_any_node(slice_t op)
 {
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE ||
-                       op.ptr[1] == ADMIN_CONDITION)) {
+                       op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL)) {
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
                           op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY);
+}
+
+/* Handles a request that only informs this node. Returns false if it is of another kind. `from` may be NULL. */
+static bool receive_notice(struct node *n, struct node_group *g, struct node_peer *from, uint8_t code, struct reader *r)
+{
+    if (code == ADMIN_DIGESTS && from != NULL) {
+        divergence_received(n, g, from, r);
+    } else if (code == ADMIN_PAUSES) {
+        costly_on_peer_pause(n);
+    } else if (code == ADMIN_BACKUP_DONE) {
+        backup_notice_record(n);
+    } else if (code == ADMIN_CONDITION && from != NULL) {
+        peer_condition_receive(n, from, r);
+    } else if (code == ADMIN_MASTER && from != NULL) {
+        master_choice_receive(n, from, r);
+    } else if (code == ADMIN_REFERRAL) {
+        master_choice_receive_referral(n, r);
+    } else {
+        return false;
+    }
+    return true;
 }
 
 bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t op, struct buf *reply)
@@ -70,19 +92,10 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         struct node_peer *p = node_peer_of(n, from);
         if (p != NULL) {
             cluster_version_receive(n, p, &r);
+            master_choice_update(n);
         }
         resp_simple(reply, "OK");
-    } else if (code == ADMIN_DIGESTS && node_peer_of(n, from) != NULL) {
-        divergence_received(n, g, node_peer_of(n, from), &r);
-        resp_simple(reply, "OK");
-    } else if (code == ADMIN_PAUSES) {
-        costly_on_peer_pause(n);
-        resp_simple(reply, "OK");
-    } else if (code == ADMIN_BACKUP_DONE) {
-        backup_notice_record(n);
-        resp_simple(reply, "OK");
-    } else if (code == ADMIN_CONDITION && node_peer_of(n, from) != NULL) {
-        peer_condition_receive(n, node_peer_of(n, from), &r);
+    } else if (receive_notice(n, g, node_peer_of(n, from), code, &r)) {
         resp_simple(reply, "OK");
     } else if (code == ADMIN_IS_MEMBER) {
         retire_reply_is_member(g, from, reply);

@@ -19,14 +19,18 @@ struct client_address announced_address(const struct node *n, const struct node_
     return a;
 }
 
+static void put_settings(const struct address_settings *s, struct buf *out)
+{
+    buf_put_u32(out, s->sentinel_port);
+    buf_put_u32(out, s->announce_port);
+    buf_put_u32(out, s->announce_sentinel_port);
+    buf_put_bytes(out, slice_str(s->announce_host));
+}
+
 void announced_address_encode(const struct node *n, struct buf *op)
 {
-    const struct address_settings *s = &n->opt.addresses;
     if (n->opt.version_max >= FEATURE_REDIS_7_4) {
-        buf_put_u32(op, s->sentinel_port);
-        buf_put_u32(op, s->announce_port);
-        buf_put_u32(op, s->announce_sentinel_port);
-        buf_put_bytes(op, slice_str(s->announce_host));
+        put_settings(&n->opt.addresses, op);
     }
 }
 
@@ -49,4 +53,25 @@ void announced_address_decode(struct node_peer *p, struct reader *r)
         memcpy(s.announce_host, host.ptr, host.len);
     }
     p->addresses = r->ok ? s : (struct address_settings){0};
+}
+
+void announced_address_save(const struct node_peer *p, struct buf *out)
+{
+    buf_put_bytes(out, slice_str(p->client_host));
+    buf_put_u32(out, p->resp_port);
+    put_settings(&p->addresses, out);
+}
+
+bool announced_address_load(struct node_peer *p, slice_t saved)
+{
+    struct reader r = reader_of(saved);
+    slice_t host = reader_bytes(&r);
+    if (!r.ok || host.len >= sizeof p->client_host) {
+        return false;
+    }
+    memcpy(p->client_host, host.ptr, host.len);
+    p->client_host[host.len] = '\0';
+    p->resp_port = read_port(&r);
+    announced_address_decode(p, &r);
+    return r.ok;
 }

@@ -24,4 +24,9 @@ void announced_address_encode(const struct node *n, struct buf *op);
 /* Reads a peer's settings from its version report. If they are absent or malformed, they count as not set. */
 void announced_address_decode(struct node_peer *p, struct reader *r);
 
+/* These store and restore all of a peer's addresses, so that a node that restarts while it is cut off can send drivers
+ * there. Loading returns false if the bytes are malformed. */
+void announced_address_save(const struct node_peer *p, struct buf *out);
+bool announced_address_load(struct node_peer *p, slice_t saved);
+
 #endif

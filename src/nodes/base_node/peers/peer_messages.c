@@ -74,7 +74,7 @@ static bool is_own_report(slice_t op)
 {
     return op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
            (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE ||
-            op.ptr[1] == ADMIN_CONDITION);
+            op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL);
 }
 
 void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct peer_msg *m)
