@@ -7,6 +7,7 @@
 
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/replica/disk_health.h"
+#include "nodes/doors/doors.h"
 
 #include "utils/assert.h"
 #include "utils/limits.h"
@@ -269,6 +270,7 @@ static void shell_turn(struct shell *s)
         s->turn_open = false;
         struct event ev = {.type = EV_TURN_END, .value = s->polls};
         shell_event(s, &ev);
+        doors_turn_measured(s->node, shell_now_ms(s));
         clients_notify_drained(s);
     }
     shell_arm(s);

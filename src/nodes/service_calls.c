@@ -7,11 +7,13 @@
 #include "nodes/cache_node/cache_service.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
+#include "nodes/doors/client_pause.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/key_events.h"
 #include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/engine_service.h"
+#include "nodes/keyspace/routing/predictions.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/lock_manager/batcher.h"
@@ -130,6 +132,16 @@ void services_input_ended(struct node *n, struct conn *c)
     blocked_clients_input_ended(n, c);
 }
 
+bool services_lack_memory_for(struct call *c, bool *is_behind)
+{
+    return predict_out_of_memory(c, is_behind);
+}
+
+bool services_script_is_read_only(struct node *n, const struct command *cmd, slice_t script)
+{
+    return predict_read_only_script(n, cmd, script);
+}
+
 bool services_fit_transaction(struct call *c)
 {
     return engine_fits_transaction(c, "ERR");
@@ -165,6 +177,16 @@ void services_on_untrusted_message(struct node *n, struct node_peer *p, const st
     } else if (m->kind != PEER_QUEUE_CHANGED) {
         metrics_refused(&n->metrics, REFUSED_PEER);
     }
+}
+
+void services_announce_pause(struct node *n, struct node_peer *to)
+{
+    client_pause_announce(n, to);
+}
+
+void services_receive_pause(struct node *n, struct node_peer *from, struct reader *r)
+{
+    client_pause_receive(n, from, r);
 }
 
 void services_peer_disconnected(struct node *n, node_id_t peer)

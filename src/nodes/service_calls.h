@@ -10,6 +10,7 @@
 #include "utils/eviction_policy.h"
 
 struct call;
+struct command;
 
 /* Connects a new node to the optional parts of the program. Called before anything else. */
 void services_attach(struct node *n);
@@ -76,6 +77,14 @@ void services_input_ended(struct node *n, struct conn *c);
 /* Returns false, with an error in the call, if the command cannot be queued after MULTI in this cluster. */
 bool services_fit_transaction(struct call *c);
 
+/* Returns true if this node's replica shows that the command would be refused for lack of memory. It sets *is_behind if
+ * that replica has entries left to apply. */
+bool services_lack_memory_for(struct call *c, bool *is_behind);
+
+/* Returns true if this node knows that the script has the flag no-writes. `script` is the first argument of `cmd`,
+ * which is EVAL or EVALSHA. */
+bool services_script_is_read_only(struct node *n, const struct command *cmd, slice_t script);
+
 /* Returns the Unix time that a command sees. In a script, that is the time of the log entry. */
 uint64_t services_call_wall_ms(const struct call *c);
 
@@ -86,6 +95,10 @@ void services_on_peer_message(struct node *n, struct node_peer *p, const struct 
 
 /* Does the same under PBFT, and drops every message that a faulty peer could abuse. */
 void services_on_untrusted_message(struct node *n, struct node_peer *p, const struct peer_msg *m);
+
+/* These send the state of CLIENT PAUSE on a new link, and handle ADMIN_CLIENT_PAUSE (doors/client_pause.h). */
+void services_announce_pause(struct node *n, struct node_peer *to);
+void services_receive_pause(struct node *n, struct node_peer *from, struct reader *r);
 
 /* Reports that the link to a peer has closed. The peer's process may still be running. */
 void services_peer_disconnected(struct node *n, node_id_t peer);

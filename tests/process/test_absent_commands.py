@@ -26,7 +26,7 @@ def test_errors_say_what_is_not_supported():
             assert all(topic in error for error in (alone, in_script, queued)), (alone, in_script, queued)
             assert 'does not support' in in_script and 'does not support' in queued
             if line in ABSENT:
-                assert alone == queued
+                assert queued == f'{alone}. Command not allowed inside a transaction'
                 assert alone.startswith(f"ERR unknown command '{words[0]}', with args beginning with: "), alone
                 assert in_script.startswith('ERR Unknown Redis command called from script'), in_script
         for typo in ('PFAD', 'JSON.', 'GEO'):

@@ -2,9 +2,11 @@
 import re
 import socket
 
+import test_client_pause
 import test_client_unblock
 import test_pubsub
 import test_server_info
+import test_slowlog
 from harness import SLOW, Cluster, expect_error, needs_raft, wait_for, wait_raised
 from streams_compare import Redis, documented
 
@@ -45,11 +47,11 @@ CLIENT KILL / CLIENT KILL x / CLIENT KILL a b c / CLIENT KILL FOO bar / CLIENT K
 CLIENT KILL TYPE x / CLIENT KILL TYPE master / CLIENT KILL USER nobody / CLIENT KILL USER default ID 99999 / CLIENT KILL SKIPME x / CLIENT KILL SKIPME
 CLIENT KILL ADDR x / CLIENT KILL LADDR x / CLIENT KILL ADDR x LADDR y TYPE normal / CLIENT KILL ID 1 ADDR / CLIENT KILL SKIPME yes TYPE pubsub
 CLIENT NO-EVICT / CLIENT NO-EVICT ON / CLIENT NO-EVICT off / CLIENT NO-EVICT x / CLIENT NO-EVICT ON x
-CLIENT UNPAUSE / CLIENT UNPAUSE x / CLIENT PAUSE
+CLIENT UNPAUSE / CLIENT UNPAUSE x / CLIENT PAUSE / CLIENT PAUSE x / CLIENT PAUSE -1 / CLIENT PAUSE 1 x
 HELLO x / HELLO 4 / HELLO 1 / HELLO "" / HELLO 2.0 / PING
 ''')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
-        for words in (['KILL', 'MAXAGE', '0'], ['KILL', 'MAXAGE', 'x'], ['SETINFO', 'LIB-NAME', 'a b'], ['SETINFO', 'COLOUR', 'red'], ['PAUSE', '100'],
+        for words in (['KILL', 'MAXAGE', '0'], ['KILL', 'MAXAGE', 'x'], ['SETINFO', 'LIB-NAME', 'a b'], ['SETINFO', 'COLOUR', 'red'], ['PAUSE', '-1'],
                       ['SETNAME', 16385 * 'x']):
             expect_error('ERR', client.cmd, 'CLIENT', *words)
         for words in ['SETINFO', 'lib-name', 'mine'], ['SETINFO', 'LIB-VER', '1.2'], ['SETNAME', 63 * 'x'], ['NO-TOUCH', 'ON']:
@@ -154,7 +156,8 @@ def test_differences_are_documented():
     looked_at = {
         'CLIENT LIST, KILL': test_client_kill_by_each_filter,
         'CLIENT UNBLOCK': test_client_unblock.test_unblock_affects_only_the_first_blocked_command_of_a_pipeline,
-        'CLIENT PAUSE': test_client_subcommands_reply_as_in_redis,
+        'CLIENT PAUSE': test_client_pause.test_what_each_mode_holds,
+        'SLOWLOG': test_slowlog.test_a_long_script_is_slow_and_a_blocked_client_is_not,
         'Pub/sub': test_pubsub.test_every_node_hears_every_node,
         'commandstats': test_server_info.test_a_wait_counts_until_its_answer,
         'CONFIG RESETSTAT': test_server_info.test_commands_are_counted_as_in_redis,

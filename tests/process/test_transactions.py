@@ -114,7 +114,7 @@ def test_an_invalid_transaction_is_refused_and_changes_nothing():
     with Cluster(1, env={'GROUPS': '4'}, sharded=True) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
-        for bad in (('NOSUCH', 'x'), ('GET',), ('INFO',) if PBFT else ('KEYS', '*'), ('SUBSCRIBE', 'x'), ('MULTI',), ('WATCH', '{a}1')):
+        for bad in (('NOSUCH', 'x'), ('GET',), ('SHUTDOWN',) if PBFT else ('KEYS', '*'), ('SUBSCRIBE', 'x'), ('MULTI',), ('WATCH', '{a}1')):
             assert client.cmd('MULTI') == 'OK' and client.cmd('SET', '{a}1', 'x') == 'QUEUED'
             expect_error('ERR', client.cmd, *bad)
             if bad[0] in ('MULTI', 'WATCH'):

@@ -210,6 +210,7 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with %s%s", node_name_of(n, h->node), h->fresh ? ", which started empty" : "");
     cluster_version_send(n, p);
     if (!consensus_is_bft(n->opt.protocol)) {
+        services_announce_pause(n, p);
         members_announce(n, p);
         members_tell_led(n, p);
     }

@@ -71,7 +71,7 @@ void blocked_status_info(struct node *n, struct buf *out)
     list_each (it, &n->doors->all) {
         const struct conn *c = CONTAINER_OF(it, struct conn, all);
         bool may_wait = c->kind == DOOR_RESP ? pipeline_is_blocked(c) : client_unblock(n, c, UNBLOCK_PROBE);
-        if (!may_wait || blocked_status_is_pending(c)) {
+        if (!c->held_by_pause && (!may_wait || blocked_status_is_pending(c))) {
             continue;
         }
         blocked++;

@@ -1,6 +1,7 @@
 /* Implements the CLIENT command: dispatches its subcommands, including those that services add, and handles the simple
  * ones. Replies and error texts follow Redis. */
 #include "nodes/doors/service_api.h"
+#include "nodes/doors/client_pause.h"
 #include "utils/number.h"
 
 #include <stdio.h>
@@ -107,18 +108,6 @@ static void client_no_touch(struct call *c)
     on_or_off(c);
 }
 
-static void client_pause(struct call *c)
-{
-    call_error(c, "ERR",
-               "CLIENT PAUSE is not supported: it would pause only the clients of this node, while others keep writing "
-               "through other nodes. To move clients away, stop the node with SHUTDOWN");
-}
-
-static void client_unpause(struct call *c)
-{
-    resp_simple(c->reply, "OK"); /* No client is ever paused. */
-}
-
 void client_enable_replies(struct call *c)
 {
     c->conn->mute = false;
@@ -153,7 +142,7 @@ bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
             }
         }
     }
-    return false;
+    return how == UNBLOCK_PROBE && o->held_by_pause;
 }
 
 static void client_unblock_id(struct call *c)
@@ -184,7 +173,7 @@ static const struct client_subcommand own_subcommands[] = {
     {"list", "[TYPE type | ID client-id ...]", 2, 0, client_list},
     {"no-evict", "<ON | OFF>", 3, 3, client_no_evict},
     {"no-touch", "<ON | OFF>", 3, 3, client_no_touch},
-    {"pause", "milliseconds", 3, 4, client_pause},
+    {"pause", "milliseconds [WRITE | ALL]", 3, 4, client_pause},
     {"reply", "<ON | OFF | SKIP>", 3, 3, client_reply},
     {"setinfo", "<LIB-NAME name | LIB-VER version>", 4, 4, client_setinfo},
     {"setname", "name", 3, 3, client_setname},

@@ -4,12 +4,14 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/info_stats.h"
 #include "nodes/doors/service_api.h"
+#include "nodes/doors/slowlog.h"
 #include "nodes/service_calls.h"
 
 #include "utils/decimal.h"
 #include "utils/glob.h"
 #include "utils/key_event_classes.h"
 #include "utils/limits.h"
+#include "utils/number.h"
 #include "utils/units.h"
 
 #include <stdio.h>
@@ -21,7 +23,6 @@
 #define PERCENTILES_NAME "latency-tracking-info-percentiles"
 #define ON_DISKS "acknowledged writes are always on a majority of disks"
 #define EVERY_NODE "every node accepts every command"
-#define NOT_RECORDED "slow commands and latency events are not recorded: use the histograms of GET /metrics"
 
 /* Redis settings that have a fixed value here. `why` is the reason that CONFIG SET gives when it refuses another
  * value. */
@@ -39,8 +40,6 @@ static const struct {
     {"slaveof", "", EVERY_NODE},
     {"daemonize", "no", "it is immutable, because the server always runs in the foreground"},
     {"cluster-enabled", "no", EVERY_NODE},
-    {"slowlog-log-slower-than", "-1", NOT_RECORDED},
-    {"latency-monitor-threshold", "0", NOT_RECORDED},
 };
 
 uint64_t clients_limit(const struct node *n)
@@ -160,11 +159,37 @@ static void append_latency_options(struct config_lookup *l, const struct latency
     buf_fini(&text);
 }
 
+struct integer_setting {
+    const char *name;
+    int64_t least, *value;
+};
+
+/* Returns the i-th of the settings in `o`, or one without a name after the last. */
+static struct integer_setting slowlog_setting(struct slowlog_options *o, uint32_t i)
+{
+    const struct integer_setting all[] = {{"slowlog-log-slower-than", -1, &o->slower_than_us},
+                                          {"slowlog-max-len", 0, &o->max_len},
+                                          {"latency-monitor-threshold", 0, &o->monitor_ms},
+                                          {0}};
+    return all[i];
+}
+
+static void append_slowlog_options(struct config_lookup *l, struct slowlog_options options)
+{
+    struct integer_setting s;
+    for (uint32_t i = 0; (s = slowlog_setting(&options, i)).name != NULL; i++) {
+        char text[24];
+        snprintf(text, sizeof text, "%lld", (long long)*s.value);
+        append_if_matched(l, s.name, text, NULL);
+    }
+}
+
 static void config_get(struct call *c)
 {
     struct config_lookup l = {.call = c};
     settings_each(c->n, &l, append_if_matched);
     append_latency_options(&l, c->n->doors->latency);
+    append_slowlog_options(&l, slowlog_options(c->n));
     visit_number(&l, append_if_matched, "maxmemory", services_memory_limits(c->n).chosen, NULL);
     /* Job queues check maxmemory-policy, so it shows the policy of the connection's database. */
     for (uint32_t i = 0; i <= POLICY_OF_CLUSTER; i++) {
@@ -186,6 +211,7 @@ struct config_changes {
     struct policy_changes cluster;
     uint64_t request_timeout_ms;
     struct latency_options latency;
+    struct slowlog_options slowlog;
 };
 
 static void find_by_name(struct config_lookup *l, const char *name, const char *value, const char *why)
@@ -290,6 +316,17 @@ static bool may_set_bool(struct call *c, uint32_t i, bool *value)
     return true;
 }
 
+static bool may_set_integer(struct call *c, uint32_t i, struct integer_setting s)
+{
+    if (number_parse(c->argv[i + 1], s.value) && *s.value >= s.least) {
+        return true;
+    }
+    char why[64];
+    snprintf(why, sizeof why, "argument must be an integer of at least %lld", (long long)s.least);
+    refuse(c, c->argv[i], why);
+    return false;
+}
+
 static bool may_set_percentiles(struct call *c, uint32_t i, struct latency_options *latency)
 {
     struct buf text = {0};
@@ -350,6 +387,12 @@ static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
     if (slice_ieq(l.name, PERCENTILES_NAME)) {
         return may_set_percentiles(c, i, &changes->latency);
     }
+    struct integer_setting s;
+    for (uint32_t k = 0; (s = slowlog_setting(&changes->slowlog, k)).name != NULL; k++) {
+        if (slice_ieq(l.name, s.name)) {
+            return may_set_integer(c, i, s);
+        }
+    }
     if (l.why[0] == '\0') {
         call_error(c, "ERR", "Unknown option or number of arguments for CONFIG SET - '%.*s'", shown_length(l.name),
                    (const char *)l.name.ptr);
@@ -370,7 +413,8 @@ static void config_set(struct call *c)
     memset(&unchanged, POLICY_UNCHANGED, sizeof unchanged);
     struct config_changes changes = {.cluster.policies = unchanged,
                                      .request_timeout_ms = c->n->opt.request_timeout_ms,
-                                     .latency = *c->n->doors->latency};
+                                     .latency = *c->n->doors->latency,
+                                     .slowlog = slowlog_options(c->n)};
     if (c->argc % 2 != 0) {
         call_error(c, "ERR", "syntax error");
         return;
@@ -387,6 +431,7 @@ static void config_set(struct call *c)
     }
     c->n->opt.request_timeout_ms = (uint32_t)changes.request_timeout_ms;
     *c->n->doors->latency = changes.latency;
+    slowlog_configure(c->n, changes.slowlog);
     if (replicated) {
         services_set_cluster_config(c, &changes.cluster);
     } else {
@@ -411,6 +456,9 @@ static void config_help(struct call *c)
     static const char *const lines[] = {"CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
                                         "GET <pattern> [<pattern> ...]",
                                         "SET request-timeout <milliseconds>",
+                                        "SET slowlog-log-slower-than <microseconds>",
+                                        "SET slowlog-max-len <entries>",
+                                        "SET latency-monitor-threshold <milliseconds>",
                                         "SET latency-tracking <yes | no>",
                                         "SET latency-tracking-info-percentiles <percentiles>",
                                         "SET maxmemory <bytes | 0 | default>",
@@ -451,7 +499,8 @@ static void handle_config(struct call *c)
 
 static const struct command ROWS[] = {
     {"CONFIG", -2, CMD_ADMIN, handle_config, "server",
-     "Shows settings, and changes this node's request-timeout and latency-tracking, or the cluster's maxmemory, "
+     "Shows settings, and changes this node's request-timeout and its slowlog-* and latency-* settings, or the "
+     "cluster's maxmemory, "
      "notify-keyspace-events and eviction policies (maxmemory-policy, and maxmemory-policy-db0 to "
      "maxmemory-policy-db15). RESETSTAT resets the counters of INFO.",
      "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", NO_NAMES},

@@ -2,6 +2,7 @@
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
+#include "nodes/doors/subcommands.h"
 #include "nodes/service_calls.h"
 #include "utils/number.h"
 
@@ -53,62 +54,14 @@ static void handle_wait(struct call *c)
     }
 }
 
-/* Returns true if the call is this subcommand, followed by between `least` and `most` arguments. */
-static bool is_subcommand(const struct call *c, const char *name, uint32_t least, uint32_t most)
-{
-    return slice_ieq(c->argv[1], name) && c->argc - 2 >= least && c->argc - 2 <= most;
-}
-
-/* Answers HELP with the command's syntax, and anything else with an error. */
-static void help_or_refuse(struct call *c)
-{
-    if (is_subcommand(c, "HELP", 0, 0)) {
-        char line[256];
-        snprintf(line, sizeof line, "%s %s", c->cmd->name, c->cmd->syntax);
-        resp_array(c->reply, 1);
-        resp_simple(c->reply, line);
-    } else {
-        call_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
-                   shown_length(c->argv[1]), (const char *)c->argv[1].ptr, c->cmd->name);
-    }
-}
-
-static void handle_slowlog(struct call *c)
-{
-    if (is_subcommand(c, "GET", 0, 1)) {
-        if (c->argc == 2 || is_integer(c, c->argv[2])) {
-            resp_array(c->reply, 0);
-        }
-    } else if (is_subcommand(c, "LEN", 0, 0)) {
-        resp_int(c->reply, 0);
-    } else if (is_subcommand(c, "RESET", 0, 0)) {
-        resp_simple(c->reply, "OK");
-    } else {
-        help_or_refuse(c);
-    }
-}
-
-static void handle_latency(struct call *c)
-{
-    if (is_subcommand(c, "RESET", 0, UINT32_MAX)) {
-        resp_int(c->reply, 0);
-    } else if (is_subcommand(c, "LATEST", 0, 0) || is_subcommand(c, "DOCTOR", 0, 0) ||
-               is_subcommand(c, "HISTORY", 1, 1) || is_subcommand(c, "GRAPH", 1, 1) ||
-               is_subcommand(c, "HISTOGRAM", 0, UINT32_MAX)) {
-        resp_array(c->reply, 0);
-    } else {
-        help_or_refuse(c);
-    }
-}
-
 static void handle_module(struct call *c)
 {
-    if (is_subcommand(c, "LIST", 0, 0)) {
+    if (call_is_subcommand(c, "LIST", 0, 0)) {
         resp_array(c->reply, 0);
     } else if (slice_ieq(c->argv[1], "LOAD") || slice_ieq(c->argv[1], "LOADEX") || slice_ieq(c->argv[1], "UNLOAD")) {
         call_error(c, "ERR", "Synaxis has no modules: nothing was loaded or unloaded");
     } else {
-        help_or_refuse(c);
+        call_help_or_refuse(c);
     }
 }
 
@@ -142,8 +95,6 @@ static const struct command ROWS[] = {
     {"ROLE", 1, CMD_FAST, handle_role, "server", "Returns master on every node that can serve requests, and slave on one that cannot.", "", "0.1.0", NO_NAMES},
     {"WAIT", 3, CMD_FAST, handle_wait, "server", "Returns the number of replicas that hold the acknowledged writes. A majority always holds them.",
      "numreplicas timeout", "0.1.0", NO_NAMES},
-    {"SLOWLOG", -2, CMD_ADMIN, handle_slowlog, "server", "Replies as if the slow log were empty. The server does not record slow commands.", "<GET [count] | LEN | RESET | HELP>", "0.1.0", NO_NAMES},
-    {"LATENCY", -2, CMD_ADMIN, handle_latency, "server", "Replies as if no latency event had occurred. The server records none; GET /metrics has latency histograms.", "<LATEST | DOCTOR | HISTORY event | GRAPH event | HISTOGRAM [command ...] | RESET [event ...] | HELP>", "0.1.0", NO_NAMES},
     {"MODULE", -2, CMD_ADMIN, handle_module, "server", "Returns an empty list, because modules are not supported.", "<LIST | HELP>", "0.1.0", NO_NAMES},
     {"SHUTDOWN", -1, CMD_ADMIN | CMD_AUDITED, handle_shutdown, "server", "Transfers this node's leaderships and stops it. The options have no effect, except that ABORT is an error.", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "0.1.0", NO_NAMES},
 };

@@ -258,6 +258,8 @@ struct call {
     struct buf *reply;
     /* The transaction to which the command's requests are added if EXEC runs it, and NULL otherwise. */
     struct transaction *transaction;
+    /* True if the command was queued in a transaction that has now committed (after_commit.h). */
+    bool after_commit;
     /* The engine's context if a script has called the command (EXEC_BY_HANDLER), and NULL otherwise. Every replica then
      * runs the handler, so `n` and `conn` are NULL, and the handler must reply at once. */
     struct command_context *script;

@@ -5,6 +5,7 @@
 #include "nodes/doors/command_stats.h"
 
 #include "nodes/access/accounts.h"
+#include "nodes/doors/reply_helpers.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -186,6 +187,57 @@ static void put_percentiles(const struct doors *d, const char *name, const struc
         buf_printf(b, "%cp%g=%.3f", i == 0 ? ':' : ',', percent, (double)percentile_ms(s->histogram, percent) * 1000);
     }
     buf_append_str(b, "\r\n");
+}
+
+/* As in Redis, the counts are cumulative, the bounds double, and a bound that adds nothing is left out. */
+static void put_histogram(const uint64_t *histogram, struct buf *b)
+{
+    struct buf pairs = {0};
+    uint64_t total = 0, shown = 0;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < BUCKETS; i++) {
+        uint64_t bound_ms = bucket_last_ms(i) + 1;
+        total += histogram[i];
+        if (total > shown && (bound_ms & (bound_ms - 1)) == 0) {
+            resp_u64(&pairs, bound_ms * 1000);
+            resp_u64(&pairs, total);
+            shown = total;
+            count++;
+        }
+    }
+    resp_map(b, 2);
+    resp_bulk_str(b, "calls");
+    resp_u64(b, total);
+    resp_bulk_str(b, "histogram_usec");
+    resp_map(b, count);
+    buf_append_slice(b, buf_slice(&pairs));
+    buf_fini(&pairs);
+}
+
+void command_stats_histograms(const struct doors *d, const slice_t *names, uint32_t count, struct buf *b)
+{
+    size_t start = b->len;
+    uint32_t found = 0;
+    for (uint32_t i = 0; i <= d->table_mask; i++) {
+        for (uint8_t part = 0; part <= d->stats[i].n_subs; part++) {
+            const struct command_stats *s = command_stats_part(&d->stats[i], part);
+            if (s->entry == NULL || s->histogram == NULL) {
+                continue;
+            }
+            char name[ENTRY_NAME_MAX];
+            access_entry_name(s->entry, name);
+            bool named = count == 0;
+            for (uint32_t k = 0; k < count && !named; k++) {
+                named = slice_ieq(names[k], name) || slice_ieq(names[k], d->table[i]->name);
+            }
+            if (named) {
+                resp_bulk_str(b, name);
+                put_histogram(s->histogram, b);
+                found++;
+            }
+        }
+    }
+    insert_aggregate_head(b, start, true, found);
 }
 
 void info_latencystats(struct node *n, struct buf *b)

@@ -54,6 +54,9 @@ void error_stats_record(struct node *n, slice_t error);
 /* Zeroes the command and error statistics. */
 void command_stats_reset(struct doors *d);
 
+/* Appends the reply of LATENCY HISTOGRAM for the named commands and their subcommands, or for all if `count` is 0. */
+void command_stats_histograms(const struct doors *d, const slice_t *names, uint32_t count, struct buf *b);
+
 /* Appends the "latencystats" section of INFO. */
 void info_latencystats(struct node *n, struct buf *b);
 

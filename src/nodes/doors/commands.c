@@ -4,12 +4,14 @@
 #include "nodes/access/absent_commands.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/audit.h"
+#include "nodes/doors/client_pause.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/multi.h"
 #include "nodes/doors/overload.h"
 #include "nodes/doors/sentinel_port.h"
+#include "nodes/doors/slowlog.h"
 #include "nodes/doors/strict_redis.h"
 #include "nodes/legacy_handlers.h"
 
@@ -149,6 +151,9 @@ static void unknown_command(struct call *c)
     if (reason != NULL) {
         buf_printf(&t, "- %s", reason);
     }
+    if (c->conn->multi && reason != NULL) {
+        buf_append_str(&t, ". " NOT_IN_TRANSACTION_TEXT);
+    }
     resp_error(c->reply, "ERR", "%.*s", (int)t.len, (const char *)t.ptr);
     buf_fini(&t);
 }
@@ -255,7 +260,7 @@ void call_written(struct call *c, size_t from)
 bool call_alone(struct call *c)
 {
     struct conn *conn = c->conn;
-    if (c->transaction != NULL) {
+    if (c->transaction != NULL || c->after_commit) {
         return true; /* EXEC is */
     }
     c->again = conn->kind == DOOR_RESP && conn->first_slot + 1 < conn->next_slot;
@@ -342,7 +347,7 @@ bool command_execute(struct call *c)
     }
     if (!command_resolve(c)) {
         conn->multi_refused = true;
-    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c))) {
+    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && !client_pause_holds(c) && pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c))) {
         begin(c);
         if (conn->sentinel_only) {
             sentinel_port_run(c);
@@ -351,6 +356,7 @@ bool command_execute(struct call *c)
         }
         if (!c->again) {
             monitors_feed(c, conn->db);
+            slowlog_begun(c);
         }
         if (c->later && !c->again) {
             pipeline_begun(c);

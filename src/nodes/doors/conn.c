@@ -4,6 +4,7 @@
  * their order (pipeline_order.c). */
 #include "nodes/doors/audit.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/client_pause.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
@@ -15,6 +16,7 @@
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/multi.h"
+#include "nodes/doors/slowlog.h"
 #include "nodes/doors/subscriptions.h"
 
 #include "nodes/service_calls.h"
@@ -103,6 +105,8 @@ struct doors *doors_new(struct node *n)
     d->next_timer_ms = UINT64_MAX;
     d->sentinel = sentinel_new();
     d->subscriptions = subscriptions_new();
+    d->pause = client_pause_new();
+    d->slowlog = slowlog_new();
     commands_build(n, d);
     commands_choose(n, d);
     keep_for_services(d);
@@ -219,7 +223,7 @@ static bool waits_alone(const struct conn *c)
  * while, because a client that hangs up must lose its place in the queue of a lock or topic. */
 static void pause_commands(struct node *n, struct conn *c, size_t unread)
 {
-    if (!waits_alone(c) || !pipeline_is_blocked(c) || unread >= BLOCKED_READ_BYTES) {
+    if (!(c->held_by_pause || (waits_alone(c) && pipeline_is_blocked(c))) || unread >= BLOCKED_READ_BYTES) {
         conn_pause(n, c);
     } else if (!c->paused) {
         c->paused = c->reads_while_paused = true;
@@ -444,7 +448,7 @@ bool doors_input_ended(struct node *n, conn_id_t id)
     }
     c->hung_up = true;
     services_input_ended(n, c);
-    if (c->paused && c->seen_bytes > 0 && !c->closing) {
+    if (c->paused && c->seen_bytes > 0 && !c->closing && !c->held_by_pause) {
         c->input_ended = true;
         return true; /* The commands that have not begun may block. */
     }
@@ -460,6 +464,11 @@ void doors_closed(struct node *n, conn_id_t id)
     }
     for (uint64_t i = c->first_slot; i < c->next_slot; i++) {
         struct door_slot *s = conn_slot(c, i);
+        if (!s->done && s->slowlog_position != 0) {
+            slowlog_ended(n, c, s);
+            slowlog_collect(n, 0);
+            s->slowlog_position = 0;
+        }
         if (!s->done && s->req != 0) {
             request_cancel(n, s->req);
         }
@@ -527,6 +536,9 @@ void doors_free(struct node *n)
     free(d->sentinel);
     subscriptions_free(d->subscriptions);
     logins_free(d);
+    free(d->pause);
+    slowlog_free(d->slowlog);
+    free(d->latency_events);
     buf_fini(&d->scratch);
     buf_fini(&d->stored_names);
     buf_fini(&d->stored_argv);

@@ -44,6 +44,8 @@ struct door_slot {
     struct command_stats *stats;
     uint64_t began_ms; /* when the command began; valid if `stats` is set */
     uint64_t req;      /* sequence number of the request that will fill the slot, or 0 */
+    /* Where the slow log keeps the arguments of the command (slowlog.c), or 0. */
+    uint64_t slowlog_position;
     /* HTTP only: converts the reply to a response. If NULL, the reply already is the complete response. */
     http_view_fn view;
     const char *reply_names; /* the command's name_spec.reply_names; set only if db is not 0 */
@@ -140,6 +142,7 @@ struct conn {
     /* True while a command stays in the input because it waits for something, such as the connection's session or
      * output space for its reply. The code that ends the wait clears this and calls conn_resume(). */
     bool retry;
+    bool held_by_pause; /* the next command waits for the end of a CLIENT PAUSE */
     /* If true, no further command begins until all reply slots have been filled and written (call_alone). */
     bool alone;
     /* An exception to `alone`: CMD_BATCHABLE commands may still join the batch that is submitted at the end of this

@@ -5,6 +5,7 @@
  * wrong password waits for its answer, the longer the more of them came from that address (I14); a right one never waits, so that
  * nobody can lock out others by guessing. */
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/client_pause.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
@@ -154,6 +155,7 @@ void doors_timers(struct node *n)
             conn_timers(n, CONTAINER_OF(it, struct conn, all));
         }
     }
+    client_pause_timers(n);
     parked_calls_run(n, &d->put_off);
     apis_call(timers, n);
 }

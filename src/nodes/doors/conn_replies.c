@@ -7,6 +7,7 @@
 #include "nodes/doors/drain.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/pipeline_order.h"
+#include "nodes/doors/slowlog.h"
 #include "nodes/doors/strict_redis.h"
 
 #include "utils/alloc.h"
@@ -162,6 +163,9 @@ static inline struct door_slot *slot_complete(struct node *n, struct conn *c, ui
     syn_assert(!s->done);
     s->done = true;
     s->req = 0;
+    if (s->slowlog_position != 0) {
+        slowlog_ended(n, c, s);
+    }
     if (s->big_reply) {
         conn_big_reply_done(n, c, s, bytes);
     }

@@ -69,7 +69,7 @@ struct doors {
     struct log_limit audit_refused, unauthenticated_log;
     struct list unauthenticated;     /* who has not authenticated, the oldest first (unauthenticated.c) */
     struct list transactions;  /* that are under way (exec.c) */
-    struct list put_off;       /* transactions that begin later (exec_retry.c) */
+    struct list put_off;       /* parked calls that run again with the next timers */
     struct list disk_waits;    /* WAITAOF calls that have no reply yet (cmd_waitaof.c) */
     struct list monitors;      /* who has sent MONITOR (monitor.c) */
     struct list watchers;      /* who reads GET /events (http_events.c) */
@@ -82,6 +82,9 @@ struct doors {
     struct latency_options *latency; /* command_stats.h */
     struct sentinel *sentinel; /* sentinel_failover.c */
     struct subscriptions *subscriptions; /* subscriptions.h */
+    struct client_pause *pause; /* client_pause.h */
+    struct slowlog *slowlog;   /* slowlog.h */
+    struct latency_events *latency_events; /* latency.h; NULL if there are none */
     struct acl_log *acl_log;   /* NULL: nobody was refused */
     struct list logins;        /* passwords that wait for a slow hash (login.c) */
     bool hashing;              /* there is one under way */
@@ -179,6 +182,8 @@ slice_t database_strip_reply(uint32_t database, const char *reply_names, slice_t
 
 /* monitor.c: this command is being done, in that database. A call without a connection comes from a script. */
 void monitors_feed(const struct call *c, uint32_t database);
+/* Returns true if argv[i] may be a password or the key of a lock, which MONITOR and SLOWLOG must not show. */
+bool call_arg_is_secret(const struct call *c, uint32_t i);
 
 /* cmd_cluster.c: RESP3, for both doors */
 uint32_t groups_led_by(const struct node *n, node_id_t id);

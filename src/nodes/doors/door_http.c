@@ -7,6 +7,7 @@
  * turned into JSON by the view that its path chose. */
 #include "nodes/access/accounts.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/client_pause.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/service_api.h"
@@ -16,6 +17,7 @@
 #include "nodes/doors/overload.h"
 
 #include "communication/http_auth.h"
+#include "nodes/doors/slowlog.h"
 #include "utils/database.h"
 #include "utils/limits.h"
 
@@ -140,13 +142,14 @@ void http_command_as(struct http_call *h, const struct command *cmd, const slice
     h->conn->last_command = c.cmd;
     struct door_slot *s = conn_slot(h->conn, h->slot);
     s->view = view;
-    if (!access_refuses(&c)) {
+    if (!access_refuses(&c) && !client_pause_refuses(&c)) {
         command_stats_begin(&c, command_stats_of(n->doors, slice_str(cmd->name)));
         if (cmd->flags & CMD_BIG_REPLY) {
             call_admit_big_reply(&c);
         }
         call_run(&c);
         monitors_feed(&c, h->conn->db);
+        slowlog_begun(&c);
     }
     syn_assert(!c.again); /* only locks of a RESP connection's own session are put off */
     if (!c.later) {

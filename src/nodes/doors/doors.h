@@ -61,6 +61,9 @@ void doors_flush(struct node *n);
  * of a turn. */
 void doors_resume_throttled(struct node *n);
 
+/* Reports the time at which the driver finished a turn, which is when that turn's replies left. */
+void doors_turn_measured(struct node *n, uint64_t now_ms);
+
 /* Runs the timers of connections and services, if any is due. */
 void doors_timers(struct node *n);
 

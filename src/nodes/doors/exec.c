@@ -7,6 +7,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/after_commit.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/gather.h"
 #include "nodes/service_calls.h"
@@ -41,6 +42,7 @@ static void transaction_free(struct transaction *t)
         release(&t->all[i]);
     }
     release(&t->error);
+    release(&t->after_commit);
     release(&t->keys);
     release(&t->script_info);
     release(&t->omitted_scripts);
@@ -175,7 +177,7 @@ static void reply_all(struct node *n, struct conn *c, struct transaction *t, sli
     if (c == NULL) {
         release_orphaned_grants(n, t);
     }
-    if (c != NULL && !as_one_array) {
+    if (c != NULL && !as_one_array && t->after_commit.len == 0) {
         uint8_t header[32] = "*";
         size_t len = 1 + number_digits(header + 1, t->commands);
         memcpy(header + len, "\r\n", 2);
@@ -186,6 +188,8 @@ static void reply_all(struct node *n, struct conn *c, struct transaction *t, sli
     }
     if (as_one_array) {
         reply_as_array(n, c, t);
+    } else if (c != NULL && t->after_commit.len > 0) {
+        after_commit_run(c, t);
     }
 }
 
@@ -235,6 +239,20 @@ static void notify_refused(struct node *n, const struct transaction *t)
     }
 }
 
+/* Redis reports a full memory as EXECABORT. Earlier releases replied OOM, which therefore stays the default. */
+static void reply_refused(struct node *n, struct conn *c, const struct transaction *t, slice_t error)
+{
+    struct buf aborted = {0};
+    enum error_word word;
+    if (n->opt.strict_redis && c->kind == DOOR_RESP && error_find(error, &word) && word == ERROR_OOM) {
+        buf_append_str(&aborted, "-EXECABORT Transaction discarded because of: ");
+        buf_append(&aborted, error.ptr + 1, error.len - 1);
+        error = buf_slice(&aborted);
+    }
+    conn_reply(n, c, t->slot, error);
+    buf_fini(&aborted);
+}
+
 void transaction_finish(struct transaction *take_t, struct reply a, bool watch_failed)
 {
     struct transaction *t = take_t;
@@ -259,7 +277,7 @@ void transaction_finish(struct transaction *take_t, struct reply a, bool watch_f
                        SLICE_LIT("-LOADING a topic or stream was being created or replaced, and was not ready in time: "
                                  "nothing of the transaction was done, retry\r\n"));
         } else if (c != NULL) {
-            conn_reply(n, c, t->slot, a.bytes);
+            reply_refused(n, c, t, a.bytes);
         }
     }
     transaction_free(t);
@@ -327,7 +345,7 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
     /* Rights are checked again, because they may have been revoked since the command was queued. As in Redis, only that
      * command then fails, and the others still run. */
     if (!access_refuses(&c)) {
-        call_run(&c);
+        (c.cmd->flags & CMD_TXN_OK || !after_commit_accepts(&c) ? call_run : after_commit_add)(&c);
     }
     t->selects |= c.conn->db != t->db;
     /* A handler that sets `later` may have filled its slot already. */

@@ -53,3 +53,13 @@ void exec_run(struct node *n, struct conn *conn, uint64_t slot, struct multi_sta
 {
     parked_call_run(n, parked_exec_new(n, conn, slot, take_m));
 }
+
+bool exec_has_retries(const struct doors *d)
+{
+    list_each (it, &d->put_off) {
+        if (CONTAINER_OF(it, struct parked_call, link)->kind->run == run) {
+            return true;
+        }
+    }
+    return false;
+}

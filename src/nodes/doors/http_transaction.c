@@ -1,5 +1,6 @@
 /* Implements POST /txn, which runs the commands in one HTTP request as a transaction (docs/transactions.md). */
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/client_pause.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/multi.h"
 #include "nodes/doors/overload.h"
@@ -30,7 +31,7 @@ static bool add_command(struct http_call *h, struct multi_state *m, slice_t args
     c.argv = argv;
     c.large = n > LIMIT_COMMAND_ARGS;
     buf_clear(c.reply);
-    bool ok = command_resolve(&c) && !access_refuses(&c) && multi_state_add(&c, m);
+    bool ok = command_resolve(&c) && !access_refuses(&c) && !client_pause_refuses(&c) && multi_state_add(&c, m);
     free(argv);
     return ok;
 }

@@ -30,11 +30,28 @@ static void put_arg(struct buf *b, slice_t s)
     buf_put_u8(b, '"');
 }
 
-/* Returns true if argv[i] is the value of a lock command's KEY option, which is a secret. Any argument after KEY is
- * hidden, even in a malformed command. */
-static bool is_secret(const struct call *c, uint32_t i)
+/* Tools send Redis' settings for credentials, such as requirepass and masterauth, although this server refuses them. */
+static bool names_credential(slice_t name)
 {
-    return i > 1 && strcmp(c->cmd->group, "lock") == 0 && slice_ieq(c->argv[i - 1], "KEY");
+    bool found = false;
+    for (size_t i = 0; i + 4 <= name.len && i < COMMAND_NAME_MAX && !found; i++) {
+        slice_t part = slice_of(name.ptr + i, 4);
+        found =
+            slice_ieq(part, "pass") || slice_ieq(part, "auth") || slice_ieq(part, "user") || slice_ieq(part, "secr");
+    }
+    return found;
+}
+
+/* An argument after KEY, or after the name of a credential, is hidden even in a malformed command. */
+bool call_arg_is_secret(const struct call *c, uint32_t i)
+{
+    if (i < 2 || c->cmd->flags & (CMD_NO_AUTH | CMD_SECRETS)) {
+        return i >= (c->cmd->flags & CMD_NO_AUTH ? 1 : 2);
+    }
+    if (c->cmd->names[0].kind == 0 && slice_ieq(c->argv[1], "SET") && !command_uses_engine(c->cmd)) {
+        return names_credential(c->argv[i - 1]);
+    }
+    return slice_ieq(c->argv[i - 1], "KEY") && strcmp(c->cmd->group, "lock") == 0;
 }
 
 void monitors_feed(const struct call *c, uint32_t database)
@@ -51,7 +68,7 @@ void monitors_feed(const struct call *c, uint32_t database)
             buf_printf(&line, " \"... (%u more arguments)\"", c->argc - i);
             break;
         }
-        put_arg(&line, is_secret(c, i) ? SLICE_LIT("(redacted)") : c->argv[i]);
+        put_arg(&line, call_arg_is_secret(c, i) ? SLICE_LIT("(redacted)") : c->argv[i]);
     }
     buf_append_str(&line, "\r\n");
     list_each_safe (it, &d->monitors) {

@@ -7,7 +7,9 @@
 
 #include "nodes/access/absent_commands.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/after_commit.h"
 #include "nodes/doors/overload.h"
+#include "nodes/doors/parked_call.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -20,6 +22,9 @@ enum { FIRST_CAPACITY_BYTES = 512 };
 
 /* What a queued command or a watched key counts beyond its arguments, because EXEC needs memory for each. */
 enum { STEP_MEMORY_BYTES = 64 };
+
+/* How long the reply to a queued command may wait for this node's replica. */
+enum { CATCH_UP_MS = 20 };
 
 static struct multi_state *multi_state_of(struct conn *c)
 {
@@ -147,11 +152,11 @@ static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
                    "transactions need cluster version %u, but the cluster has version %u: retry if it has just "
                    "started, or else upgrade every node and send CLUSTER.UPGRADE",
                    cluster_version, c->n->cluster_version);
-    } else if (!(c->cmd->flags & CMD_TXN_OK)) {
+    } else if (!(c->cmd->flags & CMD_TXN_OK) && !after_commit_accepts(c)) {
         char name[COMMAND_NAME_MAX + 1];
         command_lower_name(c->cmd, name);
         const char *reason = absent_command_reason(c->argv[0]);
-        call_error(c, "ERR", "'%s' cannot be part of a transaction; %s", name,
+        call_error(c, "ERR", NOT_IN_TRANSACTION_TEXT ": '%s'; %s", name,
                    reason != NULL ? reason : "send it without MULTI");
     } else {
         return is_full(c, m, bytes) || !services_fit_transaction(c);
@@ -179,6 +184,29 @@ bool multi_state_add(struct call *c, struct multi_state *m)
     return true;
 }
 
+/* With STRICT_REDIS, a full memory refuses a command when it is queued. This node's replica must then be up to date, so
+ * the reply waits briefly for it, once in a transaction. In any doubt the command is queued, because EXEC checks again.
+ */
+static void reply_queued(struct call *c, struct parked_call *parked)
+{
+    static const struct parked_kind kind = {.size = sizeof(struct parked_call), .run = reply_queued};
+    struct conn *conn = c->conn;
+    bool is_behind = false;
+    bool full = c->n->opt.strict_redis && c->slot == conn->first_slot && !c->large && conn->multi_state != NULL &&
+                services_lack_memory_for(c, &is_behind);
+    if (full && !is_behind) {
+        call_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
+        conn->multi_refused = true;
+    } else if (full && (parked != NULL ? c->n->now_ms < parked->began_ms + CATCH_UP_MS
+                                       : !conn->multi_state->has_waited && call_alone(c))) {
+        conn->multi_state->has_waited = true;
+        call_park(c, &kind, &c->n->doors->put_off);
+        doors_wake(c->n, c->n->now_ms + 1);
+    } else {
+        buf_append_slice(c->reply, SLICE_LIT("+QUEUED\r\n"));
+    }
+}
+
 bool multi_add_command(struct call *c)
 {
     struct conn *conn = c->conn;
@@ -188,7 +216,7 @@ bool multi_add_command(struct call *c)
     struct multi_state *m = multi_state_of(conn);
     if (multi_state_add(c, m)) {
         update_multi_bytes(c->n, conn);
-        buf_append_slice(c->reply, SLICE_LIT("+QUEUED\r\n"));
+        reply_queued(c, NULL);
     } else {
         conn->multi_refused = true;
     }

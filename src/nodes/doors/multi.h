@@ -8,6 +8,8 @@
 
 struct gather;
 
+#define NOT_IN_TRANSACTION_TEXT "Command not allowed inside a transaction"
+
 /* The transaction state of a connection that has sent MULTI or WATCH. */
 struct multi_state {
     /* The queued commands. Each is a u32 argument count, followed by the arguments with their lengths. */
@@ -17,6 +19,7 @@ struct multi_state {
     uint64_t args_bytes; /* the sum of their arguments */
     uint32_t max_argc;   /* the largest argument count among them */
     bool runs_alone;     /* a command does not use the engine, so EXEC may not overlap with other commands */
+    bool has_waited;     /* the reply to a queued command has waited for this node's replica */
     uint64_t exec_ms;    /* when the current attempt of EXEC began, or 0 */
     uint64_t until_ms;   /* the deadline for retries; 0 until all handlers have run once */
     /* The checks that WATCH added, which precede the commands in the transaction. Each holds the arguments of
@@ -105,6 +108,9 @@ void exec_run(struct node *n, struct conn *conn, uint64_t slot, struct multi_sta
 /* Like exec_run(), but runs the transaction a few milliseconds later, from the list doors.put_off. Leaves *take_m
  * empty. */
 void exec_put_off(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m);
+
+/* Returns true if a transaction waits to be retried. */
+bool exec_has_retries(const struct doors *d);
 
 /* Frees the buffers of `m`, but not the struct itself. */
 void multi_state_fini(struct multi_state *m);

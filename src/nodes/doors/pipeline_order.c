@@ -218,3 +218,8 @@ bool pipeline_is_blocked(const struct conn *c)
 {
     return c->order.blocking_end > c->first_slot;
 }
+
+bool pipeline_slot_blocks(const struct doors *d, const struct conn *c, const struct door_slot *s)
+{
+    return c->kind == DOOR_RESP ? s->blocks : (d->table[s->stats - d->stats]->flags & CMD_BLOCKING) != 0;
+}

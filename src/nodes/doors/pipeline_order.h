@@ -6,6 +6,8 @@
 
 struct call;
 struct conn;
+struct door_slot;
+struct doors;
 struct node;
 
 /* Returns true if the command may begin now. Otherwise it sets c->again, and the command stays in the input until all
@@ -18,5 +20,8 @@ void pipeline_begun(const struct call *c);
 void pipeline_on_reply(struct node *n, struct conn *c);
 /* Returns true if the connection has a command with WAIT or BLOCK whose reply has not been written yet. */
 bool pipeline_is_blocked(const struct conn *c);
+
+/* Returns true if the command that has begun in this slot may be waiting for other clients. */
+bool pipeline_slot_blocks(const struct doors *d, const struct conn *c, const struct door_slot *s);
 
 #endif

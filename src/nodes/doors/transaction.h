@@ -42,6 +42,7 @@ struct transaction {
     struct transaction_operation *parts;
     uint32_t n_parts, cap_parts;
     struct multi_state multi_state; /* kept if the transaction may be retried, otherwise empty */
+    struct buf after_commit;        /* the calls of after_commit.h */
 
     /* The unit that the command engine is building (keyspace/engine/unit.h). */
     struct buf keys, script_info, steps;

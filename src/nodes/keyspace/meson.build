@@ -92,6 +92,7 @@ service_files += files(
   'routing/deferred_reads.c',
   'routing/http_read.c',
   'routing/line_command.c',
+  'routing/predictions.c',
   'routing/route_command.c',
   'routing/route_many_keys.c',
   'routing/route_script.c',

@@ -12,6 +12,7 @@
 #include "nodes/node_state.h"
 
 #include "communication/resp.h"
+#include "nodes/service_calls.h"
 
 bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op)
 {
@@ -36,7 +37,8 @@ bool admin_for_any_node(slice_t op)
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
-                          op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY);
+                          op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY ||
+                          op.ptr[1] == ADMIN_CLIENT_PAUSE);
 }
 
 /* Handles a request that only informs this node. Returns false if it is of another kind. `from` may be NULL. */
@@ -101,6 +103,9 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         retire_reply_is_member(g, from, reply);
     } else if (code == ADMIN_OLD_COPY) {
         old_copy_on_notice(n, &r);
+        resp_simple(reply, "OK");
+    } else if (code == ADMIN_CLIENT_PAUSE && node_peer_of(n, from) != NULL) {
+        services_receive_pause(n, node_peer_of(n, from), &r);
         resp_simple(reply, "OK");
     } else if (code == ADMIN_UPGRADE) {
         return cluster_version_upgrade(n, g, reply);
