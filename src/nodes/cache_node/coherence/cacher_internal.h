@@ -87,6 +87,7 @@ struct cacher_group {
     uint64_t clean[2];       /* lines in S and in E under this lease */
     bool hears;              /* this lease's home tells us of every write */
     struct list dirty, flushes;
+    uint64_t noted[64];      /* The numbers of this epoch's recent NOTEs, each at its remainder. */
 };
 
 struct cacher {

@@ -54,7 +54,12 @@ void listen_on_note(struct cacher *c, const struct cache_msg *m)
     struct cache_msg a = {.kind = CACHE_MSG_NOTED, .group = m->group, .epoch = m->epoch, .seq = m->seq};
     struct line *l = m->version == CACHE_NOTE_OWN ? line_find(c, m->group, m->key) : NULL;
     bool answered = l == NULL || line_flight(l) == NULL || line_flight(l)->writes == 0;
-    if ((c->listen_seq & 1) != 0 && answered) { /* else our write is not: who wrote is known when it is */
+    /* The home resends a NOTE to a node that is slow to answer. Its clients need not be notified twice. */
+    struct cacher_group *g = &c->groups[m->group];
+    uint64_t *noted = &g->noted[m->seq % (sizeof g->noted / sizeof *noted)];
+    bool is_new = *noted != m->seq;
+    *noted = m->seq;
+    if ((c->listen_seq & 1) != 0 && answered && is_new) { /* else our write is not: who wrote is known when it is */
         tell(c, m->group, m->key, m->version == CACHE_NOTE_ALL);
     }
     c->io.send(c->io.arg, &a);

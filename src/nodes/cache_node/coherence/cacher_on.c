@@ -99,6 +99,7 @@ bool cacher_on(struct cacher *c, const struct cache_msg *m)
         lease_end(c, m->group);
         g->epoch = m->epoch;
         g->lease_no = 0;
+        memset(g->noted, 0, sizeof g->noted);
     }
     switch (m->kind) {
     case CACHE_MSG_DATA: return on_data(c, m);
