@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/access/access_service.h"
 #include "nodes/cache_node/cache_service.h"
+#include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
 #include "nodes/doors/client_pause.h"
@@ -57,6 +58,11 @@ void services_flush(struct node *n)
 {
     cache_flush_output(n);
     pubsub_turn(n);
+}
+
+void services_entry_applied(struct node_group *g, uint64_t index)
+{
+    cache_entry_applied(g, index);
 }
 
 void services_node_cron(struct node *n)

@@ -28,6 +28,9 @@ void services_turn(struct node *n);
  * sent. */
 void services_flush(struct node *n);
 
+/* Called after a service has applied the entry at `index`, before any of its results is sent. */
+void services_entry_applied(struct node_group *g, uint64_t index);
+
 /* Does the periodic work that belongs to no group. Called about ten times a second, after service.cron of all groups.
  */
 void services_node_cron(struct node *n);

@@ -25,13 +25,14 @@ bool cache_commands_admit(struct node *n, struct node_group *g, slice_t declared
 }
 
 void cache_commands_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t keys, bool through_line,
-                             bool again)
+                             bool again, uint64_t cause)
 {
     struct home *home = group_cache(g)->home;
     if (home == NULL) {
         return;
     }
     home_clock(home, n->now_ms);
+    group_cache(g)->cause = cause | CAUSE_DECLARED;
     for (struct reader r = reader_of(keys); reader_left(&r) > 0;) {
         slice_t key = reader_bytes(&r);
         if (through_line || n->opt.cache_back) {
@@ -41,6 +42,7 @@ void cache_commands_proposed(struct node *n, struct node_group *g, node_id_t fro
             (through_line ? home_delay_reads : home_declared)(home, key, g->ticket_proposed);
         }
     }
+    group_cache(g)->cause = 0;
 }
 
 void cache_commands_begin(struct node_group *g, const struct applied_op *e)
@@ -102,6 +104,23 @@ static uint32_t count_keys(slice_t keys)
     return n;
 }
 
+static void invalidate_other_writes(struct group_cache *q, const struct command_writes *w, struct cache_held *h)
+{
+    struct reader causes = reader_of(w->causes);
+    uint64_t end = 0;
+    for (struct reader r = reader_of(w->other_writes); reader_left(&r) > 0 && !MUTANT("ENGINE_UNDECLARED");) {
+        if (w->other_writes.len - reader_left(&r) >= end) {
+            end = reader_u64(&causes);
+            q->cause = reader_u64(&causes);
+        }
+        if (home_is_listened(q->home)) {
+            buf_put_u64(&h->causes, q->cause);
+        }
+        home_applied(q->home, reader_bytes(&r), w->index);
+    }
+    q->cause = 0;
+}
+
 static void hold_reply(struct node *n, struct group_cache *q, const struct command_writes *w)
 {
     struct cache_held *h = xcalloc(1, sizeof *h);
@@ -114,13 +133,17 @@ static void hold_reply(struct node *n, struct group_cache *q, const struct comma
     buf_swap(&h->reply, w->reply);
     buf_append_slice(&h->written, w->line_writes);
     buf_append_slice(&h->written, w->other_writes);
-    h->n_others = count_keys(w->other_writes);
+    buf_append_slice(&h->written, buf_slice(&q->changed_streams));
+    h->n_others = count_keys(w->other_writes) + count_keys(buf_slice(&q->changed_streams));
+    buf_fini(&q->changed_streams);
     h->n_written = count_keys(w->line_writes) + h->n_others;
     list_push_back(&q->held, &h->link);
     home_clock(q->home, n->now_ms);
     if (w->cleared) {
         q->absence_changed = w->index;
+        q->cause = w->clear_cause | CAUSE_FLUSH;
         home_applied_all(q->home, w->index);
+        q->cause = 0;
     }
     /* A line's write is reported even if it changed nothing, because only the newest entry may grant ownership. */
     for (struct reader r = reader_of(buf_slice(&h->keys)); reader_left(&r) > 0;) {
@@ -130,9 +153,7 @@ static void hold_reply(struct node *n, struct group_cache *q, const struct comma
             home_applied(q->home, key, w->index);
         }
     }
-    for (struct reader r = reader_of(w->other_writes); reader_left(&r) > 0 && !MUTANT("ENGINE_UNDECLARED");) {
-        home_applied(q->home, reader_bytes(&r), w->index);
-    }
+    invalidate_other_writes(q, w, h);
     home_entry_applied(q->home, w->index);
     home_close(q->home, w->index);
 }
@@ -163,6 +184,20 @@ void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64
     if (h != NULL) {
         home_clock(h, n->now_ms);
         home_applied(h, key, index);
-        home_close(h, index);
+        buf_put_bytes(&group_cache(g)->changed_streams, key);
     }
+}
+
+void cache_entry_applied(struct node_group *g, uint64_t index)
+{
+    struct group_cache *q = group_cache(g);
+    if (q == NULL || q->changed_streams.len == 0) {
+        return;
+    }
+    /* A transaction of an older cluster version holds its own reply, and has closed the entry's ticket. */
+    if (list_empty(&q->held) || CONTAINER_OF(q->held.prev, struct cache_held, link)->ticket != index) {
+        hold_reply(q->n, q,
+                   &(struct command_writes){.index = index, .declared = &(struct buf){0}, .reply = &(struct buf){0}});
+    }
+    buf_fini(&q->changed_streams);
 }

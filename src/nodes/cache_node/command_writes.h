@@ -6,6 +6,7 @@
 #define SYN_NODES_CACHE_NODE_COMMAND_WRITES_H
 
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/write_cause.h"
 
 /* On the leader, returns true if an entry may be proposed now. With write-back, it asks the owners of the declared keys
  * to give them up, and returns false until they have. */
@@ -14,7 +15,7 @@ bool cache_commands_admit(struct node *n, struct node_group *g, slice_t declared
 /* On the leader, starts to invalidate the length-prefixed keys that one unit of the entry just proposed has declared.
  * `from` is the requesting node, or 0 for this one. `again` is true if the request has already been applied. */
 void cache_commands_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t keys, bool through_line,
-                             bool again);
+                             bool again, uint64_t cause);
 
 /* Enclose the execution of an entry on every replica. */
 void cache_commands_begin(struct node_group *g, const struct applied_op *e);
@@ -30,16 +31,22 @@ struct command_writes {
      * content may be taken. */
     struct buf *declared;
     slice_t line_writes, other_writes; /* the changed keys, each with a length prefix */
-    struct buf *reply;                 /* empty if there is none; its content may be taken */
+    /* Pairs of u64: an offset in other_writes, and the cause of the keys between the previous offset and this one. */
+    slice_t causes;
+    uint64_t clear_cause; /* the cause of `cleared` */
+    struct buf *reply;    /* empty if there is none; its content may be taken */
 };
 
 /* Called on every replica after each entry. On the leader it invalidates the changed keys, and sends the reply once no
  * older copy can be read. The reply is followed by a struct line_grant for each key that was written through a line. */
 void cache_commands_applied(struct node *n, struct node_group *g, const struct command_writes *w);
 
-/* Called on every replica when an operation of the queue, in the entry at `index`, has created or deleted the key of a
- * stream. The leader invalidates the cached copies of that key. */
+/* Called on every replica when an operation of the queue, in the entry at `index`, has changed a stream. The leader
+ * invalidates the cached copies of its key. */
 void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64_t index);
+
+/* Called after each entry. Notifies the listeners of its changed streams, unless cache_commands_applied() has. */
+void cache_entry_applied(struct node_group *g, uint64_t index);
 
 /* Sends and frees a reply that was held for invalidations. */
 void cache_commands_release(struct group_cache *q, struct cache_held *take_h);

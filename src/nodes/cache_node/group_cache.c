@@ -26,6 +26,7 @@ void cache_held_free(struct cache_held *h)
     buf_fini(&h->keys);
     buf_fini(&h->reply);
     buf_fini(&h->written);
+    buf_fini(&h->causes);
     free(h);
 }
 
@@ -89,7 +90,8 @@ static void home_written(void *arg, uint64_t ticket, struct home_written *w)
     if (h != NULL && h->legacy) {
         legacy_held_written(q, h, w);
     } else if (h != NULL) {
-        *w = (struct home_written){.writer = h->writer, .all = h->cleared, .n = h->n_written, .n_others = h->n_others, .keys = buf_slice(&h->written)};
+        *w = (struct home_written){.writer = h->writer, .all = h->cleared, .n = h->n_written, .n_others = h->n_others, .keys = buf_slice(&h->written),
+                                   .causes = buf_slice(&h->causes)};
     }
 }
 

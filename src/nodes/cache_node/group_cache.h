@@ -24,6 +24,7 @@ struct cache_held {
     bool cleared;                  /* the command engine has deleted all keys */
     struct buf written;            /* The keys that have changed, each with a length prefix. */
     uint32_t n_written, n_others;  /* `written` has n_written keys. Its last n_others bypassed the cached copies. */
+    struct buf causes;             /* The cause of each of those n_others (write_cause.h), if a node listens. */
     struct buf keys;            /* the declared keys (command_writes.h); if legacy: u32 n, then the keys */
     struct buf reply;           /* empty if there is none, as for an expiry */
 };
@@ -35,6 +36,8 @@ struct group_cache {
     struct list held;           /* struct cache_held, ascending ticket */
     struct buf proposed;        /* flushes in our log: u64 index, u32 node each */
     struct buf written;         /* keys of the write that is told of */
+    struct buf changed_streams; /* The length-prefixed keys that the queue has changed in the entry that is being applied. */
+    uint64_t cause;             /* The cause of the invalidations that the home is sending (write_cause.h), or 0. */
     struct buf rights_asked;         /* keys that LEASE entries in our log are about: u64 hash each, in the order of the log */
     struct leader_entry due, bound, order; /* DUE, BOUND, ORDER */
     uint64_t expiries_served;   /* how much of cache_sm_expiries_added() has already earned extra DUE entries */
@@ -59,6 +62,8 @@ struct node_cache {
     struct cacher *cacher;
     bool is_bft;               /* no node holds lines, each command on a key goes through the log (cache_bft.c) */
     uint64_t reads, writes;     /* that did */
+    uint64_t cause;             /* The cause of the invalidation that this node is handling (write_cause.h), or 0. */
+    slice_t cause_key;          /* The key of that invalidation. Handling it may drop other copies too. */
     bool memory_reported;       /* A report has arrived that memory_sharing.c has not acted on yet. */
     struct eviction_node eviction;
     struct replaced_values replaced;

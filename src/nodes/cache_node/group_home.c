@@ -44,12 +44,13 @@ static void home_send(void *arg, node_id_t to, const struct cache_msg *m)
     struct group_cache *q = arg;
     struct node_group *g = cache_group_of(q);
     uint64_t reveals = m->item.exists || m->version > q->absence_changed ? m->version : q->absence_changed;
-    struct cache_msg grant;
+    struct cache_msg completed = *m;
     if (m->kind == CACHE_MSG_DATA && m->grant == CACHE_GRANT_M && !m->item.exists) {
-        grant = *m;
-        grant.version = owner_version(g, m);
-        m = &grant;
+        completed.version = owner_version(g, m);
+    } else if (m->kind == CACHE_MSG_INV) {
+        completed.txn = q->cause;
     }
+    m = &completed;
     if (m->kind != CACHE_MSG_DATA || settled_covers(q->n, g, reveals) || MUTANT("SETTLED_VALUE")) {
         cache_send(q->n, to, m);
     } else if (g->settled.held_bytes < HELD_BYTES_MAX) {

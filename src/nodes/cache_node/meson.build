@@ -79,6 +79,7 @@ service_files += files(
   'doors/track.c',
   'doors/track_bcast.c',
   'doors/track_order.c',
+  'doors/track_own_writes.c',
   'doors/track_txn.c',
   'group_cache.c',
   'group_home.c',

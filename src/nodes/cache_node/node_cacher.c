@@ -92,7 +92,11 @@ static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
     } else if (m->kind == CACHE_MSG_USED || m->kind == CACHE_MSG_POLICIES) {
         return eviction_receive(n, m);
     } else if (!for_home(m->kind)) {
-        return cacher_on(cache_here(n)->cacher, m);
+        cache_here(n)->cause = m->kind == CACHE_MSG_INV || m->kind == CACHE_MSG_NOTE ? m->txn : 0;
+        cache_here(n)->cause_key = m->key;
+        bool ok = cacher_on(cache_here(n)->cacher, m);
+        cache_here(n)->cause = 0;
+        return ok;
     } else if (group_cache(g)->home != NULL) {
         home_clock(group_cache(g)->home, n->now_ms);
         schedule_mark(n, g->id);

@@ -277,6 +277,8 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
                                     .declared = &declared,
                                     .line_writes = buf_slice(&x.line_writes),
                                     .other_writes = buf_slice(&x.other_writes),
+                                    .causes = buf_slice(&x.causes),
+                                    .clear_cause = x.clear_cause,
                                     .reply = &reply};
     if (remembered != NULL) {
         buf_append(&reply, remembered->reply, remembered->len);
@@ -486,8 +488,10 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
     }
     bool again = was_applied(g, b.req);
     struct reader units = reader_of(b.units);
+    uint32_t client = 0;
     for (struct unit u; batch_next_unit(&units, &u);) {
-        cache_commands_proposed(n, g, a->from, u.keys, u.flags & UNIT_LINE, again);
+        client += u.flags & UNIT_NEW_CLIENT;
+        cache_commands_proposed(n, g, a->from, u.keys, u.flags & UNIT_LINE, again, write_cause(b.req, client));
     }
     if (group_queue(g)->n_parked > 0 && g->ready) {
         find_appends(n, g, &b, true);

@@ -102,6 +102,7 @@ static void apply_operation(struct node *n, struct node_group *g, const struct e
         members_apply(n, g, e->index, op->op);
     } else if (s != NULL && (op->requester == 0 || (s->authorize != NULL && s->authorize(g, op)))) {
         s->apply(n, g, op);
+        services_entry_applied(g, op->index);
     } else {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
     }

@@ -12,7 +12,7 @@ enum cache_msg_kind {
     CACHE_MSG_FLUSH,    /* cacher: txn (of the flush), low, version (base), key, item */
     CACHE_MSG_ACK,      /* cacher: seq of the snoop, key; dirty: with txn, low, version and item of a flush */
     CACHE_MSG_DATA,     /* home: txn, seq, grant, version, key, item; expiry as time left */
-    CACHE_MSG_INV,      /* home: seq, key; version: enum cache_inv, to be shown */
+    CACHE_MSG_INV,      /* home: seq, key; version: enum cache_inv, to be shown; txn: the cause (write_cause.h) */
     CACHE_MSG_DOWN,     /* home: seq, key */
     CACHE_MSG_FLUSHED,  /* home: txn of the flush, version (0: refused), key */
     CACHE_MSG_UNUSED,   /* a number that is refused */
@@ -24,7 +24,7 @@ enum cache_msg_kind {
     CACHE_MSG_REPORT,   /* cacher: nothing of an older epoch is left here */
     CACHE_MSG_LOOK,     /* any node to any: what state is your line of key in? txn; dirty: and give it up when it is clean */
     CACHE_MSG_SEEN,     /* the answer: txn, key, version; grant: enum mesi_state before; epoch: the term it knows of */
-    CACHE_MSG_NOTE,     /* home, to who listens: seq, version (enum cache_note), key: it was written */
+    CACHE_MSG_NOTE,     /* home, to who listens: seq, version (enum cache_note), key: it was written; txn: the cause */
     CACHE_MSG_NOTED,    /* cacher: seq: its clients were told */
     CACHE_MSG_USAGE,    /* follower, to the leader: version = bytes that its node uses outside this group, txn = how many of them may be evicted, seq = its capacity or 0. Not before FEATURE_ENGINE */
     CACHE_MSG_USED,     /* any node to all, also under PBFT: key = reports of keys that were read (keyspace/eviction/key_usage.h). Not before FEATURE_ENGINE */

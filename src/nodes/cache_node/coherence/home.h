@@ -26,6 +26,7 @@ struct home_written {
     uint32_t n;
     uint32_t n_others;        /* the last so many of them count as written by nobody */
     slice_t keys;            /* n of them (buf_put_bytes each); borrowed until the next call */
+    slice_t causes;          /* The u64 causes that the NOTEs of the last n_others keys carry. Missing ones are 0. */
 };
 
 struct home_io {

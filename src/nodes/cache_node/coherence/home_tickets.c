@@ -13,7 +13,7 @@ struct notice {
     struct map_node by_seq;
     struct list link;        /* home.notices */
     struct ticket *ticket;
-    uint64_t seq, waiting, resend_ms;
+    uint64_t seq, waiting, resend_ms, cause;
     node_id_t writer;
     bool all;                /* every key of the group */
     uint32_t tries, key_len;
@@ -180,12 +180,12 @@ static void notice_send(struct home *h, struct notice *x)
     for (uint64_t left = x->waiting; left != 0; left &= left - 1) {
         node_id_t node = h->holders[__builtin_ctzll(left)].node;
         struct cache_msg m = {.kind = CACHE_MSG_NOTE, .group = h->o.group, .epoch = h->o.epoch, .seq = x->seq, .key = slice_of(x->key, x->key_len),
-                              .version = x->all ? CACHE_NOTE_ALL : x->writer == node ? CACHE_NOTE_OWN : CACHE_NOTE_KEY};
+                              .txn = x->cause, .version = x->all ? CACHE_NOTE_ALL : x->writer == node ? CACHE_NOTE_OWN : CACHE_NOTE_KEY};
         h->io.send(h->io.arg, node, &m);
     }
 }
 
-static void notice_add(struct home *h, struct ticket *t, uint64_t whom, node_id_t writer, bool all, slice_t key)
+static void notice_add(struct home *h, struct ticket *t, uint64_t whom, node_id_t writer, uint64_t cause, bool all, slice_t key)
 {
     struct notice *x = calloc(1, sizeof *x + key.len);
     syn_assert(x != NULL);
@@ -193,6 +193,7 @@ static void notice_add(struct home *h, struct ticket *t, uint64_t whom, node_id_
     x->seq = ++h->seq;
     x->waiting = whom;
     x->writer = writer;
+    x->cause = cause;
     x->all = all;
     x->key_len = (uint32_t)key.len;
     if (key.len > 0) {
@@ -220,11 +221,12 @@ static void ticket_over(struct home *h, uint64_t no)
         return;
     }
     struct ticket *t = ticket_of(h, no, true);
-    struct reader r = reader_of(w.keys);
+    struct reader r = reader_of(w.keys), causes = reader_of(w.causes);
     syn_assert(t->keys == 0);
     t->closed = true;
     for (uint32_t i = 0; i < (w.all ? 1 : w.n); i++) {
-        notice_add(h, t, whom, i + w.n_others < w.n || w.all ? w.writer : 0, w.all, w.all ? SLICE_NONE : reader_bytes(&r));
+        bool by_writer = i + w.n_others < w.n || w.all;
+        notice_add(h, t, whom, by_writer ? w.writer : 0, by_writer ? 0 : reader_u64(&causes), w.all, w.all ? SLICE_NONE : reader_bytes(&r));
     }
     syn_assert(r.ok);
 }

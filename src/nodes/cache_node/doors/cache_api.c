@@ -98,6 +98,7 @@ static bool unblock(struct node *n, const struct conn *c, uint64_t slot, enum un
 static void stats(struct node *n, struct buf *b)
 {
     cache_info_stats(n, b);
+    tracking_info(n, b);
     buf_printf(b, "unconfirmed_pops:%llu\r\n", (unsigned long long)receipts_open_handovers(n));
 }
 

@@ -5,6 +5,7 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/ops/cache_lcs.h"
 #include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/cache_node/write_cause.h"
 #include "nodes/cache_node/doors/known_scripts.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
@@ -99,6 +100,9 @@ struct cache_doors {
     struct map unsent_keys;     /* The keys of tracked replies that have not been sent (track_order.c). */
     struct list unsent_reads;   /* One item for each connection that has such replies. */
     struct buf redirected_repeats; /* Invalidations that are repeated at the next flush. */
+    struct list holding;        /* The connections that have held invalidations (track_own_writes.c). */
+    uint64_t n_tracking;        /* The number of connections that have tracking on. */
+    uint64_t n_trackers;        /* The number of pairs of a tracked key and a connection that has read it. */
     struct list no_room;        /* back_pressure.c */
     struct list bcast;          /* struct cache_conn.of_bcast: those that hear of every write */
     struct list bcast_waits;    /* struct bcast_wait */
@@ -135,6 +139,8 @@ struct cache_conn {
     uint64_t no_room_since_ms;  /* ... and since when; 0: it does not */
     struct list tracked;        /* struct tracker.of_conn (track.c) */
     struct unsent_reads *unsent; /* Its tracked replies that have not been sent (track_order.c), or NULL. */
+    uint64_t write_cause;       /* The cause of its write that is in flight (write_cause.h), or 0. */
+    struct held_invalidations *held; /* Invalidations that have not been sent yet (track_own_writes.c), or NULL. */
     bool tracking, track_optin, track_optout, track_noloop;
     bool track_bcast, bcast_ready; /* track_bcast.c */
     bool track_broken;          /* whom it redirects to is gone */
@@ -232,12 +238,27 @@ void track_push(struct node *n, struct conn *c, const slice_t *key);  /* NULL: e
 /* Writes an invalidation like track_push(), but does not make it leave before the turn's other output. Returns the
  * connection that receives it, or NULL if there is none. */
 struct conn *track_send(struct node *n, struct conn *c, const slice_t *key);
+/* Sends one invalidation that names `count` keys, or stands for all keys if that is 0. */
+void track_push_keys(struct node *n, struct conn *c, const slice_t *keys, uint32_t count);
 /* Tracks a key that the call has read from a valid line. The connection must have tracking on. */
 void track_hit(struct call *c, slice_t key);
 uint8_t track_caching(const struct cache_conn *k);
 bool track_wants(const struct conn *c);                               /* of the command that is executed now */
 void track_read(struct node *n, struct conn *c, slice_t key);         /* its value was just sent */
 void track_forget(struct node *n, struct conn *c);                    /* the keys it has read; it does not track any more */
+
+/* track_own_writes.c */
+/* Enclose the time in which a write of the connection is in flight. The second must be called once the reply has been
+ * delivered. Both do nothing if the connection has gone or has tracking off. */
+void track_write_sent(struct node *n, conn_id_t id, uint64_t cause);
+void track_write_answered(struct node *n, conn_id_t id, uint64_t cause);
+/* Notifies a connection that a key was written: at once, after the reply to its own write, or with NOLOOP not at all.
+ * Returns true if it has sent an invalidation of all keys. */
+bool track_notify(struct node *n, struct conn *c, slice_t key);
+/* Sends the held invalidations that do not wait for a reply. With `all`, it sends the others too. */
+void track_release_held(struct node *n, bool all);
+/* Frees the connection's held invalidations without sending them. */
+void track_forget_held(struct node *n, struct conn *c);
 
 /* track_order.c */
 /* Records that the reply in `slot` depends on a key, or on any key if `name` is NULL. If the key is invalidated before
@@ -261,12 +282,15 @@ void cache_read_tracked(struct node *n, struct conn *c, slice_t key, uint64_t in
 
 /* track_bcast.c */
 void bcast_begin(struct call *c);                                     /* answers the call when every write is heard of */
+/* Sends one invalidation for each prefix of the connection that some of the length-prefixed `keys` have. */
+void bcast_push_by_prefix(struct node *n, struct conn *c, slice_t keys);
 void bcast_end(struct node *n, struct conn *c);
 void bcast_timers(struct node *n);
 
 /* cmd_tracking.c */
 extern const struct client_subcommand tracking_subcommands[];
 void tracking_list_fields(const struct conn *c, struct client_list_fields *v);
+void tracking_info(struct node *n, struct buf *out); /* Appends the lines of INFO about tracking. */
 void tracking_off(struct node *n, struct conn *c);
 
 #endif

@@ -1,6 +1,5 @@
 /* CLIENT TRACKING, CACHING and TRACKINGINFO with Redis' options and errors. */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/doors/subscriptions.h"
 
 #include "utils/limits.h"
 
@@ -119,9 +118,6 @@ static const char *conflict(const struct cache_conn *k, const struct tracking *t
     if (t->bcast && back) {
         return "BCAST needs CACHE_WRITE_POLICY through: with back a node writes what it owns without telling anybody. Without BCAST, what was read is tracked";
     }
-    if (t->redirect == 0 && k->conn->proto < 3) {
-        return "CLIENT TRACKING needs RESP3, or REDIRECT to a connection that has it or has sent SUBSCRIBE " TRACK_CHANNEL;
-    }
     bool fit = t->n_prefixes + k->n_prefixes <= LIMIT_TRACKING_PREFIXES && t->prefixes.len + k->prefixes.len <= LIMIT_TRACKING_PREFIX_BYTES;
     return fit ? NULL : "too many prefixes: the most is 10000, with 2 MiB in total";
 }
@@ -170,6 +166,7 @@ static void tracking_on(struct call *c, const struct tracking *t)
     if (t->bcast && !prefixes_fit(c, t)) {
         return;
     }
+    cache_doors(c->n)->n_tracking += !k->tracking;
     k->tracking = true;
     k->track_optin = t->optin;
     k->track_optout = t->optout;
@@ -289,6 +286,17 @@ const struct client_subcommand tracking_subcommands[] = {
     {"trackinginfo", "", 2, 2, client_tracking_info},
     {NULL, NULL, 0, 0, NULL},
 };
+
+void tracking_info(struct node *n, struct buf *out)
+{
+    const struct cache_doors *d = cache_doors(n);
+    uint64_t prefixes = 0;
+    list_each(it, &cache_doors(n)->bcast) {
+        prefixes += CONTAINER_OF(it, struct cache_conn, of_bcast)->n_prefixes;
+    }
+    buf_printf(out, "tracking_total_items:%llu\r\ntracking_total_prefixes:%llu\r\ntracking_clients:%llu\r\n", (unsigned long long)d->n_trackers,
+               (unsigned long long)prefixes, (unsigned long long)d->n_tracking);
+}
 
 void tracking_list_fields(const struct conn *c, struct client_list_fields *v)
 {

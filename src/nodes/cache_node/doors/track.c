@@ -47,8 +47,9 @@ static void key_free(struct node *n, struct tracked_key *t)
     free(t);
 }
 
-static void tracker_free(struct tracker *r)
+static void tracker_free(struct node *n, struct tracker *r)
 {
+    cache_doors(n)->n_trackers--;
     list_remove(&r->of_key);
     list_remove(&r->of_conn);
     free(r);
@@ -66,7 +67,7 @@ static void redirect_broken(struct node *n, struct conn *c)
 }
 
 /* As a push, or to a connection of RESP2 that waits for it as a message of a channel. */
-struct conn *track_send(struct node *n, struct conn *c, const slice_t *key)
+static struct conn *send_keys(struct node *n, struct conn *c, const slice_t *keys, uint32_t count)
 {
     struct conn *to = cache_conn(c)->track_redirect != 0 ? conn_find(n, cache_conn(c)->track_redirect) : c;
     struct buf b = {0};
@@ -85,9 +86,11 @@ struct conn *track_send(struct node *n, struct conn *c, const slice_t *key)
         resp_push(&b, 2);
         resp_bulk_str(&b, "invalidate");
     }
-    if (key != NULL) {
-        resp_array(&b, 1);
-        resp_bulk(&b, name_strip_db_prefix(c, *key));
+    if (count > 0) {
+        resp_array(&b, count);
+        for (uint32_t i = 0; i < count; i++) {
+            resp_bulk(&b, name_strip_db_prefix(c, keys[i]));
+        }
     } else {
         resp_null(&b);
     }
@@ -96,10 +99,25 @@ struct conn *track_send(struct node *n, struct conn *c, const slice_t *key)
     return to;
 }
 
+struct conn *track_send(struct node *n, struct conn *c, const slice_t *key)
+{
+    return send_keys(n, c, key, key != NULL);
+}
+
 void track_push(struct node *n, struct conn *c, const slice_t *key)
 {
-    struct conn *to = track_send(n, c, key);
-    track_count_push(n, c, key);
+    track_push_keys(n, c, key, key != NULL);
+}
+
+void track_push_keys(struct node *n, struct conn *c, const slice_t *keys, uint32_t count)
+{
+    struct conn *to = send_keys(n, c, keys, count);
+    if (count == 0) {
+        track_count_push(n, c, NULL);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        track_count_push(n, c, &keys[i]);
+    }
     if (to != NULL && !to->closing && !MUTANT("C9")) {
         list_remove(&to->dirty);
         list_push_front(&n->doors->dirty, &to->dirty);
@@ -109,9 +127,22 @@ void track_push(struct node *n, struct conn *c, const slice_t *key)
 
 void track_flush(struct node *n)
 {
+    track_release_held(n, false);
     if (cache_doors(n)->told) {
         cache_doors(n)->told = false;
         doors_flush(n);
+    }
+}
+
+static void forget_keys(struct node *n, struct cache_conn *k)
+{
+    while (!list_empty(&k->tracked)) {
+        struct tracker *r = CONTAINER_OF(k->tracked.next, struct tracker, of_conn);
+        struct tracked_key *t = r->key;
+        tracker_free(n, r);
+        if (list_empty(&t->readers)) {
+            key_free(n, t);
+        }
     }
 }
 
@@ -120,10 +151,9 @@ static void key_gone(struct node *n, struct tracked_key *t)
     while (!list_empty(&t->readers)) {
         struct tracker *r = CONTAINER_OF(t->readers.next, struct tracker, of_key);
         struct conn *c = r->conn;
-        tracker_free(r);
-        if (!(cache_conn(c)->track_noloop && cache_doors(n)->writer == c->id)) {
-            const slice_t key = slice_of(t->key, t->len);
-            track_push(n, c, &key);
+        tracker_free(n, r);
+        if (!(cache_conn(c)->track_noloop && cache_doors(n)->writer == c->id) && track_notify(n, c, slice_of(t->key, t->len))) {
+            forget_keys(n, cache_conn(c));
         }
     }
     key_free(n, t);
@@ -140,6 +170,8 @@ void doors_cache_gone(struct node *n, slice_t key)
 
 void doors_cache_lost(struct node *n, uint32_t group)
 {
+    cache_here(n)->cause = 0; /* The message that has ended the lease is not the only write that may have been missed. */
+    track_release_held(n, true);
     right_lost(n, group);
     list_each_safe(it, &cache_doors(n)->tracked_all) {
         struct tracked_key *t = CONTAINER_OF(it, struct tracked_key, all);
@@ -194,6 +226,7 @@ void track_read(struct node *n, struct conn *c, slice_t key)
     struct tracker *r = malloc(sizeof *r);
     syn_assert(r != NULL);
     *r = (struct tracker){.key = t, .conn = c};
+    d->n_trackers++;
     list_push_back(&t->readers, &r->of_key);
     list_push_back(&cache_conn(c)->tracked, &r->of_conn);
 }
@@ -212,14 +245,10 @@ void track_hit(struct call *c, slice_t key)
 void track_forget(struct node *n, struct conn *c)
 {
     struct cache_conn *k = cache_conn(c);
+    cache_doors(n)->n_tracking -= k->tracking;
     k->tracking = false;
+    k->write_cause = 0;
+    track_forget_held(n, c);
     track_forget_unsent(n, c);
-    while (!list_empty(&k->tracked)) {
-        struct tracker *r = CONTAINER_OF(k->tracked.next, struct tracker, of_conn);
-        struct tracked_key *t = r->key;
-        tracker_free(r);
-        if (list_empty(&t->readers)) {
-            key_free(n, t);
-        }
-    }
+    forget_keys(n, k);
 }

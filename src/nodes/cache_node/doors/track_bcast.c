@@ -4,6 +4,9 @@
  * A connection is answered OK, and is `bcast_ready`, when all homes tell; until then it is told nothing. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/access_check.h"
+#include "utils/array.h"
+
+#include <stdlib.h>
 
 /* A CLIENT TRACKING that waits for the homes. */
 struct bcast_wait {
@@ -24,6 +27,26 @@ static bool wants(const struct conn *c, slice_t key)
         }
     }
     return false;
+}
+
+void bcast_push_by_prefix(struct node *n, struct conn *c, slice_t keys)
+{
+    slice_t *matching = NULL;
+    uint32_t cap = 0;
+    for (struct reader prefixes = reader_of(buf_slice(&cache_conn(c)->prefixes)); reader_left(&prefixes) > 0;) {
+        slice_t prefix = reader_bytes(&prefixes);
+        uint32_t count = 0;
+        for (struct reader r = reader_of(keys); reader_left(&r) > 0;) {
+            slice_t key = reader_bytes(&r), name = name_strip_db_prefix(c, key);
+            if (name.len >= prefix.len && slice_eq(slice_of(name.ptr, prefix.len), prefix)) {
+                *array_push(matching, count, cap) = key;
+            }
+        }
+        if (count > 0) {
+            track_push_keys(n, c, matching, count);
+        }
+    }
+    free(matching);
 }
 
 static void waits_ready(struct node *n)
@@ -51,7 +74,7 @@ void doors_cache_told(struct node *n, slice_t key, bool all, uint64_t cookie)
         struct conn *c = CONTAINER_OF(it, struct cache_conn, of_bcast)->conn;
         const slice_t name = all ? key : name_strip_db_prefix(c, key);
         if (cache_conn(c)->bcast_ready && (all || (wants(c, name) && access_may_push(n, c, "GET", &name))) && !(cache_conn(c)->track_noloop && writer == c->id)) {
-            track_push(n, c, all ? NULL : &key);
+            all ? track_push(n, c, NULL) : (void)track_notify(n, c, key);
         }
     }
     if (all && !list_empty(&d->bcast_waits) && cacher_hears(cache_here(n)->cacher)) {

@@ -5,6 +5,7 @@
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/blocked_status.h"
 #include "nodes/keyspace/blocking/blocking_commands.h"
@@ -132,6 +133,7 @@ static void answer(struct node *n, struct blocked_client *b, slice_t reply)
         metrics_request(&n->metrics, METRIC_REQUEST_WRITE, METRIC_OPERATION_CONSUME, reply, n->now_ms - b->began_ms);
         detach(n, b);
         conn_reply(n, c, b->slot, reply);
+        track_write_answered(n, c->id, write_cause(b->id, 0));
     }
 }
 
@@ -270,6 +272,7 @@ static void send_wait(struct node *n, struct blocked_client *b)
         wait_has_place(n, r);
     }
     b->wait_seq = r->seq;
+    track_write_sent(n, b->conn, write_cause(b->id, 0));
     wait_request_put(&r->payload,
                      &(struct wait_request){b->id, b->group, b->began_wall_ms, (uint8_t)(b->conn + n->origin / 2),
                                             b->flags, buf_slice(&b->command)});

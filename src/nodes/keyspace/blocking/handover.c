@@ -6,6 +6,7 @@
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/write_cause.h"
 #include "nodes/keyspace/blocking/blocking_commands.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/machine/engine_machine.h"
@@ -187,6 +188,7 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
                                  "at the destination\r\n");
     } else if (current && !(flags & POP_REPEAT_ONLY) && !handover_table_is_full(table, x->version)) {
         p.handover = (struct handover){.id = id, .index = result.index, .flags = handover_flags_of(&p.pop, flags)};
+        x->current.cause = write_cause(id, 0);
         result.outcome = run_pop(&p);
         result.reply = buf_slice(&reply);
     }

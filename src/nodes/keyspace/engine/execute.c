@@ -100,6 +100,7 @@ void execution_fini(struct execution *x)
     buf_fini(&x->undo.records);
     buf_fini(&x->line_writes);
     buf_fini(&x->other_writes);
+    buf_fini(&x->causes);
 }
 
 /* --- Steps */

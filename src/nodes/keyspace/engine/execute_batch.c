@@ -2,7 +2,7 @@
  * (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
 #include "nodes/keyspace/engine/execution.h"
 
-#include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/command_writes.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "utils/hash.h"
@@ -131,10 +131,17 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     struct reader r = reader_of(b->units);
     uint32_t prefetched = prefetch_keys(x, r);
     uint8_t all_flags = 0;
+    uint32_t client = 0;
+    bool invalidates = x->entry != NULL && group_cache(x->g)->home != NULL;
     for (struct unit u; batch_next_unit(&r, &u);) {
         enum unit_status status = admit_unit(x, b, &budget, &u, results->len);
         /* Storing the unit's own arguments is free, because the size of an entry limits them. */
         x->current = (struct unit_state){.unit = &u, .work_left = budget.unit_work + (int64_t)u.steps.len / 4};
+        size_t written = x->other_writes.len;
+        if (invalidates) {
+            client += u.flags & UNIT_NEW_CLIENT;
+            x->current.cause = write_cause(b->req, client);
+        }
         if (status == UNIT_DONE) {
             status = run_admitted(x, b, &budget, results);
         } else {
@@ -145,6 +152,10 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
             return false;
         }
         charge_unit(x, &budget, status);
+        if (invalidates && x->other_writes.len > written) {
+            buf_put_u64(&x->causes, x->other_writes.len);
+            buf_put_u64(&x->causes, x->current.cause);
+        }
         all_flags |= u.flags;
         if (--prefetched == 0) {
             prefetched = prefetch_keys(x, r);

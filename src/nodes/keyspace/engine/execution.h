@@ -55,6 +55,7 @@ struct unit_state {
     bool called_write;       /* its script has called a write other than a generic one, such as PUBLISH */
     bool redirected;         /* its script must run in `other_group` instead */
     uint16_t other_group;
+    uint64_t cause;       /* what its invalidations name as their cause (write_cause.h) */
     uint64_t version;     /* the version that the key of a UNIT_LINE had */
     size_t replied_bytes; /* the size of the replies to the transaction's earlier steps */
     uint32_t services;    /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
@@ -112,6 +113,8 @@ struct execution {
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
     struct buf line_writes, other_writes;
+    struct buf causes; /* see command_writes.causes; kept only at the leader */
+    uint64_t clear_cause;
     bool cleared; /* all keys of the group were deleted, which those lists do not show */
     /* If both are set, a lock grant or a message could reveal the batch while old values are still cached. */
     bool uses_cached_state, changed_services;

@@ -127,6 +127,7 @@ void command_clear_group(struct command_context *c)
     struct execution *x = c->run;
     cache_sm_clear(cache_machine(x->g));
     execution_count_change(x);
+    x->clear_cause = x->current.cause;
     x->current.reversible = false;
     x->current.changed = x->cleared = x->uses_cached_state = x->changed_services = true;
 }
@@ -367,6 +368,7 @@ static void undo_log_restore(struct execution *x)
 
 void undo_log_end(struct execution *x, bool restore)
 {
+    x->current.cause = restore ? 0 : x->current.cause; /* The client has not changed these keys after all. */
     message_backlog_end_unit(x->n, x->g, restore || unit_awaits_memory(&x->current));
     if (x->current.created_larges) {
         strings_end_unit(x);

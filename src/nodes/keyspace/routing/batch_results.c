@@ -336,6 +336,11 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
         }
         complete_unit(n, u, &result, index, &grant);
     }
+    for (struct reader r = reader_of(buf_slice(&b->tracked_writes)); reader_left(&r) > 0;) {
+        conn_id_t conn = reader_u64(&r);
+        track_write_answered(n, conn, reader_u64(&r));
+    }
+    buf_fini(&b->tracked_writes);
     list_remove(&b->link);
     free(b);
 }

@@ -152,7 +152,13 @@ static inline void add_unit(struct node *n, struct client_queue *q, const struct
 
 void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route)
 {
-    add_unit(n, queue_of(n, conn), unit, route);
+    /* A declared key is invalidated before it is known to change, which NOLOOP could not hide from its client. */
+    const struct conn *c = cache_doors(n)->n_tracking > 0 ? conn_find(n, conn) : NULL;
+    struct unit sent = *unit;
+    if (c != NULL && cache_conn(c)->track_noloop && !n->opt.cache_back && !(unit->flags & UNIT_LINE)) {
+        sent.keys = SLICE_NONE;
+    }
+    add_unit(n, queue_of(n, conn), &sent, route);
 }
 
 void client_queue_add_shared(struct node *n, const struct unit *unit, const struct unit_route *route)
@@ -376,6 +382,20 @@ static void batch_done(struct node *n, struct request *r, struct reply a)
     batch_finish(n, (struct open_batch *)(uintptr_t)r->arg, a, r->tries > 0);
 }
 
+static void track_writes(struct node *n, struct open_batch *b, struct request_id request)
+{
+    uint32_t client = 0;
+    list_each (it, &b->units) {
+        const struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, link);
+        if (u->bytes[0] & UNIT_NEW_CLIENT) {
+            uint64_t cause = write_cause(request, ++client);
+            track_write_sent(n, u->queue->conn, cause);
+            buf_put_u64(&b->tracked_writes, u->queue->conn);
+            buf_put_u64(&b->tracked_writes, cause);
+        }
+    }
+}
+
 static void submit_batch(struct node *n, struct open_batch *b)
 {
     list_remove(&b->link);
@@ -392,6 +412,9 @@ static void submit_batch(struct node *n, struct open_batch *b)
     list_each (it, &b->units) {
         const struct pending_unit *u = CONTAINER_OF(it, struct pending_unit, link);
         buf_put_bytes(&r->payload, slice_of(u->bytes, u->len));
+    }
+    if (b->class != CLASS_READS && cache_doors(n)->n_tracking > 0) {
+        track_writes(n, b, request_id_of(n, r));
     }
     request_submit(n, r);
 }
@@ -450,6 +473,7 @@ void client_queues_close(struct node *n)
     list_each_safe (it, &e->batches) {
         struct open_batch *b = CONTAINER_OF(it, struct open_batch, link);
         free_units(&b->units);
+        buf_fini(&b->tracked_writes);
         free(b);
     }
     list_each_safe (it, &e->queues) {

@@ -47,6 +47,7 @@ struct open_batch {
     uint8_t flags;
     size_t bytes;
     struct open_batch *next_upload;
+    struct buf tracked_writes; /* the u64 connection and cause of each client, while this node has tracking clients */
 };
 
 static inline struct pending_unit *first_unit(const struct list *units)

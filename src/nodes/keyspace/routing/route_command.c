@@ -296,8 +296,12 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
         return c->long_at == 0; /* A large value is never dirty in a line. */
     }
     if (e->cmd->flags & CMD_WRITE) {
-        /* Only a read makes the node cache a key. The exception is for NOLOOP, which needs the line to tell the
-         * client's own writes from those of others (cacher_listen.c). */
+        /* The leader's invalidations say whose write has caused them, which a tracking client needs to know. */
+        if (cache_conn(c->conn)->tracking && c->n->cluster_version >= FEATURE_REDIS_7_4) {
+            return false;
+        }
+        /* Only a read makes the node cache a key. The exception is for NOLOOP under an older leader, which needs the
+         * line to tell the client's own writes from those of others (cacher_listen.c). */
         return cache_conn(c->conn)->track_noloop ? !cacher_has_waiters(lines, at, key)
                                                  : cacher_has_copy(lines, at, key);
     }
