@@ -148,6 +148,7 @@ service_files += files(
   'doors/output_chain.c',
   'doors/parked_call.c',
   'doors/partial_error.c',
+  'doors/peer_subscriptions.c',
   'doors/pipeline_order.c',
   'doors/reply_helpers.c',
   'doors/sentinel_failover.c',

@@ -438,6 +438,7 @@ void doors_flush(struct node *n)
 {
     struct doors *d = n->doors;
     apis_call(flush, n);
+    subscriptions_release_held(n);
     while (!list_empty(&d->dirty)) {
         struct conn *c = CONTAINER_OF(d->dirty.next, struct conn, dirty);
         list_remove(&c->dirty);

@@ -14,6 +14,7 @@
 enum {
     STEP_WORK = 64, /* the work of a lookup, or of visiting one subscriber or pattern */
     LISTING_STEP_WORK = 16,
+    HELD_BYTES_MAX = 64 * 1024, /* More messages than this do not wait for a reply. */
 };
 
 /* A channel, a shard channel or a pattern that has subscribers. */
@@ -45,6 +46,10 @@ struct subscriber {
     struct list subscriptions[SUBSCRIPTION_KINDS];
     uint32_t n_fed;
     uint64_t wait_until_ms; /* 0 if no SUBSCRIBE is waiting */
+    uint64_t publish_end;   /* the slot after the connection's newest command that may publish */
+    struct list holding;    /* in subscriptions.holding while `held` is not empty */
+    struct buf held;        /* length-prefixed messages that wait until conn.first_slot has reached held_until */
+    uint64_t held_until;
 };
 
 static struct subscriptions *table_of(const struct node *n)
@@ -61,6 +66,7 @@ struct subscriptions *subscriptions_new(void)
     }
     map_init(&s->by_pair);
     list_init(&s->subscribers);
+    list_init(&s->holding);
     list_init(&s->waiting);
     return s;
 }
@@ -71,6 +77,10 @@ void subscriptions_free(struct subscriptions *s)
         map_fini(&s->channels[kind]);
     }
     map_fini(&s->by_pair);
+    for (uint32_t i = 0; i < NODE_PEERS_MAX; i++) {
+        peer_subscriptions_clear(&s->of_peer[i]);
+    }
+    buf_fini(&s->changes);
     buf_fini(&s->encoded);
     free(s);
 }
@@ -136,8 +146,7 @@ slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind)
 
 /* --- Subscribing and unsubscribing */
 
-/* Returns the most work that matching a channel of LIMIT_PATTERN_POSITIONS bytes against the pattern can take. */
-static uint64_t pattern_work(slice_t pattern)
+uint64_t subscriptions_pattern_work(slice_t pattern)
 {
     return STEP_WORK + pattern.len + glob_repeated_bytes(pattern) * LIMIT_PATTERN_POSITIONS;
 }
@@ -146,7 +155,8 @@ bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *p
 {
     uint64_t work = table_of(n)->pattern_work;
     for (uint32_t i = 0; i < count; i++) {
-        work += find_channel(n, SUBSCRIPTION_PATTERN, patterns[i]) == NULL ? pattern_work(patterns[i]) : 0;
+        work +=
+            find_channel(n, SUBSCRIPTION_PATTERN, patterns[i]) == NULL ? subscriptions_pattern_work(patterns[i]) : 0;
     }
     return work <= LIMIT_PATTERN_WORK;
 }
@@ -157,6 +167,7 @@ static struct subscriber *subscriber_of(struct node *n, struct conn *c)
         struct subscriber *s = c->subscriber = xcalloc(1, sizeof *s);
         s->conn = c;
         list_init(&s->waiting);
+        list_init(&s->holding);
         for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
             list_init(&s->subscriptions[kind]);
         }
@@ -176,7 +187,7 @@ static struct channel *add_channel(struct node *n, enum subscription_kind kind, 
     if (name.len > 0) {
         memcpy(ch->name, name.ptr, name.len);
     }
-    table_of(n)->pattern_work += kind == SUBSCRIPTION_PATTERN ? pattern_work(name) : 0;
+    table_of(n)->pattern_work += kind == SUBSCRIPTION_PATTERN ? subscriptions_pattern_work(name) : 0;
     list_init(&ch->subscriptions);
     list_push_back(&table_of(n)->channel_lists[kind], &ch->link);
     map_insert(&table_of(n)->channels[kind], &ch->by_name, hash_bytes(n->hash_key, name));
@@ -206,6 +217,9 @@ static void count_subscription(struct node *n, const struct subscription *s, int
     slice_t name = name_of(ch);
     int64_t bytes = (int64_t)subscriptions_bytes(&name, 1);
     conn_holds_long(n, c, change > 0 ? bytes : -bytes);
+    if (ch->fed) {
+        subscriber_count_put(&table_of(n)->changes, subscriber_count_of(ch->kind, name, ch->count));
+    }
 }
 
 void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
@@ -232,7 +246,7 @@ static void free_subscription(struct node *n, struct subscription *s)
     list_remove(&s->of_conn);
     free(s);
     if (ch->count == 0) {
-        table_of(n)->pattern_work -= ch->kind == SUBSCRIPTION_PATTERN ? pattern_work(name_of(ch)) : 0;
+        table_of(n)->pattern_work -= ch->kind == SUBSCRIPTION_PATTERN ? subscriptions_pattern_work(name_of(ch)) : 0;
         map_remove(&table_of(n)->channels[ch->kind], &ch->by_name);
         list_remove(&ch->link);
         free(ch);
@@ -247,6 +261,13 @@ void subscriptions_remove(struct node *n, struct conn *c, enum subscription_kind
     }
 }
 
+static void drop_held(struct node *n, struct subscriber *s)
+{
+    conn_holds_long(n, s->conn, -(int64_t)s->held.len);
+    buf_fini(&s->held);
+    list_remove(&s->holding);
+}
+
 void subscriptions_end(struct node *n, struct conn *c)
 {
     struct subscriber *s = c->subscriber;
@@ -258,6 +279,7 @@ void subscriptions_end(struct node *n, struct conn *c)
             free_subscription(n, CONTAINER_OF(it, struct subscription, of_conn));
         }
     }
+    drop_held(n, s);
     list_remove(&s->link);
     list_remove(&s->waiting);
     free(s);
@@ -359,6 +381,50 @@ static void encode(struct buf *out, const struct channel *ch, const struct messa
     resp_bulk(out, m->payload);
 }
 
+void subscriptions_note_publisher(const struct call *c)
+{
+    if (c->conn->subscriber != NULL) {
+        c->conn->subscriber->publish_end = c->slot + 1;
+    }
+}
+
+static void send_held(struct node *n, struct subscriber *s)
+{
+    for (struct reader r = reader_of(buf_slice(&s->held)); reader_left(&r) > 0;) {
+        conn_notify(n, s->conn, reader_bytes(&r));
+    }
+    drop_held(n, s);
+}
+
+void subscriptions_release_held(struct node *n)
+{
+    list_each_safe (it, &table_of(n)->holding) {
+        struct subscriber *s = CONTAINER_OF(it, struct subscriber, holding);
+        if (s->conn->first_slot >= s->held_until || s->conn->first_slot == s->conn->next_slot) {
+            send_held(n, s);
+        }
+    }
+}
+
+/* Returns true if the message waits for a reply. Otherwise no earlier message is waiting any more. */
+static bool hold_message(struct node *n, struct subscriber *s, slice_t message)
+{
+    if (s->held.len == 0 && s->publish_end <= s->conn->first_slot) {
+        return false;
+    }
+    if (s->held.len + message.len > HELD_BYTES_MAX) {
+        send_held(n, s);
+        return false;
+    }
+    if (s->held.len == 0) {
+        s->held_until = s->publish_end;
+        list_push_back(&table_of(n)->holding, &s->holding);
+    }
+    buf_put_bytes(&s->held, message);
+    conn_holds_long(n, s->conn, (int64_t)(sizeof(uint32_t) + message.len));
+    return true;
+}
+
 static void deliver_to_channel(struct node *n, const struct channel *ch, struct delivery *d)
 {
     struct buf *encoded = &table_of(n)->encoded;
@@ -374,12 +440,15 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
             continue;
         }
         encoded->ptr[0] = c->proto < 3 ? '*' : '>';
+        d->bytes += encoded->len;
+        if (hold_message(n, c->subscriber, buf_slice(encoded))) {
+            continue;
+        }
         if (output_should_be_shared(n, d->message->payload.len)) {
             conn_notify_shared(n, c, buf_slice(encoded), d->message->payload.len + strlen("\r\n"), &d->shared);
         } else {
             conn_notify(n, c, buf_slice(encoded));
         }
-        d->bytes += encoded->len;
     }
     door_buf_used(encoded);
 }
@@ -428,6 +497,22 @@ uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_
         }
     }
     return count;
+}
+
+bool subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out)
+{
+    for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
+        list_each (it, &table_of(n)->channel_lists[kind]) {
+            const struct channel *ch = CONTAINER_OF(it, struct channel, link);
+            if (ch->fed) {
+                subscriber_count_put(out, subscriber_count_of(ch->kind, name_of(ch), ch->count));
+            }
+            if (out->len > max_bytes) {
+                return false;
+            }
+        }
+    }
+    return true;
 }
 
 enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, uint64_t *cursor,

@@ -1,8 +1,8 @@
-/* The subscriptions of this node's connections, and the delivery of messages to them. Other nodes do not know them. */
+/* The subscriptions of this node's connections, and the delivery of messages to them. */
 #ifndef SYN_NODES_DOORS_SUBSCRIPTIONS_H
 #define SYN_NODES_DOORS_SUBSCRIPTIONS_H
 
-#include "nodes/doors/door.h"
+#include "nodes/doors/peer_subscriptions.h"
 
 /* The channel on which a RESP2 connection receives the invalidations of CLIENT TRACKING ... REDIRECT. */
 #define TRACK_CHANNEL "__redis__:invalidate"
@@ -26,7 +26,10 @@ struct subscriptions {
     uint64_t listing_work; /* the work of subscriptions_list in the turn listing_turn */
     uint64_t listing_turn;
     uint64_t channels_created;
-    struct buf encoded; /* the message that is being delivered */
+    struct buf encoded;  /* the message that is being delivered */
+    struct list holding; /* the subscribers whose messages wait for a reply (subscriptions_note_publisher) */
+    struct buf changes;  /* a struct subscriber_count for each change that the peers have not been sent */
+    struct peer_subscriptions of_peer[NODE_PEERS_MAX]; /* by index in node.peers */
 };
 
 /* Create and free doors.subscriptions. The connections must have been freed before it is. */
@@ -56,6 +59,9 @@ void subscriptions_info_stats(const struct node *n, struct buf *out);
 /* Returns true for a channel on which only the node itself publishes: TRACK_CHANNEL and those of Redis Sentinel. */
 bool channel_is_reserved(enum subscription_kind kind, slice_t name);
 
+/* Returns the most work that matching a channel of LIMIT_PATTERN_POSITIONS bytes against the pattern can take. */
+uint64_t subscriptions_pattern_work(slice_t pattern);
+
 /* Returns true if the node can add these patterns and still match a message against all patterns in bounded time. */
 bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *patterns, uint32_t count);
 
@@ -80,12 +86,23 @@ void subscriptions_resume_waiting(struct node *n);
 /* Sends a message from the feed to its subscribers. Returns the work that this took, in units of a copied byte. */
 uint64_t subscriptions_deliver(struct node *n, const struct message *m);
 
+/* Notes that a call may publish. If its own connection is a subscriber, it gets the reply before the messages, as in
+ * Redis. */
+void subscriptions_note_publisher(const struct call *c);
+
+/* Sends the messages that have waited for such a reply, if that has been written. Call it before output is flushed. */
+void subscriptions_release_held(struct node *n);
+
 /* Closes the connections that depend on the feed, because they may miss messages, and logs the reason. */
 void subscriptions_close_fed(struct node *n, const char *why);
 
 /* Returns the number of subscribers of a channel. With `patterns`, each subscription to a matching pattern counts too.
  */
 uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_t name, bool patterns);
+
+/* Appends a struct subscriber_count for each channel and pattern of this node on which clients can publish. Stops and
+ * returns false once `out` has grown beyond max_bytes. */
+bool subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out);
 
 /* The outcome of subscriptions_list. The values are sent to peers. */
 enum listing_status {

@@ -61,6 +61,7 @@ service_files += files(
   'engine/key_types.c',
   'engine/memory_admission.c',
   'engine/message_backlog.c',
+  'engine/receiver_counts.c',
   'engine/reply_limits.c',
   'engine/runaways.c',
   'engine/script_placement.c',

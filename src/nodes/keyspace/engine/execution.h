@@ -26,8 +26,9 @@ struct script_caller {
     uint64_t user;
     struct access_rights *rights; /* NULL if the user may do everything */
     size_t rule_bytes;
-    uint64_t lock_ttl_ms; /* the LOCK_TTL of the client's node, or 0 for LOCK_TTL_MS_DEFAULT */
-    bool is_local;        /* The client is connected to this node. This must not influence a result. */
+    slice_t receiver_counts; /* see receiver_counts.h */
+    uint64_t lock_ttl_ms;    /* the LOCK_TTL of the client's node, or 0 for LOCK_TTL_MS_DEFAULT */
+    bool is_local;           /* The client is connected to this node. This must not influence a result. */
 };
 
 /* What the engine knows about the unit that it is executing. It is reset for each unit. */

@@ -11,6 +11,7 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/memory_admission.h"
+#include "nodes/keyspace/engine/receiver_counts.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
@@ -130,6 +131,10 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
     if (flags & SCRIPT_INFO_LOCK_TTL && x->version >= FEATURE_LONG_COMMANDS) {
         caller->lock_ttl_ms = reader_u64(&r);
         r.ok = r.ok && caller->lock_ttl_ms <= LIMIT_TTL_MS;
+    }
+    if (flags & SCRIPT_INFO_RECEIVERS && x->version >= FEATURE_REDIS_7_4) {
+        caller->receiver_counts = reader_bytes(&r);
+        r.ok = r.ok && caller->receiver_counts.len <= RECEIVER_COUNTS_BYTES_MAX;
     }
     bool valid = r.ok && x->entry != NULL && (rules.len == 0 || compile_rules(x, rules));
     while (valid && reader_left(&r) > 0) {

@@ -113,6 +113,11 @@ struct stored_script *script_table_find(struct script_table *t, slice_t sha)
     return s == NULL && script_sha_parse(sha, lower) ? find_lower_case(t, lower) : s;
 }
 
+static bool mentions(slice_t text, slice_t word)
+{
+    return text.len >= word.len && memmem(text.ptr, text.len, word.ptr, word.len) != NULL;
+}
+
 struct stored_script *script_table_add(struct script_table *t, slice_t text)
 {
     char sha[SCRIPT_SHA_BYTES + 1];
@@ -124,6 +129,7 @@ struct stored_script *script_table_add(struct script_table *t, slice_t text)
     s = xmalloc(sizeof *s + text.len);
     *s = (struct stored_script){.text = slice_of(s->bytes, text.len)};
     memcpy(s->sha, sha, sizeof sha);
+    s->mentions_publish = mentions(text, SLICE_LIT("publish")) || mentions(text, SLICE_LIT("PUBLISH"));
     if (text.len > 0) {
         memcpy(s->bytes, text.ptr, text.len);
     }

@@ -20,6 +20,7 @@ struct stored_script {
     enum script_class class;
     uint64_t warm_until; /* see script_table_pays_compiling() */
     char sha[SCRIPT_SHA_BYTES + 1];
+    bool mentions_publish;
     slice_t text;
     uint8_t bytes[];
 };

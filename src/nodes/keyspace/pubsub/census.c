@@ -327,6 +327,8 @@ struct cache_join *census_begin(struct call *c, enum census_question question, e
     }
     if (c->transaction == NULL && !has_failed(s)) {
         ask_peers(c->n, s);
+    } else if (question == CENSUS_RECEIVERS) {
+        s->counts[0] += peer_subscriptions_count(c->n, kind, names[0]);
     }
     return &s->join;
 }

@@ -27,7 +27,7 @@ enum census_question {
 
 void censuses_init(struct censuses *c);
 
-/* Starts a census that replies to the call. Inside a transaction it counts only this node's subscribers, because all
+/* Starts a census that replies to the call. Inside a transaction it uses what the peers last reported, because all
  * replies of EXEC must be complete at once. The result is a gather on which the caller must call gather_go(). Before
  * that it may expect one more answer from the engine, whose error then becomes the reply. */
 struct cache_join *census_begin(struct call *c, enum census_question question, enum subscription_kind kind,

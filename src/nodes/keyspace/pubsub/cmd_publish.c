@@ -1,15 +1,15 @@
 /* Implements PUBLISH, SPUBLISH and PUBSUB.
  *
  * A publication is a write in the log of its database's group, or of its transaction's or script's group. Replicas do
- * not know the subscribers, so its replicated reply is 0. That is what a script sees. For a client, its node replaces
- * the reply with the result of a census. */
+ * not know the subscribers. A script gets the count from its unit (receiver_counts.h). For a client, its node replaces
+ * the replicated reply with the result of a census. */
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/receiver_counts.h"
 #include "nodes/keyspace/routing/route_command.h"
 
 enum { MESSAGE_WORK = 500, MESSAGE_BYTE_WORK = 4 };
@@ -58,7 +58,7 @@ static void publish_command(struct command_context *c)
     if (message_is_valid(c, command_limits(c), &m) && group_may_publish(c) &&
         command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
         message_backlog_add(c->run->n, c->run->g, &m, true);
-        resp_int(c->reply, 0);
+        resp_u64(c->reply, receiver_counts_find(c, m.kind, m.channel));
     }
 }
 
@@ -88,7 +88,7 @@ static void relay_done(struct node *n, void *arg, struct reply result)
 static void relay_take(struct node *n, struct gather *g, uint32_t part, slice_t reply)
 {
     struct relay *r = (struct relay *)g;
-    if (slice_eq(reply, SLICE_LIT(":0\r\n")) && !node_group_serves(n, r->transaction->group, SERVICE_CACHE)) {
+    if (reply.ptr[0] == ':' && !node_group_serves(n, r->transaction->group, SERVICE_CACHE)) {
         client_queue_add_shared(n, &(struct unit){.steps = buf_slice(&r->step)},
                                 &(struct unit_route){.group = r->group, .done = relay_done});
     }
@@ -127,6 +127,7 @@ static void handle_publish(struct call *c)
     }
     struct engine_call e = engine_call_of(c);
     e.any_group = true;
+    subscriptions_note_publisher(c);
     e.join = census_begin(c, CENSUS_RECEIVERS, m.kind, &m.channel, 1);
     gather_expect(&e.join->g, 1);
     if (c->transaction != NULL && relays_messages(c->n)) {
@@ -202,9 +203,8 @@ static void handle_pubsub(struct call *c)
 
 static const struct command ROWS[] = {
     {"PUBLISH", 3, KEY_WRITE | CMD_FAST, handle_publish, "pubsub",
-     "Sends a message to the subscribers of a channel at all nodes, and returns their number. In a transaction it "
-     "counts only those at this node, and in a script it returns 0.",
-     "channel message", "0.6.0", NO_NAMES, publish_command},
+     "Sends a message to the subscribers of a channel at all nodes, and returns their number.", "channel message",
+     "0.6.0", NO_NAMES, publish_command},
     {"SPUBLISH", 3, KEY_WRITE | CMD_FAST, handle_publish, "pubsub",
      "Sends a message to the subscribers of a shard channel, and replies as PUBLISH does.", "shardchannel message",
      "0.6.0", NO_NAMES, publish_command},

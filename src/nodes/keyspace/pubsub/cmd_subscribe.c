@@ -122,6 +122,7 @@ static void unsubscribe(struct call *c, enum subscription_kind kind, slice_t nam
 
 static void handle_unsubscribe(struct call *c)
 {
+    subscriptions_release_held(c->n); /* No message may follow the confirmation. */
     enum subscription_kind kind = kind_of(c);
     for (uint32_t i = 1; i < c->argc; i++) {
         unsubscribe(c, kind, c->argv[i]);

@@ -1,9 +1,12 @@
 /* Passes the node's events on to the parts of pub/sub (pubsub.h). */
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
+
+enum { COUNTS_PAGE_BYTES = 1024 * 1024 };
 
 struct pubsub *pubsub_new(const struct node *n)
 {
@@ -23,8 +26,45 @@ void pubsub_free(struct node *n)
     free(p);
 }
 
+static void send_counts(struct node *n, struct node_peer *to, slice_t counts)
+{
+    for (struct reader r = reader_of(counts); reader_left(&r) > 0;) {
+        struct buf *out = pubsub_begin(n, PUBSUB_COUNTS);
+        for (struct subscriber_count s; out->len < COUNTS_PAGE_BYTES && subscriber_count_next(&r, &s);) {
+            subscriber_count_put(out, s);
+        }
+        pubsub_send(n, to);
+    }
+}
+
+/* Sends all subscriber counts on each new link, and this turn's changes on the others. */
+static void report_subscribers(struct node *n)
+{
+    struct subscriptions *table = n->doors->subscriptions;
+    if (table->n_fed == 0 && table->changes.len == 0) {
+        return;
+    }
+    for (uint32_t i = 0; i < n->n_peers && n->opt.version_max >= FEATURE_REDIS_7_4; i++) {
+        struct node_peer *p = &n->peers[i];
+        if (!peer_linked(p) || p->version_max < FEATURE_REDIS_7_4) {
+            continue;
+        }
+        if (pubsub_of(n)->reported[i] == p->link) {
+            send_counts(n, p, buf_slice(&table->changes));
+        } else {
+            struct buf all = {0};
+            subscriptions_put_counts(n, SIZE_MAX, &all);
+            send_counts(n, p, buf_slice(&all));
+            buf_fini(&all);
+            pubsub_of(n)->reported[i] = p->link;
+        }
+    }
+    door_buf_used(&table->changes);
+}
+
 void pubsub_turn(struct node *n)
 {
+    report_subscribers(n);
     feed_turn(n);
     if (!list_empty(&n->doors->subscriptions->waiting) && feed_is_ready(n)) {
         subscriptions_resume_waiting(n);
@@ -41,6 +81,7 @@ void pubsub_cron(struct node *n)
     feed_cron(n);
     message_backlogs_expire(n, 2 * feed_timeout_ms(n));
     censuses_cron(n);
+    peer_subscriptions_expire(n);
     subscriptions_resume_waiting(n);
 }
 
@@ -81,6 +122,7 @@ void pubsub_on_peer(struct node *n, struct node_peer *from, slice_t payload)
     bool fetches = !consensus_is_bft(n->opt.protocol);
     bool valid = (kind == PUBSUB_FETCH && fetches && feed_on_fetch(n, from, &r)) ||
                  (kind == PUBSUB_MESSAGES && fetches && feed_on_messages(n, &r)) ||
+                 (kind == PUBSUB_COUNTS && peer_subscriptions_receive(n, from, &r)) ||
                  (kind == PUBSUB_QUERY && census_on_query(n, from, &r)) ||
                  (kind == PUBSUB_ANSWER && census_on_answer(n, from, &r));
     if (!valid) {

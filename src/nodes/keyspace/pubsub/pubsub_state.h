@@ -12,7 +12,8 @@
 struct pubsub {
     struct feed feed;
     struct censuses censuses;
-    struct buf outgoing; /* the message to a peer that is being built */
+    link_id_t reported[NODE_PEERS_MAX]; /* by index in node.peers: the link that has had all subscriber counts */
+    struct buf outgoing;                /* the message to a peer that is being built */
 };
 
 static inline struct pubsub *pubsub_of(const struct node *n)
@@ -21,7 +22,7 @@ static inline struct pubsub *pubsub_of(const struct node *n)
 }
 
 /* The first byte of a PEER_PUBSUB payload (docs/internals/pubsub.md, "Formats"). */
-enum pubsub_peer_kind { PUBSUB_FETCH = 1, PUBSUB_MESSAGES, PUBSUB_QUERY, PUBSUB_ANSWER };
+enum pubsub_peer_kind { PUBSUB_FETCH = 1, PUBSUB_MESSAGES, PUBSUB_QUERY, PUBSUB_ANSWER, PUBSUB_COUNTS };
 
 /* Starts a message to a peer, and returns the buffer to which the caller appends the rest of it. */
 struct buf *pubsub_begin(struct node *n, enum pubsub_peer_kind kind);

@@ -9,7 +9,9 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/access_check.h"
+#include "nodes/doors/subscriptions.h"
 #include "nodes/doors/transaction.h"
+#include "nodes/keyspace/engine/receiver_counts.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/routing/split_script.h"
@@ -41,17 +43,25 @@ static void put_rules(const struct call *c, struct buf *out)
 }
 
 /* Appends the head of a unit's script_info, unless the call's transaction has it already. */
-static void put_caller(const struct call *c, struct buf *out)
+static void put_caller(const struct call *c, bool text_may_publish, struct buf *out)
 {
     if (c->transaction != NULL && c->transaction->script_info.len > 0) {
         return;
     }
     bool has_ttl = c->n->opt.lock_ttl_ms != LOCK_TTL_MS_DEFAULT && c->n->cluster_version >= FEATURE_LONG_COMMANDS;
-    buf_put_u8(out, has_ttl ? SCRIPT_INFO_LOCK_TTL : 0);
+    struct buf counts = {0};
+    if (c->n->cluster_version >= FEATURE_REDIS_7_4) {
+        receiver_counts_put(c, text_may_publish || c->transaction != NULL, &counts);
+    }
+    buf_put_u8(out, (has_ttl ? SCRIPT_INFO_LOCK_TTL : 0) | (counts.len > 0 ? SCRIPT_INFO_RECEIVERS : 0));
     buf_put_u64(out, access_id_user(c));
     put_rules(c, out);
     if (has_ttl) {
         buf_put_u64(out, c->n->opt.lock_ttl_ms);
+    }
+    if (counts.len > 0) {
+        buf_put_bytes(out, buf_slice(&counts));
+        buf_fini(&counts);
     }
 }
 
@@ -63,9 +73,9 @@ static uint32_t group_of_database(const struct call *c)
 
 /* --- EVAL and EVALSHA */
 
-static bool replica_has_script(struct node *n, uint32_t group, slice_t sha)
+static const struct stored_script *replica_script(struct node *n, uint32_t group, slice_t sha)
 {
-    return n->groups[group].hosted && script_table_find(&engine_machine(&n->groups[group])->scripts, sha) != NULL;
+    return n->groups[group].hosted ? script_table_find(&engine_machine(&n->groups[group])->scripts, sha) : NULL;
 }
 
 /* Records whether this node has sent a script's text to a group, and returns what was recorded before. */
@@ -83,7 +93,7 @@ static bool mark_sent(struct node *n, uint32_t group, slice_t sha, bool sent)
 static bool may_omit_text(struct call *c, uint32_t group, slice_t sha)
 {
     const struct transaction *t = c->transaction;
-    bool known = mark_sent(c->n, group, sha, true) || replica_has_script(c->n, group, sha);
+    bool known = mark_sent(c->n, group, sha, true) || replica_script(c->n, group, sha) != NULL;
     return known && !(t != NULL && t->script_info.len > 0 && t->script_info.ptr[0] & SCRIPT_INFO_FLUSHES);
 }
 
@@ -127,7 +137,9 @@ static void submit_script(struct call *c, uint32_t group, slice_t sha, const sli
     if (by_sha && text != NULL) {
         buf_put_bytes(&omitted, *text);
     }
-    put_caller(c, &info);
+    const struct stored_script *stored = replica_script(c->n, group, sha);
+    put_caller(c, stored == NULL || stored->mentions_publish, &info);
+    subscriptions_note_publisher(c);
     engine_submit(c, &(struct engine_call){.cmd = engine_find_command(c->n, argv[0]),
                                            .argv = argv,
                                            .argc = c->argc,
@@ -358,7 +370,7 @@ static void submit_subcommand(struct call *c, bool writes, uint8_t info_flags)
     struct transaction *t = c->transaction;
     step_put_command(&s->step, 0, 0, c->argv, c->argc);
     if (writes) {
-        put_caller(&(struct call){.n = c->n, .conn = c->conn}, &s->info);
+        put_caller(&(struct call){.n = c->n, .conn = c->conn}, false, &s->info);
     }
     for (uint32_t i = 2; i < c->argc && !writes; i++) {
         bool here = local_script_find(c->n, c->argv[i]) || known_script_by_sha(c->argv[i]);
@@ -371,7 +383,7 @@ static void submit_subcommand(struct call *c, bool writes, uint8_t info_flags)
         return;
     }
     if (writes) {
-        put_caller(c, &t->script_info);
+        put_caller(c, false, &t->script_info);
         t->script_info.ptr[0] |= info_flags;
         t->unit_flags |= UNIT_SCRIPTS;
         t->writes = true;

@@ -1,0 +1,22 @@
+/* The subscriber counts that a unit carries, so that PUBLISH in its scripts has the same result on every replica
+ * (docs/internals/pubsub.md, "Counting subscribers").
+ *
+ * They are empty if the cluster has no subscribers. Otherwise they are a u8, which is 1 if they cover all channels, and
+ * a list of struct subscriber_count. */
+#ifndef SYN_NODES_KEYSPACE_ENGINE_RECEIVER_COUNTS_H
+#define SYN_NODES_KEYSPACE_ENGINE_RECEIVER_COUNTS_H
+
+#include "nodes/doors/conn.h"
+#include "nodes/keyspace/engine/execution.h"
+
+enum { RECEIVER_COUNTS_BYTES_MAX = 1024 };
+
+/* Puts the counts for a call of EVAL or EVALSHA into `out`, which must be empty. `text_may_publish` is false if the
+ * script's text is known not to mention PUBLISH. */
+void receiver_counts_put(const struct call *c, bool text_may_publish, struct buf *out);
+
+/* On a replica, returns the number of receivers of a message. It is 1 for a channel that the counts do not cover,
+ * because libraries take 0 to mean that they can stop publishing. */
+uint64_t receiver_counts_find(struct command_context *c, enum subscription_kind kind, slice_t channel);
+
+#endif
