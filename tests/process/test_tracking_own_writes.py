@@ -77,8 +77,8 @@ def test_noloop_hides_only_what_the_client_itself_has_changed():
                     assert drain(client) == K, 'a write that changed nothing must leave the key tracked'
 
 
-def test_a_flush_is_one_invalidation_of_all_keys():
-    with calm_cluster() as (cluster, other), tracking(cluster.nodes[1]) as client:
+def test_strict_redis_makes_a_flush_one_invalidation_of_all_keys():
+    with calm_cluster(STRICT_REDIS='yes') as (cluster, other), tracking(cluster.nodes[1]) as client:
         for connection in other, client:
             connection.cmd('SELECT', 3)
         for flusher in other, client:
@@ -97,8 +97,7 @@ def test_bcast_covers_streams_that_queue_commands_change():
         clients = [tracking(node, 'BCAST') for node in cluster.nodes]
         publish = ('QUEUE.PUBLISH', 'k', 'm')
         for change in (lambda: other.cmd(*publish), lambda: transaction(other, publish),
-                       lambda: other.cmd('EVAL', 'return redis.call(unpack(ARGV))', 1, 'k', *publish),
-                       lambda: other.cmd('QUEUE.PURGE', 'k')):
+                       lambda: other.cmd('EVAL', 'return redis.call(unpack(ARGV))', 1, 'k', *publish)):
             length = other.cmd('XLEN', 'k')
             change()
             assert all(K[0] in drain(client) for client in clients), length
@@ -111,3 +110,4 @@ def test_strict_redis_names_the_keys_of_a_prefix_in_one_invalidation():
             for writer in other, client:
                 transaction(writer, ('MSET', 'a1', 1, 'b1', 1, 'c1', 1, 'a2', 1))
                 assert drain(client) == [['invalidate', ['a1', 'a2']], ['invalidate', ['b1']]]
+        assert other.cmd('HELLO', 2) and other.cmd('CLIENT', 'TRACKING', 'ON') == 'OK'

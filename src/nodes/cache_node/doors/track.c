@@ -71,7 +71,7 @@ static struct conn *send_keys(struct node *n, struct conn *c, const slice_t *key
 {
     struct conn *to = cache_conn(c)->track_redirect != 0 ? conn_find(n, cache_conn(c)->track_redirect) : c;
     struct buf b = {0};
-    if (to == NULL) {
+    if (to == NULL || to->closing) {
         redirect_broken(n, c);
         return NULL;
     }

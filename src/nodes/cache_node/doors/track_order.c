@@ -136,8 +136,13 @@ void track_unsent_keys(struct node *n, struct conn *c, uint64_t slot, slice_t ke
     }
 }
 
+static void release_written(struct node *n, struct unsent_reads *u);
+
 void track_count_push(struct node *n, struct conn *c, const slice_t *name)
 {
+    if (cache_conn(c)->unsent != NULL && cache_conn(c)->track_redirect == 0) {
+        release_written(n, cache_conn(c)->unsent); /* This invalidation has not overtaken those replies. */
+    }
     struct unsent_reads *u = cache_conn(c)->unsent;
     if (u == NULL) {
         return;

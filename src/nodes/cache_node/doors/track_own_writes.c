@@ -87,7 +87,7 @@ bool track_notify(struct node *n, struct conn *c, slice_t key)
     const struct node_cache *here = cache_here(n);
     uint64_t cause = here->cause != 0 && slice_eq(key, here->cause_key) ? here->cause : 0;
     bool own = k->write_cause != 0 && k->write_cause == (cause & ~(uint64_t)CAUSE_FLAGS);
-    bool all_keys = cause & CAUSE_FLUSH && !k->track_bcast;
+    bool all_keys = cause & CAUSE_FLUSH && n->opt.strict_redis && !k->track_bcast;
     bool awaits_reply = own && k->track_redirect == 0;
     if (own && k->track_noloop && !(cause & CAUSE_FLAGS)) {
         return false;
