@@ -201,6 +201,7 @@ void tracking_off(struct node *n, struct conn *c)
     bcast_end(n, c);
     k->track_optin = k->track_optout = k->track_noloop = k->track_broken = false;
     k->track_redirect = 0;
+    k->caching = 0;
 }
 
 static void client_tracking(struct call *c)
@@ -294,12 +295,14 @@ const struct client_subcommand tracking_subcommands[] = {
 void tracking_info(struct node *n, struct buf *out)
 {
     const struct cache_doors *d = cache_doors(n);
-    uint64_t prefixes = 0;
-    list_each(it, &cache_doors(n)->bcast) {
-        prefixes += CONTAINER_OF(it, struct cache_conn, of_bcast)->n_prefixes;
+    uint64_t prefixes = 0, clients = 0;
+    list_each(it, &n->doors->all) {
+        const struct conn *c = CONTAINER_OF(it, struct conn, all);
+        prefixes += c->closing ? 0 : cache_conn(c)->n_prefixes;
+        clients += !c->closing && cache_conn(c)->tracking;
     }
     buf_printf(out, "tracking_total_items:%llu\r\ntracking_total_prefixes:%llu\r\ntracking_clients:%llu\r\n", (unsigned long long)d->n_trackers,
-               (unsigned long long)prefixes, (unsigned long long)d->n_tracking);
+               (unsigned long long)prefixes, (unsigned long long)clients);
 }
 
 void tracking_list_fields(const struct conn *c, struct client_list_fields *v)
