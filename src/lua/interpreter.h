@@ -84,6 +84,10 @@ uint64_t random_seeded(int32_t seed);
 /* Creates the global table `redis`. */
 void redis_open(lua_State *L);
 
+/* Adds what that table has from cluster version 9 on. It is part of building a script's image, because the initial
+ * state determines the addresses that scripts of earlier versions see, and so the fingerprint. */
+void redis_extend(lua_State *L);
+
 /* These push the table of the `struct` or `cmsgpack` library, and return 1. */
 int luaopen_struct(lua_State *L);
 int luaopen_cmsgpack(lua_State *L);

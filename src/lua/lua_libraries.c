@@ -18,8 +18,28 @@ enum { HOOK_INSTRUCTIONS = 50 };
 /* The globals to remove, because Redis lacks them or they use files or standard output. */
 static const char *const REMOVED_GLOBALS[] = {"dofile", "getfenv", "loadfile", "newproxy", "print", "setfenv"};
 
+/* Implements os.clock with the work that the script has done, which is the same on every replica. A unit of work
+ * approximates a nanosecond. */
+static int os_clock(lua_State *L)
+{
+    const struct scripts *s = script_running();
+    meter_charge(WORK_NUMBER_TEXT);
+    lua_pushnumber(L, (double)(*s->request->work - scripts_work_left(s)) / 1e9);
+    return 1;
+}
+
+/* The table `os` of cluster version 9 is made on demand, because the table of globals must keep its layout
+ * (state_reset.h). */
 static int no_such_global(lua_State *L)
 {
+    size_t len = 0;
+    const char *name = meter->has_ceiling && lua_type(L, 2) == LUA_TSTRING ? lua_tolstring(L, 2, &len) : "";
+    if (slice_eq(slice_of(name, len), SLICE_LIT("os"))) {
+        lua_createtable(L, 0, 1);
+        lua_pushcfunction(L, os_clock);
+        lua_setfield(L, -2, "clock");
+        return 1;
+    }
     return luaL_error(L, "Script attempted to access nonexistent global variable '%s'",
                       lua_isstring(L, 2) ? lua_tostring(L, 2) : luaL_typename(L, 2));
 }

@@ -9,9 +9,11 @@
 #include "utils/decimal.h"
 #include "utils/assert.h"
 
-/* The Redis version that INFO reports too. Scripts check it to find out which commands exist. */
-#define REDIS_VERSION_TEXT "7.2.4"
-enum { REDIS_VERSION_NUMBER = 0x070204, REPL_AOF = 1, REPL_REPLICA = 2, LOG_LEVELS = 4 };
+/* Scripts check the Redis version to find out which commands exist. From cluster version 9 on, it is that of INFO. */
+#define FIRST_VERSION_TEXT "7.2.4"
+#define VERSION_TEXT "7.4.0"
+enum { FIRST_VERSION_NUMBER = 0x070204, VERSION_NUMBER = 0x070400 };
+enum { REPL_AOF = 1, REPL_REPLICA = 2, LOG_LEVELS = 4 };
 enum { WORK_COMMAND = 500, FEW_ARGUMENTS = 32 };
 
 static int push_error(lua_State *L, const char *text)
@@ -72,8 +74,11 @@ static void charge_command(struct scripts *s)
     }
 }
 
-static int call_host(lua_State *L, bool raises)
+enum host_request { HOST_CALL, HOST_PCALL, HOST_CHECK_ACCESS };
+
+static int call_host(lua_State *L, enum host_request request)
 {
+    bool raises = request != HOST_PCALL, checks = request == HOST_CHECK_ACCESS;
     struct scripts *s = script_running();
     int n = lua_gettop(L);
     const char *error = n == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
@@ -91,24 +96,30 @@ static int call_host(lua_State *L, bool raises)
     }
     buf_clear(&s->reply);
     s->host_work = 0;
-    s->host->call(s->host->arg, argv, (uint32_t)n, &s->reply);
+    (checks ? s->host->check_access : s->host->call)(s->host->arg, argv, (uint32_t)n, &s->reply);
     charge_command(s);
     if (s->has_image) {
         lua_settop(L, 0); /* Lua limits the stack of a C function, and the reply needs room on it. */
     }
     struct reader r = reader_of(buf_slice(&s->reply));
-    resp_to_lua(L, &r, s->resp);
+    resp_to_lua(L, &r, checks ? 3 : s->resp);
     syn_assert(reader_done(&r));
     return raises && s->reply.ptr[0] == '-' ? lua_error(L) : 1;
 }
 
 static int redis_call(lua_State *L)
 {
-    return call_host(L, true);
+    return call_host(L, HOST_CALL);
 }
 static int redis_pcall(lua_State *L)
 {
-    return call_host(L, false);
+    return call_host(L, HOST_PCALL);
+}
+
+static int redis_acl_check_cmd(lua_State *L)
+{
+    return script_running()->host->check_access != NULL ? call_host(L, HOST_CHECK_ACCESS)
+                                                        : fail(L, "ERR this host has no access rules");
 }
 
 static int reply_of(lua_State *L, const char *field)
@@ -241,13 +252,25 @@ void redis_open(lua_State *L)
                    {"REPL_SLAVE", REPL_REPLICA},
                    {"REPL_REPLICA", REPL_REPLICA},
                    {"REPL_ALL", REPL_AOF | REPL_REPLICA},
-                   {"REDIS_VERSION_NUM", REDIS_VERSION_NUMBER}};
+                   {"REDIS_VERSION_NUM", FIRST_VERSION_NUMBER}};
     luaL_register(L, "redis", functions);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         lua_pushinteger(L, numbers[i].value);
         lua_setfield(L, -2, numbers[i].name);
     }
-    lua_pushliteral(L, REDIS_VERSION_TEXT);
+    lua_pushliteral(L, FIRST_VERSION_TEXT);
+    lua_setfield(L, -2, "REDIS_VERSION");
+    lua_pop(L, 1);
+}
+
+void redis_extend(lua_State *L)
+{
+    lua_getglobal(L, "redis");
+    lua_pushcfunction(L, redis_acl_check_cmd);
+    lua_setfield(L, -2, "acl_check_cmd");
+    lua_pushinteger(L, VERSION_NUMBER);
+    lua_setfield(L, -2, "REDIS_VERSION_NUM");
+    lua_pushliteral(L, VERSION_TEXT);
     lua_setfield(L, -2, "REDIS_VERSION");
     lua_pop(L, 1);
 }

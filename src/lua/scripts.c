@@ -373,6 +373,9 @@ static bool build_image(struct scripts *s, slice_t text, struct buf *error)
         return false;
     }
     fields_intern(s->lua, s->memory->field_names);
+    if (s->meter.has_ceiling) {
+        redis_extend(s->lua);
+    }
     if (!push_script(s, text, error)) {
         return false;
     }

@@ -31,6 +31,8 @@ void scripts_free(struct scripts *s);
 struct script_host {
     void *arg;
     void (*call)(void *arg, const slice_t *argv, uint32_t argc, struct buf *reply);
+    /* Answers redis.acl_check_cmd in the same way, with a boolean or an error. If it is NULL, that call fails. */
+    void (*check_access)(void *arg, const slice_t *argv, uint32_t argc, struct buf *reply);
 };
 
 /* Lets the host charge extra work (see SCRIPT_WORK) for the command that it is executing, such as BITCOUNT on a long

@@ -1,6 +1,7 @@
 /* Lists the commands and routes that belong to no service, such as those about the cluster, the connection and the
  * server. It also iterates over the APIs of all services. */
 #include "nodes/doors/service_api.h"
+#include "nodes/doors/cmd_waitaof.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/latency.h"
 #include "nodes/doors/slowlog.h"
@@ -21,7 +22,7 @@ static const struct command_table *const COMMANDS[] = {&cmd_acl_rows,
                                                        &monitor_rows,
                                                        &cmd_server_rows,
                                                        &slowlog_rows,
-                                                       &latency_rows,
+                                                       &latency_rows, &cmd_waitaof_rows,
                                                        NULL};
 
 static const struct route_table *const ROUTES[] = {&http_status_routes,      &http_metrics_routes, &http_page_routes,

@@ -25,7 +25,7 @@ static void run_from_image(slice_t text, const slice_t args[2], struct ceiling c
                                      .sha = sha,
                                      .work = &work,
                                      .ceiling = ceiling};
-    scripts_run(scripts[0], &request, &(struct script_host){&host, fake_host_call}, &reply);
+    scripts_run(scripts[0], &request, &(struct script_host){.arg = &host, .call = fake_host_call}, &reply);
     scripts_check_restore(scripts[0], sha);
     fake_host_fini(&host);
     buf_fini(&reply);

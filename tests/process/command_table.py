@@ -23,6 +23,7 @@ CLIENT KILL ID 999999 | CLIENT LIST TYPE normal | CLIENT NO-EVICT OFF | CLIENT P
 CLIENT UNBLOCK 999999 ERROR
 CLUSTER INFO | CLUSTER KEYSLOT k | CLUSTER MYID | CLUSTER NODES | CLUSTER SHARDS | CLUSTER SLOTS | CLUSTER HELP
 COMMAND COUNT | COMMAND DOCS get ... | COMMAND GETKEYS DEL k ... | COMMAND HELP | COMMAND INFO get ... | COMMAND LIST
+COMMAND GETKEYSANDFLAGS DEL k ...
 CONFIG GET lock-ttl ... | CONFIG RESETSTAT | CONFIG REWRITE | CONFIG SET request-timeout 30000 | CONFIG HELP
 FUNCTION DUMP | FUNCTION HELP | FUNCTION KILL | FUNCTION LIST | FUNCTION STATS | FUNCTION DELETE f | FUNCTION FLUSH
 FUNCTION LOAD f | FUNCTION RESTORE f
@@ -48,7 +49,7 @@ class Call:
     words: list
     before: list  # the calls that precede this one in its example
     arity: int
-    flags: set  # the command's flags, as COMMAND INFO lists them
+    flags: set  # as COMMAND INFO lists them, and write for a script that may write
     syntax: str  # the command's syntax, from COMMAND DOCS
     open_ended: bool  # any number of further values may follow
 
@@ -64,9 +65,22 @@ def _examples():
     return {lines[0].lower(): [shlex.split(line[2:]) for line in lines if line.startswith('> ')] for lines in blocks}
 
 
-def _syntax(docs):
-    arguments = [as_map(argument) for argument in as_map(docs).get('arguments', [])]
-    return ' '.join(f'{argument.get("token", "")} {argument["name"]}'.strip() for argument in arguments)
+def syntax_of(docs):
+    """Writes the arguments of COMMAND DOCS as one line."""
+    docs, parts = as_map(docs), []
+    for raw in docs.get('arguments', []):
+        argument = as_map(raw)
+        flags = argument.get('flags', [])
+        value = '' if argument['type'] == 'pure-token' else syntax_of(raw) or argument['name']
+        value = f'<{value}>' if argument['type'] == 'oneof' else value
+        text = f'{argument.get("token", "")} {value}'.strip() + ' ...' * ('multiple' in flags)
+        parts.append(f'[{text}]' if 'optional' in flags else text)
+    return (' | ' if docs.get('type') == 'oneof' else ' ').join(parts)
+
+
+def _flags(info, name):
+    flags = set(next((sub for sub in info[9] if sub[0] == name), info)[2])
+    return flags | {'write'} if name in ('eval', 'evalsha', 'fcall') else flags
 
 
 def all_calls(client):
@@ -82,7 +96,7 @@ def all_calls(client):
         subcommands = [name for name in names if name.startswith(command + '|')]
         for name in subcommands or ([command] if command in infos else []):
             parts = name.upper().split('|')
-            syntax = _syntax(docs[command])
+            syntax = syntax_of(docs[command])
             words = next((call for call in own if call[:len(parts)] == parts), None)
             if words is not None:
                 before, open_ended = [], words[-1] == '...'
@@ -91,5 +105,5 @@ def all_calls(client):
                 assert not subcommands, f'add a call of {" ".join(parts)} to CALLS in tests/process/command_table.py'
                 at = next(i for i, call in enumerate(example) if call[0] == parts[0])
                 before, words, open_ended = example[:at], example[at], bool(re.search(r'\.\.\.[\]>]*$', syntax))
-            calls.append(Call(name, words, before, infos[command][1], set(infos[command][2]), syntax, open_ended))
+            calls.append(Call(name, words, before, infos[command][1], _flags(infos[command], name), syntax, open_ended))
     return calls

@@ -24,7 +24,7 @@ latency lock.list lock.waitgraph memory|doctor memory|help memory|malloc-stats m
 object|help ping psubscribe punsubscribe queue.list randomkey scan script select sentinel session.create session.end
 publish pubsub spublish ssubscribe sunsubscribe
 session.keepalive session.list slowlog subscribe swapdb time unsubscribe unwatch wait xgroup|help xinfo|help cache.stats
-config fcall fcall_ro""".split())
+config fcall fcall_ro waitaof""".split())
 # Consumers change their group's position, but need only the right to read the topic.
 CONSUMERS = set('xreadgroup queue.consume queue.ack queue.nack queue.extend queue.join queue.leave cache.lease'.split())
 # These return the previous value, so they need read permission as well.

@@ -1,6 +1,7 @@
-"""COMMAND GETKEYS and COMMAND LIST give the same replies as Redis, for commands that both servers have."""
-from harness import Cluster
-from resp import Client, RespError
+"""COMMAND and its subcommands give the same replies as Redis, for commands that both servers have."""
+from command_table import syntax_of
+from harness import Cluster, wait_raised
+from resp import Client, RespError, as_map
 from streams_compare import Redis
 
 LINES = """
@@ -48,9 +49,14 @@ PFMERGE a b c
 GEORADIUS a 1 2 3 m COUNT 1 STOREDIST b
 GEORADIUSBYMEMBER a STORE 3 m STORE b
 SORT_RO a GET w*
-PING
+ZINTERSTORE a 9 b
+BITFIELD a GET u8 0
+BITFIELD a SET u8 0 1
+SET a b GET
+MEMORY DOCTOR
+OBJECT NOSUCH a
+PING a
 SCAN 0
-GET
 GET a b
 NOSUCH a
 """
@@ -97,7 +103,40 @@ def compare(subcommand, lines):
 
 def test_getkeys_as_redis():
     compare('GETKEYS', LINES)
+    compare('GETKEYSANDFLAGS', LINES)
 
 
 def test_list_filters_as_redis():
     compare('LIST', LIST_FILTERS)
+
+
+def described(client):
+    """Maps the commands on data, and their subcommands, to their COMMAND INFO without the notes of key specifications."""
+    rows = [row for command in client.cmd('COMMAND') for row in command[9] or [command]]
+    return {row[0]: [*row[1:8], [{**as_map(spec), 'notes': ''} for spec in row[8]]] for row in rows if {'@read', '@write'} & set(row[6]) and row[8]}
+
+
+def test_info_as_redis():
+    differing = {'xsetid', 'pfcount'}  # They use memory or keys differently here.
+    with Redis() as redis, Client(redis.port) as other, Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        theirs, ours = described(other), described(client)
+        shared = set(theirs) & set(ours) - differing
+        assert len(shared) > 140 and 'xgroup|create' in shared
+        wrong = [(name, a, b) for name in sorted(shared) for a, b in zip(ours[name], theirs[name]) if a != b]
+        assert not wrong, wrong
+        assert client.cmd('COMMAND', 'INFO', 'get|key', 'config|get|key', '', '|') == [None] * 4
+        assert client.cmd('COMMAND', 'INFO', 'CONFIG|set')[0][:2] == ['config|set', -4]
+
+
+def test_docs_have_typed_arguments_and_subcommands():
+    with Cluster(1) as cluster, cluster.nodes[0].client(proto=3) as client:
+        wait_raised(cluster)
+        docs = client.cmd('COMMAND', 'DOCS')
+        assert syntax_of(docs['zadd']) == 'key [<NX | XX>] [<GT | LT>] [CH] [INCR] score member ...'
+        assert syntax_of(docs['xinfo']['subcommands']['xinfo|stream']) == 'key [FULL [COUNT count]]'
+        assert [(a['type'], a.get('token'), a.get('key_spec_index'), sorted(a.get('flags', []))) for a in docs['sort']['arguments']] == [
+            ('key', None, 0, []), ('pattern', 'BY', None, ['optional']), ('block', 'LIMIT', None, ['optional']),
+            ('pattern', 'GET', None, ['multiple', 'multiple_token', 'optional']), ('oneof', None, None, ['optional']),
+            ('pure-token', 'ALPHA', None, ['optional']), ('key', 'STORE', 2, ['optional'])]
+        assert 'client|list' in client.cmd('COMMAND', 'LIST')
+        assert 'GETKEYS command [argument ...]' in client.cmd('COMMAND', 'HELP')

@@ -75,7 +75,7 @@ def settings(binary):
 
 def words_of(documented):
     """Returns the keywords that each command accepts. Their grouping is ignored, because it may change."""
-    return {name: sorted(set(re.findall(r'\b[A-Z]{2,}\b', str([(a['name'], a.get('token')) for a in told.get('arguments', [])]))))
+    return {name: sorted(set(re.findall(r'\b[A-Z]{2,}\b', str(told.get('arguments', [])))))
             for name, told in documented.items()}
 
 

@@ -95,7 +95,7 @@ void fake_host_call(void *arg, const slice_t *argv, uint32_t argc, struct buf *r
 slice_t fake_run(struct scripts *s, struct fake_host *h, slice_t text, const slice_t *args, uint32_t n_args,
                  uint32_t n_keys, struct buf *reply)
 {
-    struct script_host host = {h, fake_host_call};
+    struct script_host host = {.arg = h, .call = fake_host_call};
     struct script_request request = {.text = text,
                                      .keys = args,
                                      .n_keys = n_keys,

@@ -110,7 +110,7 @@ static bool run_by_sha(struct scripts *s, slice_t text, struct buf *out)
     buf_clear(out);
     struct script_outcome outcome =
         scripts_run(s, &(struct script_request){.text = text, .work = &work, .sha = sha, .seed = 7, .ceiling = ceiling},
-                    &(struct script_host){&empty, fake_host_call}, out);
+                    &(struct script_host){.arg = &empty, .call = fake_host_call}, out);
     assert_true(outcome.compiled);
     buf_put_u64(out, (uint64_t)work);
     buf_put_u64(out, outcome.compile_work);

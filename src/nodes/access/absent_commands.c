@@ -20,7 +20,7 @@ static const struct absent_family COMMANDS_OF_VERSION_8[] = {
      "Synaxis does not support HyperLogLog: count with SADD and SCARD, or keep that data in Redis"},
     {"dump migrate restore restore-asking",
      "Synaxis does not support DUMP, RESTORE and MIGRATE: use COPY, synaxis import or synaxis backup"},
-    {"bgrewriteaof bgsave lastsave save waitaof",
+    {"bgrewriteaof bgsave lastsave save",
      "Synaxis does not support Redis' persistence commands: acknowledged writes are already on a majority of disks, "
      "and synaxis backup saves a copy"},
 };
@@ -48,7 +48,7 @@ static const char SUBCOMMANDS[] =
     "cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|count-failure-reports cluster|countkeysinslot "
     "cluster|delslots cluster|delslotsrange cluster|failover cluster|flushslots cluster|forget cluster|getkeysinslot "
     "cluster|links cluster|meet cluster|myshardid cluster|replicas cluster|replicate cluster|reset cluster|saveconfig "
-    "cluster|set-config-epoch cluster|setslot cluster|slaves command|getkeysandflags "
+    "cluster|set-config-epoch cluster|setslot cluster|slaves "
     "sentinel|config sentinel|debug sentinel|failover sentinel|flushconfig sentinel|help sentinel|info-cache "
     "sentinel|is-master-down-by-addr sentinel|monitor sentinel|pending-scripts sentinel|remove sentinel|reset "
     "sentinel|set sentinel|simulate-failure";

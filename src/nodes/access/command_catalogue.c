@@ -101,6 +101,7 @@ static const struct {
     {"SPUBLISH", C(PUBSUB) | C(FAST)},
     {"PUBSUB", C(SLOW)},
     {"WAIT", C(CONNECTION) | C(SLOW)},
+    {"WAITAOF", C(BLOCKING) | C(CONNECTION) | C(SLOW)},
     {"CACHE.FLUSH", C(CACHE) | C(WRITE) | DANGER},
     /* SESSION.END is dangerous because it can end any client's session, and so release all of its locks. */
     {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)},
@@ -119,7 +120,7 @@ static const struct {
      C(CONNECTION) | C(SLOW)},
     {"CLIENT", "kill list no-evict pause unblock unpause", C(CONNECTION) | DANGER},
     {"CLUSTER", "info keyslot myid nodes shards slots help", C(SLOW)},
-    {"COMMAND", "count docs getkeys help info list", C(CONNECTION) | C(SLOW)},
+    {"COMMAND", "count docs getkeys getkeysandflags help info list", C(CONNECTION) | C(SLOW)},
     {"CONFIG", "get resetstat rewrite set", DANGER},
     {"CONFIG", "help", C(SLOW)},
     {"FUNCTION", "dump help kill list stats", C(SCRIPTING) | C(SLOW)},

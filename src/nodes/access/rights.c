@@ -254,6 +254,14 @@ static bool is_bitfield_read(const struct command *cmd, const slice_t *argv, uin
     return reads;
 }
 
+uint8_t access_key_need(const struct access_entry *e, const slice_t *argv, uint32_t argc, bool is_first)
+{
+    if (is_bitfield_read(e->cmd, argv, argc)) {
+        return NEED_READ;
+    }
+    return (is_first ? e->first_need : e->rest_need) | (is_set_with_get(e->cmd, argv, argc) ? NEED_READ : 0);
+}
+
 /* Returns true for SORT with a BY or GET pattern, which reads keys whose names depend on the data. */
 static bool is_sort_with_pattern(const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
@@ -295,11 +303,7 @@ static bool got_further(struct selector_result a, struct selector_result b)
  * permission. */
 static uint8_t need_of(const struct checked_command *a, const struct name_range *run, bool first)
 {
-    if (run->kind != a->cmd->names[0].kind || is_bitfield_read(a->cmd, a->argv, a->argc)) {
-        return NEED_READ;
-    }
-    return (first ? a->entry->first_need : a->entry->rest_need) |
-           (is_set_with_get(a->cmd, a->argv, a->argc) ? NEED_READ : 0);
+    return run->kind != a->cmd->names[0].kind ? NEED_READ : access_key_need(a->entry, a->argv, a->argc, first);
 }
 
 /* Returns true if the command can reveal any data, so that it requires read permission on every key. */

@@ -35,6 +35,8 @@ struct access_refusal {
  * need not be in a command table itself, but its name must be in the catalogue. */
 bool access_rights_allow(const struct access_rights *r, const struct access_catalogue *c, const struct command *cmd,
                          const slice_t *argv, uint32_t argc, struct access_refusal *out);
+/* Returns the enum access_need bits that a call needs on its first key, or on its other keys. */
+uint8_t access_key_need(const struct access_entry *e, const slice_t *argv, uint32_t argc, bool is_first);
 /* Returns true if the rights include a command that administers the cluster or destroys data wholesale. */
 bool access_rights_are_dangerous(const struct access_rights *r, const struct access_catalogue *c);
 /* Returns true if some selector allows this channel, or this pattern of PSUBSCRIBE. */

@@ -5,6 +5,7 @@
  * reads of a lost leadership are never answered, their askers ask the next leader. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/backup_source.h"
+#include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_table.h"
@@ -139,7 +140,7 @@ static enum query_result read_execute(struct node *n, struct node_group *g, cons
     *kind = REPLY_RESULT;
     enum query_result r = s != NULL && s->query != NULL ? s->query(n, g, rd, reply, kind) : QUERY_UNKNOWN;
     if (rd->query.len > 1 && rd->query.ptr[0] == SERVICE_ADMIN) {
-        r = backup_query(n, g, rd, reply, kind);
+        r = rd->query.ptr[1] == DURABLE_COPIES_QUERY ? durable_copies_query(n, g, rd, reply) : backup_query(n, g, rd, reply, kind);
     }
     if (r == QUERY_UNKNOWN) {
         *kind = REPLY_REFUSED;

@@ -7,6 +7,7 @@
 #include "nodes/doors/info_stats.h"
 #include "nodes/doors/multi.h"
 #include "nodes/doors/blocked_status.h"
+#include "nodes/doors/parked_call.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/subscriptions.h"
 #include "nodes/doors/sentinel.h"
@@ -154,15 +155,20 @@ static void info_persistence(struct node *n, struct buf *b)
     info_put(b, "aof_current_size", n->disk.log);
 }
 
+static uint64_t applied_entries(const struct node *n)
+{
+    uint64_t entries = 0;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        entries += n->groups[i].hosted ? n->groups[i].applied : 0;
+    }
+    return entries;
+}
+
 static void info_replication(struct node *n, struct buf *b)
 {
     const char *role = sentinel_is_master(n) ? "master" : "slave\r\nmaster_link_status:down";
     buf_printf(b, "# Replication\r\nrole:%s\r\nconnected_slaves:0\r\n", role);
-    uint64_t entries = 0;
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
-        entries += n->groups[i].applied;
-    }
-    info_put(b, "master_repl_offset", entries);
+    info_put(b, "master_repl_offset", applied_entries(n));
 }
 
 /* The server starts no child processes. */
@@ -202,7 +208,7 @@ static void put_sections(const struct call *c, const struct info_section *s, siz
     }
 }
 
-static void handle_info(struct call *c)
+static void put_info(struct call *c)
 {
     static const struct info_section before[] = {
         {"server", info_server}, {"clients", info_clients}, {"memory", info_memory}};
@@ -224,6 +230,56 @@ static void handle_info(struct call *c)
     put_sections(c, after, sizeof after / sizeof after[0], &b);
     resp_verbatim(c->reply, "txt", buf_slice(&b));
     buf_fini(&b);
+}
+
+/* --- A follower can pass on the reply to a write before it has applied that write. To show the client's own writes,
+ * INFO then waits for the entries that the node has received. The wait is short, because INFO must work in an outage.
+ */
+
+enum { APPLY_WAIT_MS = 200 };
+
+struct waiting_info {
+    struct parked_call call;
+    uint64_t entries;
+};
+
+static uint64_t received_entries(const struct node *n)
+{
+    uint64_t entries = 0;
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        if (g->hosted && g->consensus != NULL) {
+            struct consensus_status status;
+            consensus_status(g->consensus, &status);
+            entries += g->leads ? g->applied : status.last;
+        }
+    }
+    return entries;
+}
+
+static void resume_info(struct call *c, struct parked_call *p);
+
+static void put_info_once_applied(struct call *c, uint64_t entries)
+{
+    static const struct parked_kind KIND = {.size = sizeof(struct waiting_info), .run = resume_info, .counted = true};
+    if (applied_entries(c->n) >= entries) {
+        put_info(c);
+        return;
+    }
+    struct waiting_info *w = call_park(c, &KIND, &c->n->doors->put_off);
+    w->entries = entries;
+    doors_wake(c->n, c->n->now_ms + 1);
+}
+
+static void resume_info(struct call *c, struct parked_call *p)
+{
+    put_info_once_applied(c, c->n->now_ms - p->began_ms < APPLY_WAIT_MS ? ((struct waiting_info *)p)->entries : 0);
+}
+
+static void handle_info(struct call *c)
+{
+    bool waits = c->conn->has_written && c->conn->last_command == c->cmd; /* INFO does not wait inside EXEC. */
+    c->conn->has_written = false;
+    put_info_once_applied(c, waits ? received_entries(c->n) : 0);
 }
 
 static const struct command ROWS[] = {

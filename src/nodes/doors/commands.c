@@ -330,6 +330,7 @@ static void begin(struct call *c)
 {
     command_stats_begin(c, &c->n->doors->stats[c->conn->last_table_index]);
     c->conn->last_command = c->cmd;
+    c->conn->has_written |= c->cmd->flags & CMD_WRITE || c->cmd->traits & (TRAIT_RUNS_SCRIPT | TRAIT_OWN_HANDLER);
     c->conn->last_subcommand = conn_slot(c->conn, c->slot)->subcommand;
 }
 

@@ -91,6 +91,7 @@ struct doors *doors_new(struct node *n)
     list_init(&d->logins);
     list_init(&d->transactions);
     list_init(&d->put_off);
+    list_init(&d->disk_waits);
     list_init(&d->ready);
     list_init(&d->parts);
     list_init(&d->throttle.waiting);

@@ -231,6 +231,7 @@ struct conn {
     uint64_t non_client_commands;
     const struct command *last_command; /* NULL until the first command begins */
     uint8_t last_subcommand;            /* as door_slot.subcommand */
+    bool has_written;                   /* it has sent a write or a script since its last INFO */
     uint32_t last_table_index;          /* index in doors.table of the command that was looked up last */
     /* The service that receives the argument above LIMIT_VALUE_BYTES that is arriving (long_args.c). NULL if there is
      * no such argument, or if it is being discarded. */

@@ -7,6 +7,7 @@
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/client_pause.h"
 #include "nodes/doors/service_api.h"
+#include "nodes/doors/cmd_waitaof.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/doors.h"
@@ -157,6 +158,7 @@ void doors_timers(struct node *n)
     }
     client_pause_timers(n);
     parked_calls_run(n, &d->put_off);
+    waitaof_timers(n);
     apis_call(timers, n);
 }
 

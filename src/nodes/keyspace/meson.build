@@ -65,6 +65,7 @@ service_files += files(
   'engine/reply_limits.c',
   'engine/runaways.c',
   'engine/script_placement.c',
+  'engine/script_stand_ins.c',
   'engine/scripting.c',
   'engine/stream_key.c',
   'engine/string_value.c',

@@ -133,8 +133,9 @@ void cache_info_memory(struct node *n, struct buf *b)
     cache_counts(n, &k);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct engine_machine *m = engine_machine(&n->groups[i]);
+        /* Several groups may store the same script, so the count is that of the group with the most. */
+        scripts = m != NULL && m->scripts.by_sha.count > scripts ? m->scripts.by_sha.count : scripts;
         for (uint32_t class = 0; m != NULL && class < SCRIPT_CLASSES; class ++) {
-            scripts += m->scripts.classes[class].count;
             script_bytes += m->scripts.classes[class].bytes;
         }
     }

@@ -13,6 +13,7 @@
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/receiver_counts.h"
 #include "nodes/keyspace/engine/script_placement.h"
+#include "nodes/keyspace/engine/script_stand_ins.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
@@ -231,6 +232,36 @@ static bool may_use_names(struct invocation *v, struct command_context *c)
     return true;
 }
 
+/* Returns the entry of any command that exists in the cluster version, even one that scripts cannot call, or NULL. */
+static const struct access_entry *existing_command(const struct execution *x, slice_t name)
+{
+    const struct access_catalogue *k = access_catalogue_of(x->n);
+    uint32_t id = access_command_id(k, name);
+    return id != UINT32_MAX && k->entries[id].cmd->cluster_version <= x->version ? &k->entries[id] : NULL;
+}
+
+/* Implements script_host.check_access. */
+static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct buf *reply)
+{
+    struct invocation *v = arg;
+    const struct execution *x = v->eval->run;
+    const struct script_caller *caller = &x->current.caller;
+    const struct access_entry *e = existing_command(x, argv[0]);
+    struct access_refusal refusal;
+    uint64_t work = (uint64_t)caller->rule_bytes * argc;
+    scripts_add_work(v->lua, work);
+    if (e == NULL) {
+        resp_error(reply, "ERR", "Invalid command passed to redis.acl_check_cmd()");
+    } else if (!command_arity_ok(e->cmd, argc)) {
+        resp_error(reply, "ERR", "Wrong number of args for redis.acl_check_cmd()");
+    } else {
+        /* A script that cannot pay for the check ends before it sees the result. */
+        resp_bool(reply, caller->rights == NULL || ((int64_t)work <= scripts_work_left(v->lua) &&
+                                                    access_rights_allow(caller->rights, access_catalogue_of(x->n),
+                                                                        e->cmd, argv, argc, &refusal)));
+    }
+}
+
 /* Checks the command, whose arguments are as the script wrote them. Most error texts are those of Redis. */
 static bool may_call(const struct invocation *v, struct command_context *c)
 {
@@ -238,9 +269,8 @@ static bool may_call(const struct invocation *v, struct command_context *c)
     const struct command *cmd = c->cmd;
     struct access_refusal refusal;
     if (cmd == NULL || cmd->traits & TRAIT_RUNS_SCRIPT || cmd->flags & CMD_ADMIN || cmd->exec == script_command) {
-        bool too_new = cmd == NULL && engine_find_command(c->run->n, c->argv[0]) != NULL;
-        bool exists = !too_new && access_command_id(access_catalogue_of(c->run->n), c->argv[0]) != UINT32_MAX;
         const char *reason = absent_command_reason_at(c->argv[0], c->run->version);
+        bool exists = existing_command(c->run, c->argv[0]) != NULL;
         return command_error(c, "ERR", "%s: '%.*s'%s%s",
                              exists ? "This Redis command is not allowed from script"
                                     : "Unknown Redis command called from script",
@@ -326,7 +356,7 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
 {
     struct invocation *v = arg;
     struct execution *x = v->eval->run;
-    struct command_context c = {.cmd = execution_find_command(x, argv[0]),
+    struct command_context c = {.cmd = script_find_command(x, argv[0]),
                                 .argv = argv,
                                 .argc = argc,
                                 .reply = reply,
@@ -429,7 +459,8 @@ static void run_script(struct command_context *c, struct stored_script *s)
         runaways_restraint(state, &call, c->now_ms) != RESTRAINT_NONE) {
         request.trial_work = group_ceiling(c->run->g).work / TRIAL_SHARE;
     }
-    enum script_abort_reason aborted = run_stored(c, s, request, &(struct script_host){&v, call_command}).aborted;
+    enum script_abort_reason aborted =
+        run_stored(c, s, request, &(struct script_host){&v, call_command, check_access}).aborted;
     if (aborted != SCRIPT_NOT_ABORTED) {
         on_abort(c, &call, aborted);
     }

@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/doors/command_metadata.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/subscriptions.h"
 #include "nodes/doors/transaction.h"
@@ -439,6 +440,10 @@ static void handle_script(struct call *c)
 
 static void handle_function(struct call *c)
 {
+    if (c->argc == 2 && slice_ieq(c->argv[1], "HELP")) {
+        command_put_help(c);
+        return;
+    }
     call_error(c, "ERR", "there are no functions here: send the script with EVAL, or SCRIPT LOAD and EVALSHA");
 }
 

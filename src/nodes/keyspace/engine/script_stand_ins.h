@@ -1,0 +1,11 @@
+/* The commands about a connection that scripts may call from cluster version 9 on: SELECT, WAIT and WAITAOF. A script
+ * has no connection, so they have rows of their own. */
+#ifndef SYN_NODES_KEYSPACE_ENGINE_SCRIPT_STAND_INS_H
+#define SYN_NODES_KEYSPACE_ENGINE_SCRIPT_STAND_INS_H
+
+#include "nodes/keyspace/engine/execution.h"
+
+/* Works like execution_find_command(), but also finds those rows. */
+const struct command *script_find_command(const struct execution *x, slice_t name);
+
+#endif

@@ -1,0 +1,31 @@
+"""WAITAOF counts the nodes that really have a write on disk."""
+from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_one_program, retry, wait_raised
+from resp import RespError, encode
+
+
+def test_waitaof_waits_for_a_node_that_is_down():
+    needs_one_program('it has no WAITAOF')
+    with Cluster(3, env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
+        wait_raised(cluster)
+        others = len(cluster.all) - 1
+        assert retry(client.cmd, 'WAITAOF', 1, others, 0) == [1, others]
+        cluster.nodes[2].kill()
+        retry(client.cmd, 'SET', 'k', 'v', words=(*RETRY_WORDS, 'UNCERTAIN'))
+        assert retry(client.cmd, 'WAITAOF', 1, others - 1, 0) == [1, others - 1]
+        assert retry(client.cmd, 'WAITAOF', 1, others, 50) == [1, others - 1]
+        client.send(encode('WAITAOF', 1, others, 0))
+        cluster.start()
+        reply = client.read()
+        if isinstance(reply, RespError) and reply.word in RETRY_WORDS:
+            reply = retry(client.cmd, 'WAITAOF', 1, others, 0)
+        assert reply == [1, others]
+
+
+def test_waitaof_checks_its_arguments_and_never_blocks_a_transaction():
+    needs_one_program('it has no WAITAOF')
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        for line, text in {'2 0 0': 'between 0 and 1', 'x 0 0': 'not an integer', '0 -1 0': 'positive', '0 0 -1': 'negative'}.items():
+            assert text in expect_error('ERR', client.cmd, 'WAITAOF', *line.split())
+        replies = [client.cmd(*line.split()) for line in ('MULTI', 'SET k v', 'WAITAOF 1 99 0', 'EXEC')]
+        assert replies[-1] == ['OK', [int(len(cluster.all) == 1), len(cluster.all) // 2]]
