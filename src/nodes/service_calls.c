@@ -131,6 +131,11 @@ struct memory_limits services_memory_limits(struct node *n)
     return (struct memory_limits){chosen, memory_sharing_capacity(n), memory_sharing_limit(n)};
 }
 
+bool services_write_back(const struct node *n)
+{
+    return n->opt.cache_back;
+}
+
 /* --- Clients */
 
 void services_input_ended(struct node *n, struct conn *c)

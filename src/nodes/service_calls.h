@@ -60,6 +60,9 @@ struct memory_limits {
 };
 struct memory_limits services_memory_limits(struct node *n);
 
+/* Returns true if a write may be acknowledged before it is in the log. */
+bool services_write_back(const struct node *n);
+
 /* Returns the eviction policy of a database, as far as this node knows. */
 enum eviction_policy services_eviction_policy(struct node *n, uint32_t database);
 

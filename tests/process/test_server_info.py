@@ -91,6 +91,9 @@ def test_info_describes_the_process_and_the_data():
         assert 90_000_000 < int(after['db0'].split('avg_ttl=')[1]) <= 100_000_000
         for name in ('master_repl_offset', 'used_memory_dataset', 'total_net_input_bytes'):
             assert int(after[name]) > int(before[name]), name
+        client.cmd('HEXPIRE', 'h', 100000, 'FIELDS', 1, 'i')
+        client.cmd('RENAME', 'h', 'g')
+        assert fields(client)['db0'].endswith(',subexpiry=1')
         for _ in range(10):
             client.cmd('EVAL', "for i = 1, 1000 do redis.call('INCR', 'n') end", 0)
         assert int(fields(client)['rdb_changes_since_last_save']) > 10000

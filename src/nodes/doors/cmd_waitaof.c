@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/doors/gather.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/number.h"
 
@@ -145,7 +146,7 @@ static void handle_waitaof(struct call *c)
     const char *error = waitaof_parse(c->argv, &wanted);
     if (error != NULL) {
         call_error(c, "ERR", "%s", error);
-    } else if (c->n->opt.cache_back) {
+    } else if (services_write_back(c->n)) {
         call_error(c, "ERR",
                    "WAITAOF cannot be used with CACHE_WRITE_POLICY=back, because acknowledged writes may not be in the "
                    "log yet: use CACHE.FLUSH");

@@ -166,10 +166,12 @@ void cache_info_keyspace(struct node *n, struct buf *b)
     for (uint32_t database = 0; database < DATABASES; database++) {
         struct cache_database sum = {0}, in_group;
         double ttl_ms = 0;
+        uint64_t hashes = 0;
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             const struct cache_sm *m = cache_machine(&n->groups[i]);
             in_group = m != NULL ? cache_sm_database(m, database) : (struct cache_database){0};
             counts_add(&sum, &in_group, sizeof in_group);
+            hashes += m != NULL ? cache_sm_expiring_hashes(m, database) : 0;
             if (in_group.with_expiry > 0) {
                 ttl_ms += (double)in_group.with_expiry *
                           (double)cache_sm_mean_ttl_ms(m, database, group_log_now(n, &n->groups[i]));
@@ -177,8 +179,12 @@ void cache_info_keyspace(struct node *n, struct buf *b)
             sum.keys += services_directory_streams(&n->groups[i], database);
         }
         if (sum.keys > 0) {
-            buf_printf(b, "db%u:keys=%llu,expires=%llu,avg_ttl=%.0f\r\n", database, (unsigned long long)sum.keys,
+            buf_printf(b, "db%u:keys=%llu,expires=%llu,avg_ttl=%.0f", database, (unsigned long long)sum.keys,
                        (unsigned long long)sum.with_expiry, sum.with_expiry > 0 ? ttl_ms / (double)sum.with_expiry : 0);
+            if (hashes > 0) { /* Tools that predate Redis 7.4 may expect exactly three fields. */
+                buf_printf(b, ",subexpiry=%llu", (unsigned long long)hashes);
+            }
+            buf_append_str(b, "\r\n");
         }
     }
     put_coverage(n, b);

@@ -5,6 +5,7 @@
  * written first gets a frozen copy of its tree, which costs constant time. */
 #include "nodes/cache_node/machine/cache_sm_collections.h"
 
+#include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "utils/alloc.h"
 #include "utils/array.h"
@@ -52,6 +53,7 @@ struct collection_table {
     struct list all; /* in the order of their IDs */
     struct due_collection *due;
     uint32_t n_due, cap_due;
+    uint32_t due_by_database[DATABASES];
     uint64_t digest, bytes, without_key;
 };
 
@@ -204,6 +206,7 @@ static void recount(struct collection_table *t, struct stored_collection *s)
     s->expiring_fields = x != NULL ? x->by_score.count : 0;
     if (s->due_place != (uint32_t)NOT_DUE) {
         heap_remove(&DUE_HEAP, t->due, &t->n_due, s->due_place);
+        t->due_by_database[database_of(buf_slice(&s->key))]--;
         s->due_place = (uint32_t)NOT_DUE;
     }
     if (x != NULL && x->kind == KIND_HASH && x->by_score.count > 0) {
@@ -212,6 +215,7 @@ static void recount(struct collection_table *t, struct stored_collection *s)
         uint64_t at_ms = btree_cursor_read(&cursor, 0, &(struct element){0});
         *array_push(t->due, t->n_due, t->cap_due) = (struct due_collection){at_ms, s};
         heap_fix(&DUE_HEAP, t->due, t->n_due, t->n_due - 1);
+        t->due_by_database[database_of(buf_slice(&s->key))]++;
     }
 }
 
@@ -268,6 +272,9 @@ void sm_collection_stored(struct cache_sm *m, const struct cell *c)
         return;
     }
     if (s->data->kind == KIND_HASH) {
+        bool is_due = s->due_place != (uint32_t)NOT_DUE;
+        m->collections.table->due_by_database[database_of(buf_slice(&s->key))] -= is_due;
+        m->collections.table->due_by_database[database_of(cell_key(c))] += is_due;
         buf_clear(&s->key);
         buf_append_slice(&s->key, cell_key(c));
     }
@@ -307,6 +314,11 @@ uint64_t sm_fields_due_ms(const struct cache_sm *m)
 {
     const struct collection_table *t = m->collections.table;
     return t->n_due > 0 ? t->due[0].at_ms : UINT64_MAX;
+}
+
+uint32_t cache_sm_expiring_hashes(const struct cache_sm *m, uint32_t database)
+{
+    return m->collections.table->due_by_database[database];
 }
 
 /* Returns the large hash that a cell holds, or NULL. */

@@ -20,4 +20,7 @@ uint64_t cache_sm_expiries_added(const struct cache_sm *m);
  * result is 0 if the sample has no such key. It differs between replicas. */
 uint64_t cache_sm_mean_ttl_ms(const struct cache_sm *m, uint32_t database, uint64_t now_ms);
 
+/* Returns the number of a database's hashes in which some field has an expiry time. */
+uint32_t cache_sm_expiring_hashes(const struct cache_sm *m, uint32_t database);
+
 #endif
