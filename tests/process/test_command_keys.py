@@ -118,7 +118,7 @@ def described(client):
 
 def test_info_as_redis():
     differing = {'xsetid', 'pfcount'}  # They use memory or keys differently here.
-    differing |= set('blmove blpop brpop brpoplpush bzpopmax bzpopmin msetnx sinterstore'.split())  # Redis 7.4 changed these.
+    differing |= set('blmove blpop brpop brpoplpush bzpopmax bzpopmin msetnx sinterstore zrank zrevrank'.split())  # Redis 7.4 changed these.
     with Redis() as redis, Client(redis.port) as other, Cluster(1) as cluster, cluster.nodes[0].client() as client:
         theirs, ours = described(other), described(client)
         shared = set(theirs) & set(ours) - differing

@@ -14,9 +14,10 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-static void describe_process(struct node_options *o)
+static void describe_process(const struct config *c, struct node_options *o)
 {
     struct utsname system;
+    snprintf(o->bind, sizeof o->bind, "%s", config_text(c, SETTING_NODE_HOST));
     o->process_id = (uint32_t)getpid();
     if (uname(&system) == 0) {
         snprintf(o->os, sizeof o->os, "%s %s %s", system.sysname, system.release, system.machine);
@@ -127,7 +128,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->clients_need_tls =
         config_text(c, SETTING_TLS_CERT)[0] != '\0' && strcmp(plain, "clients") != 0 && strcmp(plain, "all") != 0;
     o->memory_limit_bytes = machine_memory_bytes();
-    describe_process(o);
+    describe_process(c, o);
     o->client_memory_bytes = config_number(c, SETTING_CLIENT_MEMORY);
     policy_choices_parse(slice_str(config_text(c, SETTING_MAXMEMORY_POLICY)), &o->eviction_policies);
     o->cache_memory_bytes = config_number(c, SETTING_CACHE_MEMORY);
@@ -143,7 +144,6 @@ void server_node_options(const struct config *c, struct node_options *o)
     snprintf(o->creation_settings, sizeof o->creation_settings, "%.*s", (int)created.len, (const char *)created.ptr);
     buf_fini(&created);
     snprintf(o->client_host, sizeof o->client_host, "%s", self->host);
-    snprintf(o->bind, sizeof o->bind, "%s", config_text(c, SETTING_NODE_HOST));
     snprintf(o->requirepass, sizeof o->requirepass, "%s", config_text(c, SETTING_REQUIREPASS));
     snprintf(o->requirepass_old, sizeof o->requirepass_old, "%s", config_text(c, SETTING_REQUIREPASS_OLD));
     snprintf(o->peer_secret, sizeof o->peer_secret, "%s", config_text(c, SETTING_PEER_SECRET));

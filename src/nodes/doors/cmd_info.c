@@ -277,7 +277,7 @@ static void resume_info(struct call *c, struct parked_call *p)
 
 static void handle_info(struct call *c)
 {
-    bool waits = c->conn->has_written && c->conn->last_command == c->cmd; /* INFO does not wait inside EXEC. */
+    bool waits = c->conn->has_written && !c->after_commit;
     c->conn->has_written = false;
     put_info_once_applied(c, waits ? received_entries(c->n) : 0);
 }

@@ -43,13 +43,6 @@ const char *waitaof_parse(const slice_t *argv, struct waitaof_arguments *out)
     return out->timeout_ms < 0 ? "timeout is negative" : NULL;
 }
 
-static void put_counts(struct buf *reply, int64_t local, int64_t replicas)
-{
-    resp_array(reply, 2);
-    resp_int(reply, local);
-    resp_int(reply, replicas);
-}
-
 static bool has_enough(const struct disk_wait *w, const struct group_copies *copies)
 {
     return copies->local >= w->wanted.local && copies->replicas >= w->wanted.replicas;
@@ -112,7 +105,9 @@ static void advance(struct node *n, struct gather *g, struct buf *reply)
     if (w->resume_ms != 0) {
         ask_groups(n, w);
     } else if (has_enough(w, &least) || n->now_ms >= w->end_ms || n->stopping || c->hung_up || c->closing) {
-        put_counts(reply, least.local, least.replicas);
+        resp_array(reply, 2);
+        resp_int(reply, least.local);
+        resp_int(reply, least.replicas);
     } else {
         begin_pause(n, w);
     }
@@ -150,14 +145,12 @@ static void handle_waitaof(struct call *c)
         call_error(c, "ERR",
                    "WAITAOF cannot be used with CACHE_WRITE_POLICY=back, because acknowledged writes may not be in the "
                    "log yet: use CACHE.FLUSH");
-    } else if (c->transaction != NULL) {
-        /* A transaction cannot wait. It is committed by a majority, which need not include this node. */
-        put_counts(c->reply, c->n->n_peers == 0, replication_factor_of(c->n) / 2);
     } else if (arg_needs_version(c, "WAITAOF", FEATURE_REDIS_7_4)) {
         struct disk_wait *w = gather_new(c->n, &KIND, c);
         list_init(&w->link);
         w->wanted = wanted;
         w->end_ms = wanted.timeout_ms > 0 ? c->n->now_ms + (uint64_t)wanted.timeout_ms : UINT64_MAX;
+        w->end_ms = c->after_commit ? c->n->now_ms : w->end_ms; /* As in Redis, a transaction never waits. */
         w->groups = xcalloc(c->n->opt.groups, sizeof *w->groups);
         ask_groups(c->n, w);
         gather_go(c->n, &w->gather);
@@ -165,7 +158,7 @@ static void handle_waitaof(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"WAITAOF", 4, CMD_TXN_OK | CMD_BLOCKING, handle_waitaof, "server",
+    {"WAITAOF", 4, CMD_BLOCKING, handle_waitaof, "server",
      "Waits until all earlier writes are on this node's disk, if numlocal is 1, and on the disks of numreplicas other "
      "nodes. Returns both counts, even after the timeout, which is in milliseconds. If this node has no replica of a "
      "Raft group, the group's leader counts as local.",

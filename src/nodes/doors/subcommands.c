@@ -1,7 +1,7 @@
 /* Implements subcommands.h. */
 #include "nodes/doors/subcommands.h"
 
-#include <stdio.h>
+#include "nodes/doors/command_metadata.h"
 
 bool call_is_subcommand(const struct call *c, const char *name, uint32_t least, uint32_t most)
 {
@@ -18,8 +18,6 @@ void call_help_or_refuse(struct call *c)
         command_lower_name(c->cmd, text);
         call_error(c, "ERR", "wrong number of arguments for '%s|help' command", text);
     } else {
-        snprintf(text, sizeof text, "%s %s", c->cmd->name, c->cmd->syntax);
-        resp_array(c->reply, 1);
-        resp_simple(c->reply, text);
+        command_put_help(c);
     }
 }

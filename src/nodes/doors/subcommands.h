@@ -7,7 +7,7 @@
 /* Returns true if the call is this subcommand, followed by between `least` and `most` arguments. */
 bool call_is_subcommand(const struct call *c, const char *name, uint32_t least, uint32_t most);
 
-/* Answers HELP with the command's syntax, and anything else with an error. */
+/* Answers HELP with the subcommands, and anything else with an error. */
 void call_help_or_refuse(struct call *c);
 
 #endif
