@@ -44,6 +44,7 @@ cli_files = files(
   'healthcheck.c',
   'import/compare.c',
   'import/copy.c',
+  'import/follow/arguments.c',
   'import/follow/follow.c',
   'import/follow/held_ttls.c',
   'import/follow/replay.c',

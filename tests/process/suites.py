@@ -136,6 +136,7 @@ FULL_ONLY = [
     'test_client_memory.test_senders_take_turns',
     'test_eviction.test_writes_that_outrun_eviction_wait_instead_of_failing',
     'test_import.test_large_keys_are_copied_in_bounded_memory',
+    'test_import_follow.test_strings_around_the_limit_of_a_transaction_are_followed',
     'test_job_queues.test_bullmq_with_many_jobs',
     'test_job_sizes.test_rq_dependents',
     'test_job_sizes_failover',

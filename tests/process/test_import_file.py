@@ -3,6 +3,7 @@ import pathlib
 import struct
 import time
 
+from harness import ROOT
 from import_support import assert_same, contents, import_json, pipeline, run_import
 from test_import import HOUR, add_everything, servers
 
@@ -29,6 +30,16 @@ def test_a_file_is_copied_verified_and_compared():
         assert (entry, consumer, deliveries) == ('30-1', 'bob', 7)
         pipeline(new, [('HSET', 'hash', 'extra', 1), ('HEXPIRE', 'hash', HOUR, 'FIELDS', 1, 'extra'), ('LPOP', 'list')])
         assert set(import_json(path, cluster, '--check', code=1)[1]['different']) == {'hash', 'list'}
+
+
+def test_the_files_of_other_versions_are_imported():
+    files = sorted(pathlib.Path(ROOT, 'tests', 'rdb', 'files').glob('*.rdb'))
+    assert len(files) >= 5
+    with servers() as (_, cluster, _, new):
+        for path in files:
+            new.cmd('FLUSHALL')
+            counts, named = import_json(str(path), cluster)
+            assert counts['copied'] == counts['verified'] == len(contents(new)) and not named, path
 
 
 def test_a_damaged_file_changes_nothing():

@@ -5,12 +5,13 @@ import os
 import queue
 import signal
 import socket
+import time
 
 from harness import SLOW, Skip, free_port, tls_settings, wait_for
 from import_support import Tap, assert_same, command_line, contents, pipeline, run_import
-from resp import Client
+from resp import Client, encode
 from streams_compare import Redis
-from test_import import HOUR, add_collections, add_everything, add_streams, servers
+from test_import import HOUR, MIB, add_collections, add_everything, add_streams, servers
 from test_job_queues import Process, javascript
 
 AT_ONCE = ('--repl-diskless-sync-delay', '0')
@@ -82,6 +83,7 @@ def follows_every_kind(*redis_options, **cluster_options):
             old.cmd('FLUSHALL')
             write_every_kind(old)
             add_streams(old)
+            old.cmd('CLIENT', 'PAUSE', HOUR * 1000, 'WRITE')
             follower.cut_over()
         assert_same(old, new)
         assert listener.cmd_reply() == ['message', 'news', 'hello']
@@ -93,6 +95,35 @@ def test_every_kind_of_write_is_followed():
 
 def test_every_kind_of_write_is_followed_into_a_sharded_cluster():
     follows_every_kind(*FROM_DISK, sharded=True, env={'GROUPS': '5'})
+
+
+def test_the_commands_of_other_versions_are_followed():
+    """The relay replaces a write by what Redis 6.2, Redis 8 and Valkey send, padded to keep the offsets."""
+    in_1h, in_2h = (int(time.time() + hours * HOUR) * 1000 for hours in (1, 2))
+    commands = f"""SETEX old 3600 v; SET older v EX 10; EXPIRE older 7200; SCRIPT LOAD return; MSETEX 2 a 1 b 2 PXAT {in_1h}
+        ; SET b 3 IFEQ 2 KEEPTTL; HSET h a 1 b 2 c 3; HPEXPIREAT h {in_1h} FIELDS 1 a; HPEXPIREAT h {in_2h} FIELDS 2 a b NX
+        ; HSETEX h FIELDS 1 PX 1 PXAT {in_2h}; HSETEX h PXAT 1000 FIELDS 2 late 1 gone 1; HPERSIST h FIELDS 1 late
+        ; SET lock 1 PXAT 1000; PEXPIREAT lock {in_1h}; RENAME h renamed"""
+    carrier = ('SET', 'carrier', 'x' * 1500)
+    stream = b''.join(encode(*command.split()) for command in commands.split(';')).ljust(len(encode(*carrier)), b'\n')
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        with Tap(redis.port, rewrite=lambda data: data.replace(encode(*carrier), stream)) as tap, Follower(tap.port, cluster) as follower:
+            old.cmd(*carrier)
+            follower.cut_over()
+        hours = {key: ttl for (_, key), (_, _, ttl) in contents(new).items()}
+        assert hours == {b'old': 1, b'older': 2, b'a': 1, b'b': 1, b'lock': 1, b'renamed': None}
+        wait_for('a field to expire', lambda: sorted(new.cmd('HKEYS', 'renamed')) == ['PX', 'a', 'b', 'c', 'late'])
+        assert [round(ttl / HOUR) for ttl in new.cmd('HTTL', 'renamed', 'FIELDS', 5, 'a', 'b', 'c', 'PX', 'late')] == [1, 2, 0, 2, 0]
+
+
+def test_strings_around_the_limit_of_a_transaction_are_followed():
+    with servers(*AT_ONCE, env={'REQUEST_TIMEOUT': '60000'}) as (redis, cluster, old, new):
+        with Follower(redis.port, cluster) as follower:
+            for size in (64 * MIB, 64 * MIB + 1):
+                old.cmd('SET', size, b'x' * size, 'EX', HOUR)
+                wait_applied(old)
+                assert new.cmd('STRLEN', size) == size and 0 < new.cmd('TTL', size) < 2 * HOUR
+            follower.cut_over()
 
 
 def test_the_leader_dies_while_the_snapshot_is_loaded():

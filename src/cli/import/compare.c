@@ -191,11 +191,13 @@ static void set_state(struct import_key *key, enum import_state state, const cha
     snprintf(key->reason, sizeof key->reason, "%s", reason);
 }
 
-static bool headers_agree(const struct stream_header *a, const struct stream_header *b)
+/* A stream that Redis 6.2 has saved has no max-deleted-entry-id, but its copy gets one for a deleted pending entry. */
+static bool headers_agree(const struct stream_header *from, const struct stream_header *to)
 {
-    return entry_id_compare(a->last_id, b->last_id) == 0 &&
-           (!a->has_counters || !b->has_counters ||
-            (a->entries_added == b->entries_added && entry_id_compare(a->max_deleted_id, b->max_deleted_id) == 0));
+    bool deletions_agree = entry_id_compare(from->max_deleted_id, to->max_deleted_id) == 0 ||
+                           entry_id_compare(from->max_deleted_id, (struct entry_id){0, 0}) == 0;
+    return entry_id_compare(from->last_id, to->last_id) == 0 &&
+           (!from->has_counters || !to->has_counters || (from->entries_added == to->entries_added && deletions_agree));
 }
 
 /* Judges a key that was read completely from both servers, and has the same type in both. */

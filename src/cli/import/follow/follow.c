@@ -93,6 +93,22 @@ static bool check_nothing_failed(struct import *im)
     return !import_stopped(&im->report);
 }
 
+static void clear_database(struct import *im, uint32_t database)
+{
+    uint64_t left = 0;
+    im->report.database = database;
+    import_pass_begin(&im->report, "deleting", 0);
+    write_batch_empty_database(im->batch, database);
+    import_pass_end(&im->report);
+    import_scan(write_batch_server(im->batch, database), im->report.cli->opt.match, count_page, &left);
+    if (left > 0) {
+        import_stop(&im->report, CLI_FAILED,
+                    "database %" PRIu32 " of the target still has %" PRIu64
+                    " keys; stop the clients that write to it, and delete them",
+                    database, left);
+    }
+}
+
 static void load_database(struct import *im, struct snapshot *snapshot, uint32_t database)
 {
     uint64_t interrupted_before = im->interrupted_copies;
@@ -122,10 +138,7 @@ static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t
     im->report.counts[OUTCOME_COPIED] = 0;
     for (uint32_t database = 0; database < DATABASES; database++) {
         if (import_writes_to(im, database)) {
-            im->report.database = database;
-            import_pass_begin(&im->report, "deleting", 0);
-            write_batch_empty_database(im->batch, database);
-            import_pass_end(&im->report);
+            clear_database(im, database);
         }
     }
     im->report.counts[OUTCOME_DELETED] += import_stopped(&im->report) ? 0 : own_keys;
@@ -355,6 +368,9 @@ void import_follow(struct import *im)
         struct follower f = {.im = im, .link = replica_link_open(im, &snapshot.fd), .replay.im = im};
         if (f.link == NULL) {
             break;
+        }
+        if (!has_written && !im->report.cli->opt.delete_extra) {
+            check_target_keys(im); /* A key that has appeared during the transfer must not be deleted unasked. */
         }
         has_written |= load_snapshot(im, &snapshot, own_keys);
         f.replay.database = snapshot.stream_database;

@@ -6,6 +6,7 @@
 #include "cli/import/follow/replay.h"
 
 #include "cli/cli.h"
+#include "cli/import/follow/arguments.h"
 #include "cli/import/follow/write_batch.h"
 #include "cli/import/follow/held_ttls.h"
 #include "cli/import/stored_value.h"
@@ -13,8 +14,6 @@
 #include "utils/number.h"
 
 #include <inttypes.h>
-
-enum time_unit { NO_TIME, SECONDS, MILLISECONDS, UNIX_SECONDS, UNIX_MILLISECONDS };
 
 /* One command of the stream. */
 struct call {
@@ -52,24 +51,6 @@ static uint64_t number_at(const struct call *c, uint32_t index)
         return 0;
     }
     return (uint64_t)number;
-}
-
-/* Returns the index of the first argument from `from` on that is `word`, or argc. */
-static uint32_t find_word(const struct call *c, uint32_t from, const char *word)
-{
-    while (from < c->argc && !slice_ieq(c->argv[from], word)) {
-        from++;
-    }
-    return from < c->argc ? from : c->argc;
-}
-
-static enum time_unit unit_of(slice_t option)
-{
-    return slice_ieq(option, "EX")     ? SECONDS
-           : slice_ieq(option, "PX")   ? MILLISECONDS
-           : slice_ieq(option, "EXAT") ? UNIX_SECONDS
-           : slice_ieq(option, "PXAT") ? UNIX_MILLISECONDS
-                                       : NO_TIME;
 }
 
 static uint64_t deadline_at(const struct call *c, uint32_t index, enum time_unit unit)
@@ -165,8 +146,8 @@ static struct set_options parse_set_options(const struct call *c, uint32_t from)
     struct set_options o = {0};
     for (uint32_t i = from; i < c->argc; i++) {
         slice_t option = c->argv[i];
-        if (unit_of(option) != NO_TIME) {
-            o.deadline_ms = deadline_at(c, ++i, unit_of(option));
+        if (arguments_time_unit(option) != NO_TIME) {
+            o.deadline_ms = deadline_at(c, ++i, arguments_time_unit(option));
         } else if (slice_ieq(option, "KEEPTTL")) {
             o.keep_ttl = true;
         } else if (option.len > 2 && slice_ieq(slice_of(option.ptr, 2), "IF")) {
@@ -268,7 +249,8 @@ static void replay_restore(struct call *c)
         refuse(c, rdb_reader_error(reader));
     }
     if (number_at(c, 2) != 0) {
-        value.deadline_ms = deadline_at(c, 2, find_word(c, 4, "ABSTTL") < c->argc ? UNIX_MILLISECONDS : MILLISECONDS);
+        value.deadline_ms = deadline_at(
+            c, 2, arguments_find(c->argv, c->argc, 4, "ABSTTL") < c->argc ? UNIX_MILLISECONDS : MILLISECONDS);
     }
     copy_key(c, c->database, &(struct import_key){.name = c->argv[1], .stored = &value});
     stored_value_fini(&value);
@@ -317,7 +299,7 @@ static void replay_move(struct call *c)
 
 static void replay_copy(struct call *c)
 {
-    uint32_t option = find_word(c, 3, "DB");
+    uint32_t option = arguments_find(c->argv, c->argc, 3, "DB");
     transfer(c, option < c->argc ? number_at(c, option + 1) : c->replay->database, c->argv[2], false);
 }
 
@@ -386,21 +368,19 @@ static void forward_with_field_ttl(struct call *c, uint32_t index, enum time_uni
 static void replay_hexpire(struct call *c)
 {
     c->argv[0] = WORD("HPEXPIRE");
+    arguments_put_fields_last(c->argv, c->argc, 1);
     forward_with_field_ttl(c, 2, c->rule->unit);
 }
 
-/* Redis 8 accepts the options both before and after the fields. */
 static void replay_hsetex(struct call *c)
 {
-    for (uint64_t i = 2; i + 1 < c->argc; i++) {
-        enum time_unit unit = unit_of(c->argv[i]);
+    uint32_t end = arguments_put_fields_last(c->argv, c->argc, 2);
+    for (uint32_t i = 2; i + 1 < end; i++) {
+        enum time_unit unit = arguments_time_unit(c->argv[i]);
         if (unit != NO_TIME) {
             c->argv[i] = WORD("PX");
-            forward_with_field_ttl(c, (uint32_t)i + 1, unit);
+            forward_with_field_ttl(c, i + 1, unit);
             return;
-        }
-        if (slice_ieq(c->argv[i], "FIELDS")) {
-            i += 1 + 2 * (uint64_t)(uint32_t)number_at(c, (uint32_t)i + 1);
         }
     }
     forward(c);
@@ -414,28 +394,9 @@ static void replay_hdel(struct call *c)
 
 /* --- Streams */
 
-static void drop_arguments(struct call *c, uint32_t index, uint32_t n)
-{
-    c->argc -= n;
-    memmove(&c->argv[index], &c->argv[index + n], (c->argc - index) * sizeof *c->argv);
-}
-
-/* The source makes approximate trimming exact, but leaves its LIMIT in the command, which only a replica accepts. */
 static void replay_trim(struct call *c)
 {
-    for (uint32_t i = 2; i + 1 < c->argc;) {
-        slice_t option = c->argv[i];
-        if (slice_ieq(option, "MAXLEN") || slice_ieq(option, "MINID")) {
-            i += slice_ieq(c->argv[i + 1], "=") || slice_ieq(c->argv[i + 1], "~") ? 3 : 2;
-        } else if (slice_ieq(option, "LIMIT")) {
-            drop_arguments(c, i, 2);
-        } else if (slice_ieq(option, "NOMKSTREAM") || slice_ieq(option, "KEEPREF") || slice_ieq(option, "DELREF") ||
-                   slice_ieq(option, "ACKED")) {
-            i++;
-        } else {
-            break;
-        }
-    }
+    c->argc = arguments_drop_trim_limit(c->argv, c->argc);
     forward(c);
 }
 
@@ -443,7 +404,7 @@ static void replay_trim(struct call *c)
 static void replay_xclaim(struct call *c)
 {
     char idle[IMPORT_WORD_BYTES];
-    uint32_t option = find_word(c, 6, "TIME");
+    uint32_t option = arguments_find(c->argv, c->argc, 6, "TIME");
     if (option + 1 < c->argc) {
         c->argv[option] = WORD("IDLE");
         c->argv[option + 1] = import_number(idle, import_age_ms(c->im, (int64_t)number_at(c, option + 1)));
