@@ -38,7 +38,9 @@ def test_the_files_of_other_versions_are_imported():
     with servers() as (_, cluster, _, new):
         for path in files:
             new.cmd('FLUSHALL')
-            counts, named = import_json(str(path), cluster)
+            unsupported = {'vectors', 'array'} if path.stem == 'redis-8.8' else set()
+            counts, named = import_json(str(path), cluster, code=1 if unsupported else 0)
+            assert unsupported <= set(named.pop('not_copied', ()))
             assert counts['copied'] == counts['verified'] == len(contents(new)) and not named, path
 
 

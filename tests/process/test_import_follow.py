@@ -146,8 +146,8 @@ def test_the_leader_dies_while_the_snapshot_is_loaded():
 def test_a_batch_applies_once_if_its_reply_is_lost_or_if_it_arrives_late():
     for late in (False, True):
         caught = queue.Queue()
-        with servers(*AT_ONCE) as (redis, cluster, old, new), Tap(cluster.nodes[0].resp, b'counter', divert=caught.put) as tap:
-            with Follower(redis.port, [tap.port]) as follower:
+        with servers(*AT_ONCE, sharded=True) as (redis, cluster, old, new):
+            with Tap(cluster.nodes[0].resp, b'counter', divert=caught.put) as tap, Follower(redis.port, [tap.port]) as follower:
                 old.cmd('INCR', 'counter')
                 client, server, batch = caught.get(timeout=60 * SLOW)
                 with client, server, server.makefile('rb') as replies:
@@ -156,9 +156,11 @@ def test_a_batch_applies_once_if_its_reply_is_lost_or_if_it_arrives_late():
                         wait_applied(old)
                     server.sendall(batch)
                     assert next(line for line in replies if line != b'+QUEUED\r\n')
+                old.cmd('SET', 'a', 'a key of another Raft group')
+                wait_applied(old)
                 old.cmd('INCR', 'counter')
                 follower.cut_over()
-            assert new.cmd('GET', 'counter') == '2' and new.cmd('DBSIZE') == 1
+            assert new.cmd('GET', 'counter') == '2' and new.cmd('DBSIZE') == 2
 
 
 def test_only_the_source_expires_keys():

@@ -287,6 +287,8 @@ static bool attempt(struct lane *lane, struct replies *r, bool is_retry)
         return send_transaction(lane, r);
     }
     if (is_retry && position == lane->position + 2) {
+        /* The next transaction, which may be for another Raft group, must not inherit the watched key. */
+        resp_client_close(&write_batch_server(lane->batch, lane->database)->client);
         lane->position = position;
         deliver_uncertain(lane);
         return true;
