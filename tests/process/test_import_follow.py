@@ -98,12 +98,13 @@ def test_every_kind_of_write_is_followed_into_a_sharded_cluster():
 
 
 def test_the_commands_of_other_versions_are_followed():
-    """The relay replaces a write by what Redis 6.2, Redis 8 and Valkey send, padded to keep the offsets."""
+    """The relay replaces a write by what Redis 6.2, Redis 8 and Valkey send, padded to keep the offsets. MOVE
+    commits the batch, so that two renewals reach the target after the deadline."""
     in_1h, in_2h = (int(time.time() + hours * HOUR) * 1000 for hours in (1, 2))
     commands = f"""SETEX old 3600 v; SET older v EX 10; EXPIRE older 7200; SCRIPT LOAD return; MSETEX 2 a 1 b 2 PXAT {in_1h}
         ; SET b 3 IFEQ 2 KEEPTTL; HSET h a 1 b 2 c 3; HPEXPIREAT h {in_1h} FIELDS 1 a; HPEXPIREAT h {in_2h} FIELDS 2 a b NX
-        ; HSETEX h FIELDS 1 PX 1 PXAT {in_2h}; HSETEX h PXAT 1000 FIELDS 2 late 1 gone 1; HPERSIST h FIELDS 1 late
-        ; SET lock 1 PXAT 1000; PEXPIREAT lock {in_1h}; RENAME h renamed"""
+        ; HSETEX h FIELDS 1 PX 1 PXAT {in_2h}; HSETEX h PXAT 1000 FIELDS 2 late 1 gone 1; SET lock 1 PXAT 1000
+        ; MOVE old 1; MOVE older 1; HPERSIST h FIELDS 1 late; PEXPIREAT lock {in_1h}; RENAME h renamed"""
     carrier = ('SET', 'carrier', 'x' * 1500)
     stream = b''.join(encode(*command.split()) for command in commands.split(';')).ljust(len(encode(*carrier)), b'\n')
     with servers(*AT_ONCE) as (redis, cluster, old, new):
