@@ -52,10 +52,10 @@ bool rdb_corrupt(struct rdb_reader *r, const char *reason)
 
 bool rdb_admit_string(struct rdb_reader *r, uint64_t bytes)
 {
-    if (bytes > r->max_string_bytes || bytes > r->budget_bytes) {
+    if (bytes > r->max_string_bytes || bytes > r->max_total_bytes - r->decoded_bytes) {
         return rdb_fail(r, RDB_TOO_LARGE, "a value is larger than the limit of %" PRIu64 " bytes", r->max_string_bytes);
     }
-    r->budget_bytes -= bytes;
+    r->decoded_bytes += rdb_ok(r) ? bytes : 0;
     return rdb_ok(r);
 }
 

@@ -74,7 +74,9 @@ struct rdb_stream_group {
     bool lacks_entries_read; /* the encoding has no such counter, so Redis would estimate it */
 };
 
-/* Pending entries that Redis 8.8's XNACK has left without an owner belong to a consumer with an empty name. */
+/* Pending entries without an owner, such as those of Redis 8.8's XNACK, belong to a consumer with this name. */
+#define RDB_NO_OWNER "(unowned)"
+
 struct rdb_stream_consumer {
     slice_t name;
     int64_t seen_ms;

@@ -82,7 +82,7 @@ static bool read_consumer(struct rdb_reader *r)
     s->owned_left = s->has_released ? rdb_take_length(r) : 0;
     s->has_released = false;
     if (s->owned_left > 0) {
-        *consumer = (struct rdb_stream_consumer){.name = SLICE_LIT(""), .active_ms = -1};
+        *consumer = (struct rdb_stream_consumer){.name = SLICE_LIT(RDB_NO_OWNER), .active_ms = -1};
         return rdb_yield(r, RDB_STREAM_CONSUMER, read_owned_entry);
     }
     return s->n_owned == r->n_pending ? rdb_continue(r, read_group) : rdb_corrupt(r, "a pending entry has no consumer");

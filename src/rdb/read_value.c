@@ -50,6 +50,12 @@ bool rdb_value_type(const struct rdb_reader *r, enum rdb_type *type)
     return (ENCODINGS[r->encoding].servers & (r->version >= VERSION_VALKEY_9 ? VALKEY : REDIS)) != 0;
 }
 
+bool rdb_payload_is_stream(slice_t payload)
+{
+    return payload.len > 0 && payload.ptr[0] < sizeof ENCODINGS / sizeof *ENCODINGS &&
+           ENCODINGS[payload.ptr[0]].type == RDB_STREAM;
+}
+
 /* Returns NaN if the text is not a number. */
 static double parse_score(slice_t text)
 {

@@ -147,7 +147,7 @@ struct rdb_reader *rdb_read_file(rdb_source source, void *arg, uint64_t max_stri
     r->source = source;
     r->source_arg = arg;
     r->max_string_bytes = max_string_bytes;
-    r->budget_bytes = UINT64_MAX;
+    r->max_total_bytes = UINT64_MAX;
     r->step = read_header;
     return r;
 }
@@ -155,7 +155,7 @@ struct rdb_reader *rdb_read_file(rdb_source source, void *arg, uint64_t max_stri
 struct rdb_reader *rdb_read_payload(slice_t payload, uint64_t max_total_bytes)
 {
     struct rdb_reader *r = xcalloc(1, sizeof *r);
-    r->max_string_bytes = r->budget_bytes = max_total_bytes;
+    r->max_string_bytes = r->max_total_bytes = max_total_bytes;
     r->step = read_key;
     if (payload.len > PAYLOAD_TRAILER_BYTES) {
         slice_t covered = slice_of(payload.ptr, payload.len - CHECKSUM_BYTES);
@@ -208,6 +208,11 @@ const char *rdb_reader_error(const struct rdb_reader *r)
 uint64_t rdb_reader_offset(const struct rdb_reader *r)
 {
     return r->offset;
+}
+
+uint64_t rdb_reader_decoded_bytes(const struct rdb_reader *r)
+{
+    return r->decoded_bytes;
 }
 
 slice_t rdb_reader_rest(const struct rdb_reader *r)

@@ -2,7 +2,10 @@
  *
  * The reader holds only the current element or packed node, and the pending entries of the current consumer group. It
  * validates everything that it can in that space, including the order and the counters of a stream. It does not detect
- * a repeated key, member, field, group or consumer, and it passes on a collection without elements. */
+ * a repeated key, member, field, group or consumer, and it passes on a collection without elements.
+ *
+ * Replicas run this code for RESTORE. A change to the payloads that it accepts, or to its errors about them, therefore
+ * needs a new cluster version. */
 #ifndef SYN_RDB_READER_H
 #define SYN_RDB_READER_H
 
@@ -32,6 +35,9 @@ struct rdb_reader *rdb_read_file(rdb_source source, void *arg, uint64_t max_stri
  * If its strings, decompressed, total more than `max_total_bytes`, it ends with RDB_TOO_LARGE. */
 struct rdb_reader *rdb_read_payload(slice_t payload, uint64_t max_total_bytes);
 
+/* Returns true if a payload claims to hold a stream. It is not validated. */
+bool rdb_payload_is_stream(slice_t payload);
+
 void rdb_reader_free(struct rdb_reader *r);
 
 /* Returns the next item, which is valid until the next call, or NULL once the status is no longer RDB_READING. */
@@ -44,6 +50,9 @@ const char *rdb_reader_error(const struct rdb_reader *r);
 
 /* Returns the number of bytes consumed. */
 uint64_t rdb_reader_offset(const struct rdb_reader *r);
+
+/* Returns the total size of the strings that the reader has decoded. */
+uint64_t rdb_reader_decoded_bytes(const struct rdb_reader *r);
 
 /* Returns the unconsumed part of the source's latest slice. After RDB_DONE, these are the bytes after the file. */
 slice_t rdb_reader_rest(const struct rdb_reader *r);

@@ -30,7 +30,7 @@ struct rdb_reader {
     void *source_arg;
     slice_t input;
     uint64_t offset, checksum;
-    uint64_t max_string_bytes, budget_bytes;
+    uint64_t max_string_bytes, max_total_bytes, decoded_bytes;
     uint32_t version;
 
     enum rdb_status status;

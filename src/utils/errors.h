@@ -92,6 +92,7 @@
       "The consumer group or the stream does not exist.",                                                              \
       "XGROUP CREATE stream group $ MKSTREAM creates both. QUEUE.CONSUME creates its consumer group automatically.")   \
     X(BUSYGROUP, 409, "The consumer group already exists.", "Use it, or destroy it first.")                            \
+    X(BUSYKEY, 409, "RESTORE found that its key already exists.", "Add REPLACE, or choose another name.")              \
     X(STALEFILL, 409,                                                                                                  \
       "The fill token is no longer valid: the key has been written, filled or deleted since CACHE.LEASE, or the "      \
       "lease was abandoned or is too old.",                                                                            \

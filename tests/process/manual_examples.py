@@ -40,7 +40,7 @@ def for_shell(commands, port, known):
     lines = [[known.get(word, word) for word in shlex.split(command)] for command in commands.split('\n')]
     if len(lines) == 1:
         return f"redis-cli {'' if lines[0][0].endswith('SUBSCRIBE') else '-3 '}-p {port} {shlex.join(lines[0])}"
-    typed = '\n'.join(' '.join(json.dumps(word) for word in words) for words in lines)
+    typed = '\n'.join(' '.join(json.dumps(word).replace(r'\\x', r'\x') for word in words) for words in lines)
     return f"redis-cli -3 -p {port} <<'END'\n{typed}\nEND"
 
 

@@ -14,7 +14,7 @@ ON_PBFT = """
     test_status test_stream_keys test_stream_references test_stream_sizes test_stream_storage test_stream_transactions test_streams
     test_streams_random test_suspend test_transactions test_transactions_drivers test_random_commands test_one_keyspace
     test_upgrade_switch test_large_collections test_hashes_zsets test_collection_storage test_geo test_hyperloglog test_newer_commands
-    test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
+    test_dump test_export test_ceiling test_backup_directory test_full_memory test_large_elements test_large_strings test_job_sizes_failover
     test_large_units test_command_sizes test_huge_arguments test_pubsub_sizes test_memory_returns
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
     test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client test_c_worker
@@ -158,6 +158,8 @@ FULL_ONLY = [
     'test_queue_disk.test_a_replica_without_its_disk_catches_up_with_the_backlog',
     'test_queue_disk.test_kill_9_during_snapshots_and_backlog_writes',
     'test_redis_benchmark.test_without_arguments',
+    'test_dump.test_payloads_around_the_longest_argument',
+    'test_export.test_a_bullmq_queue_continues_in_redis',
     'test_random_commands.test_sizes_in_one_pipeline',
     'test_random_commands.test_sizes_on_all_paths',
     'test_random_commands.test_long_run',

@@ -5,8 +5,8 @@ from harness import Cluster, expect_error, needs_one_program, needs_raft, releas
 from resp import Client, RespError
 from streams_compare import Redis
 
-ABSENT = {'pfselftest': 'debugging', 'DUMP k': 'DUMP',
-          'RESTORE k 0 x': 'RESTORE', 'MIGRATE h 1 k 0 1': 'MIGRATE', 'JSON.SET k $ 1': 'modules',
+ABSENT = {'pfselftest': 'debugging',
+          'MIGRATE h 1 k 0 1': 'MIGRATE', 'JSON.SET k $ 1': 'modules',
           'ft.search i q': 'modules', 'BGSAVE': 'persistence', 'REPLICAOF no one': 'replication'}
 REFUSED = {'FCALL f 0': 'functions', 'FUNCTION LIST': 'functions', 'MODULE LOAD x': 'modules'}
 RULES = '-debug +pfadd -@geo -config|rewrite -cluster|failover +debug|sleep -@json +json.get -SLAVEOF'.split()

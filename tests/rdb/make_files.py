@@ -73,9 +73,9 @@ def stream_lines(call, key):
         for c in map(as_dict, group['consumers']):
             yield f'consumer {name} {c["name"]} {c["seen-time"]} {c.get("active-time", c["seen-time"])}'
         if any(not owner for _, owner, _, _ in group['pending']):
-            yield f'consumer {name}  0 -1'
+            yield f'consumer {name} (unowned) 0 -1'
         for entry_id, owner, time, count in group['pending']:
-            yield f'pending {name} {owner} {entry_id} {time} {count}'
+            yield f'pending {name} {owner or "(unowned)"} {entry_id} {time} {count}'
 
 
 def key_lines(call, key):

@@ -28,8 +28,7 @@ static const struct absent_family COMMANDS_OF_VERSION_8[] = {
 static const struct absent_family COMMANDS[] = {
     {"fcall fcall_ro function",
      "Synaxis does not support functions: send the script with EVAL, or SCRIPT LOAD and EVALSHA"},
-    {"dump migrate restore restore-asking",
-     "Synaxis does not support DUMP, RESTORE and MIGRATE: use COPY, synaxis import or synaxis backup"},
+    {"migrate restore-asking", "Synaxis does not support MIGRATE: use DUMP and RESTORE, or synaxis export"},
     {"module bf. cf. cms. ft. graph. json. tdigest. topk. ts. "
      "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrem vsetattr vsim",
      "Synaxis does not support modules or their commands: keep that data in Redis"},

@@ -364,7 +364,7 @@ const char *access_user_apply(struct access_user *u, slice_t token, const struct
     } else if (slice_ieq(token, "clearselectors")) {
         clear_selectors(u);
     } else if (slice_ieq(token, "sanitize-payload") || slice_ieq(token, "skip-sanitize-payload")) {
-        return NULL; /* These flags affect only RESTORE, which Synaxis does not have. */
+        return NULL; /* RESTORE always validates its payload. */
     } else if (token.len > 0 && (token.ptr[0] == '#' || token.ptr[0] == '!')) {
         return apply_hash(u, token);
     } else if (token.len > 0 && token.ptr[0] == '(') {

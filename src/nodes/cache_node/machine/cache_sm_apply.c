@@ -97,7 +97,7 @@ static void flush_run(struct cache_sm *m, const struct flush *f)
     struct cell *c = sm_cell(m, f->key);
     uint64_t version = sm_version(m, f->key, c);
     bool fits = f->base < m->index && (c != NULL ? f->base == version : f->base >= version);
-    fits = fits && (!f->item.large || sm_large_is_complete(m, f->item.value));
+    fits = fits && (!f->item.large || cache_sm_has_large(m, f->item.value));
     if (!fits && !MUTANT("S64")) {
         m->stats.flushes_refused++;
         answer(m, "-STALE memory has a newer version\r\n", version, 0, c != NULL && cell_lives(c, m->now_ms));

@@ -5,6 +5,7 @@
 #ifndef SYN_NODES_CACHE_CACHE_SM_INTERNAL_H
 #define SYN_NODES_CACHE_CACHE_SM_INTERNAL_H
 
+#include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_collections.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/state_machine/snapshot_writer.h"
@@ -355,7 +356,6 @@ void sm_fills_check(const struct cache_sm *m);
 /* cache_sm_large.c. value: a stand-in. */
 bool sm_part_valid(struct reader r);
 bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r); /* false: there is no room */
-bool sm_large_is_complete(struct cache_sm *m, slice_t value);          /* as a whole: a key may have it */
 void sm_large_ref(struct cache_sm *m, slice_t value);             /* by one more key */
 void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s); /* by one that had it */
 void sm_large_refused(struct cache_sm *m, slice_t value);           /* the key that it came for does not take it */

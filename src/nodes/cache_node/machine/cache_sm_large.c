@@ -244,7 +244,7 @@ static bool is_complete(const struct cache_large *l)
 
 /* --- References from keys */
 
-bool sm_large_is_complete(struct cache_sm *m, slice_t value)
+bool cache_sm_has_large(struct cache_sm *m, slice_t value)
 {
     struct cache_large_ref s;
     const struct cache_large *l = cache_get_large_ref(value, &s) ? sm_large_find(m, &s) : NULL;

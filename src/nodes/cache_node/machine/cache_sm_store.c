@@ -111,7 +111,7 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
         sm_collection_stored(m, c);
         return STORE_CHANGED;
     }
-    if (item->large && !sm_large_is_complete(m, item->value)) {
+    if (item->large && !cache_sm_has_large(m, item->value)) {
         return STORE_PARTS_MISSING;
     }
     if (!(flags & STORE_UNBOUNDED) && !has_room(m, c != NULL ? cell_cost(c) : 0, item_cost(key, item), flags)) {

@@ -227,6 +227,13 @@ static bool replace_key(struct collection *col)
     return true;
 }
 
+bool collection_replace(struct collection *col, const struct key *key, uint64_t expire_ms)
+{
+    col->key = *key;
+    col->key.expire_ms = expire_ms;
+    return replace_key(col);
+}
+
 bool collection_store(struct collection *col, slice_t name, const char *event)
 {
     struct command_context *c = col->c;
@@ -541,9 +548,7 @@ static bool collection_copy(struct command_context *c, const struct key *from, s
         col.data.indexed = indexed_copy(col.data.indexed);
         col.data.owns_indexed = true;
     }
-    col.key = *to;
-    col.key.expire_ms = from->expire_ms;
-    return replace_key(&col);
+    return collection_replace(&col, to, from->expire_ms);
 }
 
 /* Returns the names that Redis uses for its small and large encodings. */

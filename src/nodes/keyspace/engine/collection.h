@@ -49,6 +49,9 @@ void collection_discard(struct collection *col);
  * empty. Returns false as collection_modified() does. */
 bool collection_store(struct collection *col, slice_t name, const char *event);
 
+/* Works like collection_store() for a key that is open for writing, but sets its expiry and sends no notification. */
+bool collection_replace(struct collection *col, const struct key *key, uint64_t expire_ms);
+
 /* Returns true if the command has run into a limit. A loop that does not end with a cursor must check this. */
 bool collection_failed(const struct collection *col);
 

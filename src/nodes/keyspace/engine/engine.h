@@ -102,8 +102,8 @@ bool key_abandon_fill(struct command_context *c, slice_t name);
 /* Gives a key that has no guard the floor of `resource`, into which the guards of long-deleted keys were folded. */
 void key_load_guard(struct command_context *c, struct key *key, slice_t resource);
 
-/* Returns the seconds since a client of this node used its cached copy of the key, or 0 if the command runs on a
- * replica, which does not track reads. */
+/* Returns the seconds since the last use that an LRU or LFU policy has recorded, or else since a client of this node
+ * used its cached copy of the key. Returns 0 if neither is known, as in a log entry. */
 uint32_t key_idle_seconds(const struct command_context *c, const struct key *key);
 
 /* Charges work that depends on the size of the data, in units of about a nanosecond. A command pays before it changes

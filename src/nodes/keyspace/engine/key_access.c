@@ -290,6 +290,10 @@ void key_overwritten(struct command_context *c)
 uint32_t key_idle_seconds(const struct command_context *c, const struct key *key)
 {
     const struct execution *x = c->run;
+    uint32_t idle_s;
+    if (eviction_key_idle(c, key->name, &idle_s)) {
+        return idle_s;
+    }
     return x->line != NULL ? cacher_idle_s(cache_here(x->n)->cacher, x->g->id, key->name) : 0;
 }
 

@@ -2,6 +2,7 @@
 #include "nodes/keyspace/engine/collection.h"
 #include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/engine/stream_key.h"
+#include "rdb/reader.h"
 
 static const struct key_type_info ABSENT = {.name = "none"}, STRING = {.name = "string"};
 static const struct key_type_info *const TYPES[KEY_LIST] = {&ABSENT, &STRING, &STREAM_TYPE};
@@ -9,6 +10,14 @@ static const struct key_type_info *const TYPES[KEY_LIST] = {&ABSENT, &STRING, &S
 const struct key_type_info *key_type_info(enum key_type type)
 {
     return type < KEY_LIST ? TYPES[type] : &COLLECTION_TYPES[type - KEY_LIST];
+}
+
+enum key_class command_key_class(const struct command *cmd, const slice_t *argv)
+{
+    if (!(cmd->traits & TRAIT_ANY_TYPE)) {
+        return cmd->names[0].kind == NAME_STREAM ? KEYS_STREAMS : KEYS_OTHERS;
+    }
+    return strcmp(cmd->name, "RESTORE") != 0 ? KEYS_ANY : rdb_payload_is_stream(argv[3]) ? KEYS_STREAMS : KEYS_OTHERS;
 }
 
 void key_types_release(void *group, uint8_t type, slice_t handle)

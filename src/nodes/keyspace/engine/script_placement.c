@@ -7,6 +7,7 @@
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/service_api.h"
+#include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/engine/stream_key.h"
 #include "utils/database.h"
 
@@ -131,7 +132,8 @@ static uint8_t service_of_name(const struct command_context *c, enum name_kind k
     if (kind == NAME_STREAM) {
         return strcmp(c->cmd->group, "stream") == 0 ? layout->stream_service : SERVICE_QUEUE;
     }
-    bool is_stream = c->cmd->traits & TRAIT_ANY_TYPE && in_stream_group(c->run) && means_stream(c, name);
+    enum key_class keys = c->cmd->traits & TRAIT_ANY_TYPE ? command_key_class(c->cmd, c->argv) : KEYS_OTHERS;
+    bool is_stream = keys == KEYS_STREAMS || (keys == KEYS_ANY && in_stream_group(c->run) && means_stream(c, name));
     return is_stream ? layout->stream_service : SERVICE_CACHE;
 }
 

@@ -136,6 +136,7 @@ static uint64_t create_stream(struct command_context *c, struct key *key)
 
 bool stream_create(struct command_context *c, struct stream *s)
 {
+    s->sm = sm_of(c->run->g);
     s->topic = create_stream(c, &s->key);
     return s->topic != 0;
 }
@@ -170,6 +171,21 @@ bool stream_charge_stored(struct command_context *c, uint64_t bytes, uint64_t ch
     m->stored_index = c->run->entry->index;
     m->stored_bytes = total;
     return true;
+}
+
+static bool has_chunks_for(struct command_context *c, uint64_t stored_bytes)
+{
+    const struct queue_sm_options *o = &sm_of(c->run->g)->opt;
+    /* A chunk has the size of a mark, and is at least half full on average. */
+    return o->full == NULL || !o->full(o->assigned_arg, (uint32_t)(2 * stored_bytes / MARK_BYTES)) ||
+           command_error(c, "BUSY", TOO_MANY_CHUNKS);
+}
+
+bool stream_may_store(struct command_context *c, uint64_t entries, uint64_t bytes)
+{
+    uint64_t stored = bytes + entries * RECORD_BYTES;
+    return has_chunks_for(c, stored + MARK_BYTES) &&
+           stream_charge_stored(c, stored, group_ceiling(c->run->g).memory_bytes);
 }
 
 /* --- Reading messages */
@@ -254,13 +270,8 @@ static void renamed(struct command_context *c, const struct key *key)
 static bool may_copy(struct command_context *c, const struct stream *s)
 {
     const struct partition *p = stream_partition(s);
-    const struct queue_sm_options *o = &s->sm->opt;
-    /* A chunk has the size of a mark, and is at least half full on average. */
-    uint64_t stored = part_bytes(p) + part_live(p) * RECORD_BYTES, chunks = 2 * stored / MARK_BYTES;
-    if (!p->is_small && o->full != NULL && o->full(o->assigned_arg, (uint32_t)chunks)) {
-        return command_error(c, "BUSY", TOO_MANY_CHUNKS);
-    }
-    return command_has_room(c, p->small.len + part_group_bytes(p)) &&
+    uint64_t stored = part_bytes(p) + part_live(p) * RECORD_BYTES;
+    return (p->is_small || has_chunks_for(c, stored)) && command_has_room(c, p->small.len + part_group_bytes(p)) &&
            command_charge(c, (part_live(p) + p->erased.len) * ENTRY_WORK) &&
            stream_charge_stored(c, stored, group_ceiling(c->run->g).memory_bytes);
 }

@@ -38,6 +38,9 @@ void stream_modified(struct command_context *c, struct stream *s);
  * HELD_BYTE_WORK. Returns false as command_charge() does. */
 bool stream_charge_stored(struct command_context *c, uint64_t bytes, uint64_t cheap_bytes);
 
+/* Checks that the message store has room for a whole stream with so many entries and bytes, and charges for them. */
+bool stream_may_store(struct command_context *c, uint64_t entries, uint64_t bytes);
+
 #define TOO_MANY_CHUNKS                                                                                                \
     "the nodes keep as many messages as they can prove to each other: nothing was done, consume or delete some and "   \
     "retry"

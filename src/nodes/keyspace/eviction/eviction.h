@@ -65,6 +65,12 @@ bool eviction_receive(struct node *n, const struct cache_msg *m);
 void eviction_key_used(struct node *n, slice_t key, bool only_here);
 void eviction_key_deleted(struct node *n, slice_t key);
 
+/* Records the IDLETIME and FREQ options of RESTORE. */
+void eviction_key_restored(struct node *n, slice_t key, uint64_t idle_s, uint8_t frequency);
+
+/* Finds the time since a key's last use on any node. Returns false inside a log entry, or if no use is recorded. */
+bool eviction_key_idle(const struct command_context *c, slice_t key, uint32_t *idle_s);
+
 /* Finds the reply of OBJECT FREQ, which is 0 inside a log entry. Returns false if the key's policy is not LFU. */
 bool eviction_key_frequency(const struct command_context *c, slice_t key, uint32_t *frequency);
 

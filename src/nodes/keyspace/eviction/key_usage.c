@@ -12,8 +12,9 @@ enum {
     WAYS = 8,
     TAG_BITS = 26,
     TAG_MASK = (1 << TAG_BITS) - 1,
-    COUNT_MAX = 63,
-    TICK_MS = 4, /* The time of a slot wraps round after 198 days. */
+    UNSTORED_TAG_BITS = 2, /* A slot omits the lowest bits of the tag, to have room for any count that RESTORE sets. */
+    COUNT_MAX = 63,        /* the highest count that uses lead to, and that a report holds */
+    TICK_MS = 4,           /* The time of a slot wraps round after 198 days. */
     REPORT_TICKS = 256 / TICK_MS,
     DECAY_TICKS = 60 * 1000 / TICK_MS,
     RESIZE_SLOTS = 128 * 1024, /* One call of key_usage_resize() starts no further segment after this many slots. */
@@ -21,7 +22,7 @@ enum {
 
 struct slot {
     uint32_t tick; /* the time of the last use; 0 in a free slot */
-    uint32_t tag : TAG_BITS, count : 32 - TAG_BITS;
+    uint32_t tag : TAG_BITS - UNSTORED_TAG_BITS, count : 8;
 };
 
 struct segment {
@@ -44,20 +45,30 @@ static uint32_t tick_of(uint64_t now_ms)
     return tick != 0 ? tick : UINT32_MAX;
 }
 
+static struct slot slot_of(uint64_t hash, uint32_t tick, uint8_t count)
+{
+    return (struct slot){tick, hash >> UNSTORED_TAG_BITS & TAG_MASK >> UNSTORED_TAG_BITS, count};
+}
+
+static uint32_t stored_tag(uint64_t hash)
+{
+    return slot_of(hash, 0, 0).tag;
+}
+
 static struct slot *bucket_in(const struct segment *s, uint32_t tag)
 {
-    return &s->slots[((uint64_t)tag * s->buckets >> TAG_BITS) * WAYS];
+    return &s->slots[((uint64_t)tag * s->buckets >> (TAG_BITS - UNSTORED_TAG_BITS)) * WAYS];
 }
 
 static struct slot *bucket_of(const struct key_usage *u, uint64_t hash)
 {
-    return bucket_in(&u->segments[(hash >> TAG_BITS) % SEGMENTS], hash & TAG_MASK);
+    return bucket_in(&u->segments[(hash >> TAG_BITS) % SEGMENTS], stored_tag(hash));
 }
 
 static struct slot *find(struct slot *bucket, uint64_t hash)
 {
     for (struct slot *s = bucket; s < bucket + WAYS; s++) {
-        if (s->tick != 0 && s->tag == (hash & TAG_MASK)) {
+        if (s->tick != 0 && s->tag == stored_tag(hash)) {
             return s;
         }
     }
@@ -139,14 +150,14 @@ bool key_usage_touch(struct key_usage *u, uint64_t hash, uint64_t now_ms)
     struct slot *bucket = bucket_of(u, hash), *s = find(bucket, hash);
     u->tick = tick_of(now_ms);
     if (s == NULL) {
-        insert(bucket, (struct slot){.tick = u->tick, .tag = hash & TAG_MASK}, u->tick);
+        insert(bucket, slot_of(hash, u->tick, 0), u->tick);
         return true;
     }
     uint32_t count = decayed_count(s, u->tick);
     bool rises = count < COUNT_MAX && prng_below(&u->prng, 1 + 2 * count) == 0;
     bool is_news = rises || s->tick / REPORT_TICKS != u->tick / REPORT_TICKS;
     s->tick = u->tick;
-    s->count = (count + rises) & COUNT_MAX;
+    s->count = (uint8_t)(count + rises);
     return is_news;
 }
 
@@ -156,6 +167,15 @@ void key_usage_forget(struct key_usage *u, uint64_t hash)
     if (s != NULL) {
         s->tick = 0;
     }
+}
+
+void key_usage_set(struct key_usage *u, uint64_t hash, uint64_t now_ms, uint64_t idle_s, uint8_t frequency)
+{
+    enum { IDLE_S_MAX = 99 * 24 * 3600 }; /* half of the time after which a slot wraps round */
+    uint64_t idle_ms = (idle_s < IDLE_S_MAX ? idle_s : IDLE_S_MAX) * 1000;
+    key_usage_forget(u, hash);
+    u->tick = tick_of(now_ms);
+    insert(bucket_of(u, hash), slot_of(hash, tick_of(now_ms - idle_ms), frequency), u->tick);
 }
 
 bool key_usage_find(const struct key_usage *u, uint64_t hash, uint64_t now_ms, struct key_use *use)
@@ -172,7 +192,7 @@ void key_usage_put_report(const struct key_usage *u, uint64_t hash, struct buf *
 {
     const struct slot *s = find(bucket_of(u, hash), hash);
     buf_put_u8(out, (uint8_t)((hash >> TAG_BITS) % SEGMENTS));
-    buf_put_u32(out, (uint32_t)s->count << TAG_BITS | s->tag);
+    buf_put_u32(out, (uint32_t)(s->count < COUNT_MAX ? s->count : COUNT_MAX) << TAG_BITS | (uint32_t)(hash & TAG_MASK));
 }
 
 bool key_usage_merge(struct key_usage *u, slice_t reports, uint64_t now_ms)
@@ -184,12 +204,10 @@ bool key_usage_merge(struct key_usage *u, slice_t reports, uint64_t now_ms)
         uint64_t segment = reader_u8(&r);
         uint32_t word = reader_u32(&r), count = word >> TAG_BITS;
         uint64_t hash = segment << TAG_BITS | (word & TAG_MASK);
-        struct slot *bucket = bucket_of(u, hash), *s = find(bucket, hash);
+        const struct slot *s = find(bucket_of(u, hash), hash);
         /* A report with a higher count already includes this use, so it is not counted a second time. */
         if (s == NULL || decayed_count(s, tick_of(now_ms)) < count) {
-            key_usage_forget(u, hash);
-            u->tick = tick_of(now_ms);
-            insert(bucket, (struct slot){u->tick, word & TAG_MASK, count & COUNT_MAX}, u->tick);
+            key_usage_set(u, hash, now_ms, 0, (uint8_t)count);
         } else {
             key_usage_touch(u, hash, now_ms);
         }

@@ -32,6 +32,9 @@ uint64_t key_usage_bytes(const struct key_usage *u);
  * key is about four times a second. */
 bool key_usage_touch(struct key_usage *u, uint64_t hash, uint64_t now_ms);
 
+/* Replaces the record of a key. */
+void key_usage_set(struct key_usage *u, uint64_t hash, uint64_t now_ms, uint64_t idle_s, uint8_t frequency);
+
 void key_usage_forget(struct key_usage *u, uint64_t hash);
 
 /* Returns false if no use of the key is recorded. */

@@ -6,6 +6,7 @@
 #include "nodes/doors/audit.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/route_internal.h"
 #include "nodes/keyspace/routing/split_keys.h"
@@ -32,7 +33,9 @@ struct command_keys route_find_keys(const struct node *n, const struct engine_ca
 {
     struct command_keys keys = {0};
     struct name_range range = {0};
-    uint8_t service = e->cmd->names[0].kind == NAME_STREAM ? n->layout.stream_service : SERVICE_CACHE;
+    bool is_stream = n->layout.streams_apart ? command_key_class(e->cmd, e->argv) == KEYS_STREAMS
+                                             : e->cmd->names[0].kind == NAME_STREAM;
+    uint8_t service = is_stream ? n->layout.stream_service : SERVICE_CACHE;
     while (command_next_names(e->cmd, e->argv, e->argc, &range)) {
         for (uint32_t i = 0; i < range.n && range.kind != NAME_RESOURCE; i++) {
             add_key(n, &keys, service, e->argv[range.at + i * range.step], declared);

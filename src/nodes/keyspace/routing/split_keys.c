@@ -11,6 +11,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/routing/deferred_reads.h"
 #include "nodes/keyspace/routing/route_internal.h"
 
@@ -32,6 +33,7 @@ struct split_command {
     uint32_t outer_part, db;
     enum part stage;
     bool has_destination, replaces, source_is_key, destination_is_key;
+    bool restores; /* RESTORE of a stream, which only asks the key group whether its name is taken */
     struct buf step, source, destination, reply;
     struct queue_barrier barrier;
     struct lookahead *lookahead; /* NULL if none is in flight */
@@ -185,7 +187,10 @@ static void next_stage(struct node *n, struct gather *g, struct buf *unused)
 {
     struct split_command *s = (struct split_command *)g;
     (void)unused;
-    if (s->stage == PART_KEY && key_is_absent(s) && s->step.len <= STEP_BYTES_MAX) {
+    if (s->restores && destination_is_taken(s)) {
+        set_reply(s, SLICE_LIT("-BUSYKEY " BUSY_KEY_TEXT "\r\n"));
+    }
+    if (s->stage == PART_KEY && key_is_absent(s) && (s->restores || s->step.len <= STEP_BYTES_MAX)) {
         ask_stream_group(n, s);
     } else if (s->stage == PART_STREAM && s->destination_is_key && says_done(buf_slice(&s->reply))) {
         delete_replaced_key(n, s);
@@ -292,7 +297,7 @@ static bool replaces_destination(const struct engine_call *e)
 /* A command with a destination runs alone, because its last stage may write to the key group again. */
 static bool may_begin(struct call *c, const struct engine_call *e, const struct command_keys *keys)
 {
-    if (keys->n > 1 || c->large) {
+    if (keys->n > 1 || c->large || command_key_class(e->cmd, e->argv) == KEYS_STREAMS) {
         return call_alone(c);
     }
     /* One wait is cheaper than a series of commands without a lookahead. */
@@ -313,21 +318,29 @@ static void begin(struct call *c, const struct engine_call *e, const struct comm
     s->outer = e->join;
     s->outer_part = e->part;
     s->db = e->db;
-    s->has_destination = keys->n > 1;
+    s->restores = command_key_class(e->cmd, e->argv) == KEYS_STREAMS;
+    s->has_destination = keys->n > 1 || s->restores;
     step_put_command(&s->step, e->db, 0, e->argv, e->argc);
     buf_append_slice(&s->source, keys->first);
     cache_conn(c->conn)->split_end = c->slot + 1;
-    submit_part(c, s, *e, PART_KEY);
-    if (is_conditional(e)) {
+    if (s->restores) {
+        set_reply(s, SLICE_LIT("_\r\n"));
+    } else {
+        submit_part(c, s, *e, PART_KEY);
+    }
+    if (is_conditional(e) && !s->restores) {
         submit_exists(c, s, keys->first, PART_SOURCE);
     }
     if (s->has_destination) {
-        slice_t destination = e->extra_key != NULL ? *e->extra_key : e->argv[2];
+        slice_t destination = e->extra_key != NULL ? *e->extra_key : e->argv[s->restores ? 1 : 2];
         s->replaces = replaces_destination(e);
         buf_append_slice(&s->destination, destination);
         submit_exists(c, s, destination, PART_DESTINATION);
     }
     keep_order(c, s);
+    if (s->restores) {
+        cache_conn(c->conn)->streams_end = c->slot + 1;
+    }
     gather_go(c->n, &s->join.g);
 }
 
@@ -346,7 +359,7 @@ bool split_keys_intercept(struct call *c, const struct engine_call *e)
         return !split_keys_are_done(c);
     }
     /* The commands that stand for a lock library's script concern only strings. */
-    if (!(e->cmd->traits & TRAIT_ANY_TYPE) || c->cmd->traits & TRAIT_RUNS_SCRIPT) {
+    if (command_key_class(e->cmd, e->argv) == KEYS_OTHERS || c->cmd->traits & TRAIT_RUNS_SCRIPT) {
         return false;
     }
     struct command_keys keys = route_find_keys(c->n, e, NULL);

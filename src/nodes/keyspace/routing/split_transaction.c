@@ -12,6 +12,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
+#include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/routing/route_internal.h"
 #include "utils/array.h"
 #include "utils/database.h"
@@ -81,7 +82,7 @@ static bool stream_is_optional(const struct engine_call *e)
 
 static enum name_use use_of(const struct engine_call *e)
 {
-    if (e->cmd->names[0].kind == NAME_STREAM) {
+    if (command_key_class(e->cmd, e->argv) == KEYS_STREAMS) {
         return stream_is_optional(e) ? USE_OPTIONAL_STREAM : USE_STREAM;
     }
     bool has_destination = e->extra_key != NULL || e->cmd->last_key > e->cmd->first_key;
@@ -92,7 +93,7 @@ bool split_transaction_add(struct transaction *t, const struct engine_call *e)
 {
     t->split.publishes |= e->any_group;
     if (!t->n->layout.streams_apart ||
-        !(e->cmd->traits & (TRAIT_ANY_TYPE | TRAIT_RUNS_SCRIPT) || e->cmd->names[0].kind == NAME_STREAM)) {
+        (!(e->cmd->traits & TRAIT_RUNS_SCRIPT) && command_key_class(e->cmd, e->argv) == KEYS_OTHERS)) {
         return false;
     }
     enum name_use use = use_of(e);

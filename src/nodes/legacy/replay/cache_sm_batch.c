@@ -93,7 +93,7 @@ static bool shows_part(const struct cache_sm *m, const struct cell *c, slice_t o
  * then or it goes. */
 static bool lacks_parts(struct cache_sm *m, bool puts, slice_t value, struct buf *out, size_t start)
 {
-    if (puts && sm_large_is_complete(m, value)) {
+    if (puts && cache_sm_has_large(m, value)) {
         return false;
     }
     sm_large_refused(m, value);
