@@ -35,6 +35,7 @@ nav:
       - docs/http.md
       - docs/redis.md
       - docs/import.md
+      - docs/export.md
       - docs/migrate.md
       - examples/**/*.md
   - Operate:

@@ -130,6 +130,11 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis import redis://old-redis:6379 --nodes n1:7379,n2:7379,n3:7379\nsynaxis import redis://old-redis/2 --db 0 --match 'bull:*' --delete\n"
      "synaxis import dump.rdb\nsynaxis import --follow redis://old-redis   # to cut over, stop the writers and press Ctrl-C\n"
      "SYNAXIS_SOURCE_PASSWORD=secret synaxis import rediss://reader:@old-redis:6380 --check"},
+    {"export", cmd_export, "FILE.rdb|redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]", 1, 1, false,
+     "match replace delete check yes target-cacert target-cert target-cert-key quiet",
+     "Copies the cluster's keys to an RDB file or a running Redis, and names the locks and topics that Redis cannot hold. Stop the writers first.",
+     "synaxis export dump.rdb\nsynaxis export redis://new-redis:6379 --nodes n1:7379,n2:7379,n3:7379\n"
+     "SYNAXIS_TARGET_PASSWORD=secret synaxis export rediss://new-redis:6380/0 --db 2 --replace"},
     {"backup", cmd_backup, "FILE|-|--dir DIR", 0, 1, false, "dir keep verify quiet",
      "Writes all data of the running cluster to a file, which appears only when it is complete, or to standard output (-).",
      "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh archive 'cat >synaxis.backup'"},

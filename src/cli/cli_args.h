@@ -35,7 +35,7 @@ struct cli_options {
     const char *config, *data_dir, *node_id, *cluster_nodes; /* settings of the server */
     const char *can_stop; /* status */
     bool until_done, timeout_given; /* cluster */
-    const char *source_cacert, *source_cert, *source_cert_key; /* import */
+    const char *source_cacert, *source_cert, *source_cert_key; /* for the URL of import or export */
     uint64_t source_database;
     bool delete_extra, check;
     uint64_t keys, reads;

@@ -12,6 +12,7 @@ int cmd_cluster_upgrade(struct cli *c);
 int cmd_healthcheck(struct cli *c);
 int cmd_backup(struct cli *c);
 int cmd_import(struct cli *c);
+int cmd_export(struct cli *c);
 int cmd_inspect(struct cli *c);
 int cmd_rescue(struct cli *c);
 int cmd_restore(struct cli *c);

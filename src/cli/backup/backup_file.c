@@ -47,7 +47,7 @@ bool backup_file_open(struct backup_file *f, const char *name)
         errno = ENAMETOOLONG;
         return failed(f, "write", name);
     }
-    int fd = open(f->temporary, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = open(f->temporary, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0) {
         return failed(f, "write", f->temporary);
     }
@@ -64,14 +64,19 @@ bool backup_file_put(struct backup_file *f, const struct backup_record *r)
 {
     buf_clear(&f->record);
     backup_put(&f->record, r, &f->digest);
-    for (size_t at = 0; at < f->record.len;) {
-        ssize_t n = write(f->fd, f->record.ptr + at, f->record.len - at);
+    return backup_file_write(f, buf_slice(&f->record));
+}
+
+bool backup_file_write(struct backup_file *f, slice_t bytes)
+{
+    for (size_t at = 0; at < bytes.len;) {
+        ssize_t n = write(f->fd, bytes.ptr + at, bytes.len - at);
         if (n < 0 && errno != EINTR) {
             return failed(f, "write", is_stdout(f) ? "standard output" : f->temporary);
         }
         at += n > 0 ? (size_t)n : 0;
     }
-    f->bytes += f->record.len;
+    f->bytes += bytes.len;
     return true;
 }
 

@@ -49,7 +49,7 @@ bool import_expires_soon(const struct import *im, struct expiry expiry)
     return expiry.latest_ms != 0 && expiry.earliest_ms <= now_ms() + tolerance_ms(im);
 }
 
-static bool expiries_agree(const struct import *im, struct expiry a, struct expiry b)
+bool import_expiries_agree(const struct import *im, struct expiry a, struct expiry b)
 {
     if (a.latest_ms == 0 || b.latest_ms == 0) {
         return a.latest_ms == b.latest_ms;
@@ -81,7 +81,7 @@ static void check_field_ttl(void *owner, slice_t reply)
     if (!resp_worth_retrying(reply)) {
         bool same = resp_next(&in, &v) && v.type == RT_ARRAY && resp_next(&in, &v) && v.type == RT_INT &&
                     (v.num < -1 ? import_expires_soon(im, check->expiry)
-                                : expiries_agree(im, check->expiry, expiry_from_ttl(check->side->other, v.num)));
+                                : import_expiries_agree(im, check->expiry, expiry_from_ttl(check->side->other, v.num)));
         check->summary->field_ttls_differ |= !same;
     }
 }
@@ -108,13 +108,18 @@ static void queue_field_check(struct side *side, struct summary *summary, slice_
 
 /* --- Digests */
 
+double import_parse_score(slice_t text)
+{
+    char digits[SCORE_BYTES];
+    snprintf(digits, sizeof digits, "%.*s", (int)text.len, (const char *)text.ptr);
+    return strtod(digits, NULL);
+}
+
 /* Returns the bits of a score, because servers print the same number in different ways. */
 static uint64_t score_bits(slice_t text)
 {
-    char digits[SCORE_BYTES];
     uint64_t bits = 0;
-    snprintf(digits, sizeof digits, "%.*s", (int)text.len, (const char *)text.ptr);
-    double score = strtod(digits, NULL);
+    double score = import_parse_score(text);
     if (score != 0) { /* Redis keeps the sign of zero only in some encodings. */
         memcpy(&bits, &score, sizeof bits);
     }
@@ -126,7 +131,7 @@ static uint64_t mix(uint64_t hash, uint64_t number)
     return hash_u64(hash ^ number);
 }
 
-static uint64_t hash_record(uint64_t seed, enum value_type type, const struct record *record, uint64_t position)
+uint64_t import_hash_record(uint64_t seed, enum value_type type, const struct record *record, uint64_t position)
 {
     uint64_t hash = mix(hash_bytes(seed, record->name), record->kind);
     hash = mix(hash, type == VALUE_ZSET ? score_bits(record->value) : hash_bytes(seed, record->value));
@@ -153,7 +158,7 @@ static void summarize(void *arg, uint32_t index, struct key_reader *r)
         }
         bool is_data = record->kind == RECORD_ELEMENT || record->kind == RECORD_ENTRY;
         *(is_data ? &summary->elements : &summary->groups) +=
-            hash_record(side->im->seed, r->type, record, summary->position++);
+            import_hash_record(side->im->seed, r->type, record, summary->position++);
     }
 }
 
@@ -218,7 +223,7 @@ static void judge_contents(const struct import *im, struct import_key *key, cons
         set_state(key, STATE_DIFFERENT, "the stream's last ID or counters differ");
     } else if (a->field_ttls_differ || b->field_ttls_differ) {
         set_state(key, STATE_DIFFERENT_TTL, "the TTLs of its fields differ");
-    } else if (!expiries_agree(im, from->expiry, to->expiry)) {
+    } else if (!import_expiries_agree(im, from->expiry, to->expiry)) {
         set_state(key, STATE_DIFFERENT_TTL, "the TTLs differ");
     } else {
         set_state(key, STATE_EQUAL, "");

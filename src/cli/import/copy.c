@@ -341,7 +341,7 @@ static void defer(struct copy *c, const slice_t *argv, uint32_t argc)
 static void defer_group_record(struct copy *c, const struct record *e)
 {
     slice_t key = staging_key(c);
-    if (e->kind == RECORD_GROUP && e->entries_read >= 0) {
+    if (e->kind == RECORD_GROUP && e->entries_read >= 0 && !c->im->target_lacks_counters) {
         defer(c, ARGS(WORD("XGROUP"), WORD("CREATE"), key, e->group, ENTRY_ID(e->id), WORD("ENTRIESREAD"),
                       NUMBER((uint64_t)e->entries_read)));
     } else if (e->kind == RECORD_GROUP) {
@@ -430,7 +430,7 @@ static void finish_stream(struct copy *c, const struct stream_header *header)
     }
     buf_fini(&c->group_commands);
     remove_placeholders(c);
-    if (header->has_counters) {
+    if (!c->im->target_lacks_counters && header->has_counters) {
         put(c, ARGS(WORD("XSETID"), key, ENTRY_ID(header->last_id), WORD("ENTRIESADDED"), NUMBER(header->entries_added),
                     WORD("MAXDELETEDID"), ENTRY_ID(header->max_deleted_id)));
     } else {
@@ -478,7 +478,8 @@ static void check_sizes(struct copy *c, const struct key_reader *r)
 {
     char reason[IMPORT_REASON_BYTES];
     bool is_string = r->type == VALUE_STRING;
-    uint64_t longest = is_string ? r->length : 0, limit = is_string ? LIMIT_LARGE_BYTES : LIMIT_ELEMENT_BYTES;
+    uint64_t longest = is_string ? r->length : 0,
+             limit = is_string || c->im->report.exports ? LIMIT_LARGE_BYTES : LIMIT_ELEMENT_BYTES;
     for (uint32_t i = 0; !is_string && i < r->n_records && longest <= limit; i++) {
         longest = longest_element(&r->records[i]);
     }
@@ -553,7 +554,8 @@ static void attempt(struct import *im, struct copy *copies, uint32_t n)
     flush(im);
     settle_staging_keys(im, copies, n);
     if (im->target_full[0] != '\0') { /* Stopping any earlier would leave the staging keys behind. */
-        import_stop(&im->report, CLI_FAILED, "the target is full (%s). Make room, and import again", im->target_full);
+        import_stop(&im->report, CLI_FAILED, "the target is full (%s). Make room, and %s again", im->target_full,
+                    import_verb(&im->report));
     }
     for (uint32_t i = 0; i < n; i++) {
         buf_fini(&copies[i].group_commands);
@@ -585,7 +587,7 @@ void import_copy(struct import *im, struct import_key **keys, uint32_t n)
             if (import_stopped(&im->report)) {
                 key->state = status == COPY_OK && copies[i].complete ? STATE_COPIED : STATE_UNKNOWN;
             } else if (status == COPY_INTERRUPTED && attempts >= ATTEMPTS_MIN && now_ms() >= deadline_ms) {
-                import_stop(&im->report, CLI_NO_QUORUM, "writes keep failing (%s). Import again later", key->reason);
+                import_stop(&im->report, CLI_NO_QUORUM, "writes keep failing (%s). Try again later", key->reason);
             } else if (status == COPY_INTERRUPTED || (status == COPY_CHANGED && attempts < ATTEMPTS_MIN)) {
                 copies[left++] = (struct copy){.im = im, .key = key};
             } else {

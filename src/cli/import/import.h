@@ -16,7 +16,7 @@ struct import {
     struct import_server source, target;
     /* The one database to copy and the one that receives it, or ALL_DATABASES for both. */
     int64_t source_database, target_database;
-    /* The source's user and password, each with a terminating zero. */
+    /* The URL's user and password, each with a terminating zero. */
     struct buf source_user, source_password;
     /* The source's reply to INFO when the import began. */
     struct buf source_info;
@@ -25,6 +25,7 @@ struct import {
     /* The Unix time, by the source's clock, at which now_ms() was 0. */
     int64_t source_epoch_ms;
     bool target_is_sharded;
+    bool target_lacks_counters; /* it is a Redis before 7.0, whose streams do not count entries */
     /* Both are NULL without --follow. With it, every visible write goes through them. */
     struct write_batch *batch;
     struct held_ttls *held;
@@ -62,11 +63,21 @@ struct import_key {
     char reason[IMPORT_REASON_BYTES]; /* explains a difference or a failure */
 };
 
+/* --- import_command.c */
+
+/* import_free() also disconnects, so it must follow one of the functions that connect. */
+struct import *import_new(struct cli *c);
+void import_free(struct import *im);
+/* Copies the selected databases, and then verifies them. */
+void import_databases(struct import *im);
+
 /* --- setup.c */
 
 /* Prepares both servers from the command line, and checks that an import between them is possible. Returns an exit
  * code. import_disconnect must follow in any case. */
 int import_connect(struct import *im);
+/* Does the same for an export, whose source is the cluster, and whose target is the URL if there is one. */
+int import_connect_reversed(struct import *im, bool has_url);
 void import_disconnect(struct import *im);
 /* Stops the import if the source has restarted since import_connect, because SCAN may then have missed keys. */
 void import_check_source_restart(struct import *im);
@@ -131,6 +142,11 @@ void import_follow(struct import *im);
 void import_compare(struct import *im, struct import_key **keys, uint32_t n, bool skip_missing);
 /* Returns true if an expiry is so close that the two servers may disagree on whether it has passed. */
 bool import_expires_soon(const struct import *im, struct expiry expiry);
+/* Returns true if two expiries are equal within the error of their measurement. */
+bool import_expiries_agree(const struct import *im, struct expiry a, struct expiry b);
+/* Returns a record's share of a key's digest, which is the sum over its records. `position` counts those. */
+uint64_t import_hash_record(uint64_t seed, enum value_type type, const struct record *record, uint64_t position);
+double import_parse_score(slice_t text);
 
 /* --- copy.c */
 

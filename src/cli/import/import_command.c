@@ -25,7 +25,9 @@ struct database_import {
     uint32_t from, to;
     uint64_t source_keys, target_keys;
     bool lacks_source; /* the source has no such database */
-    bool verified;     /* the keys of the source have been compared */
+    bool lacks_target; /* nor has the target of an export */
+    bool has_staged;
+    bool verified; /* the keys of the source have been compared */
     /* The hashes of the keys that could not be copied, so that the verification does not report them again. */
     uint64_t *failed;
     uint32_t n_failed, cap_failed;
@@ -109,6 +111,8 @@ static void handle_target_page(void *arg, struct import_key **keys, uint32_t n)
             import_report_key(&d->im->report, OUTCOME_DELETED, keys[i]->name, "");
         } else if (!d->verified) {
             continue; /* The last pass tries again, and reports the key. */
+        } else if (d->im->report.exports && d->target_keys == 0) {
+            import_report_key(&d->im->report, OUTCOME_DIFFERS, keys[i]->name, "it was deleted during the export");
         } else if (o->delete_extra) {
             import_report_key(&d->im->report, OUTCOME_DIFFERS, keys[i]->name,
                               o->check ? "it is only in the target" : keys[i]->reason);
@@ -139,7 +143,7 @@ static uint32_t keep_importable(struct database_import *d, struct import_key **k
         if (!copying && d->n_failed > 0 && bsearch(&hash, d->failed, d->n_failed, sizeof hash, import_compare_hashes)) {
             continue;
         }
-        if (import_accepts_name(d->to, key->name, key->reason)) {
+        if (import_accepts_name(d->im->report.exports ? d->from : d->to, key->name, key->reason)) {
             keys[kept++] = key;
         } else {
             report_failure(d, key, copying);
@@ -227,6 +231,7 @@ static void select_database(struct database_import *d)
     import_select(&d->im->source, d->from);
     import_select(&d->im->target, d->to);
     d->im->source.lacks_database = d->lacks_source;
+    d->im->target.lacks_database = d->lacks_target;
     d->im->report.database = d->from;
 }
 
@@ -244,6 +249,8 @@ static uint64_t count_keys(struct database_import *d, struct import_server *s)
     if (v.type == RT_ERROR && s == &im->source && im->source_database == ALL_DATABASES && d->from != 0 &&
         !import_source_is_synaxis(im) && import_listed_keys(im, d->from) == 0) {
         d->lacks_source = true;
+    } else if (v.type == RT_ERROR && s == &im->target && im->report.exports && d->to != 0 && d->source_keys == 0) {
+        d->lacks_target = true;
     } else if (v.type != RT_INT) {
         import_stop(s->report, CLI_FAILED, "cannot count the keys of database %" PRIu32 ": %s",
                     s->client.login.database, import_describe_error(s, buf_slice(&reply), reason));
@@ -265,7 +272,7 @@ static void run_pass(struct database_import *d, const char *activity, struct imp
     import_pass_end(&d->im->report);
 }
 
-static void import_database(struct database_import *d)
+static void copy_database(struct database_import *d)
 {
     const struct cli_options *o = options(d);
     struct import *im = d->im;
@@ -281,20 +288,27 @@ static void import_database(struct database_import *d)
     if (!o->check) {
         run_pass(d, "copying", &im->source, copy_page);
     }
+    d->has_staged = im->staging_keys > staged_before;
+}
+
+static void verify_database(struct database_import *d)
+{
+    struct import *im = d->im;
+    uint64_t staged_before = im->staging_keys;
+    select_database(d);
     if (d->n_failed > 1) {
         qsort(d->failed, d->n_failed, sizeof *d->failed, import_compare_hashes);
     }
     run_pass(d, "verifying", &im->source, verify_page);
     d->verified = true;
-    if (im->staging_keys > staged_before) {
+    if (d->has_staged || im->staging_keys > staged_before) {
         /* A write that was given up during a failover may have been applied after its staging key was deleted. */
         import_scan(&im->target, STAGING_PREFIX "*", delete_keys, d);
     }
     run_pass(d, "looking for keys that are only in the target", &im->target, handle_target_page);
-    free(d->failed);
 }
 
-static void import_databases(struct import *im)
+void import_databases(struct import *im)
 {
     const struct cli_options *o = &im->report.cli->opt;
     struct database_import databases[DATABASES];
@@ -314,11 +328,25 @@ static void import_databases(struct import *im)
             import_announce_deletion(im, databases[i].to, databases[i].target_keys, databases[i].source_keys == 0);
         }
     }
+    if (im->report.exports && target_keys > 0 && !o->replace && !o->delete_extra && !o->check) {
+        import_stop(&im->report, CLI_FAILED,
+                    "the target already has %" PRIu64 " keys, so nothing was done. --replace overwrites those of the "
+                    "same name, and --delete also deletes the others",
+                    target_keys);
+    }
     import_check_empty_source(im, source_keys, target_keys);
     for (uint32_t i = 0; i < n && !import_stopped(&im->report); i++) {
         if (databases[i].source_keys > 0 || databases[i].target_keys > 0) {
-            import_database(&databases[i]);
+            copy_database(&databases[i]);
         }
+    }
+    /* If nothing differs after all databases have been copied, the target has the state of one moment. */
+    for (uint32_t i = 0; i < n; i++) {
+        struct database_import *d = &databases[i];
+        if (!import_stopped(&im->report) && (d->source_keys > 0 || d->target_keys > 0 || im->report.exports)) {
+            verify_database(d);
+        }
+        free(d->failed);
     }
     if (all) {
         import_report_extra_databases(im);
@@ -327,13 +355,29 @@ static void import_databases(struct import *im)
     import_check_source_restart(im);
 }
 
-int cmd_import(struct cli *c)
+struct import *import_new(struct cli *c)
 {
     struct import *im = xcalloc(1, sizeof *im);
     char random[17];
     random_id(random);
     im->seed = strtoull(random, NULL, 16);
     im->report = (struct import_report){.cli = c, .began_ms = now_ms()};
+    im->source = (struct import_server){.role = "source", .report = &im->report, .client.wire.fd = -1};
+    im->target = (struct import_server){.role = "target", .report = &im->report, .client.wire.fd = -1};
+    im->source_database = im->target_database = ALL_DATABASES;
+    return im;
+}
+
+void import_free(struct import *im)
+{
+    import_disconnect(im);
+    free(im->slot_tags);
+    free(im);
+}
+
+int cmd_import(struct cli *c)
+{
+    struct import *im = import_new(c);
     int code = import_connect(im);
     if (code == CLI_OK) {
         if (import_source_is_synaxis(im) && !c->opt.quiet) {
@@ -346,8 +390,6 @@ int cmd_import(struct cli *c)
         }
         code = import_report_finish(&im->report);
     }
-    import_disconnect(im);
-    free(im->slot_tags);
-    free(im);
+    import_free(im);
     return code;
 }

@@ -162,8 +162,11 @@ static void parse_groups(struct key_reader *r, struct reader *in)
 static void parse_consumers(struct key_reader *r, struct reader *in)
 {
     for (uint32_t left = next_of_type(in, RT_ARRAY).count; left > 0 && in->ok; left--) {
-        slice_t name = map_field(in, next_whole_value(in), "name", RT_BULK).str;
-        add_record(r, (struct record){.kind = RECORD_CONSUMER, .group = r->group, .name = name});
+        slice_t map = next_whole_value(in), name = map_field(in, map, "name", RT_BULK).str;
+        struct resp_value idle;
+        uint64_t idle_ms =
+            resp_map_get(map, "idle", &idle) && idle.type == RT_INT && idle.num > 0 ? (uint64_t)idle.num : 0;
+        add_record(r, (struct record){.kind = RECORD_CONSUMER, .group = r->group, .name = name, .idle_ms = idle_ms});
     }
     r->step = STEP_PENDING;
     if (r->group_pending == 0) {

@@ -25,6 +25,7 @@ static const struct {
     [OUTCOME_FAILED] = {"not_copied", "not copied", true},
     [OUTCOME_VERIFIED] = {"verified", "verified", false},
     [OUTCOME_DIFFERS] = {"different", "different", true},
+    [OUTCOME_LEFT_OUT] = {"left_out", "left out", true},
 };
 
 static void clear_progress(struct import_report *r)
@@ -42,7 +43,7 @@ __attribute__((format(printf, 2, 0))) static void say(struct import_report *r, c
     vsnprintf(line, sizeof line, format, args);
     clear_progress(r);
     fflush(r->cli->out);
-    fputs("synaxis: import: ", r->cli->err);
+    fprintf(r->cli->err, "synaxis: %s: ", import_verb(r));
     output_text(r->cli->err, slice_str(line));
     fputc('\n', r->cli->err);
     fflush(r->cli->err);
@@ -234,8 +235,11 @@ int import_report_finish(struct import_report *r)
                    "some keys cannot be copied; change or delete them in the source, or leave them out with --match");
     }
     if (r->counts[OUTCOME_DIFFERS] > 0) {
-        import_say(r, o->check ? "the target differs from the source"
-                               : "the target differs from the source; stop all writes to both, and import again");
+        import_say(r,
+                   o->check ? "the target differs from the source"
+                   : r->exports
+                       ? "writers were active, so the result is not a single point in time; stop them, and export again"
+                       : "the target differs from the source; stop all writes to both, and import again");
     }
     return ok ? CLI_OK : import_stopped(r) ? r->stop_code : CLI_FAILED;
 }

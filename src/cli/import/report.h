@@ -17,11 +17,13 @@ enum import_outcome {
     OUTCOME_FAILED,
     OUTCOME_VERIFIED,
     OUTCOME_DIFFERS,
+    OUTCOME_LEFT_OUT, /* a lock or topic, in an export */
     OUTCOME_COUNT,
 };
 
 struct import_report {
     struct cli *cli;
+    bool exports; /* the command is `synaxis export` */
     uint64_t counts[OUTCOME_COUNT];
     uint64_t writes; /* of the source's clients, which --follow has applied */
     /* The exit code of the error that has ended the import, or CLI_OK while it may continue. */
@@ -33,6 +35,12 @@ struct import_report {
     uint64_t began_ms, shown_ms;
     bool line_open; /* a terminal shows an unfinished progress line */
 };
+
+/* Returns "import" or "export". */
+static inline const char *import_verb(const struct import_report *r)
+{
+    return r->cli->command->path;
+}
 
 static inline bool import_stopped(const struct import_report *r)
 {

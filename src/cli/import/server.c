@@ -106,7 +106,7 @@ static void wait_after_failure(struct import_server *s, const char *failure)
         }
     }
     if (now_ms() - s->failing_since_ms >= import_patience_ms(s)) {
-        import_stop(s->report, CLI_NO_QUORUM, "%s; giving up after %" PRIu64 " ms. Import again when the %s is back",
+        import_stop(s->report, CLI_NO_QUORUM, "%s; giving up after %" PRIu64 " ms. Try again when the %s is back",
                     failure, import_patience_ms(s), s->role);
     }
     nanosleep(&(struct timespec){.tv_nsec = RETRY_PAUSE_MS * 1000000L}, NULL);

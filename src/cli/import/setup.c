@@ -51,7 +51,7 @@ static void parse_credentials(struct import *im, const char *from, const char *e
 }
 
 /* Parses "host[:port][/database]". */
-static bool parse_address(struct import *im, const char *text, struct endpoint *endpoint)
+static bool parse_address(const char *text, struct endpoint *endpoint, int64_t *selected)
 {
     struct endpoint parsed[ENDPOINTS_MAX];
     char address[ENDPOINT_HOST_BYTES + 16], why[160];
@@ -62,7 +62,7 @@ static bool parse_address(struct import *im, const char *text, struct endpoint *
         if (!units_digits(slice_str(text + len + 1), &database, &rest) || rest.len > 0 || database > INT32_MAX) {
             return false;
         }
-        im->source_database = (int64_t)database;
+        *selected = (int64_t)database;
     }
     if (len == 0 || len >= ENDPOINT_HOST_BYTES || strpbrk(text, "?#,") != NULL) {
         return false;
@@ -75,7 +75,7 @@ static bool parse_address(struct import *im, const char *text, struct endpoint *
     return text[0] == '[' || strchr(endpoint->host, ':') == NULL;
 }
 
-static bool open_source_tls(struct import *im, struct endpoint *endpoint)
+static bool open_url_tls(struct import *im, const char *role, struct endpoint *endpoint)
 {
     const struct cli_options *o = &im->report.cli->opt;
     struct tls_files files = {.ca = o->source_cacert,
@@ -84,16 +84,17 @@ static bool open_source_tls(struct import *im, struct endpoint *endpoint)
     struct buf error = {0};
     endpoint->tls = tls_context_new(TLS_ROLE_DIAL, &files, &error);
     if (endpoint->tls == NULL) {
-        import_stop(&im->report, CLI_USAGE, "TLS of the source: %.*s", (int)error.len, (const char *)error.ptr);
+        import_stop(&im->report, CLI_USAGE, "TLS of the %s: %.*s", role, (int)error.len, (const char *)error.ptr);
     }
     buf_fini(&error);
     return endpoint->tls != NULL;
 }
 
-static bool prepare_source(struct import *im)
+/* Prepares the server that the URL names. `variable_name` may hold its password. */
+static bool prepare_url(struct import *im, struct import_server *s, const char *variable_name, int64_t *database)
 {
     const struct cli *c = im->report.cli;
-    const char *url = c->argv[0], *variable = getenv("SYNAXIS_SOURCE_PASSWORD");
+    const char *url = c->argv[0], *variable = getenv(variable_name);
     bool tls = strncmp(url, "rediss://", strlen("rediss://")) == 0;
     bool valid = tls || strncmp(url, "redis://", strlen("redis://")) == 0;
     struct endpoint endpoint;
@@ -102,14 +103,16 @@ static bool prepare_source(struct import *im)
         if (at != NULL) {
             parse_credentials(im, authority, at);
         }
-        valid = parse_address(im, at != NULL ? at + 1 : authority, &endpoint);
+        valid = parse_address(at != NULL ? at + 1 : authority, &endpoint, database);
     }
     if (!valid) {
         return import_stop(&im->report, CLI_USAGE,
-                           "the source must be a URL of the form redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]");
+                           "the %s must be a URL of the form redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]",
+                           s->role);
     }
     if (!tls && (c->opt.source_cacert != NULL || c->opt.source_cert != NULL || c->opt.source_cert_key != NULL)) {
-        return import_stop(&im->report, CLI_USAGE, "the source's certificates need a URL that begins with rediss://");
+        return import_stop(&im->report, CLI_USAGE, "the %s's certificates need a URL that begins with rediss://",
+                           s->role);
     }
     struct resp_login login = {
         .user = (const char *)im->source_user.ptr, .password = (const char *)im->source_password.ptr, .resp2 = true};
@@ -119,10 +122,10 @@ static bool prepare_source(struct import *im)
     /* A user without a password still has to log in, or the commands would run as the default user. */
     login.password = login.password == NULL && login.user != NULL ? "" : login.password;
     endpoint.separate_tls = true;
-    if (tls && !open_source_tls(im, &endpoint)) {
+    if (tls && !open_url_tls(im, s->role, &endpoint)) {
         return false;
     }
-    resp_client_init(&im->source.client, &endpoint, 1, login);
+    resp_client_init(&s->client, &endpoint, 1, login);
     return true;
 }
 
@@ -161,22 +164,34 @@ static bool check_options(struct import *im)
            import_stop(&im->report, CLI_USAGE, "--check changes nothing, so it cannot be combined with --follow");
 }
 
-static bool prepare_target(struct import *im)
+/* Prepares the server that --nodes names, and sets *database if the command line chooses one. */
+static bool prepare_cluster(struct import *im, struct import_server *s, int64_t *database)
 {
     struct cli *c = im->report.cli;
     const char *nodes = c->opt.nodes != NULL ? c->opt.nodes : getenv("SYNAXIS_NODES");
     if (nodes != NULL && strchr(nodes, '@') != NULL) {
         return import_stop(&im->report, CLI_USAGE,
-                           "--nodes takes no credentials; give the target's with --user and SYNAXIS_PASSWORD");
+                           "--nodes takes no credentials; give the %s's with --user and SYNAXIS_PASSWORD", s->role);
     }
-    struct resp_client *client = &im->target.client;
+    struct resp_client *client = &s->client;
     im->report.stop_code = cli_client(c, client);
     if (import_stopped(&im->report)) {
         return false;
     }
-    uint32_t database = login_database(&client->login, &client->endpoints[0]);
-    bool chosen = c->opt.database != CLI_UNSET || database != 0;
-    im->target_database = chosen ? database : im->source_database;
+    uint32_t selected = login_database(&client->login, &client->endpoints[0]);
+    if (c->opt.database != CLI_UNSET || selected != 0) {
+        *database = selected;
+    }
+    return true;
+}
+
+static bool prepare_target(struct import *im)
+{
+    if (!prepare_cluster(im, &im->target, &im->target_database)) {
+        return false;
+    }
+    bool chosen = im->target_database != ALL_DATABASES;
+    im->target_database = chosen ? im->target_database : im->source_database;
     if (chosen && im->source_database == ALL_DATABASES) {
         return import_stop(&im->report, CLI_USAGE,
                            "a target database needs a source database: use --source-db, or a URL like redis://HOST/0");
@@ -258,7 +273,7 @@ static bool fetch_info(struct import_server *s, struct buf *info)
         bool temporary = resp_worth_retrying(reply);
         return import_stop(s->report, temporary ? CLI_NO_QUORUM : CLI_FAILED, "%s (%s)",
                            import_describe_error(s, reply, reason),
-                           temporary ? "import again later" : "check the password, and that the user may run INFO");
+                           temporary ? "try again later" : "check the password, and that the user may run INFO");
     }
     buf_clear(info);
     buf_append_slice(info, reply);
@@ -375,12 +390,10 @@ bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms
 int import_connect(struct import *im)
 {
     struct buf target_info = {0};
-    im->source = (struct import_server){.role = "source", .report = &im->report, .client.wire.fd = -1};
-    im->target = (struct import_server){.role = "target", .report = &im->report, .client.wire.fd = -1};
-    im->source_database = ALL_DATABASES;
     bool is_url = strstr(im->report.cli->argv[0], "://") != NULL;
-    bool ready = (is_url ? prepare_source(im) : prepare_file(im)) && check_options(im) && prepare_target(im) &&
-                 check_target(im, &target_info);
+    bool ready =
+        (is_url ? prepare_url(im, &im->source, "SYNAXIS_SOURCE_PASSWORD", &im->source_database) : prepare_file(im)) &&
+        check_options(im) && prepare_target(im) && check_target(im, &target_info);
     if (ready && is_url) {
         ready = fetch_info(&im->source, &im->source_info) && check_source(im) && check_distinct(im, &target_info);
     }
@@ -390,11 +403,64 @@ int import_connect(struct import *im)
     return ready ? CLI_OK : im->report.stop_code;
 }
 
+/* --- Exports */
+
+static void check_export_target(struct import *im)
+{
+    struct buf info = {0};
+    fetch_info(&im->target, &info);
+    const char *problem =
+        info_field(&info, "synaxis_version:").len > 0    ? "a Synaxis cluster; copy keys into one with synaxis import"
+        : info_number(&info, "cluster_enabled:") != 0    ? "a node of a Redis Cluster, which is not supported"
+        : info_field(&info, "sentinel_masters:").len > 0 ? "a Sentinel; give the address of its master"
+        : slice_ieq(info_field(&info, "role:"), "slave") ? "a replica; give the address of its master"
+                                                         : NULL;
+    im->target_lacks_counters = info_number(&info, "redis_version:") < 7;
+    buf_fini(&info);
+    if (problem != NULL) {
+        import_stop(&im->report, CLI_FAILED, "the target is %s", problem);
+    }
+}
+
+static bool prepare_export(struct import *im, bool has_url)
+{
+    const struct cli_options *o = &im->report.cli->opt;
+    if (!has_url && (o->check || o->delete_extra || o->source_cacert != NULL || o->source_cert != NULL ||
+                     o->source_cert_key != NULL)) {
+        return import_stop(&im->report, CLI_USAGE,
+                           "--check, --delete and the target's certificates need a URL such as redis[s]://HOST:PORT");
+    }
+    if ((has_url && !prepare_url(im, &im->target, "SYNAXIS_TARGET_PASSWORD", &im->target_database)) ||
+        !prepare_cluster(im, &im->source, &im->source_database)) {
+        return false;
+    }
+    im->source_database = im->source_database != ALL_DATABASES ? im->source_database : im->target_database;
+    im->target_database = im->target_database != ALL_DATABASES ? im->target_database : im->source_database;
+    return im->source_database < DATABASES ||
+           import_stop(&im->report, CLI_USAGE, "Synaxis has databases 0 to %d; choose one of them with --db",
+                       DATABASES - 1);
+}
+
+int import_connect_reversed(struct import *im, bool has_url)
+{
+    if (prepare_export(im, has_url) && fetch_info(&im->source, &im->source_info)) {
+        read_source_clock(im);
+        if (!import_source_is_synaxis(im)) {
+            import_stop(&im->report, CLI_FAILED, "--nodes must name the Synaxis cluster that is exported");
+        } else if (has_url) {
+            check_export_target(im);
+        }
+    }
+    return im->report.stop_code;
+}
+
+/* --- The end of a run */
+
 void import_disconnect(struct import *im)
 {
     import_server_fini(&im->source);
     import_server_fini(&im->target);
-    tls_context_release(im->source.client.endpoints[0].tls);
+    tls_context_release((im->report.exports ? &im->target : &im->source)->client.endpoints[0].tls);
     buf_fini(&im->source_user);
     buf_fini(&im->source_password);
     buf_fini(&im->source_info);

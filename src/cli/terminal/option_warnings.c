@@ -94,6 +94,8 @@ static const struct ignored {
     {"lock graph", "json", with_dot, "--dot selects another format"},
     {"queue tail", "interval", without_follow, "it applies only to --follow"},
     {"keygen", "days", without_tls, "only the certificates of --tls expire"},
+    {"export", "yes", with_check, "--check changes nothing"},
+    {"export", "yes", without_delete, "it applies only to --delete"},
     {"import", "yes", with_check, "--check changes nothing"},
     {"import", "yes", without_delete, "it applies only to --delete"},
     {"bench lock", "seconds warmup", with_hold, "--hold runs until all locks are held"},
