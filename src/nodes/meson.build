@@ -134,6 +134,7 @@ service_files += files(
   'doors/exec_retry.c',
   'doors/find_key_args.c',
   'doors/gather.c',
+  'doors/half_close.c',
   'doors/http_cors.c',
   'doors/http_events.c',
   'doors/http_long_body.c',

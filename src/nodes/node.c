@@ -16,6 +16,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/half_close.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -345,7 +346,13 @@ static void node_dispatch(struct node *n, struct event *ev)
     case EV_CONN_OPENED: doors_opened(n, ev->conn, ev->door, (unsigned)ev->value, ev->text, ev->data); break;
     case EV_CONN_DATA: ev->consumed = doors_data(n, ev->conn, ev->data); break;
     case EV_CONN_CLOSED: doors_closed(n, ev->conn); break;
-    case EV_CONN_ENDED: ev->ok = doors_input_ended(n, ev->conn); break;
+    case EV_CONN_ENDED:
+        if (ev->value == 1) {
+            half_close_begin(n, ev->conn);
+        } else {
+            ev->ok = doors_input_ended(n, ev->conn);
+        }
+        break;
     case EV_CONN_DRAINED:
         ev->ok = doors_drained(n, ev->conn);
         for (size_t at = 0; at < ev->data.len; at += sizeof(conn_id_t)) {

@@ -52,6 +52,41 @@ def test_a_half_close_ends_blocking_pops():
                 assert (worker.cmd_reply(), worker.cmd_reply()) == (None, None) and worker.closed_by_server(20 * SLOW)
 
 
+def test_a_half_close_ends_waits_for_entries_messages_and_fills():
+    needs_one_program('earlier releases keep serving such a client')
+    waits = ['XREAD BLOCK 0 STREAMS s $', 'XREAD BLOCK 0 STREAMS s none $ $', 'XREADGROUP GROUP g c BLOCK 0 STREAMS s >',
+             'XREADGROUP GROUP g c BLOCK 0 NOACK STREAMS s s2 > >', 'QUEUE.CONSUME t GROUP g CONSUMER c BLOCK 0',
+             'QUEUE.CONSUME t GROUP shared CONSUMER c BLOCK 0 SHARED', 'BLMOVE a b LEFT LEFT 0', 'CACHE.LEASE k WAIT 60000']
+    with Cluster(3, env=CALM) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        for stream in ('s', 's2'):
+            retry(client.cmd, 'XGROUP', 'CREATE', stream, 'g', '$', 'MKSTREAM')
+        retry(client.cmd, 'QUEUE.CREATE', 't')
+        retry(client.cmd, 'CACHE.LEASE', 'k', 'FILL', 60000)
+        for node in cluster.nodes[:2]:
+            for command in waits:
+                with node.client() as reader:
+                    reader.send(f'{command}\r\n'.encode())
+                    wait_for(command, lambda: blocked(node))
+                    reader.sock.shutdown(socket.SHUT_WR)
+                    reader.read()
+                    assert reader.closed_by_server(20 * SLOW), command
+            assert ask(node.resp, '\r\n'.join([*waits, 'PING', '']).encode()).endswith(b'+PONG\r\n')
+        # The node stops reading this client before it reaches the end of the input.
+        assert ask(node.resp, f'{waits[0]}\r\nDBSIZE\r\n'.encode() + b'PING\r\n' * 12000).endswith(b'+PONG\r\n' * 12000)
+        retry(client.cmd, 'XADD', 's', '*', 'field', 'present')
+        assert retry(client.cmd, 'XPENDING', 's', 'g')[0] == 0
+
+        def gets_existing_data(node, command):
+            retry(client.cmd, 'XADD', 's', '*', 'field', 'present')
+            retry(client.cmd, 'QUEUE.PUBLISH', 't', 'present')
+            return b'present' in ask(node.resp, f'{command}\r\n'.encode())
+
+        for node in cluster.nodes:
+            for command in ('XREAD BLOCK 0 STREAMS s 0', waits[2], waits[5]):
+                wait_for(command, lambda: gets_existing_data(node, command))
+
+
 def test_a_half_closed_client_gets_the_reply_to_a_blocked_command():
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client:
         node = cluster.nodes[0]

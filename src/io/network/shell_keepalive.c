@@ -120,12 +120,13 @@ static bool is_stuck(struct client *c, int fd)
 
 /* Checks, once a second, the clients from which the node has stopped reading, because the event loop reports nothing
  * about them. There are two cases:
- * - The client has sent FIN, for example while its pipeline waits on a blocked command. It is probed with client_watch.
+ * - The client has sent FIN, for example while its pipeline waits on a blocked command. The node is notified, and
+ * the client is probed with client_watch.
  * - The client reads no replies until it has sent its whole pipeline, as most libraries do, so both sides wait for each
  * other. EV_CONN_STUCK makes the node buffer more replies for it. */
 void clients_poll_paused(struct shell *s)
 {
-    struct buf stuck = {0};
+    struct buf stuck = {0}, ended = {0};
     uint64_t now = s->poll_ms;
     if (now - s->clients_polled_ms < POLL_MS) {
         return;
@@ -135,6 +136,7 @@ void clients_poll_paused(struct shell *s)
         struct client *c = CONTAINER_OF(m, struct client, by_id);
         uv_os_fd_t fd;
         if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && has_event(fd, POLLRDHUP)) {
+            buf_put_u64(&ended, c->id);
             if (c->watch == NULL && !teardown_postponed(c, TEARDOWN_PROBE)) {
                 client_watch(c);
             }
@@ -147,6 +149,10 @@ void clients_poll_paused(struct shell *s)
         shell_event(s, &ev);
     }
     buf_fini(&stuck);
+    for (struct reader ids = reader_of(buf_slice(&ended)); reader_left(&ids) > 0;) {
+        shell_event(s, &(struct event){.type = EV_CONN_ENDED, .conn = reader_u64(&ids), .value = 1});
+    }
+    buf_fini(&ended);
 }
 
 void client_unwatch(struct client *c)

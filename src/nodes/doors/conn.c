@@ -8,6 +8,7 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/half_close.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/pipeline_order.h"
@@ -422,6 +423,9 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     conn_update_argv_bytes(n, c);
     input_gate_check(n, c, used > 0);
     conn_clock_data(n, c);
+    if (c->hung_up) {
+        half_close_check(n, c);
+    }
     if (c->input_ended && !c->paused) {
         end_input(n, c);
     }
@@ -447,8 +451,7 @@ bool doors_input_ended(struct node *n, conn_id_t id)
     if (c == NULL) {
         return false;
     }
-    c->hung_up = true;
-    services_input_ended(n, c);
+    half_close_begin(n, id);
     if (c->paused && c->seen_bytes > 0 && !c->closing && !c->held_by_pause) {
         c->input_ended = true;
         return true; /* The commands that have not begun may block. */

@@ -11,6 +11,7 @@
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/half_close.h"
 #include "nodes/doors/overload.h"
 
 #include "utils/hash.h"
@@ -133,6 +134,7 @@ static void conn_timers(struct node *n, struct conn *c)
         }
     }
     admission_timers(n, c);
+    half_close_check(n, c);
     sentinel_check_subscriber(n, c);
     apis_call(conn_timers, n, c);
     if (c->login_answer_ms != 0) {
