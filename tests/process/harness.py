@@ -59,7 +59,7 @@ HEAVY = {**CALM, 'REQUEST_TIMEOUT': '60s', 'CLOCK_SLACK': '30s', 'TCP_USER_TIMEO
 SMALL_QUARANTINE = {'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':quarantine_size_mb=4'} if SANITIZER == 'asan' else {}
 REPORT_LINES_MAX = 60
 BAD_LOG_WORDS = ('AddressSanitizer', 'ThreadSanitizer', 'runtime error:', 'LeakSanitizer', 'invariant broken')
-RETRY_WORDS = ('LOADING', 'NOQUORUM', 'TRYAGAIN', 'CLUSTERDOWN', 'BUSY')
+RETRY_WORDS = ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'TRYAGAIN', 'CLUSTERDOWN', 'BUSY')
 
 
 class Skip(Exception):

@@ -111,12 +111,13 @@ static void count_refusal(struct node *n, slice_t error)
 
 static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t error)
 {
-    struct buf translated = {0};
+    struct buf translated = {0}, reply = {0};
     if (n->opt.strict_redis && c->kind == DOOR_RESP) {
         error = strict_redis_error(conn_slot(c, slot), error, &translated);
     }
     count_refusal(n, error);
-    conn_answer(n, c, slot, error);
+    conn_answer(n, c, slot, strict_redis_reply(conn_slot(c, slot), error, &reply));
+    buf_fini(&reply);
     buf_fini(&translated);
 }
 

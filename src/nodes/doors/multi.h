@@ -18,6 +18,7 @@ struct multi_state {
     uint32_t n;
     uint64_t args_bytes; /* the sum of their arguments */
     uint32_t max_argc;   /* the largest argument count among them */
+    bool pipelined;      /* with STRICT_REDIS, the client did not wait for each QUEUED */
     bool runs_alone;     /* a command does not use the engine, so EXEC may not overlap with other commands */
     bool has_waited;     /* the reply to a queued command has waited for this node's replica */
     uint64_t exec_ms;    /* when the current attempt of EXEC began, or 0 */

@@ -11,4 +11,7 @@ void strict_redis_note_command(const struct call *c);
 /* Returns the error that the client gets instead of `error`: either `error` itself, or the content of `out`. */
 slice_t strict_redis_error(const struct door_slot *s, slice_t error, struct buf *out);
 
+/* Returns the reply that carries that error: either `error` itself, or the content of `out`. */
+slice_t strict_redis_reply(const struct door_slot *s, slice_t error, struct buf *out);
+
 #endif
