@@ -7,6 +7,7 @@
 #include "cli/commands.h"
 #include "cli/terminal/help.h"
 #include "utils/assert.h"
+#include "utils/redis_conf.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -339,12 +340,29 @@ static int without_command(struct cli *c, int n, char **words)
     return unknown_command(c, second < n ? 2 : 1, (char *[]){words[first], second < n ? words[second] : NULL});
 }
 
+/* Adds a hint if `words`, which name no command, look like the command line of redis-server. */
+static void hint_at_migration(struct cli *c, int n, char **words)
+{
+    bool found = false;
+    for (int i = 0; i < n && !found; i++) {
+        bool foreign_flag = strncmp(words[i], "--", 2) == 0 && cli_option_words(NULL, words + i) == 0;
+        found = strcmp(words[i], "redis-server") == 0 || redis_conf_is_argument(words[i]) ||
+                (foreign_flag && redis_conf_is_directive(slice_str(words[i] + 2)));
+    }
+    if (found) {
+        fprintf(c->err, "synaxis: start a node with synaxis server --config FILE. It does not read Redis' configuration: " REDIS_CONF_ADVICE "\n");
+    }
+}
+
 int cli_dispatch(struct cli *c, int n, char **words)
 {
     static const char INVALID_CHECK[] = "invalid arguments; see synaxis status --help";
     int used = 0;
     if (!move_command_to_front(n, words)) {
         int code = without_command(c, n, words);
+        if (code == CLI_USAGE) {
+            hint_at_migration(c, n, words);
+        }
         return code == CLI_USAGE && status_wants_check(n, words) ? status_check_failed(c, INVALID_CHECK) : code;
     }
     c->command = find_command(n, words, &used);

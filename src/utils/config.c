@@ -7,6 +7,7 @@
 
 #include "utils/assert.h"
 #include "utils/log.h"
+#include "utils/redis_conf.h"
 #include "utils/text.h"
 
 #include <stdio.h>
@@ -247,6 +248,24 @@ static bool find_action(const char *arg, enum config_action *out)
     return false;
 }
 
+/* Refuses an argument that is not a flag. That is how redis-server takes its configuration file. */
+static void refuse_argument(struct loading *l, const char *arg)
+{
+    struct buf text = {0};
+    const char *why;
+    bool readable = l->in->read_file != NULL && l->in->read_file(l->in->arg, arg, &text, &why);
+    buf_append_str(l->error, "unexpected argument ");
+    log_escape_text(l->error, slice_str(arg));
+    if (readable && redis_conf_find_line(buf_slice(&text)) != 0) {
+        buf_append_str(l->error, ": it looks like a redis.conf, which Synaxis does not read; " REDIS_CONF_ADVICE "\n");
+    } else if (redis_conf_is_argument(arg)) {
+        buf_append_str(l->error, ": pass a file of NAME=value lines with --config; " REDIS_CONF_ADVICE "\n");
+    } else {
+        buf_append_str(l->error, ": a setting is --name value\n");
+    }
+    config_wipe(&text);
+}
+
 /* All flags; only --config and the actions when `early`, before the weaker sources are read. */
 static void load_flags(struct loading *l, bool early)
 {
@@ -257,9 +276,7 @@ static void load_flags(struct loading *l, bool early)
         }
         if (strncmp(arg, "--", 2) != 0 || arg[2] == '\0') {
             if (!early) {
-                buf_append_str(l->error, "unexpected argument ");
-                log_escape_text(l->error, slice_str(arg));
-                buf_append_str(l->error, ": a setting is --name value\n");
+                refuse_argument(l, arg);
             }
             continue;
         }

@@ -6,6 +6,7 @@
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
+#include "utils/redis_conf.h"
 #include "utils/text.h"
 
 #include <stdio.h>
@@ -154,6 +155,14 @@ void config_load_file(struct loading *l)
     bool ok = l->file == NULL || config_read_file(l, slice_str(l->file), "--config", &contents);
     text_read(&input, buf_slice(&contents), true, &text);
     ok = ok && normalize_lines(l, &text);
+    unsigned redis_line = ok ? redis_conf_find_line(buf_slice(&text)) : 0;
+    if (redis_line != 0) {
+        buf_printf(l->error,
+                   "the configuration file looks like a redis.conf (line %u), but Synaxis reads lines of "
+                   "NAME=value: " REDIS_CONF_ADVICE,
+                   redis_line);
+        ok = false;
+    }
     slice_t rest = buf_slice(&text), line;
     if (!ok) {
         config_end_fault(l->error);

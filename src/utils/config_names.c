@@ -4,6 +4,7 @@
 
 #include "utils/assert.h"
 #include "utils/log.h"
+#include "utils/redis_conf.h"
 
 static uint8_t fold(uint8_t b)
 {
@@ -97,5 +98,8 @@ bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, con
     bool file = strip_file_suffix(name).len < name.len && setting_table[nearest].type == SETTING_TYPE_SECRET;
     buf_printf(l->error, " (%s) is not a known setting; the nearest is %s%s", where, setting_table[nearest].name,
                file ? "_FILE" : "");
+    if (redis_conf_is_directive(name)) {
+        buf_append_str(l->error, ". It is an option of Redis: " REDIS_CONF_ADVICE);
+    }
     return false;
 }
