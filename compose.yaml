@@ -29,8 +29,9 @@ x-passed: &passed
    SYNAXIS_KEYSPACE, SYNAXIS_LOCK_TTL, SYNAXIS_LOG_FORMAT, SYNAXIS_LOG_LEVEL, SYNAXIS_MAXCLIENTS,
    SYNAXIS_MAXMEMORY_POLICY, SYNAXIS_MAX_DELIVERY_ATTEMPTS, SYNAXIS_MAX_RETRIES, SYNAXIS_MIN_QUORUM,
    SYNAXIS_NOTIFY_KEYSPACE_EVENTS, SYNAXIS_NUM_PARTITIONS, SYNAXIS_PEER_SECRET_OLD, SYNAXIS_REPLICATION_FACTOR,
-   SYNAXIS_REQUEST_TIMEOUT, SYNAXIS_REQUIREPASS_OLD, SYNAXIS_SCRIPT_MEMORY, SYNAXIS_SECCOMP, SYNAXIS_TCP_KEEPALIVE,
-   SYNAXIS_TCP_USER_TIMEOUT, SYNAXIS_UNDELIVERED_POPS, SYNAXIS_VIRTUAL_NODES, SYNAXIS_WORK_CEILING}
+   SYNAXIS_REQUEST_TIMEOUT, SYNAXIS_REQUIREPASS_OLD, SYNAXIS_SCRIPT_MEMORY, SYNAXIS_SECCOMP, SYNAXIS_SENTINEL_MASTER,
+   SYNAXIS_TCP_KEEPALIVE, SYNAXIS_TCP_USER_TIMEOUT, SYNAXIS_UNDELIVERED_POPS, SYNAXIS_VIRTUAL_NODES,
+   SYNAXIS_WORK_CEILING}
 
 x-settings: &settings
   <<: *passed
@@ -39,6 +40,11 @@ x-settings: &settings
   SYNAXIS_CLUSTER_NODES: n1:7380,n2:7380,n3:7380
   SYNAXIS_REQUIREPASS_FILE: /secrets/password
   SYNAXIS_PEER_SECRET_FILE: /secrets/peer-secret
+  SYNAXIS_STRICT_REDIS: ${SYNAXIS_STRICT_REDIS:-yes}
+  # Sentinel drivers on the host are given the published ports, and those in containers the names n1 to n3.
+  SYNAXIS_SENTINEL_PORT: "7378"
+  SYNAXIS_ANNOUNCE_TO: outside
+  SYNAXIS_ANNOUNCE_HOST: ${SYNAXIS_ANNOUNCE_HOST:-127.0.0.1}
 
 services:
   # Generates the secrets that are missing, stores those that a variable sets, and exits.
@@ -79,27 +85,42 @@ services:
   n1:
     <<: *node
     extends: {file: docker/consensus.yml, service: "${SYNAXIS_CONSENSUS_TYPE:-raft}"}
-    environment: {<<: *settings, SYNAXIS_NODE_ID: n1}
+    environment:
+      <<: *settings
+      SYNAXIS_NODE_ID: n1
+      SYNAXIS_ANNOUNCE_PORT: ${SYNAXIS_PORT_PREFIX:-}7379
+      SYNAXIS_ANNOUNCE_SENTINEL_PORT: ${SYNAXIS_PORT_PREFIX:-}7378
     volumes: ["n1:/var/lib/synaxis", "secrets:/secrets:ro"]
     ports:
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}7379:7379
+      - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}7378:7378
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}8000:8000
 
   n2:
     <<: *node
     extends: {file: docker/consensus.yml, service: "${CONSENSUS_TYPE:-raft}"}
-    environment: {<<: *settings, SYNAXIS_NODE_ID: n2}
+    environment:
+      <<: *settings
+      SYNAXIS_NODE_ID: n2
+      SYNAXIS_ANNOUNCE_PORT: ${SYNAXIS_PORT_PREFIX:-}7389
+      SYNAXIS_ANNOUNCE_SENTINEL_PORT: ${SYNAXIS_PORT_PREFIX:-}7388
     volumes: ["n2:/var/lib/synaxis", "secrets:/secrets:ro"]
     ports:
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}7389:7379
+      - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}7388:7378
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}8001:8000
 
   n3:
     <<: *node
-    environment: {<<: *settings, SYNAXIS_NODE_ID: n3}
+    environment:
+      <<: *settings
+      SYNAXIS_NODE_ID: n3
+      SYNAXIS_ANNOUNCE_PORT: ${SYNAXIS_PORT_PREFIX:-}7399
+      SYNAXIS_ANNOUNCE_SENTINEL_PORT: ${SYNAXIS_PORT_PREFIX:-}7398
     volumes: ["n3:/var/lib/synaxis", "secrets:/secrets:ro"]
     ports:
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}7399:7379
+      - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}7398:7378
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}8002:8000
 
   cluster-prometheus:

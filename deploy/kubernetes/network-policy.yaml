@@ -19,5 +19,5 @@ spec:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: synaxis-job}
     # This rule is for clients. Without a `from` list, it admits everybody.
-    - ports: [{port: 7379}, {port: 8000}]
+    - ports: [{port: 7379}, {port: 26379}, {port: 8000}]
     - ports: [{port: 8001}]

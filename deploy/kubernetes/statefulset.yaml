@@ -63,12 +63,17 @@ spec:
           env:
             - name: SYNAXIS_NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # Sentinel drivers are given a name that resolves in every namespace.
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - {name: SYNAXIS_ANNOUNCE_HOST, value: "$(SYNAXIS_NODE_ID).synaxis-nodes.$(POD_NAMESPACE).svc"}
             # Kubernetes 1.35 and later copy this label from the machine to the pod. Without it, the node has no zone.
             - name: SYNAXIS_NODE_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: SYNAXIS_CLUSTER_NODES
               value: synaxis-0.synaxis-nodes:7380,synaxis-1.synaxis-nodes:7380,synaxis-2.synaxis-nodes:7380
             - {name: SYNAXIS_RESP_PORT, value: "7379"}
+            - {name: SYNAXIS_SENTINEL_PORT, value: "26379"}
             - {name: SYNAXIS_PROBE_PORT, value: "8001"}
             - {name: SYNAXIS_DATA_DIR, value: /var/lib/synaxis/data}
             - {name: SYNAXIS_REQUIREPASS_FILE, value: /etc/synaxis/secrets/requirepass}
@@ -78,6 +83,7 @@ spec:
             - {name: SYNAXIS_CLIENT_MEMORY, value: "256mb"}
           ports:
             - {name: resp, containerPort: 7379}
+            - {name: sentinel, containerPort: 26379}
             - {name: peers, containerPort: 7380}
             - {name: http, containerPort: 8000}
             - {name: probes, containerPort: 8001}

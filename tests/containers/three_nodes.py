@@ -47,7 +47,7 @@ def run_applications(project, password, node):
     """Runs the README's example and BullMQ against a node, as soon as it accepts writes."""
     port = PORTS[node]
     with Client(port, password=password) as client:
-        retry(client.cmd, 'HSET', 'prices', 'tea', 10, timeout=60, words=('LOADING', 'NOQUORUM', 'TRYAGAIN', 'UNCERTAIN'))
+        retry(client.cmd, 'HSET', 'prices', 'tea', 10, timeout=60, words=('LOADING', 'NOREPLICAS', 'TRYAGAIN', 'UNCERTAIN'))
     example = next(block.code for block in examples(README) if block.language == 'python')
     assert 'Only one process' in project.run(PYTHON, '-c', example.replace('7379', str(port)), env={'SYNAXIS_PASSWORD': password})
     check_program(javascript('bullmq.mjs'), 'priorities, flows, queueEvents', seconds=180, url=f'redis://default:{password}@127.0.0.1:{port}')

@@ -128,7 +128,7 @@ class Pod:
         if label := re.fullmatch(r"metadata\.labels\['(.*)'\]", path):
             item = self.api.call('GET', f'{PODS}/{self.name}', allowed=(404,))
             return item['metadata'].get('labels', {}).get(label[1], '')
-        return {'metadata.name': self.name, 'spec.nodeName': self.machine}[path]
+        return {'metadata.name': self.name, 'metadata.namespace': 'default', 'spec.nodeName': self.machine}[path]
 
     def _environment(self):
         # The image listens on all addresses of its pod. Here a pod has only one.
@@ -141,7 +141,7 @@ class Pod:
             elif source:
                 env[variable['name']] = self._field(source['fieldRef']['fieldPath'])
             else:
-                env[variable['name']] = variable.get('value', '')
+                env[variable['name']] = re.sub(r'\$\((\w+)\)', lambda found: env.get(found[1], found[0]), variable.get('value', ''))
         return env
 
     def _volume(self, volume):

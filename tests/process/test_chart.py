@@ -37,6 +37,15 @@ def test_the_plain_manifests_are_generated_from_the_chart():
         assert files_of(directory) == files_of(f'{ROOT}/deploy/kubernetes'), 'run tools/codegen/manifests.py'
 
 
+def test_only_names_that_the_certificate_has_are_announced():
+    def announced(*values):
+        [container] = render(*values)['StatefulSet', 'orders-synaxis']['spec']['template']['spec']['containers']
+        return [variable['value'] for variable in container['env'] if variable['name'] == 'SYNAXIS_ANNOUNCE_HOST']
+    assert announced('tls.secret=tls') == []
+    assert announced('tls.secret=tls', 'tls.namespacedNames=true') == ['$(SYNAXIS_NODE_ID).orders-synaxis-nodes.$(POD_NAMESPACE).svc']
+    assert announced('settings.ANNOUNCE_HOST=example.com') == ['example.com']
+
+
 def test_the_chart_has_the_version_of_the_program():
     version = subprocess.run([BINARY, '--version'], capture_output=True, text=True, check=True).stdout.split()[1]
     assert re.findall(r'^(?:appV|v)ersion: (.*)', pathlib.Path(CHART, 'Chart.yaml').read_text(), re.M) == [version] * 2

@@ -13,7 +13,8 @@ PATH = os.path.join(ROOT, 'compose.yaml')
 NODES = ('n1', 'n2', 'n3')
 # These settings describe the containers themselves, or need files inside them.
 FIXED = """NODE_ID NODE_HOST NODE_PORT NODE_TYPE NODE_ZONE STREAMS_WITH CLUSTER_NODES RESP_PORT PEER_PORT METRICS_PORT PROBE_PORT DATA_DIR
-           CONSENSUS_TYPE TLS_CERT TLS_KEY TLS_CA TLS_AUTH_CLIENTS TLS_PLAIN ACL_FILE PEER_KEYS""".split()
+           CONSENSUS_TYPE TLS_CERT TLS_KEY TLS_CA TLS_AUTH_CLIENTS TLS_PLAIN ACL_FILE PEER_KEYS UNIX_SOCKET UNIX_SOCKET_MODE
+           SENTINEL_PORT ANNOUNCE_HOST ANNOUNCE_PORT ANNOUNCE_SENTINEL_PORT ANNOUNCE_TO""".split()
 
 
 @functools.cache
@@ -49,8 +50,10 @@ def test_the_server_accepts_the_settings_only_with_the_secrets():
         make_secrets(volume)
         for name in NODES:
             env = {key: value.replace('/secrets', volume) for key, value in documents()[0]['services'][name]['environment'].items() if value}
+            env = {key: re.sub(r'\$\{\w+:-(.*?)\}', r'\1', value) for key, value in env.items()}
             done = check(env)
             assert done.returncode == 0 and 'STATE_STORE=embedded' in done.stdout and f'NODE_ID={name}' in done.stdout, done.stderr
+            assert 'STRICT_REDIS=yes' in done.stdout
         assert 'REQUIREPASS for clients' in check({**env, 'SYNAXIS_REQUIREPASS_FILE': ''}).stderr
 
 
@@ -67,6 +70,14 @@ def test_it_needs_no_variables_and_publishes_on_loopback():
     assert prometheus['scrape_configs'][0]['static_configs'][0]['targets'] == [f'{name}:8000' for name in NODES]
 
 
+def test_each_node_announces_its_published_ports():
+    for name in NODES:
+        service = documents()[0]['services'][name]
+        env, published = service['environment'], [port.split('}:', 1)[1] for port in service['ports']]
+        assert f"{env['SYNAXIS_ANNOUNCE_PORT']}:7379" in published
+        assert f"{env['SYNAXIS_ANNOUNCE_SENTINEL_PORT']}:{env['SYNAXIS_SENTINEL_PORT']}" in published
+
+
 def test_it_shares_no_name_with_the_nine_nodes():
     three, *others = documents()
     for kind in ('services', 'volumes', 'networks'):
@@ -74,9 +85,10 @@ def test_it_shares_no_name_with_the_nine_nodes():
 
 
 def test_every_setting_is_passed_on_or_fixed():
-    wanted = settings() - {f'SYNAXIS_{name}' for name in FIXED}
+    fixed = {f'SYNAXIS_{name}' for name in FIXED}
+    wanted = settings() - fixed
     for document in documents()[:2]:
-        passed = {key.removesuffix('_FILE') for key in document['x-settings']} - {'SYNAXIS_CLUSTER_NODES'}
+        passed = {key.removesuffix('_FILE') for key in document['x-settings']} - fixed
         assert passed == wanted, f'update x-passed in the Compose files: {passed ^ wanted}'
 
 

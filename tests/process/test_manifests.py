@@ -127,8 +127,10 @@ def pod_environment(number):
                             f'{place}_PROTO': 'tcp', f'{place}_PORT': str(port['port']), f'{place}_ADDR': '10.96.0.10'})
     for one in parts()[2]['env']:
         # The first pod runs on a machine without a zone.
-        fields = {'metadata.name': f'synaxis-{number}', "metadata.labels['topology.kubernetes.io/zone']": f'eu-west-{number}a' if number else ''}
-        env[one['name']] = one['value'] if 'value' in one else fields[one['valueFrom']['fieldRef']['fieldPath']]
+        fields = {'metadata.name': f'synaxis-{number}', 'metadata.namespace': 'shop',
+                  "metadata.labels['topology.kubernetes.io/zone']": f'eu-west-{number}a' if number else ''}
+        value = one['value'] if 'value' in one else fields[one['valueFrom']['fieldRef']['fieldPath']]
+        env[one['name']] = re.sub(r'\$\((\w+)\)', lambda found: env[found[1]], value)
     return env
 
 
@@ -137,6 +139,7 @@ def test_the_server_accepts_the_environment_of_a_pod():
     members = next(one['value'] for one in container['env'] if one['name'] == 'SYNAXIS_CLUSTER_NODES').split(',')
     peers = next(port['containerPort'] for port in container['ports'] if port['name'] == 'peers')
     assert members == [f"synaxis-{i}.{nodes['serviceName']}:{peers}" for i in range(nodes['replicas'])], 'the names that pods have in DNS'
+    assert pod_environment(1)['SYNAXIS_ANNOUNCE_HOST'] == f"synaxis-1.{nodes['serviceName']}.shop.svc"
     with tempfile.TemporaryDirectory() as folder:
         files = {path: pathlib.Path(folder, os.path.basename(path)) for path in pod_secrets()}
         for path, content in pod_secrets().items():

@@ -40,6 +40,9 @@ tls:
   authClients: false
   # If true, clients and peers may still connect without TLS. Use it while a running cluster changes to or from TLS.
   allowPlain: false
+  # Set this if the certificate also names each pod as POD.NAME-nodes.NAMESPACE.svc. Sentinel drivers are then given
+  # those names, which resolve in other namespaces. Without TLS, they always are.
+  namespacedNames: false
 
 upgrade:
   # If true, an upgrade ends with CLUSTER.UPGRADE, after which the previous version cannot start any more.
@@ -71,7 +74,7 @@ restore:
 
 networkPolicy:
   enabled: true
-  # The NetworkPolicy peers that may reach the RESP and HTTP ports. An empty list admits everybody.
+  # The NetworkPolicy peers that may reach the RESP, Sentinel and HTTP ports. An empty list admits everybody.
   clients: []
   # Further peers that may reach only the HTTP port, which serves /metrics.
   monitoring: []

@@ -92,6 +92,7 @@ securityContext:
 - name: SYNAXIS_CLUSTER_NODES
   value: {{ join "," $members }}
 - {name: SYNAXIS_RESP_PORT, value: "7379"}
+- {name: SYNAXIS_SENTINEL_PORT, value: "26379"}
 - {name: SYNAXIS_PROBE_PORT, value: "8001"}
 - {name: SYNAXIS_DATA_DIR, value: /var/lib/synaxis/data}
 - {name: SYNAXIS_REQUIREPASS_FILE, value: /etc/synaxis/secrets/requirepass}
@@ -110,7 +111,7 @@ securityContext:
 {{- fail "tls.authClients needs TLS: set tls.secret" }}
 {{- end }}
 {{- range $key, $value := .Values.settings }}
-{{- if regexMatch "^(SYNAXIS_.*|NODE_ID|NODE_ZONE|CLUSTER_NODES|DATA_DIR|CONSENSUS_TYPE|(NODE|RESP|PEER|PROBE)_PORT|TLS_.*|(REQUIREPASS|PEER_SECRET).*)$" $key }}
+{{- if regexMatch "^(SYNAXIS_.*|NODE_ID|NODE_ZONE|CLUSTER_NODES|DATA_DIR|CONSENSUS_TYPE|(NODE|RESP|PEER|PROBE|SENTINEL)_PORT|TLS_.*|(REQUIREPASS|PEER_SECRET).*)$" $key }}
 {{- fail (printf "settings.%s is not allowed: names have no prefix, and the chart itself sets members, zones, ports, paths, secrets, TLS and Raft (see values.yaml)" $key) }}
 {{- end }}
 {{- /* YAML reads on and off as booleans, and toJson keeps a large number from being printed with an exponent. */}}

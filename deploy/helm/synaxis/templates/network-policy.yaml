@@ -19,7 +19,7 @@ spec:
         - podSelector:
             matchLabels: {{ include "synaxis.jobLabels" . }}
     # This rule is for clients. Without a `from` list, it admits everybody.
-    - ports: [{port: 7379}, {port: 8000}]
+    - ports: [{port: 7379}, {port: 26379}, {port: 8000}]
       {{- with .Values.networkPolicy.clients }}
       from: {{ toJson . }}
       {{- end }}

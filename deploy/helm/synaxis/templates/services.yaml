@@ -9,6 +9,7 @@ spec:
   selector: {{ include "synaxis.labels" . }}
   ports:
     - {name: resp, port: 7379, targetPort: resp}
+    - {name: sentinel, port: 26379, targetPort: sentinel}
     - {name: http, port: 8000, targetPort: http}
 ---
 # This Service gives each pod a DNS name before it is ready, because the nodes need each other to become ready.

@@ -77,6 +77,12 @@ spec:
           env:
             - name: SYNAXIS_NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- if and (or (not .Values.tls.secret) .Values.tls.namespacedNames) (not (.Values.settings).ANNOUNCE_HOST) }}
+            # Sentinel drivers are given a name that resolves in every namespace.
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - {name: SYNAXIS_ANNOUNCE_HOST, value: "$(SYNAXIS_NODE_ID).{{ $name }}-nodes.$(POD_NAMESPACE).svc"}
+            {{- end }}
             {{- if $zones.lookup }}
             - {name: ZONE_LABEL, value: {{ $zones.topologyKey | quote }}}
             - name: MACHINE
@@ -89,6 +95,7 @@ spec:
             {{- include "synaxis.nodeEnv" . | nindent 12 }}
           ports:
             - {name: resp, containerPort: 7379}
+            - {name: sentinel, containerPort: 26379}
             - {name: peers, containerPort: 7380}
             - {name: http, containerPort: 8000}
             - {name: probes, containerPort: 8001}
