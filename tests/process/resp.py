@@ -47,8 +47,13 @@ class Client:
     """One connection. Replies are Python values; error replies are raised by cmd() and returned by read()."""
 
     def __init__(self, port, host='127.0.0.1', proto=2, timeout=10.0, password=None, tls=None, source=None):
-        self.sock = socket.create_connection((host, port), timeout=timeout, source_address=source and (source, 0))
-        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if str(port).startswith('/'):  # This is the path of a Unix socket.
+            self.sock = socket.socket(socket.AF_UNIX)
+            self.sock.settimeout(timeout)
+            self.sock.connect(port)
+        else:
+            self.sock = socket.create_connection((host, port), timeout=timeout, source_address=source and (source, 0))
+            self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if not tls and port in TLS_BY_PORT:
             tls = TLS_BY_PORT[port]()
         if tls:

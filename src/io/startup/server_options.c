@@ -68,6 +68,7 @@ static void set_memory_budget(struct node_options *o)
 static void set_redis_options(const struct config *c, struct node_options *o)
 {
     struct address_settings *a = &o->addresses;
+    o->resp_port = (uint16_t)config_number(c, SETTING_RESP_PORT);
     a->sentinel_port = (uint16_t)config_number(c, SETTING_SENTINEL_PORT);
     a->announce_port = (uint16_t)config_number(c, SETTING_ANNOUNCE_PORT);
     a->announce_sentinel_port = (uint16_t)config_number(c, SETTING_ANNOUNCE_SENTINEL_PORT);
@@ -111,7 +112,6 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->num_partitions = (uint32_t)config_number(c, SETTING_NUM_PARTITIONS);
     o->max_deliver = (uint32_t)config_number(c, SETTING_MAX_DELIVERY_ATTEMPTS);
     o->ack_timeout_ms = config_number(c, SETTING_ACK_TIMEOUT);
-    o->resp_port = (uint16_t)config_number(c, SETTING_RESP_PORT);
     o->http_port = (uint16_t)config_number(c, SETTING_NODE_PORT);
     set_redis_options(c, o);
     set_memory_budget(o);
