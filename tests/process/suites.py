@@ -3,6 +3,7 @@ import pathlib
 
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
+    test_slowlog test_transaction_commands
     test_absent_commands test_access_rules test_acl test_bad_http test_bad_resp test_blocking_pops test_cache_lease test_cache_ops
     test_cache_scripts test_can_stop test_catch_up test_client_unblock test_clients test_cluster_lifecycle test_combined
     test_command_keys test_console_browser test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_engine_services test_eval
