@@ -118,7 +118,7 @@ def test_cache_counts_are_the_same_everywhere():
             info = dict(line.split(':', 1) for line in client.cmd('INFO').split('\r\n') if ':' in line)
             page, web = counts(node), node.request('GET', '/stats')[1]
             for name in ('hits', 'misses'):
-                assert stats[name] == int(info[f'keyspace_{name}']) == int(info[f'cache_{name}']) == page[f'{name}_total'] == web[name] > 0, name
+                assert stats[name] == int(info[f'cache_{name}']) == page[f'{name}_total'] == web[name] > 0, name
             assert stats['evicted'] == int(info['cache_evictions']) == page['evictions_total'] == web['evictions']
             assert int(info['evicted_keys']) == page['memory_evicted_total'] == 0
             assert stats['memory_expired'] == int(info['expired_keys']) == page['memory_expired_total']

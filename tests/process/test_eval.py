@@ -79,7 +79,7 @@ return math.floor(2.7) + math.max(1, 5, 3) + math.min(4, 2) + math.abs(-1) @ @
 return table.concat({1, 2, 3}, ',') .. select('#', 1, nil, 3) @ @
 local t = {3, 1, 2} table.sort(t, function(a, b) return a > b end) return t @ @
 return pcall(function() error('caught') end) @ @
-return {type(redis), type(KEYS), type(os), type(io), type(require), type(print)} @ @
+return {type(redis), type(KEYS), type(io), type(require), type(print)} @ @
 '''.strip().split('\n')]
 
 

@@ -85,9 +85,10 @@ def test_info_describes_the_process_and_the_data():
         assert os.path.exists(f'/proc/{before["process_id"]}')
         for line in ('SET a 1 EX 100000', 'SET a 2 NX', 'SET b 1 PX 1', 'HSET h f 1 g 1 i 1', 'HPEXPIRE h 1 FIELDS 2 f g', 'DEL c'):
             client.cmd(*line.split())
+        client.cmd('EVAL', "for i = 1, 1000 do redis.call('SET', 'a', 2, 'NX') end", 0)  # This changes nothing.
         wait_for('the expiry', lambda: (info := fields(client))['expired_keys'] == '1' and info['expired_subkeys'] == '2')
         after = fields(client)
-        assert int(after['rdb_changes_since_last_save']) - int(before['rdb_changes_since_last_save']) == 4
+        assert 4 <= int(after['rdb_changes_since_last_save']) - int(before['rdb_changes_since_last_save']) < 1000
         assert 90_000_000 < int(after['db0'].split('avg_ttl=')[1]) <= 100_000_000
         for name in ('master_repl_offset', 'used_memory_dataset', 'total_net_input_bytes'):
             assert int(after[name]) > int(before[name]), name

@@ -252,7 +252,11 @@ static void put_list(struct buf *out, slice_t text, struct key_numbers *keys)
     struct buf items = {0};
     uint32_t count = 0;
     for (bool choice = is_choice(text); text.len > 0; count++) {
-        put_argument(&items, choice ? (struct argument){.text = next_choice(&text)} : next_argument(&text), keys);
+        if (choice) {
+            put_argument(&items, (struct argument){.text = next_choice(&text)}, keys);
+        } else {
+            put_argument(&items, next_argument(&text), keys);
+        }
     }
     resp_array(out, count);
     buf_append_slice(out, buf_slice(&items));
