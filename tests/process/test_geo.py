@@ -43,6 +43,17 @@ def test_searches_find_what_a_full_scan_finds():
             assert math.isclose(km * 1000, distance((13, 52), points[name]), rel_tol=1e-13), name
 
 
+def test_a_box_includes_its_border_across_the_date_line():
+    with cluster_with_engine(1, env=PATIENT) as cluster, cluster.nodes[0].client() as client:
+        client.cmd('GEOADD', 'k', 180, 10, 'm')
+        for centre in (-180 + 1.37 ** -i for i in range(-5, 35)):
+            # This box ends exactly at the member.
+            latitude = client.cmd('GEOPOS', 'k', 'm')[0][1]
+            assert client.cmd('GEORADIUS', 'k', centre, latitude, 'inf', 'm', 'STOREDIST', 'd') == 1
+            width = 2 * float(client.cmd('ZSCORE', 'd', 'm'))
+            assert client.cmd('GEOSEARCH', 'k', 'FROMLONLAT', centre, latitude, 'BYBOX', width, 0, 'm') == ['m'], centre
+
+
 def test_any_score_is_a_position():
     with cluster_with_engine(1, env=PATIENT) as cluster, cluster.nodes[0].client(proto=3) as client:
         for score in ('-inf', '-1e30', '-1', '0.5', '9e18', '1e19', 'inf'):

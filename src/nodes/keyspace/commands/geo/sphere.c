@@ -136,5 +136,7 @@ struct geo_point sphere_reach(const struct geo_area *area)
     } else {
         east /= cosine(highest);
     }
-    return (struct geo_point){east / RADIANS_PER_DEGREE, north / RADIANS_PER_DEGREE};
+    /* The margin covers rounding errors, for points exactly on the border of the area. */
+    const double margin = 1e-9;
+    return (struct geo_point){east / RADIANS_PER_DEGREE + margin, north / RADIANS_PER_DEGREE + margin};
 }
