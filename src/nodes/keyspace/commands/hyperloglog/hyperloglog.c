@@ -8,7 +8,8 @@
 
 enum {
     OPEN_WORK = 500,
-    SPARSE_BYTE_WORK = 2,
+    DENSE_CHECK_WORK = 1000,
+    SPARSE_BYTE_WORK = 4,
     ELEMENT_WORK = 15,
     /* The work of counting, merging or encoding all registers. */
     PASS_WORK = HLL_REGISTERS / 2,
@@ -36,7 +37,7 @@ static bool open_counter(struct command_context *c, slice_t name, bool for_writi
         counter->bytes = slice_of(counter->joined.ptr, len);
     }
     enum hll_format format = hll_check(counter->bytes);
-    if (!command_charge(c, OPEN_WORK + (format == HLL_DENSE ? 0 : len * SPARSE_BYTE_WORK))) {
+    if (!command_charge(c, OPEN_WORK + (format == HLL_DENSE ? DENSE_CHECK_WORK : len * SPARSE_BYTE_WORK))) {
         return false;
     }
     if (format == HLL_FOREIGN) {
