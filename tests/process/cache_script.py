@@ -95,7 +95,6 @@ SCENARIOS = {
         SETBIT a 1
         GETBIT a
         BITCOUNT
-        BITCOUNT a 1
         DEL
         UNLINK
         EXISTS
@@ -255,7 +254,7 @@ SCENARIOS = {
         BITCOUNT none 0 -1
         BITCOUNT k 0 1 FOO
         BITCOUNT k x 1
-        BITCOUNT none x 1
+        BITCOUNT k 1
         SETBIT k -1 1
         SETBIT k 4294967296 1
         SETBIT k x 1

@@ -92,6 +92,7 @@ FULL_ONLY = [
     'test_queue_watches.test_watches_follow_the_assignment_and_end_with_the_topic',
     'test_monitoring.test_every_query_of_every_dashboard_has_data_from_a_real_prometheus',
     'test_absent_commands.test_an_older_node_follows_rules_that_name_absent_commands',
+    'test_absent_commands.test_scripts_of_version_8_get_the_errors_of_its_release',
     'test_user_commands.test_the_manuals_users_work_with_drivers',
     'test_user_commands.test_the_manuals_user_runs_bullmq',
     'test_user_commands.test_the_manuals_user_runs_celery',

@@ -67,6 +67,25 @@ def test_acl_rules_may_name_everything_that_redis_has():
         assert not refused, sorted(refused)
 
 
+def test_scripts_of_version_8_get_the_errors_of_its_release():
+    needs_one_program('the test chooses the releases itself')
+    lines = [*'PFADD PFDEBUG GEOSEARCH HGETEX MSETEX DUMP MIGRATE WAITAOF BGSAVE'.split(), 'BITCOUNT k x', 'BITPOS k 1 x']
+
+    def errors(node):
+        with node.client() as client:
+            return [retry(client.cmd, 'EVAL', 'return cjson.encode(redis.pcall(unpack(ARGV)))', 0, *line.split()) for line in lines]
+
+    with Cluster(1, start=False) as cluster:
+        node = cluster.nodes[0]
+        node.start(released('68e3423'))
+        cluster.wait_ready()
+        wait_raised(cluster)
+        expected = errors(node)
+        node.terminate()
+        cluster.start()
+        assert errors(node) == expected
+
+
 def test_an_older_node_follows_rules_that_name_absent_commands():
     needs_one_program('the test chooses the releases itself')
     needs_raft('the rules are stored in the same way')

@@ -1,5 +1,7 @@
-"""Tests the string and hash commands that Redis 7.0 lacks. The expected replies are those of Redis 8.8, and those of
-Valkey 9.1 for DELIFEQ and for the options NX and XX of HSETEX."""
+"""Tests the string and hash commands that Redis 7.0 lacks or answers differently.
+
+The expected replies are those of Redis 8.8, and those of Valkey 9.1 for DELIFEQ and for the options NX and XX of HSETEX.
+"""
 from harness import expect_error
 from pubsub_help import messages_until, subscribe
 from resp import RespError
@@ -52,6 +54,12 @@ STRINGS = [
     ('DELIFEQ b 5', 0, ''),
     ('DELIFEQ b 4', 1, 'del'),
     ('DELIFEQ b 4', 0, ''),
+    ('BITCOUNT none 0', 'ERR syntax error', ''),
+    ('BITCOUNT a -1 -2 x', 'ERR syntax error', ''),
+    ('BITPOS none 0 1 2 x', 'ERR syntax error', ''),
+    ('SADD set m', 1, 'sadd'),
+    ('BITCOUNT set x 1', 'ERR value is not an integer or out of range', ''),
+    ('BITPOS set 0 x', 'ERR value is not an integer or out of range', ''),
 ]
 
 

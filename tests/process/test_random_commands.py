@@ -228,7 +228,7 @@ def replaced(reply, pattern, replacement):
 def repeatable(words, reply):
     """Removes from a reply what may differ between two runs on the same server: clocks, chance and the order of keys."""
     name, reply = words[0].upper(), replaced(reply, r'\$\d{13}-\d+', 'a generated ID')
-    if name.startswith(('H', 'Z', 'BZ')):
+    if name.startswith(('H', 'Z', 'BZ', 'GEO')):
         return repeatable_hash_or_zset(words, reply)
     if isinstance(reply, str):
         if name in ('RANDOMKEY', *SAMPLING) and reply[0] == '$':
@@ -266,6 +266,9 @@ def same(words, one, other, seconds):
     per_second = {'TTL': 1, 'EXPIRETIME': 1, 'PTTL': 1000, 'PEXPIRETIME': 1000}.get(words[0].upper())
     if per_second and one[0] == other[0] == ':' and int(one[1:]) > 0 and int(other[1:]) > 0:
         return abs(int(one[1:]) - int(other[1:])) <= seconds * per_second
+    # Redis 7.0 opens the key before it checks these arguments. test_newer_commands.py has the errors of Redis 7.4.
+    if words[0] in ('BITCOUNT', 'BITPOS') and other.startswith(('-ERR syntax', '-ERR value is not')):
+        return one in (other, ':0', ':-1') or one.startswith('-WRONGTYPE')
     return one == other
 
 

@@ -1,4 +1,5 @@
 /* Implements the commands on the bits of a string. As in Redis, bit 0 is the highest bit of the first byte. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/string_value.h"
 
@@ -124,24 +125,44 @@ static int64_t count_bits(slice_t value, int64_t at, int64_t last)
     return count;
 }
 
+/* Redis 7.4 checks all arguments before it opens the key. Cluster version 8 follows Redis 7.0, which checks them
+ * afterwards, and only as far as the reply depends on them. */
+static bool checks_arguments_first(const struct command_context *c)
+{
+    return c->run->version >= FEATURE_REDIS_7_4;
+}
+
+static bool open_range(struct command_context *c, bool (*parse)(struct command_context *, struct bit_range *),
+                       struct key *key, struct bit_range *r)
+{
+    if (checks_arguments_first(c)) {
+        return parse(c, r) && open_bits(c, key);
+    }
+    return open_bits(c, key) && (key->type == KEY_ABSENT || parse(c, r));
+}
+
+static bool is_reversed(const struct bit_range *r)
+{
+    return r->from < 0 && r->to < 0 && r->from > r->to;
+}
+
+static bool parse_bitcount(struct command_context *c, struct bit_range *r)
+{
+    if (c->argc != 4 && c->argc != 5) {
+        return c->argc == 2 || command_syntax_error(c);
+    }
+    return command_int(c, c->argv[2], &r->from) && command_int(c, c->argv[3], &r->to) &&
+           (c->argc == 4 || (is_reversed(r) && !checks_arguments_first(c)) || parse_unit(c, 4, r));
+}
+
 static void bitcount_command(struct command_context *c)
 {
     struct bit_range r = {.to = -1};
     struct key key;
-    if (!open_bits(c, &key)) {
+    if (!open_range(c, parse_bitcount, &key, &r)) {
         return;
     }
-    /* Redis checks no further arguments once it knows that the count is 0. */
-    if (key.type != KEY_ABSENT && c->argc > 2 &&
-        ((c->argc != 4 && c->argc != 5 && !command_syntax_error(c)) || !command_int(c, c->argv[2], &r.from) ||
-         !command_int(c, c->argv[3], &r.to))) {
-        return;
-    }
-    bool empty = key.type == KEY_ABSENT || (r.from < 0 && r.to < 0 && r.from > r.to);
-    if (!empty && c->argc == 5 && !parse_unit(c, 4, &r)) {
-        return;
-    }
-    if (empty || !resolve_range(&r, string_length(&key))) {
+    if (is_reversed(&r) || !resolve_range(&r, string_length(&key))) {
         resp_int(c->reply, 0);
     } else if (charge_search(c, &r)) {
         int64_t count = 0;
@@ -179,18 +200,20 @@ static int64_t find_in_range(struct command_context *c, const struct key *key, i
     return -1;
 }
 
+static bool parse_bitpos(struct command_context *c, struct bit_range *r)
+{
+    return (c->argc <= 6 || command_syntax_error(c)) && (c->argc <= 3 || command_int(c, c->argv[3], &r->from)) &&
+           (c->argc <= 5 || parse_unit(c, 5, r)) && (c->argc <= 4 || command_int(c, c->argv[4], &r->to));
+}
+
 static void bitpos_command(struct command_context *c)
 {
     struct bit_range r = {.to = -1};
     struct key key;
     int64_t bit;
     if (!command_int(c, c->argv[2], &bit) ||
-        (bit != 0 && bit != 1 && !command_error(c, "ERR", "The bit argument must be 1 or 0.")) || !open_bits(c, &key)) {
-        return;
-    }
-    if (key.type != KEY_ABSENT &&
-        ((c->argc > 6 && !command_syntax_error(c)) || (c->argc > 3 && !command_int(c, c->argv[3], &r.from)) ||
-         (c->argc > 5 && !parse_unit(c, 5, &r)) || (c->argc > 4 && !command_int(c, c->argv[4], &r.to)))) {
+        (bit != 0 && bit != 1 && !command_error(c, "ERR", "The bit argument must be 1 or 0.")) ||
+        !open_range(c, parse_bitpos, &key, &r)) {
         return;
     }
     if (key.type == KEY_ABSENT || !resolve_range(&r, string_length(&key))) {
