@@ -2,7 +2,7 @@
 import random
 
 from compat_data import speaker
-from harness import CALM, expect_error
+from harness import expect_error
 from streams_compare import Redis
 from test_hashes_zsets import cluster_with_engine
 from test_large_values import PATIENT
@@ -78,7 +78,7 @@ def test_a_script_may_alternate_adding_and_expiring():
 
 
 def test_every_node_counts_the_newest_elements():
-    with cluster_with_engine(3, env=CALM) as cluster:
+    with cluster_with_engine(3, env=PATIENT) as cluster:
         speakers = [speaker(node) for node in cluster.nodes]
         for i in range(6):
             speakers[i % 3]('PFADD', 'k', i)

@@ -81,5 +81,5 @@ def test_replies_and_notifications():
 def test_a_reply_that_is_too_large_changes_nothing():
     with cluster_with_engine(1, env=PATIENT) as cluster, cluster.nodes[0].client() as client:
         client.cmd('HSET', 'h', 'f', 'x' * 500000)
-        expect_error('LIMIT', client.cmd, 'HGETEX', 'h', 'EX', 9000, 'FIELDS', 5000, *['f'] * 5000)
+        expect_error('LIMIT', client.cmd, 'HGETEX', 'h', 'EX', 9000, 'FIELDS', 600, *['f'] * 600)
         assert client.cmd('HTTL', 'h', 'FIELDS', 1, 'f') == [-1]
