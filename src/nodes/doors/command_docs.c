@@ -154,6 +154,14 @@ static const struct access_entry *entry_with_keys(struct call *c)
     return NULL;
 }
 
+/* Returns true if the range is the key of a STORE option that a later one replaces. */
+static bool is_overridden(const struct command *cmd, const slice_t *argv, uint32_t argc, struct name_range run)
+{
+    const struct name_spec *store = &cmd->names[1];
+    return store->kind == NAME_KEY && store->keyword != NULL && run.at > store->first &&
+           command_next_names(cmd, argv, argc, &run);
+}
+
 /* Of the kind that the command is about: not what a value is fenced by. */
 static void command_getkeys(struct call *c)
 {
@@ -167,6 +175,9 @@ static void command_getkeys(struct call *c)
     struct buf names = {0};
     uint32_t n = 0, argc = c->argc - 2;
     for (struct name_range run = {0}; command_next_names(cmd, argv, argc, &run) && run.kind == cmd->names[0].kind;) {
+        if (is_overridden(cmd, argv, argc, run)) {
+            continue;
+        }
         for (uint32_t i = 0; i < run.n; i++, n++) {
             if (with_flags) {
                 resp_array(&names, 2);
