@@ -437,4 +437,5 @@ def test_the_short_run_has_every_command():
     commands += [line.split() for line, _, _ in HASHES + STRINGS]  # Redis 7.0 lacks these.
     generated = {'|'.join(words[:length]).lower() for words in commands for length in (1, 2)}
     generated |= {'xackdel', 'xdelex'}  # Redis 7.0 lacks these; see test_stream_references.py.
+    generated |= {'dump', 'restore'}  # Payloads differ from those of Redis; see test_dump.py.
     assert not listed - generated, f'add templates to random_commands.py for {sorted(listed - generated)}'
