@@ -36,8 +36,8 @@ int64_t packed_signed(slice_t bytes)
     return (int64_t)value;
 }
 
-/* Encodes the size that ends a listpack entry, in groups of 7 bits. Redis adds a leading zero group to a size that
- * exactly fills two or more groups with ones. `padded` selects that form. */
+/* Encodes the size that ends a listpack entry, in groups of 7 bits. Redis 7 adds a leading zero group to a size that
+ * exactly fills two or more groups with ones, and Redis 8.8 and Valkey 9.1 do not. `padded` selects the older form. */
 static slice_t back_length(uint8_t out[BACK_LENGTH_BYTES_MAX], uint64_t size, bool padded)
 {
     size_t n = 1;
