@@ -82,6 +82,8 @@ def test_the_switch_is_announced_and_the_new_master_stays():
             old.kill()
             new = agreed_master(rest)
             assert text(by_name.read(40 * SLOW)) == ['message', *switch(old, new)]
+            # ioredis 5 must have reconnected before the switch is published, so Lettuce gets an earlier event.
+            assert by_pattern.read_push(40 * SLOW)[2:] == ['+elected-leader', f'master mymaster 127.0.0.1 {old.resp}']
             assert by_pattern.read_push(40 * SLOW) == ['pmessage', '*', *switch(old, new)]
         before = epochs(rest)
         cluster.start()

@@ -64,10 +64,12 @@ struct sentinel {
     uint64_t drain_began_ms, next_drain_ms;
     uint64_t down_since_ms;
     uint64_t announce_from_ms;
-    bool disconnecting;     /* Data connections from before down_since_ms may still be open. */
-    uint64_t had_quorum_ms; /* When this node last heard from a quorum. */
-    uint64_t referrals_ms;  /* When take_referrals last ran. */
-    node_id_t announced;    /* The master that the subscribers know. */
+    bool disconnecting;       /* Data connections from before down_since_ms may still be open. */
+    uint64_t had_quorum_ms;   /* When this node last heard from a quorum. */
+    uint64_t referrals_ms;    /* When take_referrals last ran. */
+    uint64_t master_heard_ms; /* When `announced` was last heard while it had drivers. */
+    uint64_t failover_epoch;  /* The epoch of the last +elected-leader event. */
+    node_id_t announced;      /* The master that the subscribers know. */
     /* By index in node.peers: a peer of an older release, whose loss will be published as +switch-master, or 0. */
     node_id_t watched[NODE_PEERS_MAX];
     struct sentinel_host hosts[HOST_SLOTS];
@@ -279,6 +281,7 @@ void sentinel_check_subscriber(struct node *n, struct conn *c)
         n->master_choice.wanted = true;
         update_choice(n);
         s->announced = n->master_choice.own.master;
+        s->master_heard_ms = n->now_ms;
     }
     sentinel_note_client(n, c);
     /* Drivers subscribe again without a pause, so closing a new connection at once would make them spin. */
@@ -299,13 +302,24 @@ static bool has_audience(const struct node *n, const struct sentinel *s)
 static void announce_master(struct node *n, struct sentinel *s, node_id_t master)
 {
     node_id_t old = s->announced;
+    const struct node_peer *from = node_peer_of(n, old);
     enum availability availability = master_choice_availability(n, old);
     if (old == master || availability == AVAILABILITY_DRAINING ||
         (availability == AVAILABILITY_UP && !node_is_member(n, old))) {
+        s->master_heard_ms = from != NULL ? from->heard_ms : 0;
         return;
     }
-    const struct node_peer *from = node_peer_of(n, old);
     if (from != NULL && !has_audience(n, s)) {
+        return;
+    }
+    /* The drivers of a master that has closed its connections are reconnecting now, and ioredis 5 gives up for good if
+     * +switch-master interrupts that. Lettuce reacts 5 s after the first event, so it gets an earlier one that ioredis
+     * ignores. */
+    if (from != NULL && n->now_ms - s->master_heard_ms < down_after_ms(n)) {
+        if (s->failover_epoch != n->master_choice.own.epoch) {
+            s->failover_epoch = n->master_choice.own.epoch;
+            sentinel_publish_failover(n, from);
+        }
         return;
     }
     if (from != NULL || old == n->opt.self) {
@@ -313,6 +327,7 @@ static void announce_master(struct node *n, struct sentinel *s, node_id_t master
         doors_wake(n, n->now_ms); /* sentinel_check_subscriber refers the subscribers to the new master. */
     }
     s->announced = master;
+    s->master_heard_ms = n->now_ms;
 }
 
 /* A peer of an older release names itself as the master, so its loss is published as a switch too. */

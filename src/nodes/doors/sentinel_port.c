@@ -143,3 +143,13 @@ void sentinel_publish_switch(struct node *n, const struct node_peer *from, const
         subscriptions_publish_here(n, "+switch-master", event, direct);
     }
 }
+
+void sentinel_publish_failover(struct node *n, const struct node_peer *from)
+{
+    for (int direct = 0; direct < 2; direct++) {
+        struct client_address failed = announced_address(n, from, direct);
+        char event[EVENT_BYTES];
+        snprintf(event, sizeof event, "master %s %s %u", n->opt.sentinel_master, failed.host, failed.resp_port);
+        subscriptions_publish_here(n, "+elected-leader", event, direct);
+    }
+}

@@ -19,6 +19,9 @@ uint16_t sentinel_port_for(const struct node *n, const struct node_peer *p, cons
  * node. */
 void sentinel_publish_switch(struct node *n, const struct node_peer *from, const struct node_peer *to);
 
+/* Likewise publishes +elected-leader, with which Redis Sentinel begins the failover of the master `from`. */
+void sentinel_publish_failover(struct node *n, const struct node_peer *from);
+
 /* Writes the reply to SENTINEL MASTER (cmd_sentinel.c). */
 void sentinel_put_master(struct call *c);
 
