@@ -80,6 +80,7 @@ void info_stats_put(struct node *n, struct buf *b)
     for (uint32_t i = 0; i < COUNTER_COUNT; i++) {
         info_put(b, fields[i], k->total[i] > k->at_reset[i] ? k->total[i] - k->at_reset[i] : 0);
     }
+    info_put(b, "migrate_cached_sockets", 0); /* There is no MIGRATE, so no node holds such a socket. */
     buf_printf(b, "instantaneous_ops_per_sec:%.0f\r\n", per_second(n, COUNTER_COMMANDS));
     buf_printf(b, "instantaneous_input_kbps:%.2f\r\n", per_second(n, COUNTER_NET_INPUT) / 1024);
     buf_printf(b, "instantaneous_output_kbps:%.2f\r\n", per_second(n, COUNTER_NET_OUTPUT) / 1024);
