@@ -1,8 +1,9 @@
 """SENTINEL_PORT, the master's name, and the addresses that Sentinel drivers are given."""
+import signal
 import subprocess
 import sys
 
-from harness import BINARY, ROOT, SLOW, Cluster, expect_error, free_port, retry, wait_for
+from harness import BINARY, ROOT, SLOW, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client, as_map, text
 from test_partition import namespaces, spread
 
@@ -36,7 +37,7 @@ def test_the_port_is_only_a_sentinel_with_the_same_tls_and_password():
         assert {'redis_mode:sentinel', f'tcp_port:{port}'} <= set(info) and not client.cmd('INFO', 'replication')
         for command in ('SET k v', 'GET k', 'MULTI', 'SELECT 1', 'CONFIG GET port', 'CLUSTER NODES', 'LOCK.ACQUIRE l EXCLUSIVE'):
             assert 'unknown command' in str(expect_error('ERR', client.cmd, *command.split()))
-        for command in ('PUBLISH news x', 'SHUTDOWN', 'CLIENT TRACKING on BCAST', 'SENTINEL MASTER mymaster'):
+        for command in ('PUBLISH news x', 'SHUTDOWN', 'CLIENT PAUSE 1', 'CLIENT TRACKING on BCAST', 'SENTINEL MASTER mymaster'):
             expect_error('ERR', client.cmd, *command.split())
         expect_error('LIMIT', client.cmd, 'SET', 'k', b'v' * 3_000_000)
         assert retry(data.cmd, 'DBSIZE') == 0
@@ -79,3 +80,22 @@ def test_contradictory_settings_are_refused():
                                 ('SENTINEL_MASTER', 'my master', 'it takes')):
         done = subprocess.run([BINARY, 'server', '--print-config'], env={name: value}, capture_output=True, text=True, check=False)
         assert done.returncode == 2 and reason in done.stderr, done.stderr
+
+
+def test_info_after_a_refused_publish_does_not_wait_for_unapplied_entries():
+    needs_one_program('it has no SENTINEL_PORT')
+    needs_raft('the test needs a leader that steps down')
+    ports = {f'n{i}': {'SENTINEL_PORT': str(free_port())} for i in (1, 2, 3)}
+    with Cluster(3, env={'GROUPS': '1'}, per_node=ports) as cluster:
+        wait_raised(cluster)
+        node = cluster.leader()
+        others = [other for other in cluster.nodes if other is not node]
+        with node.client() as writer, sentinel_of(node) as client:
+            for other in others:
+                other.signal(signal.SIGSTOP)
+            writer.send(b'SET k v\r\n')
+            wait_for('the leader to step down', lambda: text(node.client().cmd('ROLE'))[0] == 'slave')
+            expect_error('ERR', client.cmd, 'PUBLISH', 'news', 'x')
+            assert 'redis_mode:sentinel' in text(client.cmd('INFO'))
+        for other in others:
+            other.kill()

@@ -277,7 +277,8 @@ static void resume_info(struct call *c, struct parked_call *p)
 
 static void handle_info(struct call *c)
 {
-    bool waits = c->conn->has_written && !c->after_commit;
+    /* SENTINEL_PORT builds its own reply from this one, and so needs it at once. */
+    bool waits = c->conn->has_written && !c->after_commit && !c->conn->sentinel_only;
     c->conn->has_written = false;
     put_info_once_applied(c, waits ? received_entries(c->n) : 0);
 }

@@ -122,6 +122,8 @@ void sentinel_port_run(struct call *c)
         call_error(c, "ERR", "this sentinel cannot stop without its node: send SHUTDOWN to RESP_PORT to stop both");
     } else if (slice_ieq(c->argv[0], "CLIENT") && c->argc > 1 && slice_ieq(c->argv[1], "TRACKING")) {
         call_error(c, "ERR", "a sentinel has no keys to track: send CLIENT TRACKING to RESP_PORT");
+    } else if (slice_ieq(c->argv[0], "CLIENT") && c->argc > 1 && slice_ieq(c->argv[1], "PAUSE")) {
+        call_error(c, "ERR", "this sentinel cannot pause alone: send CLIENT PAUSE to RESP_PORT to pause the cluster");
     } else {
         call_run(c);
     }
