@@ -4,6 +4,7 @@ import os
 from harness import Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, RespError
 from streams_compare import Redis
+from test_waitaof import check_redissons_probe
 
 ABSENT = {'pfselftest': 'debugging',
           'MIGRATE h 1 k 0 1': 'MIGRATE', 'JSON.SET k $ 1': 'modules',
@@ -84,6 +85,7 @@ def test_scripts_of_version_8_get_the_errors_of_its_release():
         node.terminate()
         cluster.start()
         assert errors(node) == expected
+        check_redissons_probe(node)
 
 
 def test_an_older_node_follows_rules_that_name_absent_commands():

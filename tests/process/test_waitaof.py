@@ -1,5 +1,5 @@
 """WAITAOF counts the nodes that really have a write on disk."""
-from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_one_program, retry, wait_raised
+from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
 
 
@@ -29,3 +29,26 @@ def test_waitaof_checks_its_arguments_and_never_blocks_a_transaction():
             assert text in expect_error('ERR', client.cmd, 'WAITAOF', *line.split())
         replies = [client.cmd(*line.split()) for line in ('MULTI', 'SET k v', 'WAITAOF 1 99 0', 'EXEC')]
         assert replies[-1][0] == 'OK' and len(cluster.all) // 2 <= replies[-1][1][1] < len(cluster.all)
+
+
+def test_a_waiting_client_is_blocked_and_not_slow():
+    needs_one_program('it has no WAITAOF')
+    with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client, cluster.nodes[0].client() as admin:
+        wait_raised(cluster)
+        retry(client.cmd, 'WAITAOF', 1, 99, 50)
+        assert 'WAITAOF' not in str(admin.cmd('SLOWLOG', 'GET', -1))
+        client.send(encode('WAITAOF', 1, 99, 0) * 10)
+        wait_for('a blocked client', lambda: 'blocked_clients:1\r' in admin.cmd('INFO', 'clients'))
+
+
+def check_redissons_probe(node):
+    """Redisson does without WAITAOF only if the error begins like this."""
+    with node.client() as client:
+        assert expect_error('ERR', retry, client.cmd, 'WAITAOF', 0, 0, 0).startswith("ERR unknown command 'WAITAOF'")
+
+
+def test_waitaof_is_unknown_with_write_back():
+    needs_raft('PBFT has no write-back')
+    with Cluster(1, env={'CACHE_WRITE_POLICY': 'back'}) as cluster:
+        wait_raised(cluster)
+        check_redissons_probe(cluster.nodes[0])

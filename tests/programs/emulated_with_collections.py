@@ -99,8 +99,10 @@ def subscription(*channels, patterns=()):
 
 def redisson(name):
     assert r.wait(0, 0) >= 0 and {'connected_slaves', 'aof_enabled'} <= set(r.info('all'))
-    # Redisson does without WAITAOF if the error begins like this.
-    assert error_of(r.execute_command, 'WAITAOF', 0, 0, 0).startswith("unknown command 'WAITAOF'")
+    try:
+        assert len(r.execute_command('WAITAOF', 0, 0, 0)) == 2
+    except ResponseError as error:  # Redisson does without WAITAOF if the error begins like this.
+        assert str(error).startswith("unknown command 'WAITAOF'")
     assert r.execute_command('PUBSUB', 'SHARDNUMSUB') == []
     channel = f'redisson_lock__channel:{{{name}}}'
     assert [lock([name], 30_000, 'ann') for _ in range(2)] == [None, None] and 0 < lock([name], 30_000, 'bob') <= 30_000

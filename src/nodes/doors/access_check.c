@@ -7,6 +7,7 @@
 
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/cmd_waitaof.h"
 #include "nodes/state_machine/idem.h"
 
 bool access_is_open(const struct node *n)
@@ -124,7 +125,7 @@ static bool refuse_by_rights(struct call *c)
 /* Refuses a command that is newer than the cluster's version, and with it the transaction that it was meant for. */
 static bool refuse_too_new(struct call *c)
 {
-    bool too_new = !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version);
+    bool too_new = waitaof_is_refused(c) || !arg_needs_version(c, c->cmd->name, c->cmd->cluster_version);
     c->conn->multi_refused |= too_new;
     return too_new;
 }

@@ -141,11 +141,7 @@ static void handle_waitaof(struct call *c)
     const char *error = waitaof_parse(c->argv, &wanted);
     if (error != NULL) {
         call_error(c, "ERR", "%s", error);
-    } else if (services_write_back(c->n)) {
-        call_error(c, "ERR",
-                   "WAITAOF cannot be used with CACHE_WRITE_POLICY=back, because acknowledged writes may not be in the "
-                   "log yet: use CACHE.FLUSH");
-    } else if (arg_needs_version(c, "WAITAOF", FEATURE_REDIS_7_4)) {
+    } else {
         struct disk_wait *w = gather_new(c->n, &KIND, c);
         list_init(&w->link);
         w->wanted = wanted;
@@ -155,6 +151,20 @@ static void handle_waitaof(struct call *c)
         ask_groups(c->n, w);
         gather_go(c->n, &w->gather);
     }
+}
+
+bool waitaof_is_refused(struct call *c)
+{
+    if (c->cmd->fn != handle_waitaof || (c->n->cluster_version >= FEATURE_REDIS_7_4 && !services_write_back(c->n))) {
+        return false;
+    }
+    call_error(
+        c, "ERR", "unknown command 'WAITAOF' %s",
+        services_write_back(c->n)
+            ? "with CACHE_WRITE_POLICY=back, where acknowledged writes may not be in the log yet: use CACHE.FLUSH"
+            : "before cluster version 9: retry if the cluster has just started; otherwise upgrade every node and send "
+              "CLUSTER.UPGRADE");
+    return true;
 }
 
 static const struct command ROWS[] = {

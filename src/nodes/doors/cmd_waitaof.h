@@ -14,6 +14,10 @@ struct waitaof_arguments {
  * texts are part of a cluster version. */
 const char *waitaof_parse(const slice_t *argv, struct waitaof_arguments *out);
 
+/* Returns true, with an error in the call, if it is a WAITAOF that this cluster cannot run. The error begins like that
+ * of an unknown command, because Redisson probes for WAITAOF and fails to take any lock after another error. */
+bool waitaof_is_refused(struct call *c);
+
 /* Continues the calls whose pause has ended. */
 void waitaof_timers(struct node *n);
 

@@ -73,7 +73,8 @@ static struct footprint footprint_of(const struct call *c)
 
 static bool asks_to_block(const struct call *c)
 {
-    bool blocks = c->cmd->traits & TRAIT_BLOCKING_POP;
+    bool blocks =
+        c->cmd->traits & TRAIT_BLOCKING_POP || (c->cmd->flags & CMD_BLOCKING && strcmp(c->cmd->name, "WAITAOF") == 0);
     for (uint32_t i = 1; c->cmd->flags & CMD_BLOCKING && i + 1 < c->argc && !blocks; i++) {
         blocks = slice_ieq(c->argv[i], "WAIT") || slice_ieq(c->argv[i], "BLOCK");
     }
