@@ -76,6 +76,7 @@ void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, ui
     buf_put_bytes(w, key);
     buf_put_u64(w, index);
     buf_put_u8(w, was);
+    c->multi_state->watched_keys = 0;
     /* EXEC will wait for another group first. That can also happen if the cluster is upgraded in the meantime. */
     c->multi_state->runs_alone |= (was & WATCH_UNPLACED) != 0 || (n->layout.streams_apart && !n->doors->use_engine);
     update_multi_bytes(n, c);
@@ -97,7 +98,7 @@ static int compare_hashes(const void *a, const void *b)
     return memcmp(a, b, sizeof(uint64_t));
 }
 
-uint64_t multi_count_watched(const struct node *n, const struct conn *c)
+static uint64_t count_watched(const struct node *n, const struct conn *c)
 {
     struct buf hashes = {0};
     if (c != NULL) {
@@ -117,6 +118,19 @@ uint64_t multi_count_watched(const struct node *n, const struct conn *c)
     }
     buf_fini(&hashes);
     return count;
+}
+
+/* A connection's count is kept, because CLIENT LIST and ACL LOG may describe it thousands of times in one turn. */
+uint64_t multi_count_watched(const struct node *n, const struct conn *c)
+{
+    struct multi_state *m = c != NULL ? c->multi_state : NULL;
+    if (m == NULL) {
+        return count_watched(n, c);
+    }
+    if (m->watched_keys == 0) {
+        m->watched_keys = count_watched(n, c);
+    }
+    return m->watched_keys;
 }
 
 /* Returns true, with an error in c->reply, if the transaction has no room for a command with `bytes` of arguments. */

@@ -26,6 +26,7 @@ struct multi_state {
     /* The checks that WATCH added, which precede the commands in the transaction. Each holds the arguments of
      * multi_watch() from `group` on. */
     struct buf watched;
+    uint64_t watched_keys; /* the number of different keys among them, or 0 if they have not been counted */
 };
 
 /* One operation that a service adds to a transaction. Its result goes to `request` if that is set, otherwise to the
