@@ -75,7 +75,7 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
                  n->cluster_version >= FEATURE_LARGE_VALUES ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES,
                  "this limit is fixed"},
                 {"maxclients", clients_limit(n), BY_SETTING("MAXCLIENTS")},
-                {"port", n->opt.resp_port, BY_SETTING("RESP_PORT")},
+                {"port", n->opt.resp_port, "Unable to listen on this port, because " BY_SETTING("RESP_PORT")},
                 {"tcp-keepalive", n->opt.tcp_keepalive_ms / 1000, BY_SETTING("TCP_KEEPALIVE")},
                 {"maxmemory-clients", n->opt.client_memory_bytes, BY_SETTING("CLIENT_MEMORY")},
                 {"maxmemory-samples", EVICTION_SAMPLES, "this number is fixed"},
@@ -360,6 +360,13 @@ static bool has_value(const struct config_lookup *l, slice_t value)
            (is_number && units_bytes(value, &bytes) && bytes == strtoull(l->value, NULL, 10));
 }
 
+static bool exceeds_100_percent(slice_t value)
+{
+    uint64_t number;
+    slice_t unit;
+    return units_digits(value, &number, &unit) && slice_eq(unit, SLICE_LIT("%")) && number > 100;
+}
+
 static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
 {
     struct config_lookup l = {.name = c->argv[i]};
@@ -398,6 +405,8 @@ static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
                    (const char *)l.name.ptr);
     } else if (slice_ieq(l.name, "request-timeout")) {
         return arg_u64(c, c->argv[i + 1], "request-timeout", 10, 600000, &changes->request_timeout_ms);
+    } else if (slice_ieq(l.name, "maxmemory-clients") && exceeds_100_percent(c->argv[i + 1])) {
+        refuse(c, l.name, "percentage argument must be less or equal to 100");
     } else if (has_value(&l, c->argv[i + 1])) {
         return true;
     } else {
