@@ -134,6 +134,7 @@ def test_docs_have_typed_arguments_and_subcommands():
     with Cluster(1) as cluster, cluster.nodes[0].client(proto=3) as client:
         wait_raised(cluster)
         docs = client.cmd('COMMAND', 'DOCS')
+        assert all({'summary', 'since', 'group', 'complexity'} <= set(entry) for entry in docs.values())
         assert syntax_of(docs['zadd']) == 'key [<NX | XX>] [<GT | LT>] [CH] [INCR] score member ...'
         assert syntax_of(docs['xinfo']['subcommands']['xinfo|stream']) == 'key [FULL [COUNT count]]'
         assert [(a['type'], a.get('token'), a.get('key_spec_index'), sorted(a.get('flags', []))) for a in docs['sort']['arguments']] == [

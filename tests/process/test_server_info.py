@@ -19,7 +19,7 @@ def counted(client):
 
 
 def test_commands_are_counted_as_in_redis():
-    with Redis() as redis, Cluster(1) as cluster:
+    with Redis() as redis, Cluster(1, env={'STRICT_REDIS': 'yes'}) as cluster:
         wait_raised(cluster)
         seen = []
         for port in redis.port, cluster.nodes[0].resp:
@@ -35,6 +35,13 @@ def test_commands_are_counted_as_in_redis():
         with cluster.nodes[0].client() as client:
             client.cmd('CONFIG', 'RESETSTAT')
             assert counted(client) == ({}, {}) and 'total_commands_processed:2\r' in client.cmd('INFO', 'stats')
+
+
+def test_subcommands_are_counted_with_their_command_by_default():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        for line in 'CONFIG RESETSTAT', 'CLIENT ID', 'CLIENT GETNAME':
+            client.cmd(*line.split())
+        assert {name: row for name, row in counted(client)[0].items() if 'client' in name} == {'client': ('2', '0', '0')}
 
 
 def test_a_wait_counts_until_its_answer():
@@ -75,6 +82,8 @@ def test_lookups_errors_and_watches_are_counted():
         assert {name: info[name] for name in expected} == expected, info
         assert re.fullmatch(r'p50=[\d.]+,p99=[\d.]+,p99.9=[\d.]+', info['latency_percentiles_usec_get'])
         assert re.search(r' watch=2 qbuf=26 .* cmd=client\|info ', client.cmd('CLIENT', 'INFO'))
+        client.cmd('WATCH', 'one more')
+        assert ' watch=3 ' in client.cmd('CLIENT', 'INFO')
 
 
 def test_info_describes_the_process_and_the_data():
@@ -131,3 +140,11 @@ def test_config_mistyped():
                 client.send(line.encode() + b'\r\n')
                 replies.append(str(client.read()))
             assert replies[0] == replies[1], (line, replies)
+
+
+def test_a_refused_config_set_names_its_argument_and_changes_nothing():
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        for name, value, why in (('port', 1, 'Unable to listen'), ('maxmemory-clients', '101%', 'percentage argument'),
+                                 ('maxmemory-clients', '100%', 'it cannot be set')):
+            assert f"'{name}') - {why}" in expect_error('ERR', client.cmd, 'CONFIG', 'SET', 'slowlog-max-len', 1, name, value)
+        assert client.cmd('CONFIG', 'GET', 'slowlog-max-len')[1] == '128'

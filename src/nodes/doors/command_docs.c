@@ -27,13 +27,15 @@ static void put_docs(struct buf *b, const struct access_catalogue *k, const stru
     bool has_arguments = text.syntax[0] != '\0';
     access_entry_name(e, name);
     resp_bulk_str(b, name);
-    resp_map(b, (uint32_t)(3 + has_arguments + (e->subs > 0)));
+    resp_map(b, (uint32_t)(4 + has_arguments + (e->subs > 0)));
     resp_bulk_str(b, "summary");
     resp_bulk_str(b, text.summary);
     resp_bulk_str(b, "since");
     resp_bulk_str(b, e->cmd->since);
     resp_bulk_str(b, "group");
     resp_bulk_str(b, strcmp(e->cmd->group, "script") == 0 ? "scripting" : e->cmd->group);
+    resp_bulk_str(b, "complexity");
+    resp_bulk_str(b, e->categories >> CATEGORY_FAST & 1 ? "O(1) or O(log(N)) for each element" : "Depends on the arguments and the data");
     if (has_arguments) {
         resp_bulk_str(b, "arguments");
         /* The KEY of a message is no key of the database. */

@@ -18,8 +18,7 @@ struct held_invalidations {
     struct buf keys; /* each with a length prefix */
 };
 
-/* Redis names all of a prefix's keys in one message. By default a message names one key, as released versions promise.
- */
+/* Redis names all of a prefix's keys in one message. By default, as in earlier releases, each has its own. */
 static bool combines_keys(const struct node *n, const struct conn *c)
 {
     return n->opt.strict_redis && cache_conn(c)->track_bcast;

@@ -1,4 +1,4 @@
-/* What a node can tell about a command from its own replicas, without running it. Both functions return false if it
+/* Predicts what a command would do from this node's replicas, without running it. Both functions return false if they
  * cannot tell. */
 #ifndef SYN_NODES_KEYSPACE_ROUTING_PREDICTIONS_H
 #define SYN_NODES_KEYSPACE_ROUTING_PREDICTIONS_H
