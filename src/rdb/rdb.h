@@ -60,7 +60,8 @@ struct rdb_stream_entry {
     uint32_t n_strings;
 };
 
-/* Redis before 7.0 does not record the last two fields. They are then 0-0 and the length. */
+/* Redis before 7.0 does not record the last two fields. They are then 0-0 and the length. XSETID may have lowered
+ * last_id below max_deleted_id. */
 struct rdb_stream_info {
     uint64_t length;
     struct rdb_stream_id last_id, max_deleted_id;

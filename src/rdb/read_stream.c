@@ -139,8 +139,7 @@ static bool read_info(struct rdb_reader *r)
     if (info.length != r->stream.length || info.entries_added < info.length || info.entries_added > INT64_MAX) {
         return rdb_corrupt(r, "a stream's counters do not match its entries");
     }
-    if (rdb_stream_id_compare(info.last_id, r->stream.last_id) < 0 ||
-        rdb_stream_id_compare(info.last_id, info.max_deleted_id) < 0) {
+    if (rdb_stream_id_compare(info.last_id, r->stream.last_id) < 0) {
         return rdb_corrupt(r, "a stream has an entry after its last ID");
     }
     r->item.info = info;

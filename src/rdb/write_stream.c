@@ -226,7 +226,9 @@ void rdb_end_stream(struct rdb_value *v)
     if (with_counters) {
         put_id(&v->body, s->first_id);
         put_id(&v->body, s->info.max_deleted_id);
-        rdb_put_length(&v->body, s->info.entries_added > s->length ? s->info.entries_added : s->length);
+        /* XADD can take the counter beyond the signed range that XSETID and the reader accept. */
+        uint64_t added = s->info.entries_added < INT64_MAX ? s->info.entries_added : INT64_MAX;
+        rdb_put_length(&v->body, added > s->length ? added : s->length);
     }
     rdb_put_length(&v->body, s->n_groups);
     for (uint32_t i = 0; i < s->n_groups; i++) {

@@ -3,7 +3,7 @@ import random
 import struct
 
 from harness import expect_error, wait_for
-from import_support import assert_same, contents, pipeline
+from import_support import assert_same, contents, pipeline, run_import
 from resp import as_map
 from test_hashes_zsets import cluster_with_engine
 from test_import import HOUR, MIB, add_everything, servers
@@ -97,6 +97,16 @@ def test_an_invalid_payload_changes_nothing():
         client.cmd('RESTORE', 'k', 0, sealed(stream(groups=[group([1], [b'a', 1])])), 'REPLACE')
         assert client.cmd('XREADGROUP', 'GROUP', 'g', 'a', 'STREAMS', 'k', 0) == [['k', [['1-0', ['7', '8']]]]]
         assert as_map(client.cmd('XINFO', 'GROUPS', 'k')[0])['entries-read'] == 2
+
+
+def test_a_stream_moves_whatever_xsetid_has_done_to_it():
+    with servers(env=PATIENT) as (redis, cluster, old, new):
+        pipeline(old, [('XADD', 's', 5, 'f', 'v'), ('XDEL', 's', 5), ('XSETID', 's', 1)])
+        run_import(redis.port, cluster)
+        new.cmd('RESTORE', 'copy', 0, dump(old, 's'))
+        assert dump(new, 's') == dump(new, 'copy') == dump(old, 's')
+        pipeline(new, [('XSETID', 's', 5, 'ENTRIESADDED', 2**63 - 1), ('XADD', 's', 6, 'f', 'v')])
+        assert new.cmd('RESTORE', 'copy', 0, dump(new, 's'), 'REPLACE') == 'OK'
 
 
 def test_options_and_field_ttls():

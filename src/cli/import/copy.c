@@ -431,11 +431,13 @@ static void finish_stream(struct copy *c, const struct stream_header *header)
     buf_fini(&c->group_commands);
     remove_placeholders(c);
     if (!c->im->target_lacks_counters && header->has_counters) {
-        put(c, ARGS(WORD("XSETID"), key, ENTRY_ID(header->last_id), WORD("ENTRIESADDED"), NUMBER(header->entries_added),
-                    WORD("MAXDELETEDID"), ENTRY_ID(header->max_deleted_id)));
-    } else {
-        put(c, ARGS(WORD("XSETID"), key, ENTRY_ID(header->last_id)));
+        /* MAXDELETEDID must not exceed the ID in the same command, but it may exceed the stream's last ID. */
+        bool was_lowered = entry_id_compare(header->last_id, header->max_deleted_id) < 0;
+        put(c, ARGS(WORD("XSETID"), key, ENTRY_ID(was_lowered ? header->max_deleted_id : header->last_id),
+                    WORD("ENTRIESADDED"), NUMBER(header->entries_added), WORD("MAXDELETEDID"),
+                    ENTRY_ID(header->max_deleted_id)));
     }
+    put(c, ARGS(WORD("XSETID"), key, ENTRY_ID(header->last_id)));
 }
 
 static void write_stream(struct copy *c, const struct key_reader *r)
