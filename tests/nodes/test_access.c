@@ -395,6 +395,15 @@ static void test_users_outlive_the_process(void **state)
     one_stop(&o);
 }
 
+/* An ACL file that was written before RESTORE existed must not keep its node from starting. */
+static void test_restore_does_not_leave_the_default_user_open(void **state)
+{
+    (void)state;
+    assert_false(
+        access_text_leaves_default_open(SLICE_LIT("user default on nopass ~* +@keyspace -flushall -flushdb -swapdb")));
+    assert_true(access_text_leaves_default_open(SLICE_LIT("user default on nopass ~* +@keyspace")));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_rules_become_one_line),
@@ -402,6 +411,7 @@ int main(void)
                                        cmocka_unit_test(test_names_of_all_kinds_need_permission),
                                        cmocka_unit_test(test_random_rules_agree_with_the_model),
                                        cmocka_unit_test(test_each_command_has_a_category),
+                                       cmocka_unit_test(test_restore_does_not_leave_the_default_user_open),
                                        cmocka_unit_test(test_each_console_view_has_a_permission),
                                        cmocka_unit_test(test_passwords_match_their_hashes),
                                        cmocka_unit_test(test_a_change_needs_the_current_version),

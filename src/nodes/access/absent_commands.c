@@ -20,7 +20,7 @@ static const struct absent_family COMMANDS_OF_VERSION_8[] = {
      "Synaxis does not support HyperLogLog: count with SADD and SCARD, or keep that data in Redis"},
     {"dump migrate restore restore-asking",
      "Synaxis does not support DUMP, RESTORE and MIGRATE: use COPY, synaxis import or synaxis backup"},
-    {"bgrewriteaof bgsave lastsave save",
+    {"bgrewriteaof bgsave lastsave save waitaof",
      "Synaxis does not support Redis' persistence commands: acknowledged writes are already on a majority of disks, "
      "and synaxis backup saves a copy"},
 };
@@ -32,7 +32,7 @@ static const struct absent_family COMMANDS[] = {
     {"module bf. cf. cms. ft. graph. json. tdigest. topk. ts. "
      "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrem vsetattr vsim",
      "Synaxis does not support modules or their commands: keep that data in Redis"},
-    {"bgrewriteaof bgsave lastsave save waitaof",
+    {"bgrewriteaof bgsave lastsave save",
      "Synaxis does not support Redis' persistence commands: acknowledged writes are already on a majority of disks, "
      "and synaxis backup saves a copy"},
     {"failover psync replconf replicaof slaveof sync",

@@ -399,12 +399,12 @@ bool access_rights_read_all(const struct access_rights *r)
 }
 
 /* Returns true for a command in @dangerous that administers or writes. INFO, KEYS and ROLE are in that category too,
- * but do not count, because they only read. Neither does SORT, which is there only because it can be slow. */
+ * but do not count, because they only read. Neither do SORT and RESTORE, which write only the keys that they name. */
 static bool is_dangerous(const struct access_entry *e)
 {
     bool admin = e->categories >> CATEGORY_ADMIN & 1, writes = e->categories >> CATEGORY_WRITE & 1;
     return e->categories >> CATEGORY_DANGEROUS & 1 && (admin || writes) && strcmp(e->cmd->name, "ROLE") != 0 &&
-           strcmp(e->cmd->name, "SORT") != 0;
+           strcmp(e->cmd->name, "SORT") != 0 && strcmp(e->cmd->name, "RESTORE") != 0;
 }
 
 bool access_rights_are_dangerous(const struct access_rights *r, const struct access_catalogue *c)
