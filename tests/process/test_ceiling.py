@@ -176,3 +176,14 @@ def test_a_transaction_ends_when_the_read_of_its_script_is_refused():
         client.cmd('DEL', 'set')
         assert 'nothing was done' in expect_error('LIMIT', client.cmd, 'EXEC')
         assert client.cmd('EXISTS', 'set') == 1
+
+
+def test_xdelex_pays_for_the_groups_that_it_moves():
+    with cluster_with(1, WORK_CEILING='10') as cluster, connect(cluster) as client:
+        def repeat(call):
+            for first in range(1, 3001, 500):
+                client.cmd('EVAL', f'for i = {first}, {first + 499} do redis.call({call}) end', 1, 's')
+        repeat("'XADD', 's', i, 'f', 'v'")
+        repeat("'XGROUP', 'CREATE', 's', i, 0")
+        assert outcome(client, 'XDELEX', 's', 'IDS', 3000, *range(1, 3001)) == 'LIMIT'
+        assert client.cmd('XDELEX', 's', 'IDS', 200, *range(1, 201)) == [1] * 200

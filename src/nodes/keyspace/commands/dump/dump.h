@@ -14,10 +14,10 @@ struct restore {
     struct command_context *c;
     struct rdb_reader *reader;
     uint64_t charged_bytes;
-    bool complete; /* the whole payload has been read without an error */
+    bool complete; /* The whole payload has been read without an error. */
     struct key key;
-    uint64_t expire_ms; /* of the new key, or 0 */
-    bool is_absent;     /* the new key has already expired, so its value is only validated */
+    uint64_t expire_ms; /* This is 0 if the new key does not expire. */
+    bool is_absent;     /* The new key has already expired, so its value is only validated. */
 };
 
 /* Returns the next part of the value, and charges for it. Returns NULL at the end, or after an error. */

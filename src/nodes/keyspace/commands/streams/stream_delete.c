@@ -119,9 +119,11 @@ static bool parse_deletion(struct command_context *c, uint32_t i, struct deletio
 static bool prepare_deletion(struct command_context *c, const struct deletion *d)
 {
     struct entry_list list = {0};
-    uint64_t groups = d->policy > REFERENCES_KEEP ? stream_partition(&d->s)->n_positions : 0;
+    /* Whatever the policy, each deletion of the first entry moves every consumer group. */
+    uint64_t group_work = d->policy > REFERENCES_KEEP ? ENTRY_WORK : command_limits(c)->trimmed_group_work;
     /* The IDs may come in any order, so each deletion may also renumber the command's earlier ones. */
-    uint64_t each = (3 + groups) * ENTRY_WORK + d->n_ids / 2 / command_limits(c)->renumbered_per_work;
+    uint64_t each = UINT64_C(3) * ENTRY_WORK + stream_partition(&d->s)->n_positions * group_work +
+                    d->n_ids / 2 / command_limits(c)->renumbered_per_work;
     bool ok = stream_list_ids(c, &d->s, NULL, d->ids_at, d->n_ids, &list) &&
               command_charge(c, d->n_ids * each + stream_erase_work(c, &d->s, &list));
     free(list.items);

@@ -39,7 +39,7 @@ struct trim_options {
     struct stream_id minid;
 };
 
-/* Parses the options from argv[*i] on, and leaves *i at the first argument that is none. */
+/* Parses the options from argv[*i] on, and leaves *i at the first argument that is not an option. */
 bool trim_options_parse(struct command_context *c, uint32_t *i, bool is_xadd, struct trim_options *o);
 
 /* Checks that the parsed options may be combined. */
