@@ -9,6 +9,7 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/blocking/handover.h"
 #include "nodes/node_state.h"
+#include "rdb/writer.h"
 
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
 
@@ -104,6 +105,22 @@ static const char *const COMMANDS[] = {
     "EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0",
     "SCRIPT|LOAD|return 1",
     "SCRIPT|FLUSH",
+    "XACKDEL|s|g|ACKED|IDS|2|7-0|2",
+    "XDELEX|s|DELREF|IDS|2|1|7-0",
+    "XTRIM|s|MAXLEN|~|1|LIMIT|2|ACKED",
+    "XADD|s|DELREF|MAXLEN|2|*|f|v",
+    "MSETEX|2|a|1|b|2|XX|PX|50",
+    "HSETEX|h|FNX|PX|50|FIELDS|2|a|1|b|2",
+    "HGETEX|h|PERSIST|FIELDS|1|a",
+    "HGETDEL|h|FIELDS|1|b",
+    "PFADD|p|a|b",
+    "PFMERGE|b|p",
+    "PFCOUNT|p|b",
+    "GEOADD|z|CH|13.4|38.1|a|180|-85|b",
+    "GEOSEARCHSTORE|a|z|FROMMEMBER|a|BYBOX|400|400|KM|COUNT|1|STOREDIST",
+    "GEORADIUS|z|15|37|20000|KM|WITHCOORD|WITHDIST|DESC",
+    "DUMP|s",
+    "EVAL|return redis.call('RESTORE', KEYS[2], 0, redis.call('DUMP', KEYS[1]), 'REPLACE')|2|s|s",
 };
 
 static slice_t some_argument(struct reader *choices)
@@ -198,6 +215,59 @@ static void forge_handover(struct reader *choices, struct buf *steps)
     buf_fini(&command);
 }
 
+static struct rdb_stream_id some_id(struct reader *choices)
+{
+    return (struct rdb_stream_id){rarely(choices) ? UINT64_MAX : 8 - choose(choices, 9), 0};
+}
+
+/* The pending entries are chosen independently of the entries, so some of them count as deleted. */
+static void forge_stream(struct reader *choices, struct rdb_value *v)
+{
+    const slice_t strings[] = {SLICE_LIT("f"), some_argument(choices)};
+    struct rdb_stream_info info = {.last_id = {8, 0}, .max_deleted_id = some_id(choices)};
+    struct rdb_stream_group group = {.name = SLICE_LIT("g"), .last_id = some_id(choices)};
+    info.entries_added = choose(choices, 12);
+    group.entries_read = (int64_t)choose(choices, 12) - 1;
+    rdb_set_stream_info(v, &info);
+    rdb_add_group(v, &group);
+    rdb_add_consumer(v, &(struct rdb_stream_consumer){.name = SLICE_LIT("c")});
+    rdb_add_consumer(v, &(struct rdb_stream_consumer){.name = SLICE_LIT("d"), .seen_ms = INT64_MAX});
+    for (uint64_t ms = 1; ms <= info.last_id.ms; ms++) {
+        if (choose(choices, 2) == 1) {
+            rdb_add_entry(v, &(struct rdb_stream_entry){{ms, 0}, strings, COUNT(strings)});
+        }
+        if (choose(choices, 2) == 1) {
+            struct rdb_stream_pending pending = {.id = {ms, 0}, .deliveries = UINT64_MAX >> choose(choices, 64)};
+            rdb_add_pending(v, slice_of(&"cd"[choose(choices, 2)], 1), &pending);
+        }
+    }
+}
+
+/* Appends a RESTORE whose payload may be damaged, but has the right checksum. */
+static void forge_restore(struct reader *choices, struct buf *steps)
+{
+    struct rdb_value v = {.type = choose(choices, 2) == 0 ? RDB_STREAM : (enum rdb_type)choose(choices, RDB_STREAM)};
+    struct buf payload = {0};
+    if (v.type == RDB_STREAM) {
+        forge_stream(choices, &v);
+    }
+    for (uint32_t n = v.type != RDB_STREAM ? choose(choices, 5) : 0; n > 0; n--) {
+        struct rdb_element element = {.name = some_argument(choices), .value = SLICE_LIT("v"), .score = n};
+        element.expires_ms = v.type == RDB_HASH ? choose(choices, 3) * UINT64_C(900000000000) : 0;
+        rdb_add_element(&v, &element);
+    }
+    rdb_value_end(&v);
+    for (int i = 0; i < 8; i++) {
+        damage(choices, &v.body, 0);
+    }
+    rdb_put_payload(&payload, &v);
+    const slice_t argv[] = {SLICE_LIT("RESTORE"), v.type == RDB_STREAM ? SLICE_LIT("s") : SLICE_LIT("a"),
+                            SLICE_LIT("0"), buf_slice(&payload), SLICE_LIT("REPLACE")};
+    step_put_command(steps, 0, 0, argv, COUNT(argv));
+    rdb_value_fini(&v);
+    buf_fini(&payload);
+}
+
 /* Appends a step, and adds the flags that it needs. */
 static void forge_step(struct reader *choices, struct buf *steps, uint8_t *unit_flags, uint8_t *batch_flags)
 {
@@ -213,6 +283,8 @@ static void forge_step(struct reader *choices, struct buf *steps, uint8_t *unit_
         step_put_watch(steps, some_argument(choices), index, was);
     } else if (kind == 3) {
         forge_handover(choices, steps);
+    } else if (kind == 4) {
+        forge_restore(choices, steps);
     } else {
         uint32_t argc = some_command(choices, argv), db = rarely(choices) ? choose(choices, 20) : 0;
         step_put_command(steps, db, rarely(choices) ? choose(choices, 4) : 0, argv, argc);

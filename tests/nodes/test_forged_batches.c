@@ -346,6 +346,32 @@ static void random_batches_are_survived(void **state)
     buf_fini(&batch);
 }
 
+static void snapshots_after_random_batches_are_loaded(void **state)
+{
+    (void)state;
+    enum { ROUNDS = 10 };
+    static struct one_node o;
+    struct buf batch = {0};
+    for (uint64_t seed = 1; seed <= ROUNDS * seed_count(); seed++) {
+        struct prng g;
+        prng_init(&g, seed);
+        one_start(&o, 1);
+        assert_int_equal(node_group_version(o.node, 0), CLUSTER_VERSION_NEWEST);
+        for (uint64_t i = 0, index; i < BATCHES / ROUNDS; i++) {
+            struct reader choices = random_choices(&g);
+            buf_clear(&batch);
+            forge_batch(&choices, (struct request_id){o.node->origin, FIRST_SEQ + i}, &batch);
+            assert_int_equal(group_propose(o.node, &o.node->groups[0], buf_slice(&batch), &index), PROPOSE_OK);
+            one_run(&o, 1);
+        }
+        one_open(&o, 1, DOOR_RESP);
+        assert_true(one_make_snapshot(&o));
+        assert_true(one_restart(&o));
+        one_stop(&o);
+    }
+    buf_fini(&batch);
+}
+
 static void random_replies_are_survived(void **state)
 {
     (void)state;
@@ -375,6 +401,7 @@ int main(void)
         cmocka_unit_test(the_work_of_a_batch_is_bounded),
         cmocka_unit_test(an_upload_is_executed_once_and_only_when_complete),
         cmocka_unit_test(random_batches_are_survived),
+        cmocka_unit_test(snapshots_after_random_batches_are_loaded),
         cmocka_unit_test(random_replies_are_survived),
     };
     return cmocka_run_group_tests_name("forged_batches", tests, NULL, NULL);
