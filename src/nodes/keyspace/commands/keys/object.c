@@ -85,6 +85,19 @@ static void object_command(struct command_context *c)
     }
 }
 
+/* A node without a cached copy of the key may not have applied its last write yet, so the leader reports its usage. */
+static void handle_object(struct call *c)
+{
+    struct engine_call e = engine_call_of(c);
+    bool reads_usage = c->argc == 3 && (slice_ieq(c->argv[1], "FREQ") || slice_ieq(c->argv[1], "IDLETIME"));
+    if (reads_usage && c->n->doors->use_engine && !cache_here(c->n)->is_bft && !c->n->opt.cache_back) {
+        enum eviction_policy policy = eviction_policy_of(c->n, e.db);
+        e.skip_line = (policy_is_lru(policy) || policy_is_lfu(policy)) &&
+                      !cacher_has_copy(cache_here(c->n)->cacher, cache_place(c->n, c->argv[2]), c->argv[2]);
+    }
+    engine_submit(c, &e);
+}
+
 static void memory_usage(struct command_context *c)
 {
     /* The overhead of a key, including the allocator's (docs/internals/cache.md, "Bounds"). */
@@ -172,7 +185,7 @@ static void handle_lcs(struct call *c)
 static const struct command ROWS[] = {
     {"LCS", -3, KEY_READ, handle_lcs, "string", "Finds the longest common subsequence of two strings.",
      "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1), lcs_command},
-    {"OBJECT", -2, KEY_READ, engine_handle, "generic", "Shows how the value of a key is stored.",
+    {"OBJECT", -2, KEY_READ, handle_object, "generic", "Shows how the value of a key is stored.",
      "<ENCODING | REFCOUNT | IDLETIME | FREQ> key | HELP", "0.3.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1), object_command,
      TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_NO_TOUCH, OBJECT_SUBCOMMANDS},
     {"MEMORY", -2, CMD_READ | CMD_TXN_OK, engine_handle, "server", "Estimates the memory that a key uses.",
