@@ -53,7 +53,7 @@ struct config_lookup {
     struct buf out; /* CONFIG GET: the matching names and values */
     uint32_t count;
     slice_t name; /* CONFIG SET: the name to find */
-    char value[64];
+    char value[256];
     char why[128]; /* why the setting cannot change; empty if it was not found */
 };
 typedef void (*setting_fn)(struct config_lookup *l, const char *name, const char *value, const char *why);
