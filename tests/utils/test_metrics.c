@@ -34,7 +34,8 @@ static void fill(void)
     metrics_set_at(&m, METRIC_QUEUE_SIZE, 0, 6);
     metrics_set_named(&m, METRIC_QUEUE_SIZE, SLICE_LIT("mail"), SLICE_NONE, 5);
     metrics_set_named(&m, METRIC_QUEUE_GROUP_LAG, SLICE_LIT("a\"b\\c\nd\xff\xc3\xa9"), SLICE_LIT(""), 4);
-    m.process = (struct metrics_process){1500000, 1 << 20, 1 << 30, 12, 1024, 1700000000000, 0, 0, 0};
+    m.process = (struct metrics_process){.cpu_us = 1500000, .resident_bytes = 1 << 20, .virtual_bytes = 1 << 30,
+                                         .open_fds = 12, .max_fds = 1024, .started_wall_ms = 1700000000000};
 }
 
 static void counts_are_shown_under_their_labels(void **state)
