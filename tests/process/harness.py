@@ -51,6 +51,8 @@ SANITIZER = _sanitizer()  # 'asan', 'tsan' or None
 MEMORY_SLACK = {None: 1, 'asan': 5, 'tsan': 12}[SANITIZER]
 # For tests of what happens while no leader changes: a busy machine holds a process up for longer than the default of 150 ms.
 CALM = {'ELECTION_TIMEOUT_MIN': str(int(1000 * SLOW)), 'ELECTION_TIMEOUT_MAX': str(int(2000 * SLOW))}
+# Settings for tests that any election would break. A leader keeps its place through a stall of two seconds.
+NO_ELECTIONS = {'ELECTION_TIMEOUT_MIN': str(int(2500 * SLOW)), 'ELECTION_TIMEOUT_MAX': str(int(3500 * SLOW)), 'REQUEST_TIMEOUT': '60s'}
 # Settings for tests that move many megabytes or run long commands, and that expect no timeout. Under a sanitizer,
 # one such step can outlast the server's own timeouts. Other builds must manage with the defaults.
 HEAVY = {**CALM, 'REQUEST_TIMEOUT': '60s', 'CLOCK_SLACK': '30s', 'TCP_USER_TIMEOUT': '10m'} if SANITIZER else {}
@@ -279,6 +281,11 @@ class Node:
 
     def signal(self, number):
         self.proc.send_signal(number)
+
+    def freeze(self):
+        """Sends SIGSTOP, and waits until all threads have stopped."""
+        self.signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.proc.pid, os.WSTOPPED)
 
     def kill(self):
         """kill -9, and reaped."""

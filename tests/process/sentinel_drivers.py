@@ -8,6 +8,7 @@ import time
 
 from harness import BESIDE, ROOT, Skip, wait_for
 from manual_examples import GO, PYTHON
+from resp import as_map
 from test_drivers import need, node_modules, run
 
 PROGRAMS = os.path.join(ROOT, 'tests', 'programs')
@@ -33,6 +34,18 @@ def agreed_master(nodes):
         ports = {named_port(node) for node in (nodes[:1] if BESIDE else nodes)}
         return next((node for node in nodes if ports == {node.resp}), None)
     return wait_for('the nodes to name one master', agreed, 40)
+
+
+def sentinels(node):
+    """Returns the ports of the other sentinels that the node lists."""
+    with node.client() as client:
+        return {int(as_map(other)['port']) for other in client.cmd('SENTINEL', 'SENTINELS', 'mymaster')}
+
+
+def wait_linked(nodes):
+    """Waits until these nodes list exactly each other. Two followers can be ready before they have a link."""
+    ports = {node.resp for node in nodes}
+    wait_for('all links', lambda: all(sentinels(node) == ports - {node.resp} for node in nodes), 40)
 
 
 def redis_py(_folder):

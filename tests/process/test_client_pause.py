@@ -1,6 +1,5 @@
 """Tests CLIENT PAUSE and CLIENT UNPAUSE."""
 import contextlib
-import signal
 
 from harness import Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
@@ -62,7 +61,7 @@ def test_no_write_lands_after_the_confirmation():
 def test_a_member_that_cannot_confirm_fails_the_pause():
     with new_cluster(3) as (cluster, admin):
         admin.cmd('CONFIG', 'SET', 'request-timeout', 100)
-        cluster.nodes[2].signal(signal.SIGSTOP)
+        cluster.nodes[2].freeze()
 
         def refusal():
             admin.send(encode('CLIENT', 'PAUSE', HOUR_MS, 'WRITE'))

@@ -95,6 +95,7 @@ def reply_of(port, subcommand, words):
 def compare(subcommand, lines):
     wrong = []
     with Redis() as redis, Cluster(1) as cluster:
+        wait_raised(cluster)
         for line in lines.strip().splitlines():
             theirs, ours = (reply_of(port, subcommand, line.split()) for port in (redis.port, cluster.nodes[0].resp))
             if theirs != ours:
@@ -121,6 +122,7 @@ def test_info_as_redis():
     differing = {'xsetid', 'pfcount'}  # They use memory or keys differently here.
     differing |= set('blmove blpop brpop brpoplpush bzpopmax bzpopmin msetnx sinterstore zrank zrevrank'.split())  # Redis 7.4 changed these.
     with Redis() as redis, Client(redis.port) as other, Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
         theirs, ours = described(other), described(client)
         shared = set(theirs) & set(ours) - differing
         assert len(shared) > 140 and 'xgroup|create' in shared

@@ -6,8 +6,9 @@ import socket
 import subprocess
 import sys
 
-from harness import CALM, SLOW, Cluster, acquire, blocked, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, NO_ELECTIONS, SLOW, Cluster, acquire, blocked, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client, as_map, encode
+from test_cache_coherence import settled
 from test_partition import namespaces
 
 
@@ -57,8 +58,9 @@ def test_a_half_close_ends_waits_for_entries_messages_and_fills():
     waits = ['XREAD BLOCK 0 STREAMS s $', 'XREAD BLOCK 0 STREAMS s none $ $', 'XREADGROUP GROUP g c BLOCK 0 STREAMS s >',
              'XREADGROUP GROUP g c BLOCK 0 NOACK STREAMS s s2 > >', 'QUEUE.CONSUME t GROUP g CONSUMER c BLOCK 0',
              'QUEUE.CONSUME t GROUP shared CONSUMER c BLOCK 0 SHARED', 'BLMOVE a b LEFT LEFT 0', 'CACHE.LEASE k WAIT 60000']
-    with Cluster(3, env=CALM) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, env=NO_ELECTIONS) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
+        settled(cluster)  # A new leader would not know the lease.
         for stream in ('s', 's2'):
             retry(client.cmd, 'XGROUP', 'CREATE', stream, 'g', '$', 'MKSTREAM')
         retry(client.cmd, 'QUEUE.CREATE', 't')

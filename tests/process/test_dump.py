@@ -2,7 +2,7 @@
 import random
 import struct
 
-from harness import expect_error, wait_for
+from harness import expect_error, wait_for, wait_raised
 from import_support import assert_same, contents, pipeline, run_import
 from resp import as_map
 from test_hashes_zsets import cluster_with_engine
@@ -65,6 +65,7 @@ def test_every_type_moves_from_redis_and_back():
         cluster.nodes[0].terminate()
         cluster.nodes[0].start()
         cluster.wait_ready()
+        wait_raised(cluster)
         old.cmd('FLUSHALL')
         with cluster.nodes[0].client() as restarted:
             move_all(restarted, old)

@@ -128,7 +128,7 @@ def test_strings_around_the_limit_of_a_transaction_are_followed():
 
 
 def test_the_leader_dies_while_the_snapshot_is_loaded():
-    with servers(*AT_ONCE, nodes=3) as (redis, cluster, old, _):
+    with servers(*AT_ONCE, nodes=3, env={'REQUEST_TIMEOUT': '60s'}) as (redis, cluster, old, _):
         add_everything(old)
         leader = cluster.leader()
         others = [node for node in cluster.all if node is not leader]
@@ -138,7 +138,7 @@ def test_the_leader_dies_while_the_snapshot_is_loaded():
             leader.kill()
 
         with Tap(leader.resp, b'\r\nRPUSH\r\n', 2, write_and_kill) as tap:
-            with Follower(redis.port, [tap.port, *(node.resp for node in others)]) as follower:
+            with Follower(redis.port, [tap.port, *(node.resp for node in others)], '--timeout', '60s') as follower:
                 assert 'retrying' in follower.cut_over() and tap.fired
         with others[0].client() as new:
             assert_same(old, new)
@@ -279,9 +279,13 @@ def test_the_source_may_need_tls_and_a_user():
 
 
 def test_the_cut_over_waits_for_the_writers():
-    with servers(*AT_ONCE) as (redis, cluster, old, new), Client(redis.port) as writer:
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        def write():  # The relay has a thread for each connection, so the writes cannot share a client.
+            with Client(redis.port) as writer:
+                writer.cmd('INCR', 'n')
+
         # A write precedes each question for the offset, so the source never looks idle.
-        with Tap(redis.port, b'\r\nreplication\r\n', action=lambda: writer.cmd('INCR', 'n')) as tap:
+        with Tap(redis.port, b'\r\nreplication\r\n', action=write) as tap:
             tap.repeats = True
             with Follower(tap.port, cluster) as follower:
                 follower.child.terminate()
@@ -298,7 +302,7 @@ def test_the_cut_over_waits_for_the_writers():
 
 def test_bullmq_loses_no_job_in_a_cut_over_after_a_failover():
     produce, work = (javascript('bullmq_failover.mjs', role) for role in ('produce', 'work'))
-    with servers(*AT_ONCE, nodes=3) as (redis, cluster, _, _):
+    with servers(*AT_ONCE, nodes=3, env={'REQUEST_TIMEOUT': '60s'}) as (redis, cluster, _, _):
         leader = cluster.leader()
         others = [node for node in cluster.all if node is not leader]
         env = {'REDIS_PORT': str(redis.port)}

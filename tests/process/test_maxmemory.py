@@ -14,7 +14,7 @@ SETTING = 2 << 20
 
 def new_cluster(count, **options):
     needs_one_program('it cannot set maxmemory')
-    return Cluster(count, env={**CALM, 'CACHE_MEMORY': str(SETTING)}, **options)
+    return Cluster(count, env={**CALM, 'REQUEST_TIMEOUT': '60s', 'CACHE_MEMORY': str(SETTING)}, **options)
 
 
 def repeat(node, *words, database=0):

@@ -1,6 +1,7 @@
 """The result of PUBLISH in scripts and transactions, and the order of a publisher's reply and its own messages."""
-from harness import CALM, Cluster, needs_one_program, retry, wait_for, wait_raised
+from harness import NO_ELECTIONS, Cluster, needs_one_program, retry, wait_for, wait_raised
 from pubsub_help import subscribe, transaction
+from test_cache_coherence import settled
 
 BY_ARGUMENT = 'return redis.call(ARGV[1], KEYS[1], "m")'
 COMPUTED = 'return redis.call("publish", "news:" .. ARGV[1], "m")'
@@ -12,8 +13,9 @@ def wait_for_count(client, count, *command):
 
 def test_scripts_and_transactions_count_the_subscribers_of_all_nodes():
     needs_one_program('older nodes do not report their subscribers')
-    with Cluster(3, env=CALM) as cluster:
+    with Cluster(3, env=NO_ELECTIONS) as cluster:
         wait_raised(cluster)
+        settled(cluster)
         first, second, third = cluster.nodes
         publisher = first.client()
         publisher.cmd('SELECT', 2)
@@ -52,8 +54,9 @@ def test_a_restarted_node_learns_the_counts_and_a_dead_one_stops_counting():
 
 def test_a_publisher_gets_its_reply_before_its_own_message():
     needs_one_program('older nodes send the message first')
-    with Cluster(3, env=CALM) as cluster:
+    with Cluster(3, env=NO_ELECTIONS) as cluster:
         wait_raised(cluster)
+        settled(cluster)
         for node in cluster.nodes:
             with node.client(proto=3) as client:
                 channel = f'news:{node.name}'

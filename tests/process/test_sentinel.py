@@ -51,7 +51,10 @@ def subscriber(node, command, name, proto=3):
 def test_a_node_names_a_master_during_an_election():
     """No node is ready then. Celery and RQ drop the job that they hold if they find no master."""
     with Cluster(3, CALM) as cluster:
-        leader, node = cluster.leader(), cluster.followers()[0]
+        sentinel_drivers.wait_linked(cluster.all)
+        sentinel_drivers.agreed_master(cluster.all)
+        leader = cluster.leader()
+        node = next(other for other in cluster.nodes if other is not leader)
         with node.client() as client:
             def names_a_master():
                 flags = as_map(client.cmd('SENTINEL', 'MASTERS')[0])['flags']
@@ -63,7 +66,6 @@ def test_a_node_names_a_master_during_an_election():
             def when_ready():
                 asked_at = time.monotonic()
                 return node.ready() and client.cmd('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster') and asked_at
-            sentinel_drivers.agreed_master(cluster.all)
             was_ready_at = wait_for('a master', when_ready)
             leader.kill()
             wait_for('a new leader', names_a_master)
@@ -132,10 +134,11 @@ def test_a_node_without_a_majority_disconnects_sentinel_subscribers():
 
 def test_a_node_that_does_not_serve_is_no_master():
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+        def flags():
+            return as_map(client.cmd('SENTINEL', 'MASTER', 'mymaster'))['flags']
+        wait_for('a master', lambda: flags() == 'master')
+        sentinel_drivers.wait_linked(cluster.all)
         sentinel_drivers.agreed_master(cluster.all)
-        others = client.cmd('SENTINEL', 'SENTINELS', 'mymaster')
-        assert {int(as_map(other)['port']) for other in others} == {node.resp for node in cluster.nodes[1:]}, others
-        assert as_map(client.cmd('SENTINEL', 'MASTER', 'mymaster'))['flags'] == 'master'
         for words in (['MASTER', 'other'], ['MASTER'], ['FAILOVER', 'mymaster']):
             try:
                 raise AssertionError(client.cmd('SENTINEL', *words))
@@ -143,8 +146,5 @@ def test_a_node_that_does_not_serve_is_no_master():
                 assert refused.word == 'ERR', refused
         for node in cluster.nodes[1:]:
             node.kill()
-        deadline = time.monotonic() + 20 * SLOW
-        while client.cmd('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster') is not None:
-            assert time.monotonic() < deadline, 'a node without a majority calls itself the master'
-            time.sleep(0.05)
-        assert 's_down' in as_map(client.cmd('SENTINEL', 'MASTER', 'mymaster'))['flags']
+        wait_for('the node to be down', lambda: client.cmd('ROLE')[0] == 'slave')
+        assert client.cmd(*sentinel_drivers.ASK) is None and 's_down' in flags()

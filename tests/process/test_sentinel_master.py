@@ -8,7 +8,7 @@ from faults import Faults
 from harness import BINARY, CALM, PBFT, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import Client, RespError, as_map, text
-from sentinel_drivers import ASK, agreed_master, named_port
+from sentinel_drivers import ASK, agreed_master, named_port, sentinels, wait_linked
 from test_programs import leader_of_database_0
 from test_sentinel import subscriber
 
@@ -32,21 +32,19 @@ def epochs(nodes):
     return {as_map(ask(node, 'SENTINEL', 'MASTER', 'mymaster'))['config-epoch'] for node in nodes}
 
 
-def sentinels(node):
-    return {int(as_map(other)['port']) for other in retry(ask, node, 'SENTINEL', 'SENTINELS', 'mymaster')}
-
-
 def wait_down(node):
     wait_for(f'{node.name} to be down', lambda: ask(node, 'ROLE')[0] == 'slave', 40)
 
 
 def check_one_master(cluster):
+    wait_linked(cluster.all)
     master = agreed_master(cluster.all)
     for node in cluster.all:
         described = as_map(ask(node, 'SENTINEL', 'MASTERS')[0])
         assert (described['port'], described['runid'], described['flags']) == (str(master.resp), master.name, 'master')
         assert ask(node, 'SENTINEL', 'REPLICAS', 'mymaster') == []
-        assert retry(ask, node, 'SET', 'key', node.name) == 'OK' and ask(node, 'ROLE')[0] == 'master'
+        wait_for('a write', lambda node=node: ask(node, 'SET', 'key', node.name) == 'OK')
+        assert ask(node, 'ROLE')[0] == 'master'
     return master
 
 
@@ -76,6 +74,7 @@ def test_the_switch_is_announced_and_the_new_master_stays():
     """Jedis and go-redis subscribe to the channel, and Lettuce to all channels. Jedis uses the last event of any node."""
     needs_one_program(OLDER)
     with Cluster(3, CALM) as cluster:
+        wait_linked(cluster.all)
         old = agreed_master(cluster.all)
         rest = others(cluster, old)
         with subscriber(rest[0], 'SUBSCRIBE', '+switch-master', 2) as by_name, subscriber(rest[1], 'PSUBSCRIBE', '*') as by_pattern:
@@ -98,7 +97,7 @@ def test_a_broken_link_or_the_loss_of_another_node_changes_nothing():
     with ProxiedCluster(3, {**CALM, 'GROUPS': '1'}) as cluster:
         master = agreed_master(cluster.all)
         wait_for('the master to lead', lambda: cluster.leader() is master)
-        wait_for('all links', lambda: len(sentinels(master)) == len(cluster.all) - 1)
+        wait_linked(cluster.all)
         other, before = others(cluster, master)[0], epochs(cluster.all)
         cluster.proxy.set(master.name, other.name, hold=True)
         cluster.proxy.set(other.name, master.name, hold=True)
@@ -128,11 +127,12 @@ def test_a_master_with_a_full_disk_names_a_successor():
     with Cluster(3, CALM, start=False) as cluster:
         faults = {node: Faults(node) for node in cluster.all}
         cluster.start()
+        wait_linked(cluster.all)
         full = agreed_master(cluster.all)
         other = others(cluster, full)[0]
         with subscriber(full, 'PSUBSCRIBE', '*') as listener, contextlib.ExitStack() as stack:
             stack.enter_context(Client(other.resp, source='127.0.0.2')).cmd('SUBSCRIBE', '+switch-master')
-            retry(ask, other, 'SET', 'key', 'value')
+            wait_for('a write', lambda: ask(other, 'SET', 'key', 'value'))
             driver, plain = (stack.enter_context(Client(full.resp, source=host)) for host in ('127.0.0.2', '127.0.0.3'))
             faults[full].set(write_errno=errno.ENOSPC)
 
@@ -155,7 +155,7 @@ def test_a_node_that_is_cut_off_names_another_node():
         wait_raised(cluster)
         node = agreed_master(cluster.all)
         ports = {other.resp for other in others(cluster, node)}
-        wait_for('all links', lambda: sentinels(node) == ports)
+        wait_linked(cluster.all)
         for other in others(cluster, node):
             other.kill()
         for restarts in False, True:
@@ -202,8 +202,9 @@ def test_drivers_leave_a_node_of_an_older_release():
             assert node.terminate(30) == 0
             node.start(BINARY)
             cluster.wait_ready()
+        wait_linked(cluster.all)
         master = agreed_master(upgraded)
         with subscriber(master, 'SUBSCRIBE', '+switch-master') as listener:
-            ask(master, 'XREAD', 'BLOCK', 300, 'STREAMS', 'nothing', '$')  # The node examines its peers every 100 ms.
+            retry(ask, master, 'XREAD', 'BLOCK', 300, 'STREAMS', 'nothing', '$')  # The node examines its peers every 100 ms.
             older.kill()
             assert listener.read_push(40 * SLOW)[1:] == switch(older, master)

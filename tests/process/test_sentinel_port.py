@@ -1,5 +1,4 @@
 """SENTINEL_PORT, the master's name, and the addresses that Sentinel drivers are given."""
-import signal
 import subprocess
 import sys
 
@@ -23,6 +22,7 @@ def master(client, name='mymaster'):
 def test_the_port_is_only_a_sentinel_with_the_same_tls_and_password():
     port = free_port()
     with Cluster(1, env={'REQUIREPASS': 'secret', 'SENTINEL_PORT': str(port), 'SENTINEL_MASTER': 'jobs'}, tls=True) as cluster:
+        wait_raised(cluster)
         node = cluster.nodes[0]
         assert 'TLS' in str(expect_error('ERR', Client(port).cmd, 'PING'))
         expect_error('NOAUTH', sentinel_of(node).cmd, 'SENTINEL', 'MASTERS')
@@ -92,7 +92,7 @@ def test_info_after_a_refused_publish_does_not_wait_for_unapplied_entries():
         others = [other for other in cluster.nodes if other is not node]
         with node.client() as writer, sentinel_of(node) as client:
             for other in others:
-                other.signal(signal.SIGSTOP)
+                other.freeze()
             writer.send(b'SET k v\r\n')
             wait_for('the leader to step down', lambda: text(node.client().cmd('ROLE'))[0] == 'slave')
             expect_error('ERR', client.cmd, 'PUBLISH', 'news', 'x')

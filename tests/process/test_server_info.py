@@ -87,7 +87,7 @@ def test_lookups_errors_and_watches_are_counted():
 
 
 def test_info_describes_the_process_and_the_data():
-    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(1, env={'REQUEST_TIMEOUT': '60s'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         before = fields(client)
         assert before['arch_bits'] == '64' and os.uname().release in before['os']

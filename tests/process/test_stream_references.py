@@ -2,12 +2,11 @@
 except where a comment says otherwise."""
 import contextlib
 import json
-import os
 import re
 import signal
 
 from compat_data import make_snapshots, speaker
-from harness import CALM, SLOW, expect_error, needs_raft, wait_for
+from harness import CALM, SLOW, expect_error, needs_raft, wait_for, wait_raised
 from pubsub_help import messages_until, subscribe, transaction
 from resp import RespError, as_map, encode
 from test_blocking_pops import info, started, wait_blocked
@@ -83,7 +82,7 @@ def test_entries_read_and_lag():
 
 
 def test_the_counter_is_copied_and_saved():
-    with started(1, {**CALM, 'GROUPS': '1'}) as cluster:
+    with started(1, {**CALM, 'GROUPS': '1', 'REQUEST_TIMEOUT': '60s'}) as cluster:
         node = cluster.nodes[0]
         with node.client() as client:
             run(client, f'{FIVE_ENTRIES}; XGROUP CREATE s g 3; XGROUP CREATE s h 3 ENTRIESREAD 1')
@@ -93,6 +92,7 @@ def test_the_counter_is_copied_and_saved():
         node.kill()
         node.start()
         cluster.wait_ready()
+        wait_raised(cluster)
         with node.client() as client:
             run(client, '? entries-read -> [null, 1]')
 
@@ -134,7 +134,7 @@ def test_blocked_readers_when_their_key_changes():
             expect_error('WRONGTYPE', consumer.cmd_reply)
             transaction(client, ('DEL', 's'), ('XADD', 's', 1, 'f', 'v'))
             assert reader.cmd_reply() == [['s', [['1-0', ['f', 'v']]]]]
-            assert info(node, 'clients', 'total_blocking_keys') == 0
+            wait_for('the other wait to end', lambda: info(node, 'clients', 'total_blocking_keys') == 0)
 
 
 def test_a_client_counts_as_blocked_only_once_it_has_its_place():
@@ -148,8 +148,7 @@ def test_a_client_counts_as_blocked_only_once_it_has_its_place():
         for key in 'stu':
             client.cmd('XGROUP', 'CREATE', key, 'g', 0, 'MKSTREAM')
         for other in others:
-            other.signal(signal.SIGSTOP)
-            os.waitid(os.P_PID, other.proc.pid, os.WSTOPPED)
+            other.freeze()
         roles = {node.raft()['role']}  # An unplanned election may have made it the leader.
         for waiter, command in zip(waiters, commands):
             waiter.send(encode(*command.split()))

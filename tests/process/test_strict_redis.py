@@ -1,6 +1,5 @@
 """STRICT_REDIS=yes: Redis' commands fail in the ways that Redis' drivers expect."""
 import os
-import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -71,8 +70,7 @@ def test_laravel_raises_for_uncertain_and_refused_writes():
         def freeze():
             retry(node.client().cmd, 'SET', 'k', 'v', words=(*RETRY_WORDS, 'UNCERTAIN'))
             for other in others:
-                other.signal(signal.SIGSTOP)
-                os.waitpid(other.proc.pid, os.WUNTRACED)
+                other.freeze()
 
         def kill():
             for other in others:

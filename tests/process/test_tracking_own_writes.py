@@ -1,7 +1,7 @@
 """CLIENT TRACKING and the writes of the tracking client itself, flushes, and streams that the queue changes."""
 import contextlib
 
-from harness import CALM, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import NO_ELECTIONS, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
 from pubsub_help import transaction
 from resp import encode
 from test_cache_bcast import drain
@@ -16,7 +16,7 @@ K = [['invalidate', ['k']]]
 def calm_cluster(**settings):
     needs_raft('PBFT has no CLIENT TRACKING')
     needs_one_program('an older leader does not say whose write has caused an invalidation')
-    with Cluster(3, env={**CALM, **LONG, **settings}) as cluster:
+    with Cluster(3, env={**LONG, **NO_ELECTIONS, **settings}) as cluster:
         wait_raised(cluster)
         yield cluster, settled(cluster)[0]
 

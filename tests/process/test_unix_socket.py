@@ -4,12 +4,13 @@ import socket
 import stat
 import tempfile
 
-from harness import SLOW, Cluster, acquire, blocked, expect_error, retry, wait_for
+from harness import SLOW, Cluster, acquire, blocked, expect_error, retry, wait_for, wait_raised
 from resp import Client, as_map, encode, text
 
 
 def test_clients_have_the_same_access_rules_and_no_tls():
     with tempfile.TemporaryDirectory() as folder, Cluster(1, env={'UNIX_SOCKET': f'{folder}/s', 'REQUIREPASS': 'secret'}, tls=True) as cluster:
+        wait_raised(cluster)
         node, path = cluster.nodes[0], f'{folder}/s'
         expect_error('NOAUTH', Client(path).cmd, 'GET', 'k')
         client, patient, gone = (Client(path, password='secret', timeout=30 * SLOW) for _ in range(3))

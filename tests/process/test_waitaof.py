@@ -12,7 +12,12 @@ def test_waitaof_waits_for_a_node_that_is_down():
         cluster.nodes[2].kill()
         retry(client.cmd, 'SET', 'k', 'v', words=(*RETRY_WORDS, 'UNCERTAIN'))
         assert retry(client.cmd, 'WAITAOF', 1, others - 1, 0) == [1, others - 1]
-        assert retry(client.cmd, 'WAITAOF', 1, others, 50) == [1, others - 1]
+
+        def times_out_with_the_live_nodes():
+            local, replicas = client.cmd('WAITAOF', 1, others, 50)
+            assert replicas < others, 'the dead node was counted'
+            return [local, replicas] == [1, others - 1]
+        wait_for('the live nodes to report the newest entry', times_out_with_the_live_nodes)
         client.send(encode('WAITAOF', 1, others, 0))
         cluster.start()
         reply = client.read()
