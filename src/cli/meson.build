@@ -48,6 +48,7 @@ cli_files = files(
   'import/compare.c',
   'import/copy.c',
   'import/follow/arguments.c',
+  'import/follow/doubted_keys.c',
   'import/follow/follow.c',
   'import/follow/held_ttls.c',
   'import/follow/replay.c',

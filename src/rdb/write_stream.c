@@ -159,7 +159,7 @@ bool rdb_add_pending(struct rdb_value *v, slice_t consumer, const struct rdb_str
     struct group_writer *g = latest_group(v);
     struct consumer_writer *owner = g->n_consumers > 0 ? &g->consumers[g->n_consumers - 1] : NULL;
     if (owner != NULL && compare_consumer(&consumer, owner) != 0) {
-        owner = bsearch(&consumer, g->consumers, g->n_consumers, sizeof *owner, compare_consumer);
+        owner = bsearch(&consumer, g->consumers, g->n_consumers - 1, sizeof *owner, compare_consumer);
     }
     if (owner != NULL) {
         put_raw_id(&owner->pending_ids, pending->id);

@@ -34,7 +34,7 @@ void rdb_add_group(struct rdb_value *v, const struct rdb_stream_group *group);
 /* Adds a consumer to the latest group. */
 void rdb_add_consumer(struct rdb_value *v, const struct rdb_stream_consumer *consumer);
 
-/* Adds a pending entry to the latest group. Either its consumer is the latest one, or the consumers were added in the
+/* Adds a pending entry to the latest group. Either its consumer is the latest one, or the others were added in the
  * order of their names. Returns false if there is no such consumer. */
 bool rdb_add_pending(struct rdb_value *v, slice_t consumer, const struct rdb_stream_pending *pending);
 

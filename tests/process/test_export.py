@@ -51,6 +51,24 @@ def test_redis_gets_every_key_and_the_rest_is_named():
                 assert as_map(client.cmd('XINFO', 'GROUPS', 'log')[0])['entries-read'] == 1200
 
 
+def test_entries_without_an_owner_stay_pending():
+    with servers(env=PATIENT) as (redis, cluster, theirs, ours):
+        path = pathlib.Path(cluster.base, 'out.rdb')
+        pipeline(ours, [('XADD', 's', f'{i}-1', 'n', i) for i in (1, 2, 3)])
+        for group, count in (('mixed', 3), ('alone', 1)):
+            ours.cmd('XGROUP', 'CREATE', 's', group, 0)
+            for message in ours.cmd('QUEUE.CONSUME', 's', 'GROUP', group, 'CONSUMER', 'ann', 'COUNT', count)[::2]:
+                ours.cmd('QUEUE.NACK', 's', 'GROUP', group, as_map(message)['receipt'])
+        for target in (path, redis):
+            export(cluster.nodes[0].resp, target)
+        theirs.cmd('RESTORE', 'dumped', 0, *pipeline(ours, [('DUMP', 's')]))
+        expected = [['1-1', '(unowned)'], ['2-1', 'ann'], ['3-1', '(unowned)']]
+        with loaded(path) as (_, from_file):
+            for client, key in ((theirs, 's'), (theirs, 'dumped'), (from_file, 's')):
+                assert [row[:2] for row in client.cmd('XPENDING', key, 'mixed', '-', '+', 9)] == expected
+                assert client.cmd('XAUTOCLAIM', key, 'alone', 'bob', 0, 0, 'JUSTID')[1] == ['1-1']
+
+
 def test_a_redis_with_keys_is_changed_only_on_request():
     with servers('--databases', '2', env=PATIENT) as (redis, cluster, theirs, ours):
         port = cluster.nodes[0].resp

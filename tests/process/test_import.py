@@ -117,6 +117,23 @@ def test_three_node_types_are_filled_and_then_moved_to_streams_with_cache():
         assert_same(original, new)
 
 
+def test_hyperloglogs_are_compared_by_their_registers():
+    with servers('--hll-sparse-max-bytes', '0') as (redis, cluster, old, new):
+        for client, last in ((old, 'b'), (new, 'c')):
+            pipeline(client, [('PFADD', 'same', 'a', 'b'), ('PFCOUNT', 'same'), ('PFADD', 'other', 'a', last)])
+        assert old.cmd('STRLEN', 'same') != new.cmd('STRLEN', 'same')
+        assert list(import_json(redis.port, cluster, '--check', code=1)[1]['different']) == ['other']
+
+
+def test_a_database_that_is_emptied_or_filled_during_the_copy_is_reported():
+    with servers() as (redis, cluster, old, new):
+        for writes, words in (([('FLUSHALL',)], 'was emptied'), ([('SELECT', 3), ('SET', 'late', 1)], 'target differs')):
+            old.cmd('SET', 'a', words)
+            with Tap(cluster.nodes[0].resp, words.encode(), action=lambda writes=writes: pipeline(old, writes)) as tap:
+                assert words in run_import(redis.port, [tap.port], '--delete', code=1).stderr
+            assert new.cmd('GET', 'a') == words
+
+
 def test_every_kind_of_difference_is_named_and_repaired():
     changes = {
         'string': [('SET', 'string', 'b')], 'missing': [('DEL', 'missing')], 'type': [('DEL', 'type'), ('SADD', 'type', 'a')],

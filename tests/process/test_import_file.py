@@ -41,6 +41,7 @@ def test_the_files_of_other_versions_are_imported():
             unsupported = {'vectors', 'array'} if path.stem == 'redis-8.8' else set()
             counts, named = import_json(str(path), cluster, code=1 if unsupported else 0)
             assert unsupported <= set(named.pop('not_copied', ()))
+            named.pop('left_out', None)
             assert counts['copied'] == counts['verified'] == len(contents(new)) and not named, path
 
 
@@ -64,6 +65,10 @@ def test_a_damaged_file_changes_nothing():
 def test_what_a_file_cannot_give_is_named():
     with servers('--databases', '32') as (redis, cluster, old, new):
         old.cmd('FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() return 1 end)")
+        for source in (save(redis, old), redis.port):
+            counts, named = import_json(source, cluster, '--quiet')
+            assert counts == {'left_out': 1} and 'function' in named['left_out']['None']
+            assert 'function' in run_import(source, cluster, '--quiet').stderr
         pipeline(old, [('SELECT', 20), ('SET', 'far', 1)])
         done = run_import(save(redis, old), cluster, code=1)
         assert 'function' in done.stderr and 'not copied: db20 "far"' in done.stdout, done

@@ -5,6 +5,8 @@ import os
 import queue
 import signal
 import socket
+import subprocess
+import threading
 import time
 
 from harness import SLOW, Skip, free_port, tls_settings, wait_for
@@ -16,6 +18,7 @@ from test_job_queues import Process, javascript
 
 AT_ONCE = ('--repl-diskless-sync-delay', '0')
 FROM_DISK = ('--repl-diskless-sync', 'no')
+PINGS = ('--repl-ping-replica-period', '1')
 YEAR = 365 * 24 * HOUR
 
 
@@ -164,6 +167,63 @@ def test_a_batch_applies_once_if_its_reply_is_lost_or_if_it_arrives_late():
             assert new.cmd('GET', 'counter') == '2' and new.cmd('DBSIZE') == 2
 
 
+def test_an_error_in_a_lost_reply_is_corrected_or_reported():
+    for rights, code in (('+@read', 0), ('-@read', 1)):
+        caught = queue.Queue()
+        with servers(*AT_ONCE) as (redis, cluster, old, new):
+            old.cmd('ACL', 'SETUSER', 'u', 'on', '>secret', '~*', '+@all', rights)
+            url = f'redis://u:secret@127.0.0.1:{redis.port}'
+            with Tap(cluster.nodes[0].resp, b'RPUSH', divert=caught.put) as tap, Follower(url, [tap.port], '--timeout', '60s') as follower:
+                new.cmd('MSET', 'jobs', 'not a list', 'done', 'not a list')
+                run_lines(old, 'MULTI; RPUSH jobs 1; EXPIRE jobs 1000; RPUSH done 1; LPOP done; EXEC')
+                client, server, batch = caught.get(timeout=60 * SLOW)
+                with client, server, server.makefile('rb') as replies:
+                    server.sendall(batch)
+                    assert any(b'WRONGTYPE' in line for line in replies)
+                wait_applied(old)
+                old.cmd('COPY', 'jobs', 'derived')
+                follower.child.terminate()
+                assert ('cannot be verified' if code else 'replaced: db0 "jobs"') in follower.wait_to_end(code)
+            if code == 0:
+                assert_same(old, new)
+
+
+def test_a_target_that_has_lost_keys_fails_the_cut_over():
+    with servers(*AT_ONCE, env={'CACHE_MEMORY': '4mb', 'MAXMEMORY_POLICY': 'volatile-lru'}) as (redis, cluster, old, new):
+        old.cmd('SET', 'a', 1)
+        with Follower(redis.port, cluster) as follower:
+            new.cmd('FLUSHALL')
+            follower.child.terminate()
+            assert "has lost the import's position" in follower.wait_to_end(1)
+        with Follower(redis.port, cluster) as follower:
+            for key in range(50):
+                old.cmd('SET', key, 'x' * 100_000, 'EX', HOUR)
+                wait_for('the key', lambda key=key: new.cmd('EXISTS', key) or 'evicted_keys:0' not in new.cmd('INFO', 'stats'))
+                if 'evicted_keys:0' not in new.cmd('INFO', 'stats'):
+                    break
+            follower.child.terminate()
+            assert 'has evicted keys' in follower.wait_to_end(1)
+
+
+def test_a_full_temporary_directory_stops_the_import():
+    """A limit on the size of files stands in for a full disk. It hits the stream first, and then a snapshot."""
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        old.cmd('SET', 'a', 1)
+        limited = ['sh', '-c', 'trap "" XFSZ; ulimit -f 16; exec "$@"', 'sh', *command_line(redis.port, cluster, '--follow', '--delete')]
+        with Process(limited, {}) as follower:
+            wait_for('the snapshot', lambda: new.cmd('EXISTS', 'a'), 90)
+            old.cmd('SET', 'large', os.urandom(MIB))
+            assert follower.child.wait(90 * SLOW) == 1 and 'set TMPDIR' in follower.text()
+        done = subprocess.run(limited, capture_output=True, text=True, timeout=90 * SLOW, check=False)
+        assert done.returncode == 1 and 'set TMPDIR' in done.stderr and new.cmd('KEYS', '*') == ['a'], done
+
+
+def test_sort_must_not_read_keys_that_are_not_selected():
+    with servers(*AT_ONCE) as (redis, cluster, old, _), Follower(redis.port, cluster, '--match', 'job:*') as follower:
+        run_lines(old, 'RPUSH job:ids 1; SET name:1 ann; SORT job:ids GET name:* STORE job:names')
+        assert 'cannot apply SORT' in follower.wait_to_end(1)
+
+
 def test_only_the_source_expires_keys():
     with servers(*AT_ONCE) as (redis, cluster, old, new):
         run_lines(old, 'SET loaded 1 EX 100; SET distant 1 EX 7200')
@@ -209,7 +269,7 @@ def test_a_replaced_source_does_not_empty_the_target():
 
 
 def test_a_replica_can_be_the_source():
-    with servers(*FROM_DISK) as (redis, cluster, old, new), Redis(*FROM_DISK, '--replicaof', '127.0.0.1', str(redis.port)) as replica:
+    with servers(*FROM_DISK, *PINGS) as (redis, cluster, old, new), Redis(*FROM_DISK, '--replicaof', '127.0.0.1', str(redis.port)) as replica:
         for _ in range(2):
             run_lines(old, 'SELECT 4; INCR n')
             wait_applied(old)
@@ -218,6 +278,29 @@ def test_a_replica_can_be_the_source():
             wait_applied(old)
             follower.cut_over()
         assert_same(old, new)
+
+
+def test_a_source_that_has_failed_over_must_hear_from_its_master():
+    flowing = threading.Event()
+    flowing.set()
+    with (servers(*FROM_DISK) as (redis, cluster, old, new), Redis('--repl-ping-replica-period', '3600') as second,
+          Client(second.port) as master, Tap(second.port, rewrite=lambda data: flowing.wait() and data) as tap):
+        run_lines(master, f'CONFIG SET replica-announce-port {tap.port}; REPLICAOF 127.0.0.1 {redis.port}')
+        old.cmd('INCR', 'n')
+        wait_applied(old)
+        with Follower(redis.port, cluster, '--json') as follower:
+            old.cmd('FAILOVER', 'TO', '127.0.0.1', tap.port)
+            wait_for('the failover', lambda: 'master_link_status:up' in old.cmd('INFO', 'replication'), 60)
+            master.cmd('INCR', 'n')
+            wait_for("the new master's write", lambda: new.cmd('GET', 'n') == '2', 60)
+            flowing.clear()
+            master.cmd('INCR', 'n')
+            follower.child.terminate()
+            follower.wait_to_say('until it hears from its master')
+            follower.wait_to_say('"lag_ms"', follower.text().count('"lag_ms"') + 2)
+            follower.child.terminate()
+            assert 'cancelled' in follower.wait_to_end(1)
+        flowing.set()
 
 
 def test_only_selected_keys_are_deleted_and_followed():

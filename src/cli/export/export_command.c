@@ -68,6 +68,7 @@ int cmd_export(struct cli *c)
     im->report.exports = true;
     int code = import_connect_reversed(im, is_url);
     if (code == CLI_OK) {
+        import_report_unreadable_data(im);
         if (is_url) {
             import_databases(im);
         } else {

@@ -6,6 +6,7 @@
 #include "cli/import/import.h"
 
 #include "communication/resp.h"
+#include "rdb/hll.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 
@@ -131,9 +132,22 @@ static uint64_t mix(uint64_t hash, uint64_t number)
     return hash_u64(hash ^ number);
 }
 
+/* Equal HyperLogLog counters can differ in their encoding and cached count, so only their registers are hashed. */
+static uint64_t hash_string(uint64_t seed, slice_t string)
+{
+    enum hll_format format = hll_check(string);
+    if (format != HLL_DENSE && format != HLL_SPARSE) {
+        return hash_bytes(seed, string);
+    }
+    struct hll_union counter = {0};
+    hll_union_add(&counter, string);
+    return hash_bytes(~seed, slice_of(counter.registers, sizeof counter.registers));
+}
+
 uint64_t import_hash_record(uint64_t seed, enum value_type type, const struct record *record, uint64_t position)
 {
-    uint64_t hash = mix(hash_bytes(seed, record->name), record->kind);
+    bool begins_string = type == VALUE_STRING && position == 0;
+    uint64_t hash = mix(begins_string ? hash_string(seed, record->name) : hash_bytes(seed, record->name), record->kind);
     hash = mix(hash, type == VALUE_ZSET ? score_bits(record->value) : hash_bytes(seed, record->value));
     if (type == VALUE_STREAM) {
         hash = mix(mix(hash, hash_bytes(seed, record->group)), record->deliveries);

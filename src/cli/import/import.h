@@ -24,11 +24,14 @@ struct import {
     struct snapshot *file;
     /* The Unix time, by the source's clock, at which now_ms() was 0. */
     int64_t source_epoch_ms;
+    bool source_is_replica;    /* as of the latest import_source_offset() */
+    uint64_t target_evictions; /* when the import began */
     bool target_is_sharded;
     bool target_lacks_counters; /* it is a Redis before 7.0, whose streams do not count entries */
-    /* Both are NULL without --follow. With it, every visible write goes through them. */
+    /* These are NULL without --follow. With it, every visible write goes through the batch. */
     struct write_batch *batch;
     struct held_ttls *held;
+    struct doubted_keys *doubted;
     /* A random number for this run, which keys the digests and appears in the names of staging keys. */
     uint64_t seed;
     uint64_t staging_keys, interrupted_copies;
@@ -63,6 +66,11 @@ struct import_key {
     char reason[IMPORT_REASON_BYTES]; /* explains a difference or a failure */
 };
 
+static inline bool import_key_differs(const struct import_key *key)
+{
+    return key->state == STATE_MISSING || key->state == STATE_DIFFERENT || key->state == STATE_DIFFERENT_TTL;
+}
+
 /* --- import_command.c */
 
 /* import_free() also disconnects, so it must follow one of the functions that connect. */
@@ -81,6 +89,10 @@ int import_connect_reversed(struct import *im, bool has_url);
 void import_disconnect(struct import *im);
 /* Stops the import if the source has restarted since import_connect, because SCAN may then have missed keys. */
 void import_check_source_restart(struct import *im);
+/* Stops the import if the target has evicted keys since import_connect. */
+void import_check_evictions(struct import *im);
+/* Names what a copy cannot read from the source server. */
+void import_report_unreadable_data(struct import *im);
 /* Returns true if the source is a Synaxis cluster. */
 bool import_source_is_synaxis(const struct import *im);
 /* Returns the number of keys that the source's INFO reported for a database. */
@@ -95,6 +107,8 @@ bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms
 
 /* Returns the database that receives one of the source, or NOT_IMPORTED. Synaxis may not have that many. */
 uint64_t import_target_database(const struct import *im, uint64_t from);
+/* Returns the database of the source that one of the target receives. */
+uint32_t import_source_database(const struct import *im, uint32_t to);
 /* Returns true if a database of the target receives one of the source. */
 bool import_writes_to(const struct import *im, uint32_t to);
 /* Returns true if the command line selects this key of a source's database. */

@@ -43,6 +43,30 @@ static void report_key(struct database_import *d, enum import_outcome outcome, c
     import_report_key(&d->im->report, outcome, key->name, key->reason);
 }
 
+static uint64_t count_keys(struct database_import *d, struct import_server *s)
+{
+    struct import *im = d->im;
+    struct buf reply = {0};
+    struct resp_value v = {0};
+    char reason[IMPORT_REASON_BYTES];
+    if (import_call(s, &reply, ARGS(WORD("DBSIZE")))) {
+        struct reader in = reader_of(buf_slice(&reply));
+        resp_next(&in, &v);
+    }
+    /* A Redis may have fewer than 16 databases, or forbid SELECT. Its INFO shows that nothing is missed. */
+    if (v.type == RT_ERROR && s == &im->source && im->source_database == ALL_DATABASES && d->from != 0 &&
+        !import_source_is_synaxis(im) && import_listed_keys(im, d->from) == 0) {
+        d->lacks_source = true;
+    } else if (v.type == RT_ERROR && s == &im->target && im->report.exports && d->to != 0 && d->source_keys == 0) {
+        d->lacks_target = true;
+    } else if (v.type != RT_INT) {
+        import_stop(s->report, CLI_FAILED, "cannot count the keys of database %" PRIu32 ": %s",
+                    s->client.login.database, import_describe_error(s, buf_slice(&reply), reason));
+    }
+    buf_fini(&reply);
+    return v.type == RT_INT ? (uint64_t)v.num : 0;
+}
+
 /* --- Keys that only the target has */
 
 /* Keeps the keys that exist in the target and not in the source, and returns their number. A key that is about to
@@ -95,11 +119,27 @@ static void delete_keys(void *arg, struct import_key **keys, uint32_t n)
     import_send_until_answered(&d->im->target, 0);
 }
 
+/* After a flush of the source, the target has a part of its keys, which may be all that is left of them. */
+static void check_source_not_emptied(struct database_import *d)
+{
+    struct import *im = d->im;
+    if (im->file == NULL && d->source_keys > 0 && count_keys(d, &im->source) == 0) {
+        import_check_source_restart(im);
+        import_stop(&im->report, CLI_FAILED,
+                    "database %" PRIu32
+                    " of the source was emptied during the %s; check the source before you try again",
+                    d->from, import_verb(&im->report));
+    }
+}
+
 static void handle_target_page(void *arg, struct import_key **keys, uint32_t n)
 {
     struct database_import *d = arg;
     const struct cli_options *o = options(d);
     n = keep_only_in_target(d, keys, n);
+    if (n > 0) {
+        check_source_not_emptied(d);
+    }
     if (o->delete_extra && !o->check && n > 0) {
         if (!d->lacks_source) { /* A source that has restarted may have lost its keys. */
             import_check_source_restart(d->im);
@@ -152,11 +192,6 @@ static uint32_t keep_importable(struct database_import *d, struct import_key **k
     return kept;
 }
 
-static bool differs(const struct import_key *key)
-{
-    return key->state == STATE_MISSING || key->state == STATE_DIFFERENT || key->state == STATE_DIFFERENT_TTL;
-}
-
 static void copy_page(void *arg, struct import_key **keys, uint32_t n)
 {
     struct database_import *d = arg;
@@ -165,7 +200,7 @@ static void copy_page(void *arg, struct import_key **keys, uint32_t n)
     import_compare(d->im, keys, n, true);
     struct import_key **wanted = xcalloc(n, sizeof *wanted);
     for (uint32_t i = 0; i < n; i++) {
-        if (differs(keys[i])) {
+        if (import_key_differs(keys[i])) {
             wanted[n_wanted++] = keys[i];
         }
     }
@@ -209,7 +244,7 @@ static void verify_page(void *arg, struct import_key **keys, uint32_t n)
         uint32_t left = 0;
         import_compare(d->im, keys, n, false);
         for (uint32_t i = 0; i < n && !import_stopped(&d->im->report); i++) {
-            if (differs(keys[i]) && round < COMPARISONS) {
+            if (import_key_differs(keys[i]) && round < COMPARISONS) {
                 keys[left++] = keys[i];
             } else if (keys[i]->state == STATE_FAILED) {
                 report_failure(d, keys[i], false);
@@ -233,30 +268,6 @@ static void select_database(struct database_import *d)
     d->im->source.lacks_database = d->lacks_source;
     d->im->target.lacks_database = d->lacks_target;
     d->im->report.database = d->from;
-}
-
-static uint64_t count_keys(struct database_import *d, struct import_server *s)
-{
-    struct import *im = d->im;
-    struct buf reply = {0};
-    struct resp_value v = {0};
-    char reason[IMPORT_REASON_BYTES];
-    if (import_call(s, &reply, ARGS(WORD("DBSIZE")))) {
-        struct reader in = reader_of(buf_slice(&reply));
-        resp_next(&in, &v);
-    }
-    /* A Redis may have fewer than 16 databases, or forbid SELECT. Its INFO shows that nothing is missed. */
-    if (v.type == RT_ERROR && s == &im->source && im->source_database == ALL_DATABASES && d->from != 0 &&
-        !import_source_is_synaxis(im) && import_listed_keys(im, d->from) == 0) {
-        d->lacks_source = true;
-    } else if (v.type == RT_ERROR && s == &im->target && im->report.exports && d->to != 0 && d->source_keys == 0) {
-        d->lacks_target = true;
-    } else if (v.type != RT_INT) {
-        import_stop(s->report, CLI_FAILED, "cannot count the keys of database %" PRIu32 ": %s",
-                    s->client.login.database, import_describe_error(s, buf_slice(&reply), reason));
-    }
-    buf_fini(&reply);
-    return v.type == RT_INT ? (uint64_t)v.num : 0;
 }
 
 static void run_pass(struct database_import *d, const char *activity, struct import_server *s,
@@ -296,6 +307,10 @@ static void verify_database(struct database_import *d)
     struct import *im = d->im;
     uint64_t staged_before = im->staging_keys;
     select_database(d);
+    /* A database that was empty at first may have received keys since. */
+    if (d->source_keys == 0 && d->target_keys == 0 && (im->file != NULL || count_keys(d, &im->source) == 0)) {
+        return;
+    }
     if (d->n_failed > 1) {
         qsort(d->failed, d->n_failed, sizeof *d->failed, import_compare_hashes);
     }
@@ -343,7 +358,7 @@ void import_databases(struct import *im)
     /* If nothing differs after all databases have been copied, the target has the state of one moment. */
     for (uint32_t i = 0; i < n; i++) {
         struct database_import *d = &databases[i];
-        if (!import_stopped(&im->report) && (d->source_keys > 0 || d->target_keys > 0 || im->report.exports)) {
+        if (!import_stopped(&im->report)) {
             verify_database(d);
         }
         free(d->failed);
@@ -386,6 +401,7 @@ int cmd_import(struct cli *c)
         if (c->opt.follow) {
             import_follow(im);
         } else if (im->file == NULL || snapshot_check(im->file)) {
+            import_report_unreadable_data(im);
             import_databases(im);
         }
         code = import_report_finish(&im->report);

@@ -1,8 +1,9 @@
 /* Reads keys with ordinary commands, in pages of bounded size (key_reader.h). It accepts RESP2 and RESP3, and uses
- * nothing that Redis 5 lacks, apart from HPTTL where the server has it. */
+ * nothing that Redis 5 lacks, apart from HPTTL and XPENDING ALL where the server has them. */
 #include "cli/import/key_reader.h"
 
 #include "communication/resp.h"
+#include "rdb/rdb.h"
 #include "utils/array.h"
 
 #include <inttypes.h>
@@ -143,6 +144,7 @@ static void begin_next_group(struct key_reader *r, struct reader *in)
     r->group = map_field(in, map, "name", RT_BULK).str;
     r->group_pending = (uint64_t)map_field(in, map, "pending", RT_INT).num;
     r->next_id = (struct entry_id){0, 0};
+    r->has_stand_in = false;
     r->step = STEP_CONSUMERS;
     struct entry_id delivered = parse_id(in, map_field(in, map, "last-delivered-id", RT_BULK).str);
     struct resp_value v;
@@ -167,11 +169,22 @@ static void parse_consumers(struct key_reader *r, struct reader *in)
         uint64_t idle_ms =
             resp_map_get(map, "idle", &idle) && idle.type == RT_INT && idle.num > 0 ? (uint64_t)idle.num : 0;
         add_record(r, (struct record){.kind = RECORD_CONSUMER, .group = r->group, .name = name, .idle_ms = idle_ms});
+        r->has_stand_in |= slice_eq(name, WORD(RDB_NO_OWNER));
     }
     r->step = STEP_PENDING;
-    if (r->group_pending == 0) {
+    if (r->group_pending == 0 && !r->server->has_xpending_all) {
         begin_next_group(r, in);
     }
+}
+
+/* Returns the consumer that gets the pending entries without an owner, which most servers cannot hold. */
+static slice_t stand_in_consumer(struct key_reader *r)
+{
+    if (!r->has_stand_in) {
+        add_record(r, (struct record){.kind = RECORD_CONSUMER, .group = r->group, .name = WORD(RDB_NO_OWNER)});
+        r->has_stand_in = true;
+    }
+    return WORD(RDB_NO_OWNER);
 }
 
 static void parse_pending(struct key_reader *r, struct reader *in)
@@ -181,7 +194,8 @@ static void parse_pending(struct key_reader *r, struct reader *in)
         struct record pending = {.kind = RECORD_PENDING, .group = r->group};
         next_of_type(in, RT_ARRAY);
         r->next_id = pending.id = parse_id(in, next_of_type(in, RT_BULK).str);
-        pending.name = next_of_type(in, RT_BULK).str;
+        slice_t owner = next_of_type(in, RT_BULK).str;
+        pending.name = owner.len > 0 ? owner : stand_in_consumer(r);
         int64_t idle_ms = next_of_type(in, RT_INT).num;
         pending.idle_ms = idle_ms > 0 ? (uint64_t)idle_ms : 0;
         pending.deliveries = (uint64_t)next_of_type(in, RT_INT).num;
@@ -471,8 +485,13 @@ static void request_next(struct key_reader *r)
         request(r, ARGS(WORD("XINFO"), WORD("CONSUMERS"), r->key, r->group));
         break;
     case STEP_PENDING:
-        request(r,
-                ARGS(WORD("XPENDING"), r->key, r->group, ENTRY_ID(r->next_id), WORD("+"), NUMBER(PAGE_ELEMENTS_MAX)));
+        if (r->server->has_xpending_all) {
+            request(r, ARGS(WORD("XPENDING"), r->key, r->group, WORD("ALL"), ENTRY_ID(r->next_id), WORD("+"),
+                            NUMBER(PAGE_ELEMENTS_MAX)));
+        } else {
+            request(r, ARGS(WORD("XPENDING"), r->key, r->group, ENTRY_ID(r->next_id), WORD("+"),
+                            NUMBER(PAGE_ELEMENTS_MAX)));
+        }
         break;
     case STEP_LENGTH:
         if (r->type == VALUE_STREAM) {

@@ -70,6 +70,7 @@ struct key_reader {
     struct reader next_group;
     slice_t group;
     uint64_t group_pending, pending_read;
+    bool has_stand_in; /* the group has a consumer for the pending entries without an owner */
     uint64_t cursor, elements_read, element_bytes;
     uint32_t page_elements, ttls_read, ttls_requested;
     struct entry_id next_id;

@@ -23,6 +23,11 @@ uint64_t import_target_database(const struct import *im, uint64_t from)
     return from == (uint64_t)im->source_database ? (uint64_t)im->target_database : NOT_IMPORTED;
 }
 
+uint32_t import_source_database(const struct import *im, uint32_t to)
+{
+    return im->source_database == ALL_DATABASES ? to : (uint32_t)im->source_database;
+}
+
 bool import_writes_to(const struct import *im, uint32_t to)
 {
     return im->target_database == ALL_DATABASES || im->target_database == to;

@@ -153,16 +153,16 @@ void import_show_lag(struct import_report *r, bool connected, uint64_t bytes, ui
     }
 }
 
-static void print_key_json(struct import_report *r, enum import_outcome outcome, slice_t key, const char *reason)
+static void print_key_json(struct import_report *r, enum import_outcome outcome, const slice_t *key, const char *reason)
 {
     struct buf map = {0};
     resp_map(&map, 4);
     resp_bulk_str(&map, "outcome");
     resp_bulk_str(&map, OUTCOMES[outcome].field);
     resp_bulk_str(&map, "db");
-    resp_int(&map, r->database);
+    key != NULL ? resp_int(&map, r->database) : resp_null(&map);
     resp_bulk_str(&map, "key");
-    resp_bulk(&map, key);
+    key != NULL ? resp_bulk(&map, *key) : resp_null(&map);
     resp_bulk_str(&map, "reason");
     resp_bulk_str(&map, reason);
     output_json(r->cli->out, buf_slice(&map));
@@ -178,7 +178,7 @@ void import_report_key(struct import_report *r, enum import_outcome outcome, sli
     }
     clear_progress(r);
     if (r->cli->opt.json) {
-        print_key_json(r, outcome, key, reason);
+        print_key_json(r, outcome, &key, reason);
     } else if (count > NAMED_KEYS_MAX) {
         fprintf(f, "%s: further keys are only counted; --json lists them all\n", OUTCOMES[outcome].label);
     } else {
@@ -190,6 +190,21 @@ void import_report_key(struct import_report *r, enum import_outcome outcome, sli
         fputc('\n', f);
     }
     fflush(f);
+}
+
+void import_report_left_out(struct import_report *r, const slice_t *key, const char *format, ...)
+{
+    char line[LINE_BYTES];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(line, sizeof line, format, args);
+    va_end(args);
+    r->counts[OUTCOME_LEFT_OUT]++;
+    import_say(r, "%s", line);
+    if (r->cli->opt.json) {
+        print_key_json(r, OUTCOME_LEFT_OUT, key, line);
+        fflush(r->cli->out);
+    }
 }
 
 static void print_summary(struct import_report *r, bool ok)

@@ -17,7 +17,7 @@ enum import_outcome {
     OUTCOME_FAILED,
     OUTCOME_VERIFIED,
     OUTCOME_DIFFERS,
-    OUTCOME_LEFT_OUT, /* a lock or topic, in an export */
+    OUTCOME_LEFT_OUT, /* data that is not a key, such as a lock or a function */
     OUTCOME_COUNT,
 };
 
@@ -67,6 +67,9 @@ void import_show_lag(struct import_report *r, bool connected, uint64_t bytes, ui
 
 /* Counts a key of the current database, and names it if the outcome needs attention. `reason` may be empty. */
 void import_report_key(struct import_report *r, enum import_outcome outcome, slice_t key, const char *reason);
+/* Counts and describes data that is not copied. `key` is the key that it belongs to, or NULL. */
+void import_report_left_out(struct import_report *r, const slice_t *key, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 /* Prints the summary, and returns the command's exit code. */
 int import_report_finish(struct import_report *r);
 

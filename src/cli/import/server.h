@@ -28,6 +28,7 @@ struct import_server {
     uint32_t timeouts;
     /* What the server has turned out not to have. */
     bool lacks_field_expiry, lacks_memory_usage, lacks_database;
+    bool has_xpending_all;
 };
 
 /* A server reads no further commands while its replies are unread, and the client reads none until it has sent all

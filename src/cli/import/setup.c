@@ -20,6 +20,7 @@
 
 /* The first cluster version that has all types of keys. */
 enum { TARGET_VERSION_MIN = 8, POLL_MS = 50, PROBE_TTL_S = 3600 };
+enum { XPENDING_ALL_VERSION = 9 };
 
 /* --- The URL */
 
@@ -259,6 +260,21 @@ void import_report_extra_databases(struct import *im)
     }
 }
 
+void import_report_unreadable_data(struct import *im)
+{
+    uint64_t libraries = info_number(&im->source_info, "number_of_libraries:");
+    if (libraries > 0) {
+        import_report_left_out(&im->report, NULL, "the source has %" PRIu64 " function libraries, which are not copied",
+                               libraries);
+    }
+    if (import_source_is_synaxis(im) && !im->source.has_xpending_all) {
+        import_say(&im->report,
+                   "below cluster version %d, the source cannot list the entries that QUEUE.NACK has returned to a "
+                   "stream, so they will not be pending; XAUTOCLAIM them first",
+                   XPENDING_ALL_VERSION);
+    }
+}
+
 /* Fetches INFO. Unlike later commands, it fails at once if the server cannot be reached. */
 static bool fetch_info(struct import_server *s, struct buf *info)
 {
@@ -277,6 +293,7 @@ static bool fetch_info(struct import_server *s, struct buf *info)
     }
     buf_clear(info);
     buf_append_slice(info, reply);
+    s->has_xpending_all = info_number(info, "cluster_version:") >= XPENDING_ALL_VERSION;
     return true;
 }
 
@@ -383,6 +400,7 @@ bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms
     bool known = slice_eq(info_field(&info, "master_replid:"), slice_str(id)) &&
                  !slice_ieq(info_field(&info, "master_link_status:"), "down") &&
                  units_digits(info_field(&info, "master_repl_offset:"), offset, &rest);
+    im->source_is_replica = known ? slice_ieq(info_field(&info, "role:"), "slave") : im->source_is_replica;
     buf_fini(&info);
     return known;
 }
@@ -399,6 +417,7 @@ int import_connect(struct import *im)
     }
     read_source_clock(im);
     im->target_is_sharded = !slice_ieq(info_field(&target_info, "keyspace_layout:"), "single");
+    im->target_evictions = info_number(&target_info, "evicted_keys:");
     buf_fini(&target_info);
     return ready ? CLI_OK : im->report.stop_code;
 }
@@ -468,6 +487,16 @@ void import_disconnect(struct import *im)
         snapshot_fini(im->file);
         free(im->file);
     }
+}
+
+void import_check_evictions(struct import *im)
+{
+    struct buf info = {0};
+    if (import_call(&im->target, &info, ARGS(WORD("INFO"), WORD("stats"))) &&
+        info_number(&info, "evicted_keys:") > im->target_evictions) {
+        import_stop(&im->report, CLI_FAILED, "the target has evicted keys during the import; raise its CACHE_MEMORY");
+    }
+    buf_fini(&info);
 }
 
 /* The cursors of Synaxis stay valid across restarts and failovers. Those of Redis do not. */

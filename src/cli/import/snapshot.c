@@ -132,12 +132,12 @@ bool snapshot_check(struct snapshot *s)
         } else if (item->kind != RDB_UNSUPPORTED) {
             continue;
         } else if (!item->unsupported.has_key) {
-            import_say(report, "%s has %s, which is not copied", s->name, item->unsupported.what);
+            import_report_left_out(report, NULL, "%s has %s, which is not copied", s->name, item->unsupported.what);
         } else if (!in_key) {
             check_key(s, &item->key, item->unsupported.what);
         } else if (import_selects(s->im, item->key.database, item->key.name)) {
-            import_say(report, "db%" PRIu64 " \"%.*s\" is copied without %s", item->key.database, SHOWN(item->key.name),
-                       item->unsupported.what);
+            import_report_left_out(report, &item->key.name, "db%" PRIu64 " \"%.*s\" is copied without %s",
+                                   item->key.database, SHOWN(item->key.name), item->unsupported.what);
         }
     }
     report->activity = NULL;

@@ -1,7 +1,7 @@
 # Every replica must round alike, so the compiler may neither fuse a multiplication with an addition in these files, nor
 # inline their functions into other files.
 keyspace_math_lib = static_library('keyspace_math',
-  files('commands/geo/geohash.c', 'commands/geo/sphere.c', 'commands/hyperloglog/hll.c'),
+  files('commands/geo/geohash.c', 'commands/geo/sphere.c'),
   c_args : ['-ffp-contract=off', '-fno-math-errno', '-fno-lto'], dependencies : [utils_dep, m_dep])
 
 service_files += files(

@@ -3,6 +3,7 @@
 #include "cli/import/import.h"
 
 #include "cli/cli.h"
+#include "cli/import/follow/doubted_keys.h"
 #include "cli/import/follow/write_batch.h"
 #include "cli/import/follow/held_ttls.h"
 #include "cli/import/follow/replay.h"
@@ -112,7 +113,7 @@ static void clear_database(struct import *im, uint32_t database)
 static void load_database(struct import *im, struct snapshot *snapshot, uint32_t database)
 {
     uint64_t interrupted_before = im->interrupted_copies;
-    im->report.database = im->source_database == ALL_DATABASES ? database : (uint32_t)im->source_database;
+    im->report.database = import_source_database(im, database);
     import_select(&im->target, database);
     import_pass_begin(&im->report, "copying", im->report.cli->opt.match == NULL ? snapshot->keys[database] : 0);
     snapshot_scan(snapshot, database, load_page, im);
@@ -127,6 +128,7 @@ static void load_database(struct import *im, struct snapshot *snapshot, uint32_t
 static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t own_keys)
 {
     uint64_t source_keys = 0;
+    im->report.counts[OUTCOME_LEFT_OUT] = 0;
     snapshot_check(snapshot);
     for (uint32_t database = 0; database < DATABASES; database++) {
         source_keys += snapshot->keys[database];
@@ -149,6 +151,7 @@ static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t
             load_database(im, snapshot, database);
         }
     }
+    import_check_evictions(im);
     check_nothing_failed(im);
     return true;
 }
@@ -275,10 +278,26 @@ static void catch_up(struct follower *f)
     }
 }
 
+/* A replica that is cut off from its master looks idle too. This waits until the stream advances, which an
+ * idle master causes with its periodic PING. */
+static void wait_for_master(struct follower *f)
+{
+    uint64_t offset = f->applied_offset, deadline_ms = now_ms() + import_patience_ms(&f->im->source);
+    while (is_running(f) && f->applied_offset == offset) {
+        if (now_ms() >= deadline_ms) {
+            import_stop(&f->im->report, CLI_NO_QUORUM, "the source hears nothing from its master; follow the master");
+        }
+        step_unless_cancelled(f);
+    }
+}
+
 /* Follows the source for `duration_ms`, and catches up. Returns true if a client has written in the meantime. */
 static bool sees_writes(struct follower *f, uint64_t duration_ms)
 {
     uint64_t before = f->replay.client_writes;
+    if (duration_ms > 0 && f->im->source_is_replica) {
+        wait_for_master(f);
+    }
     for (uint64_t until_ms = now_ms() + duration_ms; is_running(f) && now_ms() < until_ms;) {
         step_unless_cancelled(f);
     }
@@ -291,6 +310,9 @@ static void cut_over(struct follower *f)
     struct import_report *report = &f->im->report;
     f->caught_up = true;
     catch_up(f);
+    if (is_running(f) && f->im->source_is_replica) {
+        import_say(report, "the source is a replica; waiting until it hears from its master");
+    }
     for (bool warned = false; sees_writes(f, QUIET_MS); warned = true) {
         if (!warned) {
             import_say(report, "clients still write to the source; waiting until they stop. A second signal cancels");
@@ -301,6 +323,8 @@ static void cut_over(struct follower *f)
     }
     if (is_running(f)) {
         held_ttls_release(f->im->held);
+        doubted_keys_settle(f->im->doubted);
+        import_check_evictions(f->im);
         if (sees_writes(f, 0) || f->replay.needs_snapshot) {
             import_stop(report, CLI_FAILED, "a client wrote to the source during the cut-over; stop all writers first");
         }
@@ -358,6 +382,7 @@ void import_follow(struct import *im)
 {
     im->batch = write_batch_new(im);
     im->held = held_ttls_new(im);
+    im->doubted = doubted_keys_new(im);
     uint64_t own_keys = check_target_keys(im);
     bool has_written = false;
     for (bool again = true; again && !import_stopped(&im->report); own_keys = 0) {
@@ -383,5 +408,6 @@ void import_follow(struct import *im)
         finish(im);
     }
     held_ttls_free(im->held);
+    doubted_keys_free(im->doubted);
     write_batch_free(im->batch);
 }

@@ -7,6 +7,7 @@
 
 #include "cli/cli.h"
 #include "cli/import/follow/arguments.h"
+#include "cli/import/follow/doubted_keys.h"
 #include "cli/import/follow/write_batch.h"
 #include "cli/import/follow/held_ttls.h"
 #include "cli/import/stored_value.h"
@@ -281,6 +282,7 @@ static void transfer(const struct call *c, uint64_t new_database, slice_t new_ke
             write_batch_count_slow_command(c->im->batch);
         }
         held_ttls_copy(c->im->held, c->database, key, to, new_key);
+        doubted_keys_spread(c->im->doubted, c->database, key, to, new_key);
     }
     if (move && has_key) {
         delete_key(c, key);
@@ -317,6 +319,9 @@ static void store(const struct call *c, uint32_t key, uint32_t from, uint64_t en
         } else if (lane_of(c, c->argv[i]) != lane_of(c, c->argv[key])) {
             refuse(c, "its keys are in different Raft groups of the sharded target; choose another database with --db");
         }
+        /* LMOVE and its relatives write both keys. */
+        doubted_keys_spread(c->im->doubted, c->database, c->argv[i], c->database, c->argv[key]);
+        doubted_keys_spread(c->im->doubted, c->database, c->argv[key], c->database, c->argv[i]);
     }
     write_key(c, c->argv[key], c->argv, c->argc);
 }
@@ -352,6 +357,14 @@ static void store_by_option(struct call *c)
     uint32_t i = c->argc - 2;
     while (i > 1 && !slice_ieq(c->argv[i], "STORE") && !slice_ieq(c->argv[i], "STOREDIST")) {
         i--;
+    }
+    /* The patterns of SORT name further keys, which the target would read as missing unless they are imported. */
+    for (uint32_t k = 2; k + 1 < c->argc && selects(c, c->argv[i + 1]); k++) {
+        slice_t pattern = c->argv[k + 1];
+        if ((slice_ieq(c->argv[k], "BY") || slice_ieq(c->argv[k], "GET")) &&
+            memchr(pattern.ptr, '*', pattern.len) != NULL && !selects(c, pattern)) {
+            refuse_mixed_keys(c);
+        }
     }
     store_slowly(c, i + 1, 1, 2);
 }
@@ -467,7 +480,8 @@ static void replay_publish(struct call *c)
 
 static void replay_function(struct call *c)
 {
-    import_say(&c->im->report, "the source has run FUNCTION %.*s; functions are not copied", SHOWN(c->argv[1]));
+    import_report_left_out(&c->im->report, NULL, "the source has run FUNCTION %.*s; functions are not copied",
+                           SHOWN(c->argv[1]));
 }
 
 static void refuse_script(struct call *c)

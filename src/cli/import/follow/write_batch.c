@@ -2,6 +2,7 @@
 #include "cli/import/follow/write_batch.h"
 
 #include "cli/cli.h"
+#include "cli/import/follow/doubted_keys.h"
 #include "communication/resp.h"
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -20,7 +21,7 @@ struct lane {
     /* The value of that key. A transaction increments it at its start and at its end, so an odd value shows that the
      * target has ended a transaction halfway. */
     int64_t position;
-    struct buf commands;
+    struct buf commands, keys;
     struct import_request *requests;
     uint32_t n_requests, cap_requests;
 };
@@ -89,6 +90,7 @@ void write_batch_free(struct write_batch *b)
     }
     for (uint32_t i = 0; i < b->n_lanes; i++) {
         buf_fini(&b->lanes[i].commands);
+        buf_fini(&b->lanes[i].keys);
         free(b->lanes[i].requests);
     }
     free(b->lanes);
@@ -109,6 +111,7 @@ struct lane *write_batch_lane(struct write_batch *b, uint32_t database, slice_t 
         lane->database = database;
         name_position_key(b->im, hash_slot(key), lane->key);
     }
+    buf_put_bytes(&lane->keys, key);
     return lane;
 }
 
@@ -203,10 +206,16 @@ static void deliver_results(struct lane *lane, slice_t results)
 
 static void deliver_uncertain(struct lane *lane)
 {
+    bool all_handled = true;
     for (uint32_t i = 0; i < lane->n_requests; i++) {
         if (lane->requests[i].handler != NULL) {
             lane->requests[i].handler(lane->requests[i].owner, WORD("-UNCERTAIN the reply was lost\r\n"));
+        } else {
+            all_handled = false;
         }
+    }
+    for (struct reader in = reader_of(buf_slice(&lane->keys)); !all_handled && reader_left(&in) > 0;) {
+        doubted_keys_add(lane->batch->im->doubted, lane->database, reader_bytes(&in));
     }
 }
 
@@ -276,6 +285,14 @@ static bool send_transaction(struct lane *lane, struct replies *r)
     return true;
 }
 
+static bool stop_at_wrong_position(const struct lane *lane, int64_t position)
+{
+    return import_stop(&lane->batch->im->report, CLI_FAILED, "database %" PRIu32 " of the target %s", lane->database,
+                       position == lane->position + 1
+                           ? "has applied only a part of a batch; check its WORK_CEILING"
+                           : "has lost the import's position: it was flushed, it evicts keys, or another import runs");
+}
+
 /* Makes one attempt at committing a lane, and returns true if that has settled it. */
 static bool attempt(struct lane *lane, struct replies *r, bool is_retry)
 {
@@ -293,10 +310,7 @@ static bool attempt(struct lane *lane, struct replies *r, bool is_retry)
         deliver_uncertain(lane);
         return true;
     }
-    return import_stop(&lane->batch->im->report, CLI_FAILED, "database %" PRIu32 " of the target %s", lane->database,
-                       position == lane->position + 1
-                           ? "has applied only a part of a batch; check its WORK_CEILING"
-                           : "has lost the import's position: it was flushed, it evicts keys, or another import runs");
+    return stop_at_wrong_position(lane, position);
 }
 
 static void commit_lane(struct lane *lane)
@@ -327,6 +341,7 @@ bool write_batch_commit(struct write_batch *b)
             commit_lane(lane);
         }
         buf_fini(&lane->commands);
+        buf_fini(&lane->keys);
         lane->n_requests = 0;
     }
     b->weight = b->bytes = 0;
@@ -369,13 +384,23 @@ void write_batch_empty_database(struct write_batch *b, uint32_t database)
 
 void write_batch_finish(struct write_batch *b)
 {
+    const struct lane *lost = NULL;
     struct buf reply = {0};
     for (struct lane *lane = b->lanes; lane < b->lanes + b->n_lanes; lane++) {
+        /* The reply to DEL cannot show that the key was missing, because that command may be repeated. */
+        if (lane->position > 0 &&
+            import_call(&b->servers[lane->database], &reply, ARGS(WORD("EXISTS"), slice_str(lane->key))) &&
+            slice_eq(buf_slice(&reply), WORD(":0\r\n"))) {
+            lost = lane;
+        }
         if (lane->position > 0 &&
             import_call(&b->servers[lane->database], &reply, ARGS(WORD("DEL"), slice_str(lane->key))) &&
             resp_is_error(buf_slice(&reply))) {
             stop_refused(lane, UINT32_MAX, buf_slice(&reply));
         }
+    }
+    if (lost != NULL) {
+        stop_at_wrong_position(lost, 0);
     }
     buf_fini(&reply);
 }

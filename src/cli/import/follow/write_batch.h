@@ -15,7 +15,8 @@ void write_batch_free(struct write_batch *b);
 
 /* Returns the connection to a database of the target. Callers may read through it. */
 struct import_server *write_batch_server(struct write_batch *b, uint32_t database);
-/* Returns the lane of a key. The commands of one lane are applied in order. */
+/* Returns the lane of a key. The commands of one lane are applied in order. If the reply to the next commit is
+ * lost, the key is added to im->doubted. */
 struct lane *write_batch_lane(struct write_batch *b, uint32_t database, slice_t key);
 
 /* Queues a command. If the target refuses it, the import stops. */
@@ -37,7 +38,7 @@ bool write_batch_is_usable(const struct write_batch *b);
 void write_batch_empty_database(struct write_batch *b, uint32_t database);
 /* Deletes the staging keys of a database, other than the batch's own position keys. */
 void write_batch_delete_staging_keys(struct write_batch *b, uint32_t database);
-/* Deletes the position keys. Nothing may be queued after that. */
+/* Deletes the position keys, and stops the import if one has disappeared. Nothing may be queued after that. */
 void write_batch_finish(struct write_batch *b);
 
 #endif

@@ -3,7 +3,7 @@
  * Unlike in Redis, PFCOUNT does not cache its result in the string, because that would turn a read into a log entry. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/commands/command_tables.h"
-#include "nodes/keyspace/commands/hyperloglog/hll.h"
+#include "rdb/hll.h"
 #include "nodes/keyspace/engine/string_value.h"
 
 enum {

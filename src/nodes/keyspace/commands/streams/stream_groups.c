@@ -229,12 +229,13 @@ static void pending_summary(struct command_context *c, const struct position *gr
     free((void *)consumers);
 }
 
-/* Parses "[IDLE ms] start end count [consumer]". *consumer receives the index of that argument, which may be argc. */
+/* Parses "[IDLE ms | ALL] start end count [consumer]". *consumer receives that argument's index, which may be argc. */
 static bool parse_pending_filter(struct command_context *c, struct pending_filter *f, uint32_t *consumer)
 {
     int64_t idle = 0, count;
     bool has_idle = slice_ieq(c->argv[3], "IDLE");
-    uint32_t i = has_idle ? 5 : 3;
+    f->unassigned = stream_follows_7_4(c) && slice_ieq(c->argv[3], "ALL");
+    uint32_t i = has_idle ? 5 : f->unassigned ? 4 : 3;
     if (c->argc < 6 || c->argc > 9) {
         return command_syntax_error(c);
     }
@@ -277,7 +278,8 @@ static const struct command ROWS[] = {
     {"XACK", -4, STREAM_WRITE(ACK) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream", "Acknowledges entries.",
      "key group id [id ...]", "0.2.0", ONE_STREAM, xack_command, TRAIT_FREES},
     {"XPENDING", -3, STREAM_READ, engine_handle, "stream",
-     "Shows the entries that were delivered and not acknowledged.",
-     "key group [[IDLE milliseconds] start end count [consumer]]", "0.2.0", ONE_STREAM, xpending_command},
+     "Shows the entries that were delivered and not acknowledged. ALL adds those without a consumer, as after "
+     "QUEUE.NACK.",
+     "key group [[IDLE milliseconds | ALL] start end count [consumer]]", "0.2.0", ONE_STREAM, xpending_command},
 };
 const struct command_table stream_groups_rows = COMMAND_TABLE(ROWS);

@@ -1,7 +1,7 @@
 /* HyperLogLog counters in the string format of Redis. The hash function, the format and the estimator are those of
  * Redis, so a string has the same count in both. All results are the same on every machine. */
-#ifndef SYN_NODES_KEYSPACE_COMMANDS_HYPERLOGLOG_HLL_H
-#define SYN_NODES_KEYSPACE_COMMANDS_HYPERLOGLOG_HLL_H
+#ifndef SYN_RDB_HLL_H
+#define SYN_RDB_HLL_H
 
 #include "utils/buf.h"
 

@@ -8,7 +8,7 @@
  *   1vvvvvnn            n + 1 registers are v + 1
  *
  * This file is compiled without fused multiply-add, and uses only operations whose results IEEE 754 defines exactly. */
-#include "nodes/keyspace/commands/hyperloglog/hll.h"
+#include "rdb/hll.h"
 
 #include <math.h>
 
