@@ -2,8 +2,9 @@
 import subprocess
 import sys
 
-from harness import BINARY, ROOT, SLOW, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import BINARY, CALM, ROOT, SLOW, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client, as_map, text
+from sentinel_drivers import agreed_master
 from test_partition import namespaces, spread
 
 
@@ -48,6 +49,36 @@ def test_the_port_is_only_a_sentinel_with_the_same_tls_and_password():
             retry(one.cmd, 'SUBSCRIBE', 'news')
         retry(data.cmd, 'PUBLISH', 'news', 'x')
         assert text(subscriber.read()) == ['message', 'news', 'x'] and text(listener.cmd('PING')) == ['pong', '']
+
+
+def test_stackexchange_redis_gets_standby_nodes_and_hears_of_a_frozen_one():
+    """The driver connects to all replicas in advance, and chooses among them after a message on its own channel."""
+    needs_one_program('it has no SENTINEL_PORT')
+    channel = '__Booksleeve_MasterChanged'
+    ports = {f'n{i}': {'SENTINEL_PORT': str(free_port())} for i in (1, 2, 3)}
+    with Cluster(3, {**CALM, 'GROUPS': '1'}, per_node=ports) as cluster:
+        wait_raised(cluster)
+        node = agreed_master(cluster.all)
+        frozen, third = (other for other in cluster.all if other is not node)
+        with sentinel_of(node) as driver, sentinel_of(node) as redisson, node.client() as data:
+            def replicas(client):
+                return [int(as_map(row)['port']) for row in client.cmd('SENTINEL', 'REPLICAS', 'mymaster')]
+
+            def lists(*nodes):
+                return sorted([int(master(driver)[1]), *replicas(driver)]) == sorted(each.resp for each in nodes)
+
+            for client in (driver, data):
+                client.cmd('SENTINEL', 'MASTERS')
+            wait_for('all nodes to be listed', lambda: lists(frozen, node, third))
+            assert replicas(redisson) == replicas(data) == []
+            data.cmd('CLIENT', 'SETINFO', 'lib-name', 'SE.Redis')
+            expect_error('ERR', data.cmd, 'SENTINEL', 'MASTERS')
+            retry(data.cmd, 'XREAD', 'BLOCK', 300, 'STREAMS', 'nothing', '$')  # The node examines its peers every 100 ms.
+            retry(data.cmd, 'SUBSCRIBE', channel)
+            frozen.freeze()
+            assert text(data.read(40 * SLOW)) == ['message', channel, '*']
+            wait_for('the frozen node to leave the list', lambda: lists(node, third), 40)
+        frozen.kill()
 
 
 def test_nodes_learn_each_others_announced_addresses():

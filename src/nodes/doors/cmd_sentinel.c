@@ -5,6 +5,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/sentinel_port.h"
+#include "utils/glob.h"
 
 #include <stdio.h>
 
@@ -50,6 +51,25 @@ static uint32_t other_sentinels(const struct call *c, const struct node_peer *pe
     return count;
 }
 
+/* Fills `ids` with the nodes to list as the replicas of `master`, and returns their number. StackExchange.Redis fails
+ * over through connections that it keeps to the replicas. Redisson and others would send reads there, and so depend on
+ * more nodes. The list is therefore empty unless the client began as StackExchange.Redis does. */
+static uint32_t standby_nodes(const struct call *c, node_id_t master, node_id_t ids[static NODE_MEMBERS_MAX])
+{
+    if (!c->conn->sentinel_only || !c->conn->listed_masters) {
+        return 0;
+    }
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < c->n->opt.n_members; i++) {
+        node_id_t id = c->n->opt.members[i].id;
+        if (id != master && master_choice_availability(c->n, id) == AVAILABILITY_UP &&
+            announced_address(c->n, node_peer_of(c->n, id), c->conn->direct).resp_port != 0) {
+            ids[count++] = id;
+        }
+    }
+    return count;
+}
+
 void sentinel_put_master(struct call *c)
 {
     struct node *n = c->n;
@@ -62,8 +82,9 @@ void sentinel_put_master(struct call *c)
                                          .node = node_name_of(n, id),
                                          .flags = answer.confirmed ? "master" : "s_down,o_down,master"};
     const struct node_peer *peers[NODE_MEMBERS_MAX];
+    node_id_t standbys[NODE_MEMBERS_MAX];
     put_node_info(c->reply, &f, 4);
-    put_count(c->reply, "num-slaves", 0);
+    put_count(c->reply, "num-slaves", standby_nodes(c, id, standbys));
     put_count(c->reply, "num-other-sentinels", other_sentinels(c, peers));
     put_count(c->reply, "quorum", members_quorum(n));
     put_count(c->reply, "config-epoch", n->master_choice.own.epoch);
@@ -71,6 +92,7 @@ void sentinel_put_master(struct call *c)
 
 static void sentinel_masters(struct call *c)
 {
+    c->conn->listed_masters = true;
     resp_array(c->reply, 1);
     sentinel_put_master(c);
 }
@@ -116,7 +138,17 @@ static void sentinel_sentinels(struct call *c)
 
 static void sentinel_replicas(struct call *c)
 {
-    resp_array(c->reply, 0);
+    struct node *n = c->n;
+    node_id_t ids[NODE_MEMBERS_MAX];
+    uint32_t count = standby_nodes(c, sentinel_find_master(n, c->conn).master, ids);
+    resp_array(c->reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        struct client_address address = announced_address(n, node_peer_of(n, ids[i]), c->conn->direct);
+        const char *name = node_name_of(n, ids[i]);
+        const struct sentinel_node_info f = {
+            .name = name, .host = address.host, .port = address.resp_port, .node = name, .flags = "slave"};
+        put_node_info(c->reply, &f, 0);
+    }
 }
 
 static void sentinel_quorum(struct call *c)
@@ -155,6 +187,14 @@ static bool names_master(const struct call *c, command_fn fn)
            (fn == sentinel_quorum && slice_eq(c->argv[2], SLICE_LIT(SENTINEL_MASTER)));
 }
 
+/* StackExchange.Redis sends SENTINEL MASTERS whenever it examines a server. After any reply but an error, it takes the
+ * server for a sentinel, and fails the application's commands until INFO corrects that. */
+static bool probes_data_port(const struct call *c, command_fn fn)
+{
+    return fn == sentinel_masters && c->n->opt.addresses.sentinel_port != 0 && !c->conn->sentinel_only &&
+           glob_match(SLICE_LIT("SE.Redis*"), buf_slice(&c->conn->lib_name));
+}
+
 static void handle_sentinel(struct call *c)
 {
     size_t i = 0;
@@ -170,6 +210,8 @@ static void handle_sentinel(struct call *c)
         call_error(c, "ERR", "wrong number of arguments for 'sentinel|%s' command", SUBS[i].name);
     } else if (c->argc == 3 && !names_master(c, SUBS[i].fn)) {
         call_error(c, "ERR", "No such master with that name: it is called %s here", c->n->opt.sentinel_master);
+    } else if (probes_data_port(c, SUBS[i].fn)) {
+        call_error(c, "ERR", "StackExchange.Redis cannot use this port as a sentinel: connect it to SENTINEL_PORT");
     } else {
         SUBS[i].fn(c);
         /* No driver finds its master with CKQUORUM. It is how libsynaxis checks a node. */

@@ -210,6 +210,7 @@ struct conn {
     void *priv[SERVICE_IDS]; /* per-connection state of each service (service_api.h), by service id */
     bool by_sentinel;        /* the client probably found this node through SENTINEL (sentinel_failover.c) */
     bool uses_sentinel;      /* it has sent SENTINEL, or has subscribed to Sentinel events */
+    bool listed_masters;     /* it has sent SENTINEL MASTERS */
     bool got_master;         /* its last request for the master's address was answered with one */
     bool missed_events;      /* it was subscribed to Sentinel events while the node was down */
     uint8_t db;              /* the selected database (databases.c) */

@@ -72,6 +72,7 @@ struct sentinel {
     node_id_t announced;      /* The master that the subscribers know. */
     /* By index in node.peers: a peer of an older release, whose loss will be published as +switch-master, or 0. */
     node_id_t watched[NODE_PEERS_MAX];
+    bool was_up[NODE_PEERS_MAX]; /* By the same index: announce_lost_peers has yet to report this peer's loss. */
     struct sentinel_host hosts[HOST_SLOTS];
 };
 
@@ -345,6 +346,21 @@ static void watch_older_peers(struct node *n, struct sentinel *s, node_id_t mast
     }
 }
 
+/* StackExchange.Redis takes +switch-master from one sentinel only, which may be the node that has failed. It also uses
+ * the first of its nodes that works, which need not be the master, so it is told of the loss of any peer. */
+static void announce_lost_peers(struct node *n, struct sentinel *s)
+{
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct node_peer *p = &n->peers[i];
+        if (master_choice_availability(n, p->member.id) != AVAILABILITY_DOWN) {
+            s->was_up[i] = true;
+        } else if (s->was_up[i] && (peer_linked(p) || n->now_ms - p->heard_ms >= down_after_ms(n))) {
+            s->was_up[i] = false;
+            sentinel_publish_reconfigure(n);
+        }
+    }
+}
+
 /* --- Going down */
 
 static void go_down(struct node *n, struct sentinel *s)
@@ -434,4 +450,5 @@ void doors_failover(struct node *n)
         announce_master(n, s, master);
     }
     watch_older_peers(n, s, master);
+    announce_lost_peers(n, s);
 }

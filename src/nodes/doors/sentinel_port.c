@@ -155,3 +155,15 @@ void sentinel_publish_failover(struct node *n, const struct node_peer *from)
         subscriptions_publish_here(n, "+elected-leader", event, direct);
     }
 }
+
+void sentinel_publish_reconfigure(struct node *n)
+{
+    const char *channel = "__Booksleeve_MasterChanged"; /* The driver subscribes to it on every server. */
+    if (n->opt.addresses.sentinel_port == 0 ||
+        subscriptions_count(n, SUBSCRIPTION_CHANNEL, slice_str(channel), false) == 0) {
+        return;
+    }
+    for (int direct = 0; direct < 2; direct++) {
+        subscriptions_publish_here(n, channel, "*", direct);
+    }
+}

@@ -22,6 +22,9 @@ void sentinel_publish_switch(struct node *n, const struct node_peer *from, const
 /* Likewise publishes +elected-leader, with which Redis Sentinel begins the failover of the master `from`. */
 void sentinel_publish_failover(struct node *n, const struct node_peer *from);
 
+/* Makes this node's StackExchange.Redis clients examine their servers again. Does nothing without SENTINEL_PORT. */
+void sentinel_publish_reconfigure(struct node *n);
+
 /* Writes the reply to SENTINEL MASTER (cmd_sentinel.c). */
 void sentinel_put_master(struct call *c);
 
