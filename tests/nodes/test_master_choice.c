@@ -1,6 +1,7 @@
 /* Tests the agreement on the Sentinel master in virtual time, under Raft and PBFT. */
 #include "four_nodes.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -74,6 +75,20 @@ static void the_return_of_an_isolated_node_keeps_the_master(void **state)
     four_stop(f);
 }
 
+static void peers_that_have_only_sent_hello_do_not_vote(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft_with(configure);
+    struct node *n = four_node(f, (first_master(f) + 1) % FOUR);
+    for (struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
+        p->version_max = CLUSTER_VERSION_FIRST;
+        p->master = (struct master_exchange){0};
+    }
+    master_choice_update(n);
+    assert_int_equal(n->master_choice.own.epoch, 1);
+    four_stop(f);
+}
+
 static void a_faulty_node_cannot_make_itself_the_master(void **state)
 {
     (void)state;
@@ -93,6 +108,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_partition_changes_the_master_once_and_as_predicted),
         cmocka_unit_test(the_return_of_an_isolated_node_keeps_the_master),
+        cmocka_unit_test(peers_that_have_only_sent_hello_do_not_vote),
         cmocka_unit_test(a_faulty_node_cannot_make_itself_the_master),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

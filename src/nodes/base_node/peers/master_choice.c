@@ -2,6 +2,7 @@
 #include "nodes/base_node/peers/master_choice.h"
 
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_condition.h"
@@ -32,11 +33,13 @@ static const struct master_report *report_of(struct node *n, node_id_t id)
     return p != NULL && peer_linked(p) && p->master.has_received ? &p->master.received : NULL;
 }
 
-/* Returns true for a linked peer whose release sends no reports. It counts towards a quorum, and is chosen last. */
+/* Returns true for a linked peer whose release sends no reports. It counts towards a quorum, and is chosen last. A peer
+ * has CLUSTER_VERSION_FIRST from its HELLO until it states its version, so that value says nothing of its release. */
 static bool abstains(struct node *n, node_id_t id)
 {
     const struct node_peer *p = node_peer_of(n, id);
-    return node_is_member(n, id) && p != NULL && peer_linked(p) && !peer_reports_conditions(p);
+    return node_is_member(n, id) && p != NULL && peer_linked(p) && p->version_max > CLUSTER_VERSION_FIRST &&
+           !peer_reports_conditions(p);
 }
 
 enum availability master_choice_availability(struct node *n, node_id_t id)
