@@ -45,7 +45,8 @@ static void put_member(struct node *n, struct buf *b, const struct node_member *
     resp_field_u64(b, "number", m->id);
     resp_field_str(b, "address", address);
     resp_field_str(b, "client_host", self ? n->opt.client_host : p != NULL ? p->client_host : "");
-    resp_field_u64(b, "resp_port", self ? n->opt.resp_port : p != NULL ? p->resp_port : 0);
+    /* A port of 0 tells clients that the peer has not been heard since this node started, so a stored port is left out. */
+    resp_field_u64(b, "resp_port", self ? n->opt.resp_port : p != NULL && p->http_port != 0 ? p->resp_port : 0);
     resp_field_u64(b, "http_port", self ? n->opt.http_port : p != NULL ? p->http_port : 0);
     resp_field_str(b, "state", self ? "self" : linked ? "up" : "down");
     resp_field_u64(b, "groups_led", linked ? groups_led_by(n, m->id) : 0); /* what it led when it was heard last is others' by now */
