@@ -25,4 +25,4 @@ def is_temporary(error: exceptions.RedisError) -> bool:
     """Returns True if a node failed or was not ready. The command may or may not have taken effect."""
     if isinstance(error, (exceptions.ConnectionError, exceptions.TimeoutError)):
         return not isinstance(error, exceptions.AuthenticationError)  # redis-py reports LOADING as a ConnectionError.
-    return str(error).startswith(("NOQUORUM", "BUSY", "UNCERTAIN"))
+    return str(error).startswith(("NOQUORUM", "NOREPLICAS", "BUSY", "UNCERTAIN"))
