@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TABLES_MAX = 32, ROWS_MAX = 256 };
+enum { TABLES_MAX = 64, ROWS_MAX = 512 };
 
 /* A copy of a service in which handlers can be replaced. */
 struct lying_service {

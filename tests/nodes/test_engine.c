@@ -2,6 +2,7 @@
  * commands that share a batch with one that the leader refuses. */
 #include "one_node.h"
 
+#include "nodes/access/accounts.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
@@ -290,6 +291,8 @@ static void make_rpush_new(struct node *n)
     const struct command *old = engine_find_command(n, SLICE_LIT("RPUSH"));
     row = *old;
     row.cluster_version = CLUSTER_VERSION_NEWEST;
+    const struct access_catalogue *catalogue = access_catalogue_of(n);
+    ((struct access_entry *)catalogue->entries)[access_command_id(catalogue, SLICE_LIT("RPUSH"))].cmd = &row;
     for (uint32_t i = 0; i < ENGINE_COMMAND_SLOTS; i++) {
         if (engine_node(n)->commands[i] == old) {
             engine_node(n)->commands[i] = &row;

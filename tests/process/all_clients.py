@@ -50,6 +50,8 @@ class Clients:
                 assert retry(client.cmd, 'LOCK.CHECK', '{held}lock', self.held['token']) == 1, f'{what}: the session has lost its lock'
 
     def check(self):
+        if self.cache:
+            wait_for('a history that is long enough to check', lambda: self.cache.count() > 100, 60)
         with self.nodes[0].client(timeout=20) as client:
             if self.queue:
                 self.streams.finish(client)

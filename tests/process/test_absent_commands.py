@@ -70,6 +70,7 @@ def test_acl_rules_may_name_everything_that_redis_has():
 
 def test_scripts_of_version_8_get_the_errors_of_its_release():
     needs_one_program('the test chooses the releases itself')
+    needs_raft('the version rises by itself')
     lines = [*'PFADD PFDEBUG GEOSEARCH HGETEX MSETEX DUMP MIGRATE WAITAOF BGSAVE'.split(), 'BITCOUNT k x', 'BITPOS k 1 x']
 
     def errors(node):

@@ -34,6 +34,7 @@ KNOWN = {
     'databases': ('Several databases at once', lambda reply, ours: reply.startswith(b'-CROSSGROUP ') == ours),
     'encoding': ('OBJECT ENCODING', lambda reply, ours: reply == (b'$3\r\nint\r\n' if ours else b'$3\r\nraw\r\n')),
     'freq': ('OBJECT FREQ', None),  # test_eviction.py checks it.
+    'dump': ('DUMP and RESTORE', None),  # test_dump.py checks it.
     'idle': ('OBJECT IDLETIME', None),
     'usage': ('MEMORY', lambda reply, ours: reply[:1] == b':'),
     'lcs': ('LCS', None),

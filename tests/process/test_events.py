@@ -4,7 +4,7 @@ import socket
 import time
 
 from events import Events
-from harness import MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, acquire, needs_one_program, needs_raft, released, wait_for
+from harness import MEMORY_SLACK, PBFT, SMALL_QUARANTINE, Cluster, acquire, needs_one_program, needs_raft, released, wait_for, wait_raised
 from openapi import Checked
 from resp import as_map, encode
 
@@ -115,6 +115,7 @@ def lines(policy, wanted, noloop=False):
     with Cluster(3, env={'CACHE_WRITE_POLICY': policy, 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '60000'}) as cluster:
         with Events(cluster.nodes[2], 'protocol') as seen, cluster.nodes[0].client(3) as one, cluster.nodes[1].client() as two:
             if noloop:
+                wait_raised(cluster)
                 one.cmd('CLIENT', 'TRACKING', 'ON', 'OPTIN', 'NOLOOP')
             for client in (one, two):  # Give both nodes a lease from the group's leader first.
                 client.cmd('GET', '{k}warm')
@@ -153,8 +154,8 @@ def test_cache_line_events_with_write_through():
     lines('through', WRITE_THROUGH)
 
 
-def test_a_write_with_noloop_creates_a_line():
-    lines('through', {**WRITE_THROUGH, 'n1': WRITE_THROUGH['n1'] + [('IM', 'BusRdX'), ('ME', 'Flush')]}, noloop=True)
+def test_a_tracking_client_writes_without_its_line():
+    lines('through', {'n1': [('IE', 'BusRd'), ('EI', 'BusRdX')]}, noloop=True)
 
 
 def test_an_election():

@@ -1,7 +1,7 @@
 """Pub/sub across nodes: replies, order, counts, access rules and limits."""
 import contextlib
 
-from harness import CALM, SLOW, Cluster, expect_error, needs_raft, retry, wait_for
+from harness import CALM, SLOW, Cluster, expect_error, needs_raft, retry, wait_for, wait_raised
 from pubsub_help import payloads_until, receive, subscribe, transaction
 from resp import Client, encode
 from streams_compare import Redis
@@ -41,6 +41,7 @@ def test_replies_and_messages_are_those_of_redis():
 
 
 def every_node_hears_every_node(cluster):
+    wait_raised(cluster)
     with contextlib.ExitStack() as stack:
         subscribers = [subscribe(stack.enter_context(node.client(proto=2 + i % 2)), 'news') for i, node in enumerate(cluster.nodes)]
         for node in cluster.nodes:
@@ -55,8 +56,8 @@ def every_node_hears_every_node(cluster):
             # These run in the group of their key.
             for key in 'abcdef':
                 client.cmd('SELECT', 0)
-                assert transaction(client, ('PUBLISH', 'news', 'first'), ('SET', key, 'v')) == [1, 'OK']
-                assert client.cmd('EVAL', "return redis.call('PUBLISH', 'news', 'end')", 1, key) == 0
+                assert transaction(client, ('PUBLISH', 'news', 'first'), ('SET', key, 'v')) == [len(subscribers), 'OK']
+                assert client.cmd('EVAL', "return redis.call('PUBLISH', 'news', 'end')", 1, key) == len(subscribers)
                 for subscriber in subscribers:
                     assert payloads_until(subscriber, 'end') == ['first']
 

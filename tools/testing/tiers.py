@@ -34,7 +34,7 @@ ADVERSARY_SEEDS = 10000
 # Long runs are split into this many parts, so that each takes less than an hour on two cores.
 SEED_PARTS, ADVERSARY_PARTS = 10, 4
 # A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
-FUZZ_SECONDS, FUZZ_PARTS = 600, 6
+FUZZ_SECONDS, FUZZ_PARTS = 600, 7
 
 LARGEST_SIZES = {'SYN_FULL': '1'}
 SANITIZER_OPTIONS = {'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0', 'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}
