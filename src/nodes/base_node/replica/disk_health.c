@@ -16,6 +16,8 @@ enum {
     MEMORY_MS = 10 * 1000,
     /* A completed write predicts the next one only up to this duration. A longer one was a hang that has ended. */
     EXPECTED_WAIT_MS_MAX = 2000,
+    /* Peers report only that their disks are slow, so their writes are assumed to take this long. */
+    OTHERS_WAIT_MS = 1000,
 };
 
 void disk_health_on_write(struct node *n, uint64_t bytes)
@@ -148,6 +150,20 @@ static void leave_to_quicker_disks(struct node *n, struct node_group *g)
     group_touch(n, g);
 }
 
+/* Returns how long the group's timers should allow for a write. Under PBFT, a replica with an idle disk may be waiting
+ * for the disks of others. If more than f backups are slow, no primary could commit, so a view change would not help.
+ */
+static uint64_t allowed_wait_ms(struct node *n, const struct node_group *g)
+{
+    uint32_t slow = 0;
+    for (uint32_t i = 0; consensus_is_bft(n->opt.protocol) && i < n->opt.n_members; i++) {
+        node_id_t id = n->opt.members[i].id;
+        slow += id != g->leader && peer_has_condition(n, node_peer_of(n, id), CONDITION_UNFIT_TO_LEAD);
+    }
+    uint64_t others_ms = slow > faults_tolerated(n->faults, n->opt.n_members) ? OTHERS_WAIT_MS : 0;
+    return expected_wait_ms(n) > others_ms ? expected_wait_ms(n) : others_ms;
+}
+
 void disk_health_duty(struct node *n)
 {
     measure_wait(n);
@@ -156,7 +172,7 @@ void disk_health_duty(struct node *n)
         if (g->consensus == NULL) {
             continue;
         }
-        consensus_set_disk_delay(g->consensus, expected_wait_ms(n));
+        consensus_set_disk_delay(g->consensus, allowed_wait_ms(n, g));
         if (disk_is_stalled(n) && g->is_primary) {
             leave_to_quicker_disks(n, g);
         } else {
