@@ -25,8 +25,8 @@ YEAR = 365 * 24 * HOUR
 class Follower(Process):
     """A running import. Entering the context waits until it has caught up."""
 
-    def __init__(self, source, target, *options):
-        super().__init__(command_line(source, target, '--follow', *options), {})
+    def __init__(self, source, target, *options, launcher=()):
+        super().__init__([*launcher, *command_line(source, target, '--follow', *options)], {})
 
     def __enter__(self):
         self.wait_to_say('the target has caught up.')
@@ -301,6 +301,26 @@ def test_a_source_that_has_failed_over_must_hear_from_its_master():
             follower.child.terminate()
             assert 'cancelled' in follower.wait_to_end(1)
         flowing.set()
+
+
+def test_a_hangup_cancels_and_restores_the_ttls():
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        # The test runner may itself be running under nohup.
+        with Follower(redis.port, cluster, launcher=('env', '--default-signal=HUP')) as follower:
+            old.cmd('SET', 'lock', 1, 'EX', 110)
+            wait_for('the extended TTL', lambda: new.cmd('TTL', 'lock') > YEAR, 60)
+            follower.child.send_signal(signal.SIGHUP)
+            assert 'cancelled by SIGHUP' in follower.wait_to_end(1)
+        assert 0 < new.cmd('TTL', 'lock') < HOUR
+
+
+def test_a_hangup_is_ignored_under_nohup():
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        with Follower(redis.port, cluster, launcher=('nohup',)) as follower:
+            follower.child.send_signal(signal.SIGHUP)
+            old.cmd('SET', 'later', 1)
+            follower.cut_over()
+        assert new.cmd('GET', 'later') == '1'
 
 
 def test_only_selected_keys_are_deleted_and_followed():

@@ -13,6 +13,8 @@
 #include "communication/resp.h"
 
 #include <inttypes.h>
+#include <signal.h>
+#include <stdatomic.h>
 
 enum {
     IDLE_WAIT_MS = 20,
@@ -39,6 +41,34 @@ struct follower {
     uint32_t breaks_shown;
     bool caught_up;
 };
+
+/* --- Losing the terminal */
+
+static atomic_bool hung_up;
+
+static void on_hangup(int number)
+{
+    (void)number;
+    hung_up = true;
+}
+
+/* Lets the process outlive its terminal and the reader of its output, so that it can restore the TTLs. SIGHUP stays
+ * ignored under nohup. */
+static void catch_hangup(void)
+{
+    struct sigaction before;
+    if (sigaction(SIGHUP, NULL, &before) == 0 && before.sa_handler != SIG_IGN) {
+        sigaction(SIGHUP, &(struct sigaction){.sa_handler = on_hangup, .sa_flags = SA_RESTART}, NULL);
+    }
+    sigaction(SIGPIPE, &(struct sigaction){.sa_handler = SIG_IGN}, NULL);
+}
+
+static void stop_if_hung_up(struct import *im)
+{
+    if (hung_up) {
+        import_stop(&im->report, CLI_FAILED, "cancelled by SIGHUP; use nohup to keep following without a terminal");
+    }
+}
 
 /* --- The snapshot */
 
@@ -84,6 +114,7 @@ static void load_page(void *arg, struct import_key **keys, uint32_t n)
             import_report_key(&im->report, OUTCOME_FAILED, keys[i]->name, keys[i]->reason);
         }
     }
+    stop_if_hung_up(im);
 }
 
 static bool check_nothing_failed(struct import *im)
@@ -134,9 +165,11 @@ static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t
         source_keys += snapshot->keys[database];
     }
     import_check_empty_source(im, source_keys, own_keys);
+    stop_if_hung_up(im);
     if (!check_nothing_failed(im)) {
         return false;
     }
+    catch_hangup();
     im->report.counts[OUTCOME_COPIED] = 0;
     for (uint32_t database = 0; database < DATABASES; database++) {
         if (import_writes_to(im, database)) {
@@ -227,6 +260,7 @@ static void step(struct follower *f)
     struct link_status link = replica_link_status(f->link);
     uint64_t before = f->applied_offset;
     bool drained = apply_batch(f);
+    stop_if_hung_up(f->im);
     uint64_t lag_ms = f->applied_offset > before ? now_ms() - f->replay.arrived_ms : 0;
     if (link.state == LINK_NEEDS_SNAPSHOT) {
         import_say(report, "%s; starting over with a new snapshot", link.why);
