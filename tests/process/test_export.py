@@ -99,6 +99,7 @@ def test_writes_during_an_export_are_reported():
                 named, messages = export(tap.port, target, code=1)
             assert {key for _, key in named['different']} == {'changed', 'created', also}
             assert 'writers were active' in messages
+            assert ('evicted' in messages) == (target is redis)
         assert "1 of the file's keys were deleted" in messages
         with loaded(path) as (_, client):
             assert len(contents(client)) == 5
@@ -111,6 +112,9 @@ def test_a_failed_export_keeps_the_previous_file():
         pipeline(ours, [('SET', 'a', 1), ('SADD', 'b', 1)])
         with Tap(port, rewrite=lambda data: data.replace(b'+set\r\n', b'-ERR unreadable\r\n')) as tap:
             assert list(export(tap.port, path, code=1)[0]['not_copied']) == [(0, 'b')]
+        with Tap(port, rewrite=lambda data: data.replace(b'+set\r\n', b'-NOPERM no access\r\n')) as tap:
+            messages = export(tap.port, path, code=1)[1]
+            assert 'grant them' in messages and 'delete them' not in messages
         assert path.read_text() == 'previous' and list(path.parent.glob('out.rdb*')) == [path]
         assert 'No such file' in export(port, path.parent / 'absent' / 'out.rdb', code=1)[1]
         assert 'regular file' in export(port, path.parent, code=2)[1]

@@ -173,6 +173,7 @@ void import_report_key(struct import_report *r, enum import_outcome outcome, sli
 {
     FILE *f = r->cli->out;
     uint64_t count = ++r->counts[outcome];
+    r->denied += outcome == OUTCOME_FAILED && strstr(reason, "NOPERM") != NULL;
     if (!OUTCOMES[outcome].names_keys || (!r->cli->opt.json && count > NAMED_KEYS_MAX + 1)) {
         return;
     }
@@ -245,11 +246,19 @@ int import_report_finish(struct import_report *r)
     if (r->counts[OUTCOME_ONLY_IN_TARGET] > 0 && !o->quiet) {
         import_say(r, "the keys that exist only in the target were kept; --delete deletes them");
     }
-    if (r->counts[OUTCOME_FAILED] > 0) {
+    if (r->denied > 0) {
+        import_say(
+            r,
+            "the user lacks the rights to some keys; grant them with ACL SETUSER, or select other keys with --match");
+    }
+    if (r->counts[OUTCOME_FAILED] > r->denied) {
         import_say(r,
                    "some keys cannot be copied; change or delete them in the source, or leave them out with --match");
     }
-    if (r->counts[OUTCOME_DIFFERS] > 0) {
+    if (r->counts[OUTCOME_DIFFERS] > 0 && r->exports_to_server && !o->check) {
+        import_say(r, "either writers were active, or the target evicted keys (see evicted_keys in its INFO); "
+                      "stop the writers or raise its maxmemory, and export again with --delete or --replace");
+    } else if (r->counts[OUTCOME_DIFFERS] > 0) {
         import_say(r,
                    o->check ? "the target differs from the source"
                    : r->exports

@@ -24,7 +24,9 @@ enum import_outcome {
 struct import_report {
     struct cli *cli;
     bool exports; /* the command is `synaxis export` */
+    bool exports_to_server;
     uint64_t counts[OUTCOME_COUNT];
+    uint64_t denied; /* keys that were not copied because of NOPERM */
     uint64_t writes; /* of the source's clients, which --follow has applied */
     /* The exit code of the error that has ended the import, or CLI_OK while it may continue. */
     int stop_code;
