@@ -263,7 +263,8 @@ static void await_members(struct call *c, struct parked_call *parked)
 {
     struct node *n = c->n;
     struct pause_attempt *a = &((struct parked_pause *)parked)->attempt;
-    /* An UNPAUSE that arrives now may have been acknowledged before this command was sent, so the pause begins anew. */
+    /* An UNPAUSE that arrives now may have been acknowledged before this command was sent, so the pause starts again.
+     */
     if (a->round == 0 || a->epoch != n->doors->pause->epoch) {
         a->epoch = n->doors->pause->epoch;
         a->round = ++n->doors->pause->round;

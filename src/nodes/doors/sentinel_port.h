@@ -19,7 +19,7 @@ uint16_t sentinel_port_for(const struct node *n, const struct node_peer *p, cons
  * node. */
 void sentinel_publish_switch(struct node *n, const struct node_peer *from, const struct node_peer *to);
 
-/* Likewise publishes +elected-leader, with which Redis Sentinel begins the failover of the master `from`. */
+/* Publishes +elected-leader, with which Redis Sentinel begins the failover of the master `from`. */
 void sentinel_publish_failover(struct node *n, const struct node_peer *from);
 
 /* Makes this node's StackExchange.Redis clients examine their servers again. Does nothing without SENTINEL_PORT. */
