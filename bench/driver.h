@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-static inline void die(const char *format, ...)
+static inline _Noreturn void die(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -35,6 +35,11 @@ static inline uint64_t now_us(void)
     struct timespec t;
     clock_gettime(CLOCK_MONOTONIC, &t);
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+static inline struct timespec timespec_of_us(uint64_t us)
+{
+    return (struct timespec){.tv_sec = (time_t)(us / 1000000), .tv_nsec = (long)(us % 1000000 * 1000)};
 }
 
 /* User and system time in microseconds of the processes in a list "pid,pid"; /proc/<pid>/stat, in clock ticks. */
@@ -82,20 +87,39 @@ static inline void print_result(const char *mode, uint64_t messages, uint64_t er
     double seconds = (double)(to.at_us - from.at_us) / 1e6, n = messages > 0 ? (double)messages : 1;
     printf("{\"mode\":\"%s\",\"messages\":%" PRIu64 ",\"seconds\":%.3f,\"messages_per_s\":%.1f,\"errors\":%" PRIu64, mode, messages, seconds,
            (double)messages / seconds, errors);
-    printf(",\"latency_us\":{\"count\":%" PRIu64 ",\"p50\":%" PRIu64 ",\"p99\":%" PRIu64 ",\"p999\":%" PRIu64 ",\"max\":%" PRIu64 "}", h->count,
-           hist_percentile_us(h, 50), hist_percentile_us(h, 99), hist_percentile_us(h, 99.9), h->count ? h->max_us : 0);
+    printf(",\"latency_us\":{\"count\":%" PRIu64 ",\"min\":%" PRIu64 ",\"p50\":%" PRIu64 ",\"p99\":%" PRIu64 ",\"p999\":%" PRIu64 ",\"max\":%" PRIu64 "}", h->count,
+           h->count ? h->min_us : 0, hist_percentile_us(h, 50), hist_percentile_us(h, 99), hist_percentile_us(h, 99.9), h->count ? h->max_us : 0);
     printf(",\"client_cpu_us_per_message\":%.3f,\"server_cpu_us_per_message\":%.3f}\n", (double)(to.own_us - from.own_us) / n,
            (double)(to.servers_us - from.servers_us) / n);
 }
 
-static inline int connect_loopback(uint16_t port)
+static inline struct sockaddr_in loopback_address(uint16_t port)
 {
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    return (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+}
+
+/* Returns a connected socket, or -1 with errno set if the port does not accept the connection. */
+static inline int try_connect_loopback(uint16_t port)
+{
+    struct sockaddr_in a = loopback_address(port);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
-    if (fd < 0 || connect(fd, (struct sockaddr *)&a, sizeof a) != 0) {
-        die("127.0.0.1:%u: %s", port, strerror(errno));
+    if (fd < 0) {
+        die("socket: %s", strerror(errno));
+    }
+    if (connect(fd, (struct sockaddr *)&a, sizeof a) != 0) {
+        close(fd);
+        return -1;
     }
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    return fd;
+}
+
+static inline int connect_loopback(uint16_t port)
+{
+    int fd = try_connect_loopback(port);
+    if (fd < 0) {
+        die("127.0.0.1:%u: %s", port, strerror(errno));
+    }
     return fd;
 }
 

@@ -7,11 +7,13 @@ declare -A system_port system_pids
 
 serves_lists() { [ "$(redis-cli -p "$1" LLEN absent)" = 0 ]; }
 
-# Prints the client port of the node that leads database 0, or with BENCH_NODE=follower that of the next node.
+# sx_client_port [leader|follower]: prints the client port of the node that leads database 0, or that of the next node.
+# The default is BENCH_NODE.
+# shellcheck disable=SC2120 # Only speed_cloud.sh passes the argument.
 sx_client_port() {
     local n
     n=$(redis-cli -p "${sx_resp[1]}" --json CACHE.STATE any | python3 -c 'import json, sys; print(json.load(sys.stdin)["home"][1:])') || return
-    case "${BENCH_NODE:-leader}" in
+    case "${1:-${BENCH_NODE:-leader}}" in
     leader) echo "${sx_resp[n]}" ;;
     follower) echo "${sx_resp[n % 3 + 1]}" ;;
     *) die "BENCH_NODE must be leader or follower" ;;

@@ -144,6 +144,31 @@ join() {
     echo "$*"
 }
 
+# --- A slower disk and network. They apply to the Synaxis and Redis servers that start after these variables are set.
+preload=() round_trip_us=0
+
+# slow_down FLUSH_US ROUND_TRIP_US: lengthens each flush to the first time, and delays the links between servers.
+slow_down() {
+    gcc -O2 -D_GNU_SOURCE -DFLUSH_US="$1" -shared -fPIC -o "$work/slow_flush.so" bench/slow_flush.c || die "bench/slow_flush.c does not build"
+    bench_build_driver delay_proxy
+    preload=("LD_PRELOAD=$work/slow_flush.so") round_trip_us=$2
+}
+
+# links_start PORT...: sets $links to the ports at which other servers reach the given ones. links_stop ends the delay.
+links_start() {
+    local n
+    links=("$@") links_pid=
+    [ "$round_trip_us" != 0 ] || return 0
+    for n in "${!links[@]}"; do
+        free_port && links[n]=$port
+    done
+    launch "$work/proxy.log" "$work/delay_proxy" "$round_trip_us" "$(join "${links[@]}")" "$(join "$@")"
+    links_pid=$pid
+    wait_until 10 "the proxy (see $work/proxy.log)" port_is_open "${links[-1]}"
+}
+
+links_stop() { [ -z "${links_pid:-}" ] || quit TERM "$links_pid"; }
+
 # --- Synaxis: three nodes, or those of sx_all. Arrays sx_resp, sx_peer, sx_http, sx_pid by node number; sx_env: more settings, NAME=value each; sx_keys: a directory
 # that has one of keys for each node; sx_tls: one that has a certificate for each.
 sx_env=() sx_all=(1 2 3) sx_keys='' sx_tls=''
@@ -155,7 +180,8 @@ sx_ports() {
         free_port && sx_peer[n]=$port
         free_port && sx_http[n]=$port
     done
-    sx_members=$(for n in "${sx_all[@]}"; do printf ',n%s@127.0.0.1:%s' "$n" "${sx_peer[n]}"; done)
+    links_start "${sx_peer[@]}"
+    sx_members=$(for n in "${sx_all[@]}"; do printf ',n%s@127.0.0.1:%s' "$n" "${links[n - 1]}"; done)
     sx_members=${sx_members#,}
     sx_nodes=$(join "${sx_resp[@]/#/127.0.0.1:}")
 }
@@ -163,7 +189,7 @@ sx_ports() {
 sx_start_node() {
     local own=()
     [ -z "$sx_tls" ] || own=("TLS_CERT=$sx_tls/n$1.crt" "TLS_KEY=$sx_tls/n$1.key" "TLS_CA=$sx_tls/ca.crt")
-    launch "$work/n$1.log" env "${sx_env[@]}" "${own[@]}" ${sx_keys:+PEER_KEYS="$sx_keys/n$1"} NODE_ID="n$1" CLUSTER_NODES="$sx_members" RESP_PORT="${sx_resp[$1]}" PEER_PORT="${sx_peer[$1]}" \
+    launch "$work/n$1.log" env "${preload[@]}" "${sx_env[@]}" "${own[@]}" ${sx_keys:+PEER_KEYS="$sx_keys/n$1"} NODE_ID="n$1" CLUSTER_NODES="$sx_members" RESP_PORT="${sx_resp[$1]}" PEER_PORT="${sx_peer[$1]}" \
         NODE_PORT="${sx_http[$1]}" DATA_DIR="$work/n$1" "$bin" server
     sx_pid[$1]=$pid
 }
@@ -188,6 +214,7 @@ sx_stop() {
     for n in "${sx_all[@]}"; do
         quit TERM "${sx_pid[n]}"
     done
+    links_stop
 }
 
 sx_pids() { join "${sx_pid[@]}"; }
@@ -287,19 +314,47 @@ bench_redis() {
     say "bench: the peer is $(redis_version "$redis_server")"
 }
 
-redis_start() {
-    local how=(--appendonly yes --appendfsync always)
-    [ "${1:-}" != memory ] || how=(--appendonly no)
+# redis_launch NAME OPTION...: starts an empty server that flushes every write, and sets $port and $pid.
+redis_launch() {
+    local directory=$work/$1
+    shift
     free_port
-    redis_port=$port
-    rm -rf "$work/redis"
-    mkdir -p "$work/redis"
-    launch "$work/redis.log" "$redis_server" --port "$redis_port" --bind 127.0.0.1 --dir "$work/redis" "${how[@]}" --save "" --daemonize no
-    redis_pid=$pid
-    wait_until 10 "redis" port_is_open "$redis_port"
+    rm -rf "$directory"
+    mkdir -p "$directory"
+    launch "$directory.log" env "${preload[@]}" "$redis_server" --port "$port" --bind 127.0.0.1 --dir "$directory" \
+        --appendonly yes --appendfsync always --save "" --daemonize no "$@"
+    wait_until 10 "redis" port_is_open "$port"
+}
+
+redis_start() {
+    local how=()
+    [ "${1:-}" != memory ] || how=(--appendonly no)
+    redis_launch redis "${how[@]}"
+    redis_port=$port redis_pid=$pid
 }
 
 redis_stop() { quit TERM "$redis_pid"; }
+
+# redis_has PORT LINE: succeeds if a line of the server's INFO begins with the regular expression LINE.
+redis_has() { redis-cli -p "$1" INFO | grep -q "^$2"; }
+
+# Gives the running Redis two replicas that also flush every write, and lists them in $replica_ports and $replica_pids.
+replicas_start() {
+    local n
+    redis-cli -p "$redis_port" CONFIG SET repl-diskless-sync-delay 0 >/dev/null
+    links_start "$redis_port"
+    for n in 0 1; do
+        redis_launch "replica$n" --replicaof 127.0.0.1 "${links[0]}"
+        replica_ports[n]=$port replica_pids[n]=$pid
+        wait_until 30 "a replica (see $work/replica$n.log)" redis_has "$redis_port" "slave$n:.*state=online"
+    done
+}
+
+replicas_stop() {
+    quit TERM "${replica_pids[0]}"
+    quit TERM "${replica_pids[1]}"
+    links_stop
+}
 
 # --- A load that kills a server by order, for the failover scripts, which set where the rows go.
 raw=

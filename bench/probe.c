@@ -21,7 +21,9 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { BLOCK = 4096, BLOCKS = 256, WRITERS = 3, STALL_US = 3000, STALLS_MS = 4000, TICK_US = 500 };
+enum { BLOCK = 4096, BLOCKS = 256, WRITERS = 3, STALL_US = 3000, STALLS_MS_PER_ROUND = 2, TICK_US = 500 };
+
+static int stalls_ms;
 
 struct writer {
     char path[4096];
@@ -121,7 +123,7 @@ static void *write_until_over(void *arg)
 {
     struct writer *w = arg;
     int fd = written_file(w->path);
-    for (uint64_t end = now_ns() + STALLS_MS * 1000000ull; now_ns() < end;) {
+    for (uint64_t end = now_ns() + stalls_ms * 1000000ull; now_ns() < end;) {
         uint32_t us = flush_us(fd, w->rounds++);
         w->stalled_us += us > STALL_US ? us : 0;
     }
@@ -141,7 +143,7 @@ static void measure_stalls(const char *directory)
         w[i] = (struct writer){0};
         start_writer(&w[i], &threads[i], directory, i, write_until_over);
     }
-    for (uint64_t from = now_ns(), end = from + STALLS_MS * 1000000ull; from < end; from = now_ns()) {
+    for (uint64_t from = now_ns(), end = from + stalls_ms * 1000000ull; from < end; from = now_ns()) {
         nanosleep(&(struct timespec){.tv_nsec = TICK_US * 1000}, NULL);
         uint64_t late_us = (now_ns() - from) / 1000 - TICK_US;
         paused_us += late_us > STALL_US ? late_us : 0;
@@ -150,7 +152,7 @@ static void measure_stalls(const char *directory)
         pthread_join(threads[i], NULL);
         stalled_us += w[i].stalled_us;
     }
-    printf("\"stalls_percent\":{\"flushes\":%.1f,\"machine\":%.1f},", (double)stalled_us / WRITERS / 10 / STALLS_MS, (double)paused_us / 10 / STALLS_MS);
+    printf("\"stalls_percent\":{\"flushes\":%.1f,\"machine\":%.1f},", (double)stalled_us / WRITERS / 10 / stalls_ms, (double)paused_us / 10 / stalls_ms);
 }
 
 static void echo(int fd)
@@ -211,6 +213,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: probe DIRECTORY [ROUNDS, at least 100]\n");
         return 2;
     }
+    stalls_ms = rounds * STALLS_MS_PER_ROUND;
     signal(SIGPIPE, SIG_IGN);
     printf("{");
     measure_disk(argv[1], "fdatasync_1_us", 1, rounds);

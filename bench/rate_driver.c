@@ -2,58 +2,73 @@
  * event loop for every reply. That takes longer than a server needs for the command, so redis-benchmark reports its own
  * limit for both servers.
  *
- *   rate_driver -ports P,... [-connections C] [-pipeline N] [-keys K] [-bytes B] [-ms T] [-pids PID,...] MODE
+ *   rate_driver -ports P,... [-connections C] [-pipeline N] [-keys K] [-bytes B] [-ms T] [-limit L] [-rate R]
+ *               [-waitaof REPLICAS] [-pids PID,...] MODE
  *
- * The load is a closed loop on one thread: each connection sends N operations in one write, and sends the next N when
- * all replies have arrived. Connections are assigned to the ports in turn. MODE selects the operation from the table
- * below. What it reads must already exist, because a nil reply ends the run like an error. The result is one line of
- * JSON on stdout, in which a "message" is one operation and a latency covers all N operations. */
+ * One thread runs the load for T ms, or until it has begun L pipelines. A connection sends N operations in one write,
+ * and is idle again when all replies have arrived. Connections are assigned to the ports in turn.
+ *
+ * By default the load is a closed loop, in which no connection stays idle. With -rate it is an open loop: R pipelines
+ * per second are due at even intervals, and a latency runs from that time, even if no connection was idle then. With
+ * -waitaof, each pipeline ends with a WAIT and a WAITAOF for the server's own disk and that many replicas. Without the
+ * WAIT, a WAITAOF can take a second (README.md, "The cloud profile").
+ *
+ * MODE selects the operation from rate_modes.h. What it reads must already exist, because a nil reply ends the run like
+ * an error. The result is one line of JSON on stdout, in which a "message" is one operation and a latency covers all N
+ * operations. */
 #include "driver.h"
+#include "rate_modes.h"
 
 #include <sys/epoll.h>
+#include <sys/timerfd.h>
 
-enum { CONNECTIONS_MAX = 1024, READY_MAX = 256, ARGUMENTS_MAX = 5, NUMBER_DIGITS = 8, REQUEST_MAX = 1 << 20 };
-enum { PORTS_MAX = 64, COMMANDS_MAX = 4, SHA_DIGITS = 40, REPLY_TIMEOUT_MS = 60000 };
-
-/* An operation consists of one or more commands. In an argument, eight # at the end stand for a random number below K,
- * "*" stands for a value of B bytes, and "@" stands for the SHA1 digest of the script. */
-struct mode {
-    const char *name;
-    const char *commands[COMMANDS_MAX][ARGUMENTS_MAX + 1];
-    uint32_t reply_lines;
-};
-
-static const struct mode modes[] = {
-    {"get", {{"GET", "key:0000########"}}, 2},
-    {"set", {{"SET", "key:0000########", "*"}}, 1},
-    {"lpush", {{"LPUSH", "list", "*"}}, 1},
-    {"hset", {{"HSET", "hash", "element:########", "*"}}, 1},
-    {"zadd", {{"ZADD", "zset", "########", "element:########"}}, 1},
-    {"sadd", {{"SADD", "set", "element:########"}}, 1},
-    {"hget", {{"HGET", "hash", "element:########"}}, 2},
-    {"zscore", {{"ZSCORE", "zset", "element:########"}}, 2},
-    {"lrange", {{"LRANGE", "list", "0", "99"}}, 201},
-    {"evalsha", {{"EVALSHA", "@", "1", "key:0000########", "*"}}, 1},
-    {"multi", {{"MULTI"}, {"SET", "key:0000########", "*"}, {"SET", "key:0000########", "*"}, {"EXEC"}}, 6},
-};
+enum { CONNECTIONS_MAX = 1024, READY_MAX = 256, PORTS_MAX = 64, REPLY_TIMEOUT_MS = 60000, WAITER_START_US = 50000 };
+enum { REQUEST_BYTES_MAX = 1 << 20, NUMBERS_MAX = 4, NUMBER_DIGITS = 8, SHA_DIGITS = 40, LINE_KEPT = 80 };
 
 static const char script[] = "return redis.call('SET', KEYS[1], ARGV[1])";
 
-struct lane {
-    int fd;
-    size_t due; /* reply lines still expected */
-    uint64_t sent_us;
+static struct {
+    const struct mode *mode;
+    uint16_t ports[PORTS_MAX];
+    uint32_t port_count, connections, pipeline, keys, bytes, ms, limit, rate, waitaof;
+    const char *pids;
+} options = {.connections = 50, .pipeline = 1, .keys = 10000, .bytes = 32, .ms = 2000, .limit = UINT32_MAX};
+
+/* A request is encoded once. All of its operations have the same length, so only their numbers change later. */
+struct request {
+    char bytes[REQUEST_BYTES_MAX];
+    size_t length, operations, operation_bytes, replies, number_count;
+    struct {
+        size_t end;
+        bool is_random;
+    } numbers[NUMBERS_MAX];
 };
 
-struct load {
-    const struct mode *mode;
-    uint32_t pipeline, keys, bytes;
-    char request[REQUEST_MAX];
-    char sha[SHA_DIGITS + 1];
-    size_t operation_bytes, number_ends[COMMANDS_MAX * ARGUMENTS_MAX], numbers;
-    uint64_t random;
+struct connection {
+    struct lane *lane;
+    int fd;
+    size_t due; /* reply lines still expected */
+    char line[LINE_KEPT + 1];
+    size_t line_length; /* `line` has the beginning of a line whose end has not arrived. */
 };
-static struct load load;
+
+/* A lane has one pipeline in flight at a time. */
+struct lane {
+    struct connection sender, waiter;
+    uint32_t number, step;
+    uint64_t began_us;
+};
+
+static struct {
+    struct request requests[REQUESTS_MAX], waiter;
+    uint32_t request_count;
+    char sha[SHA_DIGITS + 1];
+    uint64_t random;
+    struct lane *idle[CONNECTIONS_MAX];
+    uint32_t idle_count;
+    uint64_t from_us, end_us, begun, finished;
+    struct hist latencies;
+} load;
 
 /* Loads the script into the server at `port`, and stores its digest. */
 static void load_script(uint16_t port)
@@ -69,131 +84,251 @@ static void load_script(uint16_t port)
     fclose(replies);
 }
 
-/* Encodes a command at offset `n` of the request, and returns the offset of its end. */
-static size_t append_command(size_t n, const char *const *arguments)
+/* Lengthens the request by `n` bytes, and returns the first of them. */
+static char *extend(struct request *r, size_t n)
 {
-    static char value[REQUEST_MAX / 4];
-    memset(value, 'x', load.bytes);
-    size_t count = 0;
-    while (arguments[count] != NULL) {
-        count++;
-    }
-    n += (size_t)snprintf(load.request + n, REQUEST_MAX - n, "*%zu\r\n", count);
-    for (size_t i = 0; i < count; i++) {
-        const char *argument = strcmp(arguments[i], "*") == 0 ? value : arguments[i];
-        argument = strcmp(argument, "@") == 0 ? load.sha : argument;
-        n += (size_t)snprintf(load.request + n, REQUEST_MAX - n, "$%zu\r\n%s\r\n", strlen(argument), argument);
-        if (strchr(argument, '#') != NULL) {
-            load.number_ends[load.numbers++] = n - 2;
-        }
-    }
-    return n;
-}
-
-/* Builds the pipeline once. All operations have the same length, so only their numbers change later. */
-static void prepare(void)
-{
-    for (size_t i = 0; i < COMMANDS_MAX && load.mode->commands[i][0] != NULL; i++) {
-        load.operation_bytes = append_command(load.operation_bytes, load.mode->commands[i]);
-    }
-    if (load.operation_bytes * load.pipeline > REQUEST_MAX) {
+    if (n > REQUEST_BYTES_MAX - r->length) {
         die("-pipeline and -bytes are too large together");
     }
-    for (uint32_t i = 1; i < load.pipeline; i++) {
-        memcpy(load.request + i * load.operation_bytes, load.request, load.operation_bytes);
+    r->length += n;
+    return r->bytes + r->length - n;
+}
+
+static void append_header(struct request *r, char type, size_t number)
+{
+    char header[32];
+    size_t n = (size_t)snprintf(header, sizeof header, "%c%zu\r\n", type, number);
+    memcpy(extend(r, n), header, n);
+}
+
+static void append_argument(struct request *r, const char *text, size_t n)
+{
+    if (*text == '*') {
+        append_header(r, '$', options.bytes);
+        memset(extend(r, options.bytes), 'x', options.bytes);
+    } else if (*text == '@') {
+        append_header(r, '$', SHA_DIGITS);
+        memcpy(extend(r, SHA_DIGITS), load.sha, SHA_DIGITS);
+    } else {
+        append_header(r, '$', n);
+        memcpy(extend(r, n), text, n);
+    }
+    if (text[n - 1] == '#' || text[n - 1] == '%') {
+        r->numbers[r->number_count].end = r->length;
+        r->numbers[r->number_count++].is_random = text[n - 1] == '#';
+    }
+    memcpy(extend(r, 2), "\r\n", 2);
+}
+
+/* Encodes commands that are written as in rate_modes.h. */
+static void append_commands(struct request *r, const char *text)
+{
+    while (*text != '\0') {
+        size_t arguments = 1;
+        for (const char *at = text; *at != '\0' && *at != ';'; at++) {
+            arguments += *at == ' ';
+        }
+        append_header(r, '*', arguments);
+        while (arguments-- > 0) {
+            size_t n = strcspn(text, " ;");
+            append_argument(r, text, n);
+            text += n + (text[n] != '\0');
+        }
+        r->replies++;
     }
 }
 
-/* Writes a random number into the digits that precede `end`. */
-static void put_number(char *end)
+static void encode(struct request *r, const char *text, uint32_t operations)
+{
+    append_commands(r, text);
+    r->operation_bytes = r->length;
+    r->operations = operations;
+    r->replies *= operations;
+    for (uint32_t i = 1; i < operations; i++) {
+        memcpy(extend(r, r->operation_bytes), r->bytes, r->operation_bytes);
+    }
+}
+
+static void encode_requests(void)
+{
+    char waitaof[64];
+    snprintf(waitaof, sizeof waitaof, "WAIT %" PRIu32 " 0;WAITAOF 1 %" PRIu32 " 0", options.waitaof, options.waitaof);
+    while (load.request_count < REQUESTS_MAX && options.mode->requests[load.request_count] != NULL) {
+        struct request *r = &load.requests[load.request_count];
+        encode(r, options.mode->requests[load.request_count++], options.pipeline);
+        if (options.waitaof > 0) {
+            append_commands(r, waitaof);
+        }
+    }
+    if (options.mode->waiter != NULL) {
+        encode(&load.waiter, options.mode->waiter, 1);
+    }
+}
+
+static uint32_t random_below(uint32_t bound)
 {
     load.random = load.random * 6364136223846793005u + 1442695040888963407u;
-    for (uint64_t number = (load.random >> 33) % load.keys, digit = 0; digit < NUMBER_DIGITS; digit++, number /= 10) {
+    return (uint32_t)(load.random >> 33) % bound;
+}
+
+/* Writes `number` into the digits that precede `end`. */
+static void put_number(char *end, uint32_t number)
+{
+    for (int digit = 0; digit < NUMBER_DIGITS; digit++, number /= 10) {
         *--end = (char)('0' + number % 10);
     }
 }
 
-/* Fills in random numbers and sends the pipeline. */
-static void send_pipeline(struct lane *l, uint64_t now)
+/* Fills in the numbers of a request and sends it. */
+static void send_request(struct connection *c, struct request *r)
 {
-    for (uint32_t i = 0; i < load.pipeline; i++) {
-        for (size_t k = 0; k < load.numbers; k++) {
-            put_number(load.request + i * load.operation_bytes + load.number_ends[k]);
+    for (size_t i = 0; i < r->operations; i++) {
+        for (size_t k = 0; k < r->number_count; k++) {
+            put_number(r->bytes + i * r->operation_bytes + r->numbers[k].end,
+                       r->numbers[k].is_random ? random_below(options.keys) : c->lane->number);
         }
     }
-    size_t n = load.operation_bytes * load.pipeline;
-    if (send(l->fd, load.request, n, MSG_NOSIGNAL) != (ssize_t)n) {
+    if (send(c->fd, r->bytes, r->length, MSG_NOSIGNAL) != (ssize_t)r->length) {
         die("send: %s", strerror(errno));
     }
-    l->due = (size_t)load.mode->reply_lines * load.pipeline;
-    l->sent_us = now;
+    c->due += r->replies;
 }
 
-/* Reads the available replies. Returns true when the whole pipeline has been answered. */
-static bool read_replies(struct lane *l)
+/* Checks and counts a line of a reply. No value contains a newline or begins with a type character of RESP, so an array
+ * or a bulk string only announces further lines. */
+static void count_line(struct connection *c, const char *line)
+{
+    const char *only = options.mode->reply;
+    bool announces = line[0] == '$' || line[0] == '*';
+    bool valid = only != NULL ? strncmp(line, only, strlen(only)) == 0
+                              : line[0] != '-' && !(announces && (line[1] == '-' || line[1] == '0'));
+    if (!valid || c->due == 0) {
+        die("unexpected reply: %.*s", (int)strcspn(line, "\r"), line);
+    }
+    c->due--;
+    if (announces && line[1] != '-') {
+        c->due += line[0] == '$' ? 1 : strtoul(line + 1, NULL, 10);
+    }
+}
+
+static void keep_line(struct connection *c, const char *bytes, size_t n)
+{
+    n = n < LINE_KEPT - c->line_length ? n : LINE_KEPT - c->line_length;
+    memcpy(c->line + c->line_length, bytes, n);
+    c->line_length += n;
+    c->line[c->line_length] = '\0';
+}
+
+/* Waits for replies, and reads those that are available. */
+static void read_replies(struct connection *c)
 {
     static char in[1 << 18];
-    ssize_t got = recv(l->fd, in, sizeof in, MSG_DONTWAIT);
+    ssize_t got = recv(c->fd, in, sizeof in, 0);
     if (got <= 0) {
         die("the server closed a connection");
     }
-    /* No value contains a minus sign, so one can only belong to an error or to nil. */
-    const char *end = in + got, *minus = memchr(in, '-', (size_t)got);
-    if (minus != NULL) {
-        die("error or nil: %.*s", (int)(end - minus < 80 ? end - minus : 80), minus);
-    }
-    for (const char *at = in; (at = memchr(at, '\n', (size_t)(end - at))) != NULL; at++) {
-        if (l->due-- == 0) {
-            die("the server sent more than was asked for");
+    const char *at = in, *end = in + got;
+    for (const char *newline; (newline = memchr(at, '\n', (size_t)(end - at))) != NULL; at = newline + 1) {
+        if (c->line_length > 0) {
+            keep_line(c, at, (size_t)(newline - at));
+            c->line_length = 0;
+            at = c->line;
         }
+        count_line(c, at);
     }
-    return l->due == 0;
+    if (at < end) {
+        keep_line(c, at, (size_t)(end - at));
+    }
 }
 
-int main(int argc, char **argv)
+static bool is_mix(void)
+{
+    return options.mode->percents[0] > 0;
+}
+
+static void begin_pipeline(struct lane *l, uint64_t began_us)
+{
+    l->began_us = began_us;
+    l->step = 0;
+    if (is_mix()) {
+        for (uint32_t rest = random_below(100); rest >= options.mode->percents[l->step]; l->step++) {
+            rest -= options.mode->percents[l->step];
+        }
+    }
+    l->waiter.due += options.mode->subscribes ? options.pipeline : 0;
+    send_request(&l->sender, &load.requests[l->step]);
+    load.begun++;
+}
+
+/* Returns when the next pipeline is due, or UINT64_MAX if the last one has begun. */
+static uint64_t next_due_us(uint64_t now)
+{
+    uint64_t due_us = options.rate > 0 ? load.from_us + load.begun * 1000000 / options.rate : now;
+    return due_us < load.end_us && load.begun < options.limit ? due_us : UINT64_MAX;
+}
+
+static void begin_due_pipelines(uint64_t now)
+{
+    while (load.idle_count > 0 && next_due_us(now) <= now) {
+        begin_pipeline(load.idle[--load.idle_count], next_due_us(now));
+    }
+}
+
+/* Continues a lane whose request has been answered. */
+static void advance(struct lane *l, uint64_t now)
+{
+    if (!is_mix() && ++l->step < load.request_count) {
+        send_request(&l->sender, &load.requests[l->step]);
+        return;
+    }
+    hist_record(&load.latencies, now - l->began_us);
+    load.finished++;
+    load.idle[load.idle_count++] = l;
+    if (options.mode->waiter != NULL && !options.mode->subscribes && next_due_us(now) != UINT64_MAX) {
+        send_request(&l->waiter, &load.waiter);
+    }
+    begin_due_pipelines(now);
+}
+
+static void open_connection(int epoll, struct lane *l, struct connection *c)
+{
+    *c = (struct connection){.lane = l, .fd = connect_loopback(options.ports[l->number % options.port_count])};
+    epoll_ctl(epoll, EPOLL_CTL_ADD, c->fd, &(struct epoll_event){.events = EPOLLIN, .data.ptr = c});
+}
+
+static void open_lanes(int epoll)
 {
     static struct lane lanes[CONNECTIONS_MAX];
-    uint32_t connections = 50, ms = 2000;
-    uint16_t ports[PORTS_MAX];
-    uint32_t port_count = 0;
-    const char *pids = NULL, *mode = argc > 1 ? argv[argc - 1] : "";
-    struct hist h;
-    load = (struct load){.pipeline = 1, .keys = 10000, .bytes = 32, .random = 1};
-    for (int i = 1; i + 2 < argc; i += 2) {
-        uint32_t v = (uint32_t)atol(argv[i + 1]);
-        port_count = strncmp(argv[i], "-port", 5) == 0 ? read_ports(argv[i + 1], ports, PORTS_MAX) : port_count;
-        connections = strcmp(argv[i], "-connections") == 0 ? v : connections;
-        load.pipeline = strcmp(argv[i], "-pipeline") == 0 ? v : load.pipeline;
-        load.keys = strcmp(argv[i], "-keys") == 0 ? v : load.keys;
-        load.bytes = strcmp(argv[i], "-bytes") == 0 ? v : load.bytes;
-        ms = strcmp(argv[i], "-ms") == 0 ? v : ms;
-        pids = strcmp(argv[i], "-pids") == 0 ? argv[i + 1] : pids;
+    for (uint32_t i = 0; i < options.connections; i++) {
+        struct lane *l = load.idle[load.idle_count++] = &lanes[i];
+        l->number = i;
+        open_connection(epoll, l, &l->sender);
+        if (options.mode->waiter != NULL) {
+            open_connection(epoll, l, &l->waiter);
+            send_request(&l->waiter, &load.waiter);
+        }
+        while (options.mode->subscribes && l->waiter.due > 0) {
+            read_replies(&l->waiter);
+        }
     }
-    for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
-        load.mode = strcmp(mode, modes[i].name) == 0 ? &modes[i] : load.mode;
+    if (options.mode->waiter != NULL) {
+        usleep(WAITER_START_US); /* A server does not confirm that a client has blocked. */
     }
-    if (load.mode == NULL || port_count == 0 || connections == 0 || connections > CONNECTIONS_MAX ||
-        load.pipeline == 0 || load.keys == 0 || load.keys > 100000000 || load.bytes == 0 ||
-        load.bytes > REQUEST_MAX / 8) {
-        die("usage: see the head of bench/rate_driver.c");
-    }
-    for (uint32_t i = 0; i < port_count && strcmp(mode, "evalsha") == 0; i++) {
-        load_script(ports[i]);
-    }
-    prepare();
-    hist_init(&h);
-    int epoll = epoll_create1(EPOLL_CLOEXEC);
-    for (uint32_t i = 0; i < connections; i++) {
-        lanes[i].fd = connect_loopback(ports[i % port_count]);
-        epoll_ctl(epoll, EPOLL_CTL_ADD, lanes[i].fd, &(struct epoll_event){.events = EPOLLIN, .data.ptr = &lanes[i]});
-    }
-    struct meters from = meters_read(pids);
-    uint64_t now = from.at_us, end = now + ms * 1000ull, answered = 0;
-    for (uint32_t i = 0; i < connections; i++) {
-        send_pipeline(&lanes[i], now);
-    }
-    /* The last pipelines are awaited, so that the count includes every operation that the servers executed. */
-    for (uint32_t active = connections; active > 0;) {
+}
+
+/* Runs the load. The last pipelines are awaited, so that the count includes all that the servers executed. */
+static void run(int epoll)
+{
+    int timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    epoll_ctl(epoll, EPOLL_CTL_ADD, timer, &(struct epoll_event){.events = EPOLLIN | EPOLLET});
+    uint64_t now = load.from_us = now_us(), timer_us = 0;
+    load.end_us = now + options.ms * 1000ull;
+    for (begin_due_pipelines(now); load.finished < load.begun || next_due_us(now) != UINT64_MAX;) {
+        uint64_t due_us = next_due_us(now);
+        if (load.idle_count > 0 && due_us != UINT64_MAX && due_us != timer_us) {
+            timer_us = due_us;
+            timerfd_settime(timer, TFD_TIMER_ABSTIME, &(struct itimerspec){.it_value = timespec_of_us(due_us)}, NULL);
+        }
         struct epoll_event ready[READY_MAX];
         int n = epoll_wait(epoll, ready, READY_MAX, REPLY_TIMEOUT_MS);
         if (n <= 0) {
@@ -201,18 +336,79 @@ int main(int argc, char **argv)
         }
         now = now_us();
         for (int i = 0; i < n; i++) {
-            struct lane *l = ready[i].data.ptr;
-            if (read_replies(l)) {
-                answered += load.pipeline;
-                hist_record(&h, now - l->sent_us);
-                if (now < end) {
-                    send_pipeline(l, now);
-                } else {
-                    active--;
-                }
+            struct connection *c = ready[i].data.ptr;
+            if (c == NULL) {
+                continue; /* The timer has expired. */
+            }
+            read_replies(c);
+            if (c->lane->sender.due == 0 && c->lane->waiter.due == 0) {
+                advance(c->lane, now);
             }
         }
+        begin_due_pipelines(now);
     }
-    print_result(mode, answered, 0, from, meters_read(pids), &h);
+}
+
+/* Returns false if there is no option called `name`. */
+static bool read_option(const char *name, const char *value)
+{
+    const struct {
+        const char *name;
+        uint32_t *value;
+    } numbers[] = {{"-connections", &options.connections},
+                   {"-pipeline", &options.pipeline},
+                   {"-keys", &options.keys},
+                   {"-bytes", &options.bytes},
+                   {"-ms", &options.ms},
+                   {"-limit", &options.limit},
+                   {"-rate", &options.rate},
+                   {"-waitaof", &options.waitaof}};
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+        if (strcmp(name, numbers[i].name) == 0) {
+            *numbers[i].value = (uint32_t)strtoul(value, NULL, 10);
+            return true;
+        }
+    }
+    if (strncmp(name, "-port", 5) == 0) {
+        options.port_count = read_ports(value, options.ports, PORTS_MAX);
+    } else if (strcmp(name, "-pids") == 0) {
+        options.pids = value;
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static void read_options(int argc, char **argv)
+{
+    bool valid = argc % 2 == 0;
+    for (int i = 1; valid && i + 2 < argc; i += 2) {
+        valid = read_option(argv[i], argv[i + 1]);
+    }
+    for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
+        options.mode = strcmp(argv[argc - 1], modes[i].name) == 0 ? &modes[i] : options.mode;
+    }
+    if (!valid || options.mode == NULL || options.port_count == 0 || options.connections == 0 ||
+        options.connections > CONNECTIONS_MAX || options.pipeline == 0 || options.keys == 0 ||
+        options.keys > 100000000 || options.bytes == 0) {
+        die("usage: see the head of bench/rate_driver.c");
+    }
+}
+
+int main(int argc, char **argv)
+{
+    read_options(argc, argv);
+    for (uint32_t i = 0; i < options.port_count && strchr(options.mode->requests[0], '@') != NULL; i++) {
+        load_script(options.ports[i]);
+    }
+    encode_requests();
+    load.random = now_us(); /* A measured run must not repeat the keys of its warm-up. */
+    hist_init(&load.latencies);
+    int epoll = epoll_create1(EPOLL_CLOEXEC);
+    open_lanes(epoll);
+    struct meters from = meters_read(options.pids);
+    run(epoll);
+    print_result(options.mode->name, load.finished * options.pipeline, 0, from, meters_read(options.pids),
+                 &load.latencies);
     return 0;
 }

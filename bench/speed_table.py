@@ -1,6 +1,7 @@
-"""Prints the raw results of speed.sh as a Markdown table of medians, followed by the conditions of the run."""
+"""Prints the raw results of speed.sh as Markdown tables of medians, followed by the conditions of the run and its noise."""
 import argparse
 import json
+import math
 import os
 import re
 import statistics
@@ -10,104 +11,212 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
-Results = dict[tuple[str, str], list[Any]]  # The key is a system and a load, and the list has one result per round.
+Entries = dict[tuple[str, str], list[Any]]  # The key is a system and a load, and the list has one entry per round.
+Figure = Callable[[Any], float]
+
+# A run is noisy if the hypervisor stole more than this share of the processors' time from a load, or if the rounds of a
+# figure spread over more than this share of their median. Latencies may also differ by the jitter of waking a process.
+STOLEN_MAX, SPREAD_MAX, JITTER_MS = 0.02, 0.2, 0.2
 
 
-def field(name: str) -> Callable[[Any], float]:
+def field(name: str) -> Figure:
     return lambda result: float(result[name])
 
 
-def bytes_per_key(combine: Callable[[list[float]], float]) -> Callable[[Any], float]:
+def bytes_per_key(combine: Callable[[list[float]], float]) -> Figure:
     """Returns a function that combines the growth per key of a system's processes."""
     return lambda result: combine([(after - before) * 1024 / result['keys'] for before, after in zip(result['before_kib'], result['after_kib'])])
+
+
+def latency_ms(percentile: str) -> Figure:
+    return lambda result: float(result['latency_us'][percentile]) / 1000
+
+
+def lock_pairs(result: Any) -> float:
+    """Returns the rate of `synaxis bench lock`, or that of rate_driver, in which a pair is one message."""
+    return float(result['pairs_per_s' if 'pairs_per_s' in result else 'messages_per_s'])
+
+
+def written_per_byte(result: Any) -> float:
+    return float(result['written_bytes'] / result['stored_bytes'])
 
 
 class Row(NamedTuple):
     title: str
     load: str
-    figure: Callable[[Any], float]
+    figure: Figure
     peers: str  # This regular expression matches the names of the systems to compare with.
     peer_load: str = ''  # It is set if the row compares two loads of Synaxis.
     lower_is_better: bool = False
 
 
-REDIS = 'Redis|Valkey'
-RATE, PAIRS, CPU = field('messages_per_s'), field('pairs_per_s'), field('server_cpu_us_per_message')
+REDIS, REPLICATED = r'(Redis|Valkey) \S+$', '.* with replicas'
+RATE, CPU = field('messages_per_s'), field('server_cpu_us_per_message')
 OWN_LOADS = {'set-16': 'a SET in Synaxis', 'locks': 'Synaxis with Raft'}
-ROWS = {
+LOCAL_ROWS = {
     'set-1': Row('durable SETs per second', 'set-1', RATE, REDIS),
     'set-16': Row('durable SETs per second, pipelines of 16', 'set-16', RATE, REDIS),
     'get-1': Row('GETs of cached keys per second', 'get-1', RATE, REDIS),
     'get-16': Row('GETs of cached keys per second, pipelines of 16', 'get-16', RATE, REDIS),
     'evalsha': Row('server CPU per EVALSHA with one SET, pipelines of 16, µs', 'evalsha', CPU, 'Synaxis', 'set-16'),
     'multi': Row('server CPU per MULTI with two SETs, pipelines of 16, µs', 'multi', CPU, 'Synaxis', 'set-16'),
-    'locks-etcd': Row('lock pairs per second', 'locks', PAIRS, 'etcd'),
-    'locks-redis': Row('lock pairs per second', 'locks', PAIRS, REDIS),
-    'pbft': Row('lock pairs per second with PBFT, four nodes', 'pbft', PAIRS, 'Synaxis', 'locks'),
+    'locks-etcd': Row('lock pairs per second', 'locks', lock_pairs, 'etcd'),
+    'locks-redis': Row('lock pairs per second', 'locks', lock_pairs, REDIS),
+    'pbft': Row('lock pairs per second with PBFT, four nodes', 'pbft', lock_pairs, 'Synaxis', 'locks'),
     'publish-64': Row('durable publishes per second', 'publish-64', RATE, 'NATS'),
     'publish-batches': Row('durable publishes per second, batches of 64', 'publish-batches', RATE, 'NATS'),
     'bullmq': Row('BullMQ jobs per second', 'bullmq', field('jobs_per_s'), REDIS),
     'memory-mean': Row('resident bytes per key, mean of the nodes', 'memory', bytes_per_key(statistics.mean), REDIS, lower_is_better=True),
     'memory-largest': Row('resident bytes per key, largest node', 'memory', bytes_per_key(max), REDIS, lower_is_better=True),
 }
+CLOUD_ROWS = {
+    **{name: LOCAL_ROWS[name]._replace(peers=REPLICATED) for name in ('set-1', 'set-16', 'bullmq')},
+    'locks': Row('lock pairs per second', 'locks', lock_pairs, REPLICATED),
+    'mixed': Row('commands per second on hashes and sorted sets, 90% reads', 'mixed', RATE, REDIS),
+    'written-new': Row('bytes written per byte stored, new values of 100 kB', 'written-new', written_per_byte, REDIS, lower_is_better=True),
+    'written-again': Row('bytes written per byte stored, overwrites of 1 kB', 'written-again', written_per_byte, REDIS, lower_is_better=True),
+}
+LATENCY_TITLES = {
+    'latency-hget': 'HGET',
+    'latency-zrange': 'ZRANGE of 10 members',
+    'latency-xrange': 'XRANGE of 10 entries',
+    'latency-eval-ro': 'EVAL_RO with one GET',
+    'latency-rpop': 'RPOP of an empty list',
+    'latency-set-nx': 'SET NX that fails',
+    'latency-del': 'DEL of an absent key',
+    'latency-blpop': 'RPUSH until BLPOP returns',
+    'latency-publish': 'PUBLISH until the message arrives',
+    'latency-set': 'SET at 2,000 per second',
+    'pipeline-exists': '200 pipelined EXISTS of hashes',
+    'pipeline-ttl': '200 pipelined TTL of hashes',
+    'pipeline-type': '200 pipelined TYPE of hashes',
+    'pipeline-xreadgroup': '200 pipelined XREADGROUP',
+    'pipeline-xclaim': '200 pipelined XCLAIM',
+    'pipeline-script-load': '200 pipelined SCRIPT LOAD',
+}
+TAILS = {'latency-set': {'p99': 'p99', 'p999': 'p99.9'}}  # The other rows have too few samples for more than a median.
 
 
-def read_results(path: Path) -> Results:
-    results: Results = defaultdict(list)
-    for line in path.read_text(encoding='utf-8').splitlines():
-        entry = json.loads(line)
+def read_entries(path: Path) -> list[Any]:
+    entries = [json.loads(line) for line in path.read_text(encoding='utf-8').splitlines()]
+    for entry in entries:
         errors = entry['result'].get('errors', 0)  # The lock loads count their errors by kind.
         if any(errors.values()) if isinstance(errors, dict) else errors:
             print(f'warning: {entry["system"]} had errors in the load {entry["load"]}: {errors}', file=sys.stderr)
-        results[entry['system'], entry['load']].append(entry['result'])
-    return dict(results)
+    return entries
+
+
+def stolen_share(entries: list[Any]) -> float:
+    """Returns the share of the processors' time that the hypervisor stole while these entries were measured."""
+    stolen, total = (sum(entry['ticks'][1][i] - entry['ticks'][0][i] for entry in entries) for i in (0, 1))
+    return float(stolen / total) if total else 0
 
 
 def number(value: float) -> str:
-    return f'{value:,.0f}' if value >= 100 else f'{value:.1f}'
+    return f'{value:,.0f}' if value >= 100 else f'{value:.1f}' if value >= 10 else f'{value:.2f}'
 
 
-def cells_of(row: Row, results: Results, with_before: bool) -> list[str]:
-    def median(system: str, load: str) -> float:
-        return statistics.median(map(row.figure, results[system, load]))
+class Report:
+    """Builds the rows of the tables, and collects the reasons to distrust them in `noise`."""
 
-    own = median('Synaxis', row.load)
-    peers = [(median(system, load), system) for system, load in results if load == (row.peer_load or row.load) and re.match(row.peers, system)]
-    best, peer = min(peers) if row.lower_is_better else max(peers)
-    cells = [row.title, number(own), OWN_LOADS.get(row.peer_load, peer), number(best), f'{own / best:.2f}']
-    if with_before:
-        before = median('before', row.load)
-        cells += [number(before), f'{own / before:.2f}']
-    return cells
+    def __init__(self, entries: list[Any]) -> None:
+        self.entries: Entries = defaultdict(list)
+        for entry in entries:
+            self.entries[entry['system'], entry['load']].append(entry)
+        self.builds = ['Synaxis'] + ['before'] * any(system == 'before' for system, _ in self.entries)
+        self.noise: list[str] = []
+
+    def values(self, system: str, load: str, figure: Figure) -> list[float]:
+        return [figure(entry['result']) for entry in self.entries[system, load]]
+
+    def median(self, system: str, load: str, figure: Figure) -> float:
+        return statistics.median(self.values(system, load, figure))
+
+    def cell(self, system: str, load: str, figure: Figure, jitter: float = 0) -> str:
+        """Returns the median and the spread. A range of up to `jitter` does not count as noise."""
+        values, median = self.values(system, load, figure), self.median(system, load, figure)
+        width, stolen = max(values) - min(values), stolen_share(self.entries[system, load])
+        reasons = []
+        if width > max(SPREAD_MAX * median, jitter):
+            reasons.append(f'the rounds range from {number(min(values))} to {number(max(values))}')
+        if stolen > STOLEN_MAX:
+            reasons.append(f'{stolen:.1%} of the CPU time was stolen')
+        self.noise += [f'{system}, {load}: {reason}' for reason in reasons]
+        return number(median) + (f' ({width / median:.0%})' if len(values) > 1 else '') + (' !' if reasons else '')
+
+    def comparison(self, row: Row) -> list[str]:
+        peer_load = row.peer_load or row.load
+        peers = [(self.median(system, load, row.figure), system) for system, load in self.entries if load == peer_load and re.match(row.peers, system)]
+        best, peer = min(peers) if row.lower_is_better else max(peers)
+        own = self.median('Synaxis', row.load, row.figure)
+        cells = [row.title, self.cell('Synaxis', row.load, row.figure), OWN_LOADS.get(row.peer_load, peer),
+                 self.cell(peer, peer_load, row.figure), f'{own / best:.2f}']
+        for build in self.builds[1:]:
+            cells += [self.cell(build, row.load, row.figure), f'{own / self.median(build, row.load, row.figure):.2f}']
+        return cells
+
+    def comparisons(self, rows: list[Row]) -> list[list[str]]:
+        head = ['figure', 'Synaxis', 'compared with', 'its figure', 'ratio'] + ['other build', 'ratio'] * len(self.builds[1:])
+        return [head, *map(self.comparison, rows)]
+
+    def latencies(self, names: list[str]) -> list[list[str]]:
+        peer = next(system for system, load in self.entries if load == f'{names[0]} at server')
+        columns = [('at the leader', 'Synaxis', 'leader'), ('at a follower', 'Synaxis', 'follower'), (f'one {peer}', peer, 'server')]
+        columns += [(f'other build, {place}', build, place) for build in self.builds[1:] for place in ('leader', 'follower')]
+        table = [['median latency, ms', *(title for title, _, _ in columns)]]
+        for name in names:
+            loads = [(system, f'{name} at {place}') for _, system, place in columns]
+            table.append([LATENCY_TITLES[name], *(self.cell(*load, latency_ms('p50'), JITTER_MS) for load in loads)])
+            # A tail depends on a few requests, so it varies between rounds even on a quiet machine.
+            table += [[f'{LATENCY_TITLES[name]}, {title}', *(self.cell(*load, latency_ms(key), math.inf) for load in loads)]
+                      for key, title in TAILS.get(name, {}).items()]
+        return table
+
+    def describe_machine(self) -> str:
+        def range_ms(load: str, name: str) -> str:
+            times = sorted(self.values('machine', load, lambda result: float(result[name]['p50'])))
+            return ' to '.join(dict.fromkeys(f'{us / 1000:.2f}' for us in times))
+
+        model = re.search(r'^model name\s*: (.*)', Path('/proc/cpuinfo').read_text(encoding='utf-8'), re.M)
+        memory_gib = os.sysconf('SC_PHYS_PAGES') * os.sysconf('SC_PAGE_SIZE') / 2**30
+        text = (f'All servers and the client shared {len(os.sched_getaffinity(0))} cores ({model[1] if model else os.uname().machine}), '
+                f'{memory_gib:.0f} GiB of memory and one disk.\n'
+                f'A flush (fdatasync of 4 KiB) took {range_ms("probe", "fdatasync_1_us")} ms with one writer, '
+                f'and {range_ms("probe", "fdatasync_3_us")} ms with three.')
+        if ('machine', 'link') in self.entries:
+            text += f'\nA round trip between servers took {range_ms("link", "latency_us")} ms.'
+        return text
 
 
-def describe_machine(probes: list[Any]) -> str:
-    def flush_ms(name: str) -> str:
-        return ' to '.join(dict.fromkeys(f'{us / 1000:.2f}' for us in sorted(probe[name]['p50'] for probe in probes)))
-
-    model = re.search(r'^model name\s*: (.*)', Path('/proc/cpuinfo').read_text(encoding='utf-8'), re.M)
-    memory_gib = os.sysconf('SC_PHYS_PAGES') * os.sysconf('SC_PAGE_SIZE') / 2**30
-    return (f'All servers and the client shared {len(os.sched_getaffinity(0))} cores ({model[1] if model else os.uname().machine}), '
-            f'{memory_gib:.0f} GiB of memory and one disk.\n'
-            f'A flush (fdatasync of 4 KiB) took {flush_ms("fdatasync_1_us")} ms with one writer, and {flush_ms("fdatasync_3_us")} ms with three.')
+def print_table(table: list[list[str]]) -> None:
+    for line in [table[0], ['---'] * len(table[0]), *table[1:]]:
+        print(f'| {" | ".join(line)} |')
+    print()
 
 
 def main() -> None:
+    profiles = {'local': LOCAL_ROWS, 'cloud': CLOUD_ROWS}
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument('--profile', required=True, choices=profiles)
     parser.add_argument('--node', required=True, help='where the clients of keys connected')
     parser.add_argument('--seconds', required=True, help='the length of one measurement')
     parser.add_argument('file', type=Path)
-    parser.add_argument('rows', nargs='+', choices=ROWS)
+    parser.add_argument('rows', nargs='+', choices=[*(LOCAL_ROWS | CLOUD_ROWS), *LATENCY_TITLES])
     args = parser.parse_args()
-    results = read_results(args.file)
-    with_before = any(system == 'before' for system, _ in results)
-    head = ['figure', 'Synaxis', 'compared with', 'its figure', 'ratio'] + ['other build', 'ratio'] * with_before
-    for line in [head, ['---'] * len(head), *(cells_of(ROWS[name], results, with_before) for name in args.rows)]:
-        print(f'| {" | ".join(line)} |')
-    rounds = len(results['Synaxis', ROWS[args.rows[0]].load])
-    print(f'\nFigures are medians of {rounds} rounds of {args.seconds} s. Clients of keys and BullMQ connected to the {args.node},\n'
-          'and those of locks and queues to all nodes.')
-    print(describe_machine(results['machine', 'probe']))
+    entries = read_entries(args.file)
+    report = Report(entries)
+    if rows := [profiles[args.profile][name] for name in args.rows if name not in LATENCY_TITLES]:
+        print_table(report.comparisons(rows))
+    if names := [name for name in args.rows if name in LATENCY_TITLES]:
+        print_table(report.latencies(names))
+    rounds = max(len(found) for (system, _), found in report.entries.items() if system == 'Synaxis')
+    print(f'Figures are medians of {rounds} rounds of {args.seconds} s. In parentheses is the range of the rounds as a share of the median.\n'
+          f'For rates, clients of keys and BullMQ connected to the {args.node}, and those of locks and queues to all nodes.')
+    print(report.describe_machine())
+    print(f'The hypervisor stole {stolen_share(entries):.1%} of the CPU time.')
+    if report.noise:
+        print('\nThis run was noisy. Repeat the figures that are marked with "!" on a quieter machine, or with more --seconds.\n')
+        print('\n'.join(f'- {reason}' for reason in dict.fromkeys(report.noise)))
 
 
 if __name__ == '__main__':

@@ -1,10 +1,13 @@
 """Measures write amplification: the bytes that a node writes to disk for each byte that clients store.
 
 Usage: written.py [MB ...]
+       written.py --running PORT PID,... new|again
 
 SYNAXIS names the binary, and BENCH_TMP a directory on a real disk. The figures are in docs/internals/benchmarks.md,
-"Bytes written".
+"Bytes written". With --running, the script measures one load of speed.sh on servers that are already running, and
+prints the result as JSON.
 """
+import json
 import os
 import shutil
 import socket
@@ -16,15 +19,16 @@ from collections.abc import Iterable, Iterator
 
 VALUE_BYTES = 100_000
 WINDOW = 16
+SMALL_KEYS, SMALL_VALUE_BYTES, SMALL_WINDOW = 10_000, 1000, 512
+RUNNING_BYTES = 200_000_000
 Command = list[bytes]
 
 
-class Node:
-    def __init__(self, directory: str) -> None:
-        self.port = free_ports(3)[0]
-        env = dict(os.environ, RESP_PORT=str(self.port), PEER_PORT=str(self.port + 1), NODE_PORT=str(self.port + 2), DATA_DIR=f'{directory}/data')
-        with open(f'{directory}/log', 'ab') as log:
-            self.process = subprocess.Popen([os.environ.get('SYNAXIS', 'build/synaxis'), 'server'], env=env, stdout=log, stderr=log)
+class Server:
+    """A client's view of one or more server processes, which it reaches at one port."""
+
+    def __init__(self, port: int, pids: list[int]) -> None:
+        self.port, self.pids = port, pids
 
     def wait_until_it_answers(self) -> float:
         """Waits until the node accepts a write, and returns the seconds that this took."""
@@ -53,16 +57,29 @@ class Node:
         return self.reply()
 
     def written(self) -> int:
-        with open(f'/proc/{self.process.pid}/io', encoding='ascii') as lines:
-            return next(int(line.split()[1]) for line in lines if line.startswith('write_bytes'))
+        """Returns the mean of the bytes that the processes and their finished children have written."""
+        return sum(proc_field(pid, 'io', 'write_bytes') for pid in self.pids) // len(self.pids)
+
+
+class Node(Server):
+    def __init__(self, directory: str) -> None:
+        port = free_ports(3)[0]
+        env = dict(os.environ, RESP_PORT=str(port), PEER_PORT=str(port + 1), NODE_PORT=str(port + 2), DATA_DIR=f'{directory}/data')
+        with open(f'{directory}/log', 'ab') as log:
+            self.process = subprocess.Popen([os.environ.get('SYNAXIS', 'build/synaxis'), 'server'], env=env, stdout=log, stderr=log)
+        super().__init__(port, [self.process.pid])
 
     def peak_mb(self) -> int:
-        with open(f'/proc/{self.process.pid}/status', encoding='ascii') as lines:
-            return next(int(line.split()[1]) // 1000 for line in lines if line.startswith('VmHWM'))
+        return proc_field(self.process.pid, 'status', 'VmHWM') // 1000
 
     def stop(self) -> None:
         self.process.terminate()
         self.process.wait()
+
+
+def proc_field(pid: int, file: str, name: str) -> int:
+    with open(f'/proc/{pid}/{file}', encoding='ascii') as lines:
+        return next(int(line.split()[1]) for line in lines if line.startswith(name))
 
 
 def free_ports(n: int) -> range:
@@ -79,8 +96,8 @@ def free_ports(n: int) -> range:
             continue
 
 
-def send_all(node: Node, commands: Iterable[Command]) -> tuple[int, int]:
-    """Sends the commands with up to WINDOW of them in flight.
+def send_all(node: Server, commands: Iterable[Command], window: int = WINDOW) -> tuple[int, int]:
+    """Sends the commands with up to `window` of them in flight.
 
     Returns the bytes of values that the node accepted, and the bytes that it wrote until two seconds after the last
     reply.
@@ -88,25 +105,30 @@ def send_all(node: Node, commands: Iterable[Command]) -> tuple[int, int]:
     before, taken, waiting = node.written(), 0, 0
     for command in commands:
         node.send(command)
+        taken += len(command[-1])
         waiting += 1
-        if waiting == WINDOW:
-            taken += accepted(node)
+        if waiting == window:
+            expect_success(node)
             waiting -= 1
-    taken += sum(accepted(node) for _ in range(waiting))
+    for _ in range(waiting):
+        expect_success(node)
     time.sleep(2)
     return taken, node.written() - before
 
 
-def accepted(node: Node) -> int:
-    """Reads one reply and returns the size of the stored value. Exits if the reply is an error."""
+def expect_success(node: Server) -> None:
+    """Reads one reply, and exits if it is an error."""
     reply = node.reply()
     if reply.startswith(b'-'):
         sys.exit(f'refused: {reply.decode().strip()}')
-    return VALUE_BYTES
 
 
 def sets(n: int) -> Iterator[Command]:
     return ([b'SET', b'key:%d' % i, os.urandom(VALUE_BYTES)] for i in range(n))
+
+
+def overwrites(n: int) -> Iterator[Command]:
+    return ([b'SET', b'small:%d' % (i % SMALL_KEYS), os.urandom(SMALL_VALUE_BYTES)] for i in range(n))
 
 
 def publishes(n: int) -> Iterator[Command]:
@@ -138,7 +160,20 @@ def measure(size: int, load: str) -> None:
         shutil.rmtree(directory)
 
 
+def measure_running(port: str, pids: str, load: str) -> None:
+    server = Server(int(port), [int(pid) for pid in pids.split(',')])
+    server.wait_until_it_answers()
+    if load == 'new':
+        stored, written = send_all(server, sets(RUNNING_BYTES // VALUE_BYTES))
+    else:
+        stored, written = send_all(server, overwrites(RUNNING_BYTES // SMALL_VALUE_BYTES), SMALL_WINDOW)
+    print(json.dumps({'stored_bytes': stored, 'written_bytes': written}))
+
+
 def main() -> None:
+    if sys.argv[1:2] == ['--running']:
+        measure_running(*sys.argv[2:])
+        return
     for size in [int(a) for a in sys.argv[1:]] or [200, 1200, 4000]:
         for load in ('cache', 'queue'):
             measure(size, load)

@@ -7,11 +7,12 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import process from 'node:process';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 
 import { Queue, Worker } from 'bullmq';
+import Redis from 'ioredis';
 
-const { JOBS_PORT, JOBS_SENTINELS, JOBS_PASSWORD, JOBS_JOURNAL, JOBS_RATE, JOBS_HOLD } = process.env;
+const { JOBS_PORT, JOBS_SENTINELS, JOBS_PASSWORD, JOBS_JOURNAL, JOBS_RATE, JOBS_HOLD, JOBS_WAITAOF } = process.env;
 const CONCURRENCY = 50;
 const JOB_MS = 20;
 
@@ -34,6 +35,49 @@ function connection(more) {
   }
   const sentinels = JOBS_SENTINELS.split(',').map((address) => ({ host: address.split(':')[0], port: Number(address.split(':')[1]) }));
   return { ...RELIABLE.connection, ...more, sentinels, password: JOBS_PASSWORD, sentinelPassword: JOBS_PASSWORD, retryStrategy: () => RELIABLE.reconnectMs };
+}
+
+/**
+ * Delays the result of each script, which is how BullMQ writes, until WAITAOF has confirmed it on the server's disk and
+ * on those of `replicas` replicas. WAITAOF blocks its connection, so one for each script would serialize the jobs.
+ * Instead, the scripts that are called while a WAITAOF is in flight form the next batch, and share one. The WAIT
+ * before it avoids a stall of up to a second (bench/README.md, "The cloud profile").
+ */
+function confirmScripts(replicas) {
+  const send = Redis.prototype.sendCommand;
+  const batches = new WeakMap();
+
+  async function sendBatches(client, batch) {
+    while (batch.length > 0) {
+      await nextTurn(); // The callers that the previous batch has released join this one.
+      const scripts = batch.splice(0);
+      client.stream.cork();
+      const results = Promise.allSettled(scripts.map(({ command }) => send.call(client, command)));
+      const confirmed = [client.call('WAIT', replicas, 0), client.call('WAITAOF', 1, replicas, 0)];
+      client.stream.uncork();
+      await Promise.all([results, ...confirmed]);
+      scripts.forEach(({ command, resolve }) => resolve(command.promise));
+    }
+    batches.delete(client);
+  }
+
+  Redis.prototype.sendCommand = function (command, stream) {
+    if (command.name !== 'evalsha') {
+      return send.call(this, command, stream);
+    }
+    return new Promise((resolve) => {
+      if (batches.has(this)) {
+        batches.get(this).push({ command, resolve });
+      } else {
+        batches.set(this, [{ command, resolve }]);
+        sendBatches(this, batches.get(this));
+      }
+    });
+  };
+}
+
+if (Number(JOBS_WAITAOF) > 0) {
+  confirmScripts(Number(JOBS_WAITAOF));
 }
 
 const journal = fs.openSync(JOBS_JOURNAL, 'a');
