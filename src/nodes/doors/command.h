@@ -109,6 +109,8 @@ enum command_traits {
     TRAIT_BLOCKING_POP = 1 << 20,
     /* The command frees nothing, but consumers need it before they can, so a nearly full disk accepts it too. */
     TRAIT_FOR_CONSUMERS = 1 << 21,
+    /* The handler decides from the arguments whether it uses the engine, and so calls call_take_turn() itself. */
+    TRAIT_MAY_USE_ENGINE = 1 << 24,
 };
 
 /* The kinds of names that a command's arguments can contain. NAME_STREAM covers both streams and queue topics. */
@@ -273,6 +275,12 @@ struct call {
     uint32_t long_at;
     /* True if the command exceeds LIMIT_COMMAND_ARGS or LIMIT_COMMAND_BYTES. */
     bool large;
+    /* True if the connection's input continues after this command. */
+    bool more_input;
+    /* True if the handler of a TRAIT_MAY_USE_ENGINE command has chosen the engine (call_take_turn). */
+    bool joins_engine;
+    /* True if the engine has handed the command back, and its handler runs again (keyspace/routing/hand_back.h). */
+    bool handed_back;
     /* If true, the command is not consumed. It is parsed and run again when the connection is resumed. */
     bool again;
     /* Set by the handler of a CMD_AUDITED command if this call changes nothing and need not be logged. It must be set
@@ -386,6 +394,10 @@ void call_send(struct call *c, struct request *r);
 /* Makes the command run alone: no later command of the connection begins until this one is answered. Returns false, and
  * sets c->again, if earlier commands are still unanswered. The handler must then return without doing anything. */
 bool call_alone(struct call *c);
+
+/* Orders a TRAIT_MAY_USE_ENGINE command among the others of its pipeline. `joins_engine` says whether the handler is
+ * going to pass it to the engine. Returns false as call_alone() does. A command that has begun already may go on. */
+bool call_take_turn(struct call *c, bool joins_engine);
 
 /* Returns how many bytes of a client's argument an error message quotes. Use it with "%.*s". */
 static inline int shown_length(slice_t name)

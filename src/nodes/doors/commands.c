@@ -325,6 +325,22 @@ bool command_resolve(struct call *c)
            (!c->large || call_size_ok(c, doors_limits(c->n)));
 }
 
+static bool has_turn(struct call *c)
+{
+    return pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c));
+}
+
+static bool takes_turn_itself(const struct call *c)
+{
+    return c->cmd->traits & TRAIT_MAY_USE_ENGINE && c->conn->kind == DOOR_RESP;
+}
+
+bool call_take_turn(struct call *c, bool joins_engine)
+{
+    c->joins_engine = joins_engine;
+    return !takes_turn_itself(c) || c->transaction != NULL || c->deferred != NULL || c->handed_back || has_turn(c);
+}
+
 /* From here on its answer is what it came to. */
 static void begin(struct call *c)
 {
@@ -348,7 +364,7 @@ bool command_execute(struct call *c)
     }
     if (!command_resolve(c)) {
         conn->multi_refused = true;
-    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && !client_pause_holds(c) && pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c))) {
+    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && !client_pause_holds(c) && (takes_turn_itself(c) || has_turn(c))) {
         begin(c);
         if (conn->sentinel_only) {
             sentinel_port_run(c);

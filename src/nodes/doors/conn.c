@@ -376,6 +376,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
         if (c->resp.long_at == 0 && !throttle_admit(n, c, command_work(call.argc, size))) {
             break;
         }
+        call.more_input = at + size < data.len;
         size_t output_before = c->out.len + c->held_bytes;
         enum long_arg_status word = c->resp.long_at > 0 ? long_arg_ready(&call) : LONG_READY;
         bool again = word == LONG_WAITS || (word == LONG_READY && call.argc > 0 && command_execute(&call));

@@ -88,6 +88,9 @@ struct conn_pipeline {
     uint64_t blocking_end;              /* the slot after the newest one with WAIT or BLOCK */
     uint64_t turn;                      /* the turn in which the first of these commands began */
     const struct command *same_command; /* the command that all of them run; NULL if they differ */
+    /* If not NULL, this is called once the command in `held_slot` has been answered (pipeline_hold). */
+    void (*release)(struct conn *c);
+    uint64_t held_slot;
     /* The kind of these commands, such as key commands or lock commands (enum lane in pipeline_order.c). */
     uint8_t lane;
     /* If true, the next command is checked again after each reply. Normally a paused command waits for all replies. */
@@ -185,6 +188,8 @@ struct conn {
     uint64_t held_bytes;           /* replies, or parts of a reply, that wait for an earlier one */
     /* The number of CMD_BIG_REPLY commands in flight, and the estimated size of one of their replies. */
     uint64_t n_big_replies, big_reply_bytes;
+    /* An upper guess at the size of a big reply, which starts at the output limit and is halved by each of them. */
+    uint64_t big_reply_guess;
     bool big_reply_measured; /* big_reply_bytes is based on actual replies */
     bool big_reply_waits;    /* the next command waits until fewer big replies are in flight */
     /* The number of deferred replies (struct deferred_reply) that have not been built yet. */

@@ -4,7 +4,7 @@
  * A connection with OUTPUT_BYTES (bounds.h) or more of unread ("owed") replies begins no further command. It begins no
  * CMD_BIG_REPLY command if the big replies in flight could together exceed that limit. Their size is estimated from
  * recent replies, and that estimate also limits how many begin in one turn. Commands with BLOCK do not count as in
- * flight.
+ * flight. Until a connection has had some big replies, they are assumed to be large, unless the engine bounds them.
  *
  * A large value is not copied while its client is at that limit. The reply is deferred, and deferred_turn() builds it
  * later. A client that requests many large values and reads none therefore costs little memory.
@@ -15,6 +15,7 @@
  * A deferred read returns the value at the time when the reply is built, which is still between request and reply. It
  * must not see a later write to its key from the same pipeline, so a read that such a write follows is not deferred.
  * Later reads of its key are deferred with it (keyspace/routing/deferred_reads.c). */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/info_stats.h"
@@ -40,7 +41,8 @@ enum {
 
 void conn_output_opened(const struct node *n, struct conn *c)
 {
-    c->big_reply_bytes = n->doors->output_max;
+    c->big_reply_bytes = BIG_REPLY_BYTES_MIN;
+    c->big_reply_guess = n->doors->output_max;
     list_init(&c->ready);
 }
 
@@ -62,16 +64,35 @@ static uint64_t owed_limit(const struct node *n, const struct conn *c)
     return c->output_max > n->doors->output_max ? c->output_max : n->doors->output_max;
 }
 
+static bool has_room_for(const struct node *n, const struct conn *c, uint64_t reply_bytes)
+{
+    return c->n_big_replies == 0 || conn_owed(c) + (c->n_big_replies + 1) * reply_bytes <= owed_limit(n, c);
+}
+
+static uint64_t cautious_bytes(const struct conn *c)
+{
+    return c->big_reply_guess > c->big_reply_bytes ? c->big_reply_guess : c->big_reply_bytes;
+}
+
 bool conn_has_big_reply_room(const struct node *n, const struct conn *c)
 {
-    return c->n_big_replies == 0 || conn_owed(c) + (c->n_big_replies + 1) * c->big_reply_bytes <= owed_limit(n, c);
+    return has_room_for(n, c, cautious_bytes(c));
+}
+
+/* Returns true if the command runs in a batch, which bounds the replies of each client (docs/internals/engine.md,
+ * "Budgets"). Commands on strings may run on cached copies instead. */
+static bool is_bounded_by_engine(const struct call *c)
+{
+    return (command_uses_engine(c->cmd) || c->joins_engine) && strcmp(c->cmd->group, "string") != 0 &&
+           !(c->cmd->traits & TRAIT_CACHED) && c->conn->kind == DOOR_RESP &&
+           c->n->cluster_version >= FEATURE_STREAM_PIPELINES;
 }
 
 /* Estimates the size of the connection's next big reply from its earlier ones, or from those of all connections if it
  * has had none. */
 static uint64_t expected_bytes(const struct node *n, const struct conn *c)
 {
-    return c->big_reply_measured ? c->big_reply_bytes : n->doors->big_reply_bytes;
+    return c->big_reply_measured ? cautious_bytes(c) : n->doors->big_reply_bytes;
 }
 
 static bool has_block_option(const struct call *c)
@@ -87,7 +108,9 @@ bool call_admit_big_reply(struct call *c)
 {
     struct conn *conn = c->conn;
     bool turn = c->n->doors->turn_bytes < c->n->doors->turn_max;
-    if (conn->kind == DOOR_RESP && (!turn || !conn_has_big_reply_room(c->n, conn))) {
+    bool bounded = is_bounded_by_engine(c);
+    bool room = has_room_for(c->n, conn, bounded ? conn->big_reply_bytes : cautious_bytes(conn));
+    if (conn->kind == DOOR_RESP && (!turn || !room)) {
         conn->big_reply_waits = true;
         if (!turn && list_empty(&conn->ready)) {
             list_push_back(&c->n->doors->ready, &conn->ready);
@@ -95,7 +118,7 @@ bool call_admit_big_reply(struct call *c)
         c->again = true;
         return false;
     }
-    c->n->doors->turn_bytes += expected_bytes(c->n, conn);
+    c->n->doors->turn_bytes += bounded ? conn->big_reply_bytes : expected_bytes(c->n, conn);
     if (!has_block_option(c)) {
         conn_slot(conn, c->slot)->big_reply = true;
         conn->n_big_replies++;
@@ -133,6 +156,7 @@ void conn_big_reply_done(struct node *n, struct conn *c, struct door_slot *s, ui
     /* An error reply counts as 0 bytes, because it does not show how much data was collected for it. */
     if (bytes > 0) {
         c->big_reply_measured = true;
+        c->big_reply_guess /= 2;
         c->big_reply_bytes = update_estimate(c->big_reply_bytes, bytes);
         n->doors->big_reply_bytes = update_estimate(n->doors->big_reply_bytes, bytes);
     }

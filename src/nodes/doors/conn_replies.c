@@ -196,11 +196,11 @@ void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
     if (slot != c->first_slot) {
         conn_holds(n, c, (int64_t)resp3.len);
         buf_append_slice(&s->reply, resp3);
-        pipeline_on_reply(n, c);
-        return;
+    } else {
+        write_reply(n, c, s, resp3);
+        flush_done_slots(n, c);
     }
-    write_reply(n, c, s, resp3);
-    flush_done_slots(n, c);
+    pipeline_on_reply(n, c, slot);
 }
 
 void conn_discard_reply(struct node *n, struct conn *c, uint64_t slot)

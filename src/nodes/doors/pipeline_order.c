@@ -32,7 +32,7 @@ enum lane {
 static enum lane lane_of(const struct call *c)
 {
     const struct command *cmd = c->cmd;
-    if (command_uses_engine(cmd) || multi_exec_may_overlap(c)) {
+    if (command_uses_engine(cmd) || c->joins_engine || multi_exec_may_overlap(c)) {
         return LANE_ENGINE;
     }
     switch (cmd->names[0].kind) {
@@ -140,6 +140,11 @@ static bool may_overlap(const struct call *c, enum lane lane)
     if (lane != o->lane || (lane != LANE_ENGINE && may_overtake_retry(c))) {
         return false;
     }
+    if (lane == LANE_ENGINE && pipeline_is_blocked(c->conn)) {
+        /* A command that has begun no longer notices CLIENT PAUSE or a disconnection, so only one that may block
+         * anyway follows a read that may. */
+        return c->joins_engine && asks_to_block(c);
+    }
     if (!compares_names(lane)) {
         return true;
     }
@@ -180,8 +185,32 @@ bool pipeline_may_begin(struct call *c)
     return call_alone(c);
 }
 
-void pipeline_on_reply(struct node *n, struct conn *c)
+/* Commands that are held back must not keep their client from being reported as blocked (blocked_status.h). */
+static void mark_held_commands(struct conn *c, bool held)
 {
+    for (uint64_t slot = c->order.held_slot + 1; slot < c->next_slot; slot++) {
+        if (slot >= c->first_slot && conn_slot(c, slot)->blocks) {
+            conn_slot(c, slot)->lacks_place = !held;
+        }
+    }
+}
+
+void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c))
+{
+    c->order.release = release;
+    c->order.held_slot = slot;
+    c->order.lane = LANE_ALONE;
+    mark_held_commands(c, true);
+}
+
+void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot)
+{
+    void (*release)(struct conn * c) = c->order.release;
+    if (release != NULL && slot == c->order.held_slot) {
+        c->order.release = NULL;
+        mark_held_commands(c, false);
+        release(c);
+    }
     if (c->order.recheck) {
         c->order.recheck = c->alone = false;
         conn_resume(n, c);

@@ -3,6 +3,7 @@
 #define SYN_NODES_DOORS_PIPELINE_ORDER_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct call;
 struct conn;
@@ -15,9 +16,12 @@ struct node;
 bool pipeline_may_begin(struct call *c);
 /* Records a command whose handler has run and left its reply for later. */
 void pipeline_begun(const struct call *c);
-/* Call it when a reply is ready but cannot be sent yet because an older command is unanswered. If an earlier command is
- * blocked in WAIT or BLOCK, this rechecks the connection's next command, which may have depended only on this reply. */
-void pipeline_on_reply(struct node *n, struct conn *c);
+/* Call it when a slot has been filled. If another command is blocked in WAIT or BLOCK, this rechecks the connection's
+ * next command, which may have depended only on this reply. */
+void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot);
+/* Records that the engine holds the connection's later commands back until the one in `slot` is answered. `release` is
+ * called then, unless the connection closes first. */
+void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c));
 /* Returns true if the connection has a command with WAIT or BLOCK whose reply has not been written yet. */
 bool pipeline_is_blocked(const struct conn *c);
 

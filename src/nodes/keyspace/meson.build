@@ -95,6 +95,7 @@ service_files += files(
   'routing/batch_results.c',
   'routing/client_queue.c',
   'routing/deferred_reads.c',
+  'routing/hand_back.c',
   'routing/http_read.c',
   'routing/line_command.c',
   'routing/predictions.c',

@@ -71,6 +71,7 @@ service_files += files(
   'doors/cmd_queue_settle.c',
   'doors/cmd_stream_multi_read.c',
   'doors/cmd_stream_read.c',
+  'doors/cmd_stream_route.c',
   'doors/http_queue.c',
   'doors/http_queue_view.c',
   'doors/local_members.c',

@@ -89,6 +89,8 @@ enum {
     /* Adds shared consumer groups, priorities and long delays. The directory records which consumer groups have a
      * position at every partition. */
     FEATURE_SHARED_GROUPS = 9,
+    /* The engine executes pipelined XREAD and XREADGROUP, and reads entries at once for pipelined commands. */
+    FEATURE_STREAM_PIPELINES = 9,
     /* Adds HyperLogLog, GEO, DUMP and RESTORE, and completes the other commands of Redis 7.4. */
     FEATURE_REDIS_7_4 = 9,
     CLUSTER_VERSION_NEWEST = 9,

@@ -401,7 +401,7 @@ static enum unit_status run_single(struct execution *x, struct buf *out)
     u->reversible = cmd->traits & TRAIT_GROWS && cmd->last_key != cmd->first_key;
     run_command(x, cmd, &s, out);
     undo_log_end(x, u->reversible && u->exhausted != EXHAUSTED_NOTHING);
-    return u->needs_entries ? UNIT_NEEDS_ENTRIES : UNIT_DONE;
+    return u->handed_back ? UNIT_HANDED_BACK : u->needs_entries ? UNIT_NEEDS_ENTRIES : UNIT_DONE;
 }
 
 static void finish_services(struct execution *x)

@@ -53,6 +53,7 @@ struct batch_budget {
     size_t start, client_start; /* the offsets at which the results of the batch and of the current client begin */
     int64_t unit_work;          /* the work that one unit may do */
     uint64_t work;
+    uint64_t range_bytes; /* the sum of unit_state.range_bytes over the current client's reads outside the log */
     bool is_full, client_waits;
     bool must_fit_frame; /* In cluster version 8, the results of reads outside the log travel in one frame. */
 };
@@ -85,14 +86,15 @@ static enum unit_status admit_unit(const struct execution *x, const struct batch
     if (u->flags & UNIT_NEW_CLIENT) {
         budget->client_start = at;
         budget->client_waits = false;
+        budget->range_bytes = 0;
     }
     size_t bytes = at - budget->start;
+    uint64_t client_bytes = at - budget->client_start + budget->range_bytes;
     budget->is_full |=
         bound_reached(bounds, BOUND_BATCH_WORK, budget->work) ||
         (x->entry != NULL ? bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, bytes) : bytes > UNIT_REPLY_BYTES);
-    if (budget->client_waits ||
-        (!continues_read(x, budget, u, at) &&
-         (budget->is_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, at - budget->client_start)))) {
+    if (budget->client_waits || (!continues_read(x, budget, u, at) &&
+                                 (budget->is_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, client_bytes)))) {
         return UNIT_DEFERRED;
     }
     bool needs_budget = u->flags & UNIT_SCRIPTS && !(b->flags & BATCH_UPLOADED);
@@ -123,6 +125,13 @@ static void charge_unit(const struct execution *x, struct batch_budget *budget, 
         status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && x->entry != NULL) || u->has_long_reply;
     budget->work += u->work_left < budget->unit_work ? (uint64_t)(budget->unit_work - u->work_left) : 0;
     budget->work += u->script_command_work;
+    budget->range_bytes += x->entry == NULL ? u->range_bytes : 0;
+}
+
+/* Returns true if the batch has another unit of the client of `u`. `rest` reads the units after it. */
+static bool is_pipelined(const struct unit *u, struct reader rest)
+{
+    return !(u->flags & UNIT_NEW_CLIENT) || (reader_left(&rest) > 0 && !(reader_bytes(&rest).ptr[0] & UNIT_NEW_CLIENT));
 }
 
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work)
@@ -137,6 +146,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         enum unit_status status = admit_unit(x, b, &budget, &u, results->len);
         /* Storing the unit's own arguments is free, because the size of an entry limits them. */
         x->current = (struct unit_state){.unit = &u, .work_left = budget.unit_work + (int64_t)u.steps.len / 4};
+        x->current.is_pipelined = is_pipelined(&u, r);
         size_t written = x->other_writes.len;
         if (invalidates) {
             client += u.flags & UNIT_NEW_CLIENT;

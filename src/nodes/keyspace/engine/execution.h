@@ -50,12 +50,15 @@ struct unit_state {
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
     bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
+    bool handed_back;        /* see UNIT_HANDED_BACK */
+    bool is_pipelined;       /* the batch has other units of the same client */
     bool has_long_reply;     /* see legacy/handlers/long_reply.h */
     bool large_stored;       /* the command's large argument became the value of a key */
     bool placed;             /* its script has used the data of this group (script_placement.h) */
     bool called_write;       /* its script has called a write other than a generic one, such as PUBLISH */
     bool redirected;         /* its script must run in `other_group` instead */
     uint16_t other_group;
+    uint64_t range_bytes; /* the estimated size of the ranges for which its reply has placeholders */
     uint64_t cause;       /* what its invalidations name as their cause (write_cause.h) */
     uint64_t version;     /* the version that the key of a UNIT_LINE had */
     size_t replied_bytes; /* the size of the replies to the transaction's earlier steps */
@@ -96,6 +99,9 @@ struct execution {
     /* The command that was looked up last, because the units of a batch often have the same one. */
     const struct command *last_command;
     slice_t last_command_name;
+
+    /* Hashes of parts of streams that the batch has been charged for reading at once (stream_entries.c). */
+    uint32_t marks_read[8];
 
     struct unit_state current;
     uint32_t scripts_run; /* by the whole batch */

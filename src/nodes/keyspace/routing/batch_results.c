@@ -262,6 +262,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
                        SLICE_LIT("-BUSY long scripts or evictions keep the group busy: nothing was done, retry\r\n")));
         finish_unit(u);
     } else {
+        u->handed_back = result->status == UNIT_HANDED_BACK;
         u->route.needs_log |= result->status == UNIT_NEEDS_LOG;
         q->awaits_budget |= result->status == UNIT_AWAITS_BUDGET;
         /* A read that found no room has had its turn, and must not hold up the clients behind it again. */
@@ -302,7 +303,8 @@ static bool reply_is_valid(const struct node *n, const struct open_batch *b, str
              r.body.len > (size_t)version_limits(CLUSTER_VERSION_NEWEST)->missing_scripts * SCRIPT_SHA_BYTES)) {
             return false;
         }
-        if (r.status == UNIT_REDIRECTED && !redirection_is_valid(n, u, r.body)) {
+        if ((r.status == UNIT_REDIRECTED && !redirection_is_valid(n, u, r.body)) ||
+            (r.status == UNIT_HANDED_BACK && !u->route.may_hand_back)) {
             return false;
         }
         lines += (u->bytes[0] & UNIT_LINE) != 0;

@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
+#include "nodes/keyspace/routing/hand_back.h"
 #include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"
@@ -38,7 +39,7 @@ void client_queue_leave(struct conn *c)
     if (q != NULL) {
         cache_conn(c)->queue = NULL;
         q->conn = 0;
-        free_if_abandoned(q);
+        (q->awaits_handler ? hand_back_end : free_if_abandoned)(q);
     }
 }
 
@@ -107,6 +108,7 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
     u->queue = q;
     u->route = *route;
     u->len = len;
+    u->handed_back = false;
     /* The units that must share their batch with others, or with a cached copy's state, always fit an entry. */
     u->is_large = bound_reached(q->n->opt.bounds, BOUND_WHOLE_UNIT_BYTES, len) &&
                   q->n->cluster_version >= FEATURE_LONG_COMMANDS && !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) &&
@@ -140,9 +142,9 @@ static inline void add_unit(struct node *n, struct client_queue *q, const struct
                             const struct unit_route *route)
 {
     struct pending_unit *u = pending_unit_new(q, unit, route);
-    u->number = q->added++;
+    u->number = route->goes_first ? 0 : q->added++;
     q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;
-    list_push_back(&q->waiting, &u->link);
+    (route->goes_first ? list_push_front : list_push_back)(&q->waiting, &u->link);
     change_work(q, (int64_t)unit_work(u));
     if (has_ask(route)) {
         cache_ask_set_work(n, cache_ask_find(cache_doors(n), route->cookie), 0);
@@ -210,9 +212,8 @@ bool client_queues_will_write(const struct node *n, uint32_t group)
 
 /* --- Clients that do not read their replies */
 
-static void set_stalled(struct client_queue *q, bool stalled)
+void client_queue_set_stalled(struct client_queue *q, bool stalled)
 {
-    /* A stalled queue must not throttle other clients, so it counts against CLIENT_MEMORY instead. */
     struct conn *c = conn_find(q->n, q->conn);
     int64_t work = stalled ? (int64_t)q->work : -(int64_t)q->work;
     q->n->pending_work -= (uint64_t)work;
@@ -227,7 +228,7 @@ static void set_stalled(struct client_queue *q, bool stalled)
 static void resume_queue(struct node *n, struct deferred_reply *take_d)
 {
     struct client_queue *q = CONTAINER_OF(take_d, struct client_queue, resume);
-    set_stalled(q, false);
+    client_queue_set_stalled(q, false);
     q->progress_ms = n->now_ms;
     make_ready(q);
 }
@@ -244,7 +245,7 @@ static void stall_if_full(struct client_queue *q)
     uint64_t slot = ask != NULL ? ask->slot : route->transaction->slot;
     /* Reads that their cached copies redirect arrive in any order, so an earlier one may be queued after this one. */
     if (slot >= cache_conn(c)->lines_end && !conn_can_reply_now(q->n, c, slot, false, q->n->doors->large_min)) {
-        set_stalled(q, true);
+        client_queue_set_stalled(q, true);
         q->resume = (struct deferred_reply){.make = resume_queue, .discard = resume_queue};
         conn_defer(q->n, c, slot, false, &q->resume);
     }
@@ -270,6 +271,9 @@ void client_queue_unit_landed(struct client_queue *q)
         struct list *last = q->returned.prev;
         list_remove(last);
         (MUTANT("ENGINE_DEFERRED") ? list_push_back : list_push_front)(&q->waiting, last);
+    }
+    if (hand_back_begin(q)) {
+        return;
     }
     if (!list_empty(&q->waiting)) {
         stall_if_full(q);

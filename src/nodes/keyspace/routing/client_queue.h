@@ -25,6 +25,9 @@ struct unit_route {
     bool needs_log;     /* see UNIT_NEEDS_LOG */
     bool frees;         /* see BATCH_FREES */
     bool service_ops;   /* see BATCH_SERVICE_OPS */
+    bool may_hand_back; /* its result may be UNIT_HANDED_BACK */
+    bool may_block;     /* its handler would then wait for other clients */
+    bool goes_first;    /* it continues a command that has just had a result, and so precedes the unsent units */
     uint32_t followers; /* the number of UNIT_CONTINUES after it, for which its batch must have room */
     /* The texts of EVALs that are sent as EVALSHA, each with a length prefix. They are added to the unit if its group
      * lacks a script. */

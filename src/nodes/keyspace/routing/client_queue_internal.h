@@ -9,8 +9,9 @@ struct pending_unit {
     struct list link; /* in a list of its queue, or in its batch */
     struct client_queue *queue;
     struct unit_route route;
-    uint64_t number; /* its position among all units that were added to its queue */
-    bool is_large;   /* it is uploaded in parts, as a batch of its own */
+    uint64_t number;  /* its position among all units that were added to its queue */
+    bool is_large;    /* it is uploaded in parts, as a batch of its own */
+    bool handed_back; /* its last result was UNIT_HANDED_BACK */
     size_t len;
     uint8_t bytes[]; /* the encoded unit, whose first byte holds its flags; then route.omitted_scripts */
 };
@@ -29,11 +30,12 @@ struct client_queue {
     uint64_t progress_ms; /* when the queue was last empty or had a unit answered */
     uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
     bool awaits_budget;   /* the first unit is a script that the group has turned away */
+    bool awaits_handler;  /* the command in flight has been handed back (hand_back.h) */
     bool refused;         /* the leading units that need no space are sent without the others, which were refused */
     bool passed_over;     /* none of the units that were sent last has been answered */
     bool is_shared;       /* see client_queue_add_shared() */
     uint8_t single_sends; /* how many of the next units are sent by themselves, after a script was redirected */
-    bool stalled;         /* nothing is sent until the client has read its replies */
+    bool stalled;         /* nothing is sent until the client has read its replies, or the handler has replied */
     struct buf keys_read; /* the index and keys of each answered unit of an unfinished MGET, for CLIENT TRACKING */
     struct deferred_reply resume;
     struct node *n;
@@ -77,6 +79,9 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
 
 /* Frees a unit that is in no list. Its queue must still exist. */
 void pending_unit_free(struct pending_unit *take_u);
+
+/* Sets q->stalled. The units of a stalled queue count against CLIENT_MEMORY instead of throttling other clients. */
+void client_queue_set_stalled(struct client_queue *q, bool stalled);
 
 /* Notes that one of the queue's units is no longer in flight. After the last one, the queue sends its next units, or is
  * freed if it has none and its client has gone. */

@@ -219,11 +219,13 @@ static void enqueue(struct node *n, const struct engine_call *e, const struct co
     bool is_script = e->cmd->traits & TRAIT_RUNS_SCRIPT, is_stream = e->cmd->names[0].kind == NAME_STREAM;
     struct unit unit = {flags | unit_flags_of(n, e->cmd), buf_slice(declared), e->script_info, step};
     struct unit_route route = {.group = keys->group,
-                               .order = is_script || keys->n != 1 ? ORDER_STRICT
-                                        : is_stream               ? ORDER_STREAMS
-                                                                  : ORDER_KEYS,
+                               .order = is_script || keys->n != 1 || e->may_block ? ORDER_STRICT
+                                        : is_stream                               ? ORDER_STREAMS
+                                                                                  : ORDER_KEYS,
                                .reads_only = reads_only(n, e->cmd),
                                .frees = e->cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS),
+                               .may_hand_back = e->may_hand_back,
+                               .may_block = e->may_block,
                                .omitted_scripts = e->omitted_scripts,
                                .followers = e->together && e->join != NULL ? e->join->n - e->part - 1 : 0,
                                .cookie = cookie};

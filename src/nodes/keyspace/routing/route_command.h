@@ -24,6 +24,8 @@ struct engine_call {
     slice_t omitted_scripts; /* see struct unit_route */
     bool skip_line;          /* the command goes to the leader although its row has TRAIT_CACHED */
     bool any_group;          /* in a transaction, the command runs in the group of the other commands */
+    bool may_hand_back;      /* see struct unit_route */
+    bool may_block;          /* likewise */
     /* If `join` is set, the reply becomes its part number `part`, instead of filling the call's reply slot. */
     struct cache_join *join;
     uint32_t part;

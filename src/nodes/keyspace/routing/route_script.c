@@ -220,6 +220,7 @@ struct script_gather {
     struct buf found;      /* a byte for each SHA */
     uint32_t missing;
     bool replies_early;
+    bool is_pipelined; /* later commands of its connection may be in flight */
     /* A search records the queue that waits for it, the group that lacks the scripts, and the last SHA. */
     struct client_queue *queue;
     uint32_t group;
@@ -235,13 +236,17 @@ static void free_gather(struct gather *g)
     }
 }
 
-/* Sends the gather's step to a group. The reply is passed to the gather under `number`. */
-static void ask_group(struct node *n, struct script_gather *s, uint32_t group, uint32_t number)
+/* Sends the gather's step to a group. The reply is passed to the gather under `number`.
+ *
+ * A pipeline keeps its order although EXISTS has two stages. Later commands in other groups wait for the first stage,
+ * and the second is queued ahead of them. */
+static void ask_group(struct node *n, struct script_gather *s, uint32_t group, uint32_t number, bool is_first)
 {
     bool writes = s->info.len > 0;
     struct unit unit = {writes ? UNIT_SCRIPTS : 0, SLICE_NONE, buf_slice(&s->info), buf_slice(&s->step)};
     struct unit_route route = {.group = group,
-                               .order = ORDER_KEYS,
+                               .order = is_first ? ORDER_STRICT : ORDER_KEYS,
+                               .goes_first = !is_first && s->is_pipelined,
                                .reads_only = !writes,
                                .cookie = cache_ask_new(n, s->join.g.conn, 0, writes, &s->join, number)};
     gather_expect(&s->join.g, 1);
@@ -260,7 +265,7 @@ static void ask_other_groups(struct node *n, struct script_gather *s, uint32_t e
 {
     for (uint32_t group = 0; group < n->opt.groups; group++) {
         if (group != except && !(is_optional(n, group) && group_is_unreachable(n, group))) {
-            ask_group(n, s, group, is_optional(n, group) ? optional_number : number);
+            ask_group(n, s, group, is_optional(n, group) ? optional_number : number, false);
         }
     }
 }
@@ -379,7 +384,8 @@ static void submit_subcommand(struct call *c, bool writes, uint8_t info_flags)
         s->missing += !here;
     }
     if (t == NULL) {
-        ask_group(c->n, s, group_of_database(c), FIRST_GROUP);
+        s->is_pipelined = c->joins_engine;
+        ask_group(c->n, s, group_of_database(c), FIRST_GROUP, true);
         gather_go(c->n, &s->join.g);
         return;
     }
@@ -414,6 +420,9 @@ static void handle_script(struct call *c)
     };
     slice_t sub = c->argv[1];
     bool mode = c->argc == 3 && (slice_ieq(c->argv[2], "ASYNC") || slice_ieq(c->argv[2], "SYNC"));
+    if (!call_take_turn(c, slice_ieq(sub, "LOAD") || slice_ieq(sub, "EXISTS"))) {
+        return;
+    }
     if (slice_ieq(sub, "LOAD") && c->argc == 3) {
         /* A transaction may store the script in an optional group, which may be down when it is needed. */
         if (known_script_of(c->argv[2]) != NULL || (c->transaction != NULL && c->n->layout.messages_apart &&
@@ -464,7 +473,7 @@ static const struct command ROWS[] = {
     {"SCRIPT", -2, CMD_READ | CMD_TXN_OK, handle_script, "script",
      "Stores a script in the cluster, checks whether scripts are stored, or removes all of them.",
      "<LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | HELP>", "0.3.0", NO_NAMES, script_command,
-     TRAIT_OWN_HANDLER},
+     TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE},
     {"FUNCTION", -2, CMD_READ, handle_function, "script", "Not supported: always returns an error.",
      "subcommand [arg [arg ...]]", "0.4.0", NO_NAMES},
     {"FCALL", -3, CMD_WRITE, handle_function, "script", "Not supported: always returns an error.",

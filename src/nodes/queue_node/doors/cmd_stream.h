@@ -20,6 +20,10 @@ bool stream_in_turn(struct call *c, enum stream_kind kind);
 /* The stream of a command; NULL: put off, answered, or (c->missing) there is none. */
 struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want);
 
+/* cmd_stream_route.c: passes XREAD, or XREADGROUP if `grouped` is true, to the engine, or makes it wait for its turn in
+ * the pipeline. Returns false if neither was done, and the handler must read the streams itself. */
+bool stream_read_route(struct call *c, bool grouped);
+
 /* cmd_stream_multi_read.c: XREADGROUP of several streams. The words are known to be right but for the names of streams and groups. */
 void multi_read_begin(struct call *c, const struct read_options *o);
 uint32_t multi_read_share(const struct call *c); /* the part of stream_read_budget for this stream */

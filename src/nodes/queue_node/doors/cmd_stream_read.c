@@ -2,8 +2,8 @@
  *
  * XREAD with BLOCK first puts ids in the place of $, then looks at all keys, then has the leader of each key's group keep the question until there is
  * something; it is asked anew before a request's time is over. Nothing is made for who reads: of a name that no stream has, the group where one would be
- * keeps the question until one is. XREADGROUP with > is a claim like QUEUE.CONSUME's; with an id, and in transactions, the engine executes it
- * (keyspace/commands/streams/stream_read.c). */
+ * keeps the question until one is. XREADGROUP with > is a claim like QUEUE.CONSUME's. cmd_stream_route.c decides which reads the engine executes
+ * instead (keyspace/commands/streams/stream_read.c). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/blocked_status.h"
 #include "nodes/doors/overload.h"
@@ -74,7 +74,7 @@ bool stream_in_turn(struct call *c, enum stream_kind kind)
         return true; /* it stands alone */
     }
     struct conn *conn = c->conn;
-    if (c->deferred != NULL || conn->kind != DOOR_RESP) {
+    if (c->deferred != NULL || c->handed_back || conn->kind != DOOR_RESP) {
         return true;
     }
     if (queue_conn(conn)->stream_end > conn->first_slot && (kind == STREAM_ONE || kind != queue_conn(conn)->stream_kind)) {
@@ -480,8 +480,7 @@ static bool find_streams(struct call *c, const struct read_options *o, struct xr
 
 void handle_xread(struct call *c)
 {
-    if (c->transaction != NULL) {
-        engine_handle(c);
+    if (stream_read_route(c, false)) {
         return;
     }
     struct read_options o;
@@ -520,8 +519,7 @@ void handle_xread(struct call *c)
 
 void handle_xreadgroup(struct call *c)
 {
-    if (c->transaction != NULL) {
-        engine_handle(c);
+    if (stream_read_route(c, true)) {
         return;
     }
     if (!stream_in_turn(c, STREAM_ONE)) {

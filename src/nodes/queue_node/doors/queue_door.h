@@ -125,6 +125,7 @@ bool call_topic_prefetch(struct call *c, slice_t name);
 /* Returns true if streams are on the cache's nodes and topics are not. Their names are then independent. */
 static inline bool topics_exclude_streams(const struct node *n) { return n->layout.messages_apart && !n->layout.streams_apart; }
 struct topic_ref *call_topic_named(const struct call *c, slice_t name); /* Like topic_named(), but also for stream commands. */
+bool call_names_queue(const struct call *c, slice_t name); /* Returns true if this node has seen the name as a topic of QUEUE.CREATE. */
 struct topic_ref *topic_named(struct node *n, slice_t name);   /* asked for or not; until this call ends, unless it is held */
 void topic_hold(struct topic_ref *t);
 void topic_release(struct queue_doors *d, struct topic_ref *t);        /* may free it */

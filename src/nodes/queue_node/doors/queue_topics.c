@@ -103,6 +103,14 @@ struct topic_ref *call_topic_named(const struct call *c, slice_t name)
     return row_named(c->n, name, topics_exclude_streams(c->n) && strcmp(c->cmd->group, "stream") == 0);
 }
 
+bool call_names_queue(const struct call *c, slice_t name)
+{
+    struct row_name row = {name, topics_exclude_streams(c->n)};
+    struct map_node *m = map_find(&queue_doors(c->n)->topics, hash_bytes(c->n->hash_key, name), &row, name_eq);
+    const struct topic_ref *t = m != NULL ? CONTAINER_OF(m, struct topic_ref, by_name) : NULL;
+    return t != NULL && t->state == TOPIC_KNOWN && !t->config.stream;
+}
+
 struct topic_ref *topic_by_id(struct node *n, uint64_t id)
 {
     struct map_node *m = map_find(&queue_doors(n)->topics_by_id, hash_u64(id), &id, id_eq);

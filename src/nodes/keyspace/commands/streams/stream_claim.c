@@ -75,7 +75,7 @@ static bool put_taken(struct command_context *c, const struct stream *s, struct 
     for (uint32_t i = 0; just_id && i < taken.n; i++) {
         put_stream_id(c->reply, taken.items[i].id);
     }
-    bool done = just_id || stream_put_list(c, s, &taken);
+    bool done = just_id || stream_put_list(c, s, &taken, false);
     free(taken.items);
     return done;
 }

@@ -4,11 +4,15 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/stream_fetch.h"
 #include "nodes/queue_node/group_queue.h"
+#include "utils/hash.h"
 
 enum {
     COPIED_BYTES_PER_WORK = 4,
     /* Outside transactions and scripts, longer arrays are left to the client's node, which fetches them in pages. */
     INLINE_BYTES_MAX = 2 * 1024 * 1024,
+    /* An array of a pipelined command is left to the node if its entries are spread over this much of the stream. */
+    PIPELINED_SPAN_BYTES_MAX = 8 * MARK_BYTES,
+    LOADED_BYTES_PER_WORK = 2,
     /* The work of beginning to read a large stream. It is charged whether or not this replica has to load a chunk. */
     SEEK_WORK = 4000,
     ENTRY_FRAMING_BYTES = 20, /* the least that RESP adds to a stored entry */
@@ -31,20 +35,49 @@ struct entry_array {
     struct message_reader reader;
     size_t start;
     uint32_t n;
+    bool must_complete; /* A placeholder is not an option, so the array fails if it cannot be completed. */
+    /* The size of the marks that a pipelined command has read from, and the end of the last one. */
+    uint64_t span_bytes, mark_end;
 };
 
-static struct entry_array array_begin(const struct command_context *c)
+/* A placeholder in a log entry defers the client's later commands, which would cost a pipeline two round trips for each
+ * command. Such a command therefore reads its entries at once, like a transaction. */
+static struct entry_array array_begin(const struct command_context *c, const struct stream *s, bool must_complete)
 {
-    return (struct entry_array){.reader.blocks = c->nested && !stream_has_old_limits(c), .start = c->reply->len};
+    const struct execution *x = c->run;
+    bool pipelined = x->entry != NULL && x->current.is_pipelined && x->version >= FEATURE_STREAM_PIPELINES;
+    must_complete = (must_complete || c->nested) && !stream_has_old_limits(c);
+    return (struct entry_array){.reader.blocks = must_complete || (pipelined && !stream_is_small(s)),
+                                .must_complete = must_complete,
+                                .start = c->reply->len};
 }
 
-/* Appends the entry at an offset, unless it was lost. With a blocking reader, false means that the command has failed.
+/* Charges the batch for the mark that contains `offset`, unless it has just read from it, because that mark may be on
+ * disk. This bounds how long a pipeline can block a replica. */
+static void charge_mark(struct command_context *c, const struct stream *s, uint64_t offset, struct entry_array *a)
+{
+    struct execution *x = c->run;
+    struct size_bound mark = {0};
+    size_bound_add(&mark, stream_partition(s), offset);
+    uint32_t hash = (uint32_t)hash_u64(s->topic ^ hash_u64(mark.mark_end));
+    uint32_t *seen = &x->marks_read[hash % (sizeof x->marks_read / sizeof *seen)];
+    x->current.work_left -= *seen != hash ? (int64_t)mark.bytes / LOADED_BYTES_PER_WORK : 0;
+    a->span_bytes += mark.mark_end != a->mark_end ? mark.bytes : 0;
+    a->mark_end = mark.mark_end;
+    *seen = hash;
+}
+
+/* Appends the entry at an offset, unless it was lost. With must_complete, false means that the command has failed.
  * Otherwise it means that the entry is not at hand, or that the array is too long. */
 static bool put_entry(struct command_context *c, const struct stream *s, uint64_t offset, struct entry_array *a)
 {
     struct queue_message m;
     size_t before = c->reply->len;
-    if (!a->reader.blocks && before - a->start > (c->nested ? OLD_RANGE_BYTES_MAX : INLINE_BYTES_MAX)) {
+    if (a->reader.blocks && !c->nested) {
+        charge_mark(c, s, offset, a);
+    }
+    if (!a->must_complete && (before - a->start > (c->nested ? OLD_RANGE_BYTES_MAX : INLINE_BYTES_MAX) ||
+                              a->span_bytes > PIPELINED_SPAN_BYTES_MAX)) {
         return false;
     }
     enum queue_log_got got = stream_message_at(c, s, &a->reader, offset, &m);
@@ -53,7 +86,7 @@ static bool put_entry(struct command_context *c, const struct stream *s, uint64_
     }
     put_stream_entry(c->reply, &m);
     a->n++;
-    if (!a->reader.blocks) {
+    if (!a->must_complete) {
         return c->nested || c->reply->len - a->start <= INLINE_BYTES_MAX;
     }
     /* A write has checked the size of its reply before it claimed the entries, so only the ceiling stops it. */
@@ -80,6 +113,17 @@ static uint64_t average_entry_bytes(const struct stream *s)
 uint64_t stream_list_work(const struct stream *s, uint64_t n)
 {
     return n * (ENTRY_WORK + (stream_is_small(s) ? average_entry_bytes(s) / COPIED_BYTES_PER_WORK : 0));
+}
+
+uint64_t stream_size_from(const struct partition *p, uint64_t offset, uint64_t n, uint64_t limit)
+{
+    const uint64_t slack = UINT64_C(2) * MARK_BYTES;
+    struct size_bound bound = {0};
+    for (uint64_t i = 0; i < n && bound.bytes <= limit && (offset = stream_next_entry(p, offset)) < p->end; i++) {
+        size_bound_add(&bound, p, offset++);
+    }
+    /* The bound may include up to a mark of other entries at each end, which must not add up over many streams. */
+    return bound.bytes > slack ? bound.bytes - slack : 0;
 }
 
 uint32_t stream_capped_count(const struct command_context *c, const struct stream *s, uint32_t count)
@@ -137,9 +181,9 @@ static void put_list_placeholder(struct command_context *c, const struct stream 
     buf_fini(&ids);
 }
 
-bool stream_put_list(struct command_context *c, const struct stream *s, const struct entry_list *list)
+bool stream_put_list(struct command_context *c, const struct stream *s, const struct entry_list *list, bool are_new)
 {
-    struct entry_array a = array_begin(c);
+    struct entry_array a = array_begin(c, s, are_new);
     bool complete = true;
     resp_array(c->reply, list->n);
     for (uint32_t i = 0; i < list->n && complete; i++) {
@@ -151,8 +195,8 @@ bool stream_put_list(struct command_context *c, const struct stream *s, const st
         }
     }
     buf_fini(&a.reader.body);
-    if (!complete && c->nested) {
-        return !a.reader.blocks && command_error(c, "LIMIT", "executed, but the replies exceed 3 MiB");
+    if (!complete && (c->nested || a.must_complete)) {
+        return !a.must_complete && command_error(c, "LIMIT", "executed, but the replies exceed 3 MiB");
     }
     if (!complete) {
         put_list_placeholder(c, s, list, a.start);
@@ -165,7 +209,8 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
     const struct partition *p = stream_partition(s);
     uint64_t from = queue_sm_find_id(s->sm, s->topic, 0, range->first), to = part_offset_after(p, range->last);
     size_t start = c->reply->len, erased = part_erased_from(p, to) - part_erased_from(p, from);
-    struct entry_array a = array_begin(c);
+    struct entry_array a = array_begin(c, s, false);
+    uint64_t most = to > from ? to - from : 0;
     uint32_t tried = 0;
     /* The first entry of a queue may be a message below the floor that a consumer still holds. */
     bool complete = c->nested || !range->single || p->start == p->floor;
@@ -179,7 +224,7 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
         tried++;
     }
     buf_fini(&a.reader.body);
-    if (!complete && a.reader.blocks) {
+    if (!complete && a.must_complete) {
         return false;
     }
     size_t passed = erased - (part_erased_from(p, to) - part_erased_from(p, from));
@@ -192,6 +237,7 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
         return command_error(c, "LIMIT", RANGE_TOO_LARGE, OLD_RANGE_BYTES_MAX >> 20);
     }
     if (!complete) {
+        c->run->current.range_bytes += (most < range->count ? most : range->count) * average_entry_bytes(s);
         put_placeholder(c, start, range->single,
                         &(struct queue_query){.kind = QQ_RANGE,
                                               .topic = s->topic,

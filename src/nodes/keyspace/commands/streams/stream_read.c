@@ -1,5 +1,6 @@
 /* The commands that read a stream: XLEN, XRANGE, XREVRANGE, XREAD and XREADGROUP. The functions for the last two never
- * block. Their handlers do, outside transactions and scripts (queue_node/doors/cmd_stream_read.c). */
+ * block. Outside transactions and scripts they hand a command that has to wait back to its handler
+ * (queue_node/doors/cmd_stream_read.c). */
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_state.h"
 
@@ -49,21 +50,26 @@ static void xrevrange_command(struct command_context *c)
 
 /* --- XREAD and XREADGROUP */
 
+/* A command that would return more than about this much is handed back. Its handler fits the reply to CLIENT_MEMORY. */
+enum { HAND_BACK_BYTES = 1024 * 1024 };
+
 /* One of the streams that the command names. */
 struct source {
     struct stream s;
     const struct position *group; /* NULL for XREAD */
     struct stream_id after;
-    bool only_new, only_last;
+    bool only_new, only_last, is_queue;
 };
 
 static bool open_source(struct command_context *c, const struct read_options *o, uint32_t i, struct source *from)
 {
     from->group = NULL;
+    from->is_queue = false;
     from->only_last = stream_reads_last(c, o, i);
     if (!stream_open(c, c->argv[o->keys_at + i], &from->s)) {
         return false;
     }
+    from->is_queue = from->s.topic != 0 && stream_is_queue(&from->s);
     if (o->group.len > 0) {
         from->group = stream_need_key_and_group(c, &from->s, o->group, " in XREADGROUP with GROUP option");
     }
@@ -114,14 +120,7 @@ static bool new_entries_fit(struct command_context *c, const struct source *from
         o->count = allowed < o->count ? (uint32_t)allowed : o->count;
         n = n < allowed ? n : allowed;
     }
-    const struct partition *p = from->group->part;
-    struct size_bound bound = {0};
-    uint64_t at = position_next_unread(from->group);
-    for (uint64_t i = 0; i < n && bound.bytes <= u->reply_limit && (at = stream_next_entry(p, at)) < p->end; i++) {
-        size_bound_add(&bound, p, at++);
-    }
-    /* The bound may include up to a mark of other entries at each end, which must not add up over many streams. */
-    needs->reply_bytes += bound.bytes > UINT64_C(2) * MARK_BYTES ? bound.bytes - UINT64_C(2) * MARK_BYTES : 0;
+    needs->reply_bytes += stream_size_from(from->group->part, position_next_unread(from->group), n, u->reply_limit);
     return command_reply_fits(c, needs->reply_bytes) &&
            stream_group_has_room(c, &from->s, from->group, o->consumer, n * each);
 }
@@ -163,6 +162,13 @@ static bool prepare_group_read(struct command_context *c, const struct source *f
            command_charge(c, 2 * stream_list_work(&from->s, n < o->count ? n : o->count));
 }
 
+/* Returns true if the command is neither in a transaction nor in a script, and its node expects it to be handed back.
+ */
+static bool may_hand_back(const struct command_context *c)
+{
+    return !c->nested && c->run->version >= FEATURE_STREAM_PIPELINES;
+}
+
 /* Delivers entries that the group has not read yet. */
 static bool claim_new_entries(struct command_context *c, const struct source *from, const struct read_options *o,
                               struct entry_list *list)
@@ -171,6 +177,11 @@ static bool claim_new_entries(struct command_context *c, const struct source *fr
     struct buf op = {0};
     struct reader result;
     claim.keeps_consumer = stream_follows_7_4(c);
+    /* An empty poll of a known consumer changes no replicated state, so it needs no log entry. */
+    if (may_hand_back(c) && !queue_sm_available(from->s.sm, &claim) &&
+        !queue_sm_note_poll(from->s.sm, &claim, c->now_ms)) {
+        return true;
+    }
     queue_put_claim(&op, &claim);
     bool done = stream_change(c, &from->s, QUEUE_OP_CLAIM, &op, &result);
     stream_list_deliveries(&result, done ? reader_u32(&result) : 0, list);
@@ -246,10 +257,58 @@ static bool read_source(struct command_context *c, const struct source *from, co
     if (done && (list.n > 0 || !from->only_new)) {
         put_streams_key(c->reply, c->proto, s->key.name);
         ++*found;
-        done = stream_put_list(c, s, &list);
+        done = stream_put_list(c, s, &list, from->only_new);
     }
     free(list.items);
     return done;
+}
+
+/* Returns true if the handler can take over. That excludes a consumer's history, which only the engine reads. */
+static bool handler_can_read(const struct command_context *c, const struct read_options *o)
+{
+    bool can = may_hand_back(c);
+    for (uint32_t i = 0; can && o->group.len > 0 && i < o->n_keys; i++) {
+        can = slice_eq(c->argv[o->keys_at + o->n_keys + i], SLICE_LIT(">"));
+    }
+    return can;
+}
+
+/* Adds the size of the stream's part of the reply to *bytes. Returns true if the sum exceeds HAND_BACK_BYTES. */
+static bool reply_is_long(const struct source *from, const struct read_options *o, uint64_t *bytes)
+{
+    if (from->s.topic == 0) {
+        return false;
+    }
+    const struct partition *p = stream_partition(&from->s);
+    uint64_t limit = HAND_BACK_BYTES + UINT64_C(2) * MARK_BYTES;
+    if (from->group != NULL) {
+        /* Entries that were given back are delivered first, and may be anywhere. */
+        *bytes += from->group->n_available > 0 && !stream_is_small(&from->s)
+                      ? limit
+                      : stream_size_from(p, position_next_unread(from->group), o->count, limit);
+    } else if (!from->only_last) {
+        *bytes += stream_size_from(p, part_offset_after(p, from->after), o->count, limit);
+    }
+    return *bytes > HAND_BACK_BYTES;
+}
+
+/* Returns true if the command has found nothing, but must not say so. A claim passes over a limited number of deleted
+ * entries, and the handler repeats it. */
+static bool must_go_on(struct command_context *c, const struct read_options *o)
+{
+    bool goes_on = o->block;
+    struct source from;
+    for (uint32_t i = 0; !goes_on && o->group.len > 0 && i < o->n_keys && open_source(c, o, i, &from); i++) {
+        struct queue_claim claim = claim_of(&from, o);
+        goes_on = queue_sm_available(from.s.sm, &claim);
+    }
+    return goes_on;
+}
+
+static void hand_back(struct command_context *c)
+{
+    c->reply->len = c->reply_start;
+    c->run->current.handed_back = true;
 }
 
 static void read_streams(struct command_context *c, bool grouped)
@@ -258,18 +317,27 @@ static void read_streams(struct command_context *c, bool grouped)
     struct source from;
     struct read_needs needs = {0};
     uint32_t found = 0;
+    uint64_t bytes = 0;
     bool ok = stream_read_options(c, command_limits(c), grouped, &o) &&
               command_charge(c, (uint64_t)o.n_keys * 2 * ENTRY_WORK);
     o.knows_last = stream_follows_7_4(c);
+    bool has_handler = ok && handler_can_read(c, &o);
     for (uint32_t i = 0; ok && i < o.n_keys; i++) {
-        ok = open_source(c, &o, i, &from) && stream_may_return_entries(c, &from.s) &&
-             (!grouped || prepare_group_read(c, &from, &o, &needs));
+        ok = open_source(c, &o, i, &from);
+        /* The consumer groups of a queue topic are created on demand, and their consumers join the topic directory. */
+        if (has_handler && ((grouped && from.is_queue) || (ok && reply_is_long(&from, &o, &bytes)))) {
+            hand_back(c);
+            return;
+        }
+        ok = ok && stream_may_return_entries(c, &from.s) && (!grouped || prepare_group_read(c, &from, &o, &needs));
     }
     for (uint32_t i = 0; ok && i < o.n_keys; i++) {
         ok = open_source(c, &o, i, &from) && read_source(c, &from, &o, &found);
     }
     if (ok && found > 0) {
         insert_aggregate_head(c->reply, c->reply_start, c->proto == 3, found);
+    } else if (ok && has_handler && must_go_on(c, &o)) {
+        hand_back(c);
     } else if (ok) {
         put_null_array(c->reply, c->proto);
     }
@@ -296,10 +364,11 @@ static const struct command ROWS[] = {
     {"XREAD", -4, CMD_READ | CMD_TXN_OK | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread, "stream",
      "Reads the entries of streams after the given IDs, and can wait for them.",
      "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("COUNT BLOCK"),
-     xread_command, TRAIT_OWN_HANDLER},
+     xread_command, TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE},
     {"XREADGROUP", -7, STREAM_WRITE(CONSUME) | CMD_BIG_REPLY | CMD_BLOCKING, handle_xreadgroup, "stream",
      "Reads new entries for a member of a consumer group, or that consumer's pending entries.",
      "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0",
-     STREAMS_AFTER("GROUP GROUP COUNT BLOCK"), xreadgroup_command, TRAIT_OWN_HANDLER | TRAIT_FREES},
+     STREAMS_AFTER("GROUP GROUP COUNT BLOCK"), xreadgroup_command,
+     TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE | TRAIT_FREES},
 };
 const struct command_table stream_read_rows = COMMAND_TABLE(ROWS);

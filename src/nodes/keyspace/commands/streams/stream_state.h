@@ -135,8 +135,12 @@ uint32_t stream_capped_count(const struct command_context *c, const struct strea
  * a command outside transactions and scripts shortens the list instead of failing. */
 bool stream_list_fits(struct command_context *c, const struct stream *s, struct entry_list *list, bool may_shorten);
 
-/* Appends an array of the listed entries. */
-bool stream_put_list(struct command_context *c, const struct stream *s, const struct entry_list *list);
+/* Estimates the size of up to n entries from an offset on. It stops counting at about `limit`. */
+uint64_t stream_size_from(const struct partition *p, uint64_t offset, uint64_t n, uint64_t limit);
+
+/* Appends an array of the listed entries. `are_new` is true for the entries of XREADGROUP with ">", which never get a
+ * placeholder, because another client could delete them before they are fetched. */
+bool stream_put_list(struct command_context *c, const struct stream *s, const struct entry_list *list, bool are_new);
 
 struct stream_range {
     struct stream_id first, last;

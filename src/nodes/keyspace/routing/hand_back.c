@@ -1,0 +1,85 @@
+/* Implements hand_back.h. */
+#include "nodes/keyspace/routing/hand_back.h"
+
+#include "nodes/doors/parked_call.h"
+#include "nodes/doors/pipeline_order.h"
+#include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/routing/client_queue_internal.h"
+
+static void run_handler(struct call *c, struct parked_call *p)
+{
+    (void)p;
+    c->handed_back = true;
+    c->cmd->fn(c);
+}
+
+/* Copies the unit's command, whose reply slot stays reserved. */
+static struct parked_call *park_command(struct node *n, struct conn *conn, const struct pending_unit *u)
+{
+    static const struct parked_kind KIND = {.size = sizeof(struct parked_call), .run = run_handler, .counted = true};
+    const struct cache_ask *ask = cache_ask_find(cache_doors(n), u->route.cookie);
+    struct unit unit;
+    struct step s;
+    struct step_arguments args;
+    unit_decode(slice_of(u->bytes, u->len), &unit);
+    struct reader steps = reader_of(unit.steps);
+    step_next(&steps, &s);
+    step_arguments_init(&args, &s);
+    struct call c = {.n = n,
+                     .conn = conn,
+                     .cmd = engine_find_command(n, args.argv[0]),
+                     .slot = ask->slot,
+                     .argc = s.argc,
+                     .argv = args.argv};
+    struct parked_call *p = parked_call_new(&c, &KIND);
+    step_arguments_fini(&args);
+    return p;
+}
+
+static void drop_unit(struct pending_unit *take_u)
+{
+    list_remove(&take_u->link);
+    change_work(take_u->queue, -(int64_t)unit_work(take_u));
+    cache_ask_forget(take_u->queue->n, take_u->route.cookie);
+    pending_unit_free(take_u);
+}
+
+static void on_answered(struct conn *c)
+{
+    hand_back_end(cache_conn(c)->queue);
+}
+
+bool hand_back_begin(struct client_queue *q)
+{
+    /* Only further reads with BLOCK can follow one (pipeline_order.c). They would take entries that nobody receives. */
+    while (q->conn == 0 && !list_empty(&q->waiting) &&
+           (first_unit(&q->waiting)->handed_back || first_unit(&q->waiting)->route.may_block)) {
+        drop_unit(first_unit(&q->waiting));
+    }
+    if (list_empty(&q->waiting) || !first_unit(&q->waiting)->handed_back) {
+        return false;
+    }
+    struct conn *conn = conn_find(q->n, q->conn);
+    struct parked_call *p = park_command(q->n, conn, first_unit(&q->waiting));
+    drop_unit(first_unit(&q->waiting));
+    q->in_flight++;
+    q->wave = 0; /* The pacer must not wait for a client that may be blocked. */
+    q->awaits_handler = true;
+    client_queue_set_stalled(q, true);
+    pipeline_hold(conn, p->slot, on_answered);
+    parked_call_run(q->n, p);
+    return true;
+}
+
+void hand_back_end(struct client_queue *q)
+{
+    /* The next unit is sent again even if it was handed back too, so that no handler runs inside another's reply. */
+    if (!list_empty(&q->waiting)) {
+        first_unit(&q->waiting)->handed_back = false;
+    }
+    q->awaits_handler = false;
+    q->passed_over = false;
+    q->progress_ms = q->n->now_ms;
+    client_queue_set_stalled(q, false);
+    client_queue_unit_landed(q);
+}

@@ -1,0 +1,231 @@
+/* Tests that pipelined stream and SCRIPT commands share their requests and log entries, and still keep their order
+ * when one of them blocks (docs/internals/engine.md, "Streams"). */
+#include "four_nodes.h"
+
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+/* Connection numbers. The client is at a follower, and the other two are at the leader unless a test says otherwise. */
+enum { CLIENT = 1, WRITER = 2, OBSERVER = 3 };
+enum { PIPELINE = 100, SETTLE_MS = 100 };
+
+#define READ_NEW "XREADGROUP GROUP g c COUNT 1 STREAMS s >"
+#define AWAIT_NEW "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s >"
+#define ENTRY(id) "*2\r\n$3\r\n" id "\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n"
+#define DELIVERY(id) "*1\r\n*2\r\n$1\r\ns\r\n*1\r\n" ENTRY(id)
+#define NOTHING "*-1\r\n"
+#define SHA_OF_RETURN_1 "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
+
+struct scene {
+    struct four *f;
+    int leader, node;
+    uint64_t requests, entries; /* what the last pipeline has cost the client's node and the log */
+};
+
+static const char *write_at_leader(struct scene *s, const char *command)
+{
+    return four_ask(s->f, s->leader, WRITER, command);
+}
+
+static void start(void **state, struct four *f)
+{
+    static struct scene s;
+    s = (struct scene){.f = f};
+    four_run(f, 1000);
+    s.leader = (int)four_node(f, 0)->groups[0].leader - 1;
+    s.node = (s.leader + 1) % FOUR;
+    assert_string_equal(write_at_leader(&s, "XGROUP CREATE s g 0 MKSTREAM"), "+OK\r\n");
+    assert_string_equal(four_ask(f, s.node, CLIENT, "XLEN s"), ":0\r\n");
+    *state = &s;
+}
+
+static int start_raft(void **state)
+{
+    start(state, four_start_raft());
+    return 0;
+}
+
+static int start_pbft(void **state)
+{
+    start(state, four_start());
+    return 0;
+}
+
+static int stop(void **state)
+{
+    four_stop(((struct scene *)*state)->f);
+    return 0;
+}
+
+static const char *take(struct scene *s)
+{
+    four_run(s->f, SETTLE_MS);
+    return four_take(s->f, s->node, CLIENT);
+}
+
+/* Sends the commands, which are separated by line endings, in one piece. Returns the replies so far. */
+static const char *pipeline(struct scene *s, const char *commands)
+{
+    const struct node *n = four_node(s->f, s->node);
+    uint64_t requests = n->next_seq, entries = n->groups[0].applied;
+    four_send(s->f, s->node, CLIENT, commands);
+    const char *replies = take(s);
+    s->requests = n->next_seq - requests;
+    s->entries = n->groups[0].applied - entries;
+    return replies;
+}
+
+/* Sends PIPELINE copies of the commands. In each, "#" stands for its number from 1 on. */
+static const char *repeat(struct scene *s, const char *commands)
+{
+    struct buf all = {0};
+    for (int i = 1; i <= PIPELINE; i++) {
+        for (const char *c = commands; *c != '\0'; c++) {
+            *c == '#' ? buf_printf(&all, "%d", i) : buf_put_u8(&all, (uint8_t)*c);
+        }
+        buf_append_str(&all, i < PIPELINE ? "\r\n" : "");
+    }
+    buf_put_u8(&all, 0);
+    const char *replies = pipeline(s, (const char *)all.ptr);
+    buf_fini(&all);
+    return replies;
+}
+
+static int count(const char *text, const char *part)
+{
+    int n = 0;
+    for (; (text = strstr(text, part)) != NULL; text++) {
+        n++;
+    }
+    return n;
+}
+
+/* Adds PIPELINE entries. With `large`, a long entry follows, which moves them all to the message store. */
+static void fill(struct scene *s, bool large)
+{
+    assert_int_equal(count(repeat(s, "XADD s #-1 f v"), "-1\r\n"), PIPELINE);
+    if (large) {
+        const char *add = "EVAL \"return redis.call('XADD', 's', '500-1', 'pad', string.rep('x', 40000))\" 1 s";
+        assert_string_equal(write_at_leader(s, add), "$5\r\n500-1\r\n");
+    }
+}
+
+/* Checks that the pipeline returns so many entries for each repetition, at the cost of a few requests. The node makes
+ * some of its own accord. */
+static void expect_batched(struct scene *s, const char *commands, int entries)
+{
+    assert_int_equal(count(repeat(s, commands), "$1\r\nf\r\n$1\r\nv\r\n"), entries * PIPELINE);
+    assert_in_range(s->requests, 1, 4);
+    assert_in_range(s->entries, 0, 4);
+}
+
+static void stream_commands_share_a_batch(struct scene *s)
+{
+    expect_batched(s, READ_NEW, 1);
+    expect_batched(s, "XREADGROUP GROUP g c COUNT 1 STREAMS s 0", 1);
+    expect_batched(s, "XCLAIM s g d 0 #-1", 1);
+    expect_batched(s, "XAUTOCLAIM s g c 0 # COUNT 1", 1);
+    expect_batched(s, "XREAD COUNT 1 STREAMS s 0", 1);
+    expect_batched(s, "XREAD COUNT 1 BLOCK 0 STREAMS s missing 0 0", 1);
+    assert_string_equal(write_at_leader(s, "XGROUP SETID s g 0"), "+OK\r\n");
+    expect_batched(s, AWAIT_NEW, 1);
+    assert_string_equal(write_at_leader(s, "XGROUP SETID s g 0"), "+OK\r\n");
+    expect_batched(s, "MULTI\r\n" READ_NEW "\r\nEXEC", 1);
+    assert_string_equal(write_at_leader(s, "XGROUP SETID s g 0"), "+OK\r\n");
+    /* Each read returns the entry that the commands after it delete. */
+    expect_batched(s, READ_NEW "\r\nXRANGE s - + COUNT 1\r\nXACK s g #-1\r\nXDEL s #-1", 2);
+}
+
+static void test_commands_on_a_small_stream_share_a_batch(void **state)
+{
+    fill(*state, false);
+    stream_commands_share_a_batch(*state);
+}
+
+static void test_commands_on_a_large_stream_share_a_batch(void **state)
+{
+    fill(*state, true);
+    stream_commands_share_a_batch(*state);
+}
+
+static void test_script_commands_share_a_batch_and_keep_their_order(void **state)
+{
+    struct scene *s = *state;
+    assert_string_equal(pipeline(s, "SCRIPT EXISTS " SHA_OF_RETURN_1 "\r\nSCRIPT LOAD \"return 1\"\r\n"
+                                    "EVALSHA " SHA_OF_RETURN_1 " 0\r\nSCRIPT FLUSH\r\nSCRIPT EXISTS " SHA_OF_RETURN_1),
+                        "*1\r\n:0\r\n$40\r\n" SHA_OF_RETURN_1 "\r\n:1\r\n+OK\r\n*1\r\n:0\r\n");
+    assert_int_equal(count(repeat(s, "SCRIPT LOAD \"return #\"\r\nSCRIPT EXISTS " SHA_OF_RETURN_1), "*1\r\n:1\r\n"),
+                     PIPELINE);
+    assert_in_range(s->requests, 1, 4);
+}
+
+static bool is_reported_as_blocked(struct scene *s)
+{
+    return strstr(four_ask(s->f, s->node, OBSERVER, "INFO clients"), "\nblocked_clients:1\r") != NULL;
+}
+
+static void test_blocked_reads_take_their_turns(void **state)
+{
+    struct scene *s = *state;
+    assert_string_equal(pipeline(s, "XADD s 1-1 f v\r\n" AWAIT_NEW "\r\n" AWAIT_NEW "\r\n"
+                                    "XREAD BLOCK 0 COUNT 1 STREAMS s 0\r\n" AWAIT_NEW "\r\nSET after 1"),
+                        "$3\r\n1-1\r\n" DELIVERY("1-1"));
+    assert_true(is_reported_as_blocked(s));
+    write_at_leader(s, "XDEL s 1-1");
+    write_at_leader(s, "XADD s 2-1 f v");
+    assert_string_equal(take(s), DELIVERY("2-1") DELIVERY("2-1"));
+    assert_true(is_reported_as_blocked(s));
+    assert_string_equal(write_at_leader(s, "EXISTS after"), ":0\r\n");
+    write_at_leader(s, "XADD s 3-1 f v");
+    assert_string_equal(take(s), DELIVERY("3-1") "+OK\r\n");
+    assert_false(is_reported_as_blocked(s));
+}
+
+static void test_reads_behind_a_blocked_one_end_with_their_client(void **state)
+{
+    struct scene *s = *state;
+    write_at_leader(s, "XADD s 1-1 f v");
+    assert_string_equal(pipeline(s, "XREAD BLOCK 0 STREAMS other 0\r\n" AWAIT_NEW "\r\nSET after 1"), "");
+    four_close(s->f, s->node, CLIENT);
+    four_run(s->f, SETTLE_MS);
+    assert_string_equal(write_at_leader(s, "XPENDING s g - + 1"), "*0\r\n");
+    assert_string_equal(write_at_leader(s, "EXISTS after"), ":0\r\n");
+}
+
+static void test_a_release_passes_a_read_that_blocks_behind_a_write(void **state)
+{
+    struct scene *s = *state;
+    assert_non_null(strstr(pipeline(s, "LOCK.ACQUIRE r EXCLUSIVE"), "token"));
+    assert_string_equal(pipeline(s, "SET before 1\r\n" AWAIT_NEW "\r\nLOCK.RELEASE r"), "+OK\r\n");
+    assert_non_null(strstr(write_at_leader(s, "LOCK.ACQUIRE r EXCLUSIVE"), "token"));
+}
+
+static void test_a_queue_topic_is_read_in_order(void **state)
+{
+    struct scene *s = *state;
+    write_at_leader(s, "QUEUE.CREATE q PARTITIONS 1");
+    write_at_leader(s, "QUEUE.PUBLISH q hello");
+    const char *replies = pipeline(s, "XREADGROUP GROUP g c STREAMS q >\r\nXPENDING q g");
+    assert_non_null(strstr(replies, "hello\r\n*4\r\n:1\r\n"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_commands_on_a_small_stream_share_a_batch, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_commands_on_a_large_stream_share_a_batch, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_commands_on_a_large_stream_share_a_batch, start_pbft, stop),
+        cmocka_unit_test_setup_teardown(test_script_commands_share_a_batch_and_keep_their_order, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_blocked_reads_take_their_turns, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_blocked_reads_take_their_turns, start_pbft, stop),
+        cmocka_unit_test_setup_teardown(test_reads_behind_a_blocked_one_end_with_their_client, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_a_release_passes_a_read_that_blocks_behind_a_write, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_a_queue_topic_is_read_in_order, start_raft, stop),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
