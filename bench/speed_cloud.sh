@@ -139,7 +139,7 @@ round_single() {
 
 round_replicated() {
     local waitaof=1
-    redis_server=$1 name="$(redis_version "$1") with replicas"
+    redis_server=$1 name="$(redis_version "$1") with replicas and WAITAOF"
     start_redis
     [ -n "$(redis-cli -p "$redis_port" COMMAND INFO WAITAOF)" ] || die "$name needs WAITAOF: set REDIS_SERVER to version 7.2 or later"
     replicas_start
