@@ -167,6 +167,7 @@ struct sim_result {
     uint64_t undecided;    /* histories of keys of the cache whose search was not done within its steps */
     uint64_t lost_lines, lost_at_stop; /* of the cache: dirty when their owner died or its lease was over; when it was asked to stop */
     uint64_t sessions, sessions_by_time; /* that ended; of them by time */
+    uint64_t unlogged;        /* writes that changed nothing, and were acknowledged without an entry */
     uint64_t units, deferred; /* in batches of the command engine; those of them that had to be sent again */
     uint64_t tree_restores; /* restored snapshots that had a collection of several leaves */
     uint64_t pops, pops_returned, pops_expired, pops_repeated; /* blocking ones; those put back; of them, those also delivered */

@@ -501,8 +501,8 @@ static void print_text(const struct command *c, const struct totals *t, double t
            (unsigned long long)s->holes);
     printf("sessions ended %llu, of which by time %llu; operations that a lying node forged %llu\n", (unsigned long long)s->sessions,
            (unsigned long long)s->sessions_by_time, (unsigned long long)s->forged);
-    printf("units of the command engine %llu, of which deferred %llu; rolling upgrades under faults %llu\n", (unsigned long long)s->units,
-           (unsigned long long)s->deferred, (unsigned long long)s->upgrades);
+    printf("units of the command engine %llu, of which deferred %llu; writes without an entry %llu; rolling upgrades under faults %llu\n", (unsigned long long)s->units,
+           (unsigned long long)s->deferred, (unsigned long long)s->unlogged, (unsigned long long)s->upgrades);
     printf("restores with a tree of several leaves %llu; blocking pops %llu (returned %llu, expired %llu, delivered twice %llu); messages received %llu; keys evicted %llu\n",
            (unsigned long long)s->tree_restores, (unsigned long long)s->pops, (unsigned long long)s->pops_returned,
            (unsigned long long)s->pops_expired, (unsigned long long)s->pops_repeated, (unsigned long long)s->messages, (unsigned long long)s->evicted);

@@ -119,9 +119,9 @@ static slice_t next_reply(struct reader *body, enum request_form form)
 static void write_executed(struct sim *s, struct keyspace_request *q, const struct executed_unit *x)
 {
     const struct sim_op *o = &s->ops[q->op];
-    if (q->position != 0 || o->status == OP_NOT_DONE) {
+    if (q->position != 0 || q->is_unlogged || o->status == OP_NOT_DONE) {
         sim_fail(s, "KS-once: op %llu was executed %s", (unsigned long long)q->op,
-                 q->position != 0 ? "twice" : "after it was refused");
+                 o->status != OP_NOT_DONE ? "twice" : "after it was refused");
     }
     struct model_state state = keyspace_next_state(s, x);
     struct model_call call = x->call;
@@ -275,6 +275,48 @@ static uint32_t place_reads(const struct sim *s, const struct group_history *h, 
     return position;
 }
 
+/* Returns true if the write has these results and changes nothing when it finds this state at this key time. */
+static bool does_nothing_at(const struct keyspace_request *q, const uint64_t *results, const struct model_state *state,
+                            uint64_t now_ms)
+{
+    struct model_memory memory = {0};
+    struct model_call call = {.memory = &memory, .marker = SLICE_LIT("#"), .now_ms = now_ms, .reply = SLICE_LIT("")};
+    struct model_state after = *state;
+    bool fits = true;
+    for (uint32_t i = 0; i < q->n && fits; i++) {
+        fits = q->commands[i].verb != VERB_PUBLISH && results[i] == model_execute(&after, &q->commands[i], &call) &&
+               model_states_equal(state, &after, now_ms);
+    }
+    model_memory_fini(&memory);
+    return fits;
+}
+
+/* Tries the time before any expiry, and each expiry that may have been reached. */
+static bool does_nothing(const struct sim *s, const struct keyspace_request *q, const uint64_t *results,
+                         const struct model_state *state)
+{
+    uint64_t now_us = clocks_trusted(s) ? s->now_us : UINT64_MAX;
+    bool fits = does_nothing_at(q, results, state, 0);
+    for (const struct model_key *k = state->keys; k < state->keys + MODEL_KEYS && !fits; k++) {
+        fits = k->expire_ms != 0 && k->earliest_us <= now_us && does_nothing_at(q, results, state, k->expire_ms);
+        for (uint64_t i = 0; k->type == MODEL_HASH && i < k->length && !fits; i++) {
+            const struct model_element *e = &k->elements[i];
+            fits = e->expire_ms != 0 && e->earliest_us <= now_us && does_nothing_at(q, results, state, e->expire_ms);
+        }
+    }
+    return fits;
+}
+
+/* Works like place_reads() for a write that has no entry. */
+static uint32_t place_unlogged(const struct sim *s, const struct group_history *h, const struct keyspace_request *q,
+                               const uint64_t *results, uint32_t position)
+{
+    while (position < h->n && !does_nothing(s, q, results, &h->states[position])) {
+        position++;
+    }
+    return position;
+}
+
 /* Returns true if a cached reference names the value of `k`. Its origin is the index of the entry that created it. */
 static bool refers_to(const struct group_history *h, const struct cache_large_ref *ref, const struct model_key *k)
 {
@@ -319,20 +361,29 @@ static void check_cached_copies(struct sim *s, uint32_t group, const struct grou
     }
 }
 
+/* Checks likewise that no leader could read an older state under its lease, even if it is paused or cut off. */
+static void check_leases(struct sim *s, uint32_t group, const struct group_history *h)
+{
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->n_nodes; n++) {
+        if (n->up && node_lease_read_index(n->node, group, sim_node_mono_ms(s, n)) < h->states[h->seen].index) {
+            sim_fail(s, "KS-lease: a client has seen write %u of group %u, but n%u could still read without it",
+                     h->seen, group, n->index + 1);
+        }
+    }
+}
+
 void keyspace_reveal(struct sim *s, uint32_t group, uint32_t position)
 {
     struct group_history *h = history_of(s, group);
     if (position > h->seen) {
         h->seen = position;
         check_cached_copies(s, group, h);
+        check_leases(s, group, h);
     }
 }
 
 static const char *check_write(const struct keyspace_request *q, const uint64_t *results, uint32_t after)
 {
-    if (q->position == 0) {
-        return "KS-once: a write was acknowledged but not executed";
-    }
     if (q->position <= after) {
         return "KS-order: a write overtook an earlier command of its connection";
     }
@@ -360,6 +411,10 @@ void keyspace_check_reply(struct sim *s, const struct keyspace_request *q, slice
     const char *broken = NULL;
     if (!valid || !reader_done(&r)) {
         broken = "a reply has the wrong shape";
+    } else if (q->writes && q->position == 0) {
+        position = place_unlogged(s, h, q, results, newer(after, q->seen_at_call));
+        broken = position == h->n ? "KS-once: a write was acknowledged but not executed" : NULL;
+        s->r->unlogged++;
     } else if (q->writes) {
         broken = check_write(q, results, after);
     } else if ((position = place_reads(s, h, q, results, newer(after, q->seen_at_call))) == h->n) {

@@ -35,6 +35,7 @@ struct keyspace_request {
      * one that the request created, or 0 if it has not been executed. */
     uint32_t seen_at_call, position;
     uint64_t expected[REQUEST_COMMANDS]; /* the results at `position` */
+    bool is_unlogged;                    /* it is a write that was acknowledged without an entry */
     bool announced_early;                /* a later message of its pipeline was received before it was executed */
     bool missed_keys;     /* its script has changed nothing in the key group, and may have meant streams */
     uint64_t lookup_mark; /* see lookup_mark() in keyspace_workload.c */

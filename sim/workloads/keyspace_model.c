@@ -189,6 +189,43 @@ uint64_t model_read(const struct model_command *c, const struct model_key *k, ui
     }
 }
 
+/* Returns the next element from *position on that has not expired, or NULL. */
+static const struct model_element *next_live(const struct model_key *k, uint64_t *position, uint64_t now_ms)
+{
+    while (*position < k->length && has_passed(k->elements[*position].expire_ms, now_ms)) {
+        ++*position;
+    }
+    return *position < k->length ? &k->elements[(*position)++] : NULL;
+}
+
+static bool keys_equal(const struct model_key *a, const struct model_key *b, uint64_t now_ms)
+{
+    if (a->type != b->type || a->expire_ms != b->expire_ms) {
+        return false;
+    }
+    if (a->type < MODEL_LIST) {
+        return a->length == b->length && a->hash == b->hash;
+    }
+    for (uint64_t i = 0, j = 0;;) {
+        const struct model_element *x = next_live(a, &i, now_ms), *y = next_live(b, &j, now_ms);
+        if (x == NULL || y == NULL) {
+            return x == y;
+        }
+        if (x->id != y->id || x->value != y->value || x->expire_ms != y->expire_ms) {
+            return false;
+        }
+    }
+}
+
+bool model_states_equal(const struct model_state *a, const struct model_state *b, uint64_t now_ms)
+{
+    bool equal = true;
+    for (uint32_t key = 0; key < MODEL_KEYS && equal; key++) {
+        equal = keys_equal(visible(&a->keys[key], now_ms), visible(&b->keys[key], now_ms), now_ms);
+    }
+    return equal;
+}
+
 /* --- Changing collections */
 
 /* Returns a copy of a key that has the command's type or is absent, without its expired fields, and with room for the
@@ -232,6 +269,9 @@ static bool remove_at(struct model_key *k, uint64_t position)
 /* Adds or replaces a member, keeping the order of the values. Returns true if it is new. */
 static bool put_member(struct model_key *k, struct model_element e)
 {
+    if (k->type == MODEL_SET && find(k, e.id, false) < k->length) {
+        return false;
+    }
     bool is_new = !remove_at(k, find(k, e.id, false));
     uint64_t position = k->length;
     while (position > 0 && k->elements[position - 1].value > e.value) {

@@ -136,6 +136,9 @@ uint64_t model_read(const struct model_command *c, const struct model_key *k, ui
 /* Executes a command, and returns its result. A blocking pop does not wait. */
 uint64_t model_execute(struct model_state *state, const struct model_command *c, const struct model_call *call);
 
+/* Returns true if no command could tell the two states apart at this key time. */
+bool model_states_equal(const struct model_state *a, const struct model_state *b, uint64_t now_ms);
+
 /* Returns the key from which a blocking pop would take elements. */
 uint32_t model_pop_source(const struct model_state *state, const struct model_command *c, uint64_t now_ms);
 

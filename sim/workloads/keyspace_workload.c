@@ -127,7 +127,7 @@ static void send_random(struct sim *s, struct sim_client *c)
         request_choose(s, c, &q);
         complete(s, c, &q);
         twin = q.fingerprint != 0 ? keyspace_request_with(s, q.fingerprint) : NULL;
-    } while (twin != NULL && twin->position == 0 && s->ops[twin->op].status != OP_NOT_DONE);
+    } while (twin != NULL && twin->position == 0 && !twin->is_unlogged && s->ops[twin->op].status != OP_NOT_DONE);
     send_request(s, c, q);
 }
 
@@ -309,11 +309,12 @@ static void check_timeout(struct sim *s, struct keyspace_request *q)
 
 static void on_result(struct sim *s, struct keyspace_request *q, slice_t reply)
 {
+    q->is_unlogged = q->writes && q->position == 0 && !verb_blocks(q->commands[0].verb);
     if (q->form == REQUEST_SUBSCRIBE) {
         messages_subscribed(s, q);
     } else if (verb_blocks(q->commands[0].verb) && slice_eq(reply, SLICE_LIT("*-1\r\n"))) {
         check_timeout(s, q);
-    } else if (q->form == REQUEST_SCRIPT && q->position == 0 && (q->missed_keys || !q->writes) &&
+    } else if (q->form == REQUEST_SCRIPT && q->position == 0 &&
                family_type(s, q->commands[0].key / FAMILY_KEYS) == MODEL_STREAM) {
         keyspace_check_no_streams(s, q, reply, q->lookup_mark != lookup_mark(&s->nodes[q->node]));
     } else if (q->form != REQUEST_FILLER) {

@@ -192,8 +192,9 @@ struct txn_ops {
 
 /* The result of service.query. After QUERY_LATER, the service sends the reply itself with reads_answer. After
  * QUERY_REPEAT, the reply is discarded, and the read is executed again once the entries that are in the log have been
- * applied. That result requires reads_may_repeat. */
-enum query_result { QUERY_DONE, QUERY_LATER, QUERY_REPEAT, QUERY_UNKNOWN };
+ * applied. That result requires reads_may_repeat. QUERY_NEEDS_ROUND discards the reply too, because the read has used
+ * data that a lease does not cover. It is executed again after a ReadIndex round. */
+enum query_result { QUERY_DONE, QUERY_LATER, QUERY_REPEAT, QUERY_NEEDS_ROUND, QUERY_UNKNOWN };
 /* How a write affects disk space. SPACE_NONE means that the request is not written to the log. */
 enum space_need { SPACE_CONSUMES, SPACE_FREES, SPACE_NONE };
 

@@ -296,6 +296,15 @@ uint64_t services_query_reveals(const struct node_group *g, slice_t query)
     return belongs_to(query, SERVICE_CACHE) ? cache_query_reveals(g, query) : g->settled.barrier;
 }
 
+bool services_lease_confirms(struct node *n, const struct node_group *g, slice_t query)
+{
+    bool may_use = belongs_to(query, SERVICE_ENGINE)
+                       ? engine_query_may_use_lease(query)
+                       : belongs_to(query, SERVICE_CACHE) && cache_query_may_use_lease(query);
+    return may_use && g->may.grant_leases && g->cluster_version >= FEATURE_LEASE_READS &&
+           cacher_use_lease(cache_here(n)->cacher, g->id, g->term);
+}
+
 bool services_write_is_retryable(slice_t payload)
 {
     if (belongs_to(payload, SERVICE_ENGINE)) {

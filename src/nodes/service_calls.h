@@ -161,6 +161,11 @@ void services_prune_files(struct node *n, struct node_group *g);
  * back until that entry is settled (services_settled_index). Called on the node that executes the read. */
 uint64_t services_query_reveals(const struct node_group *g, slice_t query);
 
+/* Returns true if this ready leader may confirm `query` without a ReadIndex round, because the query reads only keys
+ * and streams, and the node's cache lease is valid. A query that could use a lease makes the node request or keep one.
+ */
+bool services_lease_confirms(struct node *n, const struct node_group *g, slice_t query);
+
 /* Returns true if the leader's answer FORWARD_NOT_READY only means that this write has to wait, for example for other
  * nodes to give up cached keys. A timeout is then reported as BUSY and not as a missing leader. */
 bool services_write_is_retryable(slice_t payload);

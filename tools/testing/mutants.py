@@ -93,6 +93,8 @@ WHAT = {
     'MC17': 'a fill is refused because its lease has passed to another client',
     'LEASE_MISSED': 'kept lines become valid again although an invalidation never arrived',
     'LEASE_LIMIT': 'a lower lease limit is recorded while a longer lease still runs',
+    'LEASE_READ_EXPIRED': 'a leader reads without a ReadIndex round after its lease has expired',
+    'LEASE_READ_STREAMS': 'a new leader reveals a change of a stream while the former one can still read under its lease',
     'LEASE_OWNER': 'ownership that was given under an earlier lease is taken up',
     'Q1': 'a publish is acknowledged and now and then not stored',
     'Q3': 'now and then an offset is left out',

@@ -505,6 +505,9 @@ void group_turn(struct node *n, struct node_group *g)
 
 uint64_t group_deadline(const struct node *n, const struct node_group *g)
 {
+    if (reads_are_due(g)) {
+        return n->now_ms;
+    }
     uint64_t at = g->consensus != NULL ? consensus_deadline_ms(g->consensus) : UINT64_MAX;
     at = costly_deadline(n, g) < at ? costly_deadline(n, g) : at;
     if (snapshot_has_step(g) && g->snap.next_step_ms < at) {

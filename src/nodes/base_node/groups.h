@@ -91,6 +91,8 @@ struct node_group {
 
     /* The index and term of the last applied entry. */
     uint64_t applied, applied_term;
+    /* The index of the first entry of applied_term. It is lower if that entry came in a snapshot. */
+    uint64_t applied_term_start;
     /* The earliest time at which a wrong wall clock may be logged again. */
     uint64_t clock_warned_ms;
     struct group_checkpoints *checkpoints; /* PBFT only; otherwise NULL (state_transfer/checkpoint.h). */

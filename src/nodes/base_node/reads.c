@@ -27,6 +27,13 @@ bool reads_add(struct node *n, struct node_group *g, uint64_t req, node_id_t fro
     rd->req = req;
     rd->from = from;
     buf_append_slice(&rd->query, query);
+    if (services_lease_confirms(n, g, query)) {
+        struct consensus_status st;
+        consensus_status(g->consensus, &st);
+        rd->confirmed = rd->by_lease = true;
+        rd->index = st.commit;
+        node_stay_awake(n);
+    }
     list_push_back(&g->reads, &rd->link);
     group_touch(n, g);
     return true;
@@ -38,7 +45,7 @@ bool reads_ask(struct node *n, struct node_group *g)
     uint64_t ctx = 0;
     list_each(it, &g->reads) {
         struct pending_read *rd = CONTAINER_OF(it, struct pending_read, link);
-        if (rd->ctx != 0) {
+        if (rd->ctx != 0 || rd->confirmed) {
             continue;
         }
         if (ctx == 0) {
@@ -160,6 +167,15 @@ static uint64_t read_reveals(const struct node_group *g, const struct pending_re
     return services_query_reveals(g, buf_slice(&rd->query));
 }
 
+bool reads_are_due(const struct node_group *g)
+{
+    if (list_empty(&g->reads) || g->state_released) {
+        return false;
+    }
+    const struct pending_read *rd = CONTAINER_OF(g->reads.prev, struct pending_read, link);
+    return rd->confirmed && rd->index <= g->applied;
+}
+
 void reads_serve(struct node *n, struct node_group *g)
 {
     if (list_empty(&g->reads) || g->state_released) {
@@ -179,6 +195,10 @@ void reads_serve(struct node *n, struct node_group *g)
             rd->index = reads_unapplied_index(g);
             rd->time_ms = group_clock_read_ms(n, g) + g->clock.downtime_ms;
             syn_assert(rd->index != 0);
+            continue;
+        }
+        if (result == QUERY_NEEDS_ROUND) {
+            rd->confirmed = rd->by_lease = false;
             continue;
         }
         if (result == QUERY_DONE) {

@@ -1,5 +1,5 @@
-/* Linearizable reads (ReadIndex). A read waits until consensus has confirmed a read index and that index is applied.
- * Implemented in reads.c. */
+/* Linearizable reads. A read waits until a ReadIndex round or the leader's lease has confirmed a read index, and that
+ * index is applied. Implemented in reads.c. */
 #ifndef SYN_NODES_BASE_NODE_READS_H
 #define SYN_NODES_BASE_NODE_READS_H
 
@@ -17,6 +17,7 @@ struct pending_read {
      * started. */
     uint64_t ctx;
     bool confirmed;
+    bool by_lease; /* The read was confirmed by the lease, without a round. */
     /* Once the read is confirmed, the index that must be applied before it is served. */
     uint64_t index;
     /* The key time at which the read returned QUERY_REPEAT, or 0 if it has not. */
@@ -67,6 +68,9 @@ uint64_t reads_time_ms(const struct node *n, const struct node_group *g, const s
 /* Returns true if unapplied entries may be older than reads_time_ms. A read whose result depends on an expiry after
  * g->applied_time must then return QUERY_REPEAT. This happens at most once for each read. */
 bool reads_may_repeat(const struct node_group *g, const struct pending_read *rd);
+
+/* Returns true if the newest read can be executed at once, so that the group needs another turn. */
+bool reads_are_due(const struct node_group *g);
 
 /* Executes and frees every confirmed read whose index has been applied. */
 void reads_serve(struct node *n, struct node_group *g);

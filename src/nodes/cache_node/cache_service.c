@@ -350,6 +350,11 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
     return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;
 }
 
+bool cache_query_may_use_lease(slice_t query)
+{
+    return query.len > 1 && (query.ptr[1] == CACHE_QUERY_WATCH || cache_query_is_engine_listing(operation(query)));
+}
+
 static struct reply_format reply_format(bool query, slice_t request)
 {
     slice_t op = operation(request);

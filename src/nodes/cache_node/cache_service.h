@@ -41,6 +41,10 @@ uint64_t cache_settled_index(const struct node_group *g);
  * copies that are older than that write have been invalidated. `query` begins with the service ID. */
 uint64_t cache_query_reveals(const struct node_group *g, slice_t query);
 
+/* Returns true if the reply to `query` shows nothing but keys, so that the leader's lease can confirm it. `query`
+ * begins with the service ID. */
+bool cache_query_may_use_lease(slice_t query);
+
 /* Returns true if a leader that answers this operation with FORWARD_NOT_READY may only be waiting, for example for
  * other nodes to give up the keys that they own. A timeout is then reported as BUSY and not as a missing leader. */
 bool cache_write_is_retryable(slice_t op);

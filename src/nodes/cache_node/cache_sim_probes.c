@@ -16,6 +16,17 @@ void node_cache_line(const struct node *n, slice_t key, uint64_t now_ms, struct 
     cacher_look(cache_here(n)->cacher, cache_group(n, key), key, now_ms, out);
 }
 
+uint64_t node_lease_read_index(const struct node *n, uint32_t group, uint64_t now_ms)
+{
+    const struct node_group *g = &n->groups[group];
+    struct consensus_status status = {.commit = UINT64_MAX};
+    if (group_accepts_reads(g) && g->may.grant_leases && g->cluster_version >= FEATURE_LEASE_READS &&
+        cacher_has_lease(cache_here(n)->cacher, group, g->term, now_ms)) {
+        consensus_status(g->consensus, &status);
+    }
+    return status.commit;
+}
+
 bool node_cache_memory(const struct node *n, slice_t key, struct cache_item *item, uint64_t *version)
 {
     const struct node_group *g = &n->groups[cache_group(n, key)];

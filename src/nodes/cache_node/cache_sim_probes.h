@@ -20,6 +20,10 @@ uint32_t node_cache_group(const struct node *n, slice_t key);
  * taken into account, even if the node has not processed them yet. */
 void node_cache_line(const struct node *n, slice_t key, uint64_t now_ms, struct cacher_view *out);
 
+/* Returns the index at which the node would read the group under its lease at its local time `now_ms`, or UINT64_MAX if
+ * it would not. */
+uint64_t node_lease_read_index(const struct node *n, uint32_t group, uint64_t now_ms);
+
 /* Reads `key` from the node's own replica. `item` is borrowed until the next entry is applied. Returns false if the
  * node has no replica of the key's group. */
 bool node_cache_memory(const struct node *n, slice_t key, struct cache_item *item, uint64_t *version);

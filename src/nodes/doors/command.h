@@ -111,6 +111,9 @@ enum command_traits {
     TRAIT_FOR_CONSUMERS = 1 << 21,
     /* The handler decides from the arguments whether it uses the engine, and so calls call_take_turn() itself. */
     TRAIT_MAY_USE_ENGINE = 1 << 24,
+    /* The write may find nothing to do, as SET with NX does, and then needs no log entry. It must change data only
+     * through key_modified() or collection.h. For a command on keys, TRAIT_FREES and TRAIT_EXPIRY_ONLY imply this. */
+    TRAIT_CONDITIONAL = 1 << 22,
 };
 
 /* The kinds of names that a command's arguments can contain. NAME_STREAM covers both streams and queue topics. */

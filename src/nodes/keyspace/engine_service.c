@@ -340,9 +340,10 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         n->legacy->long_replies_drop_after(n, newest_long_reply); /* Their placeholders are discarded with the reply. */
     }
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
+    buf_append_slice(reply, buf_slice(&x.script_calls));
     costly_add_work(n, work + reply->len / 4);
     execution_fini(&x);
-    return x.saw_expiry ? QUERY_REPEAT : QUERY_DONE;
+    return x.saw_topic && rd->by_lease ? QUERY_NEEDS_ROUND : x.saw_expiry ? QUERY_REPEAT : QUERY_DONE;
 }
 
 /* --- Admission at the leader */
@@ -351,6 +352,11 @@ static uint8_t batch_flags(slice_t op)
 {
     enum { FLAGS_AT = 4 * sizeof(uint64_t) };
     return op.len > FLAGS_AT ? op.ptr[FLAGS_AT] : 0;
+}
+
+bool engine_query_may_use_lease(slice_t query)
+{
+    return !is_wait_or_end_request(query) && batch_flags(operation(query)) & BATCH_MAY_USE_LEASE;
 }
 
 bool engine_batch_is_costly(const struct node_group *g, slice_t op)

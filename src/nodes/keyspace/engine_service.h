@@ -29,4 +29,7 @@ bool engine_register_sessions(struct node *n, struct request *r);
 /* Serves blocking pops, and sends the commands that clients have queued. Returns true if it sent any. */
 bool engine_flush(struct node *n);
 
+/* Returns true if the leader's lease can confirm this read, which begins with the service ID. */
+bool engine_query_may_use_lease(slice_t query);
+
 #endif

@@ -67,6 +67,7 @@ service_files += files(
   'engine/receiver_counts.c',
   'engine/reply_limits.c',
   'engine/runaways.c',
+  'engine/script_calls.c',
   'engine/script_placement.c',
   'engine/script_stand_ins.c',
   'engine/scripting.c',

@@ -44,6 +44,11 @@ static void take_messages(struct node *n, struct node_group *g, struct queue_out
 static void tell_keys(struct node *n, struct node_group *g, struct queue_out *out, const struct applied_op *e)
 {
     struct buf names = {0};
+    /* A leader reads streams under its lease, and also concludes from its own replica that a name has no topic. */
+    bool opens = e->id == SERVICE_QUEUE && e->op.len > 0 && e->op.ptr[0] == QUEUE_OP_OPEN;
+    if (opens || queue_sm_stream_count(queue_machine(g)->sm) > 0) {
+        settled_await_former_leaders(g, e->index, e->term);
+    }
     buf_swap(&names, &out->keys); /* Updating a key may change the machine again. */
     for (struct reader r = reader_of(buf_slice(&names)); reader_left(&r) > 0;) {
         stream_key_update(n, g, e, reader_bytes(&r), 0);

@@ -93,6 +93,8 @@ enum {
     FEATURE_STREAM_PIPELINES = 9,
     /* Adds HyperLogLog, GEO, DUMP and RESTORE, and completes the other commands of Redis 7.4. */
     FEATURE_REDIS_7_4 = 9,
+    /* A Raft leader reads keys and streams under its cache lease, and runs writes that change nothing as reads. */
+    FEATURE_LEASE_READS = 9,
     CLUSTER_VERSION_NEWEST = 9,
 };
 

@@ -130,6 +130,9 @@ static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
 {
     syn_assert(e->index == g->applied + 1);
     struct applied_op op = {0};
+    if (e->term != g->applied_term) {
+        g->applied_term_start = e->index;
+    }
     if (g->checkpoints != NULL) {
         checkpoint_before_entry(g, e);
     }

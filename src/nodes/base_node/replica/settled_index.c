@@ -69,6 +69,15 @@ void settled_raise_barrier(struct node_group *g, uint64_t index)
     }
 }
 
+void settled_await_former_leaders(struct node_group *g, uint64_t index, uint64_t term)
+{
+    /* The leader of the current term has committed an entry of that term, so its own reads include the entry. An
+     * earlier leader's lease has ended once any entry of this term is settled. */
+    if (g->cluster_version >= FEATURE_LEASE_READS && !MUTANT("LEASE_READ_STREAMS")) {
+        settled_raise_barrier(g, term == g->term ? g->applied_term_start : index);
+    }
+}
+
 static struct held_output *hold(struct node_group *g, uint64_t index, uint64_t to, slice_t bytes)
 {
     struct held_output *h = xmalloc(sizeof *h + bytes.len);

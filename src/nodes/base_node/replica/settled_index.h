@@ -41,6 +41,10 @@ void settled_fini(struct group_settled *s);
  * a cached value that the entry has replaced. */
 bool settled_covers(struct node *n, const struct node_group *g, uint64_t index);
 
+/* Makes later results of locks and queues wait until no former leader can read under its lease without seeing the entry
+ * that is being applied, which has this index and term. */
+void settled_await_former_leaders(struct node_group *g, uint64_t index, uint64_t term);
+
 /* Makes later results of locks and queues wait until the cached values replaced by the entries up to `index` are
  * invalidated. The entry at `index` is applied or being applied. */
 void settled_raise_barrier(struct node_group *g, uint64_t index);

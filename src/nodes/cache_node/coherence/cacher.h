@@ -96,6 +96,11 @@ uint32_t cacher_idle_s(const struct cacher *c, uint32_t group, slice_t key);
 bool cacher_on(struct cacher *c, const struct cache_msg *m); /* false: nothing that a home says; refused */
 /* The group has another leader, or none that is known (epoch 0): what waits is asked for anew when it is. */
 void cacher_home_changed(struct cacher *c, uint32_t group);
+/* Returns true if this node has a lease from the group's home of term `epoch` that is valid at its local time `now_ms`.
+ * No later home is active until that lease ends. */
+bool cacher_has_lease(const struct cacher *c, uint32_t group, uint64_t epoch, uint64_t now_ms);
+/* Works like cacher_has_lease at the current time. Like a read of a line, it also makes the node request the lease and keep renewing it for a while. */
+bool cacher_use_lease(struct cacher *c, uint32_t group, uint64_t epoch);
 /* Keeps renewing the group's lease while no client reads, until cacher_release_lease has been called as often.
  * Whoever promises a client that a line stays valid holds the lease, because its expiry invalidates every line. */
 void cacher_hold_lease(struct cacher *c, uint32_t group);

@@ -53,6 +53,18 @@ void lease_want(struct cacher *c, uint32_t group)
     }
 }
 
+bool cacher_has_lease(const struct cacher *c, uint32_t group, uint64_t epoch, uint64_t now_ms)
+{
+    const struct cacher_group *g = &c->groups[group];
+    return g->epoch == epoch && (now_ms < g->lease_end_ms || MUTANT("LEASE_READ_EXPIRED"));
+}
+
+bool cacher_use_lease(struct cacher *c, uint32_t group, uint64_t epoch)
+{
+    lease_want(c, group);
+    return cacher_has_lease(c, group, epoch, c->now_ms);
+}
+
 void flight_retry_at(struct cacher *c, struct flight *f, uint64_t at_ms)
 {
     f->retry_ms = at_ms;

@@ -187,13 +187,9 @@ bool cache_sm_is_fenced(struct cache_sm *m, slice_t key, slice_t resource, uint6
                               : token < cache_sm_fence_floor(m, key, resource);
 }
 
-bool cache_sm_end_fill(struct cache_sm *m, slice_t key)
+void cache_sm_end_fill(struct cache_sm *m, slice_t key)
 {
-    bool had_lease = m->fills.n > 0 && cache_sm_filling(m, key);
-    if (had_lease) {
-        sm_fill_end(m, key);
-    }
-    return had_lease;
+    sm_fill_end(m, key);
 }
 
 void cache_sm_discard_large(struct cache_sm *m, slice_t reference)

@@ -103,8 +103,8 @@ bool cache_sm_holds_fill(struct cache_sm *m, slice_t key, uint64_t token);
  * appends an error. Before FEATURE_SLOW_FILLS, only the key's newest lease counts. */
 bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out);
 
-/* Ends all leases to fill a key. Returns false if there was none. */
-bool cache_sm_end_fill(struct cache_sm *m, slice_t key);
+/* Ends all leases to fill a key. */
+void cache_sm_end_fill(struct cache_sm *m, slice_t key);
 
 /* Ends the newest lease to fill a key, so that the next client gets one at once. Earlier leases stay valid. */
 void cache_sm_abandon_fill(struct cache_sm *m, slice_t key);

@@ -147,7 +147,7 @@ static void pop_command(struct command_context *c)
 #define BLOCKS (KEY_WRITE | CMD_BLOCKING | CMD_ALONE)
 #define KEYS_THEN_TIMEOUT PLAIN_NAMES(NAME_KEY, 1, -2, 1)
 #define POPS pop_command, TRAIT_OWN_HANDLER | TRAIT_BLOCKING_POP | TRAIT_FREES
-#define MOVES TWO_KEYS, pop_command, TRAIT_OWN_HANDLER | TRAIT_BLOCKING_POP | TRAIT_GROWS
+#define MOVES TWO_KEYS, pop_command, TRAIT_OWN_HANDLER | TRAIT_BLOCKING_POP | TRAIT_GROWS | TRAIT_CONDITIONAL
 
 static const struct command ROWS[] = {
     {"BLPOP", -3, BLOCKS, blocked_clients_handle, "list",

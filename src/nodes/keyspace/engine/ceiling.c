@@ -100,7 +100,7 @@ void ceiling_vote_command(struct command_context *c)
 
 void ceiling_report(struct execution *x, const char *setting, const char *sha)
 {
-    if (x->current.reached_ceiling || x->g == NULL || x->must_be_short) {
+    if (x->current.reached_ceiling || x->g == NULL || x->must_be_short || x->current.is_tentative) {
         return;
     }
     x->current.reached_ceiling = true;

@@ -61,7 +61,7 @@ static bool can_afford(struct command_context *c, uint64_t work)
 
 static bool begin_change(struct collection *col, uint64_t work)
 {
-    if (!charge(col->c, work)) {
+    if (!charge(col->c, work) || (!col->temporary && command_lacks_entry(col->c))) {
         return false;
     }
     col->changed = true;
@@ -133,7 +133,7 @@ bool collection_open_write(struct command_context *c, slice_t name, enum key_typ
     if (!key_open_write(c, name, type, &col->key)) {
         return false;
     }
-    load(c, type, true, col);
+    load(c, type, c->run->entry != NULL, col);
     uint64_t bytes = 0;
     for (uint32_t i = 1; i < c->argc && c->cmd->traits & TRAIT_GROWS; i++) {
         /* Only a script can pass such an argument. */
@@ -217,7 +217,8 @@ static uint64_t stored_bytes(const struct collection *col)
 /* Makes a temporary collection the value of col->key, or discards it if there is no memory for it. */
 static bool replace_key(struct collection *col)
 {
-    if (collection_count(col) > 0 && !command_has_room(col->c, col->key.name.len + stored_bytes(col))) {
+    if (command_lacks_entry(col->c) ||
+        (collection_count(col) > 0 && !command_has_room(col->c, col->key.name.len + stored_bytes(col)))) {
         collection_discard(col);
         return false;
     }
@@ -396,7 +397,11 @@ static bool has_expired(struct collection *col, slice_t member)
 bool collection_put(struct collection *col, const struct element *element)
 {
     struct element e = *element;
-    bool was_changed = col->changed;
+    bool was_changed = col->changed, needed_log = col->c->run->current.needs_log;
+    if (col->type == KEY_SET && col->c->run->entry == NULL && !col->temporary &&
+        find(col, e.member, &(struct element){0})) {
+        return false;
+    }
     if (!begin_change(col, col->prices->change * (e.score != 0 ? 2 : 1) + size_work(col, &e))) {
         return false;
     }
@@ -404,6 +409,7 @@ bool collection_put(struct collection *col, const struct element *element)
     e.score += col->type == KEY_HASH && e.score != 0 ? cache_sm_downtime(store_of(col->c)) : 0;
     bool is_new = container_put(&col->data, &e) || was_expired;
     col->changed = was_changed || is_new || col->type != KEY_SET; /* A set's member has nothing to replace. */
+    col->c->run->current.needs_log = needed_log || (col->changed && !col->temporary);
     return is_new;
 }
 

@@ -93,6 +93,18 @@ bool key_delete(struct command_context *c, struct key *key);
  * cache the new value without having had the old one. */
 void key_overwritten(struct command_context *c);
 
+/* Declares that the command needs a log entry, because it is about to change something. Returns true if it runs outside
+ * the log. It must then return without the change, and its unit is sent again as a write. key_modified() and the
+ * functions of collection.h call this themselves. */
+bool command_lacks_entry(struct command_context *c);
+
+/* Returns true if a write may run outside the log for as long as it changes nothing. */
+static inline bool command_is_conditional(const struct command *cmd)
+{
+    return cmd->traits & TRAIT_CONDITIONAL ||
+           (cmd->traits & (TRAIT_FREES | TRAIT_EXPIRY_ONLY) && cmd->names[0].kind == NAME_KEY);
+}
+
 /* Returns true if `token` is a valid lease to fill the key (CACHE.LEASE). Otherwise the reply has an error. */
 bool key_may_fill(struct command_context *c, slice_t name, uint64_t token);
 

@@ -53,6 +53,7 @@ struct engine_node {
     bool indexed;
     struct list queues;       /* all client queues */
     struct list ready;        /* those that have units to send and nothing in flight */
+    struct list ready_reads;  /* the ready queues that begin with a read, and do not wait for the pacer */
     struct list batches;      /* the requests in flight */
     struct write_pacer pacer; /* decides when the ready queues are sent */
     bool offered;             /* client_queues_flush() has run since the last queue became ready */
@@ -67,7 +68,7 @@ struct engine_node {
     struct receipts *receipts;
     struct message_backlogs *backlogs;
     struct pubsub *pubsub;
-    struct buf keys, steps, line_op, scratch; /* reused while a command is encoded */
+    struct buf keys, steps, line_op, scratch, prediction; /* reused while a command is encoded */
 };
 
 static inline struct engine_node *engine_node(const struct node *n)

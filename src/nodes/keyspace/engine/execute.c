@@ -29,6 +29,34 @@ const struct command *execution_find_command(const struct execution *x, slice_t 
     return cmd != NULL && cmd->cluster_version > x->version ? NULL : cmd;
 }
 
+bool command_lacks_entry(struct command_context *c)
+{
+    struct execution *x = c->run;
+    x->current.needs_log = true;
+    if (x->entry != NULL || x->line != NULL) {
+        return false;
+    }
+    x->current.is_tentative = true;
+    c->stop = STOP_WORK;
+    return true;
+}
+
+/* Returns false if the command must not begin outside the log. */
+static bool may_begin(struct command_context *c)
+{
+    struct execution *x = c->run;
+    if (!(c->cmd->flags & CMD_WRITE) || c->cmd->traits & TRAIT_RUNS_SCRIPT) {
+        return true;
+    }
+    if (x->entry == NULL && x->line == NULL) {
+        x->current.is_tentative = true;
+        if (c->large_arg != 0 || !group_tries_writes(x->n, x->g)) {
+            return !command_lacks_entry(c);
+        }
+    }
+    return command_is_conditional(c->cmd) || !command_lacks_entry(c);
+}
+
 void execute_command(struct command_context *c)
 {
     c->reply_start = c->reply->len;
@@ -37,12 +65,13 @@ void execute_command(struct command_context *c)
     c->now_ms = c->run->now_ms;
     c->wall_ms = c->run->wall_ms;
     c->subcommand = c->cmd->subcommands != NULL ? command_subcommand(c->cmd, c->argv, c->argc, c->reply) : 0;
-    if (c->subcommand >= 0) {
+    if (c->subcommand >= 0 && may_begin(c)) {
         c->cmd->exec(c);
     }
     if (c->stop != STOP_NONE) {
-        if (c->in_script && c->run->current.changed && command_limits(c)->runs_to_end) {
-            c->stop = STOP_WORK; /* A script that has written must not catch the error and continue. */
+        /* A script must not catch the error if it has written, or if its limit would be higher in an entry. */
+        if (c->in_script && (c->run->current.changed || c->run->entry == NULL) && command_limits(c)->runs_to_end) {
+            c->stop = STOP_WORK;
         }
         c->run->current.exhausted = c->stop == STOP_WORK ? EXHAUSTED_WORK : EXHAUSTED_REPLY;
         if (c->stop == STOP_WORK) {
@@ -76,7 +105,11 @@ void command_run_handler(struct command_context *c)
     struct buf reply = {0};
     struct call call = {.cmd = c->cmd, .argc = c->argc, .argv = c->argv, .reply = &reply, .script = c};
     const struct version_limits *limits = command_limits(c);
-    if (command_charge(c, c->cmd->flags & (CMD_READ | CMD_WRITE) ? HANDLER_WORK : limits->simple_handler_work) &&
+    bool uses_service = c->cmd->flags & (CMD_READ | CMD_WRITE);
+    if (uses_service && command_lacks_entry(c)) {
+        return;
+    }
+    if (command_charge(c, uses_service ? HANDLER_WORK : limits->simple_handler_work) &&
         (!limits->runs_to_end || (call_size_ok(&call, limits) && command_charge(c, held_arguments_work(c))))) {
         c->cmd->fn(&call);
     }
@@ -95,6 +128,7 @@ void execution_use_service(struct execution *x, uint8_t service)
 void execution_fini(struct execution *x)
 {
     buf_fini(&x->keys_read);
+    buf_fini(&x->script_calls);
     buf_fini(&x->stream_names);
     buf_fini(&x->open_names);
     buf_fini(&x->undo.records);
@@ -162,8 +196,9 @@ static const struct command *step_command(struct execution *x, const struct step
     }
     const struct command *cmd = x->last_command;
     bool valid = cmd != NULL && command_arity_ok(cmd, s->argc) && !(cmd->traits & TRAIT_SCRIPTS_ONLY) &&
-                 (x->entry != NULL || cmd->flags & CMD_READ) && (s->large_arg == 0 || cmd->flags & CMD_LONG_ARG) &&
-                 (!(cmd->traits & TRAIT_RUNS_SCRIPT) || (x->entry != NULL && x->current.unit->flags & UNIT_SCRIPTS));
+                 (x->entry != NULL || cmd->flags & (CMD_READ | CMD_WRITE)) &&
+                 (s->large_arg == 0 || cmd->flags & CMD_LONG_ARG) &&
+                 (!(cmd->traits & TRAIT_RUNS_SCRIPT) || x->current.unit->flags & UNIT_SCRIPTS);
     return valid ? cmd : NULL;
 }
 
@@ -189,7 +224,7 @@ static enum command_stop run_command(struct execution *x, const struct command *
     x->current.large_stored = false;
     x->current.reversible &= !(cmd->traits & TRAIT_RUNS_SCRIPT);
     execute_command(&c);
-    if (s->large_arg != 0 && !x->current.large_stored) {
+    if (s->large_arg != 0 && !x->current.large_stored && x->entry != NULL) {
         cache_sm_discard_large(cache_machine(x->g), c.argv[s->large_arg]);
     }
     if (has_many) {
@@ -335,6 +370,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         return status != UNIT_DONE ? status : UNIT_WATCH_FAILED;
     }
     if (fenced) {
+        x->current.needs_log = true; /* A fencing check never relies on a lease. */
         return refuse(out, "FENCED",
                       "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
                       "was done");
@@ -449,10 +485,20 @@ void postpone_unit(struct execution *x, enum unit_status status, struct buf *out
     end_result(x, status, out, begin_result(x, out));
 }
 
+/* Returns true if the result of a unit that has run outside the log does not count. */
+static bool must_retreat(const struct execution *x)
+{
+    const struct unit_state *u = &x->current;
+    return u->needs_log || (u->is_tentative && x->client_fetches) ||
+           (u->exhausted == EXHAUSTED_WORK && (x->must_be_short || u->is_tentative));
+}
+
 enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out)
 {
     struct unit_state *u = &x->current;
-    size_t body = begin_result(x, out);
+    size_t body = begin_result(x, out), calls = x->script_calls.len;
+    uint64_t *counters = x->n->counters.total;
+    uint64_t hits = counters[COUNTER_KEY_HITS], misses = counters[COUNTER_KEY_MISSES];
     bool has_scripts = u->unit->flags & UNIT_SCRIPTS;
     enum unit_status status = has_scripts ? scripts_begin_unit(x, b, out) : UNIT_DONE;
     if (status == UNIT_DONE) {
@@ -474,9 +520,13 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
         out->len = body;
         status = UNIT_AWAITS_BUDGET;
     }
-    if (x->must_be_short && u->exhausted == EXHAUSTED_WORK) {
+    if (x->entry == NULL && must_retreat(x)) {
         out->len = body;
         status = UNIT_NEEDS_LOG;
+        /* The unit is counted when it runs again. */
+        counters[COUNTER_KEY_HITS] = hits;
+        counters[COUNTER_KEY_MISSES] = misses;
+        x->script_calls.len = calls;
     }
     end_result(x, status, out, body);
     return status;

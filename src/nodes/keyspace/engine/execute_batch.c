@@ -147,6 +147,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         /* Storing the unit's own arguments is free, because the size of an entry limits them. */
         x->current = (struct unit_state){.unit = &u, .work_left = budget.unit_work + (int64_t)u.steps.len / 4};
         x->current.is_pipelined = is_pipelined(&u, r);
+        x->client_fetches &= !(u.flags & UNIT_NEW_CLIENT);
         size_t written = x->other_writes.len;
         if (invalidates) {
             client += u.flags & UNIT_NEW_CLIENT;
@@ -162,6 +163,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
             return false;
         }
         charge_unit(x, &budget, status);
+        x->client_fetches |= status == UNIT_NEEDS_ENTRIES;
         if (invalidates && x->other_writes.len > written) {
             buf_put_u64(&x->causes, x->other_writes.len);
             buf_put_u64(&x->causes, x->current.cause);

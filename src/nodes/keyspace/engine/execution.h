@@ -49,6 +49,8 @@ struct unit_state {
     bool reached_ceiling;    /* see ceiling_report() */
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
+    bool needs_log;          /* see command_lacks_entry(); it is also set in an entry */
+    bool is_tentative;       /* it runs a write or script outside the log, and gives up instead of reaching a limit */
     bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
     bool handed_back;        /* see UNIT_HANDED_BACK */
     bool is_pipelined;       /* the batch has other units of the same client */
@@ -86,11 +88,13 @@ struct execution {
     /* `checks_expiry` is set for a read outside the log while unapplied entries could prevent an expiry up to `now_ms`.
      * `saw_expiry` then records that the result may depend on such an expiry (reads_may_repeat). */
     bool checks_expiry, saw_expiry;
+    bool saw_topic; /* A stream command has used a topic that belongs to no key, which the lease does not cover. */
 
     /* If `line` is set, the command's only key is this cached copy, and a change is described in `line_change`. */
     const struct cache_item *line;
     struct cache_change *line_change;
     bool is_prefetch;    /* The read only fetches a cached copy, and counts as neither a hit nor a miss. */
+    bool is_prediction;  /* The result is discarded, so the execution must leave no trace (predictions.h). */
     bool change_counted; /* The current command has been counted in node_group.changes. */
 
     /* A command increments this to get a number that no other command of the batch has, even in another unit. */
@@ -110,6 +114,8 @@ struct execution {
     /* The batch is read outside the log under PBFT, where peers would take a replica that is busy alone for faulty. A
      * unit that needs more than LIMIT_UNIT_WORK ends as UNIT_NEEDS_LOG. */
     bool must_be_short;
+    /* An earlier reply to the current client has placeholders, and may yet show a later state than this batch. */
+    bool client_fetches;
     bool long_read_waits; /* a read of the batch has been deferred for lack of room for its long reply */
     struct undo_log undo;
     struct buf split_strings; /* the keys of the ordinary strings that the current unit holds in parts */
@@ -117,6 +123,7 @@ struct execution {
     struct buf open_names;    /* see redirection.names */
     slice_t absent_keys;      /* see SCRIPT_INFO_REDIRECTED */
     struct buf keys_read;     /* by the current unit, if it is UNIT_TRACKED */
+    struct buf script_calls;  /* of the scripts that have run outside the log (script_calls.h) */
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
     struct buf line_writes, other_writes;
@@ -138,6 +145,14 @@ static inline void execution_choose_version(struct execution *x)
                  : x->g != NULL   ? cluster_version_of(x->n, x->g)
                                   : x->n->cluster_version;
     x->limits = version_limits(x->version);
+}
+
+/* Returns true if the group's leader runs writes that change nothing outside the log. With write-back it cannot tell,
+ * because another node may have a newer value. */
+static inline bool group_tries_writes(const struct node *n, const struct node_group *g)
+{
+    return !consensus_is_bft(n->opt.protocol) && !n->opt.cache_back && n->cluster_version >= FEATURE_LEASE_READS &&
+           (!g->hosted || g->cluster_version >= FEATURE_LEASE_READS);
 }
 
 /* Works like engine_find_command(), but returns NULL for a row that is newer than x->version. */

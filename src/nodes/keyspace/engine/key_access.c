@@ -163,7 +163,7 @@ static bool read_item(struct command_context *c, struct key *key, struct cache_i
 static void record_use(const struct command_context *c, slice_t name)
 {
     const struct execution *x = c->run;
-    if (!(c->cmd->traits & TRAIT_NO_TOUCH) && (x->line == NULL || !(c->cmd->flags & CMD_WRITE))) {
+    if (!(c->cmd->traits & TRAIT_NO_TOUCH) && !x->is_prediction && (x->line == NULL || !(c->cmd->flags & CMD_WRITE))) {
         eviction_key_used(x->n, name, x->entry == NULL);
     }
 }
@@ -222,7 +222,7 @@ static inline void note_write(struct execution *x, slice_t name)
 /* Counts a hit or a miss on one node only: the one that reads, or for a log entry the leader. */
 static void count_lookup(const struct execution *x, const struct key *key)
 {
-    bool counts = x->entry != NULL ? x->g->counts_metrics : !x->is_prefetch;
+    bool counts = x->entry != NULL ? x->g->counts_metrics : !x->is_prefetch && !x->is_prediction;
     x->n->counters.total[key->type != KEY_ABSENT ? COUNTER_KEY_HITS : COUNTER_KEY_MISSES] += counts;
 }
 
@@ -248,7 +248,11 @@ bool key_open_write(struct command_context *c, slice_t name, enum key_type expec
     }
     /* Even a write that finds nothing to do, such as DEL of an absent key, says that the source of the key has changed.
      * It ends the lease to fill the key, and the clients that wait for that lease must notice. */
-    if (x->line == NULL && !(c->cmd->traits & TRAIT_EXPIRY_ONLY) && cache_sm_end_fill(cache_machine(x->g), name)) {
+    if (x->line == NULL && !(c->cmd->traits & TRAIT_EXPIRY_ONLY) && cache_sm_filling(cache_machine(x->g), name)) {
+        if (command_lacks_entry(c)) {
+            return false;
+        }
+        cache_sm_end_fill(cache_machine(x->g), name);
         note_write(x, name);
     }
     return true;
@@ -269,12 +273,14 @@ bool key_abandon_fill(struct command_context *c, slice_t name)
 
 bool key_may_fill(struct command_context *c, slice_t name, uint64_t token)
 {
-    return command_needs_store(c) && cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply);
+    return command_needs_store(c) && !command_lacks_entry(c) &&
+           cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply);
 }
 
 void key_load_guard(struct command_context *c, struct key *key, slice_t resource)
 {
     struct execution *x = c->run;
+    x->current.needs_log = true; /* A fencing check never relies on a lease. */
     if (x->line == NULL && key->guard.len == 0) {
         key->token = cache_sm_fence_floor(cache_machine(x->g), key->name, resource);
         key->guard = key->token > 0 ? resource : SLICE_NONE;
@@ -467,6 +473,9 @@ static bool modify_store(struct command_context *c, struct key *key)
 
 bool key_modified(struct command_context *c, struct key *key)
 {
+    if (command_lacks_entry(c)) {
+        return false;
+    }
     bool is_long =
         key->value.len > LONG_STRING_BYTES || key->value.len > bound_of(c->run->n->opt.bounds, BOUND_STRING_BYTES);
     if (is_long && key->type == KEY_STRING && !key->large && string_needs_parts(c, key)) {

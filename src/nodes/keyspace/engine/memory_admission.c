@@ -15,14 +15,26 @@ enum {
     RESERVE_DIVISOR = 4,
 };
 
+/* The store makes room by dropping what it can do without, which it may do only in an entry. */
+static bool store_has_room(struct execution *x, uint64_t bytes, unsigned flags)
+{
+    struct cache_sm *store = cache_machine(x->g);
+    if (x->entry != NULL) {
+        return cache_sm_has_room(store, bytes, flags);
+    }
+    bool fits = cache_sm_bound(store) == 0 || cache_sm_usage(store).bytes + bytes <= cache_sm_bound(store);
+    x->current.needs_log |= !fits;
+    return fits;
+}
+
 /* Returns true if a unit that has not written may store these bytes. */
 static bool has_room(struct execution *x, uint64_t bytes)
 {
     struct cache_sm *store = cache_machine(x->g);
-    if (cache_sm_has_room(store, bytes, 0)) {
+    if (store_has_room(x, bytes, 0)) {
         return true;
     }
-    bool fits = cache_sm_bound_is_provisional(store) && cache_sm_has_room(store, PROVISIONAL_ROOM_BYTES, 0);
+    bool fits = cache_sm_bound_is_provisional(store) && store_has_room(x, PROVISIONAL_ROOM_BYTES, 0);
     x->current.expects_memory |= !fits && cache_sm_room_is_coming(store, bytes);
     return fits;
 }
@@ -99,5 +111,5 @@ bool memory_may_exceed(struct command_context *c, uint64_t bytes)
 
 bool command_has_room(struct command_context *c, uint64_t bytes)
 {
-    return cache_sm_has_room(cache_machine(c->run->g), bytes, memory_slack(c->run)) || memory_may_exceed(c, bytes);
+    return store_has_room(c->run, bytes, memory_slack(c->run)) || memory_may_exceed(c, bytes);
 }

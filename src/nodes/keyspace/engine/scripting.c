@@ -1,5 +1,5 @@
-/* Executes EVAL, EVALSHA, SCRIPT and redis.call on a replica (scripting.h). Everything here is deterministic, except
- * that the client's node also reports the called commands to MONITOR and INFO. */
+/* Executes EVAL, EVALSHA, SCRIPT and redis.call on a replica (scripting.h). In an entry, everything here is
+ * deterministic. */
 #include "nodes/keyspace/engine/scripting.h"
 
 #include "lua/shebang.h"
@@ -8,10 +8,11 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/doors/command_stats.h"
+#include "nodes/doors/door.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/receiver_counts.h"
+#include "nodes/keyspace/engine/script_calls.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/script_stand_ins.h"
 #include "utils/alloc.h"
@@ -23,9 +24,20 @@
 /* The work of looking up one name, and of compiling one byte of a user's rules. */
 enum { WORK_NAME = 100, WORK_RULE_BYTE = 32 };
 
+/* The work after which the scripts of a unit give up outside the log. Only an entry can restrain a runaway script. */
+enum { TENTATIVE_WORK = 4 * 1000 * 1000 };
+
 static struct script_table *table_of(const struct execution *x)
 {
     return &engine_machine(x->g)->scripts;
+}
+
+/* The group's budget for scripts is replicated. Outside the log, only the budget of the turn applies. */
+static void charge_group(const struct execution *x, uint64_t work)
+{
+    if (x->entry != NULL) {
+        cache_sm_charge_scripts(cache_machine(x->g), work);
+    }
 }
 
 uint64_t script_user(const struct command_context *c)
@@ -112,7 +124,7 @@ static bool compile_rules(struct execution *x, slice_t rules)
     access_rights_compile(x->current.caller.rights, &user, access_catalogue_of(x->n));
     access_user_fini(&user);
     x->current.work_left -= (int64_t)rules.len * WORK_RULE_BYTE;
-    cache_sm_charge_scripts(cache_machine(x->g), rules.len * WORK_RULE_BYTE);
+    charge_group(x, rules.len * WORK_RULE_BYTE);
     return valid;
 }
 
@@ -137,7 +149,14 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
         caller->receiver_counts = reader_bytes(&r);
         r.ok = r.ok && caller->receiver_counts.len <= RECEIVER_COUNTS_BYTES_MAX;
     }
-    bool valid = r.ok && x->entry != NULL && (rules.len == 0 || compile_rules(x, rules));
+    if (x->entry == NULL) {
+        x->current.is_tentative = true;
+        if (reader_left(&r) > 0 || !group_tries_writes(x->n, x->g) || ceiling_vote_is_due(x->n, x->g)) {
+            x->current.needs_log = true;
+            return UNIT_NEEDS_LOG;
+        }
+    }
+    bool valid = r.ok && (rules.len == 0 || compile_rules(x, rules));
     while (valid && reader_left(&r) > 0) {
         slice_t text = reader_bytes(&r);
         valid = r.ok && text.len <= limits->script_text_bytes && script_table_add(table_of(x), text) != NULL;
@@ -158,6 +177,9 @@ void scripts_end_unit(struct execution *x)
     if (x->current.caller.rights != NULL) {
         access_rights_fini(x->current.caller.rights);
         free(x->current.caller.rights);
+    }
+    if (x->entry == NULL) {
+        return;
     }
     struct script_table *table = table_of(x);
     uint64_t valid = table->by_sha.count - table->classes[SCRIPTS_INVALID].count;
@@ -324,31 +346,20 @@ static void execute_call(struct invocation *v, struct command_context *c)
 static void count_last_error(struct invocation *v)
 {
     if (v->last_error.len > 0) {
-        error_stats_record(v->eval->run->n, buf_slice(&v->last_error));
+        script_calls_count_error(v->eval->run, buf_slice(&v->last_error));
         buf_clear(&v->last_error);
     }
 }
 
 static void report_call(struct invocation *v, const struct command_context *c, const slice_t *argv, bool allowed)
 {
-    struct node *n = c->run->n;
-    bool failed = c->reply->ptr[0] == '-';
+    bool failed = c->reply->len > 0 && c->reply->ptr[0] == '-';
     count_last_error(v);
     if (failed) {
         buf_append(&v->last_error, c->reply->ptr, c->reply->len - strlen("\r\n"));
     }
-    if (command_find(n->doors, argv[0]) == NULL) {
-        return;
-    }
-    struct command_stats *stats = command_stats_of(n->doors, argv[0]);
-    stats = command_stats_part(stats, command_stats_subcommand(n, stats, argv, c->argc));
-    if (!allowed || v->last_limit == EXHAUSTED_MEMORY) {
-        stats->rejected++;
-        return;
-    }
-    stats->calls++;
-    stats->failed += failed;
-    monitors_feed(&(struct call){.n = n, .cmd = c->cmd, .argv = argv, .argc = c->argc}, c->db);
+    bool rejected = !allowed || v->last_limit == EXHAUSTED_MEMORY;
+    script_calls_count(c, argv, rejected ? SCRIPT_CALL_REJECTED : failed ? SCRIPT_CALL_FAILED : SCRIPT_CALL_DONE);
 }
 
 /* Implements script_host.call. One command may cost as much as the script has left. */
@@ -381,7 +392,7 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
                        (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && x->limits->runs_to_end);
     scripts_add_work(v->lua, (uint64_t)(out_of_work ? budget + 1 : budget - x->current.work_left));
     x->current.exhausted = EXHAUSTED_NOTHING;
-    if (x->current.caller.is_local && !x->current.redirected) {
+    if ((x->current.caller.is_local || x->entry == NULL) && !x->current.redirected) {
         report_call(v, &c, argv, allowed);
     }
 }
@@ -394,10 +405,15 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
 {
     struct execution *x = c->run;
     /* The transaction's other commands keep the work that they need to store their own arguments. */
-    int64_t reserve = (int64_t)x->current.unit->steps.len / 4, budget = x->current.work_left - reserve, left = budget;
+    int64_t reserve = (int64_t)x->current.unit->steps.len / 4, budget = x->current.work_left - reserve;
+    if (x->entry == NULL && budget > TENTATIVE_WORK) {
+        budget = TENTATIVE_WORK;
+    }
+    int64_t left = budget, unused = x->current.work_left - budget;
+    uint64_t moment = x->entry != NULL ? x->entry->index : prng_u64(&x->n->prng);
     request.text = s->text;
     request.sha = s->sha;
-    request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ x->entry->index) + x->scripts_run++);
+    request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ moment) + x->scripts_run++);
     request.work = &left;
     if (x->limits->runs_to_end) {
         request.ceiling = group_ceiling(x->g);
@@ -405,14 +421,15 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     request.command_work = &x->current.script_command_work;
     uint64_t commands_before = *request.command_work;
     struct script_outcome outcome = scripts_run(cache_scripts(x->n), &request, host, c->reply);
-    if (outcome.compile_work > 0) {
+    if (outcome.compile_work > 0 && x->entry != NULL) {
         bool loads = host == NULL || s->class == SCRIPTS_LOADED;
         script_table_use(table_of(x), s, !outcome.compiled ? SCRIPTS_INVALID : loads ? SCRIPTS_LOADED : s->class);
         left -= script_table_pays_compiling(table_of(x), s) ? (int64_t)outcome.compile_work : 0;
-        costly_add_work(x->n, outcome.from_image ? 0 : outcome.compile_work);
     }
-    x->current.work_left = budget <= 0 ? budget + reserve : (left > 0 ? left : 0) + reserve;
-    cache_sm_charge_scripts(cache_machine(x->g), (uint64_t)(budget - left) + *request.command_work - commands_before);
+    costly_add_work(x->n, outcome.from_image ? 0 : outcome.compile_work);
+    x->current.work_left = budget <= 0 ? budget + unused : (left > 0 ? left : 0) + unused;
+    x->current.needs_log |= budget - left >= TENTATIVE_WORK;
+    charge_group(x, (uint64_t)(budget - left) + *request.command_work - commands_before);
     return outcome;
 }
 
@@ -420,6 +437,9 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
 {
     struct execution *x = c->run;
     struct ceiling_state *state = &engine_machine(x->g)->ceiling;
+    if (command_lacks_entry(c)) {
+        return;
+    }
     if (why == SCRIPT_INTERRUPTED) {
         runaways_put_error(call->sha, c->reply);
     } else if (why != SCRIPT_PANICKED && x->limits->runs_to_end) {
@@ -434,6 +454,10 @@ static void run_script(struct command_context *c, struct stored_script *s)
     struct script_call call;
     if (!parse_call(c->argv, c->argc, s->sha, &call)) {
         command_syntax_error(c);
+        return;
+    }
+    /* A script that is in use must not be evicted, so it renews its place in the table from time to time. */
+    if (c->run->entry == NULL && !script_table_is_warm(table_of(c->run), s) && command_lacks_entry(c)) {
         return;
     }
     unsigned flags = shebang_flags(s->text);
@@ -464,6 +488,7 @@ static void run_script(struct command_context *c, struct stored_script *s)
     if (aborted != SCRIPT_NOT_ABORTED) {
         on_abort(c, &call, aborted);
     }
+    s->last_run = c->run->current.needs_log ? LAST_RUN_NEEDED_LOG : LAST_RUN_READ;
     /* An error that ends the script is counted as the script's reply. */
     slice_t reply = slice_of(c->reply->ptr + c->reply_start, c->reply->len - c->reply_start);
     if (reply.len < v.last_error.len || !slice_eq(slice_of(reply.ptr, v.last_error.len), buf_slice(&v.last_error))) {
@@ -484,7 +509,9 @@ static void run_script(struct command_context *c, struct stored_script *s)
 
 void eval_command(struct command_context *c)
 {
-    if (!scripts_is_too_long(c->argv[1], command_limits(c)->script_text_bytes, c->reply)) {
+    if (c->run->entry == NULL) {
+        command_lacks_entry(c); /* The text has to be stored. */
+    } else if (!scripts_is_too_long(c->argv[1], command_limits(c)->script_text_bytes, c->reply)) {
         run_script(c, script_table_add(table_of(c->run), c->argv[1]));
     }
 }
@@ -513,6 +540,8 @@ void script_command(struct command_context *c)
     } else if (slice_ieq(c->argv[1], "SHOW") && c->argc == 3) {
         const struct stored_script *s = script_table_find(table, c->argv[2]);
         s != NULL ? resp_bulk(c->reply, s->text) : resp_null(c->reply);
+    } else if (may_write && command_lacks_entry(c)) {
+        return;
     } else if (slice_ieq(c->argv[1], "FLUSH") && may_write) {
         script_table_clear(table);
         scripts_forget(x->n);

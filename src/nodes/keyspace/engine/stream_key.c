@@ -55,6 +55,7 @@ static bool find_stream(struct command_context *c, struct stream *s)
                command_error(c, "ERR", "the stream's data was lost when the cluster was restored: delete the key");
     }
     s->topic = queue_sm_topic_without_key(s->sm, s->key.name, &config);
+    c->run->saw_topic |= s->topic != 0;
     if (s->topic != 0 && config.stream && !queue_sm_stream_is_used(s->sm, s->topic)) {
         s->topic = 0;
     }

@@ -17,6 +17,8 @@ enum batch_flags {
     /* From cluster version 9 on, the head of these two is followed by a struct upload_part instead of units. */
     BATCH_PART = 16,     /* The entry stores a part of an upload. Its reply is the u64 number of bytes stored so far. */
     BATCH_UPLOADED = 32, /* The units are those of a complete upload. If that has expired, the reply has no results. */
+    /* The batch holds clients' reads, for which the leader should keep a lease. It is never part of an entry. */
+    BATCH_MAY_USE_LEASE = 128,
 };
 
 /* A batch's reply begins with the log index and the length of the results. */
@@ -84,7 +86,7 @@ enum unit_status {
     UNIT_AWAITS_BUDGET, /* Nothing was done, because the group's budget for scripts or memory must be renewed. */
     UNIT_NEEDS_SCRIPTS, /* The unit was not run, because the group lacks scripts. The body holds their SHAs. */
     UNIT_AWAITS_ROOM,   /* The unit is a read whose long reply the node has no room for. It must be sent again. */
-    UNIT_NEEDS_LOG,     /* The unit is a long read under PBFT. It must be sent again, as part of an entry. */
+    UNIT_NEEDS_LOG,     /* The unit was sent as a read, but makes a change or is long. It needs an entry. */
     UNIT_REDIRECTED,    /* The script needs another group. The body is a struct redirection. */
     UNIT_HANDED_BACK,   /* The command has delivered nothing, and its handler must take over (hand_back.h). */
     UNIT_UNREGISTERED,  /* The group does not know the client's session. This status never leaves the replica. */

@@ -150,7 +150,7 @@ bool script_table_pays_compiling(struct script_table *t, struct stored_script *s
     if (s->class == SCRIPTS_INVALID) {
         return true;
     }
-    if (t->compiled < s->warm_until) {
+    if (script_table_is_warm(t, s)) {
         return false;
     }
     struct snap_table table = snap_table_of(t, s->class);

@@ -14,6 +14,9 @@ enum script_class { SCRIPTS_LOADED, SCRIPTS_EVALUATED, SCRIPTS_INVALID, SCRIPT_C
 /* The kinds of the table's snapshot records start here. */
 enum { SCRIPT_RECORD_KINDS_FROM = 32 };
 
+/* Whether a run of a script could have taken place outside the log. */
+enum last_run { LAST_RUN_UNKNOWN, LAST_RUN_READ, LAST_RUN_NEEDED_LOG };
+
 struct stored_script {
     struct map_node by_sha;
     struct snap_item item;
@@ -21,6 +24,7 @@ struct stored_script {
     uint64_t warm_until; /* see script_table_pays_compiling() */
     char sha[SCRIPT_SHA_BYTES + 1];
     bool mentions_publish;
+    enum last_run last_run; /* on this replica; a hint that is not replicated */
     slice_t text;
     uint8_t bytes[];
 };
@@ -53,6 +57,12 @@ struct stored_script *script_table_add(struct script_table *t, slice_t text);
 
 /* Makes the script the most recently used one of a class. */
 void script_table_use(struct script_table *t, struct stored_script *s, enum script_class class);
+
+/* Returns true if the script has paid for compiling recently, and is therefore far from being evicted. */
+static inline bool script_table_is_warm(const struct script_table *t, const struct stored_script *s)
+{
+    return t->compiled < s->warm_until;
+}
 
 /* Returns true if this run of the script is charged for compiling it. The scripts that paid most recently need not pay
  * again, because nodes normally have their images. The rule depends on the replicated state alone. */

@@ -2,6 +2,7 @@
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
 #include "nodes/doors/transaction.h"
+#include "nodes/keyspace/engine/script_calls.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/scripting.h"
 #include "nodes/keyspace/routing/line_command.h"
@@ -263,7 +264,10 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
         finish_unit(u);
     } else {
         u->handed_back = result->status == UNIT_HANDED_BACK;
-        u->route.needs_log |= result->status == UNIT_NEEDS_LOG;
+        if (result->status == UNIT_NEEDS_LOG) {
+            u->route.needs_log = u->route.reads_only;
+            u->route.skips_log = false;
+        }
         q->awaits_budget |= result->status == UNIT_AWAITS_BUDGET;
         /* A read that found no room has had its turn, and must not hold up the clients behind it again. */
         q->passed_over &= result->status != UNIT_AWAITS_ROOM;
@@ -284,7 +288,13 @@ static bool redirection_is_valid(const struct node *n, const struct pending_unit
            (r.kind == REDIRECT_RUN || (r.status == UNIT_DONE && !has_ask(&u->route)) || is_one_value(r.body));
 }
 
-/* Returns true if the reply has a well-formed result for each unit, and a grant for each UNIT_LINE. */
+static bool has_script_calls(const struct open_batch *b)
+{
+    return b->class == CLASS_READS && b->flags & BATCH_SCRIPTS;
+}
+
+/* Returns true if the reply has a well-formed result for each unit, and a grant for each UNIT_LINE. The
+ * grants are the `grant_bytes` after the results. Scripts outside the log have the records of script_calls.h there. */
 static bool reply_is_valid(const struct node *n, const struct open_batch *b, struct reader results, size_t grant_bytes)
 {
     size_t lines = 0;
@@ -309,7 +319,7 @@ static bool reply_is_valid(const struct node *n, const struct open_batch *b, str
         }
         lines += (u->bytes[0] & UNIT_LINE) != 0;
     }
-    return reader_done(&results) && grant_bytes == lines * LINE_GRANT_BYTES;
+    return reader_done(&results) && (has_script_calls(b) || grant_bytes == lines * LINE_GRANT_BYTES);
 }
 
 void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent)
@@ -320,6 +330,9 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
     if (a.kind == REPLY_RESULT && (!in.ok || !reply_is_valid(n, b, results, reader_left(&in)))) {
         metrics_refused(&n->metrics, REFUSED_ANSWER);
         a = reply_malformed();
+    }
+    if (a.kind == REPLY_RESULT && has_script_calls(b)) {
+        script_calls_receive(n, slice_of(in.p, reader_left(&in)));
     }
     while (!list_empty(&b->units)) {
         struct pending_unit *u = first_unit(&b->units);

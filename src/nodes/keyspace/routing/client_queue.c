@@ -5,6 +5,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/keyspace/routing/hand_back.h"
+#include "nodes/keyspace/routing/predictions.h"
 #include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"
@@ -54,15 +55,21 @@ static inline bool is_behind_barrier(const struct client_queue *q, const struct 
            (!has_ask(&u->route) || cache_ask_find(cache_doors(q->n), u->route.cookie)->slot > b->slot);
 }
 
+static bool needs_entry(const struct unit_route *route)
+{
+    return (!route->reads_only && !route->skips_log) || route->needs_log;
+}
+
 static void make_ready(struct client_queue *q)
 {
     struct engine_node *e = engine_node(q->n);
     if (q->in_flight == 0 && !q->stalled && list_empty(&q->ready) && !list_empty(&q->waiting) &&
         !is_behind_barrier(q, first_unit(&q->waiting))) {
-        list_push_back(&e->ready, &q->ready);
-        /* The pacer waits for clients that it has seen before, and must not count the node itself as one. */
         const struct unit_route *route = &first_unit(&q->waiting)->route;
-        bool paced = !cache_here(q->n)->is_bft && (route->done == NULL || route->paced);
+        bool reads = !cache_here(q->n)->is_bft && !needs_entry(route);
+        list_push_back(reads ? &e->ready_reads : &e->ready, &q->ready);
+        /* The pacer waits for clients that it has seen before, and must not count the node itself as one. */
+        bool paced = !cache_here(q->n)->is_bft && !reads && (route->done == NULL || route->paced);
         q->wave = paced ? pacer_add(&e->pacer, route->paced ? route->client : q->conn, q->n->now_ms) : 0;
         e->offered = false;
     }
@@ -143,6 +150,12 @@ static inline void add_unit(struct node *n, struct client_queue *q, const struct
 {
     struct pending_unit *u = pending_unit_new(q, unit, route);
     u->number = route->goes_first ? 0 : q->added++;
+    if (route->skips_log) {
+        /* A unit that follows a write shares that write's entry in any case. */
+        bool follows_write =
+            !list_empty(&q->waiting) && needs_entry(&CONTAINER_OF(q->waiting.prev, struct pending_unit, link)->route);
+        u->route.skips_log = !follows_write && !u->is_large && predict_no_change(n, route->group, unit);
+    }
     q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;
     (route->goes_first ? list_push_front : list_push_back)(&q->waiting, &u->link);
     change_work(q, (int64_t)unit_work(u));
@@ -305,6 +318,10 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
     *b = (struct open_batch){.group = u->route.group, .class = class, .flags = BATCH_FREES};
     b->flags |=
         (u->route.service_ops ? BATCH_SERVICE_OPS : 0) | (class == CLASS_AWAITS_BUDGET ? BATCH_AWAITS_BUDGET : 0);
+    if (class == CLASS_READS && n->cluster_version >= FEATURE_LEASE_READS) {
+        b->flags |= BATCH_MAY_USE_LEASE;
+        node_stay_awake(n); /* The reply does not depend on this node's disk. */
+    }
     list_init(&b->units);
     list_push_back(all, &b->link);
     *filling = goes_alone(u) ? *filling : b;
@@ -337,7 +354,7 @@ static uint32_t sendable_units(struct client_queue *q, enum batch_class *class)
         if (count > 0 && ((!one_group && !one_kind) || alone || differs || is_behind_barrier(q, u))) {
             break;
         }
-        writes |= !route->reads_only || route->needs_log;
+        writes |= needs_entry(route);
         count++;
     }
     *class = q->awaits_budget ? CLASS_AWAITS_BUDGET : !writes ? CLASS_READS : apart ? CLASS_FREES : CLASS_WRITES;
@@ -423,24 +440,32 @@ static void submit_batch(struct node *n, struct open_batch *b)
     request_submit(n, r);
 }
 
+static void take_ready_queues(struct list *ready, struct list *all)
+{
+    /* One client can use up a batch's budget. Those that were behind it go first, or they would be deferred again. */
+    list_each_safe (it, ready) {
+        struct client_queue *q = CONTAINER_OF(it, struct client_queue, ready);
+        if (q->passed_over) {
+            take_units(q, all);
+        }
+    }
+    while (!list_empty(ready)) {
+        take_units(CONTAINER_OF(ready->next, struct client_queue, ready), all);
+    }
+}
+
 bool client_queues_flush(struct node *n)
 {
     struct engine_node *e = engine_node(n);
     struct list all;
     e->offered = true;
-    if (list_empty(&e->ready) || !pacer_try_flush(&e->pacer, n->opt.bounds, n->now_ms)) {
-        return false;
-    }
     list_init(&all);
-    /* One client can use up a batch's budget. Those that were behind it go first, or they would be deferred again. */
-    list_each_safe (it, &e->ready) {
-        struct client_queue *q = CONTAINER_OF(it, struct client_queue, ready);
-        if (q->passed_over) {
-            take_units(q, &all);
-        }
+    take_ready_queues(&e->ready_reads, &all);
+    if (!list_empty(&e->ready) && pacer_try_flush(&e->pacer, n->opt.bounds, n->now_ms)) {
+        take_ready_queues(&e->ready, &all);
     }
-    while (!list_empty(&e->ready)) {
-        take_units(CONTAINER_OF(e->ready.next, struct client_queue, ready), &all);
+    if (list_empty(&all)) {
+        return false;
     }
     /* A request may fail at once and make queues ready again, so all batches are closed before the first is sent. */
     list_each (it, &all) {
@@ -460,6 +485,7 @@ void client_queues_open(struct node *n)
     struct engine_node *e = engine_node(n);
     list_init(&e->queues);
     list_init(&e->ready);
+    list_init(&e->ready_reads);
     list_init(&e->batches);
     list_init(&e->spare_units);
 }
@@ -500,12 +526,13 @@ void client_queues_close(struct node *n)
     buf_fini(&e->steps);
     buf_fini(&e->line_op);
     buf_fini(&e->scratch);
+    buf_fini(&e->prediction);
 }
 
 uint64_t client_queues_deadline(const struct node *n)
 {
     const struct engine_node *e = engine_node(n);
-    if (!list_empty(&e->ready) && !e->offered) {
+    if (!list_empty(&e->ready_reads) || (!list_empty(&e->ready) && !e->offered)) {
         return n->now_ms;
     }
     return list_empty(&e->ready) ? UINT64_MAX : pacer_deadline_ms(&e->pacer);

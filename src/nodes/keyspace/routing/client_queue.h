@@ -22,7 +22,9 @@ struct unit_route {
     uint32_t group;
     enum unit_order order;
     bool reads_only;
-    bool needs_log;     /* see UNIT_NEEDS_LOG */
+    bool needs_log; /* see UNIT_NEEDS_LOG */
+    /* The unit is a write that may change nothing. The queue sends it as a read if predict_no_change() agrees. */
+    bool skips_log;
     bool frees;         /* see BATCH_FREES */
     bool service_ops;   /* see BATCH_SERVICE_OPS */
     bool may_hand_back; /* its result may be UNIT_HANDED_BACK */

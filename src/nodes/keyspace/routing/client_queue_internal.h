@@ -18,7 +18,7 @@ struct pending_unit {
 
 struct client_queue {
     struct list link;     /* in engine_node.queues */
-    struct list ready;    /* in engine_node.ready, or in no list */
+    struct list ready;    /* in engine_node.ready or ready_reads, or in no list */
     conn_id_t conn;       /* 0 if the client has gone */
     struct list waiting;  /* the units that have not been sent */
     struct list returned; /* the units that were sent and not executed, which go before `waiting` */

@@ -10,6 +10,9 @@
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 
+/* A unit that needs more work than this is assumed to make a change. */
+enum { PREDICTION_WORK = 50 * 1000 };
+
 /* This must not call cache_sm_has_room(), which makes room and so changes the replicated state. */
 static bool is_full(const struct node_group *g, uint64_t bytes, bool *is_behind)
 {
@@ -54,4 +57,86 @@ bool predict_read_only_script(struct node *n, const struct command *cmd, slice_t
         s = n->groups[i].hosted ? script_table_find(&engine_machine(&n->groups[i])->scripts, script) : NULL;
     }
     return s != NULL && shebang_flags(s->text) & SHEBANG_NO_WRITES;
+}
+
+static bool has_replica(const struct node_group *g)
+{
+    return g->hosted && !g->state_released;
+}
+
+/* Running a script twice would cost too much, so it is assumed to do what it did last time. */
+static bool step_changes_nothing(const struct node_group *g, const struct command *cmd, const struct step *s)
+{
+    if (cmd->exec == evalsha_command && has_replica(g)) {
+        const struct stored_script *script = script_table_find(&engine_machine(g)->scripts, s->few[1]);
+        return script != NULL &&
+               (script->last_run == LAST_RUN_UNKNOWN ? cmd->flags & CMD_READ : script->last_run == LAST_RUN_READ);
+    }
+    return cmd->flags & CMD_READ && cmd->exec != eval_command && cmd->exec != script_command;
+}
+
+static bool scripts_change_nothing(struct node *n, const struct node_group *g, const struct unit *unit)
+{
+    struct reader steps = reader_of(unit->steps);
+    for (struct step s; step_next(&steps, &s);) {
+        const struct command *cmd = s.kind == STEP_COMMAND ? engine_find_command(n, s.few[0]) : NULL;
+        if (cmd != NULL && !step_changes_nothing(g, cmd, &s)) {
+            return false;
+        }
+    }
+    /* MONITOR shows the commands of a script only if this node runs it. */
+    return list_empty(&n->doors->monitors);
+}
+
+bool predict_no_change(struct node *n, uint32_t group, const struct unit *unit)
+{
+    struct node_group *g = &n->groups[group];
+    if (!group_tries_writes(n, g)) {
+        return false;
+    }
+    if (unit->flags & UNIT_SCRIPTS) {
+        return scripts_change_nothing(n, g, unit);
+    }
+    if (!has_replica(g)) {
+        return false;
+    }
+    struct buf *result = &engine_node(n)->prediction;
+    struct execution x = {.n = n,
+                          .g = g,
+                          .now_ms = group_clock_read_ms(n, g),
+                          .wall_ms = n->wall_ms,
+                          .is_prediction = true,
+                          .must_be_short = true,
+                          .current = {.unit = unit, .work_left = PREDICTION_WORK}};
+    execution_choose_version(&x);
+    enum unit_status status = execute_unit(&x, &(struct batch){0}, result);
+    execution_fini(&x);
+    door_buf_used(result);
+    return status < UNIT_DEFERRED;
+}
+
+static struct cache_item item_of(const struct node_group *g, slice_t key)
+{
+    struct cache_item item;
+    struct store_position position;
+    cache_sm_read(cache_machine(g), key, g->applied_time, &item, &position);
+    return item;
+}
+
+bool predict_other_type(const struct node *n, uint32_t group, slice_t key)
+{
+    const struct node_group *g = &n->groups[group];
+    struct cache_item item = has_replica(g) ? item_of(g, key) : (struct cache_item){0};
+    return item.exists && item.type != 0;
+}
+
+bool predict_short_values(const struct node *n, uint32_t group, const slice_t *keys, uint32_t count)
+{
+    const struct node_group *g = &n->groups[group];
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < count && has_replica(g); i++) {
+        struct cache_item item = item_of(g, keys[i]);
+        bytes += item.large ? LIMIT_VALUE_BYTES : item.value.len;
+    }
+    return has_replica(g) && bytes < bound_of(n->opt.bounds, BOUND_CLIENT_REPLY_BYTES);
 }

@@ -1,9 +1,10 @@
-/* Predicts what a command would do from this node's replicas, without running it. Both functions return false if they
- * cannot tell. */
+/* Predicts what a command would do from this node's replicas, which may be behind the leader. The functions return
+ * false if they cannot tell. */
 #ifndef SYN_NODES_KEYSPACE_ROUTING_PREDICTIONS_H
 #define SYN_NODES_KEYSPACE_ROUTING_PREDICTIONS_H
 
 #include "nodes/doors/command.h"
+#include "nodes/keyspace/engine/unit.h"
 
 /* Returns true if the command needs memory, its database has none left, and neither eviction nor expiry will make room.
  * It sets *is_behind if the replica has unapplied entries, which may have freed memory already.
@@ -12,5 +13,15 @@ bool predict_out_of_memory(struct call *c, bool *is_behind);
 
 /* Returns true if `script`, the first argument of EVAL or EVALSHA, has the flag no-writes. */
 bool predict_read_only_script(struct node *n, const struct command *cmd, slice_t script);
+
+/* Returns true if the unit will probably change nothing, and should be sent as a read. A wrong guess costs a round
+ * trip or an entry, but cannot affect the result. */
+bool predict_no_change(struct node *n, uint32_t group, const struct unit *unit);
+
+/* Returns true if the key holds something other than a string, so that no cached copy can answer for it. */
+bool predict_other_type(const struct node *n, uint32_t group, slice_t key);
+
+/* Returns true if the values of these keys together are short enough for an ordinary reply. */
+bool predict_short_values(const struct node *n, uint32_t group, const slice_t *keys, uint32_t count);
 
 #endif

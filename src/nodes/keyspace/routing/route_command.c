@@ -8,6 +8,7 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/routing/line_command.h"
+#include "nodes/keyspace/routing/predictions.h"
 #include "nodes/keyspace/routing/route_internal.h"
 #include "nodes/keyspace/routing/split_keys.h"
 #include "utils/database.h"
@@ -175,6 +176,7 @@ void route_queue_transaction(struct transaction *t)
                         buf_slice(&t->steps)};
     struct unit_route route = {.group = t->group,
                                .reads_only = !t->writes,
+                               .skips_log = t->writes && !t->service_ops,
                                .service_ops = t->service_ops,
                                .omitted_scripts = buf_slice(&t->omitted_scripts),
                                .transaction = t};
@@ -223,6 +225,7 @@ static void enqueue(struct node *n, const struct engine_call *e, const struct co
                                         : is_stream                               ? ORDER_STREAMS
                                                                                   : ORDER_KEYS,
                                .reads_only = reads_only(n, e->cmd),
+                               .skips_log = is_script || command_is_conditional(e->cmd),
                                .frees = e->cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS),
                                .may_hand_back = e->may_hand_back,
                                .may_block = e->may_block,
@@ -288,6 +291,11 @@ static void run_here(struct call *c, const struct engine_call *e)
         .cmd = e->cmd, .argv = e->argv, .argc = e->argc, .reply = c->reply, .db = e->db, .proto = 3, .run = &x});
 }
 
+static bool will_change_nothing(struct node *n, const struct engine_call *e, uint32_t group)
+{
+    return command_is_conditional(e->cmd) && predict_no_change(n, group, &(struct unit){.steps = encode_step(n, e, 0)});
+}
+
 /* Returns true if a command on one string goes through the line of its key. */
 static bool uses_line(const struct call *c, const struct engine_call *e, struct cache_place at, slice_t key)
 {
@@ -307,13 +315,19 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
         }
         /* Only a read makes the node cache a key. The exception is for NOLOOP under an older leader, which needs the
          * line to tell the client's own writes from those of others (cacher_listen.c). */
-        return cache_conn(c->conn)->track_noloop ? !cacher_has_waiters(lines, at, key)
-                                                 : cacher_has_copy(lines, at, key);
+        return cache_conn(c->conn)->track_noloop
+                   ? !cacher_has_waiters(lines, at, key)
+                   : cacher_has_copy(lines, at, key) && !will_change_nothing(c->n, e, at.group);
     }
     /* A read does not wait for the writes of other clients, of which a hot key always has some. CACHE.GET does, because
      * it reports on the line. */
-    return engine_may_use_line(c) &&
-           ((e->join != NULL && e->join->kind == JOIN_ENTRY) || !cacher_is_writing(lines, at, key));
+    if (!engine_may_use_line(c) || (e->join != NULL && e->join->kind == JOIN_ENTRY)) {
+        return engine_may_use_line(c);
+    }
+    /* The line of a hash, for example, would only redirect the command. A tracking client needs that line anyway. */
+    bool is_other = e->cmd->traits & TRAIT_ANY_TYPE && e->join == NULL && !cache_conn(c->conn)->tracking &&
+                    predict_other_type(c->n, at.group, key);
+    return !is_other && !cacher_is_writing(lines, at, key);
 }
 
 /* Returns true if a command that is executed on a line (write-back) or by the leader may begin now. */
@@ -436,12 +450,18 @@ static void submit_to_line(struct call *c, const struct engine_call *e, struct c
             cache_ask_keep_key(begun.ask, key);
         }
     }
+    uint64_t lines_end = cache_conn(c->conn)->lines_end;
+    bool was_queued = client_queue_is_busy(c->conn);
     if (ends_on_line) {
         cache_conn(c->conn)->lines_end = c->slot + 1;
     }
     cache_doors(n)->writer = c->conn->id;
     run_on_line(n, e->cmd, at, key, begun.step, begun.cookie, false);
     cache_doors(n)->writer = 0;
+    /* If the line has redirected the command to the leader at once, the next commands can follow it in the queue. */
+    if (!n->opt.cache_back && !was_queued && client_queue_is_busy(c->conn)) {
+        cache_conn(c->conn)->lines_end = lines_end;
+    }
 }
 
 static void submit_to_leader(struct call *c, const struct engine_call *e, const struct command_keys *keys)

@@ -5,6 +5,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/routing/predictions.h"
 #include "nodes/keyspace/routing/split_keys.h"
 
 #include <string.h>
@@ -97,8 +98,16 @@ static void submit_each_key(struct call *c)
     }
 }
 
+/* Returns true if this node reads the keys under its own lease, where copies would save nothing. Long values take the
+ * usual path, which does not limit their sum. */
+static bool reads_own_replica(const struct call *c, uint32_t group)
+{
+    return c->n->groups[group].may.grant_leases && c->n->cluster_version >= FEATURE_LEASE_READS &&
+           !cache_conn(c->conn)->tracking && predict_short_values(c->n, group, c->argv + 1, c->argc - 1);
+}
+
 /* Reads keys of one group at one moment: from their copies if all are cached, and otherwise at the leader. */
-static void read_together(struct call *c)
+static void read_together(struct call *c, uint32_t group)
 {
     /* Even if its own keys are cached, the command must not overtake a read that waits for a copy. */
     if (!route_lines_are_done(c)) {
@@ -106,6 +115,11 @@ static void read_together(struct call *c)
     }
     if (all_keys_are_cached(c)) {
         submit_each_key(c);
+    } else if (reads_own_replica(c, group)) {
+        struct engine_call e = engine_call_of(c);
+        e.skip_line = e.together = true;
+        cache_here(c->n)->reads += c->argc - 1;
+        engine_submit(c, &e);
     } else {
         read_at_leader(c);
     }
@@ -150,7 +164,7 @@ void engine_handle_keys(struct call *c)
         break;
     case KEYS_READ_TOGETHER:
         if (is_ready_to_split(c, &e, &keys)) {
-            read_together(c);
+            read_together(c, keys.group);
         }
         break;
     case KEYS_SPLIT_DELETE:

@@ -221,7 +221,7 @@ static const struct command ROWS[] = {
     {"HMSET", -4, KEY_WRITE | CMD_FAST | CMD_MANY_ARGS, engine_handle, "hash", "The same as HSET, with the reply OK.",
      "key field value [field value ...]", "0.6.0", ONE_KEY, hmset_command, TRAIT_GROWS},
     {"HSETNX", 4, KEY_WRITE | CMD_FAST, engine_handle, "hash", "Sets a field unless it exists.", "key field value",
-     "0.6.0", ONE_KEY, hsetnx_command, TRAIT_GROWS},
+     "0.6.0", ONE_KEY, hsetnx_command, TRAIT_GROWS | TRAIT_CONDITIONAL},
     {"HDEL", -3, KEY_WRITE | CMD_FAST | CMD_MANY_ARGS, engine_handle, "hash", "Deletes fields of a hash.",
      "key field [field ...]", "0.6.0", ONE_KEY, hdel_command, TRAIT_FREES},
     {"HINCRBY", 4, KEY_WRITE | CMD_FAST, engine_handle, "hash", "Increments the integer in a field.",

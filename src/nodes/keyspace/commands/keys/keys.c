@@ -233,7 +233,7 @@ static const struct command ROWS[] = {
     {"RENAME", 3, KEY_WRITE, engine_handle, "generic", "Renames a key, replacing any key of the new name.",
      "key newkey", "0.3.0", TWO_KEYS, rename_command, TRAIT_ANY_TYPE},
     {"RENAMENX", 3, KEY_WRITE, engine_handle, "generic", "Renames a key if the new name is free.", "key newkey",
-     "0.3.0", TWO_KEYS, renamenx_command, TRAIT_ANY_TYPE},
+     "0.3.0", TWO_KEYS, renamenx_command, TRAIT_ANY_TYPE | TRAIT_CONDITIONAL},
     {"COPY", -3, KEY_WRITE, handle_destination, "generic", "Copies a key.",
      "source destination [DB database] [REPLACE]", "0.3.0", TWO_KEYS, copy_command, TRAIT_ANY_TYPE | TRAIT_GROWS},
     {"MOVE", 3, KEY_WRITE | CMD_FAST, handle_destination, "generic",

@@ -227,9 +227,9 @@ static const struct command ROWS[] = {
     {"RPUSH", -3, PUSH, engine_handle, "list", "Appends elements to a list and returns its length.", ELEMENTS, "0.6.0",
      ONE_KEY, rpush_command, TRAIT_GROWS},
     {"LPUSHX", -3, PUSH, engine_handle, "list", "Prepends elements to a list only if it exists.", ELEMENTS, "0.6.0",
-     ONE_KEY, lpushx_command, TRAIT_GROWS},
+     ONE_KEY, lpushx_command, TRAIT_GROWS | TRAIT_CONDITIONAL},
     {"RPUSHX", -3, PUSH, engine_handle, "list", "Appends elements to a list only if it exists.", ELEMENTS, "0.6.0",
-     ONE_KEY, rpushx_command, TRAIT_GROWS},
+     ONE_KEY, rpushx_command, TRAIT_GROWS | TRAIT_CONDITIONAL},
     {"LPOP", -2, POP, engine_handle, "list", "Removes and returns the first elements of a list.", "key [count]",
      "0.6.0", ONE_KEY, lpop_command, TRAIT_FREES},
     {"RPOP", -2, POP, engine_handle, "list", "Removes and returns the last elements of a list.", "key [count]", "0.6.0",
@@ -239,8 +239,8 @@ static const struct command ROWS[] = {
      "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]", "0.6.0", COUNTED_KEYS(1), lmpop_command, TRAIT_FREES},
     {"LMOVE", 5, KEY_WRITE | CMD_BIG_REPLY, engine_handle, "list",
      "Moves an element from one list to another and returns it.", "source destination <LEFT | RIGHT> <LEFT | RIGHT>",
-     "0.6.0", TWO_KEYS, lmove_command, TRAIT_GROWS},
+     "0.6.0", TWO_KEYS, lmove_command, TRAIT_GROWS | TRAIT_CONDITIONAL},
     {"RPOPLPUSH", 3, KEY_WRITE | CMD_BIG_REPLY, engine_handle, "list", "The same as LMOVE with RIGHT LEFT.",
-     "source destination", "0.6.0", TWO_KEYS, rpoplpush_command, TRAIT_GROWS},
+     "source destination", "0.6.0", TWO_KEYS, rpoplpush_command, TRAIT_GROWS | TRAIT_CONDITIONAL},
 };
 const struct command_table list_pops_rows = COMMAND_TABLE(ROWS);

@@ -246,7 +246,7 @@ static const struct command ROWS[] = {
     {"LSET", 4, KEY_WRITE, engine_handle, "list", "Replaces the element at an index.", "key index element", "0.6.0",
      ONE_KEY, lset_command, TRAIT_GROWS},
     {"LINSERT", 5, KEY_WRITE, engine_handle, "list", "Inserts an element before or after another one.",
-     "key <BEFORE | AFTER> pivot element", "0.6.0", ONE_KEY, linsert_command, TRAIT_GROWS},
+     "key <BEFORE | AFTER> pivot element", "0.6.0", ONE_KEY, linsert_command, TRAIT_GROWS | TRAIT_CONDITIONAL},
     {"LREM", 4, KEY_WRITE, engine_handle, "list",
      "Removes matching elements: all if count is 0, and from the end if it is negative.", "key count element", "0.6.0",
      ONE_KEY, lrem_command, TRAIT_FREES},

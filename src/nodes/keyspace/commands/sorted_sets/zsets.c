@@ -227,7 +227,7 @@ static const struct command ROWS[] = {
     {"ZADD", -4, KEY_WRITE | CMD_FAST | CMD_MANY_ARGS, engine_handle, "sorted-set",
      "Adds members to a sorted set, or changes their scores.",
      "key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]", "0.6.0", ONE_KEY, zadd_command,
-     TRAIT_GROWS},
+     TRAIT_GROWS | TRAIT_CONDITIONAL},
     {"ZINCRBY", 4, KEY_WRITE | CMD_FAST, engine_handle, "sorted-set", "Increments the score of a member.",
      "key increment member", "0.6.0", ONE_KEY, zincrby_command, TRAIT_GROWS},
     {"ZREM", -3, KEY_WRITE | CMD_FAST | CMD_MANY_ARGS, engine_handle, "sorted-set",

@@ -1,0 +1,270 @@
+/* Tests that writes and scripts which change nothing need no log entry, and that all others still get one. */
+#include "four_nodes.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static struct four *f;
+static int leader, follower;
+
+static void start(void (*configure)(int n, struct node_options *options))
+{
+    static const char *const SETUP[] = {"SET held x", "HSET h f v",     "SADD set m", "ZADD z 5 m",
+                                        "RPUSH l a",  "XADD s 1-1 f v", "HLEN h"};
+    f = configure != NULL ? four_start_raft_with(configure) : four_start_raft();
+    four_run(f, 10000); /* The first leader hands over to the preferred one. */
+    leader = (int)four_node(f, 0)->groups[0].leader - 1;
+    follower = (leader + 1) % FOUR;
+    for (size_t i = 0; i < sizeof SETUP / sizeof SETUP[0]; i++) {
+        four_ask(f, leader, 0, SETUP[i]);
+    }
+    four_ask(f, follower, 0, "GET held");
+    four_run(f, 500); /* The entries that record the leases are applied. */
+}
+
+/* Runs commands at node n, and returns the number of entries that they have needed. */
+static uint64_t entries_for(int n, const char *commands, const char *expected)
+{
+    uint64_t before = node_applied(four_node(f, leader), 0);
+    four_send(f, n, 0, commands);
+    four_run(f, 30);
+    const char *reply = four_take(f, n, 0);
+    if (strncmp(reply, expected, strlen(expected)) != 0) {
+        fail_msg("%s: %s", commands, reply);
+    }
+    return node_applied(four_node(f, leader), 0) - before;
+}
+
+static void assert_replicas_agree(void)
+{
+    uint8_t ours[NODE_DIGEST_BYTES], theirs[NODE_DIGEST_BYTES];
+    int other = leader;
+    do {
+        other = (other + 1) % FOUR;
+    } while (!four_node(f, other)->groups[0].hosted);
+    four_run(f, 200);
+    assert_true(node_snapshot_digest(four_node(f, leader), 0, ours));
+    assert_true(node_snapshot_digest(four_node(f, other), 0, theirs));
+    assert_memory_equal(ours, theirs, sizeof ours);
+}
+
+/* Each row has a command that changes nothing, its reply, and a command of the same kind that makes a change. */
+static const struct {
+    const char *idle, *reply, *changes;
+} WRITES[] = {
+    {"SET held y NX", "$-1\r\n", "SET free y NX"},
+    {"SET absent y XX", "$-1\r\n", "SET held x XX"},
+    {"SETNX held y", ":0\r\n", "SETNX other y"},
+    {"MSETNX held y new y", ":0\r\n", "MSETNX new y newer y"},
+    {"DELIFEQ held y", ":0\r\n", "DELIFEQ free y"},
+    {"DEL absent missing", ":0\r\n", "DEL absent other"},
+    {"GETDEL absent", "$-1\r\n", "GETDEL new"},
+    {"EXPIRE absent 100", ":0\r\n", "EXPIRE newer 100"},
+    {"RENAMENX newer held", ":0\r\n", "RENAMENX newer newest"},
+    {"HSETNX h f w", ":0\r\n", "HSETNX h g w"},
+    {"HDEL h absent", ":0\r\n", "HDEL h g"},
+    {"HEXPIRE h 100 FIELDS 1 absent", "*1\r\n:-2\r\n", "HEXPIRE h 100 FIELDS 1 f"},
+    {"SADD set m", ":0\r\n", "SADD set m n"},
+    {"SMOVE set second absent", ":0\r\n", "SMOVE set second n"},
+    {"SPOP absent", "$-1\r\n", "SPOP second"},
+    {"ZADD z NX 1 m", ":0\r\n", "ZADD z 1 n"},
+    {"ZREMRANGEBYSCORE z 2 4", ":0\r\n", "ZREMRANGEBYSCORE z 0 1"},
+    {"ZPOPMIN absent", "*0\r\n", "ZPOPMIN z"},
+    {"LPUSHX absent x", ":0\r\n", "LPUSHX l b"},
+    {"LREM l 0 absent", ":0\r\n", "LREM l 0 b"},
+    {"RPOPLPUSH absent l", "$-1\r\n", "RPOPLPUSH l moved"},
+    {"RPOP absent", "$-1\r\n", "RPOP moved"},
+    {"RPOP h", "-WRONGTYPE", "DEL s"},
+    {"MULTI\r\nHGET h f\r\nDEL absent\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\nv\r\n:0\r\n",
+     "MULTI\r\nDEL absent\r\nDEL h\r\nEXEC"},
+};
+
+static void test_only_writes_that_change_something_get_an_entry(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        start(NULL);
+        int n = i == 0 ? leader : follower;
+        for (size_t w = 0; w < sizeof WRITES / sizeof WRITES[0]; w++) {
+            if (entries_for(n, WRITES[w].idle, WRITES[w].reply) != 0 || entries_for(n, WRITES[w].changes, "") == 0) {
+                fail_msg("%s", WRITES[w].idle);
+            }
+        }
+        assert_replicas_agree();
+        four_stop(f);
+    }
+}
+
+/* The follower has not received the push, so it sends the pop as a read. */
+static void test_a_wrong_prediction_is_sent_again_in_order(void **state)
+{
+    (void)state;
+    start(NULL);
+    four_pause(f, follower, true);
+    assert_string_equal(four_ask(f, leader, 0, "RPUSH jobs a b"), ":2\r\n");
+    four_send(f, follower, 0, "LLEN jobs\r\nDEL absent\r\nLPOP jobs\r\nLLEN jobs\r\nLPOP jobs\r\nLPOP jobs");
+    four_pause(f, follower, false);
+    four_run(f, 50);
+    assert_string_equal(four_take(f, follower, 0), ":2\r\n:0\r\n$1\r\na\r\n:1\r\n$1\r\nb\r\n$-1\r\n");
+    assert_replicas_agree();
+    four_stop(f);
+}
+
+static void test_a_deletion_still_ends_a_lease_to_fill(void **state)
+{
+    (void)state;
+    start(NULL);
+    four_ask(f, leader, 0, "CACHE.LEASE absent");
+    assert_int_not_equal(entries_for(leader, "DEL absent", ":0\r\n"), 0);
+    assert_int_equal(entries_for(leader, "DEL absent", ":0\r\n"), 0);
+    assert_replicas_agree();
+    four_stop(f);
+}
+
+static void test_fencing_checks_get_an_entry(void **state)
+{
+    (void)state;
+    start(NULL);
+    entries_for(leader, "SET guarded a FENCE lock 9", "+OK");
+    assert_int_not_equal(entries_for(leader, "SET guarded b FENCE lock 8", "-FENCED"), 0);
+    assert_int_not_equal(entries_for(leader, "SET guarded b NX FENCE lock 9", "$-1"), 0);
+    assert_int_not_equal(
+        entries_for(leader, "MULTI\r\nSET guarded b FENCE lock 8\r\nEXEC", "+OK\r\n+QUEUED\r\n-FENCED"), 0);
+    four_stop(f);
+}
+
+#define POLL "EVAL \"return redis.call('rpop', KEYS[1])\" 1 jobs"
+#define PEEK "EVAL_RO \"return redis.call('hget', KEYS[1], 'f')\" 1 h"
+
+static void test_a_script_gets_an_entry_only_to_write(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        start(NULL);
+        int n = i == 0 ? leader : follower;
+        assert_int_not_equal(entries_for(n, PEEK, "$1\r\nv\r\n"), 0); /* This stores the script. */
+        assert_int_equal(entries_for(n, PEEK, "$1\r\nv\r\n"), 0);
+        entries_for(n, POLL, "$-1\r\n");
+        assert_int_equal(entries_for(n, POLL, "$-1\r\n"), 0);
+        entries_for(n, "RPUSH jobs a", ":1\r\n");
+        assert_int_equal(entries_for(n, POLL, "$1\r\na\r\n"), 1);
+        entries_for(n, POLL, "$-1\r\n");
+        assert_int_equal(entries_for(n, POLL, "$-1\r\n"), 0);
+
+        /* The attempt that gave up is not counted, and the runs at the leader count for the client's node. */
+        assert_non_null(strstr(four_ask(f, n, 0, "INFO commandstats"), "cmdstat_rpop:calls=5,"));
+        assert_replicas_agree();
+        four_stop(f);
+    }
+}
+
+/* Each script does nothing with the argument 0, and so is first tried outside the log with the argument 1. */
+static void test_a_script_cannot_hide_an_effect(void **state)
+{
+    static const char *const EFFECTS[] = {"redis.pcall('set', 'k', 'v')",
+                                          "pcall(redis.call, 'del', 'held')",
+                                          "redis.call('publish', 'channel', 'x')",
+                                          "redis.call('xadd', 's', '*', 'f', 'v')",
+                                          "redis.call('lock.info', 'report')",
+                                          "redis.call('flushdb')",
+                                          "for i = 1, 2e6 do end"};
+    (void)state;
+    start(NULL);
+    for (size_t i = 0; i < sizeof EFFECTS / sizeof EFFECTS[0]; i++) {
+        char command[256];
+        int len = snprintf(command, sizeof command, "EVAL \"if ARGV[1] == '1' then %s end return 7\" 0 0", EFFECTS[i]);
+        entries_for(follower, command, ":7\r\n");
+        assert_int_equal(entries_for(follower, command, ":7\r\n"), 0);
+        command[len - 1] = '1';
+        assert_int_not_equal(entries_for(follower, command, ":7\r\n"), 0);
+    }
+    assert_replicas_agree();
+    four_stop(f);
+}
+
+static void test_a_script_that_only_reads_is_not_evicted(void **state)
+{
+    (void)state;
+    start(NULL);
+    char poll[64];
+    const char *sha = strchr(four_ask(f, leader, 0, "EVAL \"return redis.sha1hex('return 1')\" 0"), '\n') + 1;
+    snprintf(poll, sizeof poll, "EVALSHA_RO %.40s 0", sha);
+    four_ask(f, leader, 0, "EVAL \"return 1\" 0");
+    for (int i = 0; i < 2 * LIMIT_EVAL_SCRIPTS; i++) {
+        char other[64];
+        snprintf(other, sizeof other, "EVAL \"return %d\" 0", i + 2);
+        four_ask(f, leader, 0, other);
+        if (i % 50 == 0) {
+            assert_string_equal(four_ask(f, leader, 0, poll), ":1\r\n");
+        }
+    }
+    four_stop(f);
+}
+
+static void test_monitor_shows_the_calls_of_a_script_that_only_reads(void **state)
+{
+    (void)state;
+    start(NULL);
+    entries_for(follower, PEEK, "$1\r\nv\r\n");
+    four_ask(f, follower, 1, "MONITOR");
+    entries_for(follower, PEEK, "$1\r\nv\r\n");
+    assert_non_null(strstr(four_take(f, follower, 1), "lua] \"hget\""));
+    four_stop(f);
+}
+
+static void use_write_back(int n, struct node_options *options)
+{
+    (void)n;
+    options->cache_back = true;
+    options->cache_short_lease_ms = 0;
+}
+
+/* The store has no such key yet, because its value is still at its owner. */
+static void test_write_back_asks_the_owner(void **state)
+{
+    (void)state;
+    start(use_write_back);
+    assert_string_equal(four_ask(f, follower, 0, "SET dirty x"), "+OK\r\n");
+    assert_string_equal(four_ask(f, leader, 0, "RENAMENX dirty held"), ":0\r\n");
+    four_stop(f);
+}
+
+static void stay_at_version_8(int n, struct node_options *options)
+{
+    (void)n;
+    options->version_max = FEATURE_LEASE_READS - 1;
+}
+
+static void test_an_older_cluster_version_logs_every_write(void **state)
+{
+    (void)state;
+    start(stay_at_version_8);
+    entries_for(follower, PEEK, "$1\r\nv\r\n");
+    assert_int_equal(entries_for(follower, PEEK, "$1\r\nv\r\n"), 1);
+    assert_int_equal(entries_for(follower, "RPOP absent", "$-1\r\n"), 1);
+    four_stop(f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_only_writes_that_change_something_get_an_entry),
+        cmocka_unit_test(test_a_wrong_prediction_is_sent_again_in_order),
+        cmocka_unit_test(test_a_deletion_still_ends_a_lease_to_fill),
+        cmocka_unit_test(test_fencing_checks_get_an_entry),
+        cmocka_unit_test(test_a_script_gets_an_entry_only_to_write),
+        cmocka_unit_test(test_a_script_cannot_hide_an_effect),
+        cmocka_unit_test(test_a_script_that_only_reads_is_not_evicted),
+        cmocka_unit_test(test_monitor_shows_the_calls_of_a_script_that_only_reads),
+        cmocka_unit_test(test_write_back_asks_the_owner),
+        cmocka_unit_test(test_an_older_cluster_version_logs_every_write),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
