@@ -155,14 +155,17 @@ def test_cache_lines_of_an_ended_lease_are_not_counted_as_readable():
             client.cmd('SET', f'k{i}', i)
         everything = [f'k{i}' for i in range(50)]
         node = cluster.nodes[0]
-        wait_for('all to be read under one lease', lambda: client.cmd('MGET', *everything) and counts(node)['lines E'] == 50)
+
+        def read_all():
+            return [client.cmd('GET', key) for key in everything]
+        wait_for('all to be read under one lease', lambda: read_all() and counts(node)['lines E'] == 50)
         wait_for('leases that nobody needs to end', lambda: counts(node)['lines I'] == 50)
         now = counts(node)
         assert now['lines E'] == now['lines S'] == 0 and now['lease_expiries_total'] > 0, now
-        assert client.cmd('MGET', *everything) == [str(i) for i in range(50)]
+        assert read_all() == [str(i) for i in range(50)]
 
         def readable():
-            client.cmd('MGET', *everything)
+            read_all()
             now = counts(node)
             return now['lines E'] == 50 and now['lines I'] == 0
         wait_for('all to be readable again', readable)

@@ -177,16 +177,20 @@ def test_nobody_sees_half_of_an_mset():
 
 def test_mget_fills_and_uses_cached_copies():
     needs_raft('PBFT has no cached copies')
-    with new_cluster() as cluster, connect(cluster) as client:
+    with new_cluster(3) as cluster, connect(cluster) as client:
         def is_served_by_copies():
             before = as_map(client.cmd('CACHE.STATS'))
             assert client.cmd('MGET', 'a', 'b', 'none') == ['1', '2', None]
             after = as_map(client.cmd('CACHE.STATS'))
             return (after['hits'] - before['hits'], after['misses'] - before['misses']) == (3, 0)
 
-        client.cmd('MSET', 'a', 1, 'b', 2)
-        assert not is_served_by_copies()
+        retry(client.cmd, 'MSET', 'a', 1, 'b', 2)
         wait_for('three hits', is_served_by_copies)
+        # The leader reads its own replica, and any other node fetches copies.
+        for node in cluster.nodes:
+            with node.client() as other:
+                retry(other.cmd, 'MGET', 'a', 'b', 'none')
+        wait_for('copies', lambda: as_map(client.cmd('CACHE.STATE', 'a'))['directory'] != 'I')
         # A reply that is too large for one batch still arrives whole.
         large = {f'large{i}': str(i) * 1000000 for i in range(5)}
         for name, value in large.items():

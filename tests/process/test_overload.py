@@ -137,7 +137,8 @@ def test_accounting_is_close_to_resident_memory():
             for first in range(0, 400 * BATCH, BATCH):
                 retry(set_batch, client, first)
                 # MSET leaves no cached copies. Reading the keys fills the directory, for which memory is reserved.
-                retry(client.cmd, 'MGET', *(f'key:{i:012}' for i in range(first, first + BATCH)))
+                client.send(b''.join(encode('GET', f'key:{i:012}') for i in range(first, first + BATCH)))
+                assert all(client.cmd_reply(60) is not None for _ in range(BATCH))
         counted, resident = node.metric('synaxis_cache_memory_bytes'), (node.memory_kib() - before) * 1024
         assert 0.75 * resident < counted < 1.25 * resident, f'{counted // MIB} MiB counted, {resident // MIB} resident'
 

@@ -66,6 +66,7 @@ void cache_led_counts(struct node *n, struct cache_sm_stats *out)
 void cache_line_counts(const struct node *n, struct cacher_stats *out)
 {
     cacher_stats(cache_here(n)->cacher, out);
+    out->hits += cache_here(n)->replica_hits;
     out->misses += cache_here(n)->reads;
     out->writes += cache_here(n)->writes;
 }

@@ -62,6 +62,7 @@ struct node_cache {
     struct cacher *cacher;
     bool is_bft;               /* no node holds lines, each command on a key goes through the log (cache_bft.c) */
     uint64_t reads, writes;     /* that did */
+    uint64_t replica_hits;      /* The keys that MGET and EXISTS have read from the replica of this node as the leader. */
     uint64_t cause;             /* The cause of the invalidation that this node is handling (write_cause.h), or 0. */
     slice_t cause_key;          /* The key of that invalidation. Handling it may drop other copies too. */
     bool memory_reported;       /* A report has arrived that memory_sharing.c has not acted on yet. */

@@ -118,7 +118,7 @@ static void read_together(struct call *c, uint32_t group)
     } else if (reads_own_replica(c, group)) {
         struct engine_call e = engine_call_of(c);
         e.skip_line = e.together = true;
-        cache_here(c->n)->reads += c->argc - 1;
+        cache_here(c->n)->replica_hits += c->argc - 1;
         engine_submit(c, &e);
     } else {
         read_at_leader(c);
