@@ -16,7 +16,8 @@ static bool suits_engine(struct call *c, bool grouped, struct read_options *o)
         slice_t key = c->argv[o->keys_at + i];
         struct stream_id after;
         bool is_new;
-        suits = stream_read_id(&args, o, i, &after, &is_new) && !(grouped && is_new && call_names_queue(c, key)) &&
+        suits = stream_read_id(&args, o, i, &after, &is_new) && key.len > 0 && KEY_FITS(doors_limits(c->n), key) &&
+                !(grouped && is_new && call_names_queue(c, key)) &&
                 queue_group_of(c->n, key) == queue_group_of(c->n, c->argv[o->keys_at]);
         only_new += is_new;
     }
