@@ -50,6 +50,18 @@ static int start_raft(void **state)
     return 0;
 }
 
+static void use_write_back(int n, struct node_options *options)
+{
+    (void)n;
+    options->cache_back = true;
+}
+
+static int start_write_back(void **state)
+{
+    start(state, four_start_raft_with(use_write_back));
+    return 0;
+}
+
 static int start_pbft(void **state)
 {
     start(state, four_start());
@@ -153,6 +165,20 @@ static void test_commands_on_a_large_stream_share_a_batch(void **state)
     stream_commands_share_a_batch(*state);
 }
 
+static void test_empty_polls_write_no_entry(void **state)
+{
+    struct scene *s = *state;
+    assert_int_equal(count(repeat(s, READ_NEW), NOTHING), PIPELINE);
+    assert_non_null(strstr(write_at_leader(s, "XINFO CONSUMERS s g"), "$1\r\nc\r\n"));
+    assert_int_equal(count(repeat(s, READ_NEW), NOTHING), PIPELINE);
+    assert_int_equal(s->entries, 0);
+    assert_in_range(s->requests, 1, 4);
+    assert_string_equal(pipeline(s, "XREADGROUP GROUP g c BLOCK 10 STREAMS s >\r\nPING"), NOTHING "+PONG\r\n");
+    assert_int_equal(s->entries, 0);
+    write_at_leader(s, "XADD s 1-1 f v");
+    assert_string_equal(pipeline(s, READ_NEW "\r\n" READ_NEW), DELIVERY("1-1") NOTHING);
+}
+
 static void test_script_commands_share_a_batch_and_keep_their_order(void **state)
 {
     struct scene *s = *state;
@@ -220,6 +246,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_commands_on_a_small_stream_share_a_batch, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_commands_on_a_large_stream_share_a_batch, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_commands_on_a_large_stream_share_a_batch, start_pbft, stop),
+        cmocka_unit_test_setup_teardown(test_empty_polls_write_no_entry, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_empty_polls_write_no_entry, start_write_back, stop),
         cmocka_unit_test_setup_teardown(test_script_commands_share_a_batch_and_keep_their_order, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_blocked_reads_take_their_turns, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_blocked_reads_take_their_turns, start_pbft, stop),

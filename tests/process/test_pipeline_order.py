@@ -1,4 +1,5 @@
 """The commands of one connection take effect in order, and independent ones are still in flight together."""
+import hashlib
 import json
 import re
 import signal
@@ -157,3 +158,16 @@ def test_a_client_that_fills_every_batch_does_not_starve_the_others():
         node.signal(signal.SIGCONT)
         position = modest.read(20 * SLOW)
         assert position <= 3, position
+
+
+def test_script_exists_does_not_see_a_later_script_in_another_group():
+    needs_one_program('it stores scripts differently')
+    with Cluster(1) as cluster:
+        wait_raised(cluster)
+        client = cluster.nodes[0].client()
+        for i in range(6):
+            script = f'return {i}'
+            sha = hashlib.sha1(script.encode()).hexdigest()
+            commands = [('SELECT', 0), ('SCRIPT', 'EXISTS', sha), ('SELECT', i + 1), ('EVAL', script, 1, 'k'),
+                        ('SELECT', 0), ('SCRIPT', 'EXISTS', sha)]
+            assert pipeline(client, *commands)[1::2] == [[0], i, [1]]

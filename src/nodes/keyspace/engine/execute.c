@@ -50,7 +50,8 @@ static bool may_begin(struct command_context *c)
     }
     if (x->entry == NULL && x->line == NULL) {
         x->current.is_tentative = true;
-        if (c->large_arg != 0 || !group_tries_writes(x->n, x->g)) {
+        bool is_poll = c->cmd->names[0].kind == NAME_STREAM;
+        if (c->large_arg != 0 || !(is_poll ? group_tries_polls : group_tries_writes)(x->n, x->g)) {
             return !command_lacks_entry(c);
         }
     }

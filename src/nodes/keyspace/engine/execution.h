@@ -147,12 +147,18 @@ static inline void execution_choose_version(struct execution *x)
     x->limits = version_limits(x->version);
 }
 
+/* Returns true if the group's leader runs an XREADGROUP that finds nothing outside the log. */
+static inline bool group_tries_polls(const struct node *n, const struct node_group *g)
+{
+    return !consensus_is_bft(n->opt.protocol) && n->cluster_version >= FEATURE_LEASE_READS &&
+           (!g->hosted || g->cluster_version >= FEATURE_LEASE_READS);
+}
+
 /* Returns true if the group's leader runs writes that change nothing outside the log. With write-back it cannot tell,
  * because another node may have a newer value. */
 static inline bool group_tries_writes(const struct node *n, const struct node_group *g)
 {
-    return !consensus_is_bft(n->opt.protocol) && !n->opt.cache_back && n->cluster_version >= FEATURE_LEASE_READS &&
-           (!g->hosted || g->cluster_version >= FEATURE_LEASE_READS);
+    return !n->opt.cache_back && group_tries_polls(n, g);
 }
 
 /* Works like engine_find_command(), but returns NULL for a row that is newer than x->version. */

@@ -154,7 +154,8 @@ static inline void add_unit(struct node *n, struct client_queue *q, const struct
         /* A unit that follows a write shares that write's entry in any case. */
         bool follows_write =
             !list_empty(&q->waiting) && needs_entry(&CONTAINER_OF(q->waiting.prev, struct pending_unit, link)->route);
-        u->route.skips_log = !follows_write && !u->is_large && predict_no_change(n, route->group, unit);
+        u->route.skips_log = !follows_write && !u->is_large &&
+                             (route->may_hand_back ? predict_empty_poll : predict_no_change)(n, route->group, unit);
     }
     q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;
     (route->goes_first ? list_push_front : list_push_back)(&q->waiting, &u->link);

@@ -88,18 +88,9 @@ static bool scripts_change_nothing(struct node *n, const struct node_group *g, c
     return list_empty(&n->doors->monitors);
 }
 
-bool predict_no_change(struct node *n, uint32_t group, const struct unit *unit)
+/* Runs the unit on this node's replica, and returns its status. */
+static enum unit_status try_unit(struct node *n, struct node_group *g, const struct unit *unit)
 {
-    struct node_group *g = &n->groups[group];
-    if (!group_tries_writes(n, g)) {
-        return false;
-    }
-    if (unit->flags & UNIT_SCRIPTS) {
-        return scripts_change_nothing(n, g, unit);
-    }
-    if (!has_replica(g)) {
-        return false;
-    }
     struct buf *result = &engine_node(n)->prediction;
     struct execution x = {.n = n,
                           .g = g,
@@ -112,7 +103,25 @@ bool predict_no_change(struct node *n, uint32_t group, const struct unit *unit)
     enum unit_status status = execute_unit(&x, &(struct batch){0}, result);
     execution_fini(&x);
     door_buf_used(result);
-    return status < UNIT_DEFERRED;
+    return status;
+}
+
+bool predict_no_change(struct node *n, uint32_t group, const struct unit *unit)
+{
+    struct node_group *g = &n->groups[group];
+    if (!group_tries_writes(n, g)) {
+        return false;
+    }
+    if (unit->flags & UNIT_SCRIPTS) {
+        return scripts_change_nothing(n, g, unit);
+    }
+    return has_replica(g) && try_unit(n, g, unit) < UNIT_DEFERRED;
+}
+
+bool predict_empty_poll(struct node *n, uint32_t group, const struct unit *unit)
+{
+    struct node_group *g = &n->groups[group];
+    return group_tries_polls(n, g) && (!has_replica(g) || try_unit(n, g, unit) != UNIT_NEEDS_LOG);
 }
 
 static struct cache_item item_of(const struct node_group *g, slice_t key)

@@ -18,6 +18,10 @@ bool predict_read_only_script(struct node *n, const struct command *cmd, slice_t
  * trip or an entry, but cannot affect the result. */
 bool predict_no_change(struct node *n, uint32_t group, const struct unit *unit);
 
+/* Works like predict_no_change() for an XREADGROUP. It returns true if in doubt, because an idle consumer must not
+ * cause log entries. */
+bool predict_empty_poll(struct node *n, uint32_t group, const struct unit *unit);
+
 /* Returns true if the key holds something other than a string, so that no cached copy can answer for it. */
 bool predict_other_type(const struct node *n, uint32_t group, slice_t key);
 

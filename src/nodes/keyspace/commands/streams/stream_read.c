@@ -169,6 +169,14 @@ static bool may_hand_back(const struct command_context *c)
     return !c->nested && c->run->version >= FEATURE_STREAM_PIPELINES;
 }
 
+/* Returns true if reading the stream changes no replicated state, because a known consumer finds no new entry. */
+static bool is_empty_poll(const struct command_context *c, const struct source *from, const struct read_options *o)
+{
+    struct queue_claim claim = claim_of(from, o);
+    return may_hand_back(c) && from->only_new && consumer_find(from->s.sm, from->group, o->consumer) != NULL &&
+           !queue_sm_available(from->s.sm, &claim);
+}
+
 /* Delivers entries that the group has not read yet. */
 static bool claim_new_entries(struct command_context *c, const struct source *from, const struct read_options *o,
                               struct entry_list *list)
@@ -177,9 +185,10 @@ static bool claim_new_entries(struct command_context *c, const struct source *fr
     struct buf op = {0};
     struct reader result;
     claim.keeps_consumer = stream_follows_7_4(c);
-    /* An empty poll of a known consumer changes no replicated state, so it needs no log entry. */
-    if (may_hand_back(c) && !queue_sm_available(from->s.sm, &claim) &&
-        !queue_sm_note_poll(from->s.sm, &claim, c->now_ms)) {
+    if (is_empty_poll(c, from, o)) {
+        if (!c->run->is_prediction) {
+            queue_sm_note_poll(from->s.sm, &claim, c->now_ms);
+        }
         return true;
     }
     queue_put_claim(&op, &claim);
@@ -329,6 +338,7 @@ static void read_streams(struct command_context *c, bool grouped)
             hand_back(c);
             return;
         }
+        ok = ok && (!grouped || is_empty_poll(c, &from, &o) || !command_lacks_entry(c));
         ok = ok && stream_may_return_entries(c, &from.s) && (!grouped || prepare_group_read(c, &from, &o, &needs));
     }
     for (uint32_t i = 0; ok && i < o.n_keys; i++) {
@@ -369,6 +379,6 @@ static const struct command ROWS[] = {
      "Reads new entries for a member of a consumer group, or that consumer's pending entries.",
      "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0",
      STREAMS_AFTER("GROUP GROUP COUNT BLOCK"), xreadgroup_command,
-     TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE | TRAIT_FREES},
+     TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE | TRAIT_FREES | TRAIT_CONDITIONAL},
 };
 const struct command_table stream_read_rows = COMMAND_TABLE(ROWS);
