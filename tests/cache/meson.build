@@ -9,6 +9,7 @@ test('cache_script', executable('test_cache_script', 'test_cache_script.c', depe
 test('cache_large', executable('test_cache_large', 'test_cache_large.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120)
 test('cache_guards', executable('test_cache_guards', 'test_cache_guards.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : ['cache', 'slow'], timeout : 120)
 test('cache_collections', executable('test_cache_collections', 'test_cache_collections.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120)
+test('detached_strings', executable('test_detached_strings', 'test_detached_strings.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120)
 test('container', executable('test_container', 'test_container.c', dependencies : [collections_dep, cmocka_dep]), suite : 'cache', timeout : 120)
 test('memory_policy', executable('test_memory_policy', 'test_memory_policy.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache')
 test('cache_bft', executable('test_cache_bft', 'test_cache_bft.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)

@@ -132,7 +132,16 @@ def test_repeated_edits_copy_nothing_and_leave_nothing_behind():
         assert client.cmd('EVAL', rename, 0) == 1 and client.cmd('BITCOUNT', 'b') == edits
         wait_for('only the three values to use memory',
                  lambda: 19 * MIB < cluster.nodes[0].metric('synaxis_cache_memory_bytes') < 20 * MIB)
-        client.cmd('CACHE.LEASE', 'b')  # This command refuses a string that is still in parts.
+        client.cmd('CACHE.LEASE', 'b')  # This command refuses a string that is in parts.
+
+
+def test_an_edit_in_place_respects_the_memory_limit():
+    with Cluster(1, {**CALM, 'CACHE_MEMORY': str(MIB)}) as cluster, cluster.nodes[0].client(timeout=60) as client:
+        prepare(cluster)
+        client.cmd('SET', 'a', 'x' * (MIB // 2))
+        assert pipeline(client, [('SETRANGE', 'a', MIB - 1, 'y')])[0].startswith('OOM')
+        assert pipeline(client, [('SETRANGE', 'a', 1, 'y'), ('APPEND', 'a', 'z'), ('GETRANGE', 'a', 0, 2)]) == \
+            [MIB // 2, MIB // 2 + 1, b'xyx']
 
 
 def test_a_reader_never_sees_half_an_edit():

@@ -18,6 +18,7 @@ cache_files = legacy_replay_files['cache'] + files(
   'machine/cache_sm.c',
   'machine/cache_sm_apply.c',
   'machine/cache_sm_cell.c',
+  'machine/string_block.c',
   'machine/cache_sm_codec.c',
   'machine/cache_sm_collections.c',
   'machine/cache_sm_due.c',

@@ -95,6 +95,7 @@ enum {
     FEATURE_REDIS_7_4 = 9,
     /* A Raft leader reads keys and streams under its cache lease, and runs writes that change nothing as reads. */
     FEATURE_LEASE_READS = 9,
+    FEATURE_DETACHED_STRINGS = 9, /* Long strings are changed in place, and have another digest (string_block.h). */
     CLUSTER_VERSION_NEWEST = 9,
 };
 

@@ -177,11 +177,23 @@ static void drop(struct cache_sm *m, struct cell *c, slice_t key, uint64_t versi
         due_remove(&m->due, c);
     }
     table_remove(m->table, c);
-    free(c);
+    cell_free(c);
+}
+
+/* The simulator lowers BOUND_STRING_BYTES, and thereby gets detached strings of a few bytes. */
+bool sm_may_detach(const struct cache_sm *m, const struct cache_item *item)
+{
+    return item->exists && item->type == 0 && !item->large &&
+           (item->value.len > STORE_ATTACHED_BYTES_MAX || item->value.len > bound_of(m->larges.bounds, BOUND_STRING_BYTES) / 4);
+}
+
+static struct cell *create(const struct cache_sm *m, slice_t key, const struct cache_item *item, bool detached)
+{
+    return cell_new(key, item, !detached ? NULL : m->sharing ? string_block_hold(item->value.ptr) : string_block_new(item->value));
 }
 
 /* The cell with the item, in place or as another cell in the same place. */
-static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, bool in_place)
+static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, bool in_place, bool detached)
 {
     uint64_t expire_ms = item->exists ? item->expire_ms : 0;
     bool moves = cell_expire_ms(c) != expire_ms;
@@ -192,12 +204,12 @@ static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, con
     if (in_place) {
         cell_write(c, item);
     } else {
-        now = cell_new(key, item);
+        now = create(m, key, item, detached);
         *table_find(m->table, key) = now;
         if (!moves && expire_ms != 0) {
             due_replace(&m->due, c, now);
         }
-        free(c);
+        cell_free(c);
     }
     if (moves && expire_ms != 0) {
         due_add(&m->due, now);
@@ -226,10 +238,11 @@ static void exchange_references(struct cache_sm *m, const struct cell *c, const 
     }
 }
 
-struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version)
+static struct cell *put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version, bool detached)
 {
     bool filled = c != NULL && c->key_bits & CELL_FILLED;
-    bool in_place = c != NULL && cell_fits(c, item); /* The counts of keys and bytes then stay as they are. */
+    /* The counts of keys and bytes stay as they are if the cell is overwritten in place. */
+    bool in_place = c != NULL && cell_fits(c, item) && c->detached == detached && (!m->sharing || item->value.ptr == cell_value(c).ptr);
     uint64_t key_digest = cell_key_digest(key);
     m->puts++;
     if (item->large || (c != NULL && (c->type != 0 || c->key_bits & CELL_LARGE))) {
@@ -262,9 +275,9 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
         return NULL;
     }
     if (c != NULL) {
-        c = rewrite(m, c, key, item, in_place);
+        c = rewrite(m, c, key, item, in_place, detached);
     } else {
-        c = cell_new(key, item);
+        c = create(m, key, item, detached);
         table_insert(m->table, c);
         if (c->key_bits & CELL_DUE) {
             due_add(&m->due, c);
@@ -285,6 +298,16 @@ struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struc
         sm_collection_stored(m, c);
     }
     return c;
+}
+
+struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version)
+{
+    return put(m, c, key, item, version, m->cluster_version >= FEATURE_DETACHED_STRINGS && sm_may_detach(m, item));
+}
+
+struct cell *sm_put_restored(struct cache_sm *m, slice_t key, const struct cache_item *item, uint64_t version, bool detached)
+{
+    return put(m, NULL, key, item, version, detached);
 }
 
 void sm_mark_filled(struct cache_sm *m, struct cell *c)
@@ -515,6 +538,10 @@ static void check_cell(void *arg, struct cell *c)
     syn_assert(item.exists || (item.guard.len > 0 && item.value.len == 0 && item.expire_ms == 0));
     syn_assert(cell_cost(c) == item_cost(cell_key(c), &item));
     syn_assert(c->version <= seen->index);
+    if (c->detached) {
+        syn_assert(cell_block(c)->len == c->value_len);
+        string_block_check(cell_block(c));
+    }
     count_in(seen, c);
     seen->sum += cell_hash(c, cell_key_digest(cell_key(c)));
     seen->due.n += c->key_bits & CELL_DUE ? 1 : 0;

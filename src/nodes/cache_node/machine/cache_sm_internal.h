@@ -8,6 +8,7 @@
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_collections.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
+#include "nodes/cache_node/machine/string_block.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/assert.h"
@@ -31,7 +32,8 @@ enum {
 
 struct cell {
     uint64_t version;
-    uint32_t value_len : 28, type : 4; /* as in struct cache_item */
+    uint32_t value_len : 28, type : 3; /* as in struct cache_item */
+    uint32_t detached : 1;     /* In place of the value, the cell has a pointer to a struct string_block. */
     uint32_t key_bits : 20;
     uint32_t saved : 12;       /* number of the snapshot that has it, or that began before it was made */
     uint8_t bytes[];           /* [expiry] [guard] key value */
@@ -40,11 +42,14 @@ struct cell {
 /* Records of a snapshot, and its tables in their order (docs/internals/snapshots.md). GRAVES and FILLS are whole tables by rules 1. */
 enum cache_record_kind { REC_HEAD = 1, REC_ORIGIN, REC_RECORD, REC_IDEM, REC_GRAVES, REC_CELL, REC_END, REC_FILLS, REC_CELL_FILLED, REC_BOUND, REC_GRAVE,
                          REC_FILL, REC_STALE, REC_ORDER, REC_VOTES, REC_CHANGES, REC_LARGE, REC_PART,
-                         REC_SCRIPT_ACCOUNT, REC_FLOORS, REC_CELL_TYPED, REC_COLLECTIONS, REC_COLLECTION, REC_ELEMENTS };
+                         REC_SCRIPT_ACCOUNT, REC_FLOORS, REC_CELL_TYPED, REC_COLLECTIONS, REC_COLLECTION, REC_ELEMENTS, REC_CELL_DETACHED };
 enum { AT_LARGES, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_GRAVES, AT_FILLS, AT_STALES, AT_CELLS, AT_END };
 
 /* cache_sm_cell.c: pure layout */
-struct cell *cell_new(slice_t key, const struct cache_item *item);  /* item exists, or has a guard */
+/* The item must exist, or have a guard. If `take_block` is not NULL, it holds the value, and the cell is detached. */
+struct cell *cell_new(slice_t key, const struct cache_item *item, struct string_block *take_block);
+void cell_free(struct cell *c);
+void cell_extend(struct cell *c, uint32_t len);                     /* Pads a detached value with zeros. */
 bool cell_fits(const struct cell *c, const struct cache_item *item); /* Returns true if the item has the cell's layout. */
 void cell_write(struct cell *c, const struct cache_item *item);     /* Overwrites the cell with an item that fits. */
 uint32_t cell_due_place(const struct cell *c);
@@ -72,9 +77,22 @@ static inline slice_t cell_key(const struct cell *c)
     return slice_of(c->bytes + cell_key_offset(c), c->key_bits & CELL_KEY);
 }
 
+static inline size_t cell_value_offset(const struct cell *c)
+{
+    return cell_key_offset(c) + (c->key_bits & CELL_KEY);
+}
+
+/* The cell must be detached. */
+static inline struct string_block *cell_block(const struct cell *c)
+{
+    struct string_block *block;
+    memcpy(&block, c->bytes + cell_value_offset(c), sizeof(struct string_block *));
+    return block;
+}
+
 static inline slice_t cell_value(const struct cell *c)
 {
-    return slice_of(c->bytes + cell_key_offset(c) + (c->key_bits & CELL_KEY), c->value_len);
+    return slice_of(c->detached ? cell_block(c)->bytes : c->bytes + cell_value_offset(c), c->value_len);
 }
 
 /* Returns 0 if the key does not expire. */
@@ -281,6 +299,7 @@ struct cache_sm {
     uint64_t puts;                 /* counts calls of sm_put, after each of which a store_position is void */
     uint64_t expiries_added;       /* cache_sm_expiries_added() */
     bool moving;                   /* during sm_put: another key has taken over the handle */
+    bool sharing;                  /* during sm_put: see STORE_SHARED */
     struct cache_out *out;     /* during an apply */
     int64_t script_work;       /* likewise: that is left for scripts */
     uint32_t calls;            /* likewise: that scripts made of other services */
@@ -295,6 +314,9 @@ uint64_t sm_version(struct cache_sm *m, slice_t key, const struct cell *c);
 const char *sm_other_type(const struct cache_sm *m, slice_t key);   /* NULL: none. Asked of a key that has no value */
 /* The key's item becomes this one, which may lie in the cell itself; the cell or NULL as sm_cell found it. Returns what sm_cell would find now. */
 struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version);
+/* Like sm_put for a key without a cell, but `detached` decides the layout, whatever the cluster version. */
+struct cell *sm_put_restored(struct cache_sm *m, slice_t key, const struct cache_item *item, uint64_t version, bool detached);
+bool sm_may_detach(const struct cache_sm *m, const struct cache_item *item); /* Returns true if it is a long string. */
 void sm_set_bound(struct cache_sm *m, uint64_t bytes);
 bool sm_set_order(struct cache_sm *m, uint64_t order);              /* false: there are keys */
 bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost); /* last values give way */

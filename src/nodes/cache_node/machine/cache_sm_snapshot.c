@@ -65,9 +65,12 @@ static void save_cell(struct cache_sm *m, struct cell *c, struct buf *out)
 {
     struct cache_item item = cell_item(c);
     c->saved = m->snap.number & (uint32_t)CELL_SAVED;
-    size_t at = record_begin(out, c->type != 0 ? REC_CELL_TYPED : c->key_bits & CELL_FILLED ? REC_CELL_FILLED : REC_CELL);
+    size_t at = record_begin(out, c->detached ? REC_CELL_DETACHED : c->type != 0 ? REC_CELL_TYPED : c->key_bits & CELL_FILLED ? REC_CELL_FILLED : REC_CELL);
     if (c->type != 0) {
         buf_put_u8(out, c->type);
+    }
+    if (c->detached) {
+        buf_put_u8(out, (c->key_bits & CELL_FILLED) != 0);
     }
     buf_put_bytes(out, cell_key(c));
     buf_put_u64(out, c->version);
@@ -241,7 +244,7 @@ static bool load_order(struct cache_sm *m, struct reader *r)
     return reader_done(r) && sm_set_order(m, order);
 }
 
-static bool load_cell(struct cache_sm *m, struct reader *r, bool filled, uint8_t type)
+static bool load_cell(struct cache_sm *m, struct reader *r, bool filled, uint8_t type, bool detached)
 {
     slice_t key = reader_bytes(r);
     uint64_t version = reader_u64(r);
@@ -250,12 +253,12 @@ static bool load_cell(struct cache_sm *m, struct reader *r, bool filled, uint8_t
         (!item.exists && (filled || item.expire_ms != 0)) || sm_cell(m, key) != NULL) {
         return false;
     }
-    if (item.value.len > CELL_VALUE_BYTES_MAX || type > CACHE_TYPE_MAX || (type != 0 && (!item.exists || item.large)) ||
+    if (item.value.len > CELL_VALUE_BYTES_MAX || (detached && !sm_may_detach(m, &item)) || type > CACHE_TYPE_MAX || (type != 0 && (!item.exists || item.large)) ||
         (type >= CACHE_TYPE_LIST && !sm_collection_value_restore(m, type, item.value))) {
         return false;
     }
     item.type = type;
-    sm_put(m, NULL, key, &item, version);
+    sm_put_restored(m, key, &item, version, detached);
     if (filled) {
         sm_mark_filled(m, sm_cell(m, key));
     }
@@ -283,9 +286,10 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case REC_RECORD:
     case REC_IDEM: return dedup_restore(&m->dedup, kind - REC_ORIGIN, body, m->now_ms);
     case REC_GRAVES: return graves_restore(&m->graves, &r, m->index);
-    case REC_CELL: return load_cell(m, &r, false, 0);
-    case REC_CELL_TYPED: return load_cell(m, &r, false, reader_u8(&r));
-    case REC_CELL_FILLED: return load_cell(m, &r, true, 0);
+    case REC_CELL: return load_cell(m, &r, false, 0, false);
+    case REC_CELL_TYPED: return load_cell(m, &r, false, reader_u8(&r), false);
+    case REC_CELL_FILLED: return load_cell(m, &r, true, 0, false);
+    case REC_CELL_DETACHED: return load_cell(m, &r, reader_u8(&r) != 0, 0, true);
     case REC_FILLS: return sm_fills_restore(m, &r);
     case REC_BOUND: return load_bound(m, &r);
     case REC_ORDER: return load_order(m, &r);

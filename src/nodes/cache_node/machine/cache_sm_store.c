@@ -126,8 +126,9 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
      * removed its expiry, and that write was recorded. */
     bool is_noted = !created && item->exists && c->type == 0 && !(c->key_bits & CELL_DUE);
     m->moving = flags & STORE_MOVED;
+    m->sharing = flags & STORE_SHARED;
     c = sm_put(m, c, key, &stored, m->index);
-    m->moving = false;
+    m->moving = m->sharing = false;
     if (flags & STORE_FILLED && item->exists) {
         sm_mark_filled(m, c);
     }
@@ -135,6 +136,35 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
         sm_changes_note(m, key, m->index);
     }
     return created ? STORE_CREATED : STORE_CHANGED;
+}
+
+bool cache_sm_is_detached(const struct store_position *position)
+{
+    return position->cell != NULL && position->cell->detached;
+}
+
+/* The preceding write has set the key's version, and has saved its old value for a snapshot in progress. */
+slice_t cache_sm_edit(struct cache_sm *m, const struct store_position *position, uint64_t offset, slice_t bytes,
+                      uint64_t node_ms)
+{
+    struct cell *c = position->cell;
+    syn_assert(position->puts == m->puts && c->detached && c->version == m->index && c->saved == m->snap.number);
+    uint64_t key_digest = cell_key_digest(cell_key(c)), end = offset + bytes.len;
+    m->sum -= cell_hash(c, key_digest);
+    if (end > c->value_len) {
+        m->stats.bytes += end - c->value_len;
+        cell_extend(c, (uint32_t)end);
+    }
+    string_block_write(cell_block(c), offset, bytes);
+    cell_block(c)->edited_ms = node_ms;
+    m->sum += cell_hash(c, key_digest);
+    return cell_value(c);
+}
+
+uint64_t cache_sm_edited_ms(const struct cache_sm *m, slice_t key)
+{
+    const struct cell *c = sm_cell(m, key);
+    return c != NULL && c->detached ? cell_block(c)->edited_ms : 0;
 }
 
 void cache_sm_clear(struct cache_sm *m)

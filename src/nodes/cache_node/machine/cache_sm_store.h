@@ -39,6 +39,7 @@ enum store_flags {
     STORE_SLACK = 2,     /* The write may exceed the memory limit by up to STORE_SLACK_BYTES. */
     STORE_MOVED = 4,     /* The key's handle now belongs to another key, and is not released. */
     STORE_FILLED = 8,    /* The value was written under a lease to fill the key. */
+    STORE_SHARED = 16,   /* The value is a whole detached string of this key, or of one that is deleted next. */
 };
 enum { STORE_SLACK_BYTES = 16 * 1024 * 1024 };
 
@@ -48,6 +49,22 @@ enum store_result { STORE_CHANGED, STORE_CREATED, STORE_NO_MEMORY, STORE_PARTS_M
 /* Writes or deletes a key, whose version becomes the entry's index. `position` may be NULL. */
 enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct cache_item *item,
                                  const struct store_position *position, unsigned flags);
+
+/* From FEATURE_DETACHED_STRINGS on, a longer string is detached when it is written (string_block.h). */
+enum { STORE_ATTACHED_BYTES_MAX = 1024 };
+
+/* Returns true if a key that has just been read, and exists, is a detached string. All replicas agree on this. */
+bool cache_sm_is_detached(const struct store_position *position);
+
+/* Writes `bytes` at `offset` of a detached string, after padding it with zeros up to their end, and returns the string.
+ * The current entry must have written the key, and `position` must be newer than any write. The memory limit is not
+ * checked. `node_ms` is this node's clock. */
+slice_t cache_sm_edit(struct cache_sm *m, const struct store_position *position, uint64_t offset, slice_t bytes,
+                      uint64_t node_ms);
+
+/* Returns the `node_ms` of the last cache_sm_edit() of a key's string, or 0. This is not part of the replicated state.
+ */
+uint64_t cache_sm_edited_ms(const struct cache_sm *m, slice_t key);
 
 /* Deletes all keys of all databases, with their guards and leases, in constant time. */
 void cache_sm_clear(struct cache_sm *m);

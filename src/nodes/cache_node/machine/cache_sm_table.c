@@ -340,7 +340,7 @@ uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t 
 static void free_cell(void *arg, struct cell *c)
 {
     (void)arg;
-    free(c);
+    cell_free(c);
 }
 
 static void half_free(struct half *h)

@@ -73,6 +73,9 @@ struct key {
     bool filled; /* set by SET ... FILL, so that the value is kept for CACHE.LEASE ... STALE when it is removed */
     bool moved;  /* set before a deletion if another key has taken over the handle */
     bool grows;  /* the memory limit applies to the change, even if the command's row lacks TRAIT_GROWS */
+    /* The bytes of the detached string that the store has for the key, or NULL. While `value` is that string, storing
+     * the key does not copy it. */
+    const uint8_t *detached;
     struct store_position position; /* where the store has the key */
 };
 

@@ -43,8 +43,7 @@ struct unit_state {
     bool reversible;
     bool memory_granted;     /* its script may exceed the memory limit, even if it has changed nothing yet */
     bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) */
-    uint8_t copied_strings;  /* counts up to a few edits that have copied a long string (string_value.c) */
-    bool created_larges;     /* it has created large values, and must call strings_end_unit() */
+    bool created_larges;     /* it has created large values, and must call cache_sm_publish_larges() */
     bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */
     bool reached_ceiling;    /* see ceiling_report() */
     bool overwrites;         /* see key_overwritten() */
@@ -118,12 +117,11 @@ struct execution {
     bool client_fetches;
     bool long_read_waits; /* a read of the batch has been deferred for lack of room for its long reply */
     struct undo_log undo;
-    struct buf split_strings; /* the keys of the ordinary strings that the current unit holds in parts */
-    struct buf stream_names;  /* those that the current script has used in a stream group (script_placement.c) */
-    struct buf open_names;    /* see redirection.names */
-    slice_t absent_keys;      /* see SCRIPT_INFO_REDIRECTED */
-    struct buf keys_read;     /* by the current unit, if it is UNIT_TRACKED */
-    struct buf script_calls;  /* of the scripts that have run outside the log (script_calls.h) */
+    struct buf stream_names; /* those that the current script has used in a stream group (script_placement.c) */
+    struct buf open_names;   /* see redirection.names */
+    slice_t absent_keys;     /* see SCRIPT_INFO_REDIRECTED */
+    struct buf keys_read;    /* by the current unit, if it is UNIT_TRACKED */
+    struct buf script_calls; /* of the scripts that have run outside the log (script_calls.h) */
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
     struct buf line_writes, other_writes;

@@ -184,6 +184,7 @@ static bool open_key(struct command_context *c, slice_t name, enum key_type expe
     key->guard = item.guard;
     key->token = item.token;
     key->filled = key->moved = key->grows = false;
+    key->detached = item.exists && cache_sm_is_detached(&key->position) ? item.value.ptr : NULL;
     if (item.exists) {
         key->type = KEY_STRING + item.type;
         key->value = item.value;
@@ -381,7 +382,8 @@ void undo_log_end(struct execution *x, bool restore)
     x->current.cause = restore ? 0 : x->current.cause; /* The client has not changed these keys after all. */
     message_backlog_end_unit(x->n, x->g, restore || unit_awaits_memory(&x->current));
     if (x->current.created_larges) {
-        strings_end_unit(x);
+        cache_sm_publish_larges(cache_machine(x->g));
+        x->current.created_larges = false;
     }
     if (x->undo.bytes == 0) {
         return;
@@ -431,14 +433,15 @@ static bool modify_store(struct command_context *c, struct key *key)
         item.expire_ms = key->expire_ms;
     }
     syn_assert(x->entry != NULL && c->cmd->flags & CMD_WRITE);
-    if (key->type == KEY_STRING && !c->prepaid && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
+    bool shares = key->type == KEY_STRING && key->detached != NULL && key->detached == key->value.ptr;
+    if (key->type == KEY_STRING && !shares && !c->prepaid && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
         return false;
     }
     bool reversible = u->reversible && !x->limits->runs_to_end && undo_log_add(x, key);
     /* A collection may have been changed in place, so its command has checked the memory limit beforehand. */
     bool bounded = key->type < KEY_LIST && (key->grows || (c->cmd->traits & TRAIT_GROWS)) && !c->prepaid;
     unsigned flags = bounded ? memory_slack(x) : STORE_UNBOUNDED;
-    flags |= (key->moved ? STORE_MOVED : 0) | (key->filled ? STORE_FILLED : 0);
+    flags |= (key->moved ? STORE_MOVED : 0) | (key->filled ? STORE_FILLED : 0) | (shares ? STORE_SHARED : 0);
     bool is_new = exists && key_would_be_new(c, key->name);
     enum store_result result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags);
     if (result == STORE_NO_MEMORY) {
@@ -458,10 +461,8 @@ static bool modify_store(struct command_context *c, struct key *key)
     }
     u->changed = true;
     u->reversible = reversible;
-    if (item.large) {
-        u->large_stored = true;
-        string_parts_stored(x, key);
-    }
+    u->large_stored |= item.large;
+    key->detached = shares ? key->detached : NULL;
     /* A cached copy of another type records only that the key exists. */
     x->uses_cached_state |= key->type <= KEY_STRING || result == STORE_CREATED;
     note_write(x, key->name);
@@ -476,9 +477,8 @@ bool key_modified(struct command_context *c, struct key *key)
     if (command_lacks_entry(c)) {
         return false;
     }
-    bool is_long =
-        key->value.len > LONG_STRING_BYTES || key->value.len > bound_of(c->run->n->opt.bounds, BOUND_STRING_BYTES);
-    if (is_long && key->type == KEY_STRING && !key->large && string_needs_parts(c, key)) {
+    if (key->type == KEY_STRING && !key->large &&
+        key->value.len > bound_of(c->run->n->opt.bounds, BOUND_STRING_BYTES) && command_limits(c)->runs_to_end) {
         return string_store_split(c, key);
     }
     /* Only the store keeps a large value alive, so a cached copy must not be newer than its key there. */

@@ -6,12 +6,7 @@
 
 #include <string.h>
 
-enum {
-    /* Each edit of an ordinary string copies it. After a few copies of long ones, a transaction or script therefore
-     * holds them in parts until it ends. */
-    COPIES_MAX = 4,
-    EDIT_WORK = 300,
-};
+enum { EDIT_WORK = 300 };
 
 static struct cache_sm *store_of(const struct command_context *c)
 {
@@ -188,13 +183,6 @@ static void store_parts(struct command_context *c, struct key *key, const struct
     key->value = item.value;
 }
 
-/* EXPIRE and RENAME copy an ordinary string as an edit does. */
-bool string_needs_parts(struct command_context *c, const struct key *key)
-{
-    return (key->value.len > whole_bytes_max(c->run) || !(c->cmd->traits & TRAIT_GROWS)) &&
-           string_edits_parts(c, key, key->value.len);
-}
-
 bool string_store_split(struct command_context *c, struct key *key)
 {
     if (!pay_for_parts(c, key, key->value.len, key->value.len / COPY_BYTES_PER_WORK)) {
@@ -206,60 +194,42 @@ bool string_store_split(struct command_context *c, struct key *key)
     return true;
 }
 
-void string_parts_stored(struct execution *x, const struct key *key)
-{
-    if (x->current.created_larges && string_length(key) <= whole_bytes_max(x)) {
-        buf_put_bytes(&x->split_strings, key->name);
-    }
-}
-
-void strings_end_unit(struct execution *x)
-{
-    struct cache_sm *store = cache_machine(x->g);
-    struct buf joined = {0};
-    for (struct reader r = reader_of(buf_slice(&x->split_strings)); reader_left(&r) > 0;) {
-        struct cache_item item;
-        struct key key = {.name = reader_bytes(&r)};
-        cache_sm_read(store, key.name, x->now_ms, &item, &key.position);
-        key.large = item.large;
-        key.value = item.value;
-        uint64_t len = string_length(&key);
-        if (item.large && len <= whole_bytes_max(x)) {
-            string_read(&(struct command_context){.run = x}, &key, 0, len, buf_reserve(&joined, len));
-            item.large = false;
-            item.value = slice_of(joined.ptr, len);
-            cache_sm_write(store, key.name, &item, &key.position, STORE_UNBOUNDED);
-        }
-    }
-    buf_fini(&joined);
-    buf_fini(&x->split_strings);
-    cache_sm_publish_larges(store);
-    x->current.created_larges = false;
-}
-
 /* --- Editing */
 
-bool string_edits_parts(struct command_context *c, const struct key *key, uint64_t len)
+bool string_edits_in_place(const struct command_context *c, const struct key *key, uint64_t len)
 {
-    struct unit_state *u = &c->run->current;
-    bool is_long = c->nested && len > LONG_STRING_BYTES, repeats = is_long && u->copied_strings == COPIES_MAX;
-    if (is_long && !repeats) {
-        u->copied_strings++;
-    }
-    return (key->large || repeats || len > whole_bytes_max(c->run)) && command_limits(c)->runs_to_end;
+    return (key->large || key->detached != NULL || len > whole_bytes_max(c->run)) && command_limits(c)->runs_to_end;
 }
 
-struct cache_large *string_begin_edit(struct command_context *c, struct key *key, uint64_t len, uint64_t written)
+static void edit_detached(const struct command_context *c, struct key *key, uint64_t offset, slice_t bytes)
 {
-    if (!command_needs_store(c)) {
-        return NULL;
+    key->value = cache_sm_edit(store_of(c), &key->position, offset, bytes, c->run->n->now_ms);
+    key->detached = key->value.ptr;
+}
+
+static bool begin_detached_edit(struct command_context *c, struct key *key, uint64_t len, uint64_t written)
+{
+    struct cache_item item;
+    uint64_t growth = len - key->value.len;
+    if ((growth > 0 && !command_has_room(c, growth)) ||
+        !command_charge(c, EDIT_WORK + (written + growth) / COPY_BYTES_PER_WORK) || !key_modified(c, key)) {
+        return false;
     }
+    cache_sm_read(store_of(c), key->name, c->now_ms, &item, &key->position);
+    if (growth > 0) {
+        edit_detached(c, key, len, SLICE_NONE);
+    }
+    return true;
+}
+
+static bool begin_large_edit(struct command_context *c, struct key *key, uint64_t len, uint64_t written)
+{
     struct cache_sm *store = store_of(c);
     struct cache_large *old = key->large ? cache_sm_find_large(store, key->value) : NULL;
     bool moves = old != NULL && cache_large_ref_of(old).number & CACHE_LARGE_EDITABLE && !cache_large_is_shared(old);
     uint64_t old_len = string_length(key), copied = written + len - (moves ? old_len : 0);
     if (!pay_for_parts(c, key, len, EDIT_WORK + copied / COPY_BYTES_PER_WORK)) {
-        return NULL;
+        return false;
     }
     struct cache_large *l = cache_sm_create_large(store, c->run->g->id, true);
     if (moves) {
@@ -271,12 +241,25 @@ struct cache_large *string_begin_edit(struct command_context *c, struct key *key
         at += piece.len;
     }
     cache_sm_extend_large(store, l, NULL, len - old_len);
-    size_t listed = c->run->split_strings.len;
     store_parts(c, key, l);
-    if (old != NULL) {
-        c->run->split_strings.len = listed; /* The key was listed when it was split. */
+    return true;
+}
+
+/* Needing the store also makes the client's node drop its cached copy, which it could only update by copying it. */
+bool string_begin_edit(struct command_context *c, struct key *key, uint64_t len, uint64_t written)
+{
+    bool stays_whole = key->detached != NULL && len <= whole_bytes_max(c->run);
+    return command_needs_store(c) && !command_lacks_entry(c) &&
+           (stays_whole ? begin_detached_edit : begin_large_edit)(c, key, len, written);
+}
+
+void string_overwrite(struct command_context *c, struct key *key, uint64_t offset, slice_t bytes)
+{
+    if (key->large) {
+        cache_large_write(cache_sm_find_large(store_of(c), key->value), offset, bytes);
+    } else {
+        edit_detached(c, key, offset, bytes);
     }
-    return l;
 }
 
 bool string_may_edit(struct command_context *c, const struct key *key, uint64_t end)
@@ -295,12 +278,12 @@ bool string_write_at(struct command_context *c, struct key *key, uint64_t offset
         return false;
     }
     size_t old_len = string_length(key), len = offset + bytes.len > old_len ? offset + bytes.len : old_len;
-    if (string_edits_parts(c, key, len)) {
-        struct cache_large *l = string_begin_edit(c, key, len, bytes.len);
-        if (l != NULL) {
-            cache_large_write(l, offset, bytes);
+    if (string_edits_in_place(c, key, len)) {
+        bool begun = string_begin_edit(c, key, len, bytes.len);
+        if (begun) {
+            string_overwrite(c, key, offset, bytes);
         }
-        return l != NULL;
+        return begun;
     }
     if (!command_can_afford(c, len / COPY_BYTES_PER_WORK)) {
         return false;

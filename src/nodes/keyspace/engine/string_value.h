@@ -47,31 +47,22 @@ bool string_write_at(struct command_context *c, struct key *key, uint64_t offset
 bool string_may_edit(struct command_context *c, const struct key *key, uint64_t end);
 
 /* Returns true if an edit that leaves `len` bytes must use string_begin_edit(), and false if it stores a copy. */
-bool string_edits_parts(struct command_context *c, const struct key *key, uint64_t len);
+bool string_edits_in_place(const struct command_context *c, const struct key *key, uint64_t len);
 
-/* Pads the string to `len` bytes, records the key as modified, and pays for overwriting `written` bytes. Returns the
- * value for cache_large_write(), or NULL with an error in the reply. The key can still be read afterwards. */
-struct cache_large *string_begin_edit(struct command_context *c, struct key *key, uint64_t len, uint64_t written);
+/* Pads the string to `len` bytes, records the key as modified, and pays for overwriting `written` bytes. The key can
+ * still be read afterwards. */
+bool string_begin_edit(struct command_context *c, struct key *key, uint64_t len, uint64_t written);
+
+/* Overwrites existing bytes after string_begin_edit(). No other key may have been modified in between. */
+void string_overwrite(struct command_context *c, struct key *key, uint64_t offset, slice_t bytes);
 
 /* Returns the memory that the store needs to replace the value of a key with a string of `len` bytes. */
 uint64_t string_growth(const struct command_context *c, slice_t name, uint64_t len);
 
 /* --- For key_access.c */
 
-/* A unit may hold a longer string in parts until it ends. Such a string is never a number. */
-enum { LONG_STRING_BYTES = CACHE_REAL_BYTES };
-
-/* Returns true if the command must store this ordinary string in parts. */
-bool string_needs_parts(struct command_context *c, const struct key *key);
-
-/* Works like key_modified() for such a string. */
+/* Works like key_modified() for a string that is too long to be stored whole. */
 bool string_store_split(struct command_context *c, struct key *key);
-
-/* Must be called after a key has received a large value. */
-void string_parts_stored(struct execution *x, const struct key *key);
-
-/* Joins the ordinary strings that the unit has held in parts. */
-void strings_end_unit(struct execution *x);
 
 /* --- Numbers (strings.c) */
 

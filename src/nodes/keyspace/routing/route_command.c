@@ -296,6 +296,20 @@ static bool will_change_nothing(struct node *n, const struct engine_call *e, uin
     return command_is_conditional(e->cmd) && predict_no_change(n, group, &(struct unit){.steps = encode_step(n, e, 0)});
 }
 
+/* Returns true if a read of a part of a long string would fetch a copy that the next edit is about to invalidate. This
+ * only chooses between two correct paths, so it does not matter that the replica may lag. */
+static bool fetch_is_wasted(const struct node *n, const struct engine_call *e, struct cache_place at, slice_t key)
+{
+    enum { RECENT_EDIT_MS = 100 };
+    const struct node_group *g = &n->groups[at.group];
+    if (e->cmd->fn == engine_handle_get || !g->hosted || cache_machine(g) == NULL ||
+        cacher_has_copy(cache_here(n)->cacher, at, key)) {
+        return false;
+    }
+    uint64_t edited_ms = cache_sm_edited_ms(cache_machine(g), key);
+    return edited_ms != 0 && n->now_ms < edited_ms + RECENT_EDIT_MS;
+}
+
 /* Returns true if a command on one string goes through the line of its key. */
 static bool uses_line(const struct call *c, const struct engine_call *e, struct cache_place at, slice_t key)
 {
@@ -327,7 +341,7 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
     /* The line of a hash, for example, would only redirect the command. A tracking client needs that line anyway. */
     bool is_other = e->cmd->traits & TRAIT_ANY_TYPE && e->join == NULL && !cache_conn(c->conn)->tracking &&
                     predict_other_type(c->n, at.group, key);
-    return !is_other && !cacher_is_writing(lines, at, key);
+    return !is_other && !cacher_is_writing(lines, at, key) && !fetch_is_wasted(c->n, e, at, key);
 }
 
 /* Returns true if a command that is executed on a line (write-back) or by the leader may begin now. */

@@ -74,6 +74,7 @@ static bool move_key(struct command_context *c, struct key *from, slice_t name, 
         return true;
     }
     take_value(&to, from);
+    to.detached = from->detached;
     if ((to.type == KEY_STREAM && !stream_may_take_name(c, name)) || !key_modified(c, &to)) {
         return false;
     }
@@ -173,12 +174,6 @@ static bool copy_value(struct command_context *c, const struct key *from, struct
 {
     if (from->type != KEY_STRING) {
         return key_type_info(from->type)->copy(c, from, to);
-    }
-    /* A string that the unit holds in parts is shared only until the unit ends. */
-    uint64_t len = string_length(from);
-    if (from->large && len <= LIMIT_VALUE_BYTES && command_limits(c)->runs_to_end &&
-        !command_charge(c, len * HELD_BYTE_WORK)) {
-        return false;
     }
     take_value(to, from);
     return key_modified(c, to);

@@ -158,7 +158,7 @@ static void run_operation(const struct field_operation *op, uint8_t *bytes, size
 /* Runs the operations without copying the string, which is `len` bytes long afterwards. */
 static void run_in_place(struct command_context *c, const struct field_operations *ops, struct key *key, uint64_t len)
 {
-    struct cache_large *edited = NULL;
+    bool has_begun = false;
     resp_array(c->reply, ops->n);
     for (uint32_t i = 0; i < ops->n; i++) {
         struct field_operation op = ops->items[i];
@@ -169,15 +169,15 @@ static void run_in_place(struct command_context *c, const struct field_operation
         memcpy(after, before, size);
         run_operation(&op, after, size, c->reply);
         bool changes = memcmp(before, after, size) != 0;
-        if (edited == NULL && (changes || len > string_length(key))) {
-            edited = string_begin_edit(c, key, len, 0);
-            if (edited == NULL) {
+        if (!has_begun && (changes || len > string_length(key))) {
+            has_begun = string_begin_edit(c, key, len, 0);
+            if (!has_begun) {
                 return;
             }
             key_event(c, key->name, KEY_STRING, "setbit");
         }
         if (changes) {
-            cache_large_write(edited, at, slice_of(after, size));
+            string_overwrite(c, key, at, slice_of(after, size));
         }
     }
 }
@@ -198,7 +198,7 @@ static void write_fields(struct command_context *c, const struct field_operation
         return;
     }
     size_t len = ops->written_bytes > string_length(&key) ? ops->written_bytes : string_length(&key);
-    if (string_edits_parts(c, &key, len)) {
+    if (string_edits_in_place(c, &key, len)) {
         run_in_place(c, ops, &key, len);
         return;
     }
