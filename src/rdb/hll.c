@@ -63,6 +63,22 @@ static void block_put(uint8_t *counter, size_t number, uint64_t block)
     le16_put(p + 4, (uint16_t)(block >> 32));
 }
 
+/* Moves each of a block's registers into a byte of its own, the first into the lowest. */
+static uint64_t block_spread(uint64_t block)
+{
+    block = (block & 0xffffff) | (block & 0xffffff000000) << 8;
+    block = (block & 0x00000fff00000fff) | (block & 0x00fff00000fff000) << 4;
+    return (block & 0x003f003f003f003f) | (block & 0x0fc00fc00fc00fc0) << 2;
+}
+
+/* Reverses block_spread(). */
+static uint64_t block_gather(uint64_t bytes)
+{
+    bytes = (bytes & 0x003f003f003f003f) | (bytes >> 2 & 0x0fc00fc00fc00fc0);
+    bytes = (bytes & 0x00000fff00000fff) | (bytes >> 4 & 0x00fff00000fff000);
+    return (bytes & 0xffffff) | (bytes >> 8 & 0xffffff000000);
+}
+
 /* Reads the run at *at and moves past it. Returns false at the end of the string, or if the run is truncated. */
 static bool next_run(slice_t counter, size_t *at, struct run *run)
 {
@@ -144,17 +160,31 @@ static uint8_t larger(uint8_t a, uint8_t b)
     return a > b ? a : b;
 }
 
+/* Separate simple loops let the compiler use vector instructions. */
+static void add_dense(struct hll_union *u, slice_t counter)
+{
+    enum { BATCH_BLOCKS = 128 };
+    uint64_t batch[BATCH_BLOCKS];
+    for (size_t first = 0; first < BLOCKS; first += BATCH_BLOCKS) {
+        uint8_t *to = u->registers + first * BLOCK_REGISTERS, values[sizeof batch];
+        for (size_t i = 0; i < BATCH_BLOCKS; i++) {
+            batch[i] = block_get(counter.ptr, first + i);
+        }
+        for (size_t i = 0; i < BATCH_BLOCKS; i++) {
+            le64_put(values + i * BLOCK_REGISTERS, block_spread(batch[i]));
+        }
+        for (size_t i = 0; i < sizeof values; i++) {
+            to[i] = larger(to[i], values[i]);
+        }
+    }
+    u->dense = true;
+}
+
 void hll_union_add(struct hll_union *u, slice_t counter)
 {
     uint8_t *next = u->registers;
     if (is_dense(counter)) {
-        u->dense = true;
-        for (size_t i = 0; i < BLOCKS; i++) {
-            uint64_t block = block_get(counter.ptr, i);
-            for (int k = 0; k < BLOCK_REGISTERS; k++, next++, block >>= VALUE_BITS) {
-                *next = larger(*next, block & VALUE_MASK);
-            }
-        }
+        add_dense(u, counter);
         return;
     }
     size_t at = HLL_HEADER_BYTES;
@@ -202,11 +232,7 @@ static void encode_dense(const struct hll_union *u, struct buf *out)
     out->len = DENSE_BYTES;
     out->ptr[FORMAT_AT] = HLL_DENSE;
     for (size_t i = 0; i < BLOCKS; i++) {
-        uint64_t block = 0;
-        for (size_t k = 0; k < BLOCK_REGISTERS; k++) {
-            block |= (uint64_t)u->registers[i * BLOCK_REGISTERS + k] << k * VALUE_BITS;
-        }
-        block_put(out->ptr, i, block);
+        block_put(out->ptr, i, block_gather(le64_get(u->registers + i * BLOCK_REGISTERS)));
     }
 }
 
@@ -336,17 +362,44 @@ static int64_t estimate(const uint32_t histogram[VALUE_MAX + 1])
     return count < 0x1p63 ? llround(count) : INT64_MAX;
 }
 
-int64_t hll_union_count(const struct hll_union *u)
+/* Neighbouring registers often have the same value. With a histogram for each place in a block, an increment need not
+ * wait for the one before it. */
+struct histograms {
+    uint32_t of_place[BLOCK_REGISTERS][VALUE_MASK + 1];
+    uint32_t zeros; /* the registers of blocks that are 0 altogether */
+};
+
+/* `registers` has one register in each `bits` bits. */
+static inline void count_block(struct histograms *h, uint64_t registers, int bits)
 {
-    uint32_t histogram[VALUE_MAX + 1] = {0};
-    for (const uint8_t *p = u->registers; p < u->registers + HLL_REGISTERS; p += sizeof(uint64_t)) {
-        uint32_t zeros = sizeof(uint64_t);
-        for (uint64_t word = le64_get(p); word != 0; word >>= 8, zeros--) {
-            histogram[word & UINT8_MAX]++;
+    if (registers == 0) {
+        h->zeros += BLOCK_REGISTERS;
+        return;
+    }
+#pragma GCC unroll 8
+    for (int place = 0; place < BLOCK_REGISTERS; place++) {
+        h->of_place[place][registers >> place * bits & VALUE_MASK]++;
+    }
+}
+
+static int64_t estimate_sum(const struct histograms *h)
+{
+    uint32_t histogram[VALUE_MAX + 1] = {h->zeros};
+    for (int place = 0; place < BLOCK_REGISTERS; place++) {
+        for (int value = 0; value <= VALUE_MAX; value++) {
+            histogram[value] += h->of_place[place][value];
         }
-        histogram[0] += zeros;
     }
     return estimate(histogram);
+}
+
+int64_t hll_union_count(const struct hll_union *u)
+{
+    struct histograms h = {0};
+    for (size_t i = 0; i < BLOCKS; i++) {
+        count_block(&h, le64_get(u->registers + i * BLOCK_REGISTERS), 8);
+    }
+    return estimate_sum(&h);
 }
 
 int64_t hll_count(slice_t counter)
@@ -356,17 +409,15 @@ int64_t hll_count(slice_t counter)
         return (int64_t)le64_get(counter.ptr + COUNT_AT);
     }
     if (is_dense(counter)) {
+        struct histograms h = {0};
         for (size_t i = 0; i < BLOCKS; i++) {
-            uint64_t block = block_get(counter.ptr, i);
-            for (int k = 0; k < BLOCK_REGISTERS; k++, block >>= VALUE_BITS) {
-                histogram[block & VALUE_MASK]++;
-            }
+            count_block(&h, block_get(counter.ptr, i), VALUE_BITS);
         }
-    } else {
-        size_t at = HLL_HEADER_BYTES;
-        for (struct run run; next_run(counter, &at, &run);) {
-            histogram[run.value] += run.length;
-        }
+        return estimate_sum(&h);
+    }
+    size_t at = HLL_HEADER_BYTES;
+    for (struct run run; next_run(counter, &at, &run);) {
+        histogram[run.value] += run.length;
     }
     return estimate(histogram);
 }

@@ -109,12 +109,13 @@ static bool take_piece(const struct command_context *c, const struct key *key, s
     return true;
 }
 
-static int64_t count_bits(slice_t value, int64_t at, int64_t last)
+__attribute__((always_inline)) static inline int64_t count_bits_inline(slice_t value, int64_t at, int64_t last)
 {
     int64_t count = 0;
     while (at <= last && at % 8 != 0) {
         count += bit_at(value, at++);
     }
+#pragma GCC unroll 4
     for (uint64_t word; at + 63 <= last; at += 64) {
         memcpy(&word, value.ptr + (uint64_t)at / 8, sizeof word);
         count += __builtin_popcountll(word);
@@ -123,6 +124,24 @@ static int64_t count_bits(slice_t value, int64_t at, int64_t last)
         count += bit_at(value, at++);
     }
     return count;
+}
+
+#if defined(__x86_64__)
+/* The baseline of x86-64 has no instruction that counts bits. */
+__attribute__((target("popcnt"))) static int64_t count_bits_popcnt(slice_t value, int64_t at, int64_t last)
+{
+    return count_bits_inline(value, at, last);
+}
+#endif
+
+static int64_t count_bits(slice_t value, int64_t at, int64_t last)
+{
+#if defined(__x86_64__)
+    if (__builtin_cpu_supports("popcnt")) {
+        return count_bits_popcnt(value, at, last);
+    }
+#endif
+    return count_bits_inline(value, at, last);
 }
 
 /* Redis 7.4 checks all arguments before it opens the key. Cluster version 8 follows Redis 7.0, which checks them
@@ -232,7 +251,8 @@ static uint64_t apply_operation(enum bit_operation operation, uint64_t a, uint64
     return operation == BIT_AND ? a & b : operation == BIT_OR ? a | b : operation == BIT_XOR ? a ^ b : ~b;
 }
 
-static void combine_piece(enum bit_operation operation, uint8_t *result, slice_t piece)
+__attribute__((always_inline)) static inline void combine_piece_inline(enum bit_operation operation, uint8_t *result,
+                                                                       slice_t piece)
 {
     size_t at = 0;
     for (uint64_t a, b; at + sizeof a <= piece.len; at += sizeof a) {
@@ -243,6 +263,25 @@ static void combine_piece(enum bit_operation operation, uint8_t *result, slice_t
     }
     for (; at < piece.len; at++) {
         result[at] = (uint8_t)apply_operation(operation, result[at], piece.ptr[at]);
+    }
+}
+
+/* A constant operation lets the compiler use vector instructions. */
+static void combine_piece(enum bit_operation operation, uint8_t *result, slice_t piece)
+{
+    switch (operation) {
+    case BIT_AND:
+        combine_piece_inline(BIT_AND, result, piece);
+        break;
+    case BIT_OR:
+        combine_piece_inline(BIT_OR, result, piece);
+        break;
+    case BIT_XOR:
+        combine_piece_inline(BIT_XOR, result, piece);
+        break;
+    default:
+        combine_piece_inline(BIT_NOT, result, piece);
+        break;
     }
 }
 
@@ -304,8 +343,11 @@ static void bitop_command(struct command_context *c)
         struct key key;
         ok = key_open_read(c, c->argv[i], KEY_STRING, &key) && string_open_bytes(c, &key) &&
              command_charge(c, SOURCE_KEY_WORK + (result.len + string_length(&key)) / bytes_per_work);
-        if (ok) {
-            combine_bits(c, i == 3 && operation == BIT_AND ? BIT_OR : operation, &result, &key);
+        if (ok && i == 3 && operation != BIT_NOT) {
+            string_read(c, &key, 0, string_length(&key), buf_reserve(&result, string_length(&key) + 1));
+            result.len = string_length(&key);
+        } else if (ok) {
+            combine_bits(c, operation, &result, &key);
         }
     }
     if (ok) {
