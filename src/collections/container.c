@@ -223,6 +223,18 @@ bool container_put(struct container *box, const struct element *e)
     return is_new;
 }
 
+void container_fill(struct container *box, const struct element *elements, size_t n)
+{
+    if (n > PACKED_ELEMENTS_MAX) {
+        convert_to_indexed(box);
+        indexed_fill(box->indexed, elements, n);
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        container_put(box, &elements[i]);
+    }
+}
+
 bool container_remove(struct container *box, slice_t member)
 {
     struct element wanted = {.member = member}, found;

@@ -45,6 +45,9 @@ bool container_remove(struct container *box, slice_t member);
 void container_insert(struct container *box, uint64_t position, slice_t item);
 uint64_t container_rank(const struct container *box, uint64_t score, slice_t member);
 
+/* Works like indexed_fill() on an empty container. The elements must not point into it. */
+void container_fill(struct container *box, const struct element *elements, size_t n);
+
 /* Removes a range of positions from a list, set or sorted set. */
 void container_remove_range(struct container *box, uint64_t position, uint64_t count);
 

@@ -3,6 +3,7 @@
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
+#include "utils/slice_order.h"
 
 static const uint64_t DIGEST_KEY = 0x656c656d656e7473u;
 
@@ -89,6 +90,38 @@ bool indexed_put(struct indexed *x, const struct element *e)
     move_score(x, e->member, exists ? old.score : 0, e->score);
     (exists ? btree_replace : btree_insert)(&x->elements, position, tag, e);
     return !exists;
+}
+
+struct tagged {
+    uint64_t tag;
+    const struct element *element;
+};
+
+static int compare_tagged(const void *a, const void *b)
+{
+    const struct tagged *x = a, *y = b;
+    return x->tag != y->tag ? (x->tag < y->tag ? -1 : 1) : slice_compare(x->element->member, y->element->member);
+}
+
+/* Appending in a tree's order needs no search, and moves no bytes within the leaves. */
+void indexed_fill(struct indexed *x, const struct element *elements, size_t n)
+{
+    struct tagged *order = xcalloc(n + 1, sizeof *order);
+    syn_assert(x->kind == KIND_ZSET && x->elements.count == 0);
+    for (size_t i = 0; i < n; i++) {
+        order[i] = (struct tagged){elements[i].score, &elements[i]};
+    }
+    qsort(order, n, sizeof *order, compare_tagged);
+    for (size_t i = 0; i < n; i++) {
+        btree_insert(&x->by_score, i, order[i].tag, &(struct element){.member = order[i].element->member});
+        account(x, order[i].element, 1);
+        order[i].tag = tag_of(x, order[i].element->member);
+    }
+    qsort(order, n, sizeof *order, compare_tagged);
+    for (size_t i = 0; i < n; i++) {
+        btree_insert(&x->elements, i, order[i].tag, order[i].element);
+    }
+    free(order);
 }
 
 /* Removes a member from `elements` only. Its score is stored in *score. */

@@ -27,6 +27,9 @@ bool indexed_find(const struct indexed *x, slice_t member, struct element *found
 bool indexed_put(struct indexed *x, const struct element *e);
 bool indexed_remove(struct indexed *x, slice_t member);
 
+/* Fills an empty sorted set with elements whose members differ. This is several times faster than putting each. */
+void indexed_fill(struct indexed *x, const struct element *elements, size_t n);
+
 /* Inserts an item into a list. */
 void indexed_insert(struct indexed *x, uint64_t position, slice_t item);
 

@@ -144,6 +144,28 @@ def test_tracked_reads_are_invalidated():
         assert reader.cmd('HGETALL', f'h{ttl_ms}') == {'stays': '1'}
 
 
+def test_combinations_on_both_sides_of_the_packed_size():
+    def stored(client, command, *arguments):
+        """Runs a command that stores a sorted set, and reads that both by rank and by member."""
+        client.cmd(command, 'out', *arguments)
+        members = client.cmd('ZRANGE', 'out', 0, -1)
+        return [(float(score), member) for score, member in zip(client.cmd('ZMSCORE', 'out', *members), members)]
+
+    with cluster_with_engine(1) as cluster, cluster.nodes[0].client() as client:
+        for size in 127, 128, 129, 3000:
+            a = {f'm{i}': i * 7 % 50 for i in range(size)}
+            b = {f'm{i}': -i for i in range(0, size, 3)}
+            client.cmd('DEL', 'a', 'b')
+            for key, scores in ('a', a), ('b', b):
+                client.cmd('ZADD', key, *(word for member, score in scores.items() for word in (score, member)))
+            assert stored(client, 'ZUNIONSTORE', 2, 'a', 'b', 'WEIGHTS', 1, 2) == sorted((a[m] + 2 * b.get(m, 0), m) for m in a)
+            assert client.cmd('OBJECT', 'ENCODING', 'out') == ('listpack' if size <= 128 else 'skiplist')
+            assert stored(client, 'ZINTERSTORE', 2, 'a', 'b', 'AGGREGATE', 'MIN') == sorted((b[m], m) for m in b)
+            assert stored(client, 'ZDIFFSTORE', 2, 'a', 'b') == sorted((a[m], m) for m in a if m not in b)
+            assert stored(client, 'ZRANGESTORE', 'a', 0, -1) == sorted((a[m], m) for m in a)
+            assert client.cmd('ZREM', 'out', *a) == size and client.cmd('EXISTS', 'out') == 0
+
+
 def test_several_keys_need_one_group():
     needs_raft('there is only one group')
     with cluster_with_engine(3, sharded=True) as cluster:

@@ -413,6 +413,17 @@ bool collection_put(struct collection *col, const struct element *element)
     return is_new;
 }
 
+void collection_fill(struct collection *col, const struct element *elements, size_t n)
+{
+    uint64_t work = n * col->prices->change;
+    for (size_t i = 0; i < n; i++) {
+        work += size_work(col, &elements[i]);
+    }
+    if (n > 0 && begin_change(col, work)) {
+        container_fill(&col->data, elements, n);
+    }
+}
+
 bool collection_remove(struct collection *col, slice_t member)
 {
     return collection_find(col, member, &(struct element){0}) && begin_change(col, col->prices->change) &&

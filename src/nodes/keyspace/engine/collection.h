@@ -105,6 +105,9 @@ uint64_t collection_scan(struct collection *col, uint64_t cursor, uint64_t count
 /* Adds or replaces an element of a set, hash or sorted set. Returns true if the member is new. */
 bool collection_put(struct collection *col, const struct element *element);
 
+/* Fills an empty temporary sorted set with elements whose members differ. It costs less than putting each of them. */
+void collection_fill(struct collection *col, const struct element *elements, size_t n);
+
 /* Removes a member of a set, hash or sorted set. Returns true if it existed. */
 bool collection_remove(struct collection *col, slice_t member);
 

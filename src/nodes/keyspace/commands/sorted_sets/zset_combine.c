@@ -4,13 +4,16 @@
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"
 
 #include "nodes/keyspace/commands/common/collection_operands.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "utils/alloc.h"
+#include "utils/array.h"
+#include "utils/hash.h"
 
 #include <math.h>
 #include <stdlib.h>
 
-/* The charge for each input. */
-enum { INPUT_WORK = 4000 };
+/* The charges for each input, and for each of its members that goes into the result. */
+enum { INPUT_WORK = 4000, GATHER_WORK = 100 };
 
 enum operation { UNION, INTERSECTION, DIFFERENCE };
 enum output { REPLY_MEMBERS, REPLY_COUNT, STORE_MEMBERS };
@@ -101,12 +104,65 @@ static double aggregate_scores(enum aggregate aggregate, double total, double sc
 
 /* --- Operations */
 
-static void put_member(struct collection *result, slice_t member, double score)
+/* A result that is being computed. Its members are gathered first, and then stored at once. Cluster version 8 puts
+ * them one by one instead, because what it charges for that decides where a command is stopped. */
+struct outcome {
+    struct collection members;
+    bool is_gathered;
+    struct element *gathered; /* The members point into the inputs. */
+    uint32_t n, cap;
+    uint32_t *slots; /* a hash table of indexes into `gathered`, plus one; only a union has it */
+    uint32_t n_slots;
+};
+
+static void put_member(struct outcome *result, slice_t member, double score)
 {
-    collection_put(result, &(struct element){.member = member, .score = score_encode(score)});
+    struct element element = {.member = member, .score = score_encode(score)};
+    if (!result->is_gathered) {
+        collection_put(&result->members, &element);
+    } else if (collection_charge(&result->members, GATHER_WORK)) {
+        *array_push(result->gathered, result->n, result->cap) = element;
+    }
 }
 
-static void unite(const struct combination *k, struct collection *result)
+/* Returns the slot that has a gathered member, or else the empty one where it belongs. */
+static uint32_t *find_slot(const struct outcome *result, slice_t member)
+{
+    uint64_t at = hash_bytes(result->members.c->run->n->hash_key, member);
+    for (;; at++) {
+        uint32_t *slot = &result->slots[at & (result->n_slots - 1)];
+        if (*slot == 0 || slice_eq(result->gathered[*slot - 1].member, member)) {
+            return slot;
+        }
+    }
+}
+
+static void make_room_for_slot(struct outcome *result)
+{
+    if (result->n >= result->n_slots / 2) {
+        free(result->slots);
+        result->n_slots = result->n_slots > 0 ? 4 * result->n_slots : 256;
+        result->slots = xcalloc(result->n_slots, sizeof *result->slots);
+        for (uint32_t i = 0; i < result->n; i++) {
+            *find_slot(result, result->gathered[i].member) = i + 1;
+        }
+    }
+}
+
+static void gather_for_union(const struct combination *k, struct outcome *result, slice_t member, double score)
+{
+    make_room_for_slot(result);
+    uint32_t *slot = find_slot(result, member), before = result->n;
+    if (*slot == 0) {
+        put_member(result, member, score);
+        *slot = result->n > before ? result->n : 0;
+    } else if (collection_charge(&result->members, GATHER_WORK)) {
+        uint64_t *total = &result->gathered[*slot - 1].score;
+        *total = score_encode(aggregate_scores(k->aggregate, score_decode(*total), score));
+    }
+}
+
+static void unite(const struct combination *k, struct outcome *result)
 {
     struct collection_cursor cursor;
     struct element element, old;
@@ -116,7 +172,11 @@ static void unite(const struct combination *k, struct collection *result)
         collection_seek(&input, 0, false, &cursor);
         while (collection_next(&cursor, &element)) {
             double score = zero_if_nan(weighted_score(&k->inputs[i], &element));
-            if (i > 0 && collection_find(result, element.member, &old)) {
+            if (result->is_gathered) {
+                gather_for_union(k, result, element.member, score);
+                continue;
+            }
+            if (i > 0 && collection_find(&result->members, element.member, &old)) {
                 score = aggregate_scores(k->aggregate, score_decode(old.score), score);
             }
             put_member(result, element.member, score);
@@ -138,7 +198,7 @@ static bool is_in_all(const struct combination *k, slice_t member, double *score
 }
 
 /* Computes an intersection or difference, and returns its size. If `result` is NULL, the members are only counted. */
-static uint64_t filter_first_input(const struct combination *k, struct collection *result)
+static uint64_t filter_first_input(const struct combination *k, struct outcome *result)
 {
     struct collection_cursor cursor;
     struct element element;
@@ -166,7 +226,7 @@ static void compute(struct command_context *c, struct combination *k)
 {
     static const char *const EVENTS[] = {
         [UNION] = "zunionstore", [INTERSECTION] = "zinterstore", [DIFFERENCE] = "zdiffstore"};
-    struct collection result;
+    struct outcome result = {.is_gathered = command_limits(c)->runs_to_end};
     if (k->operation != DIFFERENCE) {
         qsort(k->inputs, k->n, sizeof *k->inputs, compare_inputs);
     }
@@ -174,19 +234,22 @@ static void compute(struct command_context *c, struct combination *k)
         resp_u64(c->reply, filter_first_input(k, NULL));
         return;
     }
-    collection_open_temporary(c, KEY_ZSET, &result);
+    collection_open_temporary(c, KEY_ZSET, &result.members);
     if (k->operation == UNION) {
         unite(k, &result);
     } else {
         filter_first_input(k, &result);
     }
-    struct zset_span all = {0, collection_count(&result)};
+    collection_fill(&result.members, result.gathered, result.n);
+    free(result.gathered);
+    free(result.slots);
+    struct zset_span all = {0, collection_count(&result.members)};
     if (k->output == STORE_MEMBERS) {
         resp_int(c->reply, (int64_t)all.count);
-        collection_store(&result, c->argv[1], EVENTS[k->operation]);
+        collection_store(&result.members, c->argv[1], EVENTS[k->operation]);
     } else {
-        zset_reply_span(c, &result, all, false, zset_layout_of(c, k->with_scores));
-        collection_discard(&result);
+        zset_reply_span(c, &result.members, all, false, zset_layout_of(c, k->with_scores));
+        collection_discard(&result.members);
     }
 }
 

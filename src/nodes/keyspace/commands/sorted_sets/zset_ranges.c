@@ -3,6 +3,8 @@
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"
 
+#include "utils/array.h"
+
 #include "utils/slice_order.h"
 
 /* --- Ranges */
@@ -200,12 +202,19 @@ static void store_span(struct command_context *c, struct collection *source, str
 {
     struct collection result;
     struct collection_cursor cursor;
-    struct element element;
+    struct element element, *gathered = NULL;
+    uint32_t n = 0, cap = 0;
     collection_open_temporary(c, KEY_ZSET, &result);
     collection_seek(source, span.first, false, &cursor);
     for (uint64_t i = 0; i < span.count && collection_next(&cursor, &element); i++) {
-        collection_put(&result, &element);
+        if (command_limits(c)->runs_to_end) {
+            *array_push(gathered, n, cap) = element;
+        } else {
+            collection_put(&result, &element); /* Cluster version 8 charges for each member separately. */
+        }
     }
+    collection_fill(&result, gathered, n);
+    free(gathered);
     resp_int(c->reply, (int64_t)span.count);
     collection_store(&result, c->argv[1], "zrangestore");
 }
