@@ -3,6 +3,7 @@
 
 #include "communication/resp_fields.h"
 #include "nodes/lock_manager/machine/deadlock_query.h"
+#include "utils/array.h"
 #include "utils/glob.h"
 #include "utils/number.h"
 
@@ -286,16 +287,33 @@ static uint32_t put_edges(const struct resource *r, uint64_t now, bool dot, uint
     return n;
 }
 
+static int compare_serials(const void *a, const void *b)
+{
+    uint64_t x = (*(const struct resource *const *)a)->all.order, y = (*(const struct resource *const *)b)->all.order;
+    return (x > y) - (x < y);
+}
+
+/* Starts from the waiters, so that locks for which nobody waits cost nothing. */
 static void query_waitgraph(const struct lock_sm *sm, uint64_t now, bool dot, struct buf *b)
 {
     struct buf edges = {0};
-    uint32_t n = 0;
-    list_each(it, (struct list *)&sm->resources_all) {
-        const struct resource *r = CONTAINER_OF(it, struct resource, all);
-        if (!is_packed(&r->all) && r->n_places > 0 && n < LIMIT_WAITGRAPH_EDGES) {
-            n += put_edges(r, now, dot, LIMIT_WAITGRAPH_EDGES - n, &edges);
+    const struct resource **awaited = NULL;
+    uint32_t n = 0, n_awaited = 0, cap = 0;
+    list_each(it, (struct list *)&sm->waiters_all) {
+        const struct waiter *w = CONTAINER_OF(it, struct waiter, all);
+        for (const struct place *p = w->places; p < w->places + w->n; p++) {
+            if (p->resource->places.next == &p->in_resource) {
+                *array_push(awaited, n_awaited, cap) = p->resource;
+            }
         }
     }
+    if (n_awaited > 1) {
+        qsort((void *)awaited, n_awaited, sizeof *awaited, compare_serials);
+    }
+    for (uint32_t i = 0; i < n_awaited && n < LIMIT_WAITGRAPH_EDGES; i++) {
+        n += put_edges(awaited[i], now, dot, LIMIT_WAITGRAPH_EDGES - n, &edges);
+    }
+    free((void *)awaited);
     if (dot) {
         struct buf text = {0};
         buf_append_str(&text, "digraph waits {\n");
