@@ -15,7 +15,10 @@ enum {
     PAGE_BYTES = 1024 * 1024,
 };
 
+/* The cells of a slot that are alive and belong to the scan's database. */
 struct slot_cells {
+    struct store_scan *scan;
+    uint64_t key_time_ms;
     struct cell **cells;
     uint32_t n, cap;
 };
@@ -23,7 +26,11 @@ struct slot_cells {
 static void collect(void *arg, struct cell *c)
 {
     struct slot_cells *slot = arg;
-    *array_push(slot->cells, slot->n, slot->cap) = c;
+    uint32_t database = slot->scan->database;
+    slot->scan->steps++;
+    if (cell_lives(c, slot->key_time_ms) && (database == DATABASES || database_of(cell_key(c)) == database)) {
+        *array_push(slot->cells, slot->n, slot->cap) = c;
+    }
 }
 
 static int by_name(const void *a, const void *b)
@@ -34,7 +41,7 @@ static int by_name(const void *a, const void *b)
 
 void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
 {
-    struct slot_cells slot = {0};
+    struct slot_cells slot = {.scan = scan, .key_time_ms = now_ms + m->downtime_ms};
     uint64_t mask = 0, covered = 0;
     size_t start = scan->keys->len;
     scan->found = 0;
@@ -49,16 +56,14 @@ void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
     do {
         slot.n = 0;
         scan->cursor = table_walk_slot(m->table, scan->cursor, mask, collect, &slot);
-        scan->steps += 1 + slot.n;
+        scan->steps++;
+        covered += slot.n;
         if (slot.n > 1) {
             qsort((void *)slot.cells, slot.n, sizeof *slot.cells, by_name);
         }
         for (uint32_t i = 0; i < slot.n; i++) {
             const struct cell *c = slot.cells[i];
-            bool counts = cell_lives(c, now_ms + m->downtime_ms) &&
-                          (scan->database == DATABASES || database_of(cell_key(c)) == scan->database);
-            covered += counts;
-            if (counts && scan->types >> c->type & 1) {
+            if (scan->types >> c->type & 1) {
                 buf_put_bytes(scan->keys, cell_key(c));
                 scan->found++;
             }

@@ -331,8 +331,10 @@ uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t 
 {
     struct slot s = {t, reverse_bits(cursor), reverse_bits(cursor | ~mask), fn, arg};
     uint64_t at = cursor;
+    /* If the slot consists of whole buckets, no key has to be hashed. */
+    bool is_whole = t->old.segments == NULL && t->now.mask >= mask && cursor <= mask;
     do {
-        at = table_walk(t, at, visit_if_in_slot, &s);
+        at = is_whole ? table_walk(t, at, fn, arg) : table_walk(t, at, visit_if_in_slot, &s);
     } while (at != 0 && reverse_bits(at) <= s.last);
     return cursor_next(cursor, mask);
 }
