@@ -80,3 +80,4 @@ nav:
       - tools/README.md
       - bench/README.md
       - deploy/README.md
+      - docker/README.md

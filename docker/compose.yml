@@ -1,4 +1,4 @@
-# Nine nodes in three clusters, one for each service, with Redis; Prometheus and Grafana on request. docs/containers.md explains it.
+# Nine nodes in three clusters, one for each service, with Redis; Prometheus and Grafana on request. README.md explains it.
 # For one ordinary cluster of three nodes, use compose.yaml in the repository's root instead.
 #
 #   cd docker
