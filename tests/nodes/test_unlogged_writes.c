@@ -13,6 +13,7 @@
 
 static struct four *f;
 static int leader, follower;
+static const char *commands_path;
 
 static void start(void (*configure)(int n, struct node_options *options))
 {
@@ -81,6 +82,10 @@ static const struct {
     {"LREM l 0 absent", ":0\r\n", "LREM l 0 b"},
     {"RPOPLPUSH absent l", "$-1\r\n", "RPOPLPUSH l moved"},
     {"RPOP absent", "$-1\r\n", "RPOP moved"},
+    {"XTRIM s MAXLEN 5", ":0\r\n", "XGROUP CREATE s g 0\r\nXADD s 2-1 f v\r\nXREADGROUP GROUP g c STREAMS s >"},
+    {"XACK s g 9-9", ":0\r\n", "XACK s g 1-1"},
+    {"XDEL s 9-9", ":0\r\n", "XDEL s 1-1"},
+    {"XTRIM s MINID 2-1", ":0\r\n", "XTRIM s MAXLEN 0"},
     {"RPOP h", "-WRONGTYPE", "DEL s"},
     {"MULTI\r\nHGET h f\r\nDEL absent\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\nv\r\n:0\r\n",
      "MULTI\r\nDEL absent\r\nDEL h\r\nEXEC"},
@@ -100,6 +105,34 @@ static void test_only_writes_that_change_something_get_an_entry(void **state)
         assert_replicas_agree();
         four_stop(f);
     }
+}
+
+/* Sends every command of the recorded log by itself, twice. A change outside the log would reach only the leader. */
+static void test_no_command_changes_a_replica_outside_the_log(void **state)
+{
+    static char line[16 * 1024];
+    (void)state;
+    FILE *commands = fopen(commands_path, "r");
+    assert_non_null(commands);
+    start(NULL);
+    uint32_t unlogged = 0;
+    while (fgets(line, sizeof line, commands) != NULL) {
+        line[strcspn(line, "\n")] = '\0';
+        if (line[0] == '\0') {
+            assert_replicas_agree();
+        }
+        bool may_block = line[0] == 'B' && line[1] != 'I';
+        bool is_sent = line[0] != '\0' && line[0] != '#' && strncmp(line, "wait ", 5) != 0 && !may_block;
+        for (int i = 0; i < 2 && is_sent; i++) {
+            uint64_t before = node_applied(four_node(f, leader), 0);
+            assert_string_not_equal(four_ask(f, leader, 0, line), "");
+            unlogged += node_applied(four_node(f, leader), 0) == before;
+        }
+    }
+    fclose(commands);
+    assert_int_not_equal(unlogged, 0);
+    assert_replicas_agree();
+    four_stop(f);
 }
 
 /* The follower has not received the push, so it sends the pop as a read. */
@@ -252,10 +285,11 @@ static void test_an_older_cluster_version_logs_every_write(void **state)
     four_stop(f);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_writes_that_change_something_get_an_entry),
+        cmocka_unit_test(test_no_command_changes_a_replica_outside_the_log),
         cmocka_unit_test(test_a_wrong_prediction_is_sent_again_in_order),
         cmocka_unit_test(test_a_deletion_still_ends_a_lease_to_fill),
         cmocka_unit_test(test_fencing_checks_get_an_entry),
@@ -266,5 +300,10 @@ int main(void)
         cmocka_unit_test(test_write_back_asks_the_owner),
         cmocka_unit_test(test_an_older_cluster_version_logs_every_write),
     };
+    if (argc != 2) {
+        fprintf(stderr, "usage: %s COMMANDS\n", argv[0]);
+        return 2;
+    }
+    commands_path = argv[1];
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -112,7 +112,8 @@ enum command_traits {
     /* The handler decides from the arguments whether it uses the engine, and so calls call_take_turn() itself. */
     TRAIT_MAY_USE_ENGINE = 1 << 24,
     /* The write may find nothing to do, as SET with NX does, and then needs no log entry. It must change data only
-     * through key_modified() or collection.h. For a command on keys, TRAIT_FREES and TRAIT_EXPIRY_ONLY imply this. */
+     * through key_modified(), collection.h or stream_change(). For a command on keys, TRAIT_FREES and
+     * TRAIT_EXPIRY_ONLY imply this. */
     TRAIT_CONDITIONAL = 1 << 22,
 };
 

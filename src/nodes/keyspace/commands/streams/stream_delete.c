@@ -218,7 +218,7 @@ static void xackdel_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"XDEL", -3, STREAM_WRITE(QUEUE_CHANGE) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream", "Deletes entries.",
-     "key id [id ...]", "0.2.0", ONE_STREAM, xdel_command, TRAIT_FREES},
+     "key id [id ...]", "0.2.0", ONE_STREAM, xdel_command, TRAIT_FREES | TRAIT_CONDITIONAL},
     {"XDELEX", -5, STREAM_WRITE(QUEUE_CHANGE) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream",
      "Deletes entries. DELREF also acknowledges them in all groups, and ACKED keeps those that a group still needs.",
      "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", "0.7.0", ONE_STREAM, xdelex_command, TRAIT_FREES,

@@ -276,7 +276,7 @@ static const struct command ROWS[] = {
      "Creates, moves and destroys consumer groups, and creates and deletes consumers.", "subcommand [argument ...]",
      "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1), xgroup_command, TRAIT_GROWS | TRAIT_FOR_CONSUMERS, XGROUP_SUBCOMMANDS},
     {"XACK", -4, STREAM_WRITE(ACK) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream", "Acknowledges entries.",
-     "key group id [id ...]", "0.2.0", ONE_STREAM, xack_command, TRAIT_FREES},
+     "key group id [id ...]", "0.2.0", ONE_STREAM, xack_command, TRAIT_FREES | TRAIT_CONDITIONAL},
     {"XPENDING", -3, STREAM_READ, engine_handle, "stream",
      "Shows the entries that were delivered and not acknowledged. ALL adds those without a consumer, as after "
      "QUEUE.NACK.",

@@ -62,6 +62,9 @@ bool stream_change(struct command_context *c, const struct stream *s, enum queue
                    struct reader *result)
 {
     struct buf out = {0};
+    if (command_lacks_entry(c)) {
+        return false;
+    }
     stream_apply(c, s, kind, buf_slice(op), &out);
     buf_swap(op, &out);
     buf_fini(&out);

@@ -198,7 +198,7 @@ static const struct command ROWS[] = {
      "0.2.0", ONE_STREAM, xadd_command, TRAIT_GROWS},
     {"XTRIM", -4, STREAM_WRITE(QUEUE_CHANGE), engine_handle, "stream", "Deletes the oldest entries.",
      "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]", "0.2.0", ONE_STREAM,
-     xtrim_command, TRAIT_FREES},
+     xtrim_command, TRAIT_FREES | TRAIT_CONDITIONAL},
     {"XSETID", -3, STREAM_WRITE(QUEUE_CHANGE) | CMD_FAST, engine_handle, "stream", "Sets a stream's last ID.",
      "key last-id [ENTRIESADDED count] [MAXDELETEDID id]", "0.2.0", ONE_STREAM, xsetid_command},
 };
