@@ -186,6 +186,7 @@ static void flush_begin(struct sim *s, struct sim_node *n)
         n->in_flight = i + 1;
     }
     n->syncing = true;
+    n->sync_began_us = s->now_us;
     sim_at(s, s->now_us + flush_us(s, n), SIM_LOG_DONE, n->index, 0, 0, NULL);
 }
 
@@ -251,7 +252,7 @@ static void flush_end(struct sim *s, struct sim_node *n)
         store_broke(s, n, STORE_LOG);
         return;
     }
-    struct event ev = {.type = EV_LOG_DONE, .seq = queue_take(s, n, count), .value = 100};
+    struct event ev = {.type = EV_LOG_DONE, .seq = queue_take(s, n, count), .value = s->now_us - n->sync_began_us};
     tell_room(n, &ev);
     TRACE(s, "n%u flushed up to batch %llu", n->index + 1, (unsigned long long)ev.seq);
     sim_node_give(s, n, &ev);

@@ -139,6 +139,7 @@ struct sim_node {
     bool syncing, retrying, preparing;
     uint8_t space_low; /* as EV_LOG_SPACE says it */
     uint64_t slow_sync_us;
+    uint64_t sync_began_us;
     uint64_t disk_hangs_until_us; /* No flush that begins before this time ends before it. */
     struct disk_job *jobs; /* that wait for the one that runs */
     bool job_runs;

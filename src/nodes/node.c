@@ -26,7 +26,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { HOUSEKEEPING_MS = 100, AWAKE_MS = 3, HOLD_MS = 2, STOOD_STILL_MS = 5000, DAMAGED_RETRY_MS = 5000 };
+enum { HOUSEKEEPING_MS = 100, AWAKE_MS = 3, HOLD_MS = 2, QUICK_FLUSH_US = 1000, STOOD_STILL_MS = 5000, DAMAGED_RETRY_MS = 5000 };
 
 void node_discard(struct node *n, void (*discard)(void *what), void *take_what)
 {
@@ -42,6 +42,11 @@ void node_discard(struct node *n, void (*discard)(void *what), void *take_what)
 void node_stay_awake(struct node *n)
 {
     n->awake_until_ms = n->now_ms + AWAKE_MS;
+}
+
+bool node_disk_is_quick(const struct node *n)
+{
+    return n->usual_flush_us <= QUICK_FLUSH_US;
 }
 
 void node_log_text(struct node *n, enum log_level level, struct log_about about, slice_t text)
@@ -105,6 +110,7 @@ static void node_log_done(struct node *n, uint64_t seq, uint64_t flush_us)
     syn_assert(seq <= n->log_seq);
     metrics_set(&n->metrics, METRIC_WAL_SIZE_BYTES, n->disk.log);
     n->log_done = seq > n->log_done ? seq : n->log_done;
+    n->usual_flush_us = (n->usual_flush_us * 7 + flush_us) / 8;
     disk_health_on_written(n);
     metrics_observe_us(&n->metrics, METRIC_WAL_FSYNC_SECONDS, flush_us);
     while (n->waits_count > 0) {
@@ -213,13 +219,18 @@ static uint64_t node_next_deadline(struct node *n)
     return at;
 }
 
-/* While a log write is on its way, what comes meanwhile is held back, to disk and to peers alike, and rides together when it is
- * done: the disk could not take it earlier, and each frame and wake-up serves more entries. A disk that takes longer than
- * HOLD_MS does not hold the peers back. */
+/* Returns true if a log write is in progress and should end so soon that waiting for it costs less than the frames and wake-ups that it saves. */
+static bool flush_ends_soon(const struct node *n)
+{
+    return n->log_done < n->log_seq && node_disk_is_quick(n) && n->now_ms - n->log_began_ms < HOLD_MS;
+}
+
+/* Returns true if the groups' records and messages should wait for a later turn (docs/internals/decisions/004-batching.md). Nothing waits for a slow disk:
+ * entries and acknowledgements leave at once, so several batches are in flight, and each node's log thread combines what arrives during its own sync. */
 static bool node_holds(const struct node *n)
 {
     if (n->log_done < n->log_seq) {
-        return n->now_ms - n->log_began_ms < HOLD_MS;
+        return flush_ends_soon(n);
     }
     /* Linger: those who were answered by the last batches are about to ask again; a batch of a few now would make them all wait for
      * two flushes. Never with one client, never longer than a clock tick. */
@@ -484,8 +495,7 @@ uint64_t node_deadline_ms(const struct node *n)
 
 uint64_t node_held_for(const struct node *n)
 {
-    bool idle = n->log_done < n->log_seq && n->now_ms - n->log_began_ms < HOLD_MS && n->now_ms >= n->awake_until_ms;
-    return idle ? n->log_seq : 0;
+    return flush_ends_soon(n) && n->now_ms >= n->awake_until_ms ? n->log_seq : 0;
 }
 
 void node_check(const struct node *n)

@@ -178,6 +178,7 @@ struct node {
     /* The sequence numbers of the last EF_LOG emitted and of the last one known to be durable, and the time at which
      * the last one was emitted. */
     uint64_t log_seq, log_done, log_began_ms;
+    uint64_t usual_flush_us; /* a moving average of the duration of log writes */
     /* Until this time, the driver must keep reading its sockets during log writes (node_stay_awake). */
     uint64_t awake_until_ms;
     uint32_t batch_entries; /* entries proposed here that have not been sent out yet */
@@ -264,6 +265,9 @@ void node_log_text(struct node *n, enum log_level level, struct log_about about,
  * afterwards. This function prevents that for the next few milliseconds. Call it when peers wait for replies that do
  * not need the log. */
 void node_stay_awake(struct node *n);
+
+/* Returns true if recent log writes were so short that delaying writes, in order to batch them, is worthwhile. */
+bool node_disk_is_quick(const struct node *n);
 /* Returns the origin, the number that identifies one run of a node in request IDs. It is derived from the data
  * directory's ID and its start count, and is never 0. Its lowest bit is 0, because requests that may wait at the leader
  * set that bit. */

@@ -50,6 +50,7 @@ struct four_link {
 
 struct four {
     uint64_t now_ms;
+    uint64_t flush_us;
     conn_id_t last_conn;
     struct four_node nodes[FOUR];
     struct four_link links[LINKS_MAX];
@@ -229,7 +230,7 @@ static void settle(struct four *f, int n)
             send_event(f, n,
                        &(struct event){.type = EV_LOG_DONE,
                                        .seq = f->nodes[n].log_seq,
-                                       .value = 100,
+                                       .value = f->flush_us != 0 ? f->flush_us : 100,
                                        .index = UINT64_MAX,
                                        .blocks = store_handoff(f->nodes[n].store, STORE_BOTH)->blocks});
         } else if (node_deadline_ms(f->nodes[n].node) > f->now_ms) {
@@ -521,6 +522,11 @@ void four_set_disk(struct four *f, int n, enum four_disk disk)
 void four_stall_log(struct four *f, int n, bool stalled)
 {
     f->nodes[n].log_stalled = stalled;
+}
+
+void four_set_flush_us(struct four *f, uint64_t us)
+{
+    f->flush_us = us;
 }
 
 void four_kill(struct four *f, int n)

@@ -80,6 +80,9 @@ void four_set_disk(struct four *f, int n, enum four_disk disk);
 /* While `stalled` is true, node n is not notified that its log writes are durable, as if its disk were slow. */
 void four_stall_log(struct four *f, int n, bool stalled);
 
+/* Sets the duration that all nodes are told their log writes have taken, which is 100 µs by default. */
+void four_set_flush_us(struct four *f, uint64_t us);
+
 /* Crashes node n, which must be up. Its disk is kept. */
 void four_kill(struct four *f, int n);
 

@@ -69,7 +69,8 @@ static void make_ready(struct client_queue *q)
         bool reads = !cache_here(q->n)->is_bft && !needs_entry(route);
         list_push_back(reads ? &e->ready_reads : &e->ready, &q->ready);
         /* The pacer waits for clients that it has seen before, and must not count the node itself as one. */
-        bool paced = !cache_here(q->n)->is_bft && !reads && (route->done == NULL || route->paced);
+        bool paced =
+            !cache_here(q->n)->is_bft && !reads && node_disk_is_quick(q->n) && (route->done == NULL || route->paced);
         q->wave = paced ? pacer_add(&e->pacer, route->paced ? route->client : q->conn, q->n->now_ms) : 0;
         e->offered = false;
     }

@@ -1,0 +1,63 @@
+/* Tests what a node holds back while a log write is in progress (docs/internals/decisions/004-batching.md). */
+#include "four_nodes.h"
+
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+/* Starts a cluster whose nodes have seen many log writes of `flush_us`, and returns its leader in *leader. */
+static struct four *start(uint64_t flush_us, int *leader)
+{
+    struct four *f = four_start_raft();
+    four_set_flush_us(f, flush_us);
+    for (int i = 0; i < 50; i++) {
+        assert_string_equal(four_ask(f, 0, 0, "SET warm-up 1"), "+OK\r\n");
+    }
+    four_run(f, 20);
+    *leader = (int)four_node(f, 0)->groups[0].leader - 1;
+    return f;
+}
+
+/* Sends two writes in consecutive milliseconds, while the leader's log write for the first one is in progress. Returns
+ * the number of log writes that the leader has begun. */
+static uint64_t writes_in_flight(uint64_t flush_us)
+{
+    int leader;
+    struct four *f = start(flush_us, &leader);
+    const struct node *n = four_node(f, leader);
+    four_stall_log(f, leader, true);
+    four_send(f, leader, 1, "SET a 1");
+    four_run(f, 1);
+    four_send(f, leader, 2, "SET b 1");
+    four_run(f, 1);
+    uint64_t in_flight = n->log_seq - n->log_done;
+    four_run(f, 10);
+    assert_string_equal(four_take(f, leader, 1), "+OK\r\n");
+    assert_string_equal(four_take(f, leader, 2), "+OK\r\n");
+    four_stop(f);
+    return in_flight;
+}
+
+static void test_entries_wait_for_a_quick_disk(void **state)
+{
+    (void)state;
+    assert_int_equal(writes_in_flight(1000), 1);
+}
+
+static void test_entries_do_not_wait_for_a_slow_disk(void **state)
+{
+    (void)state;
+    assert_int_equal(writes_in_flight(1100), 2);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_entries_wait_for_a_quick_disk),
+        cmocka_unit_test(test_entries_do_not_wait_for_a_slow_disk),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
