@@ -160,6 +160,17 @@ static int posix_truncate(void *ctx, int fd, uint64_t size)
     return r < 0 ? -errno : 0;
 }
 
+static int posix_allocate(void *ctx, int fd, uint64_t from, uint64_t to)
+{
+    (void)ctx;
+    int r;
+    do {
+        r = fallocate(fd, FALLOC_FL_ZERO_RANGE, (off_t)from, (off_t)(to - from));
+    } while (r < 0 && errno == EINTR);
+    bool unsupported = r < 0 && (errno == ENOSYS || errno == EINVAL || errno == EPERM); /* EPERM comes from a seccomp filter. */
+    return unsupported ? -EOPNOTSUPP : r < 0 ? -errno : 0;
+}
+
 static int posix_rename(void *ctx, const char *from, const char *to)
 {
     const struct files_posix *p = ctx;
@@ -234,7 +245,8 @@ static enum store_status refuse(struct files_posix *p, struct buf *error, const 
 static struct files files_of(struct files_posix *p)
 {
     return (struct files){p,          posix_open,     posix_close,  posix_pread,  posix_pwrite,   posix_sync,
-                          posix_uncache, posix_size, posix_truncate, posix_rename, posix_unlink, posix_sync_dir, posix_list, posix_room, NULL, posix_direct, false, false};
+                          posix_uncache, posix_size, posix_truncate, posix_rename, posix_unlink, posix_sync_dir, posix_list, posix_room, NULL, posix_direct, false, false,
+                          posix_allocate};
 }
 
 static struct files_posix *files_new(void)

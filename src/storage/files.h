@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/types.h>
 
-enum { FILES_ALIGN = 4096 };
+enum { FILES_ALIGN = 4096 }; /* The size of a page. */
 
 struct files {
     void *ctx;
@@ -29,11 +29,14 @@ struct files {
     int (*list)(void *ctx, void (*fn)(void *arg, const char *name), void *arg);
     uint64_t (*room)(void *ctx);                                       /* bytes that can still be written; UINT64_MAX: not known */
     const char *(*why)(void *ctx, int err);                            /* NULL: strerror says it well */
-    /* From now on whole sectors from memory at a multiple of FILES_ALIGN go to the device without the page cache; the rest, and where a file system cannot, as before. NULL: no
+    /* From now on whole sectors from memory at a multiple of 512 go to the device without the page cache; the rest, and where a file system cannot, as before. NULL: no
      * such thing. */
     void (*direct)(void *ctx, int fd);
     bool shared;                                                       /* others can reach them, too: sync_dir tells whether they are still ours and whole */
     bool zeroed;                                                       /* what truncate adds reads as zeros, takes no room, and may be written like the rest */
+    /* Makes the bytes [from, to) read as zeros and reserves their space, without writing them. The file grows if necessary, and needs a sync. The first write
+     * to each part then changes the file's metadata too. Returns -EOPNOTSUPP if the file system cannot do this. May be NULL. */
+    int (*allocate)(void *ctx, int fd, uint64_t from, uint64_t to);
 };
 
 /* -ESTALE from any of them: another process has the files since. */

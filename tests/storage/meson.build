@@ -1,6 +1,6 @@
 storage_fixture = static_library('storage_fixture', 'backlog_fixture.c', 'fixture.c', include_directories : src_inc,
   dependencies : [storage_dep, cmocka_dep])
-foreach t : ['backlog', 'backlog_crash', 'crash', 'log_read', 'drop_replica', 'held_snapshots', 'segment_growth', 'notes', 'snapshot', 'store']
+foreach t : ['backlog', 'backlog_crash', 'crash', 'log_read', 'drop_replica', 'held_snapshots', 'segment_allocation', 'segment_growth', 'notes', 'snapshot', 'store']
   test('store ' + t, executable('test_store_' + t, 'test_' + t + '.c', link_with : storage_fixture,
     include_directories : src_inc, dependencies : [storage_dep, cmocka_dep]), timeout : 120,
     suite : t in ['backlog_crash', 'crash'] ? ['storage', 'slow'] : 'storage',

@@ -340,7 +340,8 @@ enum store_status files_overlay_open(const char *dir, int scratch, struct files 
                           NULL,
                           NULL,
                           false,
-                          false};
+                          false,
+                          NULL};
     return STORE_OK;
 }
 

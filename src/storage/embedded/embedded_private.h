@@ -16,6 +16,7 @@ enum {
     SEGMENT_BYTES_FIRST = 1024 * 1024,
     SEGMENT_DOUBLINGS = 16,
     SEGMENT_ZERO_SLICE = 512 * 1024, /* zeros are written and synced in slices, so that the log's own syncs get between */
+    LARGE_BLOCKS_PER_SEGMENT = 128,  /* Blocks are large if a whole segment holds fewer than this many. */
     LOG_READERS = 4,         /* each holds what was logged between two hard states, a megabyte or so */
     FILE_NAME_BYTES = 64,
     ERROR_BYTES = 512,
@@ -44,6 +45,7 @@ struct segment_file { /* open for writing */
     int fd;          /* -1: none */
     uint64_t number;
     uint64_t bytes;
+    uint64_t written; /* The bytes from this offset on read as zeros, but may never have been written (files.allocate). */
 };
 
 struct ended { uint64_t segment, block; }; /* where a group's last replica ended; 0: none did */
@@ -72,6 +74,7 @@ struct log_side {
     uint32_t prev_crc;
     bool dirty;
     uint64_t synced;       /* last durable block */
+    uint64_t usual_block_bytes; /* A moving average of the size of blocks. */
     uint64_t reserve;      /* bytes of the disk that the log leaves alone */
     struct log_group *groups;
     struct ended *ended;   /* per group */
@@ -148,6 +151,7 @@ struct upkeep_side {
     struct segment_list segments;
     struct ended *ended;          /* per group */
     uint64_t synced;
+    bool large_blocks;            /* The result of log_has_large_blocks. */
 };
 
 struct store_handoff { /* handoff.c's: what one side has told and the other has not heard yet */
@@ -155,6 +159,7 @@ struct store_handoff { /* handoff.c's: what one side has told and the other has 
     struct segment_list segments;
     struct ended *ended;
     uint64_t synced;
+    bool large_blocks;
     struct segment_file ready;
     uint64_t reserve;
     uint64_t newest, made;        /* segments, by number */
@@ -175,6 +180,9 @@ bool segment_number(const char *name, uint64_t *number);
 void snapshot_name(char out[FILE_NAME_BYTES], uint32_t group, uint64_t index);
 bool snapshot_name_parse(const char *name, uint32_t *group, uint64_t *index);
 int segment_zero(const struct files *f, int fd, uint64_t from, uint64_t to);      /* and sync; 0 or -errno */
+/* Makes the bytes [from, to) of a segment durably zero, and updates file->written. For `large_blocks` it only allocates them, if the file system can.
+ * Returns 0 or -errno. */
+int segment_clear(const struct files *f, struct segment_file *file, uint64_t from, uint64_t to, bool large_blocks);
 void segment_direct(const struct files *f, int fd); /* its whole blocks need no page cache from now on */
 /* Puts what is known of a segment at the end of the list, or in the place of what was known of it. */
 void segment_list_put(struct segment_list *l, const struct segment *g, uint32_t groups);
@@ -186,6 +194,8 @@ enum store_status io_error(struct side_error *t, bool may_be_full, const char *w
 /* log_write.c */
 enum store_status log_append(struct log_side *s, slice_t records);
 enum store_status log_sync(struct log_side *s);
+/* Returns true if recent blocks were so large that writing zeros in advance would cost more than the metadata updates that it saves. */
+bool log_has_large_blocks(const struct log_side *s);
 bool log_end(struct log_side *s); /* marks a clean end. False: it could not */
 /* From now on blocks go to this segment. */
 void log_begin_segment(struct log_side *s, uint64_t number, uint64_t bytes, uint64_t first_block);

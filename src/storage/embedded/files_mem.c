@@ -261,7 +261,7 @@ static ssize_t mem_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t o
     if (h == NULL) {
         return -EBADF;
     }
-    syn_assert(!h->direct || (n % FILES_MEM_SECTOR == 0 && off % FILES_MEM_SECTOR == 0 && (uintptr_t)p % FILES_ALIGN == 0)); /* else a real one is slow from then on */
+    syn_assert(!h->direct || (n % FILES_MEM_SECTOR == 0 && off % FILES_MEM_SECTOR == 0 && (uintptr_t)p % FILES_MEM_SECTOR == 0)); /* else a real one is slow from then on */
     int err = begin(m, FILES_MEM_PWRITE, h->path);
     if (err != 0) {
         if (n > FILES_MEM_SECTOR && (off + n <= h->inode->size_now || has_room(m, off + n - h->inode->size_now))) {
@@ -338,6 +338,27 @@ static int mem_truncate(void *ctx, int fd, uint64_t size)
     return 0;
 }
 
+/* Until it is synced, the range is as unreliable as if zeros had been written to it. */
+static int mem_allocate(void *ctx, int fd, uint64_t from, uint64_t to)
+{
+    struct files_mem *m = ctx;
+    struct handle *h = handle_of(m, fd);
+    if (h == NULL) {
+        return -EBADF;
+    }
+    int err = begin(m, FILES_MEM_ALLOCATE, h->path);
+    if (err != 0) {
+        return err;
+    }
+    if (to > h->inode->size_now && !has_room(m, to - h->inode->size_now)) {
+        return -ENOSPC;
+    }
+    for (uint64_t off = from; off < to; off += PAGE) {
+        inode_write(h->inode, page_bytes(NULL), to - off < PAGE ? (size_t)(to - off) : PAGE, off);
+    }
+    return 0;
+}
+
 static int mem_rename(void *ctx, const char *from, const char *to)
 {
     struct files_mem *m = ctx;
@@ -392,7 +413,8 @@ static int mem_list(void *ctx, void (*fn)(void *arg, const char *name), void *ar
 struct files files_mem_table(struct files_mem *m)
 {
     return (struct files){m,        mem_open,     mem_close,  mem_pread,  mem_pwrite,   mem_sync,
-                          mem_uncache, mem_size, mem_truncate, mem_rename, mem_unlink, mem_sync_dir, mem_list, mem_room, NULL, mem_direct, false, false};
+                          mem_uncache, mem_size, mem_truncate, mem_rename, mem_unlink, mem_sync_dir, mem_list, mem_room, NULL, mem_direct, false, false,
+                          mem_allocate};
 }
 
 struct files_mem *files_mem_new(void)

@@ -32,6 +32,7 @@ static void handoff_log(struct store_handoff *b, struct log_side *s)
     }
     memcpy(b->ended, s->ended, groups * sizeof *b->ended);
     b->synced = s->synced;
+    b->large_blocks = log_has_large_blocks(s);
     b->begun = s->begun;
     b->newest = s->file.number;
     s->reserve = b->reserve;
@@ -51,6 +52,7 @@ static void handoff_upkeep(struct store_handoff *b, struct upkeep_side *s)
     segment_list_fini(&b->segments);
     memcpy(s->ended, b->ended, groups * sizeof *s->ended);
     s->synced = b->synced;
+    s->large_blocks = b->large_blocks;
     b->reserve = s->reserve;
     b->made = s->made;
     b->gone = s->gone;

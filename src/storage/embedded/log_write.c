@@ -152,8 +152,25 @@ static void align(struct buf *b)
     }
 }
 
+bool log_has_large_blocks(const struct log_side *s)
+{
+    return s->usual_block_bytes > s->options.segment_bytes / LARGE_BLOCKS_PER_SEGMENT;
+}
+
+/* Returns the offset up to which zeros must follow a block that ends at `end`. They overwrite what a failed write has left. In a segment that was only allocated,
+ * they complete the last page, which the kernel would do more slowly, and spare the next small blocks an update of the file's metadata. */
+static uint64_t padded_end(const struct log_side *s, const struct segment_file *f, uint64_t end)
+{
+    if (end > f->written && s->files.allocate != NULL) {
+        uint64_t wanted = end + (log_has_large_blocks(s) ? 0 : SEGMENT_ZERO_SLICE), limit = f->bytes / BLOCK_ALIGN * BLOCK_ALIGN;
+        wanted = (wanted + FILES_ALIGN - 1) / FILES_ALIGN * FILES_ALIGN;
+        end = wanted < limit ? wanted : limit;
+    }
+    return s->scratch_segment == f->number && s->scratch_end > end ? s->scratch_end : end;
+}
+
 /* Builds a block for this place and writes it there; the writer itself does not move on. */
-static enum store_status write_block(struct log_side *s, enum block_kind kind, const struct segment_file *f, uint64_t off,
+static enum store_status write_block(struct log_side *s, enum block_kind kind, struct segment_file *f, uint64_t off,
                                      struct block_header *h)
 {
     struct buf *b = &s->block;
@@ -161,28 +178,33 @@ static enum store_status write_block(struct log_side *s, enum block_kind kind, c
                                .segment_bytes = f->bytes, .number = s->next_block,
                                .synced = s->synced, .prev_crc = s->prev_crc};
     block_seal(b, h);
-    uint64_t end = off + b->len;
-    if (s->scratch_end > end && s->scratch_segment == f->number) {
-        size_t more = (size_t)(s->scratch_end - end);
-        memset(buf_reserve(b, more), 0, more);
-        b->len += more;
-    }
+    uint64_t end = padded_end(s, f, off + b->len);
+    size_t len = (size_t)(end - off);
+    /* A virtual disk fills new space twice as fast if the pages of the buffer line up with those of the file. */
+    size_t skip = end > f->written ? (size_t)(off % FILES_ALIGN) : 0;
+    buf_reserve(b, skip + len - b->len);
     align(b);
-    ssize_t n = s->files.pwrite(s->files.ctx, f->fd, b->ptr, b->len, off);
+    if (skip > 0) {
+        memmove(b->ptr + skip, b->ptr, b->len);
+    }
+    memset(b->ptr + skip + b->len, 0, len - b->len);
+    ssize_t n = s->files.pwrite(s->files.ctx, f->fd, b->ptr + skip, len, off);
     if (n < 0) {
         char name[FILE_NAME_BYTES];
         segment_name(name, f->number);
-        s->scratch_end = off + b->len;
+        s->scratch_end = end;
         s->scratch_segment = f->number;
         return io_error(&s->error, true, "write", name, (int)n);
     }
-    syn_assert((size_t)n == b->len);
+    syn_assert((size_t)n == len);
+    f->written = end > f->written ? end : f->written;
     return STORE_OK;
 }
 
 static void advance(struct log_side *s, uint64_t off, const struct block_header *h)
 {
     s->off = off + block_span(h->body_len);
+    s->usual_block_bytes = (s->usual_block_bytes * 7 + block_span(h->body_len)) / 8;
     s->prev_crc = h->header_crc;
     s->next_block++;
     s->scratch_end = 0;
@@ -198,7 +220,7 @@ static void begin_block(struct log_side *s)
 
 static enum store_status extend(struct log_side *s, struct segment_file *f, uint64_t bytes)
 {
-    int err = segment_zero(&s->files, f->fd, f->bytes, bytes);
+    int err = segment_clear(&s->files, f, f->bytes, bytes, log_has_large_blocks(s));
     if (err != 0) {
         char name[FILE_NAME_BYTES];
         segment_name(name, f->number);

@@ -327,7 +327,7 @@ static enum store_status adopt(struct scan *c, uint64_t *torn_bytes)
         return st != STORE_OK ? st : broken(c, "sync", err);
     }
     segment_direct(&s->files, c->fd);
-    s->file = (struct segment_file){c->fd, c->numbers[c->last_at], c->size};
+    s->file = (struct segment_file){c->fd, c->numbers[c->last_at], c->size, c->last_off};
     c->fd = -1;
     s->off = c->last_off;
     s->next_block = c->next;

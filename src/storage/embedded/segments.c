@@ -125,6 +125,17 @@ int segment_zero(const struct files *f, int fd, uint64_t from, uint64_t to)
     return 0;
 }
 
+int segment_clear(const struct files *f, struct segment_file *file, uint64_t from, uint64_t to, bool large_blocks)
+{
+    int err = large_blocks && f->allocate != NULL ? f->allocate(f->ctx, file->fd, from, to) : -EOPNOTSUPP;
+    if (err != -EOPNOTSUPP) {
+        return err == 0 ? f->sync(f->ctx, file->fd) : err;
+    }
+    err = segment_zero(f, file->fd, from, to);
+    file->written = err == 0 && file->written >= from ? to : file->written;
+    return err;
+}
+
 /* Zeroes `from`, an old segment or nothing yet, and gives it the next number. */
 static int make_ready(struct upkeep_side *s, const char *from, struct segment_file *out)
 {
@@ -139,7 +150,7 @@ static int make_ready(struct upkeep_side *s, const char *from, struct segment_fi
         err = f->truncate(f->ctx, out->fd, out->bytes);
     }
     if (err == 0 && !(MUTANT("S30") && size > 0)) {
-        err = segment_zero(f, out->fd, 0, out->bytes);
+        err = segment_clear(f, out, 0, out->bytes, s->large_blocks && !s->low); /* Reallocating a spare may need free space. */
     }
     char name[FILE_NAME_BYTES];
     segment_name(name, out->number);
