@@ -39,10 +39,11 @@ static void play_begin(struct play *p, uint64_t disk_bytes)
 static void measure(struct play *p)
 {
     uint64_t oldest = p->at;
-    p->disk.state = 0;
+    p->disk.state = p->disk.grown = 0;
     for (int g = 0; g < GROUPS; g++) {
         oldest = p->from[g] < oldest ? p->from[g] : oldest;
         p->disk.state += p->newest[g];
+        p->disk.grown += p->newest[g] > 0 ? p->live[g] - p->newest[g] : 0;
     }
     p->disk.log = p->at - oldest;
     p->log_most = p->disk.log > p->log_most ? p->disk.log : p->log_most;
@@ -72,20 +73,19 @@ static void write_to(struct play *p, int g, uint64_t bytes, uint64_t grows)
     }
 }
 
-/* Grows the total state to `state` bytes and then overwrites it twice. Writes go to the groups in `share`, in
+/* Grows the total state to `state` bytes and then overwrites it five times. Writes go to the groups in `share`, in
  * rotation. */
 static void play_load(struct play *p, uint64_t state, const int *share, int shares)
 {
     uint64_t step = state / 2000;
-    for (uint64_t done = 0, i = 0; done < 3 * state; done += step, i++) {
+    for (uint64_t done = 0, i = 0; done < 6 * state; done += step, i++) {
         write_to(p, share[i % (uint64_t)shares], step, done < state ? step : 0);
     }
 }
 
 static const int even[] = {0, 1, 2, 3, 4, 5}, uneven[] = {0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0}, one[] = {3};
 
-/* Total write amplification should stay below five. The log writes each byte twice, because segments are zeroed first,
- * so allowing snapshots another factor of two leaves a margin of one. */
+/* Snapshots should add about half a byte to each byte of log. */
 static void test_snapshots_write_little_at_any_size(void **state)
 {
     (void)state;
@@ -98,11 +98,19 @@ static void test_snapshots_write_little_at_any_size(void **state)
             struct play p;
             play_begin(&p, 0);
             play_load(&p, size, loads[l].share, loads[l].n);
-            assert_true(p.snapshot_bytes <= 2 * p.at);
-            assert_true(p.log_most <= (size > 64 * MB ? size : 64 * MB) + size / 1000);
+            assert_true(p.snapshot_bytes <= p.at * 6 / 10);
+            assert_true(p.log_most <= (size > 32 * MB ? 2 * size : 64 * MB) + size / 1000);
             assert_true(size < 64 * MB || p.snapshots > 0);
         }
     }
+}
+
+static void test_the_log_may_be_twice_as_large_as_new_snapshots(void **state)
+{
+    (void)state;
+    struct snapshot_disk d = {.log_min = 64 * MB, .state = GB, .grown = 2 * GB, .free_bytes = UINT64_MAX};
+    assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 6 * GB - 1, .state = GB}));
+    assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 6 * GB, .state = GB}));
 }
 
 static void test_an_idle_group_does_not_hold_the_log(void **state)
@@ -173,9 +181,9 @@ static void test_a_held_log_is_bounded_by_the_data_and_the_disk(void **state)
 {
     (void)state;
     struct snapshot_disk d = {
-        .log_min = 64 * MB, .state = 2 * GB, .files = 5 * GB, .log = 22 * GB, .free_bytes = UINT64_MAX};
+        .log_min = 64 * MB, .state = GB, .grown = GB, .files = 5 * GB, .log = 29 * GB, .free_bytes = UINT64_MAX};
     assert_true(snapshot_log_may_grow(&d));
-    d.log = 23 * GB;
+    d.log = 30 * GB;
     assert_false(snapshot_log_may_grow(&d));
     d.log = 2 * GB;
     assert_false(snapshot_must_wait_for_readers(&d));
@@ -191,6 +199,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_snapshots_write_little_at_any_size),
+        cmocka_unit_test(test_the_log_may_be_twice_as_large_as_new_snapshots),
         cmocka_unit_test(test_an_idle_group_does_not_hold_the_log),
         cmocka_unit_test(test_the_log_leaves_room_for_snapshots),
         cmocka_unit_test(test_log_max_keeps_the_log_short),

@@ -50,13 +50,25 @@ static uint64_t shrunk_bytes(const struct group_space *s, uint64_t estimate)
     return before > 0 ? s->state_bytes / before * decrease : 0;
 }
 
+/* Estimates by how many bytes the next snapshot will be larger than the newest one, assuming that new data compresses
+ * equally well. The overhead of a tiny snapshot does not count, and without a snapshot the result is 0. */
+static uint64_t grown_bytes(const struct group_space *s, uint64_t estimate)
+{
+    enum { PARTS = 1024 };
+    if (estimate <= s->state_estimate || s->state_estimate == 0) {
+        return 0;
+    }
+    uint64_t stored_parts = s->state_bytes < s->state_estimate ? s->state_bytes * PARTS / s->state_estimate : PARTS;
+    return (estimate - s->state_estimate) * stored_parts / PARTS;
+}
+
 void space_init(struct node *n)
 {
     n->log_offset = LOG_START_OFFSET;
     n->disk = (struct snapshot_disk){.log_min = n->opt.log_bytes_least, .free_bytes = UINT64_MAX};
 }
 
-/* Normally the log may grow as large as the state. At cluster version 1 it is kept short, because the node may still be
+/* Normally the log may grow with the state. At cluster version 1 it is kept short, because the node may still be
  * downgraded to a release that holds every entry after the snapshot in memory. */
 void space_on_disk_status(struct node *n, uint64_t log, uint64_t free_bytes)
 {
@@ -82,6 +94,12 @@ void space_applied(const struct node *n, struct node_group *g)
     s->log_from_next = s->log_from_next != 0 ? s->log_from_next : n->log_offset;
 }
 
+static void set_grown(struct node *n, struct node_group *g, uint64_t bytes)
+{
+    n->disk.grown += bytes - g->space.grown_bytes;
+    g->space.grown_bytes = bytes;
+}
+
 static void set_state(struct node *n, struct node_group *g, uint64_t bytes)
 {
     n->disk.state += bytes - g->space.state_bytes;
@@ -97,12 +115,14 @@ static void set_files(struct node *n, struct node_group *g, uint64_t bytes)
 void space_ended(struct node *n, struct node_group *g)
 {
     set_state(n, g, 0);
+    set_grown(n, g, 0);
     set_files(n, g, 0);
 }
 
 void space_restored(struct node *n, struct node_group *g, uint64_t bytes)
 {
     set_state(n, g, bytes);
+    set_grown(n, g, 0);
     g->space.state_estimate = space_estimate_state(g);
     g->space.dead_bytes = 0;
 }
@@ -137,6 +157,7 @@ void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes)
     g->space.state_estimate = g->space.state_estimate_next;
     g->space.dead_bytes = 0;
     set_state(n, g, bytes);
+    set_grown(n, g, grown_bytes(&g->space, space_estimate_state(g)));
 }
 
 static uint64_t pinned_log_bytes(const struct node *n, const struct node_group *g)
@@ -197,6 +218,9 @@ void space_duty(struct node *n, struct node_group *g)
         if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN)) {
             services_prune_files(n, g);
         }
+    }
+    if (s->log_from != 0) {
+        set_grown(n, g, grown_bytes(s, space_estimate_state(g)));
     }
     snapshot_holds_update(n, g);
     if (space_wants_snapshot(n, g) || g->receiver != NULL) {

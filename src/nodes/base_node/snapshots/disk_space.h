@@ -16,6 +16,7 @@ struct group_space {
     uint64_t state_bytes;         /* The size of the newest snapshot. */
     uint64_t state_estimate;      /* The estimated size of the state when the newest snapshot was started. */
     uint64_t state_estimate_next; /* The estimated size of the state when the snapshot in progress was started. */
+    uint64_t grown_bytes;         /* How much larger a new snapshot would be, as last computed. */
     uint64_t file_bytes;          /* The size of the group's backlog files, as last computed. */
     uint64_t dead_bytes;          /* The bytes that a new snapshot would free, as last computed. */
     uint64_t replay_work;         /* The work of the long entries since the newest snapshot was started. */

@@ -11,6 +11,7 @@ struct snapshot_disk {
     uint64_t log_min;    /* The log may grow to this size however small the state is. */
     uint64_t log_max;    /* The upper limit for the log's size; 0 if there is none. */
     uint64_t state;      /* The total size of all groups' newest snapshots. */
+    uint64_t grown;      /* An estimate of how much larger new snapshots would be. */
     uint64_t files;      /* The total size of all groups' backlog files. */
     uint64_t log;        /* The total size of the log files. */
     uint64_t free_bytes; /* The free disk space; UINT64_MAX if unknown. */
