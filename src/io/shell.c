@@ -223,7 +223,7 @@ void shell_event(struct shell *s, struct event *ev)
     node_step(s->node, ev, &fx);
     s->turn_open |= ev->type != EV_TURN_END && (ev->type != EV_CONN_DRAINED || ev->ok);
     for (uint32_t i = 0; i < fx.count; i++) {
-        bool begins = fx.items[i].type == EF_LOG && fx.count - i > MANY_EFFECTS;
+        bool begins = fx.items[i].type == EF_LOG && (fx.count - i > MANY_EFFECTS || node_held_for(s->node) == 0);
         shell_effect(s, &fx.items[i]);
         if (begins) {
             log_thread_go(s->log); /* else it begins behind them, which may be the loop's own */

@@ -67,6 +67,7 @@ service_files += files(
   'base_node/recovery/reseed.c',
   'base_node/rejoin.c',
   'base_node/replica/apply.c',
+  'base_node/replica/apply_delay.c',
   'base_node/replica/costly_entries.c',
   'base_node/replica/disk_health.c',
   'base_node/replica/divergence.c',

@@ -53,11 +53,42 @@ static void test_entries_do_not_wait_for_a_slow_disk(void **state)
     assert_int_equal(writes_in_flight(1100), 2);
 }
 
+/* Gives a follower a new entry together with the commit of the previous one, while its disk completes no write.
+ * Returns the milliseconds until it has applied the committed entry. */
+static int apply_delay_ms(uint64_t flush_us)
+{
+    int leader, ms = 0, turns = 0;
+    struct four *f = start(flush_us, &leader);
+    int follower = (leader + 1) % FOUR;
+    const struct node_group *g = &four_node(f, follower)->groups[0];
+    uint64_t applied = g->applied;
+    assert_string_equal(four_ask(f, leader, 1, "SET a 1"), "+OK\r\n");
+    four_stall_log(f, follower, true);
+    four_send(f, leader, 1, "SET b 1");
+    struct consensus_status st = {0};
+    while (g->applied == applied) {
+        assert_true(++turns < 20);
+        four_run(f, 1);
+        ms += st.commit > g->applied;
+        consensus_status(g->consensus, &st);
+    }
+    four_stop(f);
+    return ms;
+}
+
+static void test_a_follower_waits_briefly_for_a_quick_write_before_it_applies(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_delay_ms(1000), 2);
+    assert_int_equal(apply_delay_ms(1100), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entries_wait_for_a_quick_disk),
         cmocka_unit_test(test_entries_do_not_wait_for_a_slow_disk),
+        cmocka_unit_test(test_a_follower_waits_briefly_for_a_quick_write_before_it_applies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,6 +7,7 @@
  * (a new leader goes on from the newest time in its log). G3 a result is sent to a remote asker only by the leader, to a local
  * one by every replica that applies it: the second answer to a request finds it gone and is dropped. */
 #include "nodes/base_node/replica/apply.h"
+#include "nodes/base_node/replica/apply_delay.h"
 #include "nodes/base_node/replica/entries_in_memory.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
@@ -399,7 +400,9 @@ void group_deliver(struct node *n, struct node_group *g)
 {
     schedule_mark(n, g->id); /* It may have been touched in an earlier turn, whose output was held. */
     group_notice(n, g);
-    group_apply_committed(n, g);
+    if (!apply_is_delayed(n, g)) {
+        group_apply_committed(n, g);
+    }
     group_notice(n, g);
     settled_advance(n, g);
     reads_confirmed(g);
@@ -510,6 +513,7 @@ uint64_t group_deadline(const struct node *n, const struct node_group *g)
     }
     uint64_t at = g->consensus != NULL ? consensus_deadline_ms(g->consensus) : UINT64_MAX;
     at = costly_deadline(n, g) < at ? costly_deadline(n, g) : at;
+    at = apply_delay_deadline_ms(n, g) < at ? apply_delay_deadline_ms(n, g) : at;
     if (snapshot_has_step(g) && g->snap.next_step_ms < at) {
         at = g->snap.next_step_ms;
     }

@@ -33,6 +33,13 @@ struct store_group;
  * is applied under the group's current one. */
 enum { ENTRY_TIME_BYTES = 8 };
 
+/* A follower's postponement of committed entries, in favour of acknowledging new ones (replica/apply_delay.h). */
+struct apply_delay {
+    enum { APPLY_NOW, APPLY_AFTER_WRITE, APPLY_NEXT_TURN } state;
+    uint64_t index;       /* With APPLY_AFTER_WRITE, the entry that should become durable first. */
+    uint64_t deadline_ms; /* The time at which that wait ends in any case. */
+};
+
 /* A node has one of these for every group of the cluster, whether or not it hosts a replica. */
 struct node_group {
     uint32_t id;
@@ -108,6 +115,7 @@ struct node_group {
     /* Since when the next entry, which runs a script, has been waiting for its share of this node's CPU time; 0 if it
      * is not waiting (replica/costly_entries.h). */
     uint64_t waiting_since_ms;
+    struct apply_delay apply_delay;
     struct list reads; /* The queued reads (struct pending_read). */
     struct group_settled settled;
 
