@@ -110,7 +110,8 @@ static void node_log_done(struct node *n, uint64_t seq, uint64_t flush_us)
     syn_assert(seq <= n->log_seq);
     metrics_set(&n->metrics, METRIC_WAL_SIZE_BYTES, n->disk.log);
     n->log_done = seq > n->log_done ? seq : n->log_done;
-    n->usual_flush_us = (n->usual_flush_us * 7 + flush_us) / 8;
+    uint64_t counted_us = flush_us < 2 * QUICK_FLUSH_US ? flush_us : 2 * QUICK_FLUSH_US; /* One stall does not make a disk slow. */
+    n->usual_flush_us = (n->usual_flush_us * 7 + counted_us) / 8;
     disk_health_on_written(n);
     metrics_observe_us(&n->metrics, METRIC_WAL_FSYNC_SECONDS, flush_us);
     while (n->waits_count > 0) {
