@@ -232,22 +232,33 @@ def flags_of(costs: list[float]) -> list[str]:
         (['GROWS'] if ours[1] > allowed_growth * ours[0] else [])
 
 
-def sweep_row(case: Case, servers: list[Server], pipeline: int) -> bool:
-    """Prints the row of a case, and returns true if it meets both limits."""
-    servers = [server for server in servers if case.measured[0] in server.commands]
-    costs = [float('inf')] * len(servers)
-    try:
-        for _ in range(ATTEMPTS):
-            costs = [min(cost, server.measure(case, pipeline)) for cost, server in zip(costs, servers)]
-            if not flags_of(costs):
-                break
-    except CommandError as error:
-        print(f'{case.label[:56]:56} FAILS {error}', flush=True)
-        return False
+def sweep(rows: list[Case], servers: list[Server], pipeline: int) -> list[str]:
+    """Prints each row, and returns the labels of those that miss a limit. A flagged row is repeated after all others,
+    when background work such as a snapshot has probably ended."""
+    waiting = [(case, [float('inf')] * len(servers)) for case in rows]
+    missed = []
+    for attempt in range(1, ATTEMPTS + 1):
+        current, waiting = waiting, []
+        for case, lowest in current:
+            able = [server for server in servers if case.measured[0] in server.commands]
+            try:
+                costs = [min(cost, server.measure(case, pipeline)) for cost, server in zip(lowest, able)]
+            except CommandError as error:
+                print(f'{case.label[:56]:56} FAILS {error}', flush=True)
+                missed.append(case.label)
+                continue
+            if flags_of(costs) and attempt < ATTEMPTS:
+                waiting.append((case, costs))
+            else:
+                print_row(case, costs)
+                missed += [case.label] if flags_of(costs) else []
+    return missed
+
+
+def print_row(case: Case, costs: list[float]) -> None:
     columns = [f'{costs[size]:8.1f} ' + (f'{costs[size + 2]:8.1f} {costs[size] / costs[size + 2]:5.1f}' if costs[2:] else
                                          ' ' * 14) for size in (0, 1)]
     print(f'{case.label[:56]:56}', *columns, *flags_of(costs), flush=True)
-    return not flags_of(costs)
 
 
 def main() -> int:
@@ -271,7 +282,7 @@ def main() -> int:
             server.load(cases.data)
         print(' ' * 56, *(f'{f"{length} B, {count} elements":>23}' for length, count in sizes))
         print(' ' * 56, *[' Synaxis    Redis ratio'] * 2)
-        missed = [case.label for case in rows if not sweep_row(case, servers, args.pipeline)]
+        missed = sweep(rows, servers, args.pipeline)
     without_case = sorted(servers[0].commands - cases.omitted - {case.measured[0] for case in cases.rows})
     print(f'\n{len(rows) - len(missed)} of {len(rows)} rows meet both limits.', *missed, sep='\n  ')
     print('Omitted on purpose:', *sorted(cases.omitted))
