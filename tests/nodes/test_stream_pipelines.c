@@ -165,6 +165,41 @@ static void test_commands_on_a_large_stream_share_a_batch(void **state)
     stream_commands_share_a_batch(*state);
 }
 
+/* Adds the entries 1-1 to 12-1, with 256 KiB of padding after each. */
+static void fill_sparsely(struct scene *s)
+{
+    for (int i = 1; i <= 12; i++) {
+        char add[160];
+        snprintf(add, sizeof add,
+                 "EVAL \"redis.call('XADD', 's', '%d-1', 'f', 'v') "
+                 "redis.call('XADD', 's', '%d-2', 'pad', string.rep('x', 256 * 1024)) return 1\" 1 s",
+                 i, i);
+        assert_string_equal(write_at_leader(s, add), ":1\r\n");
+    }
+}
+
+static void test_scattered_entries_are_fetched_before_later_writes(void **state)
+{
+    struct scene *s = *state;
+    fill_sparsely(s);
+    assert_int_equal(count(pipeline(s, "XCLAIM s g c 0 1-1 2-1 3-1 4-1 5-1 6-1 FORCE\r\nXLEN s"), "$1\r\nv"), 6);
+    assert_int_equal(s->requests, 1);
+    const char *replies = pipeline(s, "XCLAIM s g c 0 1-1 2-1 3-1 4-1 5-1 6-1 7-1 8-1 9-1 10-1 FORCE\r\nDEL s");
+    assert_int_equal(count(replies, "$1\r\nv"), 10);
+    assert_int_equal(s->requests, 3); /* the claim, the fetch and DEL */
+}
+
+static void test_a_long_read_is_handed_back(void **state)
+{
+    struct scene *s = *state;
+    fill_sparsely(s);
+    assert_non_null(strstr(pipeline(s, "XREADGROUP GROUP g c COUNT 8 STREAMS s >\r\nPING"), "*8\r\n" ENTRY("1-1")));
+    assert_int_equal(s->requests, 1);
+    assert_non_null(strstr(pipeline(s, "XREADGROUP GROUP g c STREAMS s >\r\nDEL s"), "*16\r\n" ENTRY("5-1")));
+    assert_true(s->requests >= 3); /* the engine's attempt, the handler's claim and DEL */
+    assert_string_equal(write_at_leader(s, "EXISTS s"), ":0\r\n");
+}
+
 static void test_empty_polls_write_no_entry(void **state)
 {
     struct scene *s = *state;
@@ -226,9 +261,13 @@ static void test_reads_behind_a_blocked_one_end_with_their_client(void **state)
 static void test_a_release_passes_a_read_that_blocks_behind_a_write(void **state)
 {
     struct scene *s = *state;
-    assert_non_null(strstr(pipeline(s, "LOCK.ACQUIRE r EXCLUSIVE"), "token"));
-    assert_string_equal(pipeline(s, "SET before 1\r\n" AWAIT_NEW "\r\nLOCK.RELEASE r"), "+OK\r\n");
-    assert_non_null(strstr(write_at_leader(s, "LOCK.ACQUIRE r EXCLUSIVE"), "token"));
+    char id[32], commands[160];
+    const char *grant = strstr(pipeline(s, "LOCK.ACQUIRE r EXCLUSIVE"), "lock_id");
+    assert_non_null(grant);
+    assert_int_equal(sscanf(grant, "lock_id %*s %31s", id), 1);
+    snprintf(commands, sizeof commands, "SET before 1\r\n" AWAIT_NEW "\r\nLOCK.RELEASE r %s", id);
+    assert_string_equal(pipeline(s, commands), "+OK\r\n");
+    assert_non_null(strstr(write_at_leader(s, "LOCK.ACQUIRE r EXCLUSIVE"), "lock_id"));
 }
 
 static void test_a_queue_topic_is_read_in_order(void **state)
@@ -246,6 +285,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_commands_on_a_small_stream_share_a_batch, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_commands_on_a_large_stream_share_a_batch, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_commands_on_a_large_stream_share_a_batch, start_pbft, stop),
+        cmocka_unit_test_setup_teardown(test_scattered_entries_are_fetched_before_later_writes, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_a_long_read_is_handed_back, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_empty_polls_write_no_entry, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_empty_polls_write_no_entry, start_write_back, stop),
         cmocka_unit_test_setup_teardown(test_script_commands_share_a_batch_and_keep_their_order, start_raft, stop),
