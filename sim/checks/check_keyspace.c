@@ -11,6 +11,7 @@
 #include "nodes/cache_node/cache_sim_probes.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/doors/command.h"
+#include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/node_state.h"
@@ -232,18 +233,30 @@ void engine_check_applied(struct sim_node *n, uint32_t group, const struct appli
         cache_check_cleared(n, group);
     }
     struct reader units = reader_of(out->units), results = reader_of(out->results);
+    struct reader pops = reader_of(out->attached_pops);
     struct unit_result result;
-    for (struct unit u; batch_next_unit(&units, &u) && unit_result_next(&results, u.flags, &result);) {
+    struct executed_pop pop;
+    bool has_pop = keyspace_on(s) && executed_pop_next(&pops, &pop);
+    struct executed_unit x = {.group = group, .index = e->index, .log_ms = e->time_ms};
+    if (keyspace_on(s)) {
+        x.call = (struct model_call){.memory = &s->keys->memory,
+                                     .now_ms = e->time_ms + n->node->groups[group].clock.downtime_ms,
+                                     .may_lack_memory = keyspace_evicts(s)};
+    }
+    struct unit u;
+    for (uint32_t i = 0; batch_next_unit(&units, &u) && unit_result_next(&results, u.flags, &result); i++) {
         s->r->units++;
         s->r->deferred += result.status >= UNIT_DEFERRED;
         if (keyspace_on(s) && result.status == UNIT_REDIRECTED) {
             unwrap_redirection(s, group, &u, &result);
         }
         if (keyspace_on(s) && (result.status == UNIT_DONE || stopped_after_writing(n, group, &u, &result))) {
-            uint64_t now_ms = e->time_ms + n->node->groups[group].clock.downtime_ms;
-            struct model_call call = {
-                .memory = &s->keys->memory, .now_ms = now_ms, .may_lack_memory = keyspace_evicts(s)};
-            unit_executed(s, &u, &(struct executed_unit){group, e->index, e->time_ms, result.body, call});
+            x.body = result.body;
+            unit_executed(s, &u, &x);
+        }
+        for (; has_pop && pop.after_unit == i; has_pop = executed_pop_next(&pops, &pop)) {
+            x.body = pop.result;
+            blocking_pops_executed(s, &x, pop.op);
         }
     }
 }

@@ -315,6 +315,11 @@ bool services_write_is_retryable(slice_t payload)
                : belongs_to(payload, SERVICE_OLD_TRANSACTION) && legacy_transaction_is_retryable(payload);
 }
 
+slice_t services_extend_write(struct node *n, const struct node_group *g, slice_t payload)
+{
+    return belongs_to(payload, SERVICE_ENGINE) ? engine_attach_pops(n, g, payload) : payload;
+}
+
 bool services_register_session(struct node *n, struct request *r)
 {
     if (belongs_to(buf_slice(&r->payload), SERVICE_ENGINE)) {

@@ -120,6 +120,25 @@ static void a_batch_in_the_name_of_another_node_is_refused(void **state)
     assert_agreement_and_stop(f);
 }
 
+/* Only a Raft leader may attach pops to a batch. */
+static void a_batch_with_attached_pops_is_refused(void **state)
+{
+    (void)state;
+    enum { FLAGS_AT = 1 + 4 * sizeof(uint64_t) };
+    struct four *f = start();
+    struct buf copy = {0}, forged = {0};
+    record(f, LIAR, "RPUSH q a", &copy);
+    buf_append(&forged, copy.ptr, FLAGS_AT + 1);
+    forged.ptr[FLAGS_AT] |= BATCH_POPS;
+    buf_put_bytes(&forged, SLICE_NONE);
+    buf_append(&forged, copy.ptr + FLAGS_AT + 1, copy.len - FLAGS_AT - 1);
+    assert_refused(f, &forged, true);
+    assert_refused(f, &copy, false);
+    buf_fini(&copy);
+    buf_fini(&forged);
+    assert_agreement_and_stop(f);
+}
+
 static void damaged_copies_of_a_transaction_are_survived(void **state)
 {
     (void)state;
@@ -395,6 +414,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_batch_in_the_name_of_another_node_is_refused),
+        cmocka_unit_test(a_batch_with_attached_pops_is_refused),
         cmocka_unit_test(damaged_copies_of_a_transaction_are_survived),
         cmocka_unit_test(damaged_waiter_messages_are_survived),
         cmocka_unit_test(damaged_pubsub_messages_are_survived),

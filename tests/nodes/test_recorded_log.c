@@ -181,11 +181,17 @@ static void replay(slice_t log, struct transcript *t)
 static void send_commands(slice_t commands)
 {
     struct buf pipeline = {0};
+    conn_id_t waiter = 1;
     one_open(&o, 1, DOOR_RESP);
     while (commands.len > 0 || pipeline.len > 0) {
         slice_t line = next_line(&commands);
         if (starts_with(line, "wait ")) {
             one_run(&o, strtoull((const char *)line.ptr + strlen("wait "), NULL, 10));
+        } else if (starts_with(line, "block ")) {
+            buf_printf(&pipeline, "%.*s\r\n%c", (int)(line.len - strlen("block ")), line.ptr + strlen("block "), 0);
+            one_open(&o, ++waiter, DOOR_RESP);
+            one_send(&o, waiter, (const char *)pipeline.ptr);
+            buf_clear(&pipeline);
         } else if (line.len > 0 && line.ptr[0] != '#') {
             buf_printf(&pipeline, "%s%.*s\r\n", pipeline.len == 0 ? "DEL -\r\n" : "", (int)line.len, line.ptr);
         } else if (line.len == 0 && pipeline.len > 0) {

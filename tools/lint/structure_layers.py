@@ -90,6 +90,8 @@ EXCEPTIONS: Mapping[tuple[str, str], str] = {
         'The queue machine is created with callbacks for the keys and the memory limit of streams.',
     ('keyspace/engine/execute.c', 'keyspace/blocking/handover.h'):
         'A handover is a kind of step in the log, but it is built on the pop commands.',
+    ('keyspace/engine/execute_batch.c', 'keyspace/blocking/attached_pops.h'):
+        'The pops of waiting clients run between the units of a batch.',
     ('cache_node/doors/cache_door.c', 'keyspace/routing/route_command.h'):
         'Split commands, tracking and fill leases issue further commands, which must be routed.',
     ('cache_node/doors/cache_door.c', 'keyspace/routing/line_command.h'):

@@ -10,6 +10,7 @@
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/execution.h"
@@ -39,6 +40,7 @@ struct received_batch {
     struct batch b;          /* It has no units if it is a BATCH_PART, or if its upload is missing. */
     struct upload_part part; /* of a BATCH_PART or BATCH_UPLOADED */
     struct upload *upload;   /* the owner of the units of a BATCH_UPLOADED, or NULL */
+    slice_t pops;            /* of a batch with BATCH_POPS */
 };
 
 /* Finds the units of a batch under a cluster version, without checking them. Returns false if its head is malformed. */
@@ -51,6 +53,13 @@ static inline bool locate_units(const struct node_group *g, uint32_t version, sl
     }
     if (version < FEATURE_LONG_COMMANDS) {
         b->flags &= (uint8_t) ~(BATCH_PART | BATCH_UPLOADED);
+    }
+    if (version < FEATURE_ATTACHED_POPS) {
+        b->flags &= (uint8_t)~BATCH_POPS;
+    } else if (b->flags & BATCH_POPS) {
+        struct reader r = reader_of(b->units);
+        in->pops = reader_bytes(&r);
+        b->units = r.ok ? slice_of(r.p, reader_left(&r)) : SLICE_NONE;
     }
     if (b->flags & (BATCH_PART | BATCH_UPLOADED)) {
         if (!upload_part_decode(b->units, &in->part)) {
@@ -137,7 +146,7 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
     if (e->id != SERVICE_ENGINE) {
         return legacy_transaction_authorize(g, e);
     }
-    bool allowed = receive_batch(g, g->cluster_version, e->op, &in) &&
+    bool allowed = receive_batch(g, g->cluster_version, e->op, &in) && !(in.b.flags & BATCH_POPS) &&
                    (origin_is(in.b.req.origin, e->origin) || MUTANT("ENGINE_ORIGIN"));
     services_each (s) {
         if (allowed && service_request(group_cache(g)->n, &in.b, *s, &payload)) {
@@ -175,8 +184,12 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
         settled_raise_barrier(x->g, e->index);
     }
     if (executed && x->n->observer.on_output != NULL) {
-        struct engine_output out = {b->units, slice_of(reply->ptr + start, reply->len - start),
-                                    buf_slice(&x->line_writes), buf_slice(&x->other_writes), x->cleared};
+        struct engine_output out = {b->units,
+                                    slice_of(reply->ptr + start, reply->len - start),
+                                    buf_slice(&x->line_writes),
+                                    buf_slice(&x->other_writes),
+                                    x->cleared,
+                                    attached_pops_executed(x->attached)};
         x->n->observer.on_output(x->n->observer.arg, x->g->id, e, &out, 0);
     }
     return executed;
@@ -224,6 +237,17 @@ static void take_proposed_keys(struct buf *proposed, const struct applied_op *e,
     buf_fini(proposed);
 }
 
+static void finish_attached_pops(struct execution *x)
+{
+    struct engine_machine *m = engine_machine(x->g);
+    if (x->attached != NULL) {
+        m->digest = hash_bytes(m->digest, attached_pops_executed(x->attached));
+        waiters_pops_executed(x->n, attached_pops_executed(x->attached));
+        attached_pops_free(x->attached);
+        x->attached = NULL;
+    }
+}
+
 static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct engine_machine *m = engine_machine(g);
@@ -244,6 +268,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     uint64_t wall_ms = e->wall_ms != 0 ? e->wall_ms : b.wall_ms;
     struct execution x = {.n = n, .g = g, .entry = e, .now_ms = e->time_ms, .wall_ms = wall_ms};
     execution_choose_version(&x);
+    x.attached = b.flags & BATCH_POPS ? attached_pops_new(n, in.pops) : NULL;
     struct buf reply = {0}, declared = {0};
     const struct record *remembered = NULL;
     m->now_ms = e->time_ms;
@@ -261,6 +286,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
         dedup_add(&m->dedup, b.req, e->time_ms, 0, buf_slice(&reply));
     }
     m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));
+    finish_attached_pops(&x);
     if (b.flags & BATCH_UPLOADED) {
         take_proposed_keys(&engine_group(n, g->id)->proposed_uploads, e, &declared);
     } else if (group_cache(g)->home != NULL) {
@@ -442,7 +468,7 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
         *st = waiters_admit(n, g, a);
         return true;
     }
-    if (!receive_batch(g, version, operation(a->payload), &in)) {
+    if (!receive_batch(g, version, operation(a->payload), &in) || in.b.flags & BATCH_POPS) {
         return true;
     }
     const struct batch b = in.b;
@@ -474,6 +500,15 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
     return waits;
 }
 
+slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload)
+{
+    struct received_batch in;
+    uint32_t version = cluster_version_of(n, g);
+    bool may_attach = version >= FEATURE_ATTACHED_POPS && !consensus_is_bft(n->opt.protocol) &&
+                      locate_units(g, version, operation(payload), &in);
+    return may_attach ? waiters_attach(n, g, payload, &in.b) : payload;
+}
+
 static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
 {
     struct received_batch in;
@@ -492,6 +527,7 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
         buf_put_u64(proposed, g->term);
         buf_put_bytes(proposed, buf_slice(&scratch));
     }
+    waiters_attached(n, g);
     bool again = was_applied(g, b.req);
     struct reader units = reader_of(b.units);
     uint32_t client = 0;
@@ -536,6 +572,7 @@ static void close_engine(struct node *n)
 
 bool engine_flush(struct node *n)
 {
+    waiters_send_results(n);
     blocked_clients_turn(n);
     waiters_turn(n);
     receipts_turn(n);

@@ -13,6 +13,7 @@ struct engine_output {
     slice_t units, results;
     slice_t line_writes, other_writes; /* the changed keys, each with a length prefix */
     bool cleared;                      /* any other key of the group may have been deleted, too */
+    slice_t attached_pops;             /* those that were executed (attached_pops.h) */
 };
 
 /* Returns true if a batch, given without its first byte, must be scheduled like a script (replica/costly_entries.h). */
@@ -21,6 +22,10 @@ bool engine_batch_is_costly(const struct node_group *g, slice_t op);
 /* Returns true if a leader that refuses the batch with FORWARD_NOT_READY may only be waiting for the script budget or
  * for the owners of keys. */
 bool engine_batch_is_retryable(slice_t op);
+
+/* Returns what a leader proposes for a batch that it has admitted: the request itself, or a copy with pops for waiting
+ * clients. */
+slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload);
 
 /* Registers the sessions that the batch in `r` uses with its group, and sends it again. Returns false if it has none.
  */

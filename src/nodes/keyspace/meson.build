@@ -5,11 +5,14 @@ keyspace_math_lib = static_library('keyspace_math',
   c_args : ['-ffp-contract=off', '-fno-math-errno', '-fno-lto'], dependencies : [utils_dep, m_dep])
 
 service_files += files(
+  'blocking/attached_pops.c',
   'blocking/blocked_clients.c',
   'blocking/blocking_commands.c',
+  'blocking/choose_waiters.c',
   'blocking/handover.c',
   'blocking/receipts.c',
   'blocking/wait_request.c',
+  'blocking/waiter_table.c',
   'blocking/waiters.c',
   'commands/common/collection_operands.c',
   'commands/common/collection_sampling.c',

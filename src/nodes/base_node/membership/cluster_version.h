@@ -96,6 +96,8 @@ enum {
     /* A Raft leader reads keys and streams under its cache lease, and runs writes that change nothing as reads. */
     FEATURE_LEASE_READS = 9,
     FEATURE_DETACHED_STRINGS = 9, /* Long strings are changed in place, and have another digest (string_block.h). */
+    /* A Raft leader attaches the pops of waiting clients to the batch that may bring their elements. */
+    FEATURE_ATTACHED_POPS = 9,
     CLUSTER_VERSION_NEWEST = 9,
 };
 

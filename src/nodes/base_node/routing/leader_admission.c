@@ -9,6 +9,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 /* When disk space is low, only the rest of the current 16 MiB log segment is left. Writes that free space may use
  * LOW_BYTES_MAX of it in total. Each counts as its payload plus LOW_ENTRY_BYTES. */
@@ -49,7 +50,7 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     if (s != NULL && s->intercept_write != NULL && s->intercept_write(n, g, &a, &st)) {
         return st;
     }
-    switch (group_propose(n, g, payload, &index)) {
+    switch (group_propose(n, g, services_extend_write(n, g, payload), &index)) {
     case PROPOSE_OK:
         if (s != NULL && s->write_proposed != NULL) {
             s->write_proposed(n, g, &a);

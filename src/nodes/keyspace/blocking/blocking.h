@@ -7,6 +7,8 @@
 #include "nodes/keyspace/blocking/handover.h"
 #include "nodes/keyspace/blocking/wait_request.h"
 
+struct batch;
+
 /* --- Blocked clients (blocked_clients.c) */
 
 struct blocked_clients *blocked_clients_new(const struct node *n);
@@ -31,7 +33,7 @@ uint64_t blocked_clients_deadline(const struct node *n);
 /* Returns true if stopping the node now could leave a handover to expire. */
 bool blocked_clients_delay_shutdown(const struct node *n);
 
-/* --- Waiters (waiters.c) */
+/* --- Waiters (waiters.c, waiter_table.c and choose_waiters.c) */
 
 struct waiters *waiters_new(void);
 void waiters_free(struct waiters *take_w);
@@ -45,6 +47,18 @@ void waiters_end(struct node *n, struct request_id id, bool client_gone);
 /* Handles the payload of PEER_WAITER, which is a WAIT or END of another node under PBFT. */
 void waiters_on_peer(struct node *n, node_id_t from, slice_t payload);
 
+/* Returns the request that a Raft leader proposes for `payload`, which is the batch `b`. If that may fill keys that
+ * have waiters, the result is a copy with their pops attached (attached_pops.h), and is valid until the end of the
+ * proposal. If the proposal succeeds, waiters_attached() must be called next. */
+slice_t waiters_attach(struct node *n, const struct node_group *g, slice_t payload, const struct batch *b);
+void waiters_attached(struct node *n, const struct node_group *g);
+
+/* Takes the results of the attached pops that an entry has executed (attached_pops_executed). */
+void waiters_pops_executed(struct node *n, slice_t executed);
+
+/* Answers the waiters whose results no longer wait for an entry. */
+void waiters_send_results(struct node *n);
+
 /* Notes that an entry has changed these keys, each of which has a length prefix. */
 void waiters_keys_changed(struct node *n, slice_t keys);
 
@@ -52,7 +66,8 @@ void waiters_keys_changed(struct node *n, slice_t keys);
 void waiters_recheck(struct node *n);
 void waiters_cron(struct node *n);
 
-/* Queues the pops of the waiters for which there are elements. waiters_have_work() says whether there may be any. */
+/* Queues the pops of the waiters for which there are elements. waiters_have_work() says whether there may be any, or
+ * any result to send. */
 void waiters_turn(struct node *n);
 bool waiters_have_work(const struct node *n);
 

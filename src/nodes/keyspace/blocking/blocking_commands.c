@@ -15,8 +15,16 @@
 /* Redis refuses a timeout that overflows a signed 64-bit Unix time in milliseconds. */
 #define TIMEOUT_MS_MAX 9.22337e18
 
+/* A timeout of up to this many digits is exact as a double, so it need not be parsed as one. */
+enum { WHOLE_SECONDS_DIGITS = 9 };
+
 static bool parse_timeout(struct command_context *c, slice_t arg, uint64_t *timeout_ms)
 {
+    uint64_t whole;
+    if (arg.len <= WHOLE_SECONDS_DIGITS && digits_u64(arg, &whole)) {
+        *timeout_ms = whole * 1000;
+        return true;
+    }
     char text[DECIMAL_TEXT_BYTES] = {0};
     double seconds = NAN;
     bool valid = arg.len > 0 && arg.len < sizeof text && arg.ptr[0] > ' ';

@@ -1,85 +1,26 @@
 /* Keeps the waiters of blocking pops at a group's leader, and proposes a pop for each element, oldest waiter first
  * (docs/internals/blocking.md, "Waiting"). Under PBFT every node does this for its own clients, and the waiters of
  * other nodes, called foreign, only hold places in its queues. */
-#include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/blocking/waiter_table.h"
 
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/blocking/blocking_commands.h"
+#include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/queue_node/directory_streams.h"
-#include "utils/alloc.h"
 #include "utils/errors.h"
 #include "utils/mutant.h"
 
-#include <stdlib.h>
+/* Under PBFT, an element is left this long to an older waiter of another node, which may be faulty. */
+enum { DEFER_MS = 500 };
 
-enum {
-    LATE_ARRIVAL_MS = 250,
-    /* Under PBFT, an element is left this long to an older waiter of another node, which may be faulty. */
-    DEFER_MS = 500,
-};
-
-/* A key that has waiters. */
-struct waited_key {
-    struct map_node by_name;
-    struct list places;  /* oldest first */
-    struct list changed; /* in waiters.changed, or in no list */
-    uint32_t group;
-    uint64_t claimed;     /* the number of elements for which pops are in flight */
-    uint64_t deferred_ms; /* since when elements have been left to foreign waiters, or 0 */
-    size_t len;
-    uint8_t name[];
-};
-
-/* A waiter's place in the queue of one of its keys. */
-struct place {
-    struct list link;
-    struct waited_key *key;
-    struct waiter *waiter;
-};
-
-struct waiter {
-    struct map_node by_id;
-    struct list link;    /* in waiters.all */
-    struct list arrived; /* in waiters.arrived, or in no list */
-    struct request_id id;
-    uint32_t group;
-    node_id_t from; /* this and `seq` identify the WAIT request */
-    uint64_t seq;
-    uint64_t since_ms;
-    node_id_t rank; /* orders waiters with the same since_ms alike on all nodes, under PBFT */
-    uint8_t client;
-    enum key_type type;
-    uint64_t count;
-    uint8_t flags; /* enum pop_flags */
-    bool moves;
-    bool foreign; /* it was announced by a peer under PBFT, which serves it itself */
-    bool serving; /* its pop is in flight, and the waiter must not be freed */
-    bool dropped; /* nobody waits for the result of that pop */
-    struct waited_key *source;
-    uint64_t claimed; /* its share of source->claimed */
-    struct buf command, declared_keys;
-    size_t bytes;
-    uint32_t n_places;
-    struct place places[];
-};
-
-struct waiters {
-    struct map by_id, keys;
-    struct list all;
-    struct list changed; /* the keys that may have elements for their waiters */
-    struct list arrived; /* the waiters that are reported to their nodes unless this turn serves them */
-    uint64_t bytes;
-    bool recheck;
-};
-
-static struct waiters *waiters_of(const struct node *n)
+static bool has_waiters(const struct node *n)
 {
-    return engine_node(n)->waiters;
+    const struct waiters *all = waiters_of(n); /* This is NULL while the log is replayed at start-up. */
+    return all != NULL && all->keys.count > 0;
 }
 
 /* Under PBFT, passes a WAIT or END of this node's own on to its peers. */
@@ -93,36 +34,6 @@ static void announce(struct node *n, slice_t payload)
 }
 
 /* --- Keys */
-
-static slice_t name_of(const struct waited_key *key)
-{
-    return slice_of(key->name, key->len);
-}
-
-static bool has_name(const struct map_node *node, const void *name)
-{
-    return slice_eq(name_of(CONTAINER_OF(node, struct waited_key, by_name)), *(const slice_t *)name);
-}
-
-static struct waited_key *find_key(const struct node *n, slice_t name)
-{
-    struct map_node *node = map_find(&waiters_of(n)->keys, hash_bytes(n->hash_key, name), &name, has_name);
-    return node != NULL ? CONTAINER_OF(node, struct waited_key, by_name) : NULL;
-}
-
-static struct waited_key *find_or_add_key(const struct node *n, uint32_t group, slice_t name)
-{
-    struct waited_key *key = find_key(n, name);
-    if (key == NULL) {
-        key = xmalloc(sizeof *key + name.len);
-        *key = (struct waited_key){.group = group, .len = name.len};
-        memcpy(key->name, name.ptr, name.len);
-        list_init(&key->places);
-        list_init(&key->changed);
-        map_insert(&waiters_of(n)->keys, &key->by_name, hash_bytes(n->hash_key, name));
-    }
-    return key;
-}
 
 static void mark_changed(struct waiters *all, struct waited_key *key)
 {
@@ -154,7 +65,7 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
      * pop's own entry decides whether it has expired. */
     bool expiry_is_final = !consensus_is_bft(n->opt.protocol) && reads_unapplied_index(g) == 0;
     uint64_t now_ms = expiry_is_final ? group_clock_read_ms(n, g) : g->applied_time;
-    cache_sm_read(cache_machine(g), name_of(key), now_ms, &item, &position);
+    cache_sm_read(cache_machine(g), waited_key_name(key), now_ms, &item, &position);
     struct contents contents = {item.exists ? KEY_STRING + item.type : KEY_ABSENT, 0};
     if (contents.type == KEY_LIST || contents.type == KEY_ZSET) {
         struct buf error = {0};
@@ -162,106 +73,21 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
         execution_choose_version(&x);
         struct command_context c = {.cmd = &PEEK, .reply = &error, .now_ms = now_ms, .run = &x};
         struct collection col;
-        contents.count = collection_open_read(&c, name_of(key), contents.type, &col) ? collection_count(&col) : 0;
+        contents.count =
+            collection_open_read(&c, waited_key_name(key), contents.type, &col) ? collection_count(&col) : 0;
         execution_fini(&x);
         buf_fini(&error);
     }
     return contents;
 }
 
-/* --- Adding and removing waiters */
+/* --- Ending a wait */
 
-static bool has_id(const struct map_node *node, const void *key)
+static void add_to_ending(struct waiters *all, struct waiter *w)
 {
-    const struct request_id *id = key, *other = &CONTAINER_OF(node, struct waiter, by_id)->id;
-    return id->origin == other->origin && id->seq == other->seq;
-}
-
-static struct waiter *find_waiter(const struct node *n, struct request_id id)
-{
-    struct map_node *node = map_find(&waiters_of(n)->by_id, request_id_hash(id), &id, has_id);
-    return node != NULL ? CONTAINER_OF(node, struct waiter, by_id) : NULL;
-}
-
-static bool is_younger(const struct waiter *a, const struct waiter *b)
-{
-    return a->since_ms != b->since_ms ? a->since_ms > b->since_ms : a->rank > b->rank;
-}
-
-static void join_queue(struct waiter *w, struct waited_key *key)
-{
-    struct place *place = &w->places[w->n_places++];
-    struct list *before = key->places.prev;
-    while (before != &key->places && is_younger(CONTAINER_OF(before, struct place, link)->waiter, w)) {
-        before = before->prev;
+    if (list_empty(&w->ending)) {
+        list_push_back(&all->ending, &w->ending);
     }
-    *place = (struct place){.key = key, .waiter = w};
-    list_push_front(before, &place->link);
-}
-
-/* Sets the time by which a waiter is ordered. That is its arrival, so that small differences between clocks do not
- * matter, unless its client began to wait under another leader or the request is late. Under PBFT all nodes must
- * agree on the order, so only the client's time and node count. */
-static void set_order(const struct node *n, const struct node_group *g, struct waiter *w, uint64_t began_ms)
-{
-    if (consensus_is_bft(n->opt.protocol)) {
-        w->since_ms = began_ms;
-        w->rank = w->from != 0 ? w->from : n->opt.self;
-        return;
-    }
-    uint64_t age_ms = n->wall_ms > began_ms ? n->wall_ms - began_ms : 0;
-    w->since_ms = age_ms > LATE_ARRIVAL_MS || age_ms >= n->now_ms - g->led_since_ms ? n->wall_ms - age_ms : n->wall_ms;
-}
-
-static struct waiter *add_waiter(struct node *n, node_id_t from, const struct wait_request *request,
-                                 const struct blocking_pop *pop)
-{
-    struct waiters *all = waiters_of(n);
-    uint32_t group = request->group;
-    size_t bytes = sizeof(struct waiter) + pop->n_keys * sizeof(struct place);
-    struct waiter *w = xmalloc(bytes);
-    *w = (struct waiter){.id = request->id,
-                         .group = group,
-                         .from = from,
-                         .client = request->client,
-                         .type = pop->type,
-                         .count = pop->count,
-                         .flags = request->flags,
-                         .moves = pop->destination != NULL,
-                         .bytes = bytes + 3 * request->command.len + pop->n_keys * sizeof(struct waited_key)};
-    list_init(&w->arrived);
-    set_order(n, &n->groups[group], w, request->since_ms);
-    buf_append_slice(&w->command, request->command);
-    if (n->opt.cache_back) {
-        blocking_pop_put_keys(pop, &w->declared_keys);
-    }
-    for (uint32_t i = 0; i < pop->n_keys; i++) {
-        join_queue(w, find_or_add_key(n, group, pop->keys[i]));
-    }
-    map_insert(&all->by_id, &w->by_id, request_id_hash(w->id));
-    list_push_back(&all->all, &w->link);
-    all->bytes += w->bytes;
-    return w;
-}
-
-static void free_waiter(struct waiters *all, struct waiter *take_w)
-{
-    for (uint32_t i = 0; i < take_w->n_places; i++) {
-        struct waited_key *key = take_w->places[i].key;
-        list_remove(&take_w->places[i].link);
-        if (list_empty(&key->places)) {
-            list_remove(&key->changed);
-            map_remove(&all->keys, &key->by_name);
-            free(key);
-        }
-    }
-    map_remove(&all->by_id, &take_w->by_id);
-    list_remove(&take_w->link);
-    list_remove(&take_w->arrived);
-    all->bytes -= take_w->bytes;
-    buf_fini(&take_w->command);
-    buf_fini(&take_w->declared_keys);
-    free(take_w);
 }
 
 static void drop_waiter(struct node *n, struct waiter *w)
@@ -275,21 +101,87 @@ static void drop_waiter(struct node *n, struct waiter *w)
         buf_fini(&end);
     }
     w->dropped = true;
-    if (!w->serving) {
-        free_waiter(waiters_of(n), w);
+    if (w->serving || waiter_is_attached(n, w)) {
+        add_to_ending(waiters_of(n), w);
+    } else {
+        waiter_table_remove(waiters_of(n), w);
     }
 }
 
-/* Answers the waiter's request, unless it has been dropped, and drops it. */
-static void finish_waiter(struct node *n, struct waiter *w, const struct pop_result *result)
+/* Drops a waiter, and makes its node send WAIT again. */
+static void send_back(struct node *n, struct waiter *w)
 {
     struct buf reply = {0};
     if (!w->dropped && !w->foreign) {
-        pop_result_put(&reply, result);
+        pop_result_put(&reply, &(struct pop_result){.outcome = POP_AGAIN});
         reads_answer(n, w->seq, w->from, reply_result(buf_slice(&reply)));
     }
     drop_waiter(n, w);
     buf_fini(&reply);
+}
+
+static bool has_been_served(const struct waiter *w)
+{
+    return w->outcome == POP_TAKEN || w->outcome == POP_FAILED;
+}
+
+/* Records the reply to the waiter's request, which reveals the entry `reveals`. Several pops for one waiter can be in
+ * flight. Elements replace any other result, and of two handovers only the newer can still exist. */
+static void set_result(struct node *n, struct waiter *w, const struct pop_result *result, uint64_t reveals)
+{
+    bool replaces = result->outcome == POP_TAKEN    ? w->outcome != POP_TAKEN || result->index >= w->handover_index
+                    : result->outcome == POP_FAILED ? !has_been_served(w)
+                                                    : w->outcome == POP_AGAIN || (!has_been_served(w) && reveals == 0);
+    if (replaces) {
+        w->outcome = result->outcome;
+        w->handover_index = result->index;
+        w->reveals = reveals;
+        buf_clear(&w->result);
+        pop_result_put(&w->result, result);
+    }
+    add_to_ending(waiters_of(n), w);
+}
+
+/* Returns true if a waiter in waiters.ending can be answered or freed. Attached pops do not delay a reply with
+ * elements: they precede its confirmation in the log, so they find its handover. */
+static bool may_end(struct node *n, const struct waiter *w)
+{
+    if (w->serving || (waiter_is_attached(n, w) && (w->dropped || w->outcome != POP_TAKEN))) {
+        return false;
+    }
+    return w->dropped || settled_covers(n, &n->groups[w->group], w->reveals);
+}
+
+static void end_if_possible(struct node *n, struct waiter *w)
+{
+    if (!may_end(n, w)) {
+        return;
+    }
+    if (!w->dropped) {
+        w->answered = true;
+        reads_answer(n, w->seq, w->from, reply_result(buf_slice(&w->result)));
+    }
+    drop_waiter(n, w);
+}
+
+void waiters_send_results(struct node *n)
+{
+    struct waiters *all = waiters_of(n);
+    struct list due;
+    list_init(&due);
+    /* Answering a client of this node can free other waiters, so the list cannot be walked in place. */
+    list_each_safe (it, &all->ending) {
+        if (may_end(n, CONTAINER_OF(it, struct waiter, ending))) {
+            list_remove(it);
+            list_push_back(&due, it);
+        }
+    }
+    while (!list_empty(&due)) {
+        struct waiter *w = CONTAINER_OF(due.next, struct waiter, ending);
+        list_remove(&w->ending);
+        add_to_ending(all, w);
+        end_if_possible(n, w);
+    }
 }
 
 /* --- Serving */
@@ -310,27 +202,48 @@ static void pop_done(struct node *n, void *arg, struct reply a)
         w->source->claimed -= w->claimed;
     }
     w->source = NULL;
-    w->serving = false;
+    w->serving = w->repeats = false;
     mark_keys_of(waiters_of(n), w);
-    /* If another client has taken the element first, the waiter keeps its place. */
-    if (!executed || result.outcome != POP_AGAIN || w->dropped) {
-        finish_waiter(n, w, &result);
-    } else {
-        reads_report_waiting(n, w->seq, w->from);
+    if (w->dropped || (!executed && result.outcome == POP_AGAIN)) {
+        send_back(n, w);
+    } else if (result.outcome != POP_AGAIN) {
+        set_result(n, w, &result, 0);
+        end_if_possible(n, w);
+    } else if (w->outcome == POP_AGAIN) {
+        reads_report_waiting(n, w->seq, w->from); /* Another client was first, and the waiter keeps its place. */
+    }
+}
+
+void waiters_pops_executed(struct node *n, slice_t executed)
+{
+    struct executed_pop pop;
+    for (struct reader r = reader_of(executed); has_waiters(n) && executed_pop_next(&r, &pop);) {
+        struct waiter *w = waiter_table_find(n, pop.id);
+        struct pop_result result;
+        if (w == NULL || !pop_result_decode(pop.result, &result)) {
+            continue;
+        }
+        if (!w->dropped) {
+            set_result(n, w, &result, result.index);
+        } else if (w->answered && result.outcome == POP_TAKEN) {
+            /* FLUSHDB has deleted the handover that would have prevented a second pop. */
+            receipts_return(n, &(struct pop_receipt){w->group, w->id, result.index}, buf_slice(&w->declared_keys));
+        }
     }
 }
 
 static void queue_pop(struct node *n, struct waiter *w, uint8_t flags)
 {
-    struct buf op = {0};
+    struct buf *op = &waiters_of(n)->scratch;
     uint64_t term = consensus_is_bft(n->opt.protocol) ? 0 : n->groups[w->group].term;
-    handover_put_pop(&op, w->id, term, w->flags | flags, buf_slice(&w->command));
+    buf_clear(op);
+    handover_put_pop(op, w->id, term, w->flags | flags, w->command);
     w->serving = true;
+    w->repeats = flags & POP_REPEAT_ONLY;
     client_queue_add_handover(
-        n, buf_slice(&op), buf_slice(&w->declared_keys),
+        n, buf_slice(op), buf_slice(&w->declared_keys),
         &(struct unit_route){
             .group = w->group, .frees = !w->moves, .paced = true, .client = w->client, .done = pop_done, .arg = w});
-    buf_fini(&op);
 }
 
 /* Claims elements of the first of the waiter's keys that has any left, which is where its pop will find them. */
@@ -360,7 +273,7 @@ static void serve_key(struct node *n, struct waited_key *key)
     for (struct list *it = key->places.next; it != &key->places && contents.count > key->claimed + reserved;
          it = it->next) {
         struct waiter *w = CONTAINER_OF(it, struct place, link)->waiter;
-        if (w->serving || w->type != contents.type) {
+        if (w->serving || w->dropped || has_been_served(w) || w->type != contents.type) {
             continue;
         }
         if (w->foreign) {
@@ -388,7 +301,7 @@ void waiters_turn(struct node *n)
     while (!list_empty(&all->arrived)) {
         struct waiter *w = CONTAINER_OF(all->arrived.next, struct waiter, arrived);
         list_remove(&w->arrived);
-        if (!w->serving) {
+        if (!w->serving && !w->dropped && !has_been_served(w)) {
             reads_report_waiting(n, w->seq, w->from);
         }
     }
@@ -396,16 +309,20 @@ void waiters_turn(struct node *n)
 
 bool waiters_have_work(const struct node *n)
 {
+    list_each (it, &waiters_of(n)->ending) {
+        if (may_end((struct node *)n, CONTAINER_OF(it, struct waiter, ending))) {
+            return true;
+        }
+    }
     return !list_empty(&waiters_of(n)->changed) || !list_empty(&waiters_of(n)->arrived);
 }
 
 void waiters_keys_changed(struct node *n, slice_t keys)
 {
-    struct waiters *all = waiters_of(n); /* This is NULL while the log is replayed at start-up. */
-    for (struct reader r = reader_of(keys); all != NULL && all->keys.count > 0 && reader_left(&r) > 0;) {
-        struct waited_key *key = find_key(n, reader_bytes(&r));
+    for (struct reader r = reader_of(keys); has_waiters(n) && reader_left(&r) > 0;) {
+        struct waited_key *key = waited_key_find(n, reader_bytes(&r));
         if (key != NULL && !MUTANT("POP_ASLEEP")) {
-            mark_changed(all, key);
+            mark_changed(waiters_of(n), key);
         }
     }
 }
@@ -472,7 +389,7 @@ static enum forward_status admit_pop(struct node *n, const struct leader_request
                                      const struct blocking_pop *pop)
 {
     struct node_group *g = &n->groups[request->group];
-    struct waiter *w = find_waiter(n, request->id);
+    struct waiter *w = waiter_table_find(n, request->id);
     /* A dropped waiter's pop may have been chosen in an earlier term, so its result is not reused. */
     if ((w != NULL && w->dropped) || !keys_are_home(n, g, pop)) {
         return FORWARD_NOT_READY;
@@ -481,7 +398,7 @@ static enum forward_status admit_pop(struct node *n, const struct leader_request
         return FORWARD_BUSY;
     }
     bool is_new = w == NULL;
-    w = is_new ? add_waiter(n, a->from, request, pop) : w;
+    w = is_new ? waiter_table_add(n, a->from, request, pop) : w;
     w->from = a->from;
     w->seq = a->seq;
     list_remove(&w->arrived);
@@ -500,8 +417,8 @@ static void add_foreign_waiter(struct node *n, node_id_t from, const struct wait
 {
     struct wait_request renamed = *request;
     renamed.id.origin = from;
-    if (waiters_of(n)->bytes < LIMIT_BLOCKED_POP_BYTES / 2 && find_waiter(n, renamed.id) == NULL) {
-        add_waiter(n, from, &renamed, pop)->foreign = true;
+    if (waiters_of(n)->bytes < LIMIT_BLOCKED_POP_BYTES / 2 && waiter_table_find(n, renamed.id) == NULL) {
+        waiter_table_add(n, from, &renamed, pop)->foreign = true;
     }
 }
 
@@ -541,19 +458,10 @@ enum forward_status waiters_admit(struct node *n, struct node_group *g, const st
     return status;
 }
 
-/* Gives a waiter its nil reply, unless it has been served since its keys were found empty. */
-static void withdraw_waiter(struct node *n, uint64_t origin, slice_t seq)
-{
-    struct waiter *w = find_waiter(n, (struct request_id){origin, le64_get(seq.ptr)});
-    if (w != NULL && !w->serving) {
-        finish_waiter(n, w, &(struct pop_result){.outcome = POP_WITHDRAWN});
-    }
-}
-
 void waiters_end(struct node *n, struct request_id id, bool client_gone)
 {
-    struct waiter *w = find_waiter(n, id);
-    if (w == NULL || w->serving) {
+    struct waiter *w = waiter_table_find(n, id);
+    if (w == NULL || w->serving || w->dropped) {
         return;
     }
     for (uint32_t i = 0; i < w->n_places && !client_gone; i++) {
@@ -563,14 +471,8 @@ void waiters_end(struct node *n, struct request_id id, bool client_gone)
     }
     /* A nil reply reveals the entries that emptied the keys, so they must be settled first. The waiter stays until
      * then, because a WAIT that is repeated meanwhile must not leave a second waiter behind. */
-    struct node_group *g = &n->groups[w->group];
-    uint8_t seq[sizeof id.seq];
-    le64_put(seq, id.seq);
-    if (client_gone || settled_covers(n, g, g->applied)) {
-        withdraw_waiter(n, id.origin, slice_of(seq, sizeof seq));
-    } else {
-        settled_hold(g, g->applied, withdraw_waiter, id.origin, slice_of(seq, sizeof seq));
-    }
+    set_result(n, w, &(struct pop_result){.outcome = POP_WITHDRAWN}, client_gone ? 0 : n->groups[w->group].applied);
+    end_if_possible(n, w);
 }
 
 void waiters_on_peer(struct node *n, node_id_t from, slice_t payload)
@@ -578,7 +480,7 @@ void waiters_on_peer(struct node *n, node_id_t from, slice_t payload)
     struct wait_request request;
     bool client_gone;
     if (end_request_decode(payload, &request.id, &client_gone)) {
-        struct waiter *w = find_waiter(n, (struct request_id){from, request.id.seq});
+        struct waiter *w = waiter_table_find(n, (struct request_id){from, request.id.seq});
         if (w != NULL) {
             drop_waiter(n, w);
         }
@@ -598,7 +500,8 @@ void waiters_leader_changed(struct node *n, struct node_group *g)
     list_each_safe (it, &waiters_of(n)->all) {
         struct waiter *w = CONTAINER_OF(it, struct waiter, link);
         if (w->group == g->id) {
-            finish_waiter(n, w, &(struct pop_result){.outcome = POP_AGAIN});
+            w->attached_index = 0; /* The next leader admits no WAIT before it has applied this term's entries. */
+            send_back(n, w);
         }
     }
 }
@@ -611,25 +514,4 @@ void waiters_forget_peer(struct node *n, node_id_t peer)
             drop_waiter(n, w);
         }
     }
-}
-
-struct waiters *waiters_new(void)
-{
-    struct waiters *all = xcalloc(1, sizeof *all);
-    map_init(&all->by_id);
-    map_init(&all->keys);
-    list_init(&all->all);
-    list_init(&all->changed);
-    list_init(&all->arrived);
-    return all;
-}
-
-void waiters_free(struct waiters *take_w)
-{
-    list_each_safe (it, &take_w->all) {
-        free_waiter(take_w, CONTAINER_OF(it, struct waiter, link));
-    }
-    map_fini(&take_w->by_id);
-    map_fini(&take_w->keys);
-    free(take_w);
 }

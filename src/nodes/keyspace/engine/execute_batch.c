@@ -3,6 +3,7 @@
 #include "nodes/keyspace/engine/execution.h"
 
 #include "nodes/cache_node/command_writes.h"
+#include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "utils/hash.h"
@@ -134,6 +135,14 @@ static bool is_pipelined(const struct unit *u, struct reader rest)
     return !(u->flags & UNIT_NEW_CLIENT) || (reader_left(&rest) > 0 && !(reader_bytes(&rest).ptr[0] & UNIT_NEW_CLIENT));
 }
 
+void execution_note_cause(struct execution *x, size_t written)
+{
+    if (x->other_writes.len > written && x->entry != NULL && group_cache(x->g)->home != NULL) {
+        buf_put_u64(&x->causes, x->other_writes.len);
+        buf_put_u64(&x->causes, x->current.cause);
+    }
+}
+
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work)
 {
     struct batch_budget budget = batch_budget_of(x, results->len);
@@ -164,9 +173,9 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         }
         charge_unit(x, &budget, status);
         x->client_fetches |= status == UNIT_NEEDS_ENTRIES;
-        if (invalidates && x->other_writes.len > written) {
-            buf_put_u64(&x->causes, x->other_writes.len);
-            buf_put_u64(&x->causes, x->current.cause);
+        execution_note_cause(x, written);
+        if (x->attached != NULL) {
+            budget.work += attached_pops_serve(x, b, written, budget.unit_work);
         }
         all_flags |= u.flags;
         if (--prefetched == 0) {

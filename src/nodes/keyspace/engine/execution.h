@@ -84,6 +84,7 @@ struct execution {
     uint32_t version;
     const struct version_limits *limits;
     uint64_t now_ms, wall_ms;
+    struct attached_pops *attached; /* those of the entry, or NULL */
     /* `checks_expiry` is set for a read outside the log while unapplied entries could prevent an expiry up to `now_ms`.
      * `saw_expiry` then records that the result may depend on such an expiry (reads_may_repeat). */
     bool checks_expiry, saw_expiry;
@@ -171,6 +172,9 @@ static inline void execution_count_change(struct execution *x)
     x->g->changes += x->entry != NULL && !x->change_counted;
     x->change_counted = true;
 }
+
+/* At the leader, records the current unit as the cause of the keys in other_writes from the offset `written` on. */
+void execution_note_cause(struct execution *x, size_t written);
 
 /* Executes the current unit, appends its result, and returns its status. */
 enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out);

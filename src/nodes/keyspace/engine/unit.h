@@ -17,6 +17,8 @@ enum batch_flags {
     /* From cluster version 9 on, the head of these two is followed by a struct upload_part instead of units. */
     BATCH_PART = 16,     /* The entry stores a part of an upload. Its reply is the u64 number of bytes stored so far. */
     BATCH_UPLOADED = 32, /* The units are those of a complete upload. If that has expired, the reply has no results. */
+    /* From cluster version 9 on, a Raft leader has inserted pops after the head (attached_pops.h). */
+    BATCH_POPS = 64,
     /* The batch holds clients' reads, for which the leader should keep a lease. It is never part of an entry. */
     BATCH_MAY_USE_LEASE = 128,
 };
