@@ -98,7 +98,10 @@ bool sentinel_event(slice_t name, bool pattern)
 {
     bool matches = false;
     for (size_t i = 0; i < sizeof EVENTS / sizeof EVENTS[0] && !matches; i++) {
-        matches = pattern ? glob_match(name, slice_str(EVENTS[i])) : slice_eq(name, slice_str(EVENTS[i]));
+        /* Every PUBLISH asks this, and the first byte usually decides. */
+        matches = pattern
+                      ? glob_match(name, slice_str(EVENTS[i]))
+                      : name.len > 0 && name.ptr[0] == (uint8_t)EVENTS[i][0] && slice_eq(name, slice_str(EVENTS[i]));
     }
     return matches;
 }

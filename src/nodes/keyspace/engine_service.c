@@ -16,6 +16,7 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/message_backlog.h"
 #include "nodes/keyspace/machine/engine_machine.h"
+#include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/legacy/replay/transactions.h"
@@ -576,7 +577,11 @@ bool engine_flush(struct node *n)
     blocked_clients_turn(n);
     waiters_turn(n);
     receipts_turn(n);
-    return client_queues_flush(n);
+    bool sent = client_queues_flush(n);
+    if (sent || list_empty(&engine_node(n)->ready)) {
+        censuses_send(n);
+    }
+    return sent;
 }
 
 /* --- Timers. The leases of handovers run on log time. */

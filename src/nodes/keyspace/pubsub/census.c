@@ -10,8 +10,9 @@
 #include <stdlib.h>
 
 enum {
-    RECEIVERS_WAIT_MS = 500,  /* PUBLISH does not wait longer than this for a node's count. */
-    PAGE_BYTES = 1024 * 1024, /* the names in one query or answer between nodes */
+    RECEIVERS_WAIT_MS = 500,   /* PUBLISH does not wait longer than this for a node's count. */
+    PAGE_BYTES = 1024 * 1024,  /* the names in one query or answer between nodes */
+    RECEIVERS_NAMES_MAX = 256, /* Each channel of such a query is matched against all patterns. */
 };
 
 #define BUSY_ERROR "-BUSY a node is listing channels for too many commands at once: retry\r\n"
@@ -30,8 +31,16 @@ struct asked_peer {
     struct page page;
 };
 
-struct census {
+/* A PUBLISH, which waits for its entry and for the census of its batch. */
+struct publication {
     struct cache_join join; /* Only its gather is used. */
+    struct publication *next;
+    uint32_t channel; /* its number among the names of the census */
+    uint64_t receivers;
+};
+
+struct census {
+    struct gather g;
     struct censuses *table;
     struct map_node by_id; /* this and `link` are in use if `id` is not 0 */
     struct list link;
@@ -43,8 +52,10 @@ struct census {
     struct asked_peer *awaited;
     uint32_t n_awaited, cap_awaited;
     uint32_t n_counts;
-    uint64_t *counts; /* the sums for each name of the query */
-    struct buf names; /* the names from all answers, each with a length prefix */
+    uint64_t *counts;                 /* the sums for each name of the query */
+    struct buf names;                 /* the names from all answers, each with a length prefix */
+    struct publication *first, *last; /* those that a census of CENSUS_RECEIVERS counts for */
+    size_t last_name_bytes;
 };
 
 void censuses_init(struct censuses *c)
@@ -88,6 +99,9 @@ static bool put_answer(struct node *n, struct reader *query, size_t page_bytes, 
     if (!asks_for_names(question)) {
         buf_put_u8(out, LISTING_COMPLETE);
     }
+    uint32_t names_left = asks_for_names(question)       ? 1
+                          : question == CENSUS_RECEIVERS ? RECEIVERS_NAMES_MAX
+                                                         : UINT32_MAX;
     do {
         slice_t name = reader_bytes(query);
         if (!query->ok || name.len > LIMIT_CHANNEL_BYTES) {
@@ -99,7 +113,7 @@ static bool put_answer(struct node *n, struct reader *query, size_t page_bytes, 
             bool patterns = question == CENSUS_RECEIVERS && kind == SUBSCRIPTION_CHANNEL;
             buf_put_u32(out, (uint32_t)subscriptions_count(n, kind, name, patterns));
         }
-    } while (question == CENSUS_SUBSCRIBERS && reader_left(query) > 0);
+    } while (--names_left > 0 && reader_left(query) > 0);
     return reader_done(query);
 }
 
@@ -118,16 +132,16 @@ bool census_on_query(struct node *n, struct node_peer *from, struct reader *r)
 
 static bool has_failed(const struct census *s)
 {
-    return s->join.g.error.len > 0;
+    return s->g.error.len > 0;
 }
 
 /* Accounts for names that the census is about to hold. Returns false if it has failed, now or earlier. */
 static bool reserve(struct census *s, uint64_t bytes)
 {
     if (s->bytes + bytes > LIMIT_UNIT_BYTES) {
-        gather_fail(&s->join.g, SLICE_LIT("-LIMIT the reply would be too large: ask for fewer channels\r\n"));
+        gather_fail(&s->g, SLICE_LIT("-LIMIT the reply would be too large: ask for fewer channels\r\n"));
     } else if (s->table->bytes + bytes > LIMIT_UNIT_BYTES) {
-        gather_fail(&s->join.g, SLICE_LIT(BUSY_ERROR));
+        gather_fail(&s->g, SLICE_LIT(BUSY_ERROR));
     } else if (!has_failed(s)) {
         s->bytes += bytes;
         s->table->bytes += bytes;
@@ -167,11 +181,11 @@ static bool merge_names(struct census *s, struct page *page, enum listing_status
     page->cursor = cursor;
     page->is_last = status != LISTING_CONTINUES;
     if (status == LISTING_BUSY) {
-        gather_fail(&s->join.g, SLICE_LIT(BUSY_ERROR));
+        gather_fail(&s->g, SLICE_LIT(BUSY_ERROR));
     } else if (status != LISTING_COMPLETE && status != LISTING_CONTINUES) {
-        gather_fail(&s->join.g, SLICE_LIT("-LIMIT a node has too many matching names, or finding them "
-                                          "takes too much work: give PUBSUB CHANNELS a narrower pattern, with less "
-                                          "text after its first *\r\n"));
+        gather_fail(&s->g, SLICE_LIT("-LIMIT a node has too many matching names, or finding them "
+                                     "takes too much work: give PUBSUB CHANNELS a narrower pattern, with less "
+                                     "text after its first *\r\n"));
     } else if (reserve(s, names.len)) {
         buf_append_slice(&s->names, names);
     }
@@ -226,11 +240,14 @@ static void reply_names(const struct census *s, struct buf *reply)
 static void census_end(struct node *n, struct gather *g, struct buf *reply)
 {
     const struct census *s = (const struct census *)g;
-    (void)n;
     if (asks_for_names(s->question)) {
         reply_names(s, reply);
     } else if (s->question == CENSUS_RECEIVERS) {
-        resp_u64(reply, s->counts[0]);
+        for (struct publication *p = s->first, *next; p != NULL; p = next) {
+            next = p->next;
+            p->receivers += s->counts[p->channel];
+            gather_cancel(n, &p->join.g, 1);
+        }
     } else {
         struct reader r = reader_of(buf_slice(&s->query));
         resp_array(reply, 2 * s->n_counts);
@@ -238,14 +255,6 @@ static void census_end(struct node *n, struct gather *g, struct buf *reply)
             resp_bulk(reply, reader_bytes(&r));
             resp_u64(reply, s->counts[i]);
         }
-    }
-}
-
-static void take_engine_reply(struct node *n, struct gather *g, uint32_t number, slice_t reply)
-{
-    (void)n, (void)number;
-    if (reply.ptr[0] == '-') {
-        gather_fail(g, reply);
     }
 }
 
@@ -264,7 +273,7 @@ static void census_fini(struct gather *g)
 }
 
 static const struct gather_kind CENSUS = {
-    .size = sizeof(struct census), .take = take_engine_reply, .end = census_end, .fini = census_fini};
+    .size = sizeof(struct census), .take = gather_ignore, .end = census_end, .fini = census_fini};
 
 /* Builds the message that asks for the next page. */
 static void begin_query(struct node *n, const struct census *s, struct page *page)
@@ -307,18 +316,25 @@ static void ask_peers(struct node *n, struct census *s)
             pubsub_send(n, p);
         }
     }
-    gather_expect(&s->join.g, s->n_awaited);
+    gather_expect(&s->g, s->n_awaited);
 }
 
-struct cache_join *census_begin(struct call *c, enum census_question question, enum subscription_kind kind,
-                                const slice_t *names, uint32_t n_names)
+static struct census *census_new(struct node *n, struct call *c, enum census_question question,
+                                 enum subscription_kind kind)
 {
-    struct census *s = gather_new(c->n, &CENSUS, c);
-    s->table = &pubsub_of(c->n)->censuses;
+    struct census *s = gather_new(n, &CENSUS, c);
+    s->table = &pubsub_of(n)->censuses;
     s->question = question;
+    s->kind = kind;
+    return s;
+}
+
+void census_take(struct call *c, enum census_question question, enum subscription_kind kind, const slice_t *names,
+                 uint32_t n_names)
+{
+    struct census *s = census_new(c->n, c, question, kind);
     s->n_counts = n_names;
     s->counts = xcalloc(n_names, sizeof *s->counts);
-    s->kind = kind;
     for (uint32_t i = 0; i < n_names; i++) {
         buf_put_bytes(&s->query, names[i]);
     }
@@ -327,11 +343,85 @@ struct cache_join *census_begin(struct call *c, enum census_question question, e
     }
     if (c->transaction == NULL && !has_failed(s)) {
         ask_peers(c->n, s);
-    } else if (question == CENSUS_RECEIVERS) {
-        s->counts[0] += peer_subscriptions_count(c->n, kind, names[0]);
     }
-    return &s->join;
+    gather_go(c->n, &s->g);
 }
+
+/* --- The receivers of publications */
+
+static void take_engine_reply(struct node *n, struct gather *g, uint32_t number, slice_t reply)
+{
+    (void)n, (void)number;
+    if (reply.ptr[0] == '-') {
+        gather_fail(g, reply);
+    }
+}
+
+static void publication_end(struct node *n, struct gather *g, struct buf *reply)
+{
+    (void)n;
+    resp_u64(reply, ((const struct publication *)g)->receivers);
+}
+
+static const struct gather_kind PUBLICATION = {
+    .size = sizeof(struct publication), .take = take_engine_reply, .end = publication_end};
+
+static void ask_for_receivers(struct node *n, enum subscription_kind kind)
+{
+    struct census **filling = &pubsub_of(n)->censuses.filling[kind], *s = *filling;
+    if (s != NULL) {
+        *filling = NULL;
+        s->counts = xcalloc(s->n_counts, sizeof *s->counts);
+        ask_peers(n, s);
+        gather_go(n, &s->g);
+    }
+}
+
+void censuses_send(struct node *n)
+{
+    ask_for_receivers(n, SUBSCRIPTION_CHANNEL);
+    ask_for_receivers(n, SUBSCRIPTION_SHARD);
+}
+
+static bool is_last_name(const struct census *s, slice_t name)
+{
+    return slice_eq(name, slice_of(s->query.ptr + s->query.len - s->last_name_bytes, s->last_name_bytes));
+}
+
+static void join_census(struct node *n, struct publication *p, enum subscription_kind kind, slice_t channel)
+{
+    struct census **filling = &pubsub_of(n)->censuses.filling[kind], *s = *filling;
+    if (s == NULL) {
+        s = *filling = census_new(n, NULL, CENSUS_RECEIVERS, kind);
+    }
+    if (s->n_counts == 0 || !is_last_name(s, channel)) {
+        buf_put_bytes(&s->query, channel);
+        s->last_name_bytes = channel.len;
+        s->n_counts++;
+    }
+    p->channel = s->n_counts - 1;
+    *(s->last != NULL ? &s->last->next : &s->first) = p;
+    s->last = p;
+    gather_expect(&p->join.g, 1);
+    /* A node of cluster version 8 accepts only one channel in a query. */
+    if (s->n_counts == RECEIVERS_NAMES_MAX || s->query.len >= PAGE_BYTES || n->cluster_version < FEATURE_REDIS_7_4) {
+        ask_for_receivers(n, kind);
+    }
+}
+
+struct cache_join *census_count_receivers(struct call *c, enum subscription_kind kind, slice_t channel)
+{
+    struct publication *p = gather_new(c->n, &PUBLICATION, c);
+    p->receivers = subscriptions_count(c->n, kind, channel, kind == SUBSCRIPTION_CHANNEL);
+    if (c->transaction != NULL) {
+        p->receivers += peer_subscriptions_count(c->n, kind, channel);
+    } else if (c->n->n_peers > 0) {
+        join_census(c->n, p, kind, channel);
+    }
+    return &p->join;
+}
+
+/* --- Answers */
 
 static bool census_has_id(const struct map_node *node, const void *id)
 {
@@ -357,7 +447,7 @@ bool census_on_answer(struct node *n, const struct node_peer *from, struct reade
                 return true;
             }
             s->awaited[i] = s->awaited[--s->n_awaited];
-            gather_cancel(n, &s->join.g, 1);
+            gather_cancel(n, &s->g, 1);
             return true;
         }
     }
@@ -378,7 +468,7 @@ static uint32_t give_up_on_peers(struct node *n, struct census *s)
             continue;
         }
         if (linked && s->question != CENSUS_RECEIVERS) {
-            gather_fail(&s->join.g, SLICE_LIT("-BUSY a node did not report its subscribers in time: retry\r\n"));
+            gather_fail(&s->g, SLICE_LIT("-BUSY a node did not report its subscribers in time: retry\r\n"));
         }
         s->table->overdue[asked.slot] = asked.link;
         s->awaited[i] = s->awaited[--s->n_awaited];
@@ -390,6 +480,6 @@ void censuses_cron(struct node *n)
 {
     list_each_safe (it, &pubsub_of(n)->censuses.all) {
         struct census *s = CONTAINER_OF(it, struct census, link);
-        gather_cancel(n, &s->join.g, give_up_on_peers(n, s));
+        gather_cancel(n, &s->g, give_up_on_peers(n, s));
     }
 }

@@ -10,16 +10,17 @@ struct censuses {
     struct map by_id;
     struct list all;
     uint64_t last_id;
-    struct buf own_query; /* scratch space */
-    uint64_t bytes;       /* the names that all censuses of PUBSUB hold */
+    struct census *filling[SUBSCRIPTION_KINDS]; /* those that censuses_send() will send, or NULL */
+    struct buf own_query;                       /* scratch space */
+    uint64_t bytes;                             /* the names that all censuses of PUBSUB hold */
     /* By index in node.peers: the link on which an answer is overdue, or 0. PUBLISH does not wait for such a peer. */
     link_id_t overdue[NODE_PEERS_MAX];
 };
 
 /* The question that a census asks, which also determines the client's reply. */
 enum census_question {
-    CENSUS_RECEIVERS,   /* how many subscribers the one channel has, including those by pattern */
-    CENSUS_SUBSCRIBERS, /* how many subscribers each channel has */
+    CENSUS_RECEIVERS,   /* how many subscribers each channel has, including those by pattern */
+    CENSUS_SUBSCRIBERS, /* the same, without those by pattern */
     CENSUS_NAMES,       /* which names match the one pattern */
     CENSUS_NAME_COUNT,  /* how many different names match it */
     CENSUS_QUESTIONS
@@ -27,11 +28,19 @@ enum census_question {
 
 void censuses_init(struct censuses *c);
 
-/* Starts a census that replies to the call. Inside a transaction it uses what the peers last reported, because all
- * replies of EXEC must be complete at once. The result is a gather on which the caller must call gather_go(). Before
- * that it may expect one more answer from the engine, whose error then becomes the reply. */
-struct cache_join *census_begin(struct call *c, enum census_question question, enum subscription_kind kind,
-                                const slice_t *names, uint32_t n_names);
+/* Replies to a call of PUBSUB with the result of a census. Inside a transaction it asks no peers, because all replies
+ * of EXEC must be complete at once. */
+void census_take(struct call *c, enum census_question question, enum subscription_kind kind, const slice_t *names,
+                 uint32_t n_names);
+
+/* Returns a gather that replies to a PUBLISH with the number of its receivers. Inside a transaction it uses what the
+ * peers last reported. The caller must call gather_go() on it. Before that it may expect one more answer from the
+ * engine, whose error then becomes the reply. */
+struct cache_join *census_count_receivers(struct call *c, enum subscription_kind kind, slice_t channel);
+
+/* Asks the peers about the channels of all publications since the last call. It must be called when the node sends its
+ * batches, so that the answers arrive while those are being committed. */
+void censuses_send(struct node *n);
 
 /* Stops waiting for the peers that are no longer linked, or have taken too long. */
 void censuses_cron(struct node *n);

@@ -128,7 +128,7 @@ static void handle_publish(struct call *c)
     struct engine_call e = engine_call_of(c);
     e.any_group = true;
     subscriptions_note_publisher(c);
-    e.join = census_begin(c, CENSUS_RECEIVERS, m.kind, &m.channel, 1);
+    e.join = census_count_receivers(c, m.kind, m.channel);
     gather_expect(&e.join->g, 1);
     if (c->transaction != NULL && relays_messages(c->n)) {
         submit_with_relay(c, e);
@@ -196,8 +196,7 @@ static void handle_pubsub(struct call *c)
         route_no_leader(c->n, c->reply);
     } else {
         bool has_names = c->argc > 2;
-        gather_go(c->n,
-                  &census_begin(c, question, kind, has_names ? c->argv + 2 : &any, has_names ? c->argc - 2 : 1)->g);
+        census_take(c, question, kind, has_names ? c->argv + 2 : &any, has_names ? c->argc - 2 : 1);
     }
 }
 
