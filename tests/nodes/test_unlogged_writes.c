@@ -2,6 +2,7 @@
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -150,6 +151,34 @@ static void test_a_wrong_prediction_is_sent_again_in_order(void **state)
     four_stop(f);
 }
 
+/* Sends a command to the follower, and returns true if that sends it as a read. */
+static bool is_sent_as_read(const char *command)
+{
+    four_pause(f, leader, true);
+    four_send(f, follower, 1, command);
+    four_run(f, 3);
+    const struct list *pending = &four_node(f, follower)->groups[0].pending[0];
+    assert_false(list_empty(pending));
+    bool is_read = CONTAINER_OF(pending->prev, struct request, in_group)->kind == REQUEST_READ;
+    four_pause(f, leader, false);
+    four_run(f, 30);
+    four_take(f, follower, 1);
+    return is_read;
+}
+
+/* The follower has the SET in its log, but has not yet been told that it is committed. */
+static void test_a_follower_expects_changes_of_keys_in_unapplied_entries(void **state)
+{
+    (void)state;
+    start(NULL);
+    four_ask(f, leader, 0, "SET first x");
+    assert_true(node_applied(four_node(f, follower), 0) < node_applied(four_node(f, leader), 0));
+    assert_false(is_sent_as_read("DEL first"));
+    four_ask(f, leader, 0, "SET second x");
+    assert_true(is_sent_as_read("DEL absent"));
+    four_stop(f);
+}
+
 static void test_a_deletion_still_ends_a_lease_to_fill(void **state)
 {
     (void)state;
@@ -291,6 +320,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_only_writes_that_change_something_get_an_entry),
         cmocka_unit_test(test_no_command_changes_a_replica_outside_the_log),
         cmocka_unit_test(test_a_wrong_prediction_is_sent_again_in_order),
+        cmocka_unit_test(test_a_follower_expects_changes_of_keys_in_unapplied_entries),
         cmocka_unit_test(test_a_deletion_still_ends_a_lease_to_fill),
         cmocka_unit_test(test_fencing_checks_get_an_entry),
         cmocka_unit_test(test_a_script_gets_an_entry_only_to_write),

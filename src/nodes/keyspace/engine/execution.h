@@ -121,7 +121,7 @@ struct execution {
     struct buf stream_names; /* those that the current script has used in a stream group (script_placement.c) */
     struct buf open_names;   /* see redirection.names */
     slice_t absent_keys;     /* see SCRIPT_INFO_REDIRECTED */
-    struct buf keys_read;    /* by the current unit, if it is UNIT_TRACKED */
+    struct buf keys_read;    /* by the current unit, if it is UNIT_TRACKED or a prediction */
     struct buf script_calls; /* of the scripts that have run outside the log (script_calls.h) */
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */

@@ -180,6 +180,9 @@ static bool open_key(struct command_context *c, slice_t name, enum key_type expe
         return too_long && command_error(c, "ERR", "the key has %zu bytes, the most is %zu", name.len - prefix,
                                          stored_key_limit(command_limits(c), name) - prefix);
     }
+    if (c->run->is_prediction) {
+        buf_put_bytes(&c->run->keys_read, name);
+    }
     c->run->current.reads_cached_state |= expected != KEY_STREAM || item.type == 0;
     key->guard = item.guard;
     key->token = item.token;

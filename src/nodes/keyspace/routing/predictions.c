@@ -2,6 +2,7 @@
 #include "nodes/keyspace/routing/predictions.h"
 
 #include "lua/shebang.h"
+#include "nodes/base_node/reads.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/execution.h"
@@ -10,8 +11,8 @@
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 
-/* A unit that needs more work than this is assumed to make a change. */
-enum { PREDICTION_WORK = 50 * 1000 };
+/* A unit is assumed to make a change if it needs more work than this, or if more bytes would have to be searched. */
+enum { PREDICTION_WORK = 50 * 1000, SEARCHED_BYTES = 64 * 1024 };
 
 /* This must not call cache_sm_has_room(), which makes room and so changes the replicated state. */
 static bool is_full(const struct node_group *g, uint64_t bytes, bool *is_behind)
@@ -88,6 +89,29 @@ static bool scripts_change_nothing(struct node *n, const struct node_group *g, c
     return list_empty(&n->doors->monitors);
 }
 
+/* Returns true if an entry that this follower has not applied may name one of the length-prefixed keys. A follower
+ * learns of a commit later than the writer does, so its replica often lacks a client's previous write. */
+static bool may_be_changing(const struct node_group *g, slice_t keys)
+{
+    uint64_t last = g->leads ? 0 : reads_unapplied_index(g), searched = 0;
+    for (uint64_t index = g->applied + 1; index <= last; index++) {
+        struct entry e;
+        if (!consensus_entry_at(g->consensus, index, &e)) {
+            return true;
+        }
+        for (struct reader r = reader_of(keys); reader_left(&r) > 0;) {
+            const uint8_t *argument = r.p; /* An argument in an entry has the same length prefix. */
+            size_t len = sizeof(uint32_t) + reader_bytes(&r).len;
+            searched += e.payload.len + len;
+            if (searched > SEARCHED_BYTES ||
+                (e.payload.len >= len && memmem(e.payload.ptr, e.payload.len, argument, len) != NULL)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Runs the unit on this node's replica, and returns its status. */
 static enum unit_status try_unit(struct node *n, struct node_group *g, const struct unit *unit)
 {
@@ -101,6 +125,9 @@ static enum unit_status try_unit(struct node *n, struct node_group *g, const str
                           .current = {.unit = unit, .work_left = PREDICTION_WORK}};
     execution_choose_version(&x);
     enum unit_status status = execute_unit(&x, &(struct batch){0}, result);
+    if (status != UNIT_NEEDS_LOG && may_be_changing(g, buf_slice(&x.keys_read))) {
+        status = UNIT_NEEDS_LOG;
+    }
     execution_fini(&x);
     door_buf_used(result);
     return status;
