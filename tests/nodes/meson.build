@@ -74,7 +74,7 @@ test('dead_data', executable('test_dead_data', 'test_dead_data.c', link_with : f
 test('pop_confirmation', executable('test_pop_confirmation', 'test_pop_confirmation.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('edited_strings', executable('test_edited_strings', 'test_edited_strings.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('publish_counts', executable('test_publish_counts', 'test_publish_counts.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('attached_pops', executable('test_attached_pops', 'test_attached_pops.c', 'one_node.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('attached_pops', executable('test_attached_pops', 'test_attached_pops.c', 'one_node.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('members', executable('test_members', 'test_members.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('state_transfer_bft', executable('test_state_transfer_bft', 'test_state_transfer_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

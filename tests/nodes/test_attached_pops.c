@@ -113,8 +113,9 @@ static void test_a_move_serves_the_waiter_of_its_destination(void **state)
     (void)state;
     send_and_run(follower, 1, "BLPOP q 0");
     send_and_run(follower, 2, "BLMOVE from q LEFT LEFT 0");
-    send_and_run(leader, 0, "RPUSH from a\r\nLLEN q");
-    assert_string_equal(four_take(f, leader, 0), ":1\r\n:0\r\n");
+    uint64_t before = applied();
+    send_and_run(leader, 0, "RPUSH from a");
+    assert_int_equal(applied(), before + 1);
     assert_string_equal(four_take(f, follower, 2), "$1\r\na\r\n");
     assert_string_equal(four_take(f, follower, 1), POPPED("a"));
 }
@@ -174,15 +175,20 @@ static void test_a_flush_between_two_pushes_moves_one_element(void **state)
 {
     (void)state;
     send_and_run(follower, 1, "BLMOVE q to LEFT LEFT 0");
-    stall_logs(true);
+    /* The first push is durable on two followers, so the leader's own disk commits only that entry. */
+    four_stall_log(f, leader, true);
+    four_stall_log(f, follower, true);
     send_and_run(leader, 0, "RPUSH q a");
+    stall_logs(true);
     send_and_run((leader + 2) % FOUR, 0, "FLUSHDB");
     send_and_run((leader + 3) % FOUR, 0, "RPUSH q b");
+    four_stall_log(f, leader, false);
+    four_run(f, 20);
+    assert_string_equal(four_take(f, follower, 1), "$1\r\na\r\n");
     stall_logs(false);
     four_run(f, 100);
-    bool got_first = strcmp(four_take(f, follower, 1), "$1\r\na\r\n") == 0;
-    assert_string_equal(four_ask(f, follower, 0, "LLEN q"), got_first ? ":1\r\n" : ":0\r\n");
-    assert_string_equal(four_ask(f, follower, 0, "LLEN to"), got_first ? ":0\r\n" : ":1\r\n");
+    assert_string_equal(four_ask(f, follower, 0, "LLEN q"), ":1\r\n");
+    assert_string_equal(four_ask(f, follower, 0, "LLEN to"), ":0\r\n");
 }
 
 static void test_a_move_to_another_type_fails_and_leaves_the_element_to_the_next(void **state)
@@ -241,8 +247,8 @@ static void test_waiters_beyond_the_bounds_are_served_by_later_entries(void **st
 {
     (void)state;
     const char *undeclared = "EVAL \"redis.call('RPUSH', 'q', 1)\" 0";
-    check_left_over(500, false, "RPUSH q", 0);
-    check_left_over(2000, false, "RPUSH q", 2000 - 1024);
+    check_left_over(1024, false, "RPUSH q", 0);
+    check_left_over(1025, false, "RPUSH q", 1);
     check_left_over(16, false, "RPUSH from", 0);
     check_left_over(17, false, "RPUSH from", 1);
     check_left_over(16, true, undeclared, 0);
