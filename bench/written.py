@@ -19,6 +19,7 @@ from collections.abc import Iterable, Iterator
 
 VALUE_BYTES = 100_000
 WINDOW = 16
+OVERWRITE_PASSES = 4
 SMALL_KEYS, SMALL_VALUE_BYTES, SMALL_WINDOW = 10_000, 1000, 512
 RUNNING_BYTES = 200_000_000
 Command = list[bytes]
@@ -148,7 +149,9 @@ def measure(size: int, load: str) -> None:
         node.wait_until_it_answers()
         if load == 'cache':
             show(size, 'SET, new keys', node, send_all(node, sets(n)))
-            show(size, 'SET, all keys again', node, send_all(node, sets(n)))
+            # Snapshots are rare, so a single pass would see either none or a whole one.
+            passes = (command for _ in range(OVERWRITE_PASSES) for command in sets(n))
+            show(size, 'SET, all keys again', node, send_all(node, passes))
         else:
             show(size, 'QUEUE.PUBLISH', node, send_all(node, publishes(n)))
         node.process.kill()
