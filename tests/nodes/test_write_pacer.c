@@ -54,21 +54,6 @@ static void a_wave_is_sent_when_all_clients_have_written_again(void **state)
     assert_true(flushes(&p, 101));
 }
 
-static void a_wave_of_many_commands_waits_for_nobody(void **state)
-{
-    (void)state;
-    struct write_pacer p = {0};
-    pacer_on_done(&p, load(&p), 50);
-    pacer_count_command(&p); /* This one is not paced, because no wave has begun. */
-    add(&p, 0, 10, 101);
-    for (int i = 0; i < PACER_FULL_COMMANDS - 1; i++) {
-        pacer_count_command(&p);
-    }
-    assert_false(flushes(&p, 101));
-    pacer_count_command(&p);
-    assert_true(flushes(&p, 101));
-}
-
 static void newcomers_wait_for_the_wave_before(void **state)
 {
     (void)state;
@@ -126,7 +111,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(few_writers_never_wait),
         cmocka_unit_test(a_wave_is_sent_when_all_clients_have_written_again),
-        cmocka_unit_test(a_wave_of_many_commands_waits_for_nobody),
         cmocka_unit_test(newcomers_wait_for_the_wave_before),
         cmocka_unit_test(nobody_waits_long),
         cmocka_unit_test(a_lone_client_soon_stops_waiting),

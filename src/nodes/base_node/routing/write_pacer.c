@@ -34,8 +34,7 @@ bool pacer_try_flush(struct write_pacer *p, const struct bounds *bounds, uint64_
     uint32_t waiting = clients_in(&p->next, &p->next), expected = quiet ? 0 : p->expected_clients;
     uint32_t active = p->last.pending_writes > 0 && !quiet ? clients_in(&p->next, &p->last) : waiting;
     uint32_t wanted = active > expected ? active : expected;
-    bool full = waiting >= wanted || p->next.commands >= PACER_FULL_COMMANDS;
-    if (!full && now_ms < pacer_deadline_ms(p) && bound_reached(bounds, BOUND_WAVE, wanted)) {
+    if (waiting < wanted && now_ms < pacer_deadline_ms(p) && bound_reached(bounds, BOUND_WAVE, wanted)) {
         return false;
     }
     uint32_t decayed = expected - (expected + 3) / 4;

@@ -12,16 +12,11 @@
 /* PACER_WAIT_MS is the longest time that a write waits for its batch. PACER_BITMAP_WORDS sizes the set of clients. */
 enum { PACER_WAIT_MS = 2, PACER_BITMAP_WORDS = 4 };
 
-/* A batch of this many commands waits for no further client. They cost more than a log entry does, so it is better to
- * replicate them while the next ones are read. */
-enum { PACER_FULL_COMMANDS = 400 };
-
 /* The writes that are sent together. */
 struct pacer_batch {
     /* One bit per client. Client numbers that are equal modulo 256 share a bit. */
     uint64_t clients[PACER_BITMAP_WORDS];
     uint32_t pending_writes; /* The number of writes that have no reply yet. */
-    uint32_t commands;       /* The number of commands in those writes, as counted by pacer_count_command. */
     uint64_t at_ms;          /* When the first write arrived or, once the batch is sent, when it was sent. */
 };
 
@@ -35,12 +30,6 @@ struct write_pacer {
 /* Adds a write to the next batch, and returns that batch's number, counted from 1. Clients should be numbered
  * consecutively. */
 uint64_t pacer_add(struct write_pacer *p, uint64_t client, uint64_t now_ms);
-
-/* Counts one command towards the size of the next batch, if that has begun. A write can be a whole pipeline. */
-static inline void pacer_count_command(struct write_pacer *p)
-{
-    p->next.commands += p->next.pending_writes > 0;
-}
 
 /* Called at the end of a turn. Returns true if the caller must send all waiting writes now; they then count as sent.
  * Writes are delayed only under load: it always returns true while fewer than BOUND_WAVE (16) clients are writing. */

@@ -165,7 +165,6 @@ static inline void add_unit(struct node *n, struct client_queue *q, const struct
         cache_ask_set_work(n, cache_ask_find(cache_doors(n), route->cookie), 0);
     }
     make_ready(q);
-    pacer_count_command(&engine_node(n)->pacer);
 }
 
 void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, const struct unit_route *route)
