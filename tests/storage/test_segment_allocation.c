@@ -6,7 +6,7 @@
 #include <errno.h>
 
 /* With segments of this size, a block is large if it has more than 16 KiB. */
-enum { SEGMENT_BYTES = 2 * 1024 * 1024, LARGE_BLOCK = 20 * 1024, SMALL_BLOCK = 16 * 1024 };
+enum { SEGMENT_BYTES = 4 * 1024 * 1024, LARGE_BLOCK = 20 * 1024, SMALL_BLOCK = 16 * 1024 };
 
 struct counted_store {
     struct files_mem *disk;

@@ -16,7 +16,7 @@ enum {
     SEGMENT_BYTES_FIRST = 1024 * 1024,
     SEGMENT_DOUBLINGS = 16,
     SEGMENT_ZERO_SLICE = 512 * 1024, /* zeros are written and synced in slices, so that the log's own syncs get between */
-    LARGE_BLOCKS_PER_SEGMENT = 128,  /* Blocks are large if a whole segment holds fewer than this many. */
+    LARGE_BLOCKS_PER_SEGMENT = 256,  /* Blocks are large if a whole segment holds fewer than this many. */
     LOG_READERS = 4,         /* each holds what was logged between two hard states, a megabyte or so */
     FILE_NAME_BYTES = 64,
     ERROR_BYTES = 512,
