@@ -72,8 +72,6 @@ nav:
       - docs/internals/architecture.md
       - docs/internals/glossary.md
       - docs/internals/*.md
-  - Decisions:
-      - docs/internals/decisions/*.md
   - Contribute:
       - CONTRIBUTING.md
       - tests/README.md

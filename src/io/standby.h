@@ -1,5 +1,5 @@
 /* The standby thread, which runs the event loop while the main thread is stuck in a flush of the log
- * (docs/internals/decisions/025-the-loop-flushes-a-quick-disk.md).
+ * (docs/internals/event-loop.md, "Syncing in the loop").
  *
  * The main thread flushes only between two calls of uv_run, so the loop and the node are consistent and unused
  * meanwhile. At any time exactly one of the two threads owns them. */

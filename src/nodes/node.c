@@ -226,7 +226,7 @@ static bool flush_ends_soon(const struct node *n)
     return n->log_done < n->log_seq && node_disk_is_quick(n) && n->now_ms - n->log_began_ms < HOLD_MS;
 }
 
-/* Returns true if the groups' records and messages should wait for a later turn (docs/internals/decisions/004-batching.md). Nothing waits for a slow disk:
+/* Returns true if the groups' records and messages should wait for a later turn (docs/internals/event-loop.md, "Batching"). Nothing waits for a slow disk:
  * entries and acknowledgements leave at once, so several batches are in flight, and each node's log thread combines what arrives during its own sync. */
 static bool node_holds(const struct node *n)
 {

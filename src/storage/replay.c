@@ -1,4 +1,4 @@
-/* The meaning of log records in sequence, for one group (docs/internals/disk.md, "Recovery", step 5).
+/* The meaning of log records in sequence, for one group (docs/internals/disk.md, "Recovery", step 4).
  *
  * Not responsible for bytes on disk (recovery.c) nor for checksums.
  * Invariants: held entries are dense from base + 1; a run never leaves a gap (W7, D15); a run replaces everything at and

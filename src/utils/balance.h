@@ -1,5 +1,5 @@
 /* Spreads the replicas and leaders of groups evenly over nodes, and moves as few of them as possible
- * (docs/internals/decisions/054-placement-is-recorded.md). */
+ * (docs/internals/architecture.md, "Placement and membership"). */
 #ifndef SYN_UTILS_BALANCE_H
 #define SYN_UTILS_BALANCE_H
 

@@ -1,6 +1,6 @@
 /* Maps the numbered databases of Redis' SELECT to name prefixes. The name x (a key, topic or lock) in database 3 is
  * stored as {db#3}x. The prefix is a hash tag, as in Redis Cluster, so all names of such a database are in one Raft
- * group. Database 0 has no prefix (docs/internals/decisions/024-a-database-is-a-tag.md). */
+ * group. Database 0 has no prefix (docs/internals/architecture.md, "Databases"). */
 #ifndef SYN_UTILS_DATABASE_H
 #define SYN_UTILS_DATABASE_H
 

@@ -1,4 +1,4 @@
-/* Tests what a node holds back while a log write is in progress (docs/internals/decisions/004-batching.md). */
+/* Tests what a node holds back while a log write is in progress (docs/internals/event-loop.md, "Batching"). */
 #include "four_nodes.h"
 
 #include "nodes/node_state.h"

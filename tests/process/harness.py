@@ -482,7 +482,7 @@ class Cluster:
     def wait_placed(self, factor=3):
         """Waits until replicas have stopped moving, and returns the set of each group's nodes.
 
-        A new sharded cluster is ready before it has balanced its replicas (decision 054).
+        A new sharded cluster is ready before it has balanced its replicas (architecture.md, "Placement and membership").
         """
         def placement_at(node):
             with node.client() as client:

@@ -33,7 +33,7 @@ enum {
     /* The view change timeout doubles at most this many times. */
     PBFT_DOUBLINGS_MAX = 10,
     /* A replica that lost its disk has forgotten its votes. It votes again only once its low watermark is this many
-     * windows above the highest that its peers reported, where it cannot contradict them (decision 016). */
+     * windows above the highest that its peers reported, where it cannot contradict them (pbft.md, "Lost disk"). */
     PBFT_LOST_WINDOWS = 4,
     /* The number of epochs (see pbft_options.epoch) skipped after a disk loss, so that no request number is reused. The
      * previous process may have started in the same second, or have counted its epoch up from there. */

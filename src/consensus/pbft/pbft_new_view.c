@@ -209,7 +209,7 @@ const char *pbft_on_new_view(struct pbft *r, const struct pbft_new_view *m, slic
     }
     if (low + r->window < high && !MUTANT("B5b")) {
         /* A VIEW-CHANGE that is more than a window behind the others may date from before its sender lost its disk. It
-         * could then omit a batch that the sender has helped to decide since (decision 016). */
+         * could then omit a batch that the sender has helped to decide since (pbft.md, "Lost disk"). */
         return "new_view_stale";
     }
     enter_view(r, m, bytes);

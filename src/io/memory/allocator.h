@@ -1,5 +1,5 @@
 /* Sets up the process's memory allocator, so that freed memory returns to the system without a pause of the event loop
- * (docs/internals/decisions/057-jemalloc-returns-memory.md). */
+ * (docs/internals/event-loop.md, "Memory"). */
 #ifndef SYN_IO_MEMORY_ALLOCATOR_H
 #define SYN_IO_MEMORY_ALLOCATOR_H
 

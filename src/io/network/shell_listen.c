@@ -18,7 +18,7 @@
 enum { BACKLOG = 1024, BACKOFF_MS = 100, WARN_INTERVAL_MS = 10 * 1000 };
 
 /* Selects Reno congestion control for a socket, if the kernel has it. Small, latency-sensitive messages gain nothing
- * from pacing, and BBR arms a timer for each segment (docs/internals/decisions/003-congestion-control.md). Accepted
+ * from pacing, and BBR arms a timer for each segment (docs/internals/event-loop.md, "Sockets"). Accepted
  * sockets inherit the setting. */
 void shell_tune(int fd)
 {

@@ -3,7 +3,7 @@
  * A node confirms its copy with a linearizable read in group 0. The result includes every change that was acknowledged
  * before the read began, so a confirmation dates from the start of the read. Once the cluster has users, a confirmation
  * is valid only for a fixed time, the lease, which bounds how long a revoked right can still be used on any node. The
- * access rules are "current" while the lease lasts. See docs/internals/decisions/030-access-rules-are-leased.md. */
+ * access rules are "current" while the lease lasts. See docs/internals/architecture.md, "Access rules". */
 #ifndef SYN_NODES_ACCESS_FRESHNESS_H
 #define SYN_NODES_ACCESS_FRESHNESS_H
 

@@ -1,4 +1,4 @@
-/* Inside the doors: what all connections of a node share, and how a command finds its way (docs/internals/architecture.md, steps 2 and 9). */
+/* Inside the doors: what all connections of a node share, and how a command finds its way (docs/internals/architecture.md, "One HSET"). */
 #ifndef SYN_NODES_DOORS_DOOR_H
 #define SYN_NODES_DOORS_DOOR_H
 

@@ -1,5 +1,5 @@
 /* Bounds on all client connections together: the work that they may begin (throttle.c) and the memory that they may
- * hold (input_gate.c, client_memory.c). See docs/internals/decisions/033-bounds-on-all-clients-together.md. */
+ * hold (input_gate.c, client_memory.c). See docs/internals/event-loop.md, "Overload". */
 #ifndef SYN_NODES_DOORS_OVERLOAD_H
 #define SYN_NODES_DOORS_OVERLOAD_H
 

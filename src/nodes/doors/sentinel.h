@@ -1,5 +1,5 @@
 /* Failover for client libraries ("drivers") that use Redis Sentinel. Every node acts as a sentinel, and all of them
- * name the same master (docs/internals/decisions/035-every-node-is-a-sentinel.md). */
+ * name the same master (docs/internals/sentinel.md). */
 #ifndef SYN_NODES_DOORS_SENTINEL_H
 #define SYN_NODES_DOORS_SENTINEL_H
 

@@ -1,5 +1,5 @@
 /* Under PBFT, describes a group's state by digests: the newest snapshot on which a quorum has agreed, and all entries
- * after it (docs/internals/decisions/020-history-instead-of-buckets.md). The entries are hashed in "runs", which are
+ * after it (docs/internals/pbft.md, "Interface to the node"). The entries are hashed in "runs", which are
  * ranges of consecutive entries.
  *
  * The history is replicated state. Its only input is the applied entries, so all replicas take their snapshots at the

@@ -1,5 +1,5 @@
 /* The keyspace layout, KEYSPACE=single or sharded, which says whether database 0 is one group or is spread over all of
- * them. It is fixed when a cluster is created (docs/internals/decisions/039-database-0-is-one-group.md). */
+ * them. It is fixed when a cluster is created (docs/internals/architecture.md, "Groups"). */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_KEYSPACE_LAYOUT_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_KEYSPACE_LAYOUT_H
 

@@ -1,6 +1,6 @@
 /* The recorded placement: the last placement that group 0 has committed. Every node derives the placement in force from
  * it, so a change of members or of the replication factor moves only the replicas that have to move
- * (docs/internals/decisions/054-placement-is-recorded.md).
+ * (docs/internals/architecture.md, "Placement and membership").
  *
  * The record travels with the member list: in the cluster metadata, in snapshots and in announcements to peers. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_PLACEMENT_RECORD_H

@@ -1,5 +1,5 @@
 /* The service layout: which groups hold each service, and which nodes may host those groups. It follows from the
- * initial members' NODE_TYPE settings (docs/internals/decisions/022-groups-are-divided-by-node-type.md).
+ * initial members' NODE_TYPE settings (docs/internals/architecture.md, "Which groups run which services").
  *
  * The layout is fixed at bootstrap, and stored as one line of the creation settings (the NAME=value lines that a
  * cluster keeps for life). A set of services is a bit mask with one bit for each service that has a node_type, in the

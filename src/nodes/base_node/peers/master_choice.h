@@ -1,5 +1,5 @@
 /* Chooses the node that all nodes name as the master to Redis Sentinel clients
- * (docs/internals/decisions/035-every-node-is-a-sentinel.md).
+ * (docs/internals/sentinel.md).
  *
  * Nodes report their choice to each other with an epoch, and adopt the newest one. The choice only decides where
  * clients connect. Every ready node accepts every command, so a brief disagreement is safe, and no log is needed. */

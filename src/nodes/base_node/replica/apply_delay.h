@@ -1,5 +1,5 @@
 /* Lets a follower store and acknowledge new entries before it applies older ones
- * (docs/internals/decisions/004-batching.md).
+ * (docs/internals/event-loop.md, "Batching").
  *
  * Under load, a follower learns that a batch is committed from the append that carries the next one. Clients wait for
  * its acknowledgement of the new batch, and usually not for its applying of the old one. */

@@ -1,4 +1,4 @@
-/* Decides when a node sends its clients' writes to the leaders (docs/internals/decisions/028-writes-leave-in-waves.md).
+/* Decides when a node sends its clients' writes to the leaders (docs/internals/event-loop.md, "Waves").
  *
  * If the writes of many clients were sent in every turn, they would make many small entries in all groups, and each
  * entry costs disk syncs and frames on every node. The pacer therefore collects writes into a batch, and releases it

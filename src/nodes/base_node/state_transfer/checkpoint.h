@@ -1,4 +1,4 @@
-/* Checkpoints and state transfer under PBFT (docs/internals/decisions/020-history-instead-of-buckets.md). Under Raft,
+/* Checkpoints and state transfer under PBFT (docs/internals/pbft.md, "State transfer"). Under Raft,
  * node_group.checkpoints is NULL and none of this is used.
  *
  * A mark is the log entry (ENTRY_CHECKPOINT) at which a PBFT checkpoint is taken. The state at a mark consists of the

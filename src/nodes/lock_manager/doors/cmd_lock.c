@@ -1,7 +1,7 @@
 /* LOCK.* commands that change something: options to one operation for the resource's group.
  *
  * A lock without OWNER, SESSION or CONNECTION is owned by its own request: two such acquires of one resource exclude each
- * other, whatever connection they came from (connection pools; docs/internals/decisions/002-owner-of-a-lock.md). */
+ * other, whatever connection they came from (connection pools; docs/internals/locks.md, "The lock table"). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/keyspace/engine/execution.h"

@@ -1,4 +1,4 @@
-/* The format of LOCK_OP_BATCH (docs/internals/decisions/052-lock-operations-share-an-entry.md).
+/* The format of LOCK_OP_BATCH (docs/internals/locks.md, "Batches").
  *
  * Its `items` are a u8 count and that many operations, each as a u32 length and the bytes of lock_op_encode. They run
  * in order, and each succeeds or fails independently. The result is a u32 count and one RESP3 reply per operation, each

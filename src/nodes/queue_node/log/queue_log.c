@@ -1,6 +1,6 @@
 /* The message store of a group: what is appended, what is trimmed.
  *
- * docs/internals/queue.md, "The log is the queue"; decision 008. Messages come in as they are applied and go as soon as nobody needs them; most are
+ * docs/internals/queue.md, "The log is the queue". Messages come in as they are applied and go as soon as nobody needs them; most are
  * never written by this store. Chunks and partitions: queue_log_part.c; bytes of a chunk: queue_log_chunk.c; files and writing:
  * queue_log_write.c; reading and the cache: queue_log_read.c; emptying files that are mostly dead: queue_log_tidy.c; snapshots:
  * queue_log_save.c; chunks that all replicas have alike: queue_log_bft.c; the proof of the invariants L1 to L5 (queue_log_internal.h): queue_log_check.c. */

@@ -1,5 +1,5 @@
 /* Where a group's messages are on this node: in memory while they are young, in backlog files once they are not (docs/internals/queue.md, "The log is
- * the queue"; decision 008).
+ * the queue").
  *
  * Node-local: two replicas with equal state machines may keep their messages in different files. A message that is consumed soon is never
  * written here: it was written once, in the write-ahead log. What is still needed when the group makes a snapshot, or when the memory

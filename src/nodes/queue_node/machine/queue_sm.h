@@ -5,7 +5,7 @@
  * (milliseconds, never falling); wall time comes inside operations and is only shown, and made into message timestamps that never fall.
  *
  * It holds no payloads. A published message is handed on (queue_out.appended) to the node's queue_log, which keeps it in memory or on
- * this node's disk; memory here is bounded by what is in flight, delayed or dead, never by the backlog (decision 008). */
+ * this node's disk; memory here is bounded by what is in flight, delayed or dead, never by the backlog (queue.md, "The log is the queue"). */
 #ifndef SYN_NODES_QUEUE_QUEUE_SM_H
 #define SYN_NODES_QUEUE_QUEUE_SM_H
 
