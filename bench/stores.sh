@@ -5,8 +5,7 @@
 #   bench/stores.sh                3 alternating rounds of 5 s; prints a table, raw results go to bench/results/
 #   bench/stores.sh --rounds 5 --seconds 20
 #
-# Both stores sync each batch to disk before it is acknowledged (Redis runs with appendfsync always). See
-# "State in Redis" in docs/internals/benchmarks.md.
+# Both stores sync each batch to disk before it is acknowledged (Redis runs with appendfsync always).
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
