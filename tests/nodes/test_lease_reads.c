@@ -71,6 +71,7 @@ static void test_reads_of_keys_need_no_round(void **state)
         assert_non_null(strstr(reply_without_majority(n, "XRANGE s - +"), "1-1"));
         assert_string_equal(reply_without_majority(n, "XLEN absent"), ":0\r\n");
         assert_string_equal(reply_without_majority(n, "DBSIZE"), ":3\r\n");
+        assert_non_null(strstr(reply_without_majority(n, "KEYS h"), "h"));
         assert_string_equal(reply_without_majority(n, "WATCH h\r\nUNWATCH"), "+OK\r\n+OK\r\n");
         assert_string_equal(reply_without_majority(n, "MGET a b"), "*2\r\n$-1\r\n$-1\r\n");
     }
@@ -245,6 +246,18 @@ static void test_generic_reads_of_hashes_share_a_request(void **state)
     four_stop(f);
 }
 
+static void test_dbsize_shares_the_entry_of_its_pipeline(void **state)
+{
+    (void)state;
+    start(NULL);
+    uint64_t before = node_applied(four_node(f, leader), 0);
+    four_send(f, follower, 0, "SET a 1\r\nDBSIZE\r\nSET b 1\r\nDBSIZE\r\nDEL a b\r\nDBSIZE");
+    four_run(f, 30);
+    assert_string_equal(four_take(f, follower, 0), "+OK\r\n:4\r\n+OK\r\n:5\r\n:2\r\n:3\r\n");
+    assert_int_equal(node_applied(four_node(f, leader), 0), before + 1);
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -256,6 +269,7 @@ int main(void)
         cmocka_unit_test(test_former_leader_misses_no_change_by_the_queue),
         cmocka_unit_test(test_former_leader_misses_no_new_topic),
         cmocka_unit_test(test_locks_do_not_wait_for_the_lease_of_a_former_leader),
+        cmocka_unit_test(test_dbsize_shares_the_entry_of_its_pipeline),
         cmocka_unit_test(test_generic_reads_of_hashes_share_a_request),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

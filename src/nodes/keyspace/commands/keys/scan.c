@@ -6,8 +6,10 @@
 #include "nodes/keyspace/commands/keys/scan.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/routing/route_command.h"
 #include "utils/database.h"
 #include "utils/glob.h"
 #include "utils/hash.h"
@@ -313,6 +315,17 @@ static void handle_list(struct call *c)
     }
 }
 
+/* The count of a single group is an ordinary read, and shares its batch with the rest of a pipeline. */
+static void handle_dbsize(struct call *c)
+{
+    const struct node *n = c->n;
+    bool uses_engine = n->cluster_version >= FEATURE_LEASE_READS && n->layout.has_keys && !n->layout.streams_apart &&
+                       !n->opt.cache_back && engine_groups_of(c).count == 1;
+    if (call_take_turn(c, uses_engine)) {
+        (uses_engine ? engine_handle : handle_list)(c);
+    }
+}
+
 #define LISTS_NAMES NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})
 
 static const struct command ROWS[] = {
@@ -323,7 +336,7 @@ static const struct command ROWS[] = {
     {"SCAN", -2, KEY_READ | CMD_ALONE, handle_list, "generic", "Lists keys page by page.",
      "cursor [MATCH pattern] [COUNT count] [TYPE type]", "0.3.0", LISTS_NAMES, list_command,
      TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
-    {"DBSIZE", 1, KEY_READ | CMD_ALONE, handle_list, "server", "Counts the keys.", "", "0.1.0", NO_NAMES, list_command,
-     TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
+    {"DBSIZE", 1, KEY_READ, handle_dbsize, "server", "Counts the keys.", "", "0.1.0", NO_NAMES, list_command,
+     TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE | TRAIT_WHOLE_DATABASE},
 };
 const struct command_table scan_rows = COMMAND_TABLE(ROWS);
