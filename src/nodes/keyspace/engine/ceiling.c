@@ -118,6 +118,12 @@ void ceiling_report(struct execution *x, const char *setting, const char *sha)
 bool ceiling_error(struct command_context *c)
 {
     const struct unit_state *u = &c->run->current;
+    if (u->is_tentative) {
+        /* Most predictions end here and nobody reads their reply, so it is not worth formatting. */
+        c->reply->len = c->reply_start;
+        buf_append_slice(c->reply, SLICE_LIT("-LIMIT the command needs a log entry\r\n"));
+        return false;
+    }
     if (!c->in_script) {
         ceiling_report(c->run, "WORK_CEILING", NULL);
     }

@@ -212,6 +212,11 @@ const struct transaction_format ENGINE_TRANSACTIONS = {.may_begin = transaction_
 
 /* --- Single commands */
 
+static bool is_conditional(const struct engine_call *e)
+{
+    return command_is_conditional(e->cmd) && !e->always_writes;
+}
+
 static void enqueue(struct node *n, const struct engine_call *e, const struct command_keys *keys, slice_t step,
                     uint64_t cookie, uint8_t flags)
 {
@@ -225,7 +230,7 @@ static void enqueue(struct node *n, const struct engine_call *e, const struct co
                                         : is_stream                               ? ORDER_STREAMS
                                                                                   : ORDER_KEYS,
                                .reads_only = reads_only(n, e->cmd),
-                               .skips_log = is_script || command_is_conditional(e->cmd),
+                               .skips_log = is_script || is_conditional(e),
                                .frees = e->cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS),
                                .may_hand_back = e->may_hand_back,
                                .may_block = e->may_block,
@@ -293,7 +298,7 @@ static void run_here(struct call *c, const struct engine_call *e)
 
 static bool will_change_nothing(struct node *n, const struct engine_call *e, uint32_t group)
 {
-    return command_is_conditional(e->cmd) && predict_no_change(n, group, &(struct unit){.steps = encode_step(n, e, 0)});
+    return is_conditional(e) && predict_no_change(n, group, &(struct unit){.steps = encode_step(n, e, 0)});
 }
 
 /* Returns true if a read of a part of a long string would fetch a copy that the next edit is about to invalidate. This

@@ -23,6 +23,7 @@ struct engine_call {
     slice_t script_info;     /* appended to unit.script_info */
     slice_t omitted_scripts; /* see struct unit_route */
     bool skip_line;          /* the command goes to the leader although its row has TRAIT_CACHED */
+    bool always_writes;      /* its arguments have no condition, although its row has TRAIT_CONDITIONAL */
     bool any_group;          /* in a transaction, the command runs in the group of the other commands */
     bool may_hand_back;      /* see struct unit_route */
     bool may_block;          /* likewise */

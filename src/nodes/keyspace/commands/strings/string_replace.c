@@ -20,21 +20,30 @@ struct set_options {
     uint64_t fence_token, fill_token;
 };
 
-/* Consumes the condition at argv[*i]. Returns false if it is none, or contradicts an earlier one. */
-static bool parse_condition(const struct command_context *c, uint32_t *i, struct set_options *o)
+/* Returns ALWAYS if the argument names no condition. */
+static enum condition condition_named(slice_t arg)
 {
     static const char *const NAMES[] = {
         [IF_ABSENT] = "NX", [IF_EXISTS] = "XX", [IF_EQUAL] = "IFEQ", [IF_NOT_EQUAL] = "IFNE"};
     for (enum condition k = IF_ABSENT; k <= IF_NOT_EQUAL; k++) {
-        bool compares = k >= IF_EQUAL;
-        if (slice_ieq(c->argv[*i], NAMES[k]) && (o->condition == ALWAYS || o->condition == k) &&
-            (!compares || *i + 1 < c->argc)) {
-            o->condition = k;
-            o->compared = compares ? c->argv[++*i] : SLICE_NONE;
-            return true;
+        if (slice_ieq(arg, NAMES[k])) {
+            return k;
         }
     }
-    return false;
+    return ALWAYS;
+}
+
+/* Consumes the condition at argv[*i]. Returns false if it is none, or contradicts an earlier one. */
+static bool parse_condition(const struct command_context *c, uint32_t *i, struct set_options *o)
+{
+    enum condition k = condition_named(c->argv[*i]);
+    bool compares = k >= IF_EQUAL;
+    if (k == ALWAYS || (o->condition != ALWAYS && o->condition != k) || (compares && *i + 1 == c->argc)) {
+        return false;
+    }
+    o->condition = k;
+    o->compared = compares ? c->argv[++*i] : SLICE_NONE;
+    return true;
 }
 
 /* Sets *holds if the key meets the condition. Returns false with an error in the reply. */
@@ -353,7 +362,9 @@ static void handle_set(struct call *c)
 {
     struct engine_call e = engine_call_of(c);
     bool returns_old = false;
+    e.always_writes = true;
     for (uint32_t i = 3; i < c->argc; i++) {
+        e.always_writes &= condition_named(c->argv[i]) == ALWAYS;
         returns_old |= slice_ieq(c->argv[i], "GET");
         e.skip_line |= slice_ieq(c->argv[i], "FILL") || (c->n->opt.cache_back && slice_ieq(c->argv[i], "FENCE"));
     }
