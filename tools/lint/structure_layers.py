@@ -44,7 +44,7 @@ def folders(*patterns: str) -> str:
 WIRING = (
     r'(node|node_api|node_lifecycle|shutdown|services|service_calls|access/access_service)\.c',
     r'(lock_manager|queue_node|cache_node)/(\w+_(service|txn_ops|sim_probes)|doors/\w+_api)\.c',
-    r'keyspace/engine_service\.[ch]',
+    r'keyspace/(engine_service|batch_admission|received_batch)\.[ch]',
 )
 
 # The lowest layer comes first. A file that matches several layers belongs to the highest of them.

@@ -1,5 +1,5 @@
-/* Connects the command engine to the node (service.h): admits batches at the leader, applies them exactly once, and
- * serves those that only read.
+/* Connects the command engine to the node (service.h): applies batches exactly once, and serves those that only read.
+ * batch_admission.c admits them at the leader.
  *
  * The engine's own state is the replies that it remembers for resent requests. Keys are in the cache's store. Under
  * PBFT the protocol drops duplicates, so nothing is remembered, and each node replies to its own clients. */
@@ -10,6 +10,7 @@
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/batch_admission.h"
 #include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/ceiling.h"
@@ -18,121 +19,31 @@
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
+#include "nodes/keyspace/received_batch.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/directory_streams.h"
-#include "nodes/queue_node/group_queue.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
 #include <stdlib.h>
 
-static slice_t operation(slice_t payload)
-{
-    return slice_of(payload.ptr + 1, payload.len - 1);
-}
-
-/* --- Decoding */
-
-/* A batch in a request or an entry. */
-struct received_batch {
-    struct batch b;          /* It has no units if it is a BATCH_PART, or if its upload is missing. */
-    struct upload_part part; /* of a BATCH_PART or BATCH_UPLOADED */
-    struct upload *upload;   /* the owner of the units of a BATCH_UPLOADED, or NULL */
-    slice_t pops;            /* of a batch with BATCH_POPS */
-};
-
-/* Finds the units of a batch under a cluster version, without checking them. Returns false if its head is malformed. */
-static inline bool locate_units(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)
-{
-    struct batch *b = &in->b;
-    in->upload = NULL;
-    if (!batch_decode_head(op, b)) {
-        return false;
-    }
-    if (version < FEATURE_LONG_COMMANDS) {
-        b->flags &= (uint8_t) ~(BATCH_PART | BATCH_UPLOADED);
-    }
-    if (version < FEATURE_ATTACHED_POPS) {
-        b->flags &= (uint8_t)~BATCH_POPS;
-    } else if (b->flags & BATCH_POPS) {
-        struct reader r = reader_of(b->units);
-        in->pops = reader_bytes(&r);
-        b->units = r.ok ? slice_of(r.p, reader_left(&r)) : SLICE_NONE;
-    }
-    if (b->flags & (BATCH_PART | BATCH_UPLOADED)) {
-        if (!upload_part_decode(b->units, &in->part)) {
-            return false;
-        }
-        struct upload *u =
-            upload_table_find(&engine_machine(g)->uploads, (struct request_id){b->req.origin, in->part.number});
-        if (b->flags & BATCH_PART || u == NULL || u->bytes.len != in->part.offset) {
-            b->units = SLICE_NONE;
-            return true;
-        }
-        in->upload = u;
-        b->units = buf_slice(&u->bytes);
-    }
-    return true;
-}
-
-/* Decodes a batch under a cluster version. Returns false if it is malformed. */
-static bool receive_batch(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)
-{
-    return locate_units(g, version, op, in) && ((in->b.flags & (BATCH_PART | BATCH_UPLOADED) && in->upload == NULL) ||
-                                                batch_units_are_valid(&in->b, version_limits(version)));
-}
-
-/* --- The parts of a batch that other services look at */
-
-/* Appends the declared keys of the units that have all of `flags`, in the format of command_writes.h. */
-static void put_declared_keys(const struct batch *b, uint8_t flags, struct buf *out)
-{
-    for (struct reader units = reader_of(b->units); reader_left(&units) > 0;) {
-        slice_t bytes = reader_bytes(&units);
-        struct unit u;
-        if ((bytes.ptr[0] & flags) != flags || !unit_decode(bytes, &u)) {
-            continue;
-        }
-        for (struct reader r = reader_of(u.keys); reader_left(&r) > 0;) {
-            buf_put_u8(out, (u.flags & UNIT_LINE) != 0);
-            buf_put_bytes(out, reader_bytes(&r));
-        }
-    }
-}
-
-/* Puts the batch's operations for a service into `payload`, as if they were a request of their own. Returns false if it
- * has none, or if they are malformed, in which case the batch is refused when it is applied. */
-static bool service_request(const struct node *n, const struct batch *b, const struct service *s, struct buf *payload)
-{
-    struct reader units = reader_of(b->units);
-    struct buf part = {0};
-    struct unit u;
-    bool any = b->flags & BATCH_SERVICE_OPS && step_service(&(struct step){.service = s->id}) != NULL &&
-               batch_next_unit(&units, &u) && unit_service_part(n, &u, s, &part) && part.len > 0;
-    buf_clear(payload);
-    if (any) {
-        buf_put_u8(payload, s->id);
-        buf_append_slice(payload, buf_slice(&part));
-    }
-    buf_fini(&part);
-    return any;
-}
+/* --- The operations of other services */
 
 bool engine_register_sessions(struct node *n, struct request *r)
 {
     struct batch b;
     struct buf payload = {0}, uploaded = {0};
-    bool valid = batch_decode_head(operation(buf_slice(&r->payload)), &b), any = false;
+    bool valid = batch_decode_head(batch_operation(buf_slice(&r->payload)), &b), any = false;
     if (valid && b.flags & BATCH_UPLOADED) {
         buf_put_bytes(&uploaded, unit_upload_current(n, r->group));
         b.units = buf_slice(&uploaded);
     }
     services_each (s) {
-        if (valid && !any && service_request(n, &b, *s, &payload) && (*s)->txn_ops->register_missing != NULL) {
-            any = (*s)->txn_ops->register_missing(n, r, operation(buf_slice(&payload)));
+        if (valid && !any && batch_service_request(n, &b, *s, &payload) && (*s)->txn_ops->register_missing != NULL) {
+            any = (*s)->txn_ops->register_missing(n, r, batch_operation(buf_slice(&payload)));
         }
     }
     buf_fini(&payload);
@@ -147,13 +58,13 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
     if (e->id != SERVICE_ENGINE) {
         return legacy_transaction_authorize(g, e);
     }
-    bool allowed = receive_batch(g, g->cluster_version, e->op, &in) && !(in.b.flags & BATCH_POPS) &&
+    bool allowed = batch_receive(g, g->cluster_version, e->op, &in) && !(in.b.flags & BATCH_POPS) &&
                    (origin_is(in.b.req.origin, e->origin) || MUTANT("ENGINE_ORIGIN"));
     services_each (s) {
-        if (allowed && service_request(group_cache(g)->n, &in.b, *s, &payload)) {
+        if (allowed && batch_service_request(group_cache(g)->n, &in.b, *s, &payload)) {
             struct applied_op part = *e;
             part.id = (*s)->id;
-            part.op = operation(buf_slice(&payload));
+            part.op = batch_operation(buf_slice(&payload));
             allowed = (*s)->txn_ops->authorize(g, &part);
         }
     }
@@ -257,7 +168,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
         legacy_transaction_apply(n, g, e);
         return;
     }
-    if (g->cluster_version < FEATURE_ENGINE || !receive_batch(g, g->cluster_version, e->op, &in)) {
+    if (g->cluster_version < FEATURE_ENGINE || !batch_receive(g, g->cluster_version, e->op, &in)) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
         return;
     }
@@ -291,7 +202,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     if (b.flags & BATCH_UPLOADED) {
         take_proposed_keys(&engine_group(n, g->id)->proposed_uploads, e, &declared);
     } else if (group_cache(g)->home != NULL) {
-        put_declared_keys(&b, n->opt.cache_back ? 0 : UNIT_LINE, &declared);
+        batch_put_declared_keys(&b, n->opt.cache_back ? 0 : UNIT_LINE, &declared);
     }
     if (in.upload != NULL && !unregistered) {
         upload_table_remove(&m->uploads, in.upload);
@@ -327,7 +238,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     uint64_t work;
     (void)kind;
     if (rd->query.ptr[0] == SERVICE_OLD_TRANSACTION) {
-        bool known = n->legacy != NULL && n->legacy->long_reply_query(n, operation(buf_slice(&rd->query)), reply);
+        bool known = n->legacy != NULL && n->legacy->long_reply_query(n, batch_operation(buf_slice(&rd->query)), reply);
         return known ? QUERY_DONE : QUERY_UNKNOWN;
     }
     struct request_id waiter;
@@ -337,7 +248,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         resp_simple(reply, "OK");
         return QUERY_DONE;
     }
-    if (!batch_decode_head(operation(buf_slice(&rd->query)), &b) ||
+    if (!batch_decode_head(batch_operation(buf_slice(&rd->query)), &b) ||
         !batch_units_are_valid(&b, version_limits(cluster_version_of(n, g)))) {
         return QUERY_UNKNOWN;
     }
@@ -371,180 +282,6 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     costly_add_work(n, work + reply->len / 4);
     execution_fini(&x);
     return x.saw_topic && rd->by_lease ? QUERY_NEEDS_ROUND : x.saw_expiry ? QUERY_REPEAT : QUERY_DONE;
-}
-
-/* --- Admission at the leader */
-
-static uint8_t batch_flags(slice_t op)
-{
-    enum { FLAGS_AT = 4 * sizeof(uint64_t) };
-    return op.len > FLAGS_AT ? op.ptr[FLAGS_AT] : 0;
-}
-
-bool engine_query_may_use_lease(slice_t query)
-{
-    return !is_wait_or_end_request(query) && batch_flags(operation(query)) & BATCH_MAY_USE_LEASE;
-}
-
-bool engine_batch_is_costly(const struct node_group *g, slice_t op)
-{
-    const struct node *n = group_cache(g)->n;
-    return (batch_flags(op) & BATCH_SCRIPTS && !cache_sm_scripts_must_wait(cache_machine(g))) ||
-           n->costly.done >= bound_of(n->opt.bounds, BOUND_COSTLY_WORK);
-}
-
-bool engine_batch_is_retryable(slice_t op)
-{
-    struct batch b;
-    struct unit u;
-    if (!batch_decode_head(op, &b) || b.flags & BATCH_PART) {
-        return false;
-    }
-    struct reader units = reader_of(b.units);
-    return b.flags & (BATCH_AWAITS_BUDGET | BATCH_UPLOADED) ||
-           (batch_next_unit(&units, &u) && u.flags & UNIT_DECLARED_ONLY);
-}
-
-static enum space_need space_needed(slice_t payload)
-{
-    if (is_wait_or_end_request(payload)) {
-        return SPACE_NONE;
-    }
-    return payload.ptr[0] == SERVICE_ENGINE && batch_flags(operation(payload)) & BATCH_FREES ? SPACE_FREES
-                                                                                             : SPACE_CONSUMES;
-}
-
-/* Returns true if the batch has an XADD. With `follow`, the consumers that wait for its stream get their messages in
- * entries right behind the batch. */
-static bool find_appends(struct node *n, struct node_group *g, const struct batch *b, bool follow)
-{
-    struct reader units = reader_of(b->units);
-    bool found = false;
-    for (struct unit u; batch_next_unit(&units, &u);) {
-        struct reader steps = reader_of(u.steps);
-        for (struct step s; step_next(&steps, &s);) {
-            struct reader arguments = reader_of(s.bytes);
-            bool appends = s.kind == STEP_COMMAND && slice_ieq(reader_bytes(&arguments), "XADD");
-            const struct topic *t =
-                appends && follow ? queue_topic_named(queue_machine(g)->sm, reader_bytes(&arguments)) : NULL;
-            if (t != NULL) {
-                queue_claims_follow(n, g, queue_topic_id(t), 0, !found);
-            }
-            found |= follow ? t != NULL : appends;
-        }
-    }
-    return found;
-}
-
-static bool was_applied(const struct node_group *g, struct request_id req)
-{
-    struct dedup *dedup = &engine_machine(g)->dedup;
-    return dedup_find(dedup, req) != NULL || dedup_too_old(dedup, req);
-}
-
-static bool has_scripts(const struct batch *b)
-{
-    struct reader units = reader_of(b->units);
-    bool found = false;
-    for (struct unit u; !found && batch_next_unit(&units, &u);) {
-        found = u.flags & UNIT_SCRIPTS;
-    }
-    return found;
-}
-
-static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
-                            enum forward_status *st)
-{
-    struct received_batch in;
-    struct buf scratch = {0};
-    if (a->payload.ptr[0] != SERVICE_ENGINE) {
-        return legacy_transaction_intercept(n, g, a, st);
-    }
-    uint32_t version = cluster_version_of(n, g);
-    *st = FORWARD_NOT_READY;
-    if (version < engine_first_version(n)) {
-        return true;
-    }
-    if (is_wait_or_end_request(a->payload)) {
-        *st = waiters_admit(n, g, a);
-        return true;
-    }
-    if (!receive_batch(g, version, operation(a->payload), &in) || in.b.flags & BATCH_POPS) {
-        return true;
-    }
-    const struct batch b = in.b;
-    if (b.flags & BATCH_PART) {
-        return false;
-    }
-    /* The leader must see a unit to admit it, and the sender's replica may have applied the last part first. */
-    bool lacks_upload = b.flags & BATCH_UPLOADED && in.upload == NULL && !was_applied(g, b.req);
-    bool waits = lacks_upload || !reply_transfers_have_room(n, a->from) ||
-                 (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
-                 (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
-    if (!waits && node_memory_above(n, 4) && find_appends(n, g, &b, false)) {
-        *st = FORWARD_BUSY;
-        return true;
-    }
-    /* A script may append messages too, so it must not outrun the disk either. */
-    waits = waits || (node_memory_above(n, 4) && has_scripts(&b));
-    waits = waits || streams_await_adoption(g) || (group_cache(g)->eviction.holds_writes && !(b.flags & BATCH_FREES));
-    if (!waits && n->opt.cache_back) {
-        put_declared_keys(&b, 0, &scratch);
-    }
-    waits = waits || !cache_commands_admit(n, g, buf_slice(&scratch));
-    services_each (s) {
-        if (!waits && (*s)->intercept_write != NULL && service_request(n, &b, *s, &scratch)) {
-            waits = (*s)->intercept_write(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)}, st);
-        }
-    }
-    buf_fini(&scratch);
-    return waits;
-}
-
-slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload)
-{
-    struct received_batch in;
-    uint32_t version = cluster_version_of(n, g);
-    bool may_attach = version >= FEATURE_ATTACHED_POPS && !consensus_is_bft(n->opt.protocol) &&
-                      locate_units(g, version, operation(payload), &in);
-    return may_attach ? waiters_attach(n, g, payload, &in.b) : payload;
-}
-
-static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
-{
-    struct received_batch in;
-    struct buf scratch = {0};
-    if (a->payload.ptr[0] != SERVICE_ENGINE) {
-        legacy_transaction_proposed(n, g, a);
-        return;
-    }
-    bool valid = locate_units(g, cluster_version_of(n, g), operation(a->payload), &in);
-    syn_assert(valid);
-    const struct batch b = in.b;
-    if (in.upload != NULL && n->opt.cache_back) {
-        struct buf *proposed = &engine_group(n, g->id)->proposed_uploads;
-        put_declared_keys(&b, 0, &scratch);
-        buf_put_u64(proposed, g->ticket_proposed);
-        buf_put_u64(proposed, g->term);
-        buf_put_bytes(proposed, buf_slice(&scratch));
-    }
-    waiters_attached(n, g);
-    bool again = was_applied(g, b.req);
-    struct reader units = reader_of(b.units);
-    uint32_t client = 0;
-    for (struct unit u; batch_next_unit(&units, &u);) {
-        client += u.flags & UNIT_NEW_CLIENT;
-        cache_commands_proposed(n, g, a->from, u.keys, u.flags & UNIT_LINE, again, write_cause(b.req, client));
-    }
-    if (group_queue(g)->n_parked > 0 && g->ready) {
-        find_appends(n, g, &b, true);
-    }
-    services_each (s) {
-        if ((*s)->write_proposed != NULL && service_request(n, &b, *s, &scratch)) {
-            (*s)->write_proposed(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)});
-        }
-    }
-    buf_fini(&scratch);
 }
 
 /* --- The node */
@@ -635,9 +372,9 @@ const struct service ENGINE_SERVICE = {
     .authorize = authorize,
     .apply = apply,
     .send_results = pubsub_entries_applied,
-    .space_needed = space_needed,
-    .intercept_write = intercept_write,
-    .write_proposed = write_proposed,
+    .space_needed = batch_admission_space_needed,
+    .intercept_write = batch_admission_intercept_write,
+    .write_proposed = batch_admission_write_proposed,
     .query = query,
     .reply_format = reply_format,
 };

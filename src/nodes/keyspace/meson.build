@@ -5,6 +5,7 @@ keyspace_math_lib = static_library('keyspace_math',
   c_args : ['-ffp-contract=off', '-fno-math-errno', '-fno-lto'], dependencies : [utils_dep, m_dep])
 
 service_files += files(
+  'batch_admission.c',
   'blocking/attached_pops.c',
   'blocking/blocked_clients.c',
   'blocking/blocking_commands.c',
@@ -96,6 +97,7 @@ service_files += files(
   'pubsub/cmd_subscribe.c',
   'pubsub/feed.c',
   'pubsub/pubsub.c',
+  'received_batch.c',
   'routing/batch_results.c',
   'routing/client_queue.c',
   'routing/deferred_reads.c',

@@ -1,0 +1,188 @@
+/* Decides at the leader whether a batch is proposed, delayed or refused, and tells the other services of a proposed
+ * one. It also implements the functions of engine_service.h that classify a batch. */
+#include "nodes/keyspace/batch_admission.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/command_writes.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/engine/ceiling.h"
+#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine_service.h"
+#include "nodes/keyspace/received_batch.h"
+#include "nodes/legacy/replay/transactions.h"
+#include "nodes/queue_node/directory_streams.h"
+#include "nodes/queue_node/group_queue.h"
+
+static uint8_t batch_flags(slice_t op)
+{
+    enum { FLAGS_AT = 4 * sizeof(uint64_t) };
+    return op.len > FLAGS_AT ? op.ptr[FLAGS_AT] : 0;
+}
+
+bool engine_query_may_use_lease(slice_t query)
+{
+    return !is_wait_or_end_request(query) && batch_flags(batch_operation(query)) & BATCH_MAY_USE_LEASE;
+}
+
+bool engine_batch_is_costly(const struct node_group *g, slice_t op)
+{
+    const struct node *n = group_cache(g)->n;
+    return (batch_flags(op) & BATCH_SCRIPTS && !cache_sm_scripts_must_wait(cache_machine(g))) ||
+           n->costly.done >= bound_of(n->opt.bounds, BOUND_COSTLY_WORK);
+}
+
+bool engine_batch_is_retryable(slice_t op)
+{
+    struct batch b;
+    struct unit u;
+    if (!batch_decode_head(op, &b) || b.flags & BATCH_PART) {
+        return false;
+    }
+    struct reader units = reader_of(b.units);
+    return b.flags & (BATCH_AWAITS_BUDGET | BATCH_UPLOADED) ||
+           (batch_next_unit(&units, &u) && u.flags & UNIT_DECLARED_ONLY);
+}
+
+enum space_need batch_admission_space_needed(slice_t payload)
+{
+    if (is_wait_or_end_request(payload)) {
+        return SPACE_NONE;
+    }
+    return payload.ptr[0] == SERVICE_ENGINE && batch_flags(batch_operation(payload)) & BATCH_FREES ? SPACE_FREES
+                                                                                                   : SPACE_CONSUMES;
+}
+
+/* Returns true if the batch has an XADD. With `follow`, the consumers that wait for its stream get their messages in
+ * entries right behind the batch. */
+static bool find_appends(struct node *n, struct node_group *g, const struct batch *b, bool follow)
+{
+    struct reader units = reader_of(b->units);
+    bool found = false;
+    for (struct unit u; batch_next_unit(&units, &u);) {
+        struct reader steps = reader_of(u.steps);
+        for (struct step s; step_next(&steps, &s);) {
+            struct reader arguments = reader_of(s.bytes);
+            bool appends = s.kind == STEP_COMMAND && slice_ieq(reader_bytes(&arguments), "XADD");
+            const struct topic *t =
+                appends && follow ? queue_topic_named(queue_machine(g)->sm, reader_bytes(&arguments)) : NULL;
+            if (t != NULL) {
+                queue_claims_follow(n, g, queue_topic_id(t), 0, !found);
+            }
+            found |= follow ? t != NULL : appends;
+        }
+    }
+    return found;
+}
+
+static bool was_applied(const struct node_group *g, struct request_id req)
+{
+    struct dedup *dedup = &engine_machine(g)->dedup;
+    return dedup_find(dedup, req) != NULL || dedup_too_old(dedup, req);
+}
+
+static bool has_scripts(const struct batch *b)
+{
+    struct reader units = reader_of(b->units);
+    bool found = false;
+    for (struct unit u; !found && batch_next_unit(&units, &u);) {
+        found = u.flags & UNIT_SCRIPTS;
+    }
+    return found;
+}
+
+bool batch_admission_intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
+                                     enum forward_status *st)
+{
+    struct received_batch in;
+    struct buf scratch = {0};
+    if (a->payload.ptr[0] != SERVICE_ENGINE) {
+        return legacy_transaction_intercept(n, g, a, st);
+    }
+    uint32_t version = cluster_version_of(n, g);
+    *st = FORWARD_NOT_READY;
+    if (version < engine_first_version(n)) {
+        return true;
+    }
+    if (is_wait_or_end_request(a->payload)) {
+        *st = waiters_admit(n, g, a);
+        return true;
+    }
+    if (!batch_receive(g, version, batch_operation(a->payload), &in) || in.b.flags & BATCH_POPS) {
+        return true;
+    }
+    const struct batch b = in.b;
+    if (b.flags & BATCH_PART) {
+        return false;
+    }
+    /* The leader must see a unit to admit it, and the sender's replica may have applied the last part first. */
+    bool lacks_upload = b.flags & BATCH_UPLOADED && in.upload == NULL && !was_applied(g, b.req);
+    bool waits = lacks_upload || !reply_transfers_have_room(n, a->from) ||
+                 (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
+                 (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
+    if (!waits && node_memory_above(n, 4) && find_appends(n, g, &b, false)) {
+        *st = FORWARD_BUSY;
+        return true;
+    }
+    /* A script may append messages too, so it must not outrun the disk either. */
+    waits = waits || (node_memory_above(n, 4) && has_scripts(&b));
+    waits = waits || streams_await_adoption(g) || (group_cache(g)->eviction.holds_writes && !(b.flags & BATCH_FREES));
+    if (!waits && n->opt.cache_back) {
+        batch_put_declared_keys(&b, 0, &scratch);
+    }
+    waits = waits || !cache_commands_admit(n, g, buf_slice(&scratch));
+    services_each (s) {
+        if (!waits && (*s)->intercept_write != NULL && batch_service_request(n, &b, *s, &scratch)) {
+            waits = (*s)->intercept_write(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)}, st);
+        }
+    }
+    buf_fini(&scratch);
+    return waits;
+}
+
+slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload)
+{
+    struct received_batch in;
+    uint32_t version = cluster_version_of(n, g);
+    bool may_attach = version >= FEATURE_ATTACHED_POPS && !consensus_is_bft(n->opt.protocol) &&
+                      batch_locate_units(g, version, batch_operation(payload), &in);
+    return may_attach ? waiters_attach(n, g, payload, &in.b) : payload;
+}
+
+void batch_admission_write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
+{
+    struct received_batch in;
+    struct buf scratch = {0};
+    if (a->payload.ptr[0] != SERVICE_ENGINE) {
+        legacy_transaction_proposed(n, g, a);
+        return;
+    }
+    bool valid = batch_locate_units(g, cluster_version_of(n, g), batch_operation(a->payload), &in);
+    syn_assert(valid);
+    const struct batch b = in.b;
+    if (in.upload != NULL && n->opt.cache_back) {
+        struct buf *proposed = &engine_group(n, g->id)->proposed_uploads;
+        batch_put_declared_keys(&b, 0, &scratch);
+        buf_put_u64(proposed, g->ticket_proposed);
+        buf_put_u64(proposed, g->term);
+        buf_put_bytes(proposed, buf_slice(&scratch));
+    }
+    waiters_attached(n, g);
+    bool again = was_applied(g, b.req);
+    struct reader units = reader_of(b.units);
+    uint32_t client = 0;
+    for (struct unit u; batch_next_unit(&units, &u);) {
+        client += u.flags & UNIT_NEW_CLIENT;
+        cache_commands_proposed(n, g, a->from, u.keys, u.flags & UNIT_LINE, again, write_cause(b.req, client));
+    }
+    if (group_queue(g)->n_parked > 0 && g->ready) {
+        find_appends(n, g, &b, true);
+    }
+    services_each (s) {
+        if ((*s)->write_proposed != NULL && batch_service_request(n, &b, *s, &scratch)) {
+            (*s)->write_proposed(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)});
+        }
+    }
+    buf_fini(&scratch);
+}
