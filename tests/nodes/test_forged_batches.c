@@ -253,23 +253,24 @@ static void damaged_pubsub_messages_are_survived(void **state)
     assert_agreement_and_stop(f);
 }
 
-/* Appends a batch of `units` equal units, each of which has `steps` equal commands. */
-static void put_repeated(struct four *f, struct buf *out, uint32_t units, uint32_t steps, const slice_t *argv,
-                         uint32_t argc)
+/* Appends a batch of `units` transactions with these steps. */
+static void put_repeated(struct four *f, struct buf *out, uint32_t units, slice_t steps)
 {
-    struct buf all = {0}, unit = {0};
-    for (uint32_t i = 0; i < steps; i++) {
-        step_put_command(&all, 0, 0, argv, argc);
-    }
-    unit_put(&unit, &(struct unit){.flags = UNIT_NEW_CLIENT | UNIT_TRANSACTION, .steps = buf_slice(&all)});
+    struct buf unit = {0};
+    unit_put(&unit, &(struct unit){.flags = UNIT_NEW_CLIENT | UNIT_TRANSACTION, .steps = steps});
     buf_clear(out);
     buf_put_u8(out, SERVICE_ENGINE);
     batch_put_head(out, &(struct batch){.req = {four_node(f, LIAR)->origin, FIRST_SEQ}});
     for (uint32_t i = 0; i < units; i++) {
         buf_put_bytes(out, buf_slice(&unit));
     }
-    buf_fini(&all);
     buf_fini(&unit);
+}
+
+static void put_append(struct buf *steps)
+{
+    const slice_t append[] = {SLICE_LIT("APPEND"), SLICE_LIT("big"), SLICE_LIT("x")};
+    step_put_command(steps, 0, 0, append, 3);
 }
 
 static long long string_length(struct four *f)
@@ -277,19 +278,29 @@ static long long string_length(struct four *f)
     return strtoll(four_ask(f, 0, 0, "STRLEN big") + 1, NULL, 10);
 }
 
-/* Each APPEND copies half a megabyte, so the number of those that ran shows how much work the batch was allowed. */
+/* Appends a batch of `units` transactions, each of which copies the key "big" and then appends a byte to it. */
+static void put_costly(struct four *f, struct buf *out, uint32_t units)
+{
+    const slice_t copy[] = {SLICE_LIT("COPY"), SLICE_LIT("big"), SLICE_LIT("other"), SLICE_LIT("REPLACE")};
+    struct buf steps = {0};
+    step_put_command(&steps, 0, 0, copy, 4);
+    put_append(&steps);
+    put_repeated(f, out, units, buf_slice(&steps));
+    buf_fini(&steps);
+}
+
+/* Each unit copies half a megabyte, so the number of those that ran shows how much work the batch was allowed. */
 static void the_work_of_a_batch_is_bounded(void **state)
 {
     (void)state;
     enum { BIG = 500000 };
-    const slice_t append[] = {SLICE_LIT("APPEND"), SLICE_LIT("big"), SLICE_LIT("x")};
     struct four *f = start();
     struct buf batch = {0};
     assert_has(four_ask(f, 0, 0, "SETRANGE big 499999 x"), ":500000");
-    put_repeated(f, &batch, LIMIT_BATCH_UNITS + 1, 1, append, 3);
+    put_costly(f, &batch, LIMIT_BATCH_UNITS + 1);
     assert_refused(f, &batch, true);
     assert_int_equal(string_length(f), BIG);
-    put_repeated(f, &batch, LIMIT_BATCH_UNITS, 1, append, 3);
+    put_costly(f, &batch, LIMIT_BATCH_UNITS);
     assert_refused(f, &batch, false);
     assert_in_range(string_length(f), BIG + 1, BIG + 200);
     buf_fini(&batch);
@@ -310,12 +321,15 @@ static void an_upload_is_executed_once_and_only_when_complete(void **state)
 {
     (void)state;
     enum { SPLIT = 10 };
-    const slice_t append[] = {SLICE_LIT("APPEND"), SLICE_LIT("big"), SLICE_LIT("x")};
     struct four *f = start();
     const struct upload_table *uploads = &engine_machine(&four_node(f, HONEST)->groups[0])->uploads;
-    struct buf batch = {0};
+    struct buf batch = {0}, steps = {0};
     struct batch b;
-    put_repeated(f, &batch, 1, 3, append, 3);
+    for (int i = 0; i < 3; i++) {
+        put_append(&steps);
+    }
+    put_repeated(f, &batch, 1, buf_slice(&steps));
+    buf_fini(&steps);
     assert_true(batch_decode_head(slice_of(batch.ptr + 1, batch.len - 1), &b));
     struct upload_part first = {5, 0, slice_of(b.units.ptr, SPLIT)}, whole = {5, b.units.len, SLICE_NONE},
                        second = {5, SPLIT, slice_of(b.units.ptr + SPLIT, b.units.len - SPLIT)};
