@@ -141,12 +141,16 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     return waits;
 }
 
+static bool attaches_pops(const struct node *n, const struct node_group *g)
+{
+    return cluster_version_of(n, g) >= FEATURE_ATTACHED_POPS && !consensus_is_bft(n->opt.protocol);
+}
+
 slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload)
 {
     struct received_batch in;
-    uint32_t version = cluster_version_of(n, g);
-    bool may_attach = version >= FEATURE_ATTACHED_POPS && !consensus_is_bft(n->opt.protocol) &&
-                      batch_locate_units(g, version, batch_operation(payload), &in);
+    bool may_attach =
+        attaches_pops(n, g) && batch_locate_units(g, cluster_version_of(n, g), batch_operation(payload), &in);
     return may_attach ? waiters_attach(n, g, payload, &in.b) : payload;
 }
 
@@ -168,7 +172,9 @@ void batch_admission_write_proposed(struct node *n, struct node_group *g, const 
         buf_put_u64(proposed, g->term);
         buf_put_bytes(proposed, buf_slice(&scratch));
     }
-    waiters_attached(n, g);
+    if (attaches_pops(n, g)) {
+        waiters_attached(n, g);
+    }
     bool again = was_applied(g, b.req);
     struct reader units = reader_of(b.units);
     uint32_t client = 0;
