@@ -11,7 +11,6 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/received_batch.h"
-#include "nodes/legacy/replay/transactions.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 
@@ -97,9 +96,6 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
 {
     struct received_batch in;
     struct buf scratch = {0};
-    if (a->payload.ptr[0] != SERVICE_ENGINE) {
-        return legacy_transaction_intercept(n, g, a, st);
-    }
     uint32_t version = cluster_version_of(n, g);
     *st = FORWARD_NOT_READY;
     if (version < engine_first_version(n)) {
@@ -158,10 +154,6 @@ void batch_admission_write_proposed(struct node *n, struct node_group *g, const 
 {
     struct received_batch in;
     struct buf scratch = {0};
-    if (a->payload.ptr[0] != SERVICE_ENGINE) {
-        legacy_transaction_proposed(n, g, a);
-        return;
-    }
     bool valid = batch_locate_units(g, cluster_version_of(n, g), batch_operation(a->payload), &in);
     syn_assert(valid);
     const struct batch b = in.b;

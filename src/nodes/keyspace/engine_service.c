@@ -284,6 +284,20 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     return x.saw_topic && rd->by_lease ? QUERY_NEEDS_ROUND : x.saw_expiry ? QUERY_REPEAT : QUERY_DONE;
 }
 
+/* --- Admission at the leader, which also receives the transactions of older cluster versions */
+
+static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
+                            enum forward_status *st)
+{
+    return (a->payload.ptr[0] == SERVICE_ENGINE ? batch_admission_intercept_write
+                                                : legacy_transaction_intercept)(n, g, a, st);
+}
+
+static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
+{
+    (a->payload.ptr[0] == SERVICE_ENGINE ? batch_admission_write_proposed : legacy_transaction_proposed)(n, g, a);
+}
+
 /* --- The node */
 
 static void open_engine(struct node *n)
@@ -373,8 +387,8 @@ const struct service ENGINE_SERVICE = {
     .apply = apply,
     .send_results = pubsub_entries_applied,
     .space_needed = batch_admission_space_needed,
-    .intercept_write = batch_admission_intercept_write,
-    .write_proposed = batch_admission_write_proposed,
+    .intercept_write = intercept_write,
+    .write_proposed = write_proposed,
     .query = query,
     .reply_format = reply_format,
 };
