@@ -3,11 +3,13 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/cache_node/group_cache.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -281,6 +283,82 @@ static void test_monitor_shows_the_calls_of_a_script_that_only_reads(void **stat
     four_stop(f);
 }
 
+static void limit_memory(int n, struct node_options *options)
+{
+    (void)n;
+    options->cache_memory_bytes = UINT64_C(2) * LIMIT_STREAM_RESERVE_BYTES;
+}
+
+/* Returns the memory that is free without dropping the previous values of keys. */
+static uint64_t free_bytes(void)
+{
+    const struct cache_sm *store = cache_machine(&four_node(f, leader)->groups[0]);
+    struct cache_sm_stats stats;
+    cache_sm_stats(store, &stats);
+    return cache_sm_bound(store) - cache_sm_usage(store).bytes - stats.fill_bytes;
+}
+
+/* Stores strings until only a few bytes are free. */
+static void fill_memory(void)
+{
+    enum { PAD_BYTES = 100 * 1000, LAST_BYTES = 1000 * 1000, LEFT_BYTES = 16 };
+    char command[64];
+    four_ask(f, leader, 0, "SET pad x");
+    four_run(f, 3000);
+    for (int i = 0; free_bytes() > LAST_BYTES; i++) {
+        snprintf(command, sizeof command, "SETRANGE pad%d %d x", i, PAD_BYTES);
+        assert_int_equal(four_ask(f, leader, 0, command)[0], ':');
+    }
+    four_run(f, 3000); /* The group's share of the memory depends on the number of its keys. */
+    snprintf(command, sizeof command, "SETRANGE pad %d x", (int)free_bytes() - LEFT_BYTES);
+    assert_int_equal(four_ask(f, leader, 0, command)[0], ':');
+}
+
+static uint64_t previous_values(void)
+{
+    struct cache_sm_stats stats;
+    cache_sm_stats(cache_machine(&four_node(f, leader)->groups[0]), &stats);
+    return stats.stales;
+}
+
+/* A consumer group that has used up its allowance needs memory for the next entry. The store makes room by dropping
+ * the previous value of a key, which must not happen while a node only predicts the read. */
+static void test_a_poll_makes_no_room_outside_the_log(void **state)
+{
+    (void)state;
+    char command[64];
+    start(limit_memory);
+    const char *lease = four_ask(f, leader, 0, "CACHE.LEASE k STALE 600000");
+    assert_non_null(strchr(lease, ':'));
+    snprintf(command, sizeof command, "SET k v FILL %llu", strtoull(strchr(lease, ':') + 1, NULL, 10));
+    assert_string_equal(four_ask(f, leader, 0, command), "+OK\r\n");
+    four_ask(f, leader, 0, "XGROUP CREATE s g 0");
+    for (int i = 0; i < 17; i++) {
+        assert_string_equal(four_ask(f, leader, 0,
+                                     "EVAL \"for i=1,1000 do redis.call('XADD','s','*','f','v') end return "
+                                     "#redis.call('XREADGROUP','GROUP','g','c','COUNT',1000,'STREAMS','s','>')[1][2]\" "
+                                     "1 s"),
+                            ":1000\r\n");
+    }
+    assert_string_equal(four_ask(f, leader, 0, "DEL k"), ":1\r\n");
+    fill_memory();
+
+    /* The leader cannot commit anything now, not even an eviction, so its replica must stay as it is. */
+    for (int n = 0; n < FOUR; n++) {
+        four_pause(f, n, n != leader);
+    }
+    assert_int_equal(previous_values(), 1);
+    four_send(f, leader, 0, "XREADGROUP GROUP g c STREAMS s >\r\nPING");
+    four_run(f, 10);
+    assert_int_equal(previous_values(), 1);
+    for (int n = 0; n < FOUR; n++) {
+        four_pause(f, n, false);
+    }
+    assert_replicas_agree();
+    assert_non_null(strstr(four_take(f, leader, 0), "-OOM"));
+    four_stop(f);
+}
+
 static void use_write_back(int n, struct node_options *options)
 {
     (void)n;
@@ -327,6 +405,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_script_cannot_hide_an_effect),
         cmocka_unit_test(test_a_script_that_only_reads_is_not_evicted),
         cmocka_unit_test(test_monitor_shows_the_calls_of_a_script_that_only_reads),
+        cmocka_unit_test(test_a_poll_makes_no_room_outside_the_log),
         cmocka_unit_test(test_write_back_asks_the_owner),
         cmocka_unit_test(test_an_older_cluster_version_logs_every_write),
     };

@@ -169,12 +169,13 @@ static bool may_hand_back(const struct command_context *c)
     return !c->nested && c->run->version >= FEATURE_STREAM_PIPELINES;
 }
 
-/* Returns true if reading the stream changes no replicated state, because a known consumer finds no new entry. */
+/* Returns true if reading the stream changes no replicated state, because a known consumer finds no new entry. If a
+ * limit holds up entries, the command tries to make room for them, which it may do only in a log entry. */
 static bool is_empty_poll(const struct command_context *c, const struct source *from, const struct read_options *o)
 {
     struct queue_claim claim = claim_of(from, o);
     return may_hand_back(c) && from->only_new && consumer_find(from->s.sm, from->group, o->consumer) != NULL &&
-           !queue_sm_available(from->s.sm, &claim);
+           !queue_sm_available(from->s.sm, &claim) && queue_sm_held_up(from->s.sm, &claim) == NULL;
 }
 
 /* Delivers entries that the group has not read yet. */
