@@ -14,7 +14,7 @@ enum {
     QUICKER_TIMES = 3,
     /* A slow write or a stall counts against the disk for this long. */
     MEMORY_MS = 10 * 1000,
-    /* A completed write predicts the next one only up to this duration. A longer one was a hang that has ended. */
+    /* A single write predicts the next one only up to this duration. A longer one may be a hang that has ended. */
     EXPECTED_WAIT_MS_MAX = 2000,
     /* Peers report only that their disks are slow, so their writes are assumed to take this long. */
     OTHERS_WAIT_MS = 1000,
@@ -39,7 +39,10 @@ void disk_health_on_written(struct node *n)
         node_log(n, LOG_INFO, ABOUT(DISK_STALL), "the disk writes again, after a stall of %llu ms",
                  (unsigned long long)h->wait_ms);
     }
-    h->last_wait_ms = h->wait_ms < EXPECTED_WAIT_MS_MAX ? h->wait_ms : EXPECTED_WAIT_MS_MAX;
+    /* Two long writes in a row show that the disk is slow. */
+    uint64_t limit_ms = h->last_wait_ms > EXPECTED_WAIT_MS_MAX ? h->last_wait_ms : EXPECTED_WAIT_MS_MAX;
+    h->next_wait_ms = h->wait_ms < limit_ms ? h->wait_ms : limit_ms;
+    h->last_wait_ms = h->wait_ms;
     h->wait_ms = 0;
     h->checked_ms = h->written_ms = n->now_ms;
     if (n->log_done >= h->mark_seq) {
@@ -68,8 +71,8 @@ bool disk_is_stalled(const struct node *n)
 static uint64_t expected_wait_ms(const struct node *n)
 {
     const struct disk_health *h = &n->disk_health;
-    uint64_t last_ms = n->now_ms < h->written_ms + MEMORY_MS ? h->last_wait_ms : 0;
-    return h->wait_ms > last_ms ? h->wait_ms : last_ms;
+    uint64_t next_ms = n->now_ms < h->written_ms + MEMORY_MS ? h->next_wait_ms : 0;
+    return h->wait_ms > next_ms ? h->wait_ms : next_ms;
 }
 
 bool disk_is_suspect(const struct node *n)

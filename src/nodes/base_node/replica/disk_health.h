@@ -29,6 +29,7 @@ struct disk_health {
     uint64_t given_bytes, durable_bytes, mark_bytes, mark_seq;
     /* How long the disk has had work without completing a write, and how long the last completed write took. */
     uint64_t wait_ms, last_wait_ms;
+    uint64_t next_wait_ms;     /* how long the completed writes predict that the next one will take */
     uint64_t written_ms;       /* when the last write completed */
     uint64_t checked_ms;       /* when wait_ms was last updated */
     uint64_t suspect_until_ms; /* until when a past stall keeps peers from handing leaderships to this node */
