@@ -132,7 +132,7 @@ PIPELINES = [
     (lambda k: [('XADD', 'log', '*', 'f', 'v'), ('XLEN', 'log')], 50, 2),
     (lambda k: [('INCR', 'counter'), ('GET', 'counter')], 50, 2),
     (lambda k: [('XADD', k, '*', 'f', 'v')], 1, 1),
-    (lambda k: [('DEL', k)], 1, 1),
+    (lambda k: [('DEL', k)], 1, 0),
 ]
 
 
@@ -153,4 +153,4 @@ def test_pipelines_take_few_log_entries():
             while not counts or counts[-1] > allowed:
                 assert len(counts) < 30, f'{repeats} x {row("k")} at {node.name} took {counts} entries, not {allowed}'
                 counts.append(entries(node, client, [words for _ in range(repeats) for words in row(next(names))]))
-            assert counts[-1] > 0, 'the metric does not count the entries'
+            assert counts[-1] > 0 or allowed == 0, 'the metric does not count the entries'
