@@ -68,7 +68,8 @@ def snapshot_each_node(say, nodes):
     for node, before in [(node, node.metric('synaxis_snapshots_total')) for node in nodes]:
         while node.metric('synaxis_snapshots_total') == before:
             if 'cache_node' in services_of(node):
-                say('SET', 'filler', 'x' * 200000, 'XX')
+                say('SET', 'filler', 'x' * 200000)
+                say('DEL', 'filler')
             elif 'queue_node' in services_of(node):
                 say('XADD', 'filler', 'MAXLEN', 0, '*', 'text', 'x' * 200000)
             else:
