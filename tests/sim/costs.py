@@ -8,6 +8,8 @@ The figures are counts in virtual time (docs/internals/simulator.md, "Costs"), s
 import json
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
+from statistics import mean
 
 Shape = tuple[int, int]  # nodes, partitions
 Costs = dict[str, dict[str, float]]
@@ -16,6 +18,8 @@ Costs = dict[str, dict[str, float]]
 SMALL, MEDIUM, LARGE, SMALL_FEW, LARGE_FEW = SHAPES = (5, 1000), (15, 3000), (50, 10000), (5, 60), (50, 600)
 OPERATIONS = ('set', 'lock', 'publish', 'consume')
 FLUSH_RATIO = 1.2
+# The load 'wait' is so short that periodic traffic shifts a single run by several messages, so figures are means.
+SEEDS = (1, 2, 3)
 
 # Each row has a shape, a larger one, the loads to compare, and the factor by which their messages and frames may grow.
 # In a small cluster more requests arrive at their group's leader, and more messages share a frame.
@@ -32,13 +36,20 @@ COMPARISONS = [
 ]
 
 
-def measure(simulator: str, shape: Shape) -> Costs:
-    command = [simulator, '--costs', '--nodes', str(shape[0]), '--partitions', str(shape[1]), '--seed', '1']
+def measure_once(simulator: str, shape: Shape, seed: int) -> Costs:
+    command = [simulator, '--costs', '--nodes', str(shape[0]), '--partitions', str(shape[1]), '--seed', str(seed)]
     run = subprocess.run([*command, '--summary', 'json'], stdout=subprocess.PIPE, text=True, check=False)
     if run.returncode != 0:
         sys.exit(f"{run.stdout}{' '.join(command)} ended with exit code {run.returncode}")
     costs: Costs = json.loads(run.stdout)['costs']
     return costs
+
+
+def measure(simulator: str, shape: Shape) -> Costs:
+    with ThreadPoolExecutor() as pool:
+        runs = list(pool.map(lambda seed: measure_once(simulator, shape, seed), SEEDS))
+    return {load: {count: round(mean(run[load][count] for run in runs), 2) for count in counts}
+            for load, counts in runs[0].items()}
 
 
 def problems(costs: dict[Shape, Costs]) -> list[str]:
