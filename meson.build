@@ -43,6 +43,8 @@ if get_option('mutants')
   add_project_arguments('-DSYN_MUTANTS=1', language : 'c')
 endif
 
+# In a cross build, the files of libraries are below this directory (tools/sysroot.sh).
+sysroot = meson.get_external_property('sys_root', '')
 src_inc = include_directories('src')
 threads_dep = dependency('threads')
 

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs from Debian what a step needs and is missing; touches nothing else.
 #
-#   tools/setup.sh [-n] STEP...      -n only prints what is missing
+#   tools/setup.sh [-n | -l] STEP...      -n only prints what is missing, and -l all packages
 #
 #   run         what ./run needs: compiler, build system, libraries, redis-cli and curl
 #   test        everything that ./test --full needs. ./test itself asks only for those of these steps that its selection needs:
@@ -20,6 +20,8 @@
 #   kubernetes  what ./test --long kubernetes needs besides Helm: the API server, the controller manager, kubectl and etcd
 #   bench       Valkey and a recent Redis, which the benchmarks compare with
 #   package     the compiler and libraries, and what tools/package.sh needs
+#   cross       what tools/sysroot.sh needs: the compiler for the other architecture, and qemu-user
+#   libraries   the libraries alone, which tools/sysroot.sh fetches
 #   clang       the second compiler
 #   ccache      a compiler cache, which Meson uses for the build folders that it creates from then on
 #   fuzz        clang with libFuzzer
@@ -41,9 +43,9 @@ case "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null)" in
 bookworm) llhttp_package=node-llhttp promtool_package='' docker_cli_package='' ;;
 *) llhttp_package=libllhttp-dev promtool_package=promtool docker_cli_package=docker-cli ;;
 esac
-run_packages="gcc libc6-dev meson ninja-build pkg-config python3 libuv1-dev libjansson-dev libmpack-dev libzstd-dev
-libssl-dev libsodium-dev libhiredis-dev libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev $llhttp_package
-liblzf-dev redis-tools curl ca-certificates"
+libraries="libc6-dev libuv1-dev libjansson-dev libmpack-dev libzstd-dev libssl-dev libsodium-dev libhiredis-dev
+libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev $llhttp_package liblzf-dev"
+run_packages="gcc meson ninja-build pkg-config python3 $libraries redis-tools curl ca-certificates"
 test_libraries="libcmocka-dev libmsgpack-dev"
 lint_packages="clang-format clang-tidy cppcheck shellcheck flake8 mypy librabbitmq-dev" # clang-tidy needs the headers that bench/ includes.
 process_packages="redis-tools curl git python3-redis python3-jsonschema iproute2 util-linux procps"
@@ -236,9 +238,18 @@ unless_present() { command -v "$1" >/dev/null 2>&1 || echo "$2"; }
 
 node_packages() { echo "$(unless_present node nodejs) $(unless_present npm npm)"; }
 
+cross_compiler() {
+    case "$(uname -m)" in
+    aarch64) echo gcc-x86-64-linux-gnu libc6-dev-amd64-cross ;;
+    *) echo gcc-aarch64-linux-gnu libc6-dev-arm64-cross ;;
+    esac
+}
+
 packages_of() {
     case "$1" in
     run) echo "$run_packages" ;;
+    libraries) echo "$libraries $test_libraries" ;;
+    cross) echo "gcc meson ninja-build pkg-config python3 qemu-user $(cross_compiler)" ;;
     unit) echo "$run_packages $test_libraries" ;;
     lint) echo "$lint_packages $(node_packages)" ;;
     process) echo "$process_packages" ;;
@@ -276,8 +287,9 @@ finish_step() {
     esac
 }
 
-dry=no
+dry=no list=no
 [ "${1:-}" != -n ] || { dry=yes; shift; }
+[ "${1:-}" != -l ] || { list=yes; shift; }
 [ $# -gt 0 ] || usage
 steps="" packages=""
 for step in "$@"; do
@@ -289,6 +301,8 @@ for step in $steps; do
 done
 # shellcheck disable=SC2086
 packages=$(printf '%s\n' $packages | sort -u | tr '\n' ' ')
+
+[ "$list" = no ] || { echo "$packages"; exit 0; }
 
 # A machine without dpkg may still have everything: the build says what it lacks.
 command -v dpkg-query >/dev/null 2>&1 || { say "not Debian: install the equivalents of: $packages"; exit 0; }

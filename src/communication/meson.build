@@ -5,15 +5,16 @@ jansson_dep = dependency('jansson')
 # Debian 12 has llhttp as C sources only (package node-llhttp); later ones also as a library.
 llhttp_dep = dependency('libllhttp', required : false)
 if not llhttp_dep.found()
-  llhttp_src = '/usr/share/llhttp'
-  if not (fs.exists(llhttp_src / 'llhttp.c') and fs.exists('/usr/share/include/llhttp/llhttp.h'))
+  llhttp_src = sysroot + '/usr/share/llhttp'
+  llhttp_include = sysroot + '/usr/share/include/llhttp'
+  if not (fs.exists(llhttp_src / 'llhttp.c') and fs.exists(llhttp_include / 'llhttp.h'))
     error('llhttp is missing: install node-llhttp (Debian 12) or libllhttp-dev')
   endif
   llhttp_lib = static_library('llhttp', files(llhttp_src / 'api.c', llhttp_src / 'http.c', llhttp_src / 'llhttp.c'),
-    c_args : ['-w', '-DLLHTTP_STRICT_MODE=1', '-isystem/usr/share/include/llhttp'],
+    c_args : ['-w', '-DLLHTTP_STRICT_MODE=1', '-isystem' + llhttp_include],
     override_options : ['werror=false', 'warning_level=0'])
   llhttp_dep = declare_dependency(link_with : llhttp_lib,
-    compile_args : ['-DLLHTTP_STRICT_MODE=1', '-isystem/usr/share/include/llhttp'])
+    compile_args : ['-DLLHTTP_STRICT_MODE=1', '-isystem' + llhttp_include])
 endif
 communication_files = files('backup_codec.c', 'frame_mac.c', 'http.c', 'http_auth.c', 'http_path.c', 'http_write.c', 'json.c', 'json_merge.c', 'json_list.c', 'peer_auth.c', 'peer_codec.c', 'peer_keys.c', 'cert_name_match.c', 'resp.c', 'resp_json.c', 'resp_short.c', 'resp_read.c',
         'resp_write.c', 'busy_frame.c')

@@ -1,6 +1,9 @@
 # Lua's own libraries, in a copy whose functions count their work (tools/codegen/metered_lua.py).
 lua_dep = dependency('lua5.1')
 lua_folder = lua_dep.get_variable(pkgconfig : 'libdir')
+if not lua_folder.startswith(sysroot) # Some versions of pkg-config add the sysroot to variables, and others do not.
+  lua_folder = sysroot + lua_folder
+endif
 lua_archives = [lua_folder / 'liblua5.1.a', lua_folder / 'liblua5.1-cjson.a', lua_folder / 'liblua5.1-bitop.a']
 foreach archive : lua_archives
   if not fs.exists(archive)
@@ -10,6 +13,7 @@ foreach archive : lua_archives
 endforeach
 metered_lua = custom_target('metered_lua', output : 'libmetered_lua.a',
   input : lua_archives,
+  env : {'NM' : find_program('nm').full_path(), 'OBJCOPY' : find_program('objcopy').full_path(), 'AR' : find_program('ar').full_path()},
   depend_files : files('../../tools/codegen/metered_lua.py'),
   command : [find_program('python3'), files('../../tools/codegen/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
 scripts_files = files(

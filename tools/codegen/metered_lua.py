@@ -38,7 +38,9 @@ JSON = ('lua_tolstring', 'luaL_checklstring')
 LEFT_OUT = ('liolib.o', 'loslib.o', 'loadlib.o', 'ldblib.o', 'linit.o')
 
 
-def run(*words: str, cwd: str | None = None) -> str:
+def run(tool: str, *arguments: str, cwd: str | None = None) -> str:
+    """Runs a tool of binutils. The variables AR, NM and OBJCOPY name those of the target."""
+    words = [os.environ.get(tool.upper(), tool), *arguments]
     return subprocess.run(words, cwd=cwd, check=True, capture_output=True, text=True).stdout
 
 
