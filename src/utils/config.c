@@ -347,6 +347,20 @@ const char *config_text(const struct config *c, enum setting s)
     return (const char *)c->values[s].text.ptr;
 }
 
+const char *setting_computed_default(const struct setting_info *s)
+{
+    static const char *const phrases[SETTING_COUNT] = {
+        [SETTING_PEER_PORT] = "this node's port in CLUSTER_NODES, or 7380 without that list",
+        [SETTING_KEYSPACE] = "single in a new cluster, and otherwise the cluster's own value",
+        [SETTING_STREAMS_WITH] = "queue in a new cluster, and otherwise the cluster's own value",
+        [SETTING_CACHE_MEMORY] = "half of the memory that the machine, the cgroup and ulimit allow, at most 8gb",
+        [SETTING_SCRIPT_MEMORY] = "a quarter of the memory that the machine, the cgroup and ulimit allow, at most 2gb",
+        [SETTING_CACHE_LEASE] = "adaptive: normally 400 ms, and up to 2000 ms with client tracking, write-back, a slow "
+                                "link or long election timeouts",
+    };
+    return phrases[s - setting_table];
+}
+
 void config_print(const struct config *c, struct buf *out)
 {
     static const char *const sources[] = {"default", "file", "environment", "flag"};
@@ -359,6 +373,9 @@ void config_print(const struct config *c, struct buf *out)
         buf_printf(out, "%*s# %s", (int)(width < 46 ? 46 - width : 1), "", sources[v->source]);
         if (setting_table[i].type == SETTING_TYPE_MS) {
             buf_printf(out, ", %llu ms", (unsigned long long)v->number);
+        }
+        if (i == SETTING_CACHE_LEASE && v->source == FROM_DEFAULT) {
+            buf_append_str(out, " at most; leases are adaptive unless this is set");
         }
         if (i == SETTING_PEER_PORT || i == SETTING_GROUPS || i == SETTING_REPLICATION_FACTOR) {
             bool capped = i == SETTING_REPLICATION_FACTOR && v->number > c->n_members;
@@ -414,8 +431,9 @@ void config_help(struct buf *out)
         buf_append_str(out, "  ");
         config_append_flag(s->name, out);
         buf_append_str(out, s->type == SETTING_TYPE_SECRET ? "-file FILE   (" : "   (");
-        buf_printf(out, "%s, default %s)\n      %s\n      Takes ", s->name, s->fallback[0] != '\0' ? s->fallback : "none",
-                   s->meaning);
+        const char *computed = setting_computed_default(s);
+        buf_printf(out, "%s, default %s)\n      %s\n      Takes ", s->name,
+                   computed != NULL ? computed : s->fallback[0] != '\0' ? s->fallback : "none", s->meaning);
         setting_accepts(s, out);
         buf_append_str(out, ".\n");
     }

@@ -151,6 +151,9 @@ void config_log(const struct config *c, struct buf *out);
 void config_help(struct buf *out);
 /* Appends what values of a setting look like: "a port from 1 to 65535", "raft or pbft", ... */
 void setting_accepts(const struct setting_info *s, struct buf *out);
+/* Returns a phrase that describes the default of a setting if that depends on the machine, the cluster or other
+ * settings. Returns NULL if the default is simply the setting's `fallback`. */
+const char *setting_computed_default(const struct setting_info *s);
 /* Appends its flag: --resp-port for RESP_PORT. */
 void config_append_flag(const char *name, struct buf *out);
 

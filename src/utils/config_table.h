@@ -33,7 +33,7 @@
       "their hosts, or n1, n2 and so on. If it is not set, the cluster has one node.")                                 \
     X(RESP_PORT, PORT, "7379", 1, 65535, "", "The port for Redis clients.")                                            \
     X(PEER_PORT, PORT, "7380", 1, 65535, "",                                                                           \
-      "The port for the other nodes. If it is not set, the node uses its own port in CLUSTER_NODES.")                  \
+      "The port for the other nodes.")                                                                                 \
     X(METRICS_PORT, PORT, "0", 0, 65535, "",                                                                           \
       "A second port that serves /metrics, in addition to NODE_PORT. 0 turns it off.")                                 \
     X(PROBE_PORT, PORT, "0", 0, 65535, "",                                                                             \
@@ -97,18 +97,17 @@
     X(KEYSPACE, CHOICE, "single", 0, 0, "single|sharded",                                                              \
       "Where database 0 is stored, fixed when the cluster is created. With single, it is in one Raft group, so any "   \
       "keys, streams and locks can be used together. With sharded, it is spread over all Raft groups, as in Redis "    \
-      "Cluster. If it is not set, a node of an existing cluster keeps that cluster's layout.")                         \
+      "Cluster.")                                                                                                      \
     X(STREAMS_WITH, CHOICE, "queue", 0, 0, "queue|cache",                                                              \
-      "Which nodes store streams if NODE_TYPE separates the queue from the cache, fixed when the cluster is created. " \
-      "With queue, a transaction can combine streams with topics. With cache, transactions and scripts can combine "   \
-      "them with other keys, as BullMQ does. If it is not set, a node of an existing cluster keeps that cluster's "    \
-      "choice.")                                                                                                       \
+      "Which nodes store streams if NODE_TYPE separates the queue from the cache, fixed when the cluster is "          \
+      "created. With queue, a transaction can combine streams with topics. With cache, transactions and scripts "      \
+      "can combine them with other keys, as BullMQ does.")                                                             \
     X(NUM_PARTITIONS, NUMBER, "6", 1, LIMIT_PARTITIONS, "",                                                            \
       "The number of partitions of a topic that is created without PARTITIONS.")                                       \
     X(VIRTUAL_NODES, NUMBER, "128", 1, 4096, "",                                                                       \
-      "The number of points that each partition has on the hash ring that maps a message's KEY or ID to a "            \
-      "partition, fixed when the cluster is created. A ring of nodes with as many points suggests the first "          \
-      "placement of replicas, which the cluster then balances.")                                                       \
+      "The number of virtual nodes for each partition in the consistent hashing that maps a message's KEY or ID to "   \
+      "a partition, fixed when the cluster is created. It also applies to the initial placement of replicas, which "   \
+      "the cluster then balances.")                                                                                    \
     X(ACK_TIMEOUT, MS, "30000", 1, 86400000, "",                                                                       \
       "The default visibility timeout. A message that is not acknowledged within this time is delivered again.")       \
     X(MAX_DELIVERY_ATTEMPTS, NUMBER, "5", 1, 1000, "",                                                                 \
@@ -116,12 +115,12 @@
       "topic.")                                                                                                        \
     X(LOCK_TTL, MS, "30000", 10, 86400000, "", "The time to live of a lock or session that is created without TTL.")   \
     X(CACHE_SIZE, CAPACITY, "64mb", 1, 1099511627776, "",                                                              \
-      "The capacity of this node's cache of recently read keys. A number without a unit counts entries.")              \
+      "The capacity of this node's cache of recently read strings. It does not limit the stored keys. A number "       \
+      "without a unit counts entries.")                                                                                \
     X(CACHE_MEMORY, BYTES, "8gb", 1048576, 1099511627776, "",                                                          \
       "The memory for the keys on this node, shared by all databases. When it is full, writes fail with OOM, or "      \
       "keys are evicted according to MAXMEMORY_POLICY. Give every node the same value, because a Raft group uses "     \
-      "that of its leader. The default is capped at half of the memory that the machine, the cgroup and ulimit "       \
-      "allow.")                                                                                                        \
+      "that of its leader. CONFIG SET maxmemory overrides it.")                                                        \
     X(MAXMEMORY_POLICY, POLICIES, "noeviction", 0, 0, "",                                                              \
       "Which keys are evicted when CACHE_MEMORY is full, as in Redis. A policy can apply to all databases "            \
       "(allkeys-lru), to some (1:allkeys-lru,2:volatile-ttl), or to all with exceptions (allkeys-lru,0:noeviction). "  \
@@ -132,8 +131,7 @@
       "Give every node the same value, because a Raft group uses that of its leader.")                                 \
     X(SCRIPT_MEMORY, BYTES, "2gb", 16777216, LIMIT_SCRIPT_MEMORY_MIB * 1048576LL, "",                                  \
       "A script is stopped once it needs more memory than this, or half as much for its reply. Its earlier writes "    \
-      "remain. Give every node the same value, because a Raft group uses that of its leader. The default is capped "   \
-      "at a quarter of the memory that the machine, the cgroup and ulimit allow.")                                     \
+      "remain. Give every node the same value, because a Raft group uses that of its leader.")                         \
     X(MAXCLIENTS, NUMBER, "10000", 1, 1000000, "",\
       "The most client connections that this node accepts, over RESP and HTTP together. Each needs a file "            \
       "descriptor. If `ulimit -Hn` allows too few, the node lowers this setting and logs a warning.")                  \
@@ -163,9 +161,9 @@
     X(CACHE_FLUSH_INTERVAL, MS, "1000", 10, 600000, "",                                                                \
       "With CACHE_WRITE_POLICY=back, the longest time for which a write stays unflushed.")                             \
     X(CACHE_LEASE, MS, "2000", 100, 60000, "",                                                                         \
-      "How long a node may serve cached copies without contact with their leader, fixed when the cluster is "          \
-      "created. If it is not set, nodes use leases of 400 ms where they can, so that a failed node delays writes "     \
-      "less.")                                                                                                         \
+      "How long a node may serve cached copies without contact with their leader, and therefore how long a failed "    \
+      "node can delay writes. It is fixed when the cluster is created. If it is set, every lease has this "            \
+      "duration.")                                                                                                     \
     X(LOG_LEVEL, CHOICE, "info", 0, 0, "debug|info|warn|error", "The lowest level that is logged.")                    \
     X(LOG_FORMAT, CHOICE, "auto", 0, 0, "text|json|auto",                                                              \
       "The format of the log. With auto, it is text on a terminal and JSON lines elsewhere.")                          \
@@ -176,8 +174,8 @@
       "With off, a crash leaves no core dump, which would contain passwords and client data. With on, the system's "   \
       "setting applies.")                                                                                              \
     X(TLS_CERT, PATH, "", 0, 1023, "",                                                                                 \
-      "A PEM file with this node's certificate and any intermediate certificates. If it is set, all ports except "     \
-      "PROBE_PORT use TLS.")                                                                                           \
+      "A PEM file with this node's certificate and any intermediate certificates. If it is set, all TCP ports "        \
+      "except PROBE_PORT use TLS.")                                                                                    \
     X(TLS_KEY, PATH, "", 0, 1023, "", "A PEM file with the private key of TLS_CERT, without a passphrase.")            \
     X(TLS_CA, PATH, "", 0, 1023, "",                                                                                   \
       "A PEM file with the root or intermediate authorities that sign the certificates of nodes and clients. If it "   \

@@ -12,7 +12,9 @@
       "Correct the request.")                                                                                          \
     X(WRONGTYPE, 400, "The key holds a value of another type.", "Use the commands of that type, or another key.")      \
     X(INVALIDOBJ, 400, "The key holds a damaged HyperLogLog.", "Delete the key, or set it to an intact copy.")         \
-    X(NOAUTH, 401, "The connection is not authenticated.", "Send AUTH, or HELLO 3 AUTH user password.")                \
+    X(NOAUTH, 401,                                                                                                     \
+      "The connection is not authenticated.",                                                                          \
+      "Send AUTH, or HELLO 3 AUTH user password. Over HTTP, use basic authentication.")                                \
     X(WRONGPASS, 401,                                                                                                  \
       "The user name or the password is wrong.",                                                                       \
       "Correct them. The server delays its reply after repeated failures.")                                            \
@@ -23,15 +25,16 @@
       "node's own site.")                                                                                              \
     X(NOPROTO, 400, "HELLO requested a protocol version other than 2 or 3.", "Request version 2 or 3.")                \
     X(NOSERVICE, 501,                                                                                                  \
-      "No node of this cluster provides the service that the command needs, or its layout has the command only "       \
-      "after CLUSTER.UPGRADE. The message says what is missing.",                                                      \
-      "Send the command to a cluster that has such nodes.")                                                            \
+      "No node of this cluster provides the service that the command needs, or the cluster must be upgraded first. "   \
+      "The message says what is missing.",                                                                             \
+      "Send the command to a cluster that has such nodes, or finish the upgrade if the message asks for that.")        \
     X(LOADING, 503,                                                                                                    \
       "There is no leader yet, it did not answer in time, or the node is recovering. The command was not executed.",   \
       "Retry; this is safe.")                                                                                          \
     X(UNCERTAIN, 504,                                                                                                  \
-      "The leader did not reply in time. The command may or may not have been executed.",                              \
-      "Read the state first, or retry with the same IDEM id.")                                                         \
+      "The leader did not reply in time. The command may have been executed, or may still be.",                        \
+      "Retry only if repeating is safe, as it is with the same IDEM id or message ID (over HTTP, Idempotency-Key "     \
+      "or id).")                                                                                                       \
     X(NOQUORUM, 503,                                                                                                   \
       "The node cannot reach a majority of the Raft group's replicas. The command was not executed.",                  \
       "Retry later, and check the cluster's health.")                                                                  \
@@ -44,8 +47,9 @@
       "Retry after a pause. If the message says that storage is full, consume or delete messages first.")              \
     X(LOCKED, 409,                                                                                                     \
       "Another owner holds the lock and the request did not ask to wait. With ONCE, it can also mean that the same "   \
-      "owner holds the lock or waits for it. The message names one holder and counts the others.",                     \
-      "Retry, or pass WAIT.")                                                                                          \
+      "owner holds the lock or waits for it, in which case the request never waits. The message names one holder "     \
+      "and counts the others.",                                                                                        \
+      "Retry, or pass WAIT (over HTTP, timeout).")                                                                     \
     X(TIMEOUT, 408, "The WAIT time ran out before the lock was granted.", "Retry, or wait longer.")                    \
     X(DEADLOCK, 409,                                                                                                   \
       "Waiting for the lock would cause a deadlock. The message lists the cycle.",                                     \
@@ -72,7 +76,7 @@
       "Free disk space. Reads and lock releases still work.")                                                          \
     X(OOM, 507,                                                                                                        \
       "The keys have filled CACHE_MEMORY. The command was not executed.",                                              \
-      "Delete keys, give them a TTL, or raise CACHE_MEMORY.")                                                          \
+      "Delete keys, give them a TTL, or raise the limit. CONFIG SET maxmemory overrides CACHE_MEMORY.")                \
     X(NOSCRIPT, 404, "The cluster has no script with this SHA-1 hash.", "Send the script's text with EVAL.")           \
     X(NOTBUSY, 409,                                                                                                    \
       "SCRIPT KILL found no running script.",                                                                          \
@@ -85,7 +89,8 @@
     X(NOTOPIC, 404, "The topic does not exist.", "Create the topic, or publish to it, which creates it.")              \
     X(TOPICEXISTS, 409,                                                                                                \
       "A topic with this name already exists and has different options, or a stream has this name.",                   \
-      "Inspect it with QUEUE.INFO. Change a topic with QUEUE.ALTER, or choose another name.")                          \
+      "Inspect it with QUEUE.INFO. PARTITIONS and ORDERED cannot change, so choose another name for those. "           \
+      "QUEUE.ALTER changes the other options.")                                                                        \
     X(GROUPMODE, 409, "The request has SHARED and its consumer group assigns partitions, or the other way round.",     \
       "Use the mode with which the consumer group was created, or choose another consumer group.")                     \
     X(NOGROUP, 404,                                                                                                    \

@@ -37,7 +37,6 @@ KNOWN = {
     'dump': ('DUMP and RESTORE', None),  # test_dump.py checks it.
     'idle': ('OBJECT IDLETIME', None),
     'usage': ('MEMORY', lambda reply, ours: reply[:1] == b':'),
-    'lcs': ('LCS', None),
     'ifeq': ('', taken),  # An addition has no row.
     'missing': ('Missing commands', None),
     'tracking': ('CLIENT TRACKING', None),

@@ -111,6 +111,25 @@ def test_pbft_chooses_groups_and_replicas_itself():
         assert re.search(rf'^{setting}=.* default, used: {used}$', shown, re.M), shown
 
 
+def test_help_states_the_defaults_that_a_node_uses():
+    def server(option):
+        env = {'PATH': os.environ['PATH'], 'CLUSTER_NODES': 'n1@127.0.0.1:20100'}
+        return subprocess.run([BINARY, 'server', option], env=env, capture_output=True, text=True, timeout=10 * SLOW, check=True).stdout
+
+    stated = {name: rest for name, *rest in re.findall(r'\((\w+), default (.*)\)\n +(.*)', server('--help'))}
+    printed = re.findall(r'^(\w+)=(\S*) +# default(.*)', server('--print-config'), re.M)
+    assert len(printed) > 60
+    for name, value, remark in printed:
+        default, meaning = stated[name]
+        if ' ' in default:  # The default is computed, so the description must not give another.
+            assert 'default' not in meaning and 'is not set' not in meaning, name
+        else:
+            assert default == (value or 'none'), (name, default, value)
+        assert ' ' in default or name not in ('CACHE_MEMORY', 'SCRIPT_MEMORY'), (name, default)
+        if name in ('CACHE_LEASE', 'PEER_PORT'):
+            assert ' ' in default and re.search('adaptive|used: 20100', remark), (name, default, remark)
+
+
 def test_counts_out_of_range():
     for name, values in {'GROUPS': ('-1', '100000', 'x'), 'REPLICATION_FACTOR': ('0', '-3', 'x'), 'VIRTUAL_NODES': ('0', 'x')}.items():
         for value in values:

@@ -465,7 +465,9 @@ def test_altered_options_are_seen_by_every_node_and_add_up():
             info = as_map(client.cmd('QUEUE.INFO', 'alter'))
             assert (info['max_deliver'], info['visibility_ms'], info['retention_bytes']) == (2, 12345, 1000000), info
         expect_error('ERR', a.cmd, 'QUEUE.ALTER', 'alter', 'PARTITIONS', 3)
-        expect_error('TOPICEXISTS', a.cmd, 'QUEUE.CREATE', 'alter', 'PARTITIONS', 3)
+        expect_error('ERR', a.cmd, 'QUEUE.ALTER', 'alter', 'ORDERED', 'key')
+        advice = str(expect_error('TOPICEXISTS', a.cmd, 'QUEUE.CREATE', 'alter', 'PARTITIONS', 3))
+        assert 'PARTITIONS or ORDERED need another topic' in advice, advice
 
 
 def test_names_that_no_topic_has_cost_no_memory():

@@ -108,6 +108,8 @@ def test_topics_and_groups_are_shown_made_and_deleted():
         assert a.request('POST', '/topic', {'topic': 's h/o p', 'partitions': 4, 'ordered': 'key', 'visibility_ms': 5000})[0] == 201
         status, refused = b.request('POST', '/topic', {'topic': 's h/o p', 'partitions': 5})
         assert status == 409 and refused['code'] == 'TOPICEXISTS', refused
+        refused = a.request('POST', '/topic', {'topic': 's h/o p', 'partitions': 5})[1]
+        assert 'PARTITIONS and ORDERED cannot change' in refused['detail'], refused
         for i in range(40):
             assert b.request('POST', '/publish', {'topic': 's h/o p', 'payload': f'm{i}', 'key': f'k{i}'})[0] == 200
         assert [t['topic'] for t in c.request('GET', '/topics')[1]['topics']] == ['s h/o p']

@@ -160,7 +160,12 @@ static void put_setting(struct buf *out, const struct setting_info *s)
     buf_append_str(out, "\nTakes ");
     put_text(out, (const char *)accepts.ptr);
     buf_append_str(out, ".\n");
-    if (s->fallback[0] != '\0') {
+    const char *computed = setting_computed_default(s);
+    if (computed != NULL) {
+        buf_append_str(out, "Default: ");
+        put_text(out, computed);
+        buf_append_str(out, ".\n");
+    } else if (s->fallback[0] != '\0') {
         buf_append_str(out, "Default:\n.Li");
         put_argument(out, s->fallback);
         buf_append_str(out, " .\n");

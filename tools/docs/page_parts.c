@@ -230,7 +230,10 @@ static void put_setting(struct buf *out, const struct setting_info *s)
 {
     buf_printf(out, "\n### %s\n\n%s\n\nIt accepts ", s->name, s->meaning);
     put_accepted(out, s);
-    if (s->fallback[0] != '\0') {
+    const char *computed = setting_computed_default(s);
+    if (computed != NULL) {
+        buf_printf(out, ". The default is %s", computed);
+    } else if (s->fallback[0] != '\0') {
         buf_printf(out, ". The default is `%s`", s->fallback);
     }
     buf_append_str(out, ".\n");
