@@ -176,7 +176,7 @@ def test_the_page_lists_these_libraries():
     with open(os.path.join(ROOT, 'docs', 'redis.md'), encoding='utf-8') as page:
         section = page.read().split('## Libraries that run unchanged')[1].split('\n## ')[0]
     rows = re.findall(r'^\| .+ \| (.+) \|$', section, re.M)[2:]
-    rows.append(re.search(r'The tests do not run (.+?)\. ', section.replace('\n', ' '))[1].replace(' or ', ', '))
+    rows.append(re.search(r'scripts that (.+?) use\.', section.replace('\n', ' '))[1].replace(' and ', ', '))
     listed = [re.sub(r'\W', '_', name.lower()) for name in ', '.join(rows).split(', ')]
     tests = {name for name in globals() if re.match('test_(?!emulated_|the_page_)', name)}
     shown = [re.sub('^test_(pipelines_of_)?', '', name) for name in tests]
