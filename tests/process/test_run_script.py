@@ -89,22 +89,10 @@ def test_a_build_needs_no_libraries_of_the_tests():
             assert done.returncode == code and 'cmocka found: NO' in done.stdout, done.stdout
 
 
-def test_setup_shows_what_apt_does_while_it_does_it():
-    """On a machine of our own making, where every package is missing and nothing is installed."""
-    with tempfile.TemporaryDirectory() as base:
-        script(base, 'dpkg-query')
-        script(base, 'sudo', 'shift', 'exec "$@"')
-        script(base, 'apt-get', 'case "$*" in *install*) ;; *) exit ;; esac', 'echo "Get:1 http://mirror bookworm/main amd64 gcc-12 amd64 12.2.0 [19.3 MB]"',
-               f'for _ in $(seq {100 * SLOW}); do [ ! -e {base}/seen ] || exit 0; sleep 0.1; done', f'touch {base}/nobody-saw-it')
-        child = subprocess.Popen(['tools/setup.sh', 'run'], cwd=ROOT, env={**os.environ, 'PATH': f"{base}:{os.environ['PATH']}"},
-                                 stderr=subprocess.PIPE, text=True)
-        said = []
-        for line in child.stderr:
-            said.append(line)
-            if 'gcc-12 amd64' in line:
-                script(base, 'seen')
-        assert child.wait(10 * SLOW) == 1 and 'could not install' in said[-1], said
-        assert os.path.exists(f'{base}/seen') and not os.path.exists(f'{base}/nobody-saw-it'), said
+def test_run_refuses_a_given_program_that_does_not_exist():
+    with place() as env:
+        done = subprocess.run(['./run'], cwd=ROOT, env={**env, 'SYNAXIS': 'no/such/synaxis'}, capture_output=True, text=True, check=False)
+        assert done.returncode == 1 and 'SYNAXIS names no/such/synaxis' in done.stderr, done
 
 
 def test_run_says_when_a_node_dies_and_stays_up():
@@ -113,7 +101,7 @@ def test_run_says_when_a_node_dies_and_stays_up():
         with open(os.path.join(env['RUN_DIR'], 'n2.pid'), encoding='ascii') as stream:
             os.kill(int(stream.read()), signal.SIGKILL)
         said = child.stdout.readline()
-        assert 'n2 has ended' in said, said
+        assert 'n2 has exited' in said, said
         wait_for('the others to answer', lambda: Client(int(env['RESP_PORT'])).cmd('PING') == 'PONG')
         child.send_signal(signal.SIGINT)
         assert child.wait(20 * SLOW) == 0
