@@ -180,7 +180,7 @@ void channel_close(struct channel *c)
     if (c->fd >= 0) {
         close(c->fd);
     }
-    tls_free(c->tls);
+    tls_destroy(c->tls);
     buf_fini(&c->out);
     *c = (struct channel){.fd = -1};
 }

@@ -128,7 +128,7 @@ struct tls *tls_dial(struct tls_context *x, const char *host)
     return t;
 }
 
-void tls_free(struct tls *t)
+void tls_destroy(struct tls *t)
 {
     if (t != NULL) {
         SSL_free(t->ssl);

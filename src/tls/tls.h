@@ -27,18 +27,18 @@ enum tls_detection { TLS_DETECT_NEED_MORE, TLS_DETECT_TLS, TLS_DETECT_PLAIN };
 /* Determines from the first bytes of an accepted connection whether it uses TLS. It needs at most three bytes. */
 enum tls_detection tls_detect(slice_t in);
 
-/* Creates the server side of a connection. The caller frees it with tls_free. */
+/* Creates the server side of a connection. The caller frees it with tls_destroy. */
 struct tls *tls_accept(struct tls_context *x);
 /* Lets the client of an accepted connection authenticate with the context's own certificate, whatever its issuer and
  * key usage. The client must still prove that it has the private key. Call this before the handshake. */
 void tls_admit_own_certificate(struct tls *t);
-/* Creates the client side of a connection, which the caller frees with tls_free. The server's certificate must name
+/* Creates the client side of a connection, which the caller frees with tls_destroy. The server's certificate must name
  * `host`, a host name or an address, unless that is NULL. With TLS_ROLE_PEERS the name is not checked here, and `host`
  * is only sent as SNI: the node later compares the certificate with the identity that the peer states in its first
  * message, HELLO. */
 struct tls *tls_dial(struct tls_context *x, const char *host);
 /* Frees the connection, which may be NULL. */
-void tls_free(struct tls *t);
+void tls_destroy(struct tls *t);
 
 /* Consumes all of `ciphertext`, appends the decrypted bytes to `plain`, and appends any bytes that must be sent in
  * response to `out`. A client starts the handshake by calling this with empty input. The state must not be TLS_FAILED.

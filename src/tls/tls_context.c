@@ -131,10 +131,35 @@ static void decode_extensions(const SSL_CTX *ctx)
     ERR_clear_error();
 }
 
+/* OpenSSL looks for the system's authorities where the distribution that built it keeps them. A static program also
+ * runs on other distributions, so it falls back to their bundles. SSL_CERT_FILE and SSL_CERT_DIR override both. */
+static bool load_system_authorities(SSL_CTX *ctx)
+{
+    static const char *const BUNDLES[] = {
+        "/etc/ssl/certs/ca-certificates.crt",                /* Alpine, Arch, Gentoo and NixOS */
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora and RHEL */
+        "/etc/pki/tls/certs/ca-bundle.crt",
+        "/etc/ssl/ca-bundle.pem", /* SUSE */
+        "/etc/ssl/cert.pem",
+    };
+    bool has_default =
+        getenv(X509_get_default_cert_file_env()) != NULL || getenv(X509_get_default_cert_dir_env()) != NULL ||
+        access(X509_get_default_cert_file(), F_OK) == 0 || access(X509_get_default_cert_dir(), F_OK) == 0;
+    for (size_t i = 0; !has_default && i < sizeof BUNDLES / sizeof *BUNDLES; i++) {
+        if (access(BUNDLES[i], R_OK) == 0) {
+            if (SSL_CTX_load_verify_file(ctx, BUNDLES[i]) == 1) {
+                return true;
+            }
+            ERR_clear_error();
+        }
+    }
+    return SSL_CTX_set_default_verify_paths(ctx) == 1;
+}
+
 static bool load_authorities(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
 {
     if (!is_set(f->ca)) {
-        return f->skip_verify || SSL_CTX_set_default_verify_paths(ctx) == 1;
+        return f->skip_verify || load_system_authorities(ctx);
     }
     if (!readable(role, FILE_CA, f->ca, error)) {
         return false;
@@ -245,8 +270,8 @@ bool tls_context_try_handshake(struct tls_context *x, struct buf *why)
     } else if (!accepted) {
         buf_append_str(why, tls_why(client));
     }
-    tls_free(client);
-    tls_free(server);
+    tls_destroy(client);
+    tls_destroy(server);
     tls_context_release(dialler);
     buf_fini(&hello);
     buf_fini(&reply);

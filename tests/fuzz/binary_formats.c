@@ -277,7 +277,7 @@ static void check_handshake(slice_t input)
     }
     syn_assert(tls_state(t) != TLS_FAILED || tls_why(t)[0] != '\0');
     check_printable(slice_str(tls_why(t)));
-    tls_free(t);
+    tls_destroy(t);
     buf_fini(&plain);
     buf_fini(&out);
 }

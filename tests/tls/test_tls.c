@@ -119,7 +119,7 @@ static struct pair pair_of(struct tls_context *client, struct tls_context *serve
 
 static void side_fini(struct side *s)
 {
-    tls_free(s->tls);
+    tls_destroy(s->tls);
     buf_fini(&s->plain);
     buf_fini(&s->out);
 }

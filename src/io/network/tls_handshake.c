@@ -47,7 +47,7 @@ static void handshake_free(struct handshake *h)
     if (list_empty(&s->handshakes)) {
         uv_timer_stop(&s->handshake_timer);
     }
-    tls_free(h->tls);
+    tls_destroy(h->tls);
     buf_fini(&h->received);
     free(h);
 }
@@ -57,7 +57,7 @@ void transport_fini(struct transport *w)
     if (w->handshake != NULL) {
         handshake_free(w->handshake);
     }
-    tls_free(w->tls);
+    tls_destroy(w->tls);
     w->tls = NULL;
 }
 

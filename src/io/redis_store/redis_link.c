@@ -68,7 +68,7 @@ static void disconnect(struct lane *l)
         freeReplyObject(l->reply);
         l->reply = NULL;
     }
-    tls_free(l->tls);
+    tls_destroy(l->tls);
     l->tls = NULL;
     if (l->c != NULL) {
         redisFree(l->c);

@@ -68,7 +68,7 @@ struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *h
     buf_fini(&plain); /* Nothing is lost here, because Redis sends no data before the first command. */
     buf_fini(&out);
     if (!ok) {
-        tls_free(t);
+        tls_destroy(t);
         t = NULL;
     }
     return t;

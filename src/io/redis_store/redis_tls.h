@@ -8,7 +8,7 @@
 #include <hiredis/hiredis.h>
 
 /* Performs the TLS handshake on the socket of `c`, which must be blocking and have its timeouts set. Returns the TLS
- * state, which the caller frees with tls_free, or NULL with the reason in `why`. */
+ * state, which the caller frees with tls_destroy, or NULL with the reason in `why`. */
 struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *host, char *why, size_t why_size);
 /* Works like redisCommandArgv, over TLS. On failure, returns NULL with the reason in `why`, and the connection must be
  * closed. */
