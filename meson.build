@@ -45,13 +45,19 @@ endif
 
 # In a cross build, the files of libraries are below this directory (tools/sysroot.sh).
 sysroot = meson.get_external_property('sys_root', '')
+static_build = get_option('static')
+if static_build and not get_option('prefer_static')
+  error('The option static needs --prefer-static.')
+endif
 src_inc = include_directories('src')
 threads_dep = dependency('threads')
 
 subdir('src')
 subdir('sim')
-synaxis_exe = executable('synaxis', 'src/main.c', include_directories : src_inc, dependencies : [io_dep, cli_dep, sim_dep], install : true)
-foreach d : ['deploy', 'tests', 'bench'] # the image is built from src alone
+# The static program is not position-independent, because Debian's libmpack.a is not.
+synaxis_exe = executable('synaxis', 'src/main.c', include_directories : src_inc, dependencies : [io_dep, cli_dep, sim_dep],
+  link_args : static_build ? ['-static'] : [], install : true)
+foreach d : static_build ? ['deploy'] : ['deploy', 'tests', 'bench'] # the image is built from src alone
   if fs.exists(d / 'meson.build')
     subdir(d)
   endif

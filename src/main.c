@@ -4,6 +4,7 @@
 #include "io/offline/offline_node.h"
 #include "io/offline/restore_backup.h"
 #include "io/server.h"
+#include "io/startup/static_build.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "sim.h"
 
@@ -11,6 +12,7 @@
 
 int main(int argc, char **argv)
 {
+    static_build_init();
     cli_reorder(argc, argv);
     if (argc > 1 && strcmp(argv[1], "server") == 0) {
         return server_main(argc - 2, argv + 2);
@@ -18,6 +20,9 @@ int main(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "sim") == 0) {
         return sim_main(argc - 1, argv + 1);
     }
-    return cli_main(argc, argv, &(struct cli_offline){.inspect = inspect_directory, .restore = restore_backup, .rescue = rescue_directory,
-                                                      .newest_cluster_version = CLUSTER_VERSION_NEWEST});
+    return cli_main(argc, argv,
+                    &(struct cli_offline){.inspect = inspect_directory,
+                                          .restore = restore_backup,
+                                          .rescue = rescue_directory,
+                                          .newest_cluster_version = CLUSTER_VERSION_NEWEST});
 }

@@ -32,7 +32,7 @@ Dir::State::status "$work/status";
 END
     private_apt update || true # A broken third-party source matters only if a package is then missing.
     # shellcheck disable=SC2046
-    APT_CONFIG=$work/apt.conf private_apt install -y --download-only --no-install-recommends $("$tools/setup.sh" -l libraries) ||
+    private_apt satisfy -y --download-only --no-install-recommends $("$tools/setup.sh" -l libraries test-libraries) ||
         { tail "$work/log" >&2 && die "this machine's apt sources do not offer the libraries for $debian_arch"; }
 }
 
@@ -95,7 +95,7 @@ case "$#:${1:-}" in
 *) usage 2 ;;
 esac
 arch=$1 sysroot=$(realpath -m "$2")
-"$tools/setup.sh" cross
+"$tools/setup.sh" "$([ "$arch" = "$(uname -m)" ] && echo toolchain || echo cross)"
 if [ ! -f "$sysroot/packages" ]; then
     [ -z "$(ls -A "$sysroot" 2>/dev/null)" ] || die "$sysroot is not empty and is not a sysroot: choose another directory"
     echo "sysroot: fetching the libraries for $debian_arch into $sysroot" >&2

@@ -4,8 +4,8 @@ client_deps = [communication_dep, dns_dep, tls_dep, threads_dep]
 client_lib = static_library('client', client_files, include_directories : src_inc, dependencies : client_deps)
 client_dep = declare_dependency(link_with : client_lib, include_directories : src_inc, dependencies : client_deps)
 
-# Clang cannot link a shared library that is instrumented for fuzzing.
-if get_option('fuzz')
+# Clang cannot link a shared library that is instrumented for fuzzing, and a static build has no shared libraries.
+if get_option('fuzz') or static_build
   subdir_done()
 endif
 

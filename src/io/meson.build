@@ -1,12 +1,12 @@
 # Everything that touches the outside world.
-uv_dep = dependency('libuv')
+uv_dep = dependency(static_build ? ['libuv-static', 'libuv'] : ['libuv'])
 hiredis_dep = dependency('hiredis')
 # Sanitizers bring their own allocator. jemalloc refuses to start if the kernel's pages are larger than it was built for.
 jemalloc_dep = dependency('', required : false)
 if get_option('jemalloc') and get_option('b_sanitize') == 'none' and not get_option('fuzz')
-  jemalloc_dep = declare_dependency(dependencies : dependency('jemalloc'), compile_args : '-DSYN_JEMALLOC')
+  jemalloc_dep = declare_dependency(dependencies : [dependency('jemalloc'), m_dep], compile_args : '-DSYN_JEMALLOC')
   probe = '#include <jemalloc/jemalloc.h>\nint main(void) { return mallocx(1, 0) == NULL; }'
-  if meson.can_run_host_binaries() and cc.run(probe, dependencies : jemalloc_dep, name : 'jemalloc').returncode() != 0
+  if not static_build and meson.can_run_host_binaries() and cc.run(probe, dependencies : jemalloc_dep, name : 'jemalloc').returncode() != 0
     warning('jemalloc does not work on this machine, so freed memory may not return to the system (docs/sizing.md).')
     jemalloc_dep = dependency('', required : false)
   endif
@@ -63,10 +63,11 @@ io_files = files(
   'standby.c',
   'startup/server_options.c',
   'startup/start_probe.c',
+  'startup/static_build.c',
   'startup/store_backend.c',
 )
 io_lib = static_library('io',
-  io_files,
+  io_files, c_args : static_build ? ['-DSYN_STATIC'] : [],
   include_directories : src_inc, dependencies : [dns_dep, tls_dep, uv_dep, threads_dep, pbft_dep, jemalloc_dep])
 io_dep = declare_dependency(link_with : io_lib, include_directories : src_inc,
   dependencies : [nodes_dep, io_store_dep, dns_dep, tls_dep, pbft_dep, uv_dep])

@@ -147,7 +147,7 @@ def check_contents(lab, stored):
 def restore(lab, package, stored):
     """Destroys all three machines, installs new ones, and restores the newest backup of the archive."""
     replace(lab, NODES, package)
-    follow(nodes(lab), 'docs/install.md', end='## Testing a failure')
+    follow(nodes(lab), 'docs/install.md', '## The package', end='## Testing a failure')
     assert lab.all['n1'].run('synaxis cache get price >/dev/null 2>&1; echo $?') == '6', 'the new cluster is not empty'
     follow([*nodes(lab), lab.all['archive']], PAGE, '## Restoring', '## When the majority is lost', prepare=AS_ADMIN)
     check_contents(lab, stored)

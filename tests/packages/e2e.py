@@ -160,7 +160,7 @@ def remove(machine):
 
 
 def follow_the_page(machines):
-    known = follow(machines, 'docs/install.md')
+    known = follow(machines, 'docs/install.md', '## The package')
     assert len(known) == 1, known
 
 

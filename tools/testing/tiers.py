@@ -151,6 +151,8 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     **{f'fuzz-{part}': ('ten minutes of libFuzzer for each target', [Fuzzers('fuzz', FUZZ_SECONDS, part, FUZZ_PARTS)])
        for part in range(1, FUZZ_PARTS + 1)},
     'mutants': ('known faults, planted one at a time; a test must catch each', [Mutants('mutants')]),
+    'archives': ('the archives of both architectures, each as a cluster in a root without libraries (needs root)',
+                 [BareMachine('archives', ('tests/packages/archives.py',), needs=('process', 'drivers', 'cross', 'archive'), passes=r'^packages: .*: good, ')]),
     'debian-12': ('./run demo and the package on a bare Debian 12, with gcc and with clang (needs root)', bare_debian('bookworm')),
     'debian-13': ('the same on Debian 13', bare_debian('trixie')),
 }

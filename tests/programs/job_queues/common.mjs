@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 const url = new URL(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379');
 export const address = { host: url.hostname, port: Number(url.port) };
 if (url.username) Object.assign(address, { username: url.username, password: url.password });
+if (url.protocol === 'rediss:') address.tls = {};
 
 /** Polls until condition() resolves to a truthy value, and returns that value. The test bounds the time. */
 export async function until(condition) {
