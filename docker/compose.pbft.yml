@@ -1,8 +1,8 @@
-# The same with four nodes in each cluster, of which one may lie (docs/pbft.md):
+# Switches each cluster to PBFT with four nodes, which tolerates one Byzantine fault (docs/pbft.md):
 #
 #   docker compose -f compose.yml -f compose.pbft.yml up -d       or COMPOSE_FILE in .env
 #
-# A cluster keeps the CONSENSUS_TYPE that it was created with, so these have volumes of their own; the others' data stay as they are.
+# A cluster keeps the CONSENSUS_TYPE that it was created with, so these nodes have separate volumes, and the Raft data is kept.
 
 x-node: &node
   image: ${SYNAXIS_IMAGE}
@@ -27,14 +27,14 @@ x-passed: &passed
 
 x-settings: &settings
   <<: *passed
-  SYNAXIS_GROUPS: "" # PBFT has one
+  SYNAXIS_GROUPS: "" # PBFT has a single group.
   SYNAXIS_REQUIREPASS: ${SYNAXIS_REQUIREPASS}
   SYNAXIS_STATE_STORE: ${SYNAXIS_STATE_STORE:-redis}
   # Compose cannot tell whether the URL already has a query. If it has, set the suffix to &prefix=pbft.
   SYNAXIS_REDIS_URL: ${SYNAXIS_REDIS_URL:-redis://redis:6379}${SYNAXIS_PBFT_REDIS_SUFFIX:-?prefix=pbft}
   SYNAXIS_CONSENSUS_TYPE: pbft
   SYNAXIS_PEER_KEYS: /pbft/keys
-  SYNAXIS_PEER_SECRET: "" # with it a node could speak for any other
+  SYNAXIS_PEER_SECRET: "" # A shared secret would let a node impersonate any other.
   SYNAXIS_PEER_SECRET_OLD: ""
   SYNAXIS_DATA_DIR: /pbft/data
 
@@ -51,7 +51,7 @@ x-cache: &cache
   SYNAXIS_CLUSTER_NODES: cache-1:7380,cache-2:7380,cache-3:7380,cache-4:7380
 
 services:
-  # Makes what is missing of the nodes' keys, and ends. Each node gets its own private key, no other.
+  # Generates the nodes' missing keys, and exits. Each node receives only its own private key.
   keys:
     image: ${SYNAXIS_IMAGE}
     user: "0:0"

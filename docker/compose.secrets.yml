@@ -1,4 +1,4 @@
-# The nodes' passwords from files, which `docker inspect` does not show, beside compose.yml:
+# Reads the nodes' passwords from files, so that `docker inspect` does not show them. Use it with compose.yml:
 #
 #   docker compose -f compose.yml -f compose.secrets.yml up -d       or COMPOSE_FILE in .env
 #

@@ -2,7 +2,7 @@
 # For one ordinary cluster of three nodes, use compose.yaml in the repository's root instead.
 #
 #   cd docker
-#   cp .env.example .env                           good for a first try; it says what to change
+#   cp .env.example .env                           enough for a first try; its comments say what to change
 #   docker compose up -d                           or docker-compose, from 1.29
 #   docker compose --profile monitoring up -d      with Prometheus and Grafana
 #
@@ -11,14 +11,14 @@
 x-node: &node
   image: "${SYNAXIS_IMAGE?it comes from .env. For a first try: cp .env.example .env}"
   restart: unless-stopped
-  stop_grace_period: 30s # a node hands its leaderships over and finishes what is under way
+  stop_grace_period: 30s # A stopping node transfers its leaderships and finishes its requests.
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   networks: [default, state]
-  depends_on: {redis: {condition: service_healthy}} # and so it stops after the nodes
+  depends_on: {redis: {condition: service_healthy}} # This also stops Redis after the nodes.
 
-# Passed on to the nodes when they are set; else those have their defaults (docs/settings.md).
+# The nodes receive these settings (docs/settings.md) if they are set, and otherwise use their defaults.
 x-passed: &passed
   {SYNAXIS_ACK_TIMEOUT, SYNAXIS_CACHE_FLUSH_INTERVAL, SYNAXIS_CACHE_LEASE, SYNAXIS_CACHE_MEMORY, SYNAXIS_CACHE_POLICY,
    SYNAXIS_CACHE_SIZE, SYNAXIS_CACHE_WRITE_POLICY, SYNAXIS_CLIENT_MEMORY, SYNAXIS_CLOCK_SLACK, SYNAXIS_CORE_DUMPS,
@@ -57,7 +57,7 @@ services:
   lock-1:
     <<: *node
     extends: {file: consensus.yml, service: "${SYNAXIS_CONSENSUS_TYPE:-raft}"}
-    build: {context: .., args: {BASE: "${SYNAXIS_BASE:-debian:bookworm-slim}"}} # the other nodes use the image that it makes
+    build: {context: .., args: {BASE: "${SYNAXIS_BASE:-debian:bookworm-slim}"}} # The other nodes use this image too.
     environment: {<<: *lock, SYNAXIS_NODE_ID: lock-1}
     volumes: ["lock-1:/var/lib/synaxis"]
     ports:
@@ -129,7 +129,7 @@ services:
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}7599:7379
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}8202:8000
 
-  # The nodes' state. Their promises need each write on its disk before the answer, and nothing evicted.
+  # Stores the nodes' state. For durability, it must sync every write to disk before replying, and must not evict keys.
   redis:
     image: ${SYNAXIS_REDIS_IMAGE:-redis:7}
     command: [redis-server, --appendonly, "yes", --appendfsync, always, --maxmemory-policy, noeviction, --protected-mode, "no"]
@@ -159,7 +159,7 @@ services:
 
 networks:
   default:
-  state: # Redis is reached by nodes only
+  state: # Only the nodes can reach Redis.
     internal: true
 
 volumes:

@@ -1,4 +1,4 @@
-# Each cluster has a target list of its own: the label `cluster` keeps them apart, in alerts and dashboards alike. /metrics needs no password.
+# Each cluster has its own target list, and the label `cluster` distinguishes them in alerts and dashboards. /metrics needs no password.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -13,7 +13,7 @@ scrape_configs:
         labels: {cluster: queue}
       - targets: [cache-1:8000, cache-2:8000, cache-3:8000]
         labels: {cluster: cache}
-    dns_sd_configs: # the fourth nodes of compose.pbft.yml, while these names are known
+    dns_sd_configs: # Finds the fourth nodes of compose.pbft.yml, if their names resolve.
       - names: [lock-4, queue-4, cache-4]
         type: A
         port: 8000

@@ -46,17 +46,17 @@ wait_graph_has() {
 }
 
 tour_take() {
-    heading "1. Take a lock on node 1. Every grant carries a fencing token."
+    heading "1. Acquire a lock on node 1. Every grant carries a fencing token."
     cli 1 LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER alice TTL 60000
     lock_id=$(answer_field lock_id) token=$(answer_field token)
     expect token
-    heading "2. Node 2 knows at once: bob is refused, and told who holds it."
+    heading "2. Node 2 sees the lock immediately: bob is refused, and the error names the holder."
     cli 2 LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER bob
     expect LOCKED
 }
 
 tour_wait() {
-    heading "3. Bob waits on node 3 (up to a minute); alice releases on node 1; bob has it."
+    heading "3. Bob waits on node 3 for up to a minute. When alice releases the lock on node 1, he acquires it."
     local ask=(-3 -p "$(resp_of 3)" LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER bob TTL 60000 WAIT 60000)
     typed redis-cli "${ask[@]}" '&'
     redis-cli --no-raw "${ask[@]}" >"$dir/bob" 2>&1 &
@@ -72,11 +72,11 @@ tour_wait() {
 }
 
 tour_fence() {
-    heading "4. Alice wakes up late and still believes in her lock. The resource asks: is token $token the newest?"
+    heading "4. Alice resumes after a pause and assumes that she still holds the lock. Her fencing token, $token, is now stale."
     cli 2 LOCK.CHECK tour-orders "$token"
     cli 2 LOCK.RELEASE tour-orders "$lock_id"
     expect STALE
-    heading "5. A lock whose holder goes silent is lost after its time: carol asks for 300 ms and vanishes."
+    heading "5. A lock expires unless it is renewed: carol acquires it with a TTL of 300 ms, and dave gets it next."
     cli 1 LOCK.RELEASE tour-orders "$bob_lock"
     cli 1 LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER carol TTL 300
     cli 2 LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER dave TTL 60000 WAIT 10000
@@ -84,7 +84,7 @@ tour_fence() {
 }
 
 tour_deadlock() {
-    heading "6. Alice has tour-r1 and waits for tour-r2, bob has tour-r2 and asks for tour-r1: refused at once, with the cycle."
+    heading "6. Alice holds tour-r1 and waits for tour-r2. Bob holds tour-r2 and requests tour-r1, which is refused as a deadlock."
     cli 1 LOCK.ACQUIRE tour-r1 EXCLUSIVE OWNER alice TTL 60000
     cli 2 LOCK.ACQUIRE tour-r2 EXCLUSIVE OWNER bob TTL 60000
     local ask=(-3 -p "$(resp_of 1)" LOCK.ACQUIRE tour-r2 EXCLUSIVE OWNER alice WAIT 20000)
@@ -104,7 +104,7 @@ tour_kill() {
     leader=$(wait_for_node leader_name 1) || exit 1
     number=${leader#n}
     other=$((number % 3 + 1))
-    heading "7. Kill the leader, $leader, with -9 and go on. The lock and its token are still there."
+    heading "7. Kill the leader, $leader, with -9. The cluster keeps working, and the lock is still held."
     printf '  $ kill -9 %s\n' "$(pid_of "$number")"
     kill -9 "$(pid_of "$number")"
     cli $other LOCK.ACQUIRE tour-after-the-kill EXCLUSIVE OWNER erin TTL 60000
@@ -112,7 +112,7 @@ tour_kill() {
     cli $other LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER frank
     expect LOCKED
     show curl -s "http://127.0.0.1:$(http_of $other)/raft/state"
-    heading "8. $leader comes back and catches up."
+    heading "8. $leader restarts and catches up."
     start_node "$number"
     wait_ready "$number"
     show "$bin" status
@@ -120,7 +120,7 @@ tour_kill() {
 }
 
 tour_http() {
-    heading "9. The same locks by HTTP and JSON."
+    heading "9. The same locks are available over HTTP."
     show curl -s -X POST "http://127.0.0.1:$(http_of 2)/lock/acquire" -H 'Content-Type: application/json' \
         -d '{"resource_id":"tour-report","lock_type":"exclusive","client_id":"web","ttl_ms":30000}'
     expect fencing_token
@@ -137,7 +137,7 @@ group_leader() {
 }
 
 tour_queue() {
-    heading "10. A queue: publish on one node, consume on another. Acknowledged means on a majority of disks."
+    heading "10. A queue: publish on one node, consume on another. An acknowledged message is on a majority of disks."
     cli 1 QUEUE.CREATE tour PARTITIONS 3 MAXDELIVER 2 BACKOFF 0
     cli 1 QUEUE.PUBLISH tour "parcel 1" KEY berlin
     expect tour:
@@ -147,7 +147,7 @@ tour_queue() {
     receipt=$(answer_field receipt)
     cli 1 QUEUE.ACK tour GROUP drivers "$receipt"
     expect 1
-    heading "11. The other one fails twice: it is a dead letter, with its reason, until it is redriven."
+    heading "11. The other message fails twice and becomes a dead letter, which is kept with its reason until it is redriven."
     local try
     for try in 1 2; do
         cli 2 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000
@@ -171,7 +171,7 @@ tour_queue_kill() {
     leader=$(wait_for_node group_leader "$group") || exit 1
     number=${leader#n}
     other=$((number % 3 + 1))
-    heading "12. Kill -9 the node that leads its partition, $leader: nothing is lost, the receipt is still good."
+    heading "12. Kill the leader of its partition, $leader, with -9. No message is lost, and the receipt is still valid."
     printf '  $ kill -9 %s\n' "$(pid_of "$number")"
     kill -9 "$(pid_of "$number")"
     cli $other QUEUE.PUBLISH tour "parcel 3" KEY berlin
@@ -235,11 +235,11 @@ line_is() {
         state=$(line_state "$1" "$2") # it was slow to answer
     done
     printf '    node %s: %s\n' "$2" "$state"
-    [ "$state" = "$3" ] || { printf '  NOT AS EXPECTED: line of %s on node %s should be %s\n' "$1" "$2" "$3" && tour_failed=1; }
+    [ "$state" = "$3" ] || { printf '  UNEXPECTED: the copy of %s on node %s should be in state %s\n' "$1" "$2" "$3" && tour_failed=1; }
 }
 
 tour_cache() {
-    heading "15. A cache: written and read on node 2, which owns the only copy (E); read on node 3, and both share it (S)."
+    heading "15. A cache: node 2 reads a key and holds an exclusive copy (E). When node 3 reads it too, both copies are shared (S)."
     wait_places
     cli 2 SET tour-price 10
     expect OK
@@ -251,7 +251,7 @@ tour_cache() {
     cli 1 CACHE.STATE tour-price
     line_is tour-price 2 S
     line_is tour-price 3 S
-    heading "16. A write on node 1 takes both copies away (I) before it is acknowledged: nobody reads the old price again."
+    heading "16. A write on node 1 invalidates both copies (I) before it is acknowledged, so no node serves the old price."
     cli 1 SET tour-price 12
     expect OK
     line_is tour-price 2 I
@@ -263,7 +263,7 @@ tour_cache() {
 
 tour_write_back() {
     local first=$dir
-    heading "17. Three new nodes, with CACHE_WRITE_POLICY=back: a write stays in its owner's line, modified (M), until somebody wants it."
+    heading "17. Three new nodes, with CACHE_WRITE_POLICY=back: a write stays in one node's cache, modified (M), until another node needs it."
     stop_cluster
     dir=$first/back
     rm -rf "$dir"
@@ -275,12 +275,12 @@ tour_write_back() {
     cli 2 SET tour-price 21
     expect OK
     line_is tour-price 2 M
-    printf '  A read on node 3: node 2 writes it to memory on the way, and both share it.\n'
+    printf '  When node 3 reads the key, node 2 flushes it to the replicated store, and both copies are shared.\n'
     cli 3 GET tour-price
     expect 21
     line_is tour-price 2 S
     line_is tour-price 3 S
-    printf '  A write on node 3 makes it the owner; the copy of node 2 is gone before the reply.\n'
+    printf '  A write on node 3 makes that node the owner, and invalidates the copy on node 2 before the reply.\n'
     cli 3 SET tour-price 22
     expect OK
     line_is tour-price 3 M
@@ -295,7 +295,7 @@ tour() {
     local resource
     export SYNAXIS_NODES
     SYNAXIS_NODES=$(clients)
-    redis-cli -p "$(resp_of 1)" PING >/dev/null || die "redis-cli is missing: tools/setup.sh run"
+    redis-cli -p "$(resp_of 1)" PING >/dev/null || die "redis-cli is missing: install it with tools/setup.sh run"
     for resource in tour-orders tour-r1 tour-r2 tour-after-the-kill tour-report; do
         redis-cli -p "$(resp_of 1)" LOCK.FORCE "$resource" REASON "the tour begins" >/dev/null 2>&1
     done
@@ -313,6 +313,6 @@ tour() {
     tour_cache
     tour_write_back
     rm -f "$dir/bob"
-    [ $tour_failed = 0 ] || { stop_cluster && die "the tour did not go as its text says"; }
-    heading "That was it. Try it yourself with docs/tour.md; docs/concepts.md says which service to use when."
+    [ $tour_failed = 0 ] || { stop_cluster && die "the tour failed: a command returned an unexpected result"; }
+    heading "The tour is complete. To try these commands yourself, see docs/tour.md."
 }

@@ -5,13 +5,13 @@
 primary_of() { curl -s --max-time 2 "http://127.0.0.1:$(http_of "$1")/consensus/state" | sed -n 's/.*"primary":"\([^"]*\)".*/\1/p'; }
 
 tour_agree() {
-    heading "1. Four nodes, of which one may lie. A lock taken at node 1 is known at node 3: each node answers from what three of four agreed on."
+    heading "1. Four nodes tolerate one Byzantine fault. Three must agree on a lock acquired on node 1, so node 3 sees it too."
     cli 1 LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER alice TTL 600000
     lock_id=$(answer_field lock_id) token=$(answer_field token)
     expect token
     cli 3 LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER bob
     expect LOCKED
-    heading "2. Queues and keys as well."
+    heading "2. The same holds for queues and keys."
     cli 1 QUEUE.CREATE tour PARTITIONS 1
     cli 2 QUEUE.PUBLISH tour "parcel 1"
     expect tour:
@@ -25,7 +25,7 @@ tour_primary() {
     primary=$(wait_for_node primary_of 1) || exit 1
     number=${primary#n}
     other=$((number % 4 + 1))
-    heading "3. Kill -9 the primary, $primary: the others notice that nothing is done any more, and agree on the next one."
+    heading "3. Kill the primary, $primary, with -9. The other nodes time out, and a view change selects a new primary."
     show curl -s "http://127.0.0.1:$(http_of $other)/consensus/state"
     printf '  $ kill -9 %s\n' "$(pid_of "$number")"
     kill -9 "$(pid_of "$number")"
@@ -45,7 +45,7 @@ refused_by() { curl -s "http://127.0.0.1:$(http_of "$1")/metrics" | sed -n 's/^s
 
 tour_liar() {
     local i pid deadline=$((SECONDS + 30)) round=0
-    heading "4. Node 4 lies from now on: it has its own key, forges operations, repeats old messages, and says one thing to one and another to the rest."
+    heading "4. Node 4 becomes malicious: with its valid key, it forges operations, replays old messages and sends conflicting ones."
     printf '  $ kill %s; %s server   (with the data and the key of n4)\n' "$(pid_of 4)" "$liar"
     pid=$(pid_of 4)
     kill "$pid"
@@ -57,7 +57,7 @@ tour_liar() {
             redis-cli -p "$(resp_of $i)" SET "tour-$i" $((round++)) >/dev/null
         done
     done
-    heading "5. The others refuse what does not fit, and go on: alice has her lock, nobody else got it, and no message is lost or there twice."
+    heading "5. The other nodes reject its invalid messages and continue: alice still holds her lock, and no message is lost or duplicated."
     cli 1 LOCK.CHECK tour-orders "$token"
     expect 1
     cli 2 LOCK.ACQUIRE tour-orders EXCLUSIVE OWNER bob
@@ -70,9 +70,9 @@ tour_liar() {
     expect "letter 3"
     cli 1 LOCK.RELEASE tour-orders "$lock_id"
     expect 1
-    printf '  What node 1 has refused: '
+    printf '  Messages that node 1 has rejected, by reason: '
     answer=$(refused_by 1 | paste -sd, -)
-    printf '%s\n' "${answer:-nothing yet}"
+    printf '%s\n' "${answer:-none yet}"
     show "$bin" status
     expect OK
 }
@@ -80,12 +80,12 @@ tour_liar() {
 tour() {
     export SYNAXIS_NODES
     SYNAXIS_NODES=$(clients)
-    redis-cli -p "$(resp_of 1)" PING >/dev/null || die "redis-cli is missing: tools/setup.sh run"
+    redis-cli -p "$(resp_of 1)" PING >/dev/null || die "redis-cli is missing: install it with tools/setup.sh run"
     redis-cli -p "$(resp_of 1)" LOCK.FORCE tour-orders REASON "the tour begins" >/dev/null 2>&1
     redis-cli -p "$(resp_of 1)" QUEUE.DELETE tour >/dev/null 2>&1
     tour_agree
     tour_primary
     tour_liar
-    [ "$tour_failed" = 0 ] || { stop_cluster && die "the tour did not go as its text says"; }
-    heading "That was it. docs/pbft.md says what a client may believe, and what a lying node can do."
+    [ "$tour_failed" = 0 ] || { stop_cluster && die "the tour failed: a command returned an unexpected result"; }
+    heading "The tour is complete. docs/pbft.md explains what a client can trust, and what a malicious node can do."
 }

@@ -74,7 +74,7 @@ restore:
 
 networkPolicy:
   enabled: true
-  # The NetworkPolicy peers that may reach the RESP, Sentinel and HTTP ports. An empty list admits everybody.
+  # The NetworkPolicy peers that may reach the RESP, Sentinel and HTTP ports. An empty list admits all clients.
   clients: []
   # Further peers that may reach only the HTTP port, which serves /metrics.
   monitoring: []
