@@ -14,7 +14,7 @@ from test_openapi import story
 
 RULES = ('on', '>secret', '~orders:*', '%R~price:*', '+@read', '+lock.acquire', '+queue.publish')
 # These routes need no permission: they serve probes and scrapers, or static content. /health omits its details.
-OPEN = ('/livez', '/readyz', '/servez', '/metrics', '/openapi.json', '/health', '/', '/docs/{page}', '/console/{file}')
+OPEN = ('/livez', '/readyz', '/servez', '/metrics', '/openapi.json', '/health', '/', '/docs', '/docs/{page}', '/console/{file}')
 WRONG = 'WRONGPASS invalid username-password pair or user is disabled.'
 
 

@@ -164,7 +164,7 @@ def test_the_status_page():
             if link.startswith('/'):
                 assert node.request('GET', link)[0] == 200, link
         assert node.request('GET', '/docs/http.md')[1].startswith('# HTTP')
-        assert node.request('GET', '/docs/..%2Fhttp.md')[0] == node.request('GET', '/docs/')[0] == 404
+        assert node.request('GET', '/docs/..%2Fhttp.md')[0] == 404
         cluster.nodes[2].kill()
         wait_for('the page to say so', lambda: '<td>down</td>' in node.request('GET', '/')[1])
 

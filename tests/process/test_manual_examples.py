@@ -34,6 +34,8 @@ def test_the_server_has_every_page_and_its_diagrams():
         node = cluster.nodes[0]
         pages = sorted(os.path.basename(path) for path in glob.glob(f'{ROOT}/docs/*.md'))
         assert re.findall(r'<li><a href="/docs/([^"]+)"', node.request('GET', '/')[1]) == pages
+        for contents in ('/docs/', '/docs'):
+            assert re.findall(r'<li><a href="/docs/([^"]+)"', node.request('GET', contents)[1]) == pages, contents
         for page in pages:
             for diagram in re.findall(r'\]\((images/[^)]+\.svg)\)', node.request('GET', f'/docs/{page}')[1]):
                 assert '<svg' in node.request('GET', f'/docs/{diagram}')[1], (page, diagram)

@@ -20,6 +20,7 @@ def story(door, other):
                  '/events'):
         ask('GET', path)
     ask('GET', '/connections')
+    ask('GET', '/docs')
     ask('GET', '/docs/http.md', template='/docs/{page}')
     ask('GET', '/console/console.css', template='/console/{file}')
     tell_locks(ask)

@@ -32,7 +32,8 @@ bool access_path_is_open(const struct http_request *r)
     static const char manual[] = "/docs/", console[] = "/console/";
     return slice_eq(r->path, SLICE_LIT("/readyz")) || slice_eq(r->path, SLICE_LIT("/livez")) ||
            slice_eq(r->path, SLICE_LIT("/servez")) || slice_eq(r->path, SLICE_LIT("/metrics")) ||
-           (r->path.len >= sizeof manual && memcmp(r->path.ptr, manual, sizeof manual - 1) == 0) ||
+           slice_eq(r->path, SLICE_LIT("/docs")) ||
+           (r->path.len >= sizeof manual - 1 && memcmp(r->path.ptr, manual, sizeof manual - 1) == 0) ||
            (r->path.len >= sizeof console && memcmp(r->path.ptr, console, sizeof console - 1) == 0);
 }
 

@@ -105,6 +105,20 @@ static void put_cluster(struct node *n, struct buf *b)
     buf_append_str(b, "</table>\n");
 }
 
+static void put_manual_contents(struct buf *b)
+{
+    buf_append_str(b, "<ul>\n");
+    for (const struct page *p = pages; p->name[0] != '\0'; p++) {
+        if (strchr(p->name, '/') != NULL) {
+            continue; /* This is a diagram. */
+        }
+        /* A page's title is its first line, after the leading "# ". */
+        int title = p->bytes > 2 ? (int)strcspn((const char *)p->text + 2, "\n") : 0;
+        buf_printf(b, "<li><a href=\"/docs/%s\">%.*s</a></li>\n", p->name, title, (const char *)p->text + 2);
+    }
+    buf_append_str(b, "</ul>\n");
+}
+
 static void put_plain_page(struct http_call *h, struct buf *b)
 {
     buf_printf(b, "<h1>Synaxis</h1>\n<p>This node is <strong>%s</strong>.</p>\n",
@@ -120,16 +134,8 @@ static void put_plain_page(struct http_call *h, struct buf *b)
     put_link(b, "/cluster", "nodes and groups as JSON");
     put_link(b, "/metrics", "for Prometheus");
     put_link(b, "/openapi.json", "all paths, for programs and generators");
-    buf_append_str(b, "</ul>\n<h2>Manual</h2>\n<ul>\n");
-    for (const struct page *p = pages; p->name[0] != '\0'; p++) {
-        if (strchr(p->name, '/') != NULL) {
-            continue; /* This is a diagram. */
-        }
-        /* A page's title is its first line, after the leading "# ". */
-        int title = p->bytes > 2 ? (int)strcspn((const char *)p->text + 2, "\n") : 0;
-        buf_printf(b, "<li><a href=\"/docs/%s\">%.*s</a></li>\n", p->name, title, (const char *)p->text + 2);
-    }
-    buf_append_str(b, "</ul>\n");
+    buf_append_str(b, "</ul>\n<h2>Manual</h2>\n");
+    put_manual_contents(b);
 }
 
 /* Returns the page with this name, or NULL. */
@@ -188,7 +194,7 @@ static void http_manual(struct http_call *h)
 {
     const struct page *p = page_find(pages, h->rest);
     if (p == NULL) {
-        http_refuse(h, 404, "ERR", NULL, "no such page: GET / lists them");
+        http_refuse(h, 404, "ERR", NULL, "no such page: GET /docs/ lists them");
         return;
     }
     struct http_answer a = {.n = h->n, .status = 200, .type = type_of(p->name), .extra = HTML_POLICY};
@@ -197,8 +203,23 @@ static void http_manual(struct http_call *h)
     buf_fini(&a.body);
 }
 
+static void http_manual_contents(struct http_call *h)
+{
+    struct http_answer a = {.n = h->n, .status = 200, .type = HTTP_HTML, .extra = HTML_POLICY};
+    buf_append_str(&a.body, "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n"
+                            "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n"
+                            "<title>Manual - Synaxis</title>\n<link rel=\"icon\" href=\"/console/icon.svg\">\n"
+                            "<link rel=\"stylesheet\" href=\"/console/console.css\">\n"
+                            "<main>\n<h1>The Synaxis manual</h1>\n<p><a href=\"/\">Console</a></p>\n");
+    put_manual_contents(&a.body);
+    buf_append_str(&a.body, "</main>\n</html>\n");
+    http_send(h, &a);
+    buf_fini(&a.body);
+}
+
 static const struct route ROUTES[] = {
     {"/", METHOD_GET, http_front, NULL},
+    {"/docs", METHOD_GET, http_manual_contents, NULL},
     {"/docs/", METHOD_GET, http_manual, NULL},
     {"/console/", METHOD_GET, http_console, NULL},
 };

@@ -9,7 +9,9 @@ static bool route_matches(const struct route *r, slice_t path, slice_t *rest)
     size_t n = strlen(r->path);
     *rest = SLICE_NONE;
     if (n == 1 || r->path[n - 1] != '/') {
-        return slice_eq(path, slice_str(r->path));
+        /* People type the address of a page or list with a final slash too, as in /docs/. */
+        bool has_slash = n > 1 && r->method == METHOD_GET && r->name == NULL && path.len == n + 1 && path.ptr[n] == '/';
+        return slice_eq(slice_of(path.ptr, path.len - has_slash), slice_str(r->path));
     }
     if (path.len <= n || memcmp(path.ptr, r->path, n) != 0) {
         return false;
