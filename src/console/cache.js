@@ -1,13 +1,14 @@
-/** The Cache tab: each node's hit ratio, and the MESI states of its cached copies. */
+/** The Cache tab: the keys and their memory, each node's hit ratio, and the MESI states of its cached copies. */
 import { chartsOf } from './charts.js';
 import { h, s } from './dom.js';
-import { bytes, count, figure, partialCount, percent, unknown } from './format.js';
+import { bytes, count, figure, partialCount, partialValue, percent, unknown } from './format.js';
 import { views } from './event_stream.js';
 import { absent, empty } from './empty_states.js';
+import { keyMemory } from './key_memory.js';
 
 /** @typedef {import('./types').CacheNode} CacheNode */
 
-const STATES = /** @type {const} */ ({ M: 'modified: this node alone has the newest value', E: 'exclusive: no other node has a copy', S: 'shared: other nodes may have copies' });
+const STATES = /** @type {const} */ ({ M: 'modified: only this node has the newest value', E: 'exclusive: no other node has a copy', S: 'shared: other nodes may have copies' });
 
 /**
  * Draws a node's cached copies as a bar divided by MESI state. A node with `most` copies fills the width.
@@ -55,13 +56,13 @@ const row = (node, most) =>
 const missingFrom = ({ nodes }) => (views.cluster?.nodes ?? []).map(({ name }) => name).filter((name) => !nodes.some(({ node }) => node === name));
 
 /**
- * Formats the hit ratio of the whole cluster. Returns undefined if a node did not report.
+ * Formats the hit ratio of the nodes that reported. Returns undefined if they had no reads and others did not report.
  * @param {import('./types').CacheView} view
  */
 export function hitRatioOf(view) {
   const hits = view.nodes.reduce((all, node) => all + node.hits, 0);
   const reads = view.nodes.reduce((all, node) => all + node.misses, hits);
-  return view.unseen ? undefined : reads ? percent(hits / reads) : '-';
+  return reads ? partialValue(percent(hits / reads), !view.unseen) : view.unseen ? undefined : '-';
 }
 
 /**
@@ -79,27 +80,28 @@ export function cache({ cache: view }) {
   const [reads, copies] = [sum(({ hits: all, misses }) => all + misses), sum(({ lines: has }) => has.M + has.E + has.S)];
   const most = Math.max(...view.nodes.map(({ lines: has }) => has.M + has.E + has.S));
   return [
+    ...keyMemory(view, [figure('cache hit ratio', hitRatioOf(view)), figure('cached copies', total(copies)), figure('invalidations', total(sum(({ invalidations: all }) => all))), figure('flushes', total(sum(({ flushes: all }) => all)))]),
+    h('h2', null, 'Cached copies by node'),
     ...(reads + copies || view.unseen
-      ? [h('dl', { class: 'figures' }, figure('reads answered from copies', hitRatioOf(view)), figure('copies', total(copies)), figure('invalidations', total(sum(({ invalidations: all }) => all))), figure('flushes', total(sum(({ flushes: all }) => all))))]
+      ? []
       : [
-          empty('No node has a copy of a key', 'Write a key on one node and read it on another: the reader keeps a copy, until somebody writes.', ['SET price 10', 'GET price'], [
+          empty('No cached copies', 'Write a key on one node and read it on another. That node caches a copy until the next write.', ['SET price 10', 'GET price'], [
             ['Set a key here', 'recipe', 'set'],
             ['Show an invalidation', 'scene', 'copies'],
           ]),
         ]),
-    h('h2', null, 'Copies on each node'),
     h(
       'div',
-      { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Copies on each node' },
+      { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Cached copies by node' },
       h(
         'table',
         null,
-        h('thead', null, h('tr', null, h('th', null, 'Node'), ['Hit ratio', 'Hits', 'Misses'].map((title) => h('th', { class: 'n' }, title)), h('th', null, 'Copies by state'), Object.keys(STATES).map((state) => h('th', { class: 'n' }, h('abbr', { class: `state ${state}`, title: STATES[/** @type {'M'} */ (state)] }, state))), ['Invalidated', 'Flushed', 'Memory'].map((title) => h('th', { class: 'n' }, title)))),
+        h('thead', null, h('tr', null, h('th', null, 'Node'), ['Hit ratio', 'Hits', 'Misses'].map((title) => h('th', { class: 'n' }, title)), h('th', null, 'Copies by state'), Object.keys(STATES).map((state) => h('th', { class: 'n' }, h('abbr', { class: `state ${state}`, title: STATES[/** @type {'M'} */ (state)] }, state))), ['Invalidations', 'Flushes', 'Size'].map((title) => h('th', { class: 'n' }, title)))),
         h('tbody', null, view.nodes.map((node) => row(node, most)), missingFrom(view).map((name) => h('tr', { 'data-key': name }, h('td', null, name), h('td', { colspan: 10 }, unknown())))),
       ),
     ),
     h('ul', { class: 'key' }, Object.entries(STATES).map(([state, text]) => h('li', null, h('i', { class: `state ${state}` }, state), ` ${text}`))),
     h('h2', null, 'Recent activity'),
-    chartsOf('cache', ['Reads', 'Asked of the homes of keys', 'Copies that others took away']),
+    chartsOf('cache', ['Hits and misses', 'Coherence requests', 'Invalidations and evictions']),
   ];
 }

@@ -10,19 +10,37 @@ const KEPT_MS = 10 * 60 * 1000;
 const EACH_MS = 1900; // metrics arrive every second, so every second update is evaluated
 
 /**
- * One line of a chart. Each point is [time in ms, value].
- * @typedef {{name: string, points: [number, number][], ofOneNode?: boolean}} Line
+ * One line of a chart. Each point is [time in ms, value]. `partialAt` is the last time at which a value lacked the
+ * share of some nodes.
+ * @typedef {{name: string, points: [number, number][], ofOneNode?: boolean, partialAt?: number}} Line
  */
 
+/** @typedef {{value: number, complete: boolean}} Reading */
+/** @typedef {import('./types').Expression} Expression */
+
 /**
- * For each query text, its parsed expression and its results by label set.
- * @type {Map<string, {expression: import('./types').Expression, labelled: Map<string, {labels: Record<string, string>, points: [number, number][]}>}>}
+ * Splits a dashboard's query into its value and the condition under which that value is complete. Grafana shows nothing
+ * without the condition, whereas the console shows the value as partial. dashboards_panels.py builds these queries in
+ * when() and number().
+ * @param {Expression} query
+ * @returns {{expression: Expression, condition?: Expression}}
+ */
+function splitCondition(query) {
+  const guarded = query.op === 'pair' && query.sign === 'or' ? query.right : query;
+  return guarded.op === 'pair' && guarded.sign === 'and' && guarded.on?.length === 0 ? { expression: guarded.left, condition: guarded.right } : { expression: query };
+}
+
+/**
+ * For each query text, its parsed expression and its results by label set. A verdict is a single number without a
+ * condition, such as the cluster's health, which already accounts for the nodes that are down.
+ * @type {Map<string, {expression: Expression, condition?: Expression, isVerdict: boolean, labelled: Map<string, {labels: Record<string, string>, points: [number, number][], partialAt?: number}>}>}
  */
 const results = new Map();
 for (const board of boards) {
   for (const panel of board.panels) {
     for (const [query] of panel.row === undefined ? panel.queries : []) {
-      results.set(query, { expression: parse(query), labelled: new Map() });
+      const parts = splitCondition(parse(query));
+      results.set(query, { ...parts, isVerdict: panel.row === undefined && panel.kind === 'stat' && !parts.condition, labelled: new Map() });
     }
   }
 }
@@ -30,7 +48,7 @@ let lastAt = 0;
 
 /**
  * Records a metrics update. If an evaluation is due, appends a point to each query's results and drops old points.
- * While metrics are missing, only results that describe a single node are kept, because totals would be too low.
+ * A total is partial while a node does not report. If that node may be running, a total of 0 says nothing and is dropped.
  * @param {import('./types').MetricsView} view
  */
 export function remember(view) {
@@ -41,13 +59,19 @@ export function remember(view) {
     return;
   }
   lastAt = now;
-  const complete = metricsAreComplete();
-  for (const { expression, labelled } of results.values()) {
-    for (const { labels, value } of evaluate(expression).filter((result) => complete || 'instance' in result.labels)) {
-      const key = JSON.stringify(labels);
-      const line = labelled.get(key) ?? { labels, points: [] };
-      labelled.set(key, line);
-      line.points.push([lastAt, value]);
+  const runningNodesReport = metricsAreComplete();
+  const allNodesReport = runningNodesReport && view.nodes.length >= (views.cluster?.nodes.length ?? 0);
+  for (const { expression, condition, isVerdict, labelled } of results.values()) {
+    const complete = condition ? runningNodesReport && evaluate(condition).length > 0 : isVerdict ? runningNodesReport : allNodesReport;
+    for (const { labels, value } of evaluate(expression)) {
+      const ofOneNode = 'instance' in labels;
+      if (ofOneNode || runningNodesReport || (value !== 0 && !isVerdict)) {
+        const key = JSON.stringify(labels);
+        const line = labelled.get(key) ?? { labels, points: [] };
+        labelled.set(key, line);
+        line.points.push([lastAt, value]);
+        line.partialAt = ofOneNode || complete ? line.partialAt : lastAt;
+      }
     }
     for (const [key, { points }] of labelled) {
       while (points.length && points[0][0] < lastAt - KEPT_MS) {
@@ -67,9 +91,10 @@ export function remember(view) {
  */
 export function linesOf(panel) {
   return panel.queries.flatMap(([query, legend]) =>
-    [...(results.get(query)?.labelled.values() ?? [])].map(({ labels, points }) => ({
+    [...(results.get(query)?.labelled.values() ?? [])].map(({ labels, points, partialAt }) => ({
       name: legend.replace(/{{(\w+)}}/g, (_, label) => labels[label] ?? '') || panel.title,
       points,
+      partialAt,
       ofOneNode: 'instance' in labels,
     })),
   );
@@ -78,10 +103,12 @@ export function linesOf(panel) {
 /**
  * Returns the line's value in the most recent evaluation, or undefined if that produced none or is out of date.
  * @param {Line} line
+ * @returns {Reading | undefined}
  */
-export function latest({ points, ofOneNode }) {
+export function latest({ points, ofOneNode, partialAt }) {
   const [at, value] = points[points.length - 1];
-  return at === lastAt && (ofOneNode ? isLive() : metricsAreComplete()) ? value : undefined;
+  const isCovered = ofOneNode || metricsAreComplete();
+  return at === lastAt && isLive() && (isCovered || value !== 0) ? { value, complete: isCovered && partialAt !== at } : undefined;
 }
 
 /** Returns the start and the end of the retained history, in milliseconds. */

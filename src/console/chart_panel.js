@@ -1,6 +1,6 @@
 /** Renders one dashboard panel: a time-series chart with a legend, a single number, or a state timeline per node. */
 import { h, s } from './dom.js';
-import { clock, inUnit, unknown } from './format.js';
+import { clock, inUnit, partialValue, unknown } from './format.js';
 import { isHealthy, metricsAreComplete } from './health.js';
 import { latest, linesOf, spanOf } from './chart_history.js';
 
@@ -80,8 +80,8 @@ function curve({ points }, x, y) {
  * @param {Line} line
  */
 function currentText(panel, line) {
-  const value = latest(line);
-  return value !== undefined ? inUnit(value, panel.unit) : isHealthy() ? '-' : 'unknown';
+  const reading = latest(line);
+  return reading ? inUnit(reading.value, panel.unit) : isHealthy() ? '-' : 'unknown';
 }
 
 /**
@@ -147,12 +147,12 @@ function verdict({ bounds, words }, value) {
  * @param {Line[]} lines
  */
 function number(panel, lines) {
-  const value = lines.length ? latest(lines[0]) : undefined;
-  if (value === undefined) {
+  const reading = lines.length ? latest(lines[0]) : undefined;
+  if (!reading) {
     return h('p', { class: 'figure' }, metricsAreComplete() && isHealthy() ? '-' : unknown());
   }
-  const { text, state } = verdict(panel, value);
-  return state === 'good' && !isHealthy() ? h('p', { class: 'figure bad' }, 'See the status line') : h('p', { class: `figure ${state}` }, text || inUnit(value, panel.unit));
+  const { text, state } = verdict(panel, reading.value);
+  return state === 'good' && !isHealthy() ? h('p', { class: 'figure bad' }, 'See the status line') : h('p', { class: `figure ${state}` }, partialValue(text || inUnit(reading.value, panel.unit), reading.complete));
 }
 
 /**
@@ -166,7 +166,7 @@ function bands(panel, lines) {
     'div',
     { class: 'bands' },
     lines.map((line) => {
-      const value = latest(line);
+      const value = latest(line)?.value;
       const { text, state } = value === undefined ? { text: 'unknown', state: 'unknown' } : verdict(panel, value);
       const parts = line.points.map(([at, was], place) => {
         const before = place && at - line.points[place - 1][0] < GAP_MS ? line.points[place - 1][0] : at - 1000;
@@ -186,9 +186,21 @@ function selectLines(panel) {
   const all = linesOf(panel);
   const moved = all.length > 3 && panel.kind === 'timeseries' ? all.filter(({ points }) => points.some(([, value]) => value !== 0)) : all;
   return (moved.length ? moved : all.slice(0, 1).map((line) => ({ ...line, name: 'all' })))
-    .sort((a, b) => (latest(b) ?? -1) - (latest(a) ?? -1))
+    .sort((a, b) => (latest(b)?.value ?? -1) - (latest(a)?.value ?? -1))
     .slice(0, MAX_LINES)
     .sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/**
+ * Returns the note that a chart's totals lack some nodes now, or did so during the time that it shows.
+ * @param {Line[]} lines
+ */
+function partialNote(lines) {
+  const lastPartial = Math.max(0, ...lines.map(({ partialAt = 0 }) => partialAt));
+  if (lines.some((line) => latest(line)?.complete === false)) {
+    return h('p', { class: 'hint partial' }, partialValue('', false), ' Some nodes are not reporting.');
+  }
+  return lastPartial >= spanOf()[0] && lastPartial > 0 && h('p', { class: 'hint' }, `Some values until ${clock(lastPartial)} are partial.`);
 }
 
 /**
@@ -200,13 +212,13 @@ export function chart(panel) {
   /** @type {import('./types').Child} */
   let shown;
   if (panel.kind === 'table') {
-    shown = h('p', { class: 'hint' }, 'Prometheus evaluates the alert rules; see its page Alerts.');
+    shown = h('p', { class: 'hint' }, 'Prometheus evaluates the alert rules. See its Alerts page.');
   } else if (panel.kind === 'stat') {
     shown = number(panel, lines);
   } else if (!lines.length) {
-    shown = h('p', { class: 'hint' }, metricsAreComplete() ? 'nothing so far' : unknown());
+    shown = h('p', { class: 'hint' }, metricsAreComplete() ? 'No data yet' : unknown());
   } else {
-    shown = panel.kind === 'timeseries' ? [plot(panel, lines), legend(panel, lines)] : bands(panel, lines);
+    shown = panel.kind === 'timeseries' ? [plot(panel, lines), legend(panel, lines), partialNote(lines)] : bands(panel, lines);
   }
   const about = panel.text && h('details', null, h('summary', { 'aria-label': `What ${panel.title} means` }, '?'), h('p', null, panel.text));
   return h('section', { class: `panel ${panel.kind}`, 'data-key': `${panel.kind} ${panel.title}` }, h('h3', null, panel.title), about, shown);

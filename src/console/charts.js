@@ -27,15 +27,25 @@ export function chartsOf(board, titles) {
 }
 
 /**
- * Returns the current value of a single-number panel, or undefined if it has none.
+ * Returns the current reading of a single-number panel, or undefined if it has none.
  * @param {string} board
  * @param {string} title
  */
-export function valueOf(board, title) {
-  const panel = boards.find(({ name }) => name === board)?.panels.find((one) => one.row === undefined && one.title === title);
+export function readingOf(board, title) {
+  const panel = boards.find(({ name }) => name === board)?.panels.find((one) => one.row === undefined && one.kind === 'stat' && one.title === title);
   const [line] = panel?.row === undefined && panel ? linesOf(panel) : [];
   return line && latest(line);
 }
+
+/** @typedef {import('./chart_history.js').Reading} Total */
+
+/**
+ * Returns the count of a single-number panel. One that is not known is an incomplete 0.
+ * @param {string} board
+ * @param {string} title
+ * @returns {Total}
+ */
+export const totalOf = (board, title) => readingOf(board, title) ?? { value: 0, complete: false };
 
 /**
  * Renders each row of a dashboard as its own grid, so that the panels of every row fill the width.
@@ -72,7 +82,7 @@ export function charts({ metrics }) {
       { class: 'bar' },
       h('div', { class: 'choice', role: 'group', 'aria-label': 'Dashboard' },
         boards.map(({ name, title }) => h('button', { type: 'button', 'aria-pressed': String(name === chosen), ...act('board', name) }, title.replace('Synaxis: ', '')))),
-      h('span', { class: 'hint' }, board.text, ' Since this page was opened, ten minutes at most.'),
+      h('span', { class: 'hint' }, board.text, ' The charts begin when this page was opened, and cover up to ten minutes.'),
     ),
     h('div', { 'data-key': board.name }, rows(board)),
   ];

@@ -1,9 +1,9 @@
 /** The Cluster tab: the ring of nodes with their roles, terms and replication lag, for all groups or for one. */
 import { act, on } from './actions.js';
 import { hitRatioOf } from './cache.js';
-import { chartsOf, valueOf } from './charts.js';
+import { chartsOf, readingOf, totalOf } from './charts.js';
 import { h, s } from './dom.js';
-import { count, duration, figure, inUnit, partialCount, plural, unknown } from './format.js';
+import { count, duration, figure, inUnit, partialCount, partialValue, plural, unknown } from './format.js';
 import { boxClassOf, brokenLinks, isCurrent, isLive, stateOf, summaryOf } from './health.js';
 import { nodeTable } from './node_table.js';
 import { arrowHead, GAP, layout, nodeBox, arrowBetween, WIDE } from './ring.js';
@@ -145,7 +145,7 @@ function ring(view, width) {
   });
   return s(
     'svg',
-    { class: 'ring', width, height, role: 'img', 'aria-label': `${isLive() ? summaryOf(view) : 'The state of the nodes is unknown'}. The table has each group.` },
+    { class: 'ring', width, height, role: 'img', 'aria-label': `${isLive() ? summaryOf(view) : 'The state of the nodes is unknown'}. The table lists each group.` },
     s('defs', null, arrowHead()),
     arrows,
     view.nodes.map((node) => {
@@ -201,18 +201,26 @@ const groupsTable = (view) =>
     ),
   );
 
+function requestRate() {
+  const reading = readingOf('overview', 'Requests');
+  return reading && partialValue(inUnit(reading.value, 'short'), reading.complete);
+}
+
 /**
- * Formats a metric, and passes on undefined, which means that it is not known.
- * @param {number | undefined} value
+ * Formats the sum of the topics' waiting messages and the job queues' waiting jobs.
+ * @param {import('./types').JobsView | undefined} jobs
  */
-const numberOf = (value) => (value === undefined ? undefined : inUnit(value, 'short'));
+function waiting(jobs) {
+  const messages = totalOf('queues', 'Waiting');
+  return partialCount(messages.value + (jobs?.totals.waiting ?? 0), messages.complete && jobs !== undefined && !jobs.restricted && !jobs.totals.incomplete.waiting);
+}
 
 /**
  * Renders the Cluster tab.
  * @param {import('./types').Views} views
  * @param {number} width
  */
-export function cluster({ cluster: view, locks, cache }, width) {
+export function cluster({ cluster: view, locks, jobs, cache }, width) {
   if (!view) {
     return [absent('cluster', 'the nodes')];
   }
@@ -220,10 +228,10 @@ export function cluster({ cluster: view, locks, cache }, width) {
     h(
       'dl',
       { class: 'figures' },
-      figure('requests a second', numberOf(valueOf('overview', 'Answered'))),
+      figure('requests per second', requestRate()),
       figure('locks held', locks && partialCount(locks.held, locks.unseen === 0)),
-      figure('messages waiting', numberOf(valueOf('queues', 'Waiting'))),
-      figure('reads answered from copies', cache && hitRatioOf(cache)),
+      figure('messages and jobs waiting', waiting(jobs)),
+      figure('cache hit ratio', cache && hitRatioOf(cache)),
     ),
     h(
       'div',
@@ -234,12 +242,12 @@ export function cluster({ cluster: view, locks, cache }, width) {
         h('button', { type: 'button', 'aria-pressed': String(chosen === null), ...act('group', null) }, 'All groups'),
         view.groups.length <= 12 && view.groups.map(({ group }) => h('button', { type: 'button', 'aria-pressed': String(chosen === group), ...act('group', group) }, group)),
       ),
-      h('span', { class: 'hint' }, chosen === null ? `${plural(view.groups.length, 'group')}; arrows go from leaders to followers, and move while entries do` : `who has a replica of group ${chosen}, and how far it is`),
+      h('span', { class: 'hint' }, chosen === null ? `${plural(view.groups.length, 'group')}; arrows point from leaders to followers, and are animated during replication` : `the replicas of group ${chosen}, and their lag`),
     ),
     h('div', { class: 'split' }, ring(view, width < WIDE ? width : (width - GAP) / 2), groupsTable(view)),
     h('h2', null, 'Nodes'),
     nodeTable(view),
     h('h2', null, 'Recent activity'),
-    chartsOf('consensus', ['Entries proposed', 'Disk: time of an fdatasync', 'Round trip between nodes']),
+    chartsOf('consensus', ['Proposals', 'Disk sync latency', 'Peer round-trip time']),
   ];
 }

@@ -46,11 +46,11 @@ on('redrive', async (topic, group) => {
   const [from, to] = /** @type {[Name, Name]} */ ([topic, group]);
   const sure = await confirmAction({
     title: 'Redrive the dead letters?',
-    text: [h('span', null, 'All dead letters of ', nameOf(to), ' in ', nameOf(from), ' go to its consumers once more, the oldest first. If what made them fail is still there, they come back.')],
+    text: [h('span', null, 'All dead letters of ', nameOf(to), ' in ', nameOf(from), ' will be delivered again, oldest first. Those that fail again return to this list.')],
     button: 'Redrive',
   });
   if (sure !== null) {
-    await sendAndNotify({ method: 'POST', path: '/redrive', body: { topic: from, consumer_group: to } }, ({ redriven }) => `${plural(Number(redriven), 'message')} sent again.`);
+    await sendAndNotify({ method: 'POST', path: '/redrive', body: { topic: from, consumer_group: to } }, ({ redriven }) => `${plural(Number(redriven), 'message')} redriven.`);
     forgetLetters();
   }
 });

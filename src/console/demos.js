@@ -51,7 +51,7 @@ async function handover() {
   await release(first);
   await pause(1500);
   await release(await second);
-  return first.ok ? 'demo-ann had demo-report, demo-ben waited for it and got it.' : problemOf(first);
+  return first.ok ? 'demo-ben waited for demo-report, and acquired it when demo-ann released it.' : problemOf(first);
 }
 
 async function deadlock() {
@@ -64,7 +64,7 @@ async function deadlock() {
   await release(b);
   await release(await waits);
   await release(a);
-  return refused.body.code === 'DEADLOCK' ? 'demo-ben asked for what demo-ann holds while she waited for him, and was refused.' : problemOf(refused);
+  return refused.body.code === 'DEADLOCK' ? 'The request of demo-ben would have caused a deadlock with demo-ann, and was refused.' : problemOf(refused);
 }
 
 async function dead() {
@@ -72,7 +72,7 @@ async function dead() {
   const { body } = await post('/consume', { topic: 'demo-mail', consumer_group: 'senders', consumer_id: 's1', timeout: 5 });
   const [message] = /** @type {Body[]} */ (body.messages ?? []);
   const done = message ? await post('/nack', { topic: 'demo-mail', consumer_group: 'senders', receipt: message.receipt, mode: 'fatal', reason: 'no such address' }) : sent;
-  return done.ok ? 'A message of demo-mail failed for good; the tab Queues has it, with its reason.' : problemOf(done);
+  return done.ok ? 'A message in demo-mail became a dead letter. The Queues tab shows it with its reason.' : problemOf(done);
 }
 
 async function copies() {
@@ -84,7 +84,7 @@ async function copies() {
     await pause(1200);
     answer = await post('/cache', { key, value });
   }
-  return answer.ok ? 'demo-price was written and read in turn.' : problemOf(answer);
+  return answer.ok ? 'demo-price was alternately written and read.' : problemOf(answer);
 }
 
 /**
@@ -96,12 +96,12 @@ let running = false;
 
 on('scene', (name) => {
   if (running) {
-    notify('One at a time: the last one is still running.', true);
+    notify('The previous demonstration is still running.', true);
     return;
   }
   running = true;
   if (openTab() !== 'protocol') {
-    notify('Watch it on the tab Protocol.');
+    notify('Watch it on the Protocol tab.');
   }
   demos[String(name)]().then(notify).finally(() => {
     running = false;

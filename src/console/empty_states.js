@@ -78,7 +78,7 @@ export function absent(view, what) {
     return h('section', { class: 'empty' }, h('h2', null, `The state of ${what} is unknown`), h('p', null, 'The console is not connected to any node. It keeps trying.'));
   }
   return reason
-    ? h('section', { class: 'empty' }, h('h2', null, `No permission to view ${what}`), h('p', null, `The node says: ${reason}. An administrator can grant permission with ACL SETUSER.`))
+    ? h('section', { class: 'empty' }, h('h2', null, `No permission to view ${what}`), h('p', null, `The node replied: ${reason}. An administrator can grant permission with ACL SETUSER.`))
     : h('p', { class: 'hint' }, `Waiting for ${what}.`);
 }
 
@@ -88,14 +88,14 @@ export function absent(view, what) {
  * @param {string} what
  * @param {number} unseen the number of unreachable groups
  */
-export const unseenAll = (what, unseen) => h('section', { class: 'empty' }, h('h2', null, `${what} cannot be seen now`), unseenGroups(unseen), h('p', null, 'The tab Cluster shows which nodes and links are down.'));
+export const unseenAll = (what, unseen) => h('section', { class: 'empty' }, h('h2', null, `${what} are unavailable`), unseenGroups(unseen), h('p', null, 'The Cluster tab shows which nodes and links are down.'));
 
 /**
  * Renders the warning above a list that is incomplete because some groups are unreachable.
  * @param {number} unseen the number of unreachable groups
  */
 export const unseenGroups = (unseen) =>
-  unseen > 0 ? [h('p', { class: 'warn', 'data-key': 'unseen' }, `${plural(unseen, 'group')} cannot be asked now: what ${unseen === 1 ? 'it holds' : 'they hold'} is missing here, not lost.`)] : [];
+  unseen > 0 ? [h('p', { class: 'warn', 'data-key': 'unseen' }, `${plural(unseen, 'group')} ${unseen === 1 ? 'is unreachable. Its' : 'are unreachable. Their'} data is not shown, but is not lost.`)] : [];
 
 /**
  * Renders an empty state with example commands and buttons.

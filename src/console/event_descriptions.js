@@ -13,10 +13,10 @@ import { count, nameOf, shorten, textOf } from './format.js';
 /** The MESI states, in order of increasing rights. */
 const RANK = 'ISEM';
 const WHY = /** @type {Record<string, string>} */ ({
-  evicted: 'to make room',
-  lease: 'its lease is over',
-  interval: 'in time',
-  'memory has a newer value': 'memory has a newer value',
+  evicted: 'evicted',
+  lease: 'lease expired',
+  interval: 'periodic flush',
+  'memory has a newer value': 'the store has a newer value',
 });
 
 /**
@@ -31,7 +31,7 @@ function verbOf(from, to) {
   if (from === 'I') {
     return 'reads';
   }
-  return to === 'I' ? 'gives up' : from === 'M' && to === 'E' ? 'writes back' : 'shares';
+  return to === 'I' ? 'invalidates' : from === 'M' && to === 'E' ? 'writes back' : 'shares';
 }
 
 /**
@@ -63,9 +63,9 @@ function ofLine({ node, key, from = 'I', to = 'I', bus, why = '', peer }, others
 function ofElection({ node, group, term = 0, what = '' }, others) {
   const [text, label] =
     what === 'candidate'
-      ? [` stands for leader of group ${group}, term ${term}`, `vote for me, term ${term}`]
+      ? [` starts an election in group ${group}, term ${term}`, `RequestVote, term ${term}`]
       : what === 'leader'
-        ? [` leads group ${group} in term ${term}`, `I lead group ${group}`]
+        ? [` leads group ${group} in term ${term}`, `leader of group ${group}`]
         : what === 'view_change'
           ? [` moves group ${group} to view ${term}`, `view ${term}`]
           : [` no longer leads group ${group}, term ${term}`, 'steps down'];
@@ -80,13 +80,13 @@ function ofElection({ node, group, term = 0, what = '' }, others) {
  */
 function ofLock({ node, what = '', resource, owner, token }, others) {
   const words = /** @type {Record<string, import('./types').Child[]>} */ ({
-    granted: [nameOf(owner), ' gets ', nameOf(resource), token && `, token ${token}`],
-    handed_over: [nameOf(resource), ' goes on to ', nameOf(owner), token && `, token ${token}`],
+    granted: [nameOf(owner), ' acquires ', nameOf(resource), token && `, token ${token}`],
+    handed_over: [nameOf(resource), ' is handed over to ', nameOf(owner), token && `, token ${token}`],
     released: [nameOf(owner), ' releases ', nameOf(resource)],
-    expired: [nameOf(resource), ' is taken from ', nameOf(owner), ': not renewed in time'],
-    forced: [nameOf(resource), ' is taken from ', nameOf(owner), ' by force'],
+    expired: [nameOf(resource), ' expires, held by ', nameOf(owner)],
+    forced: [nameOf(resource), ' is force-released, held by ', nameOf(owner)],
     waits: [nameOf(owner), ' waits for ', nameOf(resource)],
-    deadlock: [nameOf(owner), ' may not wait for ', nameOf(resource), ': a deadlock'],
+    deadlock: [nameOf(owner), ' is refused ', nameOf(resource), ': deadlock'],
   });
   return {
     text: words[what] ?? [nameOf(resource), ` ${what} `, nameOf(owner)],
@@ -104,8 +104,8 @@ function ofLock({ node, what = '', resource, owner, token }, others) {
  * @returns {EventDescription}
  */
 function ofQueue({ node, what = '', topic, group, count: many = 1 }, others) {
-  const messages = many === 1 ? 'a message of ' : `${count(many)} messages of `;
-  const verb = /** @type {Record<string, string>} */ ({ acked: 'done', nacked: 'refused', dead: 'dead', redelivered: 'delivered again' })[what] ?? what;
+  const messages = many === 1 ? 'a message in ' : `${count(many)} messages in `;
+  const verb = /** @type {Record<string, string>} */ ({ acked: 'acknowledged', nacked: 'rejected', dead: 'dead-lettered' })[what] ?? what;
   return {
     text: [messages, nameOf(topic), many === 1 ? ' is ' : ' are ', verb, typeof group === 'string' || (group && typeof group === 'object') ? [' for ', nameOf(group)] : []],
     from: node,

@@ -8,27 +8,27 @@
  */
 const EXPLANATIONS = {
   election: {
-    candidate: 'It has heard nothing from a leader for too long, and asks the others for their votes. It needs a majority.',
-    leader: 'A majority voted for it, and nobody votes twice in a term: no other node can lead this group in the same term.',
-    stepped_down: 'There is a newer term, or it has lost touch with the majority. It takes no more requests for this group.',
-    view_change: 'Its leader made no progress, or contradicted itself. The next in turn takes over.',
+    candidate: 'Its election timeout expired without a message from a leader, so it requests votes. It needs a majority.',
+    leader: 'A majority voted for it. Each node votes once per term, so the group has no other leader in this term.',
+    stepped_down: 'It has seen a newer term, or lost contact with the majority. It no longer serves as the leader of this group.',
+    view_change: 'The primary made no progress, or sent conflicting messages. The next replica becomes the primary.',
   },
   lock: {
-    granted: 'A majority of nodes has it on disk before the holder hears of it: any one of them can fail, and the lock is still held.',
-    handed_over: 'Who has waited longest is next. The token is larger than all before it, so storage can refuse a holder that is late.',
-    released: 'Whoever waits for it gets it in the same step.',
-    expired: 'Its holder may have crashed. What it still writes can be refused by its token, which is now old.',
-    forced: 'Somebody took it away by hand. The log says who, and why.',
-    waits: 'It stands in line, and nobody can overtake it.',
-    deadlock: 'Each would have waited for the other for ever. The request that would have closed the circle is refused at once.',
+    granted: 'The grant is on a majority of disks before the client gets its reply, so the lock survives the failure of a node.',
+    handed_over: 'The longest waiter is next. Its fencing token exceeds all earlier ones, so storage can reject writes from a previous holder.',
+    released: 'The next waiter, if there is one, acquires it in the same step.',
+    expired: 'It was not renewed in time, so its holder may have crashed. Late writes can be rejected by their stale fencing token.',
+    forced: 'An operator released it. The log records who, and why.',
+    waits: 'Waiters are served in the order of their arrival.',
+    deadlock: 'The owners would have waited for each other forever. The request that would have closed the cycle is refused immediately.',
   },
   queue: {
-    published: 'A majority of nodes has it on disk before the publisher hears that it is accepted.',
-    delivered: 'It is in flight: when no acknowledgement comes in time, another consumer gets it.',
-    redelivered: 'Nobody acknowledged it in time, or a consumer gave it back: it comes again.',
-    acked: 'The group is done with it.',
-    nacked: 'The consumer could not handle it. It comes again, after a while.',
-    dead: 'It failed too often, or for good. It waits among the dead letters, with the reason, and can be sent again.',
+    published: 'The message is on a majority of disks before the publisher gets its reply.',
+    delivered: 'It is in flight, and will be redelivered unless it is acknowledged within the visibility timeout.',
+    redelivered: 'It was not acknowledged in time, or a consumer rejected it.',
+    acked: 'The consumer group has processed it, and will not receive it again.',
+    nacked: 'The consumer could not process it. It will be redelivered after a backoff.',
+    dead: 'It failed too often, or permanently. It is kept as a dead letter with its reason, and can be redriven.',
   },
 };
 
@@ -38,15 +38,15 @@ const EXPLANATIONS = {
  */
 function ofLine({ from = 'I', to = 'I', bus, why }) {
   if (to === 'I') {
-    return why === 'written elsewhere' ? 'Every other copy goes before the write is acknowledged: from then on no node can answer with the old value.' : 'The value stays in memory, which is replicated: the next read fetches it from there.';
+    return why === 'written elsewhere' ? 'All other copies are invalidated before the write is acknowledged, so no node can serve the old value afterwards.' : 'The value remains in the replicated store, from which the next read fetches it.';
   }
   if (bus === 'Flush') {
-    return 'The new value is now in memory, which is replicated: this node can fail, and the value is still there.';
+    return 'The new value is now in the replicated store, so it survives the failure of this node.';
   }
   if (to === 'M') {
-    return bus ? 'It asks the home of the key for the right to write. All other copies have to go first.' : 'No other node has a copy, so it need not ask anybody.';
+    return bus ? 'It requests exclusive ownership from the leader, which first invalidates all other copies.' : 'No other node has a copy, so no invalidation is needed.';
   }
-  return from === 'I' ? 'It had no copy and asked the home of the key. From now on it answers reads by itself, without a message.' : 'It keeps its copy, but has to ask before it changes the value again.';
+  return from === 'I' ? 'It had no copy, and fetched one from the leader. It now serves reads of this key locally.' : 'It keeps its copy, but needs exclusive ownership before it can write again.';
 }
 
 /**

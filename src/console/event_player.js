@@ -17,8 +17,8 @@ const MAX_DRAWN = 12;
 /** The playback speeds. `ms` is the time for each event; 0 plays events as they arrive. */
 export const SPEEDS = /** @type {const} */ ([
   { name: 'Live', ms: 0 },
-  { name: '1 a second', ms: 1000 },
-  { name: '1 in 3 s', ms: 3000 },
+  { name: '1 per second', ms: 1000 },
+  { name: '1 per 3 s', ms: 3000 },
 ]);
 
 /** The state of the player. */

@@ -5,7 +5,7 @@
 import { otherNodes, probeNodes, rememberMembers } from './failover.js';
 import { fetchFromNode, forgetPassword, hasPassword, originInUse, setPassword, switchTo } from './request.js';
 
-const VIEWS = /** @type {const} */ (['nodes', 'cluster', 'locks', 'queues', 'cache', 'metrics', 'protocol']);
+const VIEWS = /** @type {const} */ (['nodes', 'cluster', 'locks', 'queues', 'jobs', 'cache', 'databases', 'metrics', 'protocol']);
 const SILENT_MS = 5000; // metrics arrive every second, so this much silence means a dead connection
 const SILENT_WITHOUT_METRICS_MS = 15000; // an idle stream carries a comment every 10 seconds
 // All views arrive right after connecting. One that is missing after this delay is either forbidden or empty.

@@ -1,5 +1,5 @@
 /** Formats names, numbers and times for display. */
-import { h } from './dom.js';
+import { h, s } from './dom.js';
 
 /**
  * Returns a user-supplied name as a string. A name that is not valid UTF-8 is returned in hexadecimal.
@@ -141,3 +141,18 @@ export const figure = (title, value, state = '') => h('div', null, h('dt', null,
  * @param {boolean} complete
  */
 export const partialCount = (value, complete) => (complete ? count(value) : value > 0 ? `at least ${count(value)}` : unknown());
+
+/**
+ * Renders a value that lacks the share of some nodes with the mark "partial". Unlike a count, it need not be too low.
+ * @param {string} text
+ * @param {boolean} complete
+ */
+export const partialValue = (text, complete) => (complete ? text : h('span', null, text, ' ', h('small', { class: 'tag warn', title: 'Some nodes did not report' }, 'partial')));
+
+/**
+ * Draws a bar whose length is `value` relative to `most`.
+ * @param {number} value
+ * @param {number} most
+ */
+export const levelBar = (value, most) =>
+  s('svg', { class: 'level', viewBox: '0 0 100 6', preserveAspectRatio: 'none', 'aria-hidden': 'true' }, s('rect', { width: 100, height: 6 }), s('rect', { class: 'full', width: most ? (value / most) * 100 : 0, height: 6 }));

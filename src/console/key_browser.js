@@ -99,10 +99,10 @@ on('select-key', async (key) => {
 });
 
 /** @param {KeyFacts} facts */
-const typeText = ({ type }) => (typeof type === 'string' ? (TYPE_NAMES[type] ?? 'gone') : unknownText(type));
+const typeText = ({ type }) => (typeof type === 'string' ? (TYPE_NAMES[type] ?? 'deleted') : unknownText(type));
 
 /** @param {KeyFacts} facts */
-const memoryText = ({ memory }) => (typeof memory === 'number' ? bytes(memory) : memory === null ? 'gone' : unknownText(memory));
+const memoryText = ({ memory }) => (typeof memory === 'number' ? bytes(memory) : memory === null ? 'deleted' : unknownText(memory));
 
 function searchForm() {
   const known = isClusterInDoubt() ? undefined : sizes.page?.content.counts;

@@ -73,7 +73,7 @@ export function ttlText(ttl) {
   if (typeof ttl !== 'number' && typeof ttl !== 'string') {
     return unknownText(ttl);
   }
-  return ttl === -1 ? 'no expiry' : ttl === -2 ? 'gone' : duration(Number(ttl));
+  return ttl === -1 ? 'no expiry' : ttl === -2 ? 'deleted' : duration(Number(ttl));
 }
 
 /**

@@ -52,14 +52,14 @@ on('force', async (resource) => {
   const reason = await confirmAction({
     title: 'Force the release of this lock?',
     text: [
-      h('span', null, 'Every holder of ', nameOf(name), ' loses it at once, and the next in the queue gets it. The holders are not stopped: only what checks fencing tokens refuses them from then on.'),
-      'Who did it, and why, is written to the log.',
+      h('span', null, 'Every holder of ', nameOf(name), ' loses it immediately, and the next waiter acquires it. The holders keep running, and only resources that check fencing tokens will reject them.'),
+      'Your user name and the reason are written to the log.',
     ],
     button: 'Release lock',
     field: { label: 'Reason', value: '' },
   });
   if (reason !== null) {
-    await sendAndNotify({ method: 'POST', path: '/lock/force', body: { resource_id: name, reason } }, ({ freed }) => `Taken from ${plural(Number(freed), 'holder')}.`);
+    await sendAndNotify({ method: 'POST', path: '/lock/force', body: { resource_id: name, reason } }, ({ freed }) => `Released ${plural(Number(freed), 'holder')}.`);
   }
 });
 
@@ -110,7 +110,7 @@ function deadlocks(width) {
       'section',
       { class: 'deadlock', 'data-key': `${at} ${owner}` },
       h('h2', null, 'Deadlock refused'),
-      h('p', null, `${clock(at)}: `, nameOf(owner), ' asked for ', nameOf(over), ', and would have waited for ever. It got an error that names the cycle; the others go on.'),
+      h('p', null, `${clock(at)}: `, nameOf(owner), ' requested ', nameOf(over), ', and would have waited forever. It received an error that names the cycle, and the other owners continue.'),
       waits.length > 0 && graph(waits, width - FRAME),
     ),
   );
@@ -131,9 +131,9 @@ export function locks({ locks: view }, width) {
   if (!view.resources.length) {
     return [
       ...alarm,
-      view.unseen > 0 ? unseenAll('Locks', view.unseen) : empty('Nobody holds a lock', 'Take one on any node, and it stands here with its holder and who waits for it:', ['LOCK.ACQUIRE report EXCLUSIVE OWNER alice TTL 60000', 'LOCK.ACQUIRE report EXCLUSIVE OWNER bob WAIT 30000'], [
-        ['Take a lock here', 'recipe', 'lock'],
-        ['Show a hand-over', 'scene', 'handover'],
+      view.unseen > 0 ? unseenAll('Locks', view.unseen) : empty('No locks are held', 'Acquire a lock on any node, and it appears here with its holder and waiters:', ['LOCK.ACQUIRE report EXCLUSIVE OWNER alice TTL 60000', 'LOCK.ACQUIRE report EXCLUSIVE OWNER bob WAIT 30000'], [
+        ['Acquire a lock here', 'recipe', 'lock'],
+        ['Show a handover', 'scene', 'handover'],
         ['Show a deadlock', 'scene', 'deadlock'],
       ]),
     ];
@@ -142,14 +142,14 @@ export function locks({ locks: view }, width) {
     h('dl', { class: 'figures' }, figure('held', partialCount(view.held, !view.unseen)), figure('waiting', partialCount(view.waiting, !view.unseen))),
     ...unseenGroups(view.unseen),
     ...alarm,
-    waits.length > 0 && h('h2', null, stuck.size ? 'Who waits for whom: a deadlock' : 'Who waits for whom'),
-    stuck.size > 0 && h('p', { class: 'bad' }, `${[...stuck].join(', ')} wait for each other. The cluster refuses one of them within moments.`),
+    waits.length > 0 && h('h2', null, stuck.size ? 'Wait graph: deadlock' : 'Wait graph'),
+    stuck.size > 0 && h('p', { class: 'bad' }, `${[...stuck].join(', ')} are waiting for each other. The cluster will refuse one of their requests shortly.`),
     waits.length > 0 && graph(waits, width),
     h('h2', null, 'Locks'),
     searchField('a lock or an owner', view.resources.length),
     table(wantedOf(view)),
-    view.more > 0 && h('p', { class: 'hint' }, `${count(view.more)} more are held. The field above finds them by their names; GET /locks lists all.`),
+    view.more > 0 && h('p', { class: 'hint' }, `${count(view.more)} more locks are held. Search for them by name above, or list all with GET /locks.`),
     h('h2', null, 'Recent activity'),
-    chartsOf('locks', ['How long callers wait', 'Granted and released', 'Locks lost']),
+    chartsOf('locks', ['Acquire latency', 'Grants and releases', 'Locks lost']),
   ].filter((part) => part instanceof Node);
 }

@@ -23,7 +23,7 @@ export const loginForm = () =>
     'form',
     { id: 'login', class: 'empty', 'data-key': 'login' },
     h('h2', null, 'Log in to see the cluster'),
-    h('p', null, 'Until the cluster has users of its own, the user is default, and the password is that of REQUIREPASS.'),
+    h('p', null, 'Unless you have created other users, log in as default with the password from REQUIREPASS.'),
     // A redraw must not reset what the user has typed.
     h(
       'div',

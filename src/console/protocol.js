@@ -35,7 +35,7 @@ const controls = () =>
     h('button', { type: 'button', disabled: player.paused && !player.waiting.length, ...act('step') }, 'Step'),
     h('div', { class: 'choice', role: 'group', 'aria-label': 'Speed' }, SPEEDS.map(({ name }, speed) => h('button', { type: 'button', 'aria-pressed': String(speed === player.speed && !player.paused), ...act('speed', speed) }, name))),
     h('div', { class: 'choice', role: 'group', 'aria-label': 'Event types' }, Object.entries(KINDS).map(([kind, name]) => h('button', { type: 'button', 'aria-pressed': String(!player.hidden.has(kind)), ...act('kind', kind) }, name))),
-    h('span', { class: 'hint', id: 'to-come' }, player.waiting.length ? `${count(player.waiting.length)} to come` : player.paused ? 'paused' : '', player.lost ? ` ${count(player.lost)} left out` : ''),
+    h('span', { class: 'hint', id: 'to-come' }, player.waiting.length ? `${count(player.waiting.length)} pending` : player.paused ? 'paused' : '', player.lost ? ` ${count(player.lost)} skipped` : ''),
   );
 
 /**
@@ -70,7 +70,7 @@ function caption() {
     { class: 'caption' },
     slow
       ? [h('p', null, describeEvent(event, up()).text), h('p', { class: 'hint' }, explanationOf(event))]
-      : [h('p', null, 'Each arrow is a message that was just sent.'), h('p', { class: 'hint' }, 'Slow them down, or pause and step, to read along: this line then says what each one is for.')],
+      : [h('p', null, 'Each arrow is a message that was just sent.'), h('p', { class: 'hint' }, 'Slow down, or pause and step, to see an explanation of each message here.')],
   );
 }
 
@@ -83,7 +83,7 @@ const demoButtons = () =>
     'div',
     { class: 'scenes', role: 'group', 'aria-label': 'Show me' },
     h('span', null, 'Show me'),
-    [['copies', 'Copies'], ['handover', 'A hand-over'], ['deadlock', 'A deadlock'], ['dead', 'A dead letter']].map(([name, title]) => h('button', { type: 'button', class: 'small', ...act('scene', name) }, title)),
+    [['copies', 'An invalidation'], ['handover', 'A handover'], ['deadlock', 'A deadlock'], ['dead', 'A dead letter']].map(([name, title]) => h('button', { type: 'button', class: 'small', ...act('scene', name) }, title)),
   );
 
 /**
@@ -93,7 +93,7 @@ const demoButtons = () =>
  */
 export function protocol({ cluster }, width) {
   if (!cluster || refusals.protocol) {
-    return [absent(cluster ? 'protocol' : 'cluster', cluster ? 'what nodes say to each other' : 'the nodes')];
+    return [absent(cluster ? 'protocol' : 'cluster', cluster ? 'protocol events' : 'the nodes')];
   }
   return [
     controls(),
@@ -102,8 +102,8 @@ export function protocol({ cluster }, width) {
       { class: 'split wings' },
       h('div', null, diagram(cluster, width < WIDE ? width : Math.floor((width - GAP) * DIAGRAM_SHARE)), caption(), player.shown.length > 0 && letters()),
       h('div', null, demoButtons(), player.shown.length
-        ? h('ol', { class: 'events', 'data-key': 'events', tabindex: 0, 'aria-label': 'What happened, newest first' }, player.shown.map(line))
-        : h('section', { class: 'empty', 'data-key': 'quiet' }, h('h2', null, isHealthy() ? 'All is quiet' : isLive() ? 'No events from the nodes that can be reached' : 'Events are unknown while no node answers'), h('p', null, 'Each lock, message and key that a client touches is seen here, and so are elections. The buttons above do something that is worth seeing; so does any Redis client:'), commandLine(`${redisCli()} SET price 10`))),
+        ? h('ol', { class: 'events', 'data-key': 'events', tabindex: 0, 'aria-label': 'Events, newest first' }, player.shown.map(line))
+        : h('section', { class: 'empty', 'data-key': 'quiet' }, h('h2', null, isHealthy() ? 'No events yet' : isLive() ? 'No events from the nodes that can be reached' : 'Events are unknown while no node answers'), h('p', null, 'Operations on locks, messages and keys appear here, and so do elections. Run a demonstration with the buttons above, or use any Redis client:'), commandLine(`${redisCli()} SET price 10`))),
     ),
   ];
 }

@@ -79,7 +79,7 @@ export function diagram({ nodes, groups }, width) {
   }
   return s(
     'svg',
-    { class: 'ring stage', width, height: made.height, role: 'img', 'aria-label': 'Messages between the nodes; the list tells the same in words' },
+    { class: 'ring stage', width, height: made.height, role: 'img', 'aria-label': 'Messages between the nodes; the list of events describes them' },
     s('defs', null, arrowHead()),
     nodes.map((node) => {
       const [name, state] = [node.name, stateOf(node)];

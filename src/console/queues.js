@@ -1,11 +1,12 @@
-/** The Queues tab: each topic's depth, its consumer groups' lag in each partition, and their dead letters. */
+/** The Queues tab: the job queues, and each topic's depth, its consumer groups' lag and their dead letters. */
 import { act, on } from './actions.js';
 import { confirmAction, sendAndNotify } from './dialogs.js';
-import { chartsOf, valueOf } from './charts.js';
+import { chartsOf, totalOf } from './charts.js';
 import { deadLetters, forgetLetters } from './dead_letters.js';
-import { h, s } from './dom.js';
-import { count, figure, nameOf, partialCount, plural, textOf, unknown } from './format.js';
+import { h } from './dom.js';
+import { count, figure, levelBar, nameOf, partialCount, plural, textOf, unknown } from './format.js';
 import { views } from './event_stream.js';
+import { isEventStream, jobQueues } from './job_queues.js';
 import { inPath } from './request.js';
 import { isWanted, searchField } from './search.js';
 import { absent, empty, unseenAll, unseenGroups } from './empty_states.js';
@@ -31,7 +32,7 @@ on('delete-topic', async (topic) => {
   const name = /** @type {import('./types').Name} */ (topic);
   const sure = await confirmAction({
     title: 'Delete this topic?',
-    text: [h('span', null, nameOf(name), ' goes with all its messages, its consumer groups and their dead letters. Nothing brings them back.')],
+    text: [h('span', null, nameOf(name), ' will be deleted with all its messages, consumer groups and dead letters. This cannot be undone.')],
     button: 'Delete topic',
   });
   if (sure !== null) {
@@ -39,13 +40,6 @@ on('delete-topic', async (topic) => {
     await sendAndNotify({ method: 'DELETE', path: `/topic?topic=${inPath(name)}` }, () => 'Deleted.');
   }
 });
-
-/**
- * Draws a bar whose length is `value` relative to `most`.
- * @param {number} value
- * @param {number} most
- */
-const bar = (value, most) => s('svg', { class: 'level', viewBox: '0 0 100 6', preserveAspectRatio: 'none', 'aria-hidden': 'true' }, s('rect', { width: 100, height: 6 }), s('rect', { class: 'full', width: most ? (value / most) * 100 : 0, height: 6 }));
 
 /**
  * Renders a topic's table of partitions, with each consumer group's lag and messages in flight.
@@ -69,7 +63,7 @@ function partitions({ topic, partitions: parts, groups }) {
             'tr',
             { 'data-key': partition },
             h('td', null, partition, h('small', { title: `group ${raft}` }, ` on ${leaders.get(raft) ?? 'an unknown node'}`)),
-            h('td', { class: 'depth' }, h('b', null, count(depth)), bar(depth, most)),
+            h('td', { class: 'depth' }, h('b', null, count(depth)), levelBar(depth, most)),
             groups.map((group) => {
               const at = group.partitions.find((one) => one.partition === partition);
               return h('td', null, at ? `${count(at.lag)} / ${count(at.in_flight)}` : '-');
@@ -91,7 +85,7 @@ function consumers(topic, { group, lag, in_flight: flying, dead, members }) {
   return h(
     'li',
     { 'data-key': textOf(group) },
-    h('div', { class: 'group' }, h('strong', null, nameOf(group)), h('span', null, 'lag ', h('b', null, partialCount(lag, complete))), h('span', null, 'in flight ', h('b', null, partialCount(flying, complete))), h('span', null, 'dead ', h('b', { class: dead ? 'bad' : '' }, partialCount(dead, complete))),
+    h('div', { class: 'group' }, h('strong', null, nameOf(group)), h('span', null, 'lag ', h('b', null, partialCount(lag, complete))), h('span', null, 'in flight ', h('b', null, partialCount(flying, complete))), h('span', null, 'dead letters ', h('b', { class: dead ? 'bad' : '' }, partialCount(dead, complete))),
       dead > 0 && h('button', { type: 'button', class: 'small', ...act('letters', topic.topic, group) }, 'Read dead letters')),
     h('p', { class: 'hint' }, members.length ? ['Consumers: ', members.map((member, place) => [place > 0 && ', ', nameOf(member)])] : complete ? 'No consumers.' : ['Consumers: ', unknown()]),
     deadLetters(topic.topic, group, complete),
@@ -121,30 +115,42 @@ function card(topic) {
 }
 
 /**
- * Renders the Queues tab.
+ * Renders the topics and streams, except for BullMQ's streams of events.
  * @param {import('./types').Views} now
  */
-export function queues({ queues: view }) {
+function topics({ queues: view, jobs }) {
   if (!view) {
     return [absent('queues', 'the queues')];
   }
-  if (!view.topics.length) {
+  const listed = view.topics.filter(({ topic, groups }) => groups.length || !isEventStream(jobs, topic));
+  if (!listed.length && !view.more) {
     return [
-      view.unseen > 0 ? unseenAll('Queues', view.unseen) : empty('There is no topic', 'The first message makes one. Publish on any node, consume on another:', ['QUEUE.PUBLISH mail "to berlin" KEY ann', 'QUEUE.CONSUME mail GROUP senders CONSUMER s1 BLOCK 5000'], [
+      view.unseen > 0 ? unseenAll('Topics', view.unseen) : empty('No topics', 'Publishing a message creates its topic. Publish on any node, and consume on another:', ['QUEUE.PUBLISH mail "to berlin" KEY ann', 'QUEUE.CONSUME mail GROUP senders CONSUMER s1 BLOCK 5000'], [
         ['Publish a message here', 'recipe', 'publish'],
         ['Show a dead letter', 'scene', 'dead'],
       ]),
     ];
   }
   // These totals come from the metrics, so they also cover the topics that are not listed.
-  const [waiting, flying, dead] = ['Waiting', 'In flight', 'Dead letters'].map((title) => (view.unseen ? undefined : valueOf('queues', title)));
+  const [waiting, flying, dead] = ['Waiting', 'In flight', 'Dead letters'].map((title) => totalOf('queues', title));
+  /** @param {import('./charts.js').Total} total */
+  const shown = ({ value, complete }) => partialCount(value, complete && !view.unseen);
   return [
-    h('dl', { class: 'figures' }, figure('topics', partialCount(view.topics.length + view.more, !view.unseen)), figure('messages waiting', waiting), figure('in flight', flying), figure('dead letters', dead, dead ? 'bad' : '')),
+    h('dl', { class: 'figures' }, figure('topics', partialCount(listed.length + view.more, !view.unseen)), figure('messages waiting', shown(waiting)), figure('in flight', shown(flying)), figure('dead letters', shown(dead), dead.value ? 'bad' : '')),
     ...unseenGroups(view.unseen),
-    ...[searchField('a topic or a consumer group', view.topics.length)].filter((field) => field instanceof Node),
-    h('div', { class: 'cards' }, view.topics.filter(({ topic, groups: readers }) => isWanted([topic, ...readers.map(({ group }) => group)].map(textOf))).map(card)),
-    ...(view.more ? [h('p', { class: 'hint' }, `${count(view.more)} more topics, with fewer messages: GET /topics lists all.`)] : []),
+    h('div', { class: 'cards' }, listed.filter(({ topic, groups: readers }) => isWanted([topic, ...readers.map(({ group }) => group)].map(textOf))).map(card)),
+    ...(view.more ? [h('p', { class: 'hint' }, `${count(view.more)} smaller topics are not shown. GET /topics lists all.`)] : []),
     h('h2', null, 'Recent activity'),
-    chartsOf('queues', ['Published, delivered, acknowledged', 'How far consumer groups are behind', 'Delivered again, refused, dead']),
+    chartsOf('queues', ['Message rates', 'Consumer lag', 'Failed deliveries']),
   ];
+}
+
+/**
+ * Renders the Queues tab.
+ * @param {import('./types').Views} now
+ */
+export function queues(now) {
+  const search = searchField('a queue, topic or consumer group', (now.queues?.topics.length ?? 0) + (now.jobs?.queues.length ?? 0));
+  const jobs = jobQueues(now.jobs);
+  return [...(search instanceof Node ? [search] : []), ...jobs, h('section', { id: 'topics-and-streams', 'data-key': 'topics', 'aria-label': 'Topics and streams' }, jobs.length > 0 && h('h2', null, 'Topics and streams'), topics(now))];
 }

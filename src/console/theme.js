@@ -15,5 +15,5 @@ use(localStorage.getItem('synaxis-theme') ?? 'auto');
 on('theme', () => {
   const next = THEMES[(THEMES.indexOf(document.documentElement.dataset.theme ?? 'auto') + 1) % THEMES.length];
   use(next);
-  notify(next === 'auto' ? 'Using the system theme.' : `Always ${next}.`);
+  notify(next === 'auto' ? 'Using the system theme.' : `Using the ${next} theme.`);
 });

@@ -131,12 +131,58 @@ export interface CacheNode {
   bytes: number;
   limit: number;
   limit_of?: 'bytes' | 'lines';
+  /** The node's use of CACHE_MEMORY, and that limit, which is 0 if there is none. Older nodes omit them. */
+  memory_bytes?: number;
+  memory_limit?: number;
 }
 
 export interface CacheView {
   nodes: CacheNode[];
   /** The number of members that did not report. */
   unseen: number;
+}
+
+export interface Database {
+  db: number;
+  /** The numbers cover `groups`, and are complete if those are all `total_groups` that store the database. */
+  total_groups: number;
+  groups: number[];
+  keys?: number;
+  /** The number of keys with a time to live. */
+  expiring?: number;
+  /** The memory of keys and values as of the last scan. It omits `unmeasured` groups, whose scan has not ended yet. */
+  bytes?: number;
+  unmeasured?: number;
+}
+
+export type JobState = 'waiting' | 'active' | 'delayed' | 'retrying' | 'failed';
+
+/**
+ * The number of jobs in each state that a library has. `incomplete` says why a number may be too low: part of the data
+ * was not counted, the user may not read it, or the library does not record it. Such a number is null instead of 0.
+ */
+export type JobCounts = Partial<Record<JobState, number | null>> & { incomplete: Partial<Record<JobState, 'partial' | 'forbidden' | 'unrecorded'>> };
+
+export type JobQueue = JobCounts & {
+  db: number;
+  library: 'BullMQ' | 'Celery' | 'RQ' | 'Sidekiq';
+  prefix: Name;
+  /** Null for the row of a library's jobs whose queue is not known. */
+  queue: Name | null;
+  paused?: boolean;
+};
+
+export interface JobsView {
+  queues: JobQueue[];
+  /** The sums over all queues that the user may see, including the `more` that are not listed. */
+  totals: JobCounts;
+  more: number;
+  /** The numbers of groups that did not report, that are being scanned for the first time, and that have too many queues. */
+  unseen: number;
+  scanning: number;
+  truncated: number;
+  /** True if the user may not read all keys, so that there may be other queues. */
+  restricted: boolean;
 }
 
 export interface MetricsView {
@@ -178,7 +224,9 @@ export interface Views {
   cluster?: ClusterView;
   locks?: LocksView;
   queues?: QueuesView;
+  jobs?: JobsView;
   cache?: CacheView;
+  databases?: { databases: Database[] };
   metrics?: MetricsView;
   protocol?: ProtocolView;
 }

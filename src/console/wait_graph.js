@@ -138,7 +138,7 @@ function arrow({ from, to, over, refused }, boxes, cycle, { back, named }) {
   return s(
     'g',
     { class: `wait${cycle.has(from) && cycle.has(to) ? ' stuck' : ''}${refused ? ' refused' : ''}` },
-    s('title', null, `${from} waits for ${to} over ${over}`),
+    s('title', null, `${from} waits for ${to} to release ${over}`),
     s('line', { ...line, 'marker-end': 'url(#head)' }),
     !named && s('text', { ...at, class: !down ? '' : at.x < line.x1 ? 'left' : 'right' }, shorten(over, room)),
   );
@@ -154,7 +154,7 @@ export function graph(waits, width) {
   const { boxes, size } = circle(waits, cycle, width) ?? arrange(ranks(waits, cycle), width);
   return s(
     'svg',
-    { class: 'waits', ...size, role: 'img', 'aria-label': waits.map(({ from, to, over }) => `${from} waits for ${to} over ${over}`).join('; ') },
+    { class: 'waits', ...size, role: 'img', 'aria-label': waits.map(({ from, to, over }) => `${from} waits for ${to} to release ${over}`).join('; ') },
     s('defs', null, arrowHead()),
     waits.map((wait, place) => arrow(wait, boxes, cycle, { back: waits.some(({ from, to }) => from === wait.to && to === wait.from), named: waits.slice(0, place).some(({ from, over }) => from === wait.from && over === wait.over) })),
     [...boxes].map(([owner, { x, y, width: wide, height }]) =>

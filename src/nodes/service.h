@@ -211,7 +211,7 @@ struct service {
     const struct machine_ops *machine;
     const struct service_api *api; /* Its commands and routes; NULL: it has none. */
     const struct txn_ops *txn_ops; /* NULL: its commands cannot be part of a transaction. */
-    const struct view *view;       /* What the console shows of it (base_node/observability/console_views.h). */
+    const struct view *views[2];   /* What the console shows of it (base_node/observability/console_views.h). */
 
     /* The sizes of the service's private memory, priv[id] of the node and of each group. The node allocates and zeroes
      * it, also for groups that have no replica here. */

@@ -43,6 +43,9 @@
     X(QUEUE_SIZE, GAUGE, "synaxis_queue_size", TOPIC_REST,                                                             \
       "Messages not yet delivered to every consumer group, or all messages if the topic has none. The 100 largest "    \
       "topics have a label each, and the sample without one covers the rest.")                                         \
+    X(QUEUE_BACKLOG, GAUGE, "synaxis_queue_backlog", NONE,                                                             \
+      "Messages that wait for a consumer. Unlike synaxis_queue_size, it omits messages that are only retained, such "  \
+      "as those of a stream without consumer groups.")                                                                 \
     X(QUEUE_TOPIC_PUBLISHED_TOTAL, COUNTER, "synaxis_queue_topic_published_total", TOPIC,                              \
       "Messages published to each of the 100 largest topics.")                                                         \
     X(QUEUE_GROUP_LAG, GAUGE, "synaxis_queue_group_lag", CONSUMER_GROUP,                                               \

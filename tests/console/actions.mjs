@@ -14,7 +14,7 @@ async function force() {
   await redis(two, 'LOCK.ACQUIRE', 'report', 'EXCLUSIVE', 'OWNER', 'alice', 'TTL', '600000');
   const button = panel.getByRole('button', { name: 'Force release report' });
   await button.click();
-  assert.match(await dialog.innerText(), /Every holder of report loses it at once/);
+  assert.match(await dialog.innerText(), /Every holder of report loses it immediately/);
   await page.keyboard.press('Escape');
   await button.click();
   await dialog.getByRole('button', { name: 'Cancel' }).click();
@@ -24,9 +24,9 @@ async function force() {
   assert(await dialog.isVisible(), 'a reason is needed');
   await dialog.getByLabel('Reason').fill('alice left');
   await page.keyboard.press('Enter');
-  await page.getByText('Taken from 1 holder.').waitFor();
+  await page.getByText('Released 1 holder.').waitFor();
   await until('the lock to be free', async () => !/alice/.test(await redis(one, 'LOCK.INFO', 'report')));
-  await panel.getByText('Nobody holds a lock').waitFor();
+  await panel.getByText('No locks are held').waitFor();
 }
 
 async function redrive() {
@@ -37,23 +37,23 @@ async function redrive() {
   await panel.getByRole('button', { name: 'Read dead letters' }).click();
   await panel.getByText('no such address').waitFor();
   await panel.getByRole('button', { name: 'Redrive' }).click();
-  assert.match(await dialog.innerText(), /All dead letters of senders in mail go to its consumers once more/);
+  assert.match(await dialog.innerText(), /All dead letters of senders in mail will be delivered again/);
   await dialog.getByRole('button', { name: 'Cancel' }).click();
   assert.match(await redis(one, 'QUEUE.DLQ', 'mail', 'GROUP', 'senders'), /no such address/);
   await panel.getByRole('button', { name: 'Redrive' }).click();
   await dialog.getByRole('button', { name: 'Redrive' }).click();
-  await page.getByText('1 message sent again.').waitFor();
+  await page.getByText('1 message redriven.').waitFor();
   assert.match(await redis(one, 'QUEUE.CONSUME', 'mail', 'GROUP', 'senders', 'CONSUMER', 's1', 'BLOCK', '5000'), /to nowhere/);
 }
 
 async function remove() {
   await panel.getByRole('button', { name: 'Delete mail' }).click();
-  assert.match(await dialog.innerText(), /mail goes with all its messages, its consumer groups and their dead letters/);
+  assert.match(await dialog.innerText(), /mail will be deleted with all its messages, consumer groups and dead letters/);
   await dialog.getByRole('button', { name: 'Cancel' }).click();
   assert.match(await redis(one, 'QUEUE.LIST'), /mail/);
   await panel.getByRole('button', { name: 'Delete mail' }).click();
   await dialog.getByRole('button', { name: 'Delete topic' }).click();
-  await panel.getByText('There is no topic').waitFor();
+  await panel.getByText('No topics').waitFor();
   assert.doesNotMatch(await redis(one, 'QUEUE.LIST'), /mail/);
 }
 

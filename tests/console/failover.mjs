@@ -28,7 +28,7 @@ async function publishAndDelete() {
   await page.locator('#tab-queues').click();
   await page.getByRole('button', { name: 'Delete mail' }).click();
   await page.getByRole('button', { name: 'Delete topic' }).click();
-  await page.getByText('There is no topic').waitFor();
+  await page.getByText('No topics').waitFor();
 }
 
 async function anotherSite() {

@@ -86,7 +86,7 @@ async function searchFurther() {
   const names = Array.from({ length: 110 }, (_, number) => `far-${number}`);
   await redisLines(one, names.map((name) => `LOCK.ACQUIRE ${name} EXCLUSIVE OWNER carol TTL 600000`));
   await press('/', 'Control+a', 'Delete');
-  await page.getByText('20 more are held').waitFor();
+  await page.getByText('20 more locks are held').waitFor();
   const listed = await page.locator('tbody bdi').allInnerTexts();
   const absent = names.find((name) => !listed.includes(name));
   await page.keyboard.type(absent);

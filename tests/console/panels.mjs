@@ -1,5 +1,6 @@
 /* Each tab shows the effect of commands sent to any node, and displays names literally even if they look like HTML. */
 import assert from 'node:assert/strict';
+import { expectRows, range, store } from './browse_helpers.mjs';
 import { later, nodes, open, redis, test, until } from './browser.mjs';
 
 const MARKUP = '<img src=x onerror="window.hit=1">';
@@ -13,6 +14,7 @@ const NAMES = {
   payload: `</pre><iframe srcdoc="<script>parent.hit=1</script>"></iframe>${MARKUP}`,
   reason: `javascript:window.hit=1 ${MARKUP}`,
   key: `key ${MARKUP}`,
+  queue: `queue ${MARKUP}`,
 };
 
 const [one, two] = nodes;
@@ -39,19 +41,19 @@ async function shows(...names) {
 }
 
 async function locks() {
-  await panel.getByText('Nobody holds a lock').waitFor(); // The empty panel also suggests a command.
+  await panel.getByText('No locks are held').waitFor(); // The empty panel also suggests a command.
   await panel.getByText(/LOCK\.ACQUIRE report/).first().waitFor();
   await redis(two, 'LOCK.ACQUIRE', NAMES.lock, 'EXCLUSIVE', 'OWNER', NAMES.owner, 'TTL', '600000');
   later(one, 'LOCK.ACQUIRE', NAMES.lock, 'EXCLUSIVE', 'OWNER', NAMES.waiter, 'WAIT', '600000');
   await shows(NAMES.lock, NAMES.owner, NAMES.waiter);
   await panel.locator('svg.waits .wait').waitFor();
   assert.equal(await panel.locator('svg.waits .owner').count(), 2);
-  assert.match(await panel.locator('svg.waits').getAttribute('aria-label'), /waits for .* over lock <img/);
+  assert.match(await panel.locator('svg.waits').getAttribute('aria-label'), /waits for .* to release lock <img/);
 }
 
 async function queues() {
   await tab('Queues');
-  await panel.getByText('There is no topic').waitFor();
+  await panel.getByText('No topics').waitFor();
   for (const payload of [NAMES.payload, 'two', 'three']) {
     await redis(two, 'QUEUE.PUBLISH', NAMES.topic, payload, 'KEY', NAMES.key);
   }
@@ -64,25 +66,52 @@ async function queues() {
   await busy.waitFor();
   assert.equal(await busy.count(), 1);
   await redis(one, 'QUEUE.NACK', NAMES.topic, 'GROUP', NAMES.group, message.split('\n').at(-1), 'FATAL', 'REASON', NAMES.reason);
-  await topic.getByText('dead 1').waitFor();
+  await topic.getByText('dead letters 1').waitFor();
   await topic.getByRole('button', { name: 'Read dead letters' }).click();
   await shows(NAMES.topic, NAMES.group, NAMES.consumer, NAMES.payload, NAMES.reason, NAMES.key);
 }
 
+/** Waits until the figure with this title shows `text`. */
+const expectFigure = (title, text) => panel.locator('.figures > div', { has: page.getByText(title, { exact: true }) }).locator('dd').getByText(text, { exact: true }).waitFor();
+
+/** Jobs count as waiting, but the events that BullMQ keeps do not. test_console_jobs.py uses the real libraries. */
+async function jobs() {
+  const task = JSON.stringify({ properties: { delivery_info: { exchange: '', routing_key: 'celery' }, delivery_tag: 'tag' } });
+  await store(two, [
+    ['SELECT', 3],
+    ['HSET', `bull:${NAMES.queue}:meta`, 'opts.maxLenEvents', 10000, 'paused', 1],
+    ['ZADD', `bull:${NAMES.queue}:failed`, 1, 'job'],
+    ...range(81, () => ['XADD', `bull:${NAMES.queue}:events`, '*', 'event', 'completed']),
+    ['LPUSH', 'celery', ...range(500, () => task)],
+  ]);
+  await expectRows(page, 'Job queues', [
+    [`${NAMES.queue} paused`, 'BullMQ', '3', '0', '0', '0', '1'],
+    ['celery', 'Celery', '3', '500', '0', '-', 'not recorded'],
+  ]);
+  await shows(NAMES.queue);
+  await expectFigure('jobs failed', 'at least 1');
+  await expectFigure('topics', '1');
+  await tab('Cluster');
+  await expectFigure('messages and jobs waiting', '502');
+}
+
 async function cache() {
   await tab('Cache');
-  await panel.getByText('No node has a copy').waitFor();
+  await panel.getByText('No cached copies').waitFor();
   await redis(one, 'SET', NAMES.key, 'v');
   await redis(one, 'GET', NAMES.key);
   await redis(two, 'GET', NAMES.key);
-  const copies = (node) => panel.locator('tbody tr', { hasText: node.name }).locator('td').allInnerTexts();
+  const copies = (node) => panel.getByRole('region', { name: 'Cached copies by node' }).locator('tbody tr', { hasText: node.name }).locator('td').allInnerTexts();
   await until('both copies to be shared', async () => (await copies(one))[7] === '1' && (await copies(two))[7] === '1');
   await until('a hit ratio', async () => (await copies(two))[1].endsWith('%'));
+  await expectRows(page, 'Databases', [['0', '1', '0', true], ['3', '4', '0', true]], (rows) => rows.map(([db, keys, expiring, memory]) => [db, keys, expiring, /^[\d.]+ K?i?B$/.test(memory)]));
+  await expectRows(page, 'Memory by node', nodes.map(({ name }) => [name, true]), (rows) => rows.map(([name, used]) => [name, /^[\d.]+ KiB of \d+ \wiB$/.test(used)]));
+  await expectFigure('keys', '5');
 }
 
 async function charts() {
   await tab('Charts');
-  await panel.getByText('All is well').waitFor();
+  await panel.getByText('Healthy').waitFor();
   await page.getByRole('button', { name: 'Queues', exact: true }).click();
   const waiting = panel.locator('.panel', { has: page.getByRole('heading', { name: 'Dead letters' }) }).first();
   await until('the metrics to have the dead letter', async () => (await waiting.locator('.figure').innerText()) === '1');
@@ -103,6 +132,7 @@ await test(async () => {
   await locks();
   await hiddenCharacters();
   await queues();
+  await jobs();
   await cache();
   await charts();
   await cluster();

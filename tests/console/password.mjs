@@ -1,10 +1,11 @@
 /* On a cluster with a password, the console asks for it, explains why it shows nothing, and works after login. */
 import assert from 'node:assert/strict';
+import { expectRows } from './browse_helpers.mjs';
 import { logIn, nodes, open, redis, test } from './browser.mjs';
 
 const [one, two] = nodes;
 
-/** For a user who may only list locks, other tabs name the missing permission. */
+/** For a user who may only list locks, other tabs name the missing permission. Job queues follow the user's keys. */
 async function rights() {
   if ((await redis(one, 'ACL', 'SETUSER', 'bob', 'on', '>his', '~*', '+lock.list', '+cluster.nodes')) !== 'OK') {
     return; // Users need cluster version 5 or later.
@@ -17,6 +18,13 @@ async function rights() {
   await page.getByText('it needs permission to run QUEUE.LIST').waitFor();
   await page.getByRole('tab', { name: 'Locks' }).click();
   await page.getByText('report').first().waitFor();
+  await redis(one, 'RPUSH', 'rq:queue:mine', 'a', 'b');
+  await redis(one, 'RPUSH', 'rq:queue:secret', 'c');
+  await redis(one, 'ACL', 'SETUSER', 'bob', 'resetkeys', '~rq:queue:mine*', '+@read');
+  await page.reload();
+  await page.getByRole('tab', { name: 'Queues' }).click();
+  await expectRows(page, 'Job queues', [['mine', 'RQ', '0', '2', 'no permission', 'no permission', 'no permission']]);
+  await page.getByText('Only queues whose keys you may read are shown.').waitFor();
   assert.deepEqual(errors, []);
 }
 

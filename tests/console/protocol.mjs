@@ -10,18 +10,18 @@ const texts = () => events.allInnerTexts();
 const has = (pattern) => until(`an event like ${pattern}`, async () => (await texts()).some((text) => pattern.test(text.replace(/\s+/g, ' '))));
 
 async function asItHappens() {
-  await page.getByText('All is quiet').waitFor();
+  await page.getByText('No events yet').waitFor();
   await redis(two, 'SET', 'price', '10');
   await redis(two, 'GET', 'price');
   await has(/n2 (reads|writes) price .*Bus/);
   await redis(three, 'GET', 'price');
   await has(/n3 reads price I → S BusRd/);
   await redis(two, 'SET', 'price', '11');
-  await has(/n3 gives up price S → I.* Bus(RdX|Upgr)/);
+  await has(/n3 invalidates price S → I.* Bus(RdX|Upgr)/);
   await redis(one, 'LOCK.ACQUIRE', 'report', 'EXCLUSIVE', 'OWNER', 'alice', 'TTL', '600000');
-  await has(/alice gets report, token \d+ granted/);
+  await has(/alice acquires report, token \d+ granted/);
   await redis(one, 'QUEUE.PUBLISH', 'mail', 'x');
-  await has(/a message of mail is published/);
+  await has(/a message in mail is published/);
 }
 
 async function oneByOne() {
@@ -29,23 +29,23 @@ async function oneByOne() {
   const before = (await texts()).length;
   await redis(one, 'LOCK.ACQUIRE', 'a', 'EXCLUSIVE', 'OWNER', 'ann', 'TTL', '600000');
   await redis(one, 'LOCK.ACQUIRE', 'b', 'EXCLUSIVE', 'OWNER', 'ben', 'TTL', '600000');
-  await page.getByText('2 to come').waitFor();
+  await page.getByText('2 pending').waitFor();
   assert.equal((await texts()).length, before, 'nothing moves while it is paused');
   await page.getByRole('button', { name: 'Step' }).click();
-  await has(/ann gets a/);
+  await has(/ann acquires a/);
   assert.equal((await texts()).length, before + 1);
   await page.locator('.stage .label text', { hasText: 'a → ann' }).waitFor();
-  await page.locator('.caption', { hasText: 'A majority of nodes has it on disk' }).waitFor();
+  await page.locator('.caption', { hasText: 'is on a majority of disks' }).waitFor();
   await page.locator('.stage .held', { hasText: 'a: ann' }).waitFor();
   await page.keyboard.press('.');
-  await has(/ben gets b/);
+  await has(/ben acquires b/);
   assert.equal(await page.locator('.stage .flight').count(), 1, 'one at a time');
   await page.getByRole('button', { name: 'Live' }).click();
 }
 
 async function deadlock() {
   await page.getByRole('button', { name: 'A deadlock' }).click();
-  await has(/demo-ben may not wait for demo-a: a deadlock/);
+  await has(/demo-ben is refused demo-a: deadlock/);
   await page.getByRole('tab', { name: 'Locks' }).click();
   await page.getByRole('heading', { name: 'Deadlock refused' }).waitFor();
   await page.locator('.deadlock .owner.stuck').first().waitFor();
@@ -65,7 +65,7 @@ async function nodesEnd() {
   await page.getByText('Using n2 (switched from n1)').waitFor();
   const left = await open(two, { hash: '#locks' });
   // Without a quorum the page must not claim that there are no locks.
-  await left.page.getByRole('heading', { name: 'Locks cannot be seen now' }).waitFor();
+  await left.page.getByRole('heading', { name: 'Locks are unavailable' }).waitFor();
 }
 
 await test(async () => {

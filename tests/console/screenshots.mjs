@@ -2,6 +2,7 @@
 import { createConnection } from 'node:net';
 import path from 'node:path';
 import process from 'node:process';
+import { range, store } from './browse_helpers.mjs';
 import { later, nodes, open, redis, test, until } from './browser.mjs';
 
 const folder = process.argv[2];
@@ -49,7 +50,35 @@ function consume(node, topic, group, consumer, ms) {
   next();
 }
 
+/** Stores the keys that the job queue libraries would, and some sessions. */
+async function fillJobs() {
+  const ids = (length) => range(length, (number) => `job-${number}`);
+  const scored = (members) => members.flatMap((member) => [1, member]);
+  const task = JSON.stringify({ properties: { delivery_info: { exchange: '', routing_key: 'reports' }, delivery_tag: 'tag' } });
+  const sidekiq = (length) => ids(length).map((jid) => JSON.stringify({ queue: 'billing', jid }));
+  await store(one, [
+    ['SELECT', 2],
+    ['HSET', 'bull:thumbnails:meta', 'opts.maxLenEvents', 10000],
+    ['RPUSH', 'bull:thumbnails:wait', ...ids(128)],
+    ['RPUSH', 'bull:thumbnails:active', ...ids(4)],
+    ['ZADD', 'bull:thumbnails:failed', ...scored(ids(3))],
+    ['HSET', 'bull:webhooks:meta', 'opts.maxLenEvents', 10000, 'paused', 1],
+    ['RPUSH', 'bull:webhooks:wait', ...ids(17)],
+    ['ZADD', 'bull:webhooks:delayed', ...scored(ids(6))],
+    ['SELECT', 3],
+    ['RPUSH', 'reports', ...range(500, () => task)],
+    ['HSET', 'unacked', ...ids(8).flatMap((tag) => [tag, `[${task}, "", "reports"]`])],
+    ['RPUSH', 'rq:queue:imports', ...ids(12)],
+    ['ZADD', 'rq:wip:imports', ...scored(ids(1))],
+    ['RPUSH', 'queue:billing', ...sidekiq(41)],
+    ['ZADD', 'retry', ...scored(sidekiq(2))],
+    ['SELECT', 4],
+    ...range(20000, (number) => ['SET', `session:${number}`, 'x'.repeat(1000), 'EX', 3600]),
+  ]);
+}
+
 async function fill() {
+  await fillJobs();
   await redis(one, 'LOCK.ACQUIRE', 'nightly-report', 'EXCLUSIVE', 'OWNER', 'worker-3', 'TTL', '900000');
   await redis(one, 'LOCK.ACQUIRE', 'prices', 'EXCLUSIVE', 'OWNER', 'importer', 'TTL', '600000');
   await redis(two, 'LOCK.ACQUIRE', 'warehouse', 'SHARED', 'OWNER', 'shop-1', 'TTL', '900000');
@@ -80,15 +109,16 @@ async function wide(colorScheme, tabs) {
       await page.getByText('Deadlock refused').waitFor();
     }
     if (tab === 'Queues') {
+      await page.setViewportSize({ width: 1180, height: 1130 });
       await page.getByRole('button', { name: 'Read dead letters' }).first().click();
       await page.getByText('no such address').waitFor();
     }
     if (tab === 'Protocol') {
       await page.getByRole('button', { name: 'Pause' }).click();
       await page.mouse.move(0, 0);
-      await until('a copy that another node takes away', async () => {
+      await until('an invalidation', async () => {
         await page.keyboard.press('.');
-        return (await page.locator('.events li', { hasText: 'gives up' }).count()) > 3 && /gives up/.test(await page.locator('.caption').innerText()) && (await page.locator('.flight line').count()) > 0;
+        return (await page.locator('.events li', { hasText: 'invalidates' }).count()) > 3 && /invalidates/.test(await page.locator('.caption').innerText()) && (await page.locator('.flight line').count()) > 0;
       });
       await page.evaluate(() => document.activeElement.blur());
       await page.waitForTimeout(350); // Catch the message in the middle of its animation.
@@ -109,6 +139,6 @@ async function phone() {
 await test(async () => {
   await fill();
   work();
-  await Promise.all([wide('light', ['Cluster', 'Queues']), wide('dark', ['Locks', 'Charts', 'Protocol'])]);
+  await Promise.all([wide('light', ['Cluster', 'Cache', 'Queues']), wide('dark', ['Locks', 'Charts', 'Protocol'])]);
   await phone();
 });

@@ -35,7 +35,7 @@ const read = (page) =>
       boxes: all('#panel svg.ring .node').map((box) => box.classList[1]),
       nodes: table('Nodes'),
       groups: table('Groups'),
-      caches: table('Copies on each node'),
+      caches: table('Cached copies by node'),
     };
   });
 
@@ -65,7 +65,7 @@ const allMatch = (values, pattern) => values.forEach((value) => assert.match(val
 /** The checks of the data tabs when the node in use reaches the leaders of all groups. */
 const COMPLETE = {
   cluster({ figures, groups }) {
-    assert.deepEqual([figures['locks held'], figures['messages waiting']], [String(LOCKS), String(MESSAGES)]);
+    assert.deepEqual([figures['locks held'], figures['messages and jobs waiting']], [String(LOCKS), String(MESSAGES)]);
     allMatch(groups.map(([, leader]) => leader), /^n\d$/);
   },
   locks: ({ figures, dangers }) => assert.deepEqual([figures, dangers], [{ held: String(LOCKS), waiting: '0' }, LOCKS]),
@@ -76,32 +76,36 @@ const COMPLETE = {
   charts: ({ stats }) => assert.equal(stats['Groups without a leader'], '0'),
 };
 
-/** The checks when it reaches some leaders: counts are lower bounds, and totals from metrics are unknown. */
+/** The checks when it reaches some leaders: counts are lower bounds, and totals from metrics are partial. */
 const PARTIAL = {
   cluster({ figures, groups }) {
     assert.match(figures['locks held'], /^at least [1-9]/);
-    assert.equal(figures['messages waiting'], 'unknown');
+    assert.match(figures['messages and jobs waiting'], /^at least [1-9]/);
     assert(groups.some((row) => row.slice(1).every((cell) => cell === 'unknown')));
   },
   locks: ({ figures }) => assert.match(`${figures.held}, ${figures.waiting}`, /^at least [1-9]\d*, unknown$/),
   queues({ figures, text, dangers }) {
-    assert.deepEqual([figures, dangers], [{ topics: 'at least 1', 'messages waiting': 'unknown', 'in flight': 'unknown', 'dead letters': 'unknown' }, 0]);
+    const { 'messages waiting': waiting, ...others } = figures;
+    assert.deepEqual([others, dangers], [{ topics: 'at least 1', 'in flight': 'unknown', 'dead letters': 'unknown' }, 0]);
+    assert.match(waiting, /^at least [1-9]/);
+    assert.doesNotMatch(text, /No queues of BullMQ/);
     assert.match(text, /mailat least [1-9]\d* messages/);
   },
   charts({ stats }) {
     assert(Object.keys(stats).length > 0);
-    allMatch(Object.values(stats), /^unknown$/);
+    allMatch(Object.values(stats), /^unknown$|^(?!0 |0\/s).* partial$/);
   },
 };
 
 /** The checks when it reaches no leader, or no node answers. */
 const NOTHING = {
   cluster({ figures, groups }) {
-    assert.deepEqual(Object.values(figures), ['unknown', 'unknown', 'unknown', 'unknown']);
+    assert.deepEqual([figures['locks held'], figures['messages and jobs waiting']], ['unknown', 'unknown']);
+    allMatch(Object.values(figures), /^unknown$| partial$/);
     allMatch(groups.flatMap((row) => row.slice(1)), /^unknown$/);
   },
   locks({ text, dangers }) {
-    assert.match(text, /Locks cannot be seen now|The state of the locks is unknown/);
+    assert.match(text, /Locks are unavailable|The state of the locks is unknown/);
     assert.equal(dangers, 0);
   },
   queues({ figures, text, dangers }) {
@@ -127,7 +131,7 @@ async function expectOtherDashboards(page, situation, healthy, data) {
       if (data !== 'complete') {
         PARTIAL.charts(shown);
       } else if (board === 'Consensus') {
-        assert.match(shown.stats['Furthest behind'], healthy ? /^\d+$/ : /^unknown$|^[1-9]/);
+        assert.match(shown.stats['Largest replication lag'], healthy ? /^\d+$/ : /^unknown$| partial$/);
       } else if (board === 'Locks') {
         assert.equal(shown.stats.Held, String(LOCKS));
       }
@@ -146,6 +150,9 @@ export async function expectTiles(page, situation, { healthy = false, status, st
   const checks = {
     cluster(shown) {
       assert.deepEqual(shown.boxes, boxes);
+      if (data === 'complete') {
+        assert.match(shown.figures['requests per second'], reports.includes(false) ? /^[\d.]+ partial$/ : /^[\d.]+$/);
+      }
       shown.nodes.forEach(([, state, ...facts], place) => {
         assert(state.startsWith(states[place]), state);
         assert.match(facts.slice(0, 4).join('|'), reports[place] ? /^\d+\.\d+\.\d+(\|[\d.]+K? \w*B){3}$/ : /^unknown(\|unknown){3}$/);
@@ -159,15 +166,22 @@ export async function expectTiles(page, situation, { healthy = false, status, st
         return;
       }
       assert.deepEqual(caches.filter(([, ratio]) => ratio === 'unknown').map(([name]) => name), nodes.filter((_, place) => !reports[place]).map(({ name }) => name));
-      allMatch(Object.values(figures), reports.includes(false) ? /^unknown$|^at least [1-9]/ : /^[\d.]+%?$/);
+      const { keys, 'memory on the fullest node': memory, ...others } = figures;
+      assert.match(keys, data === 'complete' ? /^1$/ : /^unknown$|^at least 1$/);
+      assert.match(memory, reports.includes(false) ? /B of .*B partial$/ : /B of .*B$/);
+      allMatch(Object.values(others), reports.includes(false) ? /^unknown$|^at least [1-9]|% partial$/ : /^[\d.]+%?$/);
     },
     protocol(shown) {
       assert.deepEqual(shown.boxes, boxes);
-      assert(healthy || !shown.text.includes('All is quiet'));
+      assert(healthy || !shown.text.includes('No events yet'));
     },
     charts({ text, stats, bands }) {
-      assert.equal(text.includes('All is well'), healthy);
-      assert(states.every((state) => state === 'up') || stats['Nodes that are not ready'] !== '0');
+      assert.equal(text.includes('Healthy'), healthy);
+      if (data === 'complete') {
+        allMatch([stats.Requests, stats['Failed requests']], reports.includes(false) ? /^[\d.]+\/s partial$/ : /^[\d.]+\/s$/);
+        assert.equal(text.includes('Some nodes are not reporting'), reports.includes(false));
+      }
+      assert(states.every((state) => state === 'up') || stats['Nodes not ready'] !== '0');
       assert.deepEqual(bands, nodes.map(({ name }, place) => `${name} ${{ up: 'ready', 'not ready': 'not ready', down: 'not ready' }[states[place]] ?? 'unknown'}`));
     },
   };

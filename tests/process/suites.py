@@ -6,6 +6,7 @@ ON_PBFT = """
     test_slowlog test_transaction_commands
     test_absent_commands test_access_rules test_acl test_bad_http test_bad_resp test_blocking_pops test_cache_lease test_cache_ops
     test_cache_scripts test_can_stop test_catch_up test_client_unblock test_clients test_cluster_lifecycle test_combined
+    test_console_jobs.test_a_user_sees_only_the_counts_of_readable_keys test_console_jobs.test_bullmq
     test_command_keys test_console_browser test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_engine_services test_eval
     test_events test_eviction test_http test_http_usability test_idempotency_ids test_import test_inspect test_keyspace_layout test_large_values
     test_lock_owners test_long_commands.test_a_long_script_causes_no_election_expiry_or_timeout
@@ -220,6 +221,12 @@ FULL_ONLY = [
     'test_console.test_switching_nodes_under_tls_by_an_alias',
     'test_console.test_switching_between_hosts',
     'test_console_views',
+    'test_console_jobs.test_celery',
+    'test_console_jobs.test_celery_with_a_prefix_and_its_own_priorities',
+    'test_console_jobs.test_rq',
+    'test_console_jobs.test_sidekiq',
+    'test_console_jobs.test_counts_survive_their_leader_and_are_unknown_without_a_quorum',
+    'test_console_jobs.test_a_million_keys_with_many_watchers',
     'test_console.test_accessibility_and_phone_layout',
     'test_console.test_the_protocol_step_by_step',
     'test_console_browser',

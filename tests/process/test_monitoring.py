@@ -29,9 +29,9 @@ DASHBOARDS = os.path.join(MONITORING, 'grafana', 'dashboards')
 GRAFANA = os.path.join(os.path.dirname(os.path.abspath(__file__)), 'grafana')
 SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)*)")?\} (\d+)$', re.M)
 # These panels may show only zeros during a short, healthy run.
-QUIET = ('Snapshots', 'Not committed', 'Groups without a leader', 'Nodes that are not ready', 'Failed', 'Disks that are full', 'Writes lost', 'Slow nodes',
-         'PBFT: messages refused', 'Diverged replicas', 'Expiring certificates', 'Furthest behind', 'Entries behind', 'Data',
-         'Nodes that do not report', 'Unreachable peers')
+QUIET = ('Snapshots', 'Uncommitted entries', 'Groups without a leader', 'Nodes not ready', 'Failed requests', 'Full disks', 'Writes lost', 'Unresponsive nodes',
+         'PBFT rejected messages', 'Diverged replicas', 'Expiring certificates', 'Largest replication lag', 'Replication lag', 'Metrics coverage',
+         'Nodes not reporting', 'Unreachable peers')
 
 
 def tool(name):

@@ -26,18 +26,18 @@ UNKNOWN = ('Unknown', 'text')
 MESSAGES = 7
 # These depend on the speed of the machine. The tiles are still required not to be green when they lack data.
 TIMING_ALERTS = {'LeaderChanges', 'DiskSlow', 'DiskVerySlow', 'PeerSlow', 'RequestsFail', 'ReplicaBehind'}
-TIMING_TILES = {'Changes of leader, last hour', 'Disk: fdatasync, 99%', 'Failed', 'Furthest behind', 'Hits'}
+TIMING_TILES = {'Leader changes, last hour', 'Disk sync latency (p99)', 'Failed requests', 'Largest replication lag', 'Hit ratio'}
 # Every tile belongs to one of these sets, by the data that it needs.
-NEED_LEADERS = {'Held', 'Waiting', 'Sessions', 'Deadlocks, last hour', 'Expired, last hour', 'Taken away, last hour',
-                'In flight', 'Dead letters', 'Consumers waiting', 'Topics', 'Members of groups', 'Keys'}
-NEED_NODES = {'Nodes that are not ready', 'Answered', 'Failed', 'Unreachable peers', 'Diverged replicas',
-              'Expiring certificates', 'Hits', 'Reads', 'Fullest memory', 'Evicted, last hour', 'Writes lost',
-              'Changes of leader, last hour', 'Disk: fdatasync, 99%', 'Disks that are full'}
-NEED_LINKS = {'Furthest behind'}
+NEED_LEADERS = {'Held', 'Waiting', 'Sessions', 'Deadlocks, last hour', 'Expired, last hour', 'Force-released, last hour',
+                'In flight', 'Dead letters', 'Idle consumers', 'Topics', 'Consumer group members', 'Keys'}
+NEED_NODES = {'Nodes not ready', 'Requests', 'Failed requests', 'Unreachable peers', 'Diverged replicas',
+              'Expiring certificates', 'Hit ratio', 'Reads', 'Memory usage', 'Copies evicted, last hour', 'Writes lost',
+              'Leader changes, last hour', 'Disk sync latency (p99)', 'Full disks'}
+NEED_LINKS = {'Largest replication lag'}
 NEED_A_NODE = {'Groups without a leader', 'Reachable members', 'Age of the last backup'}
-NEED_NOTHING = {'Is all well?', 'Nodes that do not report', 'Data'}
+NEED_NOTHING = {'Cluster health', 'Nodes not reporting', 'Metrics coverage'}
 # The console has no alerts, and no history from before it was opened. Memory use changes between two readings.
-NOT_IN_CONSOLE = {'Is all well?', 'Age of the last backup', 'Answered', 'Reads', 'Fullest memory'}
+NOT_IN_CONSOLE = {'Cluster health', 'Age of the last backup', 'Requests', 'Reads', 'Memory usage'}
 
 
 def display(panel, value):
@@ -143,7 +143,7 @@ class Monitor:
                 right = alarming
             elif title in unknown:
                 right = (text, color) == UNKNOWN or (alarming and title in TIMING_TILES)
-            elif title in TIMING_TILES | either or (title == 'Is all well?' and firing):
+            elif title in TIMING_TILES | either or (title == 'Cluster health' and firing):
                 right = True
             else:
                 right = text != UNKNOWN[0] and not alarming
@@ -196,8 +196,8 @@ def lags(node):
 
 
 WAITING = {('queues', 'Waiting'): str(MESSAGES)}
-BROKEN = {'Is all well?', 'Unreachable peers'}
-NODES_MISSING = {'Is all well?', 'Nodes that do not report', 'Data'}
+BROKEN = {'Cluster health', 'Unreachable peers'}
+NODES_MISSING = {'Cluster health', 'Nodes not reporting', 'Metrics coverage'}
 ALL_DATA = NEED_LEADERS | NEED_NODES | NEED_LINKS
 
 
@@ -205,14 +205,14 @@ def check_healthy(cluster, monitor):
     with cluster.all[0].client() as client:
         for _ in range(MESSAGES):
             publish(client, 'mail', 'x')
-    monitor.expect('no backup', ['BackupMissing'], bad={'Is all well?', 'Age of the last backup'}, texts=WAITING)
+    monitor.expect('no backup', ['BackupMissing'], bad={'Cluster health', 'Age of the last backup'}, texts=WAITING)
     with cluster.all[0].client() as client:
         client.cmd('CLUSTER.BACKUP', 'DONE')  # synaxis backup sends this when its file is complete.
     with load(cluster.all[0]):
         before = cluster.all[0].metric('synaxis_consensus_commit_index')
         wait_for('load', lambda: cluster.all[0].metric('synaxis_consensus_commit_index') > before + 500, 60)
         monitor.expect('a healthy cluster under load', texts=WAITING)
-    monitor.expect('a healthy cluster', texts={**WAITING, ('consensus', 'Furthest behind'): '0'})
+    monitor.expect('a healthy cluster', texts={**WAITING, ('consensus', 'Largest replication lag'): '0'})
 
 
 def check_network_failures(cluster, monitor):
@@ -223,12 +223,12 @@ def check_network_failures(cluster, monitor):
     assert {alert['peer'] for alert in monitor.alerts()['LinkDown']} == {first.name, second.name}
     # Whether the two nodes stay ready, and whether a leader misses a replica, depends on which groups they lead.
     monitor.expect('one link down', ['LinkDown', 'NodeCutOff'], NEED_LINKS, BROKEN,
-                   {**WAITING, ('overview', 'Unreachable peers'): '2'}, {'NodeNotReady', 'Nodes that are not ready', 'RedundancyLost'})
+                   {**WAITING, ('overview', 'Unreachable peers'): '2'}, {'NodeNotReady', 'Nodes not ready', 'RedundancyLost'})
     cluster.proxy.heal()
     monitor.expect('the link to be back')
     cluster.proxy.isolate(cluster.leader().name)
     monitor.expect('a node cut off', ['LinkDown', 'NodeCutOff', 'NodeNotReady', 'RedundancyLost'], NEED_LINKS,
-                   BROKEN | {'Nodes that are not ready'}, {**WAITING, ('consensus', 'Reachable members'): '1'})
+                   BROKEN | {'Nodes not ready'}, {**WAITING, ('consensus', 'Reachable members'): '1'})
     cluster.proxy.heal()
     monitor.expect('the node to be back')
 
@@ -236,14 +236,14 @@ def check_network_failures(cluster, monitor):
 def check_dead_nodes(cluster, monitor):
     cluster.leader().kill()
     monitor.expect('a node dead', ['NodeDown', 'NodeCutOff', 'RedundancyLost'], NEED_NODES | NEED_LINKS, BROKEN | NODES_MISSING,
-                   {**WAITING, ('overview', 'Nodes that do not report'): '1'})
+                   {**WAITING, ('overview', 'Nodes not reporting'): '1'})
     leader = cluster.leader()
     next(node for node in cluster.all if node.alive() and node is not leader).kill()
     monitor.expect('the majority lost', ['NodeDown', 'NodeCutOff', 'NodeNotReady', 'NoMajority', 'NoLeader'], ALL_DATA,
-                   BROKEN | NODES_MISSING | {'Groups without a leader', 'Nodes that are not ready'})
+                   BROKEN | NODES_MISSING | {'Groups without a leader', 'Nodes not ready'})
     for node in cluster.all:
         node.kill()
-    all_missing = {('overview', 'Nodes that do not report'): str(len(cluster.all))}
+    all_missing = {('overview', 'Nodes not reporting'): str(len(cluster.all))}
     monitor.expect('all nodes down', ['ClusterDown', 'NodeDown'], ALL_DATA | NEED_A_NODE, NODES_MISSING, all_missing)
     assert monitor.alerts()['ClusterDown'][0]['severity'] == 'critical'
     for (_, title), (text, color) in monitor.tiles(job='.*').items():

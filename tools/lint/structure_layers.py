@@ -57,7 +57,7 @@ LAYERS = (
     Layer('doors', folders('doors')),
     Layer('services', folders('lock_manager', 'queue_node', 'cache_node')),
     Layer('engine', folders('keyspace/engine')),
-    Layer('eviction', folders('keyspace/eviction')),
+    Layer('eviction and survey', folders('keyspace/eviction', 'keyspace/survey')),
     Layer('cache doors', folders('cache_node/doors')),
     Layer('routing', folders('keyspace/routing')),
     Layer('commands', folders(r'keyspace/commands(/\w+)?') + r'|cache_node/doors/cmd_\w+\.c'),

@@ -63,20 +63,19 @@ void watcher_end(struct node *n, struct conn *c)
     conn_answer(n, c, slot, SLICE_NONE);
 }
 
-static void put_view(struct buf *b, const char *name, slice_t json)
-{
-    buf_printf(b, "event: %s\ndata: ", name);
-    buf_append_slice(b, json);
-    buf_append_str(b, "\n\n");
-}
-
 static void put_views(struct node *n, struct watcher *w, struct buf *b)
 {
     const struct view *v;
     for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
         if ((w->views & 1u << i) != 0 && w->seen[i] != n->views.version[i] && n->views.shown[i].len > 0) {
             w->seen[i] = n->views.version[i];
-            put_view(b, v->name, buf_slice(&n->views.shown[i]));
+            buf_printf(b, "event: %s\ndata: ", v->name);
+            if (v->put_for != NULL) {
+                v->put_for(n, w->conn, buf_slice(&n->views.shown[i]), w->seen[i], b);
+            } else {
+                buf_append_slice(b, buf_slice(&n->views.shown[i]));
+            }
+            buf_append_str(b, "\n\n");
         }
     }
 }
@@ -266,12 +265,14 @@ static uint32_t views_for(struct http_call *h, uint32_t wanted)
 }
 
 /* Closes the stream if its user has lost the right to one of its views. The client then reconnects and gets the views
- * that are still allowed. */
+ * that are still allowed. Otherwise the views are sent again, because their content may depend on the user's rights. */
 void watcher_users_changed(struct node *n, struct conn *c)
 {
     if (allowed_views(n, c, c->watcher->views) != c->watcher->views) {
         watcher_end(n, c);
         conn_end(n, c);
+    } else {
+        memset(c->watcher->seen, 0, sizeof c->watcher->seen);
     }
 }
 

@@ -21,6 +21,8 @@
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/received_batch.h"
 #include "nodes/keyspace/routing/client_queue.h"
+#include "nodes/keyspace/survey/key_survey.h"
+#include "nodes/keyspace/survey/survey_views.h"
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/directory_streams.h"
@@ -320,6 +322,8 @@ static void close_engine(struct node *n)
     receipts_free(e->receipts);
     message_backlogs_free(n);
     pubsub_free(n);
+    key_survey_free(n);
+    jobs_view_free(n);
 }
 
 bool engine_flush(struct node *n)
@@ -352,6 +356,10 @@ static void cron(struct node *n, struct node_group *g)
 {
     waiters_cron(n);
     receipts_expire(n, g);
+    key_survey_cron(n);
+    if (n->views.watched == 0) {
+        jobs_view_free(n);
+    }
     if (engine_node(n)->long_replies != NULL) {
         n->legacy->long_replies_expire(n);
     }
@@ -374,6 +382,7 @@ const struct service ENGINE_SERVICE = {
     .id = SERVICE_ENGINE,
     .extra_ids = {SERVICE_OLD_TRANSACTION},
     .machine = &ENGINE_MACHINE,
+    .views = {&DATABASES_VIEW, &JOBS_VIEW},
     .holds_settings = true,
     .node_bytes = sizeof(struct engine_node),
     .group_bytes = sizeof(struct engine_group),

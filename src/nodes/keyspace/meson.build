@@ -114,4 +114,9 @@ service_files += files(
   'routing/split_transaction.c',
   'routing/stream_fetch.c',
   'routing/unit_upload.c',
+  'survey/databases_view.c',
+  'survey/job_keys.c',
+  'survey/job_text.c',
+  'survey/jobs_view.c',
+  'survey/key_survey.c',
 )

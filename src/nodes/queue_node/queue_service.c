@@ -17,7 +17,8 @@ enum { TIDY_MS = 1000, CHECK_TURNS = 16 };
 /* Zeroes the gauges, which describe a replica's current contents, and keeps the cumulative counters. */
 static void clear_gauges(struct queue_sm_stats *s)
 {
-    s->topics = s->partitions = s->messages = s->bytes = s->in_flight = s->dead = s->memory = s->key_streams = 0;
+    s->topics = s->partitions = s->messages = s->backlog = s->bytes = s->in_flight = s->dead = s->memory =
+        s->key_streams = 0;
 }
 
 void queue_counts(const struct node *n, const struct node_group *g, struct queue_sm_stats *out)
@@ -344,7 +345,7 @@ const struct service QUEUE_SERVICE = {
     .extra_ids = {SERVICE_TOPICS, SERVICE_CLAIM, SERVICE_CLAIM_CANCEL},
     .machine = &QUEUE_MACHINE,
     .api = &queue_api,
-    .view = &QUEUE_VIEW,
+    .views = {&QUEUE_VIEW},
     .txn_ops = &QUEUE_TXN_OPS,
     .node_bytes = sizeof(struct node_queue),
     .group_bytes = sizeof(struct group_queue),

@@ -19,8 +19,10 @@ enum { ROUND_MS = 1000, WAIT_MS = 500, FRESH_MS = 400, WATCH_MS = 3500, ROWS_JOI
 const struct view *view_at(uint32_t i)
 {
     services_each (s) {
-        if ((*s)->view != NULL && i-- == 0) {
-            return (*s)->view;
+        for (size_t k = 0; k < sizeof(*s)->views / sizeof(*s)->views[0]; k++) {
+            if ((*s)->views[k] != NULL && i-- == 0) {
+                return (*s)->views[k];
+            }
         }
     }
     for (const struct view *const *v = CLUSTER_VIEWS; *v != NULL; v++) {

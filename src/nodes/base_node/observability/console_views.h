@@ -10,6 +10,7 @@
 #include "communication/messages.h"
 #include "utils/buf.h"
 
+struct conn;
 struct json_merge;
 struct node;
 struct node_group;
@@ -37,10 +38,13 @@ struct view {
     const struct view *needs;
     /* Makes final changes to the merged view. May be NULL. */
     void (*after_join)(struct node *n, struct json_merge *all);
+    /* Appends what one client may see of the merged view, whose `version` is that of struct views. If this is NULL,
+     * every client that may see the view receives it unchanged. */
+    void (*put_for)(struct node *n, const struct conn *c, slice_t merged, uint64_t version, struct buf *json);
 };
 
 /* The maximum number of views, the maximum rows of a list in one part, and the byte budget of one part. */
-enum { VIEWS_MAX = 8, VIEW_ROWS = 100, VIEW_BYTES = 64 * 1024 };
+enum { VIEWS_MAX = 9, VIEW_ROWS = 100, VIEW_BYTES = 64 * 1024 };
 
 /* The live stream of protocol events (protocol_trace.h) is not a view, but peers request and send it with the same
  * messages. These are its name in those messages and its bit in a set of views. */

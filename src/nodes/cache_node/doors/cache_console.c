@@ -1,5 +1,5 @@
-/* Supplies the web console with this node's cache statistics (hits, misses, cached copies by MESI state), and with a
- * trace event for each state change of a cached copy (line). */
+/* Supplies the web console with this node's cache statistics (hits, misses, memory, cached copies by MESI state), and
+ * with a trace event for each state change of a cached copy (line). */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
@@ -8,7 +8,9 @@
 static void put_cache(struct node *n, struct buf *b)
 {
     struct cacher_stats s;
+    struct cache_counts store;
     cache_line_counts(n, &s);
+    cache_counts(n, &store);
     uint64_t lookups = s.hits + s.misses, by_bytes = n->opt.cache_bytes;
     buf_printf(
         b,
@@ -19,6 +21,8 @@ static void put_cache(struct node *n, struct buf *b)
     uint64_t shared = s.by_state[MESI_S] + s.by_state[MESI_SM] + s.by_state[MESI_MS];
     buf_printf(b, "\"lines\":{\"M\":%llu,\"E\":%llu,\"S\":%llu},\"bytes\":%llu,", (unsigned long long)m,
                (unsigned long long)s.by_state[MESI_E], (unsigned long long)shared, (unsigned long long)s.bytes);
+    buf_printf(b, "\"memory_bytes\":%llu,\"memory_limit\":%llu,", (unsigned long long)store.memory.bytes,
+               (unsigned long long)store.memory.bound);
     buf_printf(b, "\"limit\":%llu,\"limit_of\":\"%s\"}",
                (unsigned long long)(by_bytes > 0 ? by_bytes : n->opt.cache_entries), by_bytes > 0 ? "bytes" : "lines");
 }

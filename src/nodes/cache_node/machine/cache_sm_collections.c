@@ -239,6 +239,12 @@ static void keep_for_snapshot(struct cache_sm *m, struct stored_collection *s)
     }
 }
 
+uint64_t cache_sm_collection_bytes(const struct cache_sm *m, slice_t value)
+{
+    const struct stored_collection *s = of_value(m, value);
+    return s != NULL ? s->bytes : 0;
+}
+
 void cache_sm_open_collection(struct cache_sm *m, enum collection_kind kind, slice_t value, bool for_writing,
                               struct container *box)
 {

@@ -18,6 +18,9 @@ enum { CACHE_TYPE_LIST = 2, COLLECTION_HANDLE_BYTES = 9 };
 void cache_sm_open_collection(struct cache_sm *m, enum collection_kind kind, slice_t value, bool for_writing,
                               struct container *box);
 
+/* Returns the bytes that a large collection counts against the memory limit, or 0 if the value is a packed one. */
+uint64_t cache_sm_collection_bytes(const struct cache_sm *m, slice_t value);
+
 /* Takes over a large collection, and writes its new handle, which the caller must store in a key in the same entry. */
 void cache_sm_add_collection(struct cache_sm *m, struct indexed *take, uint8_t handle[COLLECTION_HANDLE_BYTES]);
 

@@ -4,6 +4,8 @@
  * "slots" of an imaginary table whose size follows from the number of cells, and sorts each slot by name. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "nodes/cache_node/machine/cache_sm_collections.h"
+#include "nodes/cache_node/machine/cache_sm_measure.h"
 #include "utils/array.h"
 
 #include <stdlib.h>
@@ -71,4 +73,34 @@ void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
     } while (scan->cursor != 0 && covered < scan->count && scan->steps - covered < SKIPPED_MAX &&
              scan->keys->len - start < PAGE_BYTES);
     free((void *)slot.cells);
+}
+
+struct measuring {
+    const struct cache_sm *m;
+    uint64_t key_time_ms;
+    cache_measure_fn visit;
+    void *arg;
+};
+
+static void measure_cell(void *arg, struct cell *c)
+{
+    const struct measuring *x = arg;
+    if (!cell_lives(c, x->key_time_ms)) {
+        return;
+    }
+    struct cache_item item = cell_item(c);
+    struct cache_large_ref large;
+    uint64_t bytes = cell_cost(c);
+    if (item.type >= CACHE_TYPE_LIST) {
+        bytes += cache_sm_collection_bytes(x->m, item.value);
+    } else if (item.large && cache_get_large_ref(item.value, &large)) {
+        bytes += large.bytes;
+    }
+    x->visit(x->arg, cell_key(c), &item, bytes);
+}
+
+uint64_t cache_sm_measure(struct cache_sm *m, uint64_t cursor, uint64_t now_ms, cache_measure_fn visit, void *arg)
+{
+    struct measuring x = {m, now_ms + m->downtime_ms, visit, arg};
+    return table_walk(m->table, cursor, measure_cell, &x);
 }

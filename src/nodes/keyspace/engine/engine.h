@@ -188,6 +188,8 @@ struct key_type_info {
     void (*release_all)(struct node_group *g);
     /* Returns the bytes that all objects of the group count against CACHE_MEMORY. */
     uint64_t (*total_bytes)(const struct node_group *g);
+    /* Returns one object's share of total_bytes. */
+    uint64_t (*counted_bytes)(const struct node_group *g, slice_t handle);
     /* Returns the size of one object, for MEMORY USAGE. */
     uint64_t (*bytes)(struct command_context *c, const struct key *key);
     /* Tells the object that its key has been renamed. */

@@ -68,6 +68,9 @@ struct engine_node {
     struct receipts *receipts;
     struct message_backlogs *backlogs;
     struct pubsub *pubsub;
+    /* The state of the console's views of keys (keyspace/survey/). The pointers are NULL while nobody watches. */
+    struct key_survey *survey;
+    struct job_counts *job_counts;
     struct buf keys, steps, line_op, scratch, prediction; /* reused while a command is encoded */
 };
 

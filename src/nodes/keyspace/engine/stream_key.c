@@ -252,6 +252,14 @@ static uint64_t total_bytes(const struct node_group *g)
     return queue_machine(g) != NULL ? queue_sm_stream_bytes(sm_of(g)) : 0;
 }
 
+static uint64_t counted_bytes(const struct node_group *g, slice_t handle)
+{
+    const struct queue_sm *sm = sm_of(g);
+    const struct topic *t = topic_live(sm, queue_sm_topic_now(sm, root_of(handle)));
+    const struct partition *p = t != NULL ? topic_part(t, 0) : NULL;
+    return p != NULL ? stream_counted_bytes(t) + part_counted_group_bytes(sm, p) : 0;
+}
+
 static uint64_t bytes(struct command_context *c, const struct key *key)
 {
     const struct queue_sm *sm = sm_of(c->run->g);
@@ -321,6 +329,7 @@ const struct key_type_info STREAM_TYPE = {.name = "stream",
                                           .release = release,
                                           .release_all = release_all,
                                           .total_bytes = total_bytes,
+                                          .counted_bytes = counted_bytes,
                                           .bytes = bytes,
                                           .renamed = renamed,
                                           .copy = copy};

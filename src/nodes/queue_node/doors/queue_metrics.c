@@ -94,6 +94,7 @@ void queue_metrics(struct node *n, struct buf *out)
     sum_led(n, &s, &t, &young);
     metrics_set(m, METRIC_QUEUE_TOPICS, t.topics + s.key_streams);
     metrics_set(m, METRIC_QUEUE_PARTITIONS, s.partitions);
+    metrics_set(m, METRIC_QUEUE_BACKLOG, s.backlog);
     metrics_set(m, METRIC_QUEUE_BYTES, s.bytes);
     metrics_set(m, METRIC_QUEUE_YOUNG_BYTES, young);
     metrics_set(m, METRIC_QUEUE_STATE_BYTES, s.memory);

@@ -173,6 +173,7 @@ struct delayed {
 /* queue_sizes.c: of a partition, when it was last looked at, and sums of these. */
 struct topic_size {
     uint64_t messages, bytes, memory;
+    uint64_t backlog;          /* the messages that wait for a consumer */
     uint64_t unsettled;        /* in flight, to be delivered again, dead; over all consumer groups */
     uint64_t published;        /* of a topic: while this node led */
 };

@@ -346,6 +346,7 @@ void queue_sm_stats(struct queue_sm *sm, struct queue_sm_stats *out)
     out->partitions = sm->n_partitions;
     out->key_streams = queue_sm_stream_count(sm);
     out->messages = sm->sizes.sum.messages;
+    out->backlog = sm->sizes.sum.backlog;
     out->bytes = sm->sizes.sum.bytes;
     out->memory = sm->n_slabs * sizeof(struct pend_slab) + sm->n_partitions * sizeof(struct partition) + sm->sizes.sum.memory;
     out->memory += sm->dedup.n_records * (sizeof(struct record) + 128) + sm->dedup.n_idems * (sizeof(struct idem) + 64);

@@ -56,9 +56,22 @@ void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
 
 /* --- sums */
 
+/* Returns the number of messages that the slowest consumer group has not received. Without a consumer group, the
+ * messages of a topic wait for the first one, whereas a stream is a log that nobody has to read. */
+static uint64_t backlog_of(const struct partition *p)
+{
+    uint64_t backlog = p->n_positions == 0 && !p->topic->config.stream ? part_depth(p) : 0;
+    list_each (it, (struct list *)&p->positions_all) {
+        uint64_t lag = position_lag(CONTAINER_OF(it, struct position, all));
+        backlog = lag > backlog ? lag : backlog;
+    }
+    return backlog;
+}
+
 static struct topic_size size_of(const struct partition *p)
 {
-    struct topic_size s = {.messages = part_depth(p), .bytes = part_bytes(p), .published = p->published};
+    struct topic_size s = {
+        .messages = part_depth(p), .backlog = backlog_of(p), .bytes = part_bytes(p), .published = p->published};
     s.memory = p->small.len + p->ids.blocks.len * (sizeof(struct id_block) + ID_BLOCK_BYTES) +
                p->marks.cap * sizeof(struct mark) + p->keys.cap * sizeof(uint32_t) + p->erased.len * sizeof(uint64_t) +
                p->delayed.len * (sizeof(struct delayed) + sizeof(struct delayed *)) +
@@ -75,6 +88,7 @@ static struct topic_size size_of(const struct partition *p)
 static void update_sum(struct topic_size *sum, const struct topic_size *was, const struct topic_size *now)
 {
     sum->messages += now->messages - was->messages;
+    sum->backlog += now->backlog - was->backlog;
     sum->unsettled += now->unsettled - was->unsettled;
     sum->bytes += now->bytes - was->bytes;
     sum->memory += now->memory - was->memory;

@@ -410,6 +410,7 @@ struct queue_sm_stats {
     uint64_t topics, partitions, messages, bytes, in_flight, dead;
     uint64_t published, duplicates, delivered, redelivered, acked, nacked, dead_lettered, redriven, expired, stale, refused_malformed;
     uint64_t memory; /* estimate */
+    uint64_t backlog; /* the messages that wait for a consumer */
     uint64_t key_streams; /* those of `topics` that the directory does not know */
 };
 void queue_sm_stats(struct queue_sm *sm, struct queue_sm_stats *out); /* O(partitions that have changed since it was last asked) */
