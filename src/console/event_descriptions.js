@@ -107,7 +107,7 @@ function ofQueue({ node, what = '', topic, group, count: many = 1 }, others) {
   const messages = many === 1 ? 'a message in ' : `${count(many)} messages in `;
   const verb = /** @type {Record<string, string>} */ ({ acked: 'acknowledged', nacked: 'rejected', dead: 'dead-lettered' })[what] ?? what;
   return {
-    text: [messages, nameOf(topic), many === 1 ? ' is ' : ' are ', verb, typeof group === 'string' || (group && typeof group === 'object') ? [' for ', nameOf(group)] : []],
+    text: [messages, nameOf(topic), many === 1 ? ' is ' : ' are ', verb, typeof group === 'string' || (group && typeof group === 'object') ? [' (', nameOf(group), ')'] : []],
     from: node,
     to: others,
     label: `${shorten(textOf(topic), 14)} ${what} ${many > 1 ? count(many) : ''}`,

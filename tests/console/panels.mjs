@@ -86,7 +86,7 @@ async function jobs() {
   ]);
   await expectRows(page, 'Job queues', [
     [`${NAMES.queue} paused`, 'BullMQ', '3', '0', '0', '0', '1'],
-    ['celery', 'Celery', '3', '500', '0', '-', 'not recorded'],
+    ['celery', 'Celery', '3', '500', 'not recorded', '-', 'not recorded'],
   ]);
   await shows(NAMES.queue);
   await expectFigure('jobs failed', 'at least 1');

@@ -108,6 +108,10 @@ async function wide(colorScheme, tabs) {
       await later(two, 'LOCK.ACQUIRE', 'nightly-report', 'EXCLUSIVE', 'OWNER', 'importer', 'WAIT', '60000');
       await page.getByText('Deadlock refused').waitFor();
     }
+    if (tab === 'Charts') {
+      await page.getByRole('group', { name: 'Dashboard' }).getByRole('button', { name: 'Cache' }).click();
+      await page.getByText('Hits and misses').waitFor();
+    }
     if (tab === 'Queues') {
       await page.setViewportSize({ width: 1180, height: 1130 });
       await page.getByRole('button', { name: 'Read dead letters' }).first().click();

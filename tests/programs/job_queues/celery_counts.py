@@ -46,7 +46,7 @@ def main():
     for _ in range(7):
         block.apply_async(queue=Queue('video', Exchange('media', type='topic'), routing_key='media.video'))
     prefix = OPTIONS.get('global_keyprefix', '')
-    counts = {prefix + queue: {'waiting': size(queue), 'active': 2 if queue == 'celery' else 0, 'failed': None}
+    counts = {prefix + queue: {'waiting': size(queue), 'active': 2 if queue == 'celery' else None, 'failed': None}
               for queue in ('celery', 'bülk', 'video')}
     report(f"counts {json.dumps({**counts, '': {'failed': len(results)}})}")
     signal.pause()

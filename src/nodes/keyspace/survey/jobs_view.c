@@ -274,6 +274,8 @@ static void add_row(struct user_view *u, struct queue_row *row, const struct que
     if (has_queue && !access_is_unrestricted(u->conn)) {
         note_forbidden(u, row);
     }
+    /* By default Celery acknowledges a task before it runs, and no key shows the task after that. */
+    note_gap(&row->tally, JOBS_ACTIVE, library == LIBRARY_CELERY && has_queue ? GAP_UNRECORDED : GAP_NONE);
     for (enum job_state s = 0; s < JOB_STATES; s++) {
         u->totals.jobs[s] += row->tally.jobs[s];
         note_gap(&u->totals, s, has_queue ? row->tally.gaps[s] : GAP_NONE);
