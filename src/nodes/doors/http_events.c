@@ -63,18 +63,40 @@ void watcher_end(struct node *n, struct conn *c)
     conn_answer(n, c, slot, SLICE_NONE);
 }
 
-static void put_views(struct node *n, struct watcher *w, struct buf *b)
+/* A view as one user may see it. Building that can take milliseconds, so each round over the watchers does it only
+ * once, and shares the result among the watchers of that user. */
+struct user_view {
+    const struct access_account *account; /* NULL until it is built */
+    const struct view *view;
+    struct buf json;
+};
+
+/* Returns view number `i` for a watcher, or an empty slice if it has to wait for a later round. `round` may be NULL. */
+static slice_t view_for(struct node *n, struct watcher *w, uint32_t i, struct user_view *round)
+{
+    const struct view *v = view_at(i);
+    slice_t merged = buf_slice(&n->views.shown[i]);
+    if (v->put_for == NULL || merged.len == 0) {
+        return merged;
+    }
+    if (round != NULL && round->account == NULL) {
+        *round = (struct user_view){.account = w->conn->account, .view = v};
+        v->put_for(n, w->conn, merged, n->views.version[i], &round->json);
+    }
+    bool is_shared = round != NULL && round->view == v && round->account == w->conn->account;
+    return is_shared ? buf_slice(&round->json) : SLICE_NONE;
+}
+
+static void put_views(struct node *n, struct watcher *w, struct user_view *round, struct buf *b)
 {
     const struct view *v;
     for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
-        if ((w->views & 1u << i) != 0 && w->seen[i] != n->views.version[i] && n->views.shown[i].len > 0) {
+        bool is_due = (w->views & 1u << i) != 0 && w->seen[i] != n->views.version[i];
+        slice_t json = is_due ? view_for(n, w, i, round) : SLICE_NONE;
+        if (json.len > 0) {
             w->seen[i] = n->views.version[i];
             buf_printf(b, "event: %s\ndata: ", v->name);
-            if (v->put_for != NULL) {
-                v->put_for(n, w->conn, buf_slice(&n->views.shown[i]), w->seen[i], b);
-            } else {
-                buf_append_slice(b, buf_slice(&n->views.shown[i]));
-            }
+            buf_append_slice(b, json);
             buf_append_str(b, "\n\n");
         }
     }
@@ -124,7 +146,7 @@ static void respond_once(struct node *n, struct watcher *w)
 }
 
 /* Sends a watcher what is new, unless earlier responses or its own previous output are still pending. */
-static void watcher_send(struct node *n, struct watcher *w)
+static void watcher_send(struct node *n, struct watcher *w, struct user_view *round)
 {
     struct conn *c = w->conn;
     if (w->slot != c->first_slot || c->unsent_bytes + c->out.len > 0) {
@@ -140,7 +162,7 @@ static void watcher_send(struct node *n, struct watcher *w)
         put_head(n, conn_slot(c, w->slot), &b);
         buf_append_str(&b, "retry: 2000\n\n");
     }
-    put_views(n, w, &b);
+    put_views(n, w, round, &b);
     if ((w->views & VIEW_PROTOCOL_BIT) != 0) {
         put_events(n, w, &b);
     }
@@ -154,8 +176,23 @@ static void watcher_send(struct node *n, struct watcher *w)
     buf_fini(&b);
 }
 
+/* Moves a user's watchers to the end of the list, so that users take turns. */
+static void move_to_back(struct node *n, const struct access_account *account)
+{
+    struct list *it = n->doors->watchers.next;
+    for (uint32_t left = n->doors->n_watchers; left > 0; left--) {
+        struct watcher *w = CONTAINER_OF(it, struct watcher, link);
+        it = it->next;
+        if (w->conn->account == account) {
+            list_remove(&w->link);
+            list_push_back(&n->doors->watchers, &w->link);
+        }
+    }
+}
+
 void doors_update_watchers(struct node *n)
 {
+    struct user_view round = {0};
     list_each_safe (it, &n->doors->watchers) {
         struct watcher *w = CONTAINER_OF(it, struct watcher, link);
         if (n->stopping) {
@@ -166,9 +203,13 @@ void doors_update_watchers(struct node *n)
             watcher_end(n, c);
             conn_end(n, c);
         } else {
-            watcher_send(n, w);
+            watcher_send(n, w, &round);
         }
     }
+    if (round.account != NULL) {
+        move_to_back(n, round.account);
+    }
+    buf_fini(&round.json);
 }
 
 static void put_known_names(struct buf *b)
@@ -308,7 +349,7 @@ static void watch(struct http_call *h, uint32_t wanted, bool once)
     update_watched_views(n);
     w->next = n->trace.next;
     w->lost = n->trace.total_lost;
-    watcher_send(n, w);
+    watcher_send(n, w, NULL);
 }
 
 static void http_events(struct http_call *h)

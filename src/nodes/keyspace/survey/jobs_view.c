@@ -1,5 +1,5 @@
 /* Builds the console's view "jobs". Each node reports one count for every key and queue in the groups that it leads.
- * The watchers' node sorts these counts once, and adds up for each watcher those whose keys its user may read. */
+ * The watchers' node sorts these counts once, and adds up for each user those whose keys that user may read. */
 #include "nodes/keyspace/survey/survey_views.h"
 
 #include "communication/json.h"
@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 enum {
-    PART_BYTES = 4 * VIEW_BYTES,
+    PART_BYTES = 2 * VIEW_BYTES,
     PART_WORK = 4 * 1024 * 1024, /* see struct job_store */
     COUNTS_MAX = 8192,           /* The watchers' node accepts this many counts from all nodes together. */
 };
