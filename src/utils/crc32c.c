@@ -20,6 +20,34 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_sse42(uint32_t crc, con
     }
     return ~(uint32_t)c;
 }
+#elif defined(__aarch64__)
+#include <sys/auxv.h>
+
+/* The instructions are optional in ARMv8.0. Clang has other names for their feature and for their built-ins. */
+#if defined(__clang__)
+#define CRC_FEATURE "crc"
+#define CRC_U64 __builtin_arm_crc32cd
+#define CRC_U8 __builtin_arm_crc32cb
+#else
+#define CRC_FEATURE "+crc"
+#define CRC_U64 __builtin_aarch64_crc32cx
+#define CRC_U8 __builtin_aarch64_crc32cb
+#endif
+
+__attribute__((target(CRC_FEATURE))) static uint32_t crc32c_arm64(uint32_t crc, const uint8_t *p, size_t n)
+{
+    crc = ~crc;
+#pragma GCC unroll 8
+    for (; n >= 8; p += 8, n -= 8) {
+        uint64_t v;
+        memcpy(&v, p, 8);
+        crc = CRC_U64(crc, v);
+    }
+    for (; n > 0; p++, n--) {
+        crc = CRC_U8(crc, *p);
+    }
+    return ~crc;
+}
 #endif
 
 uint32_t crc32c_portable(uint32_t crc, const void *data, size_t n)
@@ -42,6 +70,10 @@ uint32_t crc32c(uint32_t crc, const void *data, size_t n)
 #if defined(__x86_64__)
     if (__builtin_cpu_supports("sse4.2")) {
         return crc32c_sse42(crc, data, n);
+    }
+#elif defined(__aarch64__)
+    if (getauxval(AT_HWCAP) & HWCAP_CRC32) {
+        return crc32c_arm64(crc, data, n);
     }
 #endif
     return crc32c_portable(crc, data, n);

@@ -1,4 +1,4 @@
-/* CRC-32C (Castagnoli, RFC 3720 appendix B.4): SSE4.2 where the CPU has it, a table otherwise. */
+/* CRC-32C (Castagnoli, RFC 3720 appendix B.4): the instructions of SSE4.2 or arm64 where the CPU has them, a table otherwise. */
 #ifndef SYN_UTILS_CRC32C_H
 #define SYN_UTILS_CRC32C_H
 
