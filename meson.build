@@ -16,6 +16,8 @@ add_project_arguments(
   '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wpointer-arith', '-Wvla', '-Wundef',
   '-Wconversion', '-Wno-sign-conversion', '-fno-common', '-fno-omit-frame-pointer',
   language : 'c')
+# Replicas must compute alike on every processor, so no multiplication is fused with an addition, and char has a sign.
+add_project_arguments('-ffp-contract=off', '-fsigned-char', language : 'c')
 # A record that ends in a flexible array is sometimes embedded in another structure, which both compilers support.
 add_project_arguments(cc.get_supported_arguments('-Wno-gnu-variable-sized-type-not-at-end'), language : 'c')
 if get_option('b_sanitize') == 'none'

@@ -1,10 +1,12 @@
 /* Implements the libm functions that have one exact result, using integer operations. Versions of libm agree on those
- * results, but not on the bits of a NaN or on what the C standard leaves open. Here an invalid operation gives the
- * processor's own NaN, and the exponent of an infinity is 0. */
+ * results, but not on the bits of a NaN or on what the C standard leaves open. Here an invalid operation gives the NaN
+ * of x86_results.h, and the exponent of an infinity is 0. */
 #include "lua/metered_libc.h"
 
 #include <math.h>
 #include <string.h>
+
+#include "lua/x86_results.h"
 
 #define REAL_SIGN (UINT64_C(1) << 63)
 #define REAL_FRACTION ((UINT64_C(1) << 52) - 1)
@@ -63,7 +65,7 @@ double metered_modf(double x, double *whole)
 /* This file is compiled with -fno-math-errno, so the builtin becomes a processor instruction and does not call libm. */
 double metered_sqrt(double x)
 {
-    return __builtin_sqrt(x);
+    return x86_arithmetic(__builtin_sqrt(x), x, x);
 }
 
 double metered_frexp(double x, int *power)
@@ -96,7 +98,7 @@ double metered_ldexp(double x, int power)
 double metered_fmod(double x, double y)
 {
     if (!isfinite(x) || isnan(y) || y == 0) {
-        return (x * y) / (x * y);
+        return x86_arithmetic((x * y) / (x * y), y, x);
     }
     if (fabs(x) < fabs(y)) {
         return x;

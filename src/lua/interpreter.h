@@ -73,10 +73,11 @@ void collect_garbage(lua_State *L);
 void base_open(lua_State *L);
 
 /* These replace functions in the library table on top of the stack: bit.tohex, the pattern functions of `string`, and
- * the random functions of `math`. */
+ * the random functions of `math` and those with two arguments. */
 void bit_open(lua_State *L);
 void strings_open(lua_State *L);
 void random_open(lua_State *L);
+void math_open(lua_State *L);
 
 /* Returns the state of math.random after math.randomseed(seed). */
 uint64_t random_seeded(int32_t seed);

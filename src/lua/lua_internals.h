@@ -7,6 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct lua_State;
+
 /* Lua's LUA_TDEADKEY: the type of a table key whose object was collected. The node still holds the object's address. */
 enum { LUA_DEAD_KEY_TYPE = 11 };
 
@@ -83,12 +85,15 @@ struct lua_prototype {
     const uint32_t *code;
 };
 
-/* The first fields of Lua's Closure. Only a function that is written in Lua has a prototype. */
+/* The first fields of Lua's Closure. It has a prototype if it is written in Lua, and otherwise a C function. */
 struct lua_closure {
     void *next;
     uint8_t type, marked, is_c;
     void *gray, *environment;
-    const struct lua_prototype *prototype;
+    union {
+        const struct lua_prototype *prototype;
+        int (*function)(struct lua_State *L);
+    };
 };
 
 /* Lua's CallInfo: one frame of the call stack. */

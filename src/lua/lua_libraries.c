@@ -103,6 +103,7 @@ static int open_all(lua_State *L)
     redis_open(L);
     patch_library(L, "bit", bit_open);
     patch_library(L, "math", random_open);
+    patch_library(L, "math", math_open);
     patch_library(L, "string", strings_open);
     for (size_t i = 0; i < sizeof REMOVED_GLOBALS / sizeof REMOVED_GLOBALS[0]; i++) {
         lua_pushnil(L);

@@ -11,11 +11,15 @@ foreach archive : lua_archives
       'On other systems, use the container image (docs/containers.md).')
   endif
 endforeach
+binutils = {'NM' : find_program('nm').full_path(), 'OBJCOPY' : find_program('objcopy').full_path(), 'AR' : find_program('ar').full_path()}
+foreach tool : ['as', 'ld', 'objdump']
+  binutils += {tool.to_upper() : run_command(cc.cmd_array(), '-print-prog-name=' + tool, check : true).stdout().strip()}
+endforeach
 metered_lua = custom_target('metered_lua', output : 'libmetered_lua.a',
   input : lua_archives,
-  env : {'NM' : find_program('nm').full_path(), 'OBJCOPY' : find_program('objcopy').full_path(), 'AR' : find_program('ar').full_path()},
-  depend_files : files('../../tools/codegen/metered_lua.py'),
-  command : [find_program('python3'), files('../../tools/codegen/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
+  env : binutils,
+  depend_files : files('../../tools/codegen/metered_lua.py', '../../tools/codegen/x86_results.py'),
+  command : [find_program('python3'), '-B', files('../../tools/codegen/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
 scripts_files = files(
   'arena.c',
   'ascii_ctype.c',
@@ -27,6 +31,7 @@ scripts_files = files(
   'lua_cmsgpack.c',
   'lua_fields.c',
   'lua_libraries.c',
+  'lua_math.c',
   'lua_patterns.c',
   'lua_random.c',
   'lua_redis.c',
@@ -40,9 +45,10 @@ scripts_files = files(
   'scripts.c',
   'shebang.c',
   'state_reset.c',
+  'x86_results.c',
 )
 scripts_lib = static_library('scripts',
   scripts_files,
-  c_args : ['-ffp-contract=off', '-fno-math-errno'], include_directories : src_inc, dependencies : lua_dep.partial_dependency(compile_args : true, includes : true))
+  c_args : ['-fno-math-errno'], include_directories : src_inc, dependencies : lua_dep.partial_dependency(compile_args : true, includes : true))
 scripts_dep = declare_dependency(link_with : [scripts_lib, metered_lua], include_directories : src_inc,
   dependencies : [communication_dep, utils_dep, dependency('libcrypto'), cc.find_library('m', required : false)])

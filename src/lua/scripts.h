@@ -120,6 +120,9 @@ bool scripts_compile(struct scripts *s, slice_t text, struct buf *error);
  * about a millisecond. */
 uint64_t scripts_fingerprint(struct scripts *s);
 
+/* Returns the same for runs with a ceiling, in the cases that processors would otherwise decide (x86_results.h). */
+uint64_t scripts_portable_fingerprint(struct scripts *s);
+
 /* Returns all the work that this engine has counted so far, for running and for compiling. */
 uint64_t scripts_work_done(const struct scripts *s);
 

@@ -6,4 +6,5 @@ test('scripts_determinism', executable('test_determinism', 'test_determinism.c',
 test('scripts_arena', executable('test_arena', 'test_arena.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
 test('scripts_deterministic_math', executable('test_deterministic_math', 'test_deterministic_math.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
 test('scripts_no_libc', executable('test_no_libc', 'test_no_libc.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled, timeout : 120)
+test('scripts_x86_results', executable('test_x86_results', 'test_x86_results.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
 executable('script_tool', 'script_tool.c', dependencies : fake_host_dep)

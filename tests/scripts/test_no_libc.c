@@ -231,9 +231,7 @@ static void test_fingerprint(void **state)
 {
     uint64_t fingerprint = scripts_fingerprint(*state);
     assert_int_equal(scripts_fingerprint(*state), fingerprint);
-#ifdef __x86_64__
     assert_int_equal(fingerprint, UINT64_C(0xf0fc682bf4bc0227));
-#endif
 }
 
 int main(void)

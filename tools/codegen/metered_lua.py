@@ -7,12 +7,15 @@ metered_<name> (src/lua/metered_libc.c). The Lua core functions in CORE are rena
 object file that defines them. The rest of Lua therefore calls the wrappers of metered_core.h, which have the original
 names, count the work, and call core_<name>.
 
-The build fails if the merged library still calls a function that is not listed here.
+The build fails if the merged library still calls a function that is not listed here. x86_results.py then deals
+with the instructions whose results depend on the processor.
 """
 import os
 import subprocess
 import sys
 import tempfile
+
+from x86_results import give_x86_results
 
 LIBC = ('memcmp', 'memcpy', 'strcoll', 'strtod', 'strtoul', '__sprintf_chk', '__snprintf_chk', 'malloc', 'realloc', 'free',
         'pow', 'exp', 'log', 'log10', 'sin', 'cos', 'tan', 'asin', 'acos', 'atan', 'atan2', 'sinh', 'cosh', 'tanh',
@@ -39,7 +42,7 @@ LEFT_OUT = ('liolib.o', 'loslib.o', 'loadlib.o', 'ldblib.o', 'linit.o')
 
 
 def run(tool: str, *arguments: str, cwd: str | None = None) -> str:
-    """Runs a tool of binutils. The variables AR, NM and OBJCOPY name those of the target."""
+    """Runs a tool of binutils. The variable of the same name, such as OBJCOPY, names that of the target."""
     words = [os.environ.get(tool.upper(), tool), *arguments]
     return subprocess.run(words, cwd=cwd, check=True, capture_output=True, text=True).stdout
 
@@ -83,6 +86,8 @@ def main() -> None:
         if unknown := unknown_calls(members):
             sys.exit(f'metered_lua.py: this Lua calls {", ".join(sorted(unknown))}, whose results may differ between '
                      'machines: replace each (LIBC), or list it as harmless (PLAIN, UNREACHED)')
+        for member in members:
+            give_x86_results(run, member)
         if found != set(CORE):
             sys.exit(f'metered_lua.py: this Lua has no {", ".join(sorted(set(CORE) - found))}')
         if os.path.exists(output):
