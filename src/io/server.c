@@ -391,7 +391,7 @@ static int server_run(struct server *sv)
     sv->options.log_blocks = sv->recovered.blocks;
     sv->options.fresh = sv->recovered.fresh;
     sv->options.entropy = randombytes_buf;
-    sv->options.script_fingerprint = script_engine_fingerprint();
+    script_engine_fingerprints(&sv->options.script_fingerprint, &sv->options.portable_fingerprint);
     sv->options.acl_file = config_text(&sv->config, SETTING_ACL_FILE)[0] != '\0' ? &sv->acl_file : NULL;
     sv->options.clients_max = sv->clients_max;
     sv->shell->node = node_new(&sv->options, &sv->recovered, shell_now_ms(sv->shell), shell_wall_ms());

@@ -42,6 +42,7 @@ service_files += files(
   'base_node/membership/node_types.c',
   'base_node/membership/placement.c',
   'base_node/membership/placement_record.c',
+  'base_node/membership/processors.c',
   'base_node/membership/redundancy.c',
   'base_node/membership/replication_factor.c',
   'base_node/membership/retire_replica.c',

@@ -196,6 +196,7 @@ static void node_timers(struct node *n)
         }
         services_node_cron(n);
         divergence_duty(n);
+        processors_duty(n);
         views_duty(n);
         doors_update_watchers(n);
         doors_failover(n);

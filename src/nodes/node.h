@@ -195,6 +195,9 @@ struct address_settings {
 /* The KEYSPACE setting. A node on which it is unset follows its cluster, and prefers single for a new one. */
 enum keyspace_setting { KEYSPACE_SHARDED, KEYSPACE_SINGLE, KEYSPACE_UNSET };
 
+/* The kinds of processor (base_node/membership/processors.h). Peers exchange these values, and KNOWN stores one. */
+enum processor { PROCESSOR_UNKNOWN, PROCESSOR_X86_64, PROCESSOR_ARM64, PROCESSOR_OTHER };
+
 struct node_options {
     const struct protocol *protocol;  /* how replicas agree; NULL: RAFT */
     const struct pbft_crypto *crypto; /* for a protocol that needs it: this node's key and all public ones; outlives the node */
@@ -231,6 +234,8 @@ struct node_options {
     void (*entropy)(void *out, size_t bytes); /* that nobody can foresee, for salts and passwords; NULL: they follow from the seed */
     void *(*script_memory)(size_t bytes);  /* see lua/scripts.h; NULL: malloc is searched */
     uint64_t script_fingerprint;      /* scripts_fingerprint; peers with another one are refused */
+    uint64_t portable_fingerprint;    /* The same for scripts_portable_fingerprint, which older releases do not report. */
+    enum processor processor;         /* The simulator leaves it unknown, which turns off the checks of processors.h. */
     char requirepass[256];            /* empty: no password */
     char requirepass_old[256];        /* as good as that one; empty: none */
     char peer_secret[256];

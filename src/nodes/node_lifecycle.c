@@ -108,6 +108,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
         group_init(n, i);
     }
     n->replication.current = o->replication_factor;
+    processors_set_directory(n, cluster_meta_processor(buf_slice(&recovered->cluster_meta)));
     n->version_too_old = n->version_too_old || !cluster_meta_load(n, buf_slice(&recovered->cluster_meta));
     /* A cluster with STREAMS_WITH=cache never has an older version, which would put streams into other groups. */
     if (n->layout.messages_apart && !n->layout.streams_apart && !cluster_uses_engine(n)) {

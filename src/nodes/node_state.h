@@ -104,6 +104,7 @@ struct node {
     /* True if the cluster needs a newer release than this one. The node applies no further entries, and the process
      * exits. */
     bool version_too_old;
+    struct processors processors;
     struct blocking_disk blocking_disk;
     /* The group, if any, that could not finish a log entry because it could not read a message. Its state then differs
      * from that of the other replicas, so no further effect may leave the node. */

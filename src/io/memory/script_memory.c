@@ -105,10 +105,10 @@ void *script_memory(size_t bytes)
     return region;
 }
 
-uint64_t script_engine_fingerprint(void)
+void script_engine_fingerprints(uint64_t *first, uint64_t *portable)
 {
     struct scripts *engine = scripts_new(script_memory);
-    uint64_t fingerprint = scripts_fingerprint(engine);
+    *first = scripts_fingerprint(engine);
+    *portable = scripts_portable_fingerprint(engine);
     scripts_free(engine);
-    return fingerprint;
 }

@@ -16,8 +16,8 @@ bool script_memory_reserve(struct buf *why);
  * if the system refuses the memory. */
 void *script_memory(size_t bytes);
 
-/* Returns a number that is equal for two programs whose script engines compute the same results (scripts_fingerprint).
- * A node refuses peers that have a different one. */
-uint64_t script_engine_fingerprint(void);
+/* Computes two numbers that are equal for programs whose script engines compute the same results (scripts_fingerprint
+ * and scripts_portable_fingerprint). A node refuses peers that have different ones. */
+void script_engine_fingerprints(uint64_t *first, uint64_t *portable);
 
 #endif

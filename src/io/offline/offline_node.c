@@ -7,6 +7,7 @@
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
+#include "nodes/base_node/membership/processors.h"
 #include "nodes/base_node/recovery/reseed.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
@@ -105,11 +106,13 @@ static enum store_status restore(struct offline_node *o, struct offline_reseed *
     if (reseed != NULL && reseed->choose_index(highest_index(&o->recovered), &reseed->index, error) != 0) {
         return STORE_MISMATCH;
     }
+    enum processor writer = cluster_meta_processor(buf_slice(&o->recovered.cluster_meta));
     if (reseed != NULL) {
         /* The metadata lists the members of the old cluster, which the new one must not inherit. */
         buf_clear(&o->recovered.cluster_meta);
     }
     o->node = node_new(&o->options, &o->recovered, 1, 1);
+    processors_set_directory(o->node, writer);
     if (reseed != NULL) {
         node_reseed_begin(o->node, reseed->cluster_id, reseed->index);
     }

@@ -78,6 +78,17 @@ static void set_redis_options(const struct config *c, struct node_options *o)
     o->strict_redis = strcmp(config_text(c, SETTING_STRICT_REDIS), "yes") == 0;
 }
 
+static enum processor own_processor(void)
+{
+#if defined(__x86_64__)
+    return PROCESSOR_X86_64;
+#elif defined(__aarch64__)
+    return PROCESSOR_ARM64;
+#else
+    return PROCESSOR_OTHER;
+#endif
+}
+
 void server_node_options(const struct config *c, struct node_options *o)
 {
     memset(o, 0, sizeof *o);
@@ -85,6 +96,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->self = self->id;
     o->seed = server_random();
     o->script_memory = script_memory;
+    o->processor = own_processor();
     o->n_members = c->n_members;
     for (uint32_t i = 0; i < c->n_members; i++) {
         o->members[i].id = c->members[i].id;

@@ -111,6 +111,8 @@ struct node_group {
     /* The highest cluster version under which an entry of this group was applied. It is part of the replicated state
      * (membership/cluster_version.h). */
     uint32_t cluster_version;
+    /* The newest entry applied since the start that is bound to the processor (membership/processors.h), or 0. */
+    uint64_t bound_index;
     struct group_digests *digests; /* Digests for comparing replicas (replica/divergence.c); NULL until first needed. */
     /* Since when the next entry, which runs a script, has been waiting for its share of this node's CPU time; 0 if it
      * is not waiting (replica/costly_entries.h). */

@@ -7,6 +7,7 @@
 #include "communication/peer_keys.h"
 #include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
+#include "nodes/base_node/membership/processors.h"
 #include "nodes/base_node/clocks/wall_clock.h"
 #include "nodes/base_node/peers/master_choice.h"
 #include "nodes/node.h"
@@ -42,7 +43,8 @@ struct node_peer {
     uint32_t services;          /* The peer's NODE_TYPE setting, as a set of services; 0 if not reported yet. */
     char zone[NODE_ZONE_BYTES]; /* The peer's NODE_ZONE setting, which may be empty. */
     bool zone_reported;         /* The peer has reported that setting. */
-    uint32_t version_max;       /* The highest cluster version that the peer's program supports. */
+    struct peer_processor processor;
+    uint32_t version_max; /* The highest cluster version that the peer's program supports. */
     /* The number that identifies the peer's current process in request IDs. Requests that may wait long carry it with
      * bit 0 set. */
     uint64_t origin;

@@ -135,7 +135,8 @@ static void broadcast_state(struct node *n)
 }
 
 /* A divided cluster restarts its nodes, so its first leader may not hear from all of them in time to raise the version.
- * They have all just reported what they support, so the cluster starts with that version instead. */
+ * They have all just reported what they support, so the cluster starts with that version instead. So does one with
+ * several kinds of processor, which could not run at an older version. */
 static void start_at_newest_version(struct node *n)
 {
     bool supported = n->opt.version_max >= FEATURE_ENGINE_EVERYWHERE;
@@ -359,6 +360,8 @@ static void try_seal(struct node *n)
         if (n->bootstrap.restart_seq != 0) {
             start_at_newest_version(n);
             n->bootstrap.restart_seq = cluster_meta_mark_dirty(n);
+        } else if (processors_are_mixed(n) && !consensus_is_bft(n->opt.protocol)) {
+            start_at_newest_version(n);
         }
     } else {
         warn_missing_members(n, count);

@@ -22,6 +22,7 @@
  * META_FORMAT_RESTORED adds first_index, and is used by PBFT clusters that were restored from a backup. */
 enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, META_FORMAT_SINGLE = 3, META_FORMAT_RESTORED = 4 };
 enum { RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2, FLAG_DIVERGED = 64 };
+enum { PROCESSOR_SHIFT = 2, PROCESSOR_MASK = 3 }; /* Two of the flags hold an enum processor. */
 
 /* Appends the key with which each peer last authenticated, if any did. The list follows the peers, and begins with the
  * node number 0, which no peer has. Releases before FEATURE_ENGINE cannot read it. */
@@ -77,8 +78,9 @@ static void encode(struct node *n, struct buf *out)
     if (format == META_FORMAT_RESTORED) {
         buf_put_u64(out, n->meta.first_index);
     }
-    buf_put_u8(out, (uint8_t)((n->meta.bootstrapped ? FLAG_BOOTSTRAPPED : 0) |
-                              (n->acl_version > 0 ? FLAG_HAS_USERS : 0) | (n->divergence.found ? FLAG_DIVERGED : 0)));
+    buf_put_u8(out,
+               (uint8_t)((n->meta.bootstrapped ? FLAG_BOOTSTRAPPED : 0) | n->processors.directory << PROCESSOR_SHIFT |
+                         (n->acl_version > 0 ? FLAG_HAS_USERS : 0) | (n->divergence.found ? FLAG_DIVERGED : 0)));
     buf_put_u32(out, n->meta.replicas);
     buf_put_u32(out, n->meta.n_initial_members);
     for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
@@ -206,6 +208,9 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     decode_peers(n, &r);
     decode_peer_keys(n, &r);
     decode_peer_addresses(n, &r);
+    if (cluster_meta_processor(bytes) == PROCESSOR_UNKNOWN && n->opt.processor != PROCESSOR_UNKNOWN) {
+        cluster_meta_mark_dirty(n);
+    }
     return reader_done(&r);
 }
 
@@ -262,6 +267,13 @@ bool cluster_meta_has_users(slice_t meta)
     uint16_t format;
     struct reader r = reader_at_flags(meta, &format);
     return (reader_u8(&r) & FLAG_HAS_USERS) != 0;
+}
+
+enum processor cluster_meta_processor(slice_t meta)
+{
+    uint16_t format;
+    struct reader r = reader_at_flags(meta, &format);
+    return reader_u8(&r) >> PROCESSOR_SHIFT & PROCESSOR_MASK;
 }
 
 uint64_t cluster_meta_mark_dirty(struct node *n)

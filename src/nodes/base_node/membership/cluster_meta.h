@@ -38,6 +38,9 @@ bool cluster_meta_load(struct node *n, slice_t bytes);
  * Returns false, and leaves `o` unchanged, if the bytes are empty or malformed. */
 bool cluster_meta_members(slice_t meta, struct node_options *o);
 
+/* Returns the processor that the file's contents name. Releases before cluster version 9 stored none. */
+enum processor cluster_meta_processor(slice_t meta);
+
 /* Schedules the metadata to be written at the end of this turn. Call it after changing anything that the file stores,
  * including the cluster's ID and version. Returns a sequence number for cluster_meta_is_durable. */
 uint64_t cluster_meta_mark_dirty(struct node *n);

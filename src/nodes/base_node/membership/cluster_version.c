@@ -125,23 +125,39 @@ void cluster_version_send(struct node *n, struct node_peer *p)
     }
     zones_encode_setting(n, &op);
     announced_address_encode(n, &op);
+    processors_encode(n, &op);
     admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
 
 /* Closes the link to a peer whose Lua engine computes different results, because the replicas would diverge. Both ends
  * detect the difference in the first message after HELLO, before either has handled an entry from the other. */
-static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
+static void refuse_peer(struct node *n, struct node_peer *p, const char *why)
+{
+    metrics_refused(&n->metrics, REFUSED_PEER_ENGINE);
+    links_flush(n); /* The peer needs this node's report to log the reason too. */
+    links_drop(n, p, why);
+    p->dial_at_ms = p->dial_at_ms != UINT64_MAX ? n->now_ms + ENGINE_RETRY_MS : UINT64_MAX;
+}
+
+static void refuse_engine(struct node *n, struct node_peer *p, uint64_t theirs, uint64_t own)
 {
     char why[200];
     snprintf(why, sizeof why,
              "its script engine computes different results (fingerprint %016" PRIx64 ", here %016" PRIx64
              "): install the same package on all nodes",
-             engine, n->opt.script_fingerprint);
-    metrics_refused(&n->metrics, REFUSED_PEER_ENGINE);
-    links_flush(n); /* The peer needs this node's fingerprint to log the reason too. */
-    links_drop(n, p, why);
-    p->dial_at_ms = p->dial_at_ms != UINT64_MAX ? n->now_ms + ENGINE_RETRY_MS : UINT64_MAX;
+             theirs, own);
+    refuse_peer(n, p, why);
+}
+
+bool cluster_version_check_peer(struct node *n, struct node_peer *p)
+{
+    char why[PROCESSOR_REFUSAL_BYTES];
+    bool refused = processors_refuse(n, p, why);
+    if (refused) {
+        refuse_peer(n, p, why);
+    }
+    return !refused;
 }
 
 void cluster_version_receive(struct node *n, struct node_peer *p, struct reader *r)
@@ -161,8 +177,16 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     uint64_t engine = reader_left(r) >= 8 ? reader_u64(r) : 0;
     zones_decode_setting(p, r);
     announced_address_decode(p, r);
+    processors_decode(p, r);
     if (peer_max >= FEATURE_DIGESTS && n->opt.version_max >= FEATURE_DIGESTS && engine != n->opt.script_fingerprint) {
-        refuse_engine(n, p, engine);
+        refuse_engine(n, p, engine, n->opt.script_fingerprint);
+        return;
+    }
+    if (p->processor.kind != PROCESSOR_UNKNOWN && p->processor.fingerprint != n->opt.portable_fingerprint) {
+        refuse_engine(n, p, p->processor.fingerprint, n->opt.portable_fingerprint);
+        return;
+    }
+    if (!cluster_version_check_peer(n, p)) {
         return;
     }
     n->divergence.repeat_ms = 0; /* The peer has none of this node's digests yet, so send them all again. */
@@ -229,11 +253,16 @@ bool cluster_version_leader_is_older(struct node *n, struct buf *reply)
     return true;
 }
 
-static void propose(struct node *n, struct node_group *g, uint32_t version)
+bool cluster_version_propose(struct node *n, struct node_group *g, uint32_t version)
 {
     static const uint8_t op[] = {SERVICE_META, META_UPGRADE};
     uint64_t index;
-    if (group_propose_versioned(n, g, version, slice_of(op, sizeof op), &index) == PROPOSE_OK) {
+    return group_propose_versioned(n, g, version, slice_of(op, sizeof op), &index) == PROPOSE_OK;
+}
+
+static void propose(struct node *n, struct node_group *g, uint32_t version)
+{
+    if (cluster_version_propose(n, g, version)) {
         n->upgrade_term = g->term;
     }
 }

@@ -98,6 +98,7 @@ enum {
     FEATURE_DETACHED_STRINGS = 9, /* Long strings are changed in place, and have another digest (string_block.h). */
     /* A Raft leader attaches the pops of waiting clients to the batch that may bring their elements. */
     FEATURE_ATTACHED_POPS = 9,
+    FEATURE_PORTABLE_SCRIPTS = 9, /* Scripts have the results of x86-64 on arm64 too (processors.h). */
     CLUSTER_VERSION_NEWEST = 9,
 };
 
@@ -125,6 +126,12 @@ void cluster_version_send(struct node *n, struct node_peer *p);
 /* Handles a peer's ADMIN_VERSION message. Closes the link if the peer's Lua engine would compute different results, and
  * rejects a peer that runs on an outdated copy of its data directory. */
 void cluster_version_receive(struct node *n, struct node_peer *p, struct reader *r);
+
+/* Closes the link, and returns false, if the peer's processor could make the replicas diverge (processors.h). */
+bool cluster_version_check_peer(struct node *n, struct node_peer *p);
+
+/* Proposes an entry that does nothing but raise the group to `version`. Returns true if it was appended. */
+bool cluster_version_propose(struct node *n, struct node_group *g, uint32_t version);
 
 /* Records durably that the cluster has users, at ACL version `acl_version`. From then on, even after a restart, this
  * node refuses all clients until it has received the user list, instead of admitting them as if there were no access

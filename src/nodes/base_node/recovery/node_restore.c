@@ -129,10 +129,11 @@ static void restore_snapshot(struct restoring *r, uint64_t index)
     }
 }
 
-/* Data that this program is too old to read must neither be reported as damaged nor be restored in part. */
-static enum store_status refuse_newer_data(struct buf *error)
+/* Data of a newer program or another processor must neither be reported as damaged nor be restored in part. */
+static enum store_status refuse_data(const struct node *n, struct buf *error)
 {
-    buf_append_str(error, "the data was written by a newer program: start that one");
+    const char *refusal = n->processors.refusal;
+    buf_append_str(error, refusal != NULL ? refusal : "the data was written by a newer program: start that one");
     return STORE_MISMATCH;
 }
 
@@ -155,10 +156,11 @@ enum store_status node_restore(struct node *n, struct store *s, const struct sto
     }
     if (r.st == STORE_OK) {
         replay(&r, rec);
+        processors_check_directory(n);
     }
     n->fx = NULL;
     effects_fini(&r.fx);
-    return n->version_too_old ? refuse_newer_data(error) : r.st;
+    return n->version_too_old ? refuse_data(n, error) : r.st;
 }
 
 enum store_status node_restore_uncommitted(struct node *n, struct store *s, const struct store_recovery *rec,
@@ -175,7 +177,7 @@ enum store_status node_restore_uncommitted(struct node *n, struct store *s, cons
     n->fx = NULL;
     effects_fini(&r.fx);
     if (n->version_too_old) {
-        return refuse_newer_data(error);
+        return refuse_data(n, error);
     }
     if (r.st != STORE_OK) {
         buf_printf(error, "the end of the log cannot be applied: %s", store_error(s, STORE_UPKEEP));

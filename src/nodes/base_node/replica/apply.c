@@ -143,7 +143,9 @@ static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
                                                               : e->index;
     uint64_t time = is_operation(e) && e->payload.len >= ENTRY_TIME_BYTES ? le64_get(e->payload.ptr) : 0;
     divergence_before_entry(n, g, version, time);
-    if (!cluster_version_advance(n, g, version, time > g->applied_time ? time : g->applied_time)) {
+    uint32_t previous_version = g->cluster_version;
+    if (!cluster_version_advance(n, g, version, time > g->applied_time ? time : g->applied_time) ||
+        !processors_admit_entry(n, g, previous_version, e->index)) {
         return false;
     }
     if (is_operation(e)) {

@@ -176,7 +176,7 @@ bool space_wants_snapshot(const struct node *n, const struct node_group *g)
                                  .state = g->space.state_bytes,
                                  .dead = g->space.dead_bytes,
                                  .work = g->space.replay_work};
-    return n->now_ms >= g->space.retry_ms && snapshot_is_due(&n->disk, &use);
+    return n->now_ms >= g->space.retry_ms && (snapshot_is_due(&n->disk, &use) || processors_want_snapshot(n, g));
 }
 
 static bool is_writing_own_snapshot(const struct node_group *g)
