@@ -153,6 +153,8 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'mutants': ('known faults, planted one at a time; a test must catch each', [Mutants('mutants')]),
     'archives': ('the archives of both architectures, each as a cluster in a root without libraries (needs root)',
                  [BareMachine('archives', ('tests/packages/archives.py',), needs=('process', 'drivers', 'cross', 'archive'), passes=r'^packages: .*: good, ')]),
+    'arm64': ('the arm64 build under qemu-user: its results beside those of x86-64, and mixed clusters',
+              [ServerScript('arm64', ('tests/arm64/run.py',), needs=('process', 'cross'), passes=r'^arm64: \S+ passed$')]),
     'debian-12': ('./run demo and the package on a bare Debian 12, with gcc and with clang (needs root)', bare_debian('bookworm')),
     'debian-13': ('the same on Debian 13', bare_debian('trixie')),
 }

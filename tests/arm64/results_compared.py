@@ -1,0 +1,101 @@
+"""Compares the results of the arm64 build with those of x86-64, and at cluster version 8 with those of its release."""
+import contextlib
+import json
+import os
+import re
+import time
+
+import edge_cases
+from harness import BINARY, SLOW, Cluster, cluster_version, released, retry, wait_for
+from programs import BUILD, RELEASE, arm64, arm64_release, configure, run
+from random_commands import Commands
+from random_geo_counters import GeoAndCounters
+from random_hashes_zsets import HashesAndSortedSets
+from random_lists import ListCommands
+from test_random_commands import Connection, repeatable, same
+
+UNIT_TESTS = ('recorded_log', 'base', 'decimal_short', 'hash_ring', 'map', 'text', 'reader', 'container', 'memory_policy', 'cache_ops', 'cache_snapshot',
+              'lock_snapshot', 'queue_snapshot', 'peer_codec', 'frame_mac', 'resp_parse', 'resp_reply', 'scripts', 'scripts_arena', 'scripts_determinism',
+              'scripts_deterministic_math', 'scripts_no_libc', 'scripts_x86_results')
+SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
+RANDOM_SCRIPTS, SEQUENCES, PIPELINE = 10000, 15, 50
+SETTINGS = {'GROUPS': '1', 'REQUEST_TIMEOUT': '60s'}
+
+
+def test_unit_tests_and_recorded_logs():
+    configure()
+    programs = {test['name']: test['cmd'][-1] for test in json.loads(run('meson', 'introspect', BUILD, '--tests'))}
+    run('ninja', '-C', BUILD, *(os.path.relpath(programs[name], BUILD) for name in UNIT_TESTS))
+    run('meson', 'test', '-C', BUILD, '--no-rebuild', '--print-errorlogs', '--timeout-multiplier', '20', *UNIT_TESTS)
+
+
+def connect(node):
+    client = Connection(node.resp, proto=3, timeout=100 * SLOW)
+    client.is_redis = False
+    return client
+
+
+@contextlib.contextmanager
+def server(program, version, created_by=None):
+    with Cluster(1, env=SETTINGS, start=False) as cluster:
+        node = cluster.nodes[0].start(created_by or program)
+        cluster.wait_ready()
+        wait_for(f'cluster version {version}', lambda: cluster_version(node) == version)
+        if created_by:
+            node.terminate()
+            node.start(program)
+            cluster.wait_ready()
+        retry(node.client().cmd, 'SET', 'ready', 1)
+        yield connect(node)
+
+
+def differences(one, other, commands):
+    """Sends the commands to both servers. Returns a description of the first difference in each reply."""
+    found = []
+    for start in range(0, len(commands), PIPELINE):
+        batch = commands[start:start + PIPELINE]
+        for words, ours, theirs in zip(batch, one.pipeline(batch), other.pipeline(batch), strict=True):
+            assert not str(ours).startswith(('-ERR Error compiling', '-ERR the script was ended', '-BUSY')), f'{words}: {ours}'
+            if ours != theirs:
+                at, pair = next(((i, pair) for i, pair in enumerate(zip(ours, theirs, strict=False)) if pair[0] != pair[1]), (0, ''))
+                found.append(f'{str(words)[-1500:]}: ' + (f'element {at} is {pair}' if isinstance(ours, list) else f'{ours} != {theirs}'))
+    return found
+
+
+def expect_equal(one, other, commands):
+    found = differences(one, other, commands)
+    assert not found, f'{len(found)} of {len(commands)} replies differ:\n' + '\n'.join(found[:10])
+
+
+def evals(scripts):
+    return [['EVAL', script, '0'] for script in scripts]
+
+
+def all_scripts():
+    return evals([*edge_cases.scripts(), *edge_cases.random_scripts(SEED, RANDOM_SCRIPTS)])
+
+
+def test_scripts_have_the_results_of_x86_64():
+    with server(BINARY, 9) as x86, server(arm64(), 9) as arm:
+        expect_equal(x86, arm, all_scripts())
+
+
+def test_commands_have_the_results_of_x86_64():
+    with server(BINARY, 9) as x86, server(arm64(), 9) as arm:
+        expect_equal(x86, arm, list(edge_cases.commands()))
+        for seed in range(SEED, SEED + SEQUENCES):
+            for generator in (Commands(seed, 1), ListCommands(seed, 1), HashesAndSortedSets(seed, 1, True), GeoAndCounters(seed, 1)):
+                commands, began = [['FLUSHALL'], *generator.sequence(150)], time.monotonic()
+                for words, ours, theirs in zip(commands, x86.pipeline(commands), arm.pipeline(commands), strict=True):
+                    assert same(words, repeatable(words, ours), repeatable(words, theirs), time.monotonic() - began + 2), (seed, words, ours, theirs)
+
+
+def test_version_8_keeps_the_results_of_each_processor():
+    commands = all_scripts() + [words for words in edge_cases.commands() if not words[0].startswith(('GEO', 'PF', 'DUMP'))]
+    with server(arm64_release(), 8) as arm_before, server(released(RELEASE), 8) as x86_before:
+        assert differences(x86_before, arm_before, commands[:PIPELINE]), 'the cases do not tell the processors apart'
+        with server(arm64(), 8, created_by=arm64_release()) as arm:
+            expect_equal(arm_before, arm, commands)
+        with server(BINARY, 8, created_by=released(RELEASE)) as x86:
+            # released() does not optimise, which changes the result of fmod for two NaNs. test_x86_results.c pins that.
+            expect_equal(x86_before, x86, [words for words in commands if not re.search(r'return math\.f?mod\(a, b\) end\n', words[1])])
