@@ -1,6 +1,6 @@
 /* Fuzzes the parsers of text that people write: settings, command lines, URLs, ACL files, key files, patterns and
- * numbers, the names of files, systemd's variables, and the kernel's cgroup files. The first byte selects the parser
- * (CASES). */
+ * numbers, the names of files, systemd's variables, the kernel's cgroup files, and stored jobs. The first byte selects
+ * the parser (CASES). */
 #include "fuzz_input.h"
 
 #include "cli/backup/backup_directory.h"
@@ -18,6 +18,7 @@
 #include "nodes/access/access_user.h"
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/cache_node/ops/cache_real.h"
+#include "nodes/keyspace/survey/job_text.h"
 #include "storage/embedded/embedded_private.h"
 #include "storage/redis/server_check.h"
 #include "utils/config.h"
@@ -408,13 +409,26 @@ static void check_systemd_variables(slice_t input)
     }
 }
 
+/* The input is a stored job, in which the console looks for the name of a queue. */
+static void check_job_text(slice_t input)
+{
+    struct buf name = {0};
+    int64_t work_left = 200;
+    job_text_member(input, "queue", &work_left, &name);
+    job_text_after(input, SLICE_LIT("\"routing_key\""), &name);
+    for (size_t before = input.len; job_text_pop_string(&input, &name); before = input.len) {
+        syn_assert(input.len < before);
+    }
+    buf_fini(&name);
+}
+
 static const struct fuzz_case CASES[] = {
     {'s', check_settings},         {'c', check_command_line},      {'u', check_addresses},
     {'a', check_acl_file},         {'r', check_acl_rules},         {'k', check_key_file},
     {'g', check_patterns},         {'n', check_numbers},           {'e', check_encodings},
     {'v', check_setting_values},   {'i', check_redis_info},        {'j', check_console_parts},
     {'m', check_cgroup_files},     {'w', check_command_search},    {'f', check_data_file_name},
-    {'b', check_backup_directory}, {'d', check_systemd_variables},
+    {'b', check_backup_directory}, {'d', check_systemd_variables}, {'q', check_job_text},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -240,3 +240,10 @@ def test_a_million_keys_with_many_watchers():
         for each in (seen, *others):
             expect_counts(each, 'BullMQ', {'bull:mail': bullmq_counts(4)})
         seen.view('databases', lambda view: view['databases'][0]['keys'] == 1000004 and view['databases'][0]['bytes'] > 40000000)
+
+
+def test_nodes_that_store_no_keys():
+    for node_type in ('lock_manager', 'queue_node'):
+        with started(1, env={'NODE_TYPE': node_type}) as (cluster, _), Events(cluster.nodes[0], 'jobs,databases') as seen:
+            seen.view('jobs', lambda view: view['totals']['waiting'] == 0)
+            seen.view('databases', lambda view: all(len(db['groups']) == db['total_groups'] for db in view['databases']))
