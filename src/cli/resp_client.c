@@ -474,7 +474,7 @@ static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms
     return s;
 }
 
-static enum call_status call_once(struct resp_client *c, uint64_t deadline_ms, const slice_t *argv, uint32_t argc, slice_t *reply)
+static enum call_status attempt_call(struct resp_client *c, uint64_t deadline_ms, const slice_t *argv, uint32_t argc, slice_t *reply)
 {
     enum call_status s = be_connected(c, deadline_ms, reply);
     c->was_asked = s == CALL_OK && reply->len == 0;
@@ -556,7 +556,7 @@ static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64
     buf_clear(&c->refusal);
     c->maybe_executed = false;
     for (;;) {
-        enum call_status s = call_once(c, deadline_ms, argv, argc, reply);
+        enum call_status s = attempt_call(c, deadline_ms, argv, argc, reply);
         uint64_t next_ms = now_ms() + RETRY_MS;
         bool is_last = c->at_most_once && c->maybe_executed;
         if (s == CALL_OK ? !resp_client_would_retry(c, *reply) || next_ms >= deadline_ms || is_last : resp_client_is_stopped(c)) {
