@@ -155,7 +155,8 @@ static void seal(struct node *n, const struct initial_member *initial_members, u
     n->meta.n_initial_members = count;
     n->meta.replicas = replicas;
     n->bootstrap.waiting = false;
-    bool needs_restart = node_types_compute_layout(n, initial_members, count);
+    /* A layout that was just adopted from a peer is not computed again, but its restart is still due. */
+    bool needs_restart = node_types_compute_layout(n, initial_members, count) || n->bootstrap.restart_seq != 0;
     n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
     n->bootstrap.restart_seq = needs_restart ? n->bootstrap.sealed_seq : 0;
 }
