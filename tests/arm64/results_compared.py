@@ -24,8 +24,8 @@ SETTINGS = {'GROUPS': '1', 'REQUEST_TIMEOUT': '60s'}
 
 def test_unit_tests_and_recorded_logs():
     configure()
-    programs = {test['name']: test['cmd'][-1] for test in json.loads(run('meson', 'introspect', BUILD, '--tests'))}
-    run('ninja', '-C', BUILD, *(os.path.relpath(programs[name], BUILD) for name in UNIT_TESTS))
+    commands = {test['name']: test['cmd'] for test in json.loads(run('meson', 'introspect', BUILD, '--tests'))}
+    run('ninja', '-C', BUILD, *(os.path.relpath(word, BUILD) for name in UNIT_TESTS for word in commands[name] if word.startswith(BUILD)))
     run('meson', 'test', '-C', BUILD, '--no-rebuild', '--print-errorlogs', '--timeout-multiplier', '20', *UNIT_TESTS)
 
 
