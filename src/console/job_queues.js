@@ -61,12 +61,18 @@ const warnings = ({ unseen, scanning, truncated }) => [
 ];
 
 /**
- * Returns true if a stream holds the events of a listed BullMQ queue, and so is not a topic of the application.
+ * Returns true if a stream holds the events of a listed BullMQ queue or the results of an RQ job, and so is not a topic
+ * of the application.
  * @param {JobsView | undefined} view
  * @param {import('./types').Name} stream
  */
-export const isEventStream = (view, stream) =>
-  Boolean(view?.queues.some((queue) => queue.library === 'BullMQ' && textOf(stream) === `${queue.db ? `{db#${queue.db}}` : ''}${fullName(queue)}:events`));
+export const isLibraryStream = (view, stream) =>
+  Boolean(
+    view?.queues.some((queue) => {
+      const database = queue.db ? `{db#${queue.db}}` : '';
+      return queue.library === 'RQ' ? textOf(stream).startsWith(`${database}${textOf(queue.prefix)}rq:results:`) : queue.library === 'BullMQ' && textOf(stream) === `${database}${fullName(queue)}:events`;
+    }),
+  );
 
 /**
  * Renders the section of job queues.

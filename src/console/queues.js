@@ -6,7 +6,7 @@ import { deadLetters, forgetLetters } from './dead_letters.js';
 import { h } from './dom.js';
 import { count, figure, levelBar, nameOf, partialCount, plural, textOf, unknown } from './format.js';
 import { views } from './event_stream.js';
-import { isEventStream, jobQueues } from './job_queues.js';
+import { isLibraryStream, jobQueues } from './job_queues.js';
 import { inPath } from './request.js';
 import { isWanted, searchField } from './search.js';
 import { absent, empty, unseenAll, unseenGroups } from './empty_states.js';
@@ -122,7 +122,7 @@ function topics({ queues: view, jobs }) {
   if (!view) {
     return [absent('queues', 'the queues')];
   }
-  const listed = view.topics.filter(({ topic, groups }) => groups.length || !isEventStream(jobs, topic));
+  const listed = view.topics.filter(({ topic, groups }) => groups.length || !isLibraryStream(jobs, topic));
   if (!listed.length && !view.more) {
     return [
       view.unseen > 0 ? unseenAll('Topics', view.unseen) : empty('No topics', 'Publishing a message creates its topic. Publish on any node, and consume on another:', ['QUEUE.PUBLISH mail "to berlin" KEY ann', 'QUEUE.CONSUME mail GROUP senders CONSUMER s1 BLOCK 5000'], [

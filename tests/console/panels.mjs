@@ -74,7 +74,7 @@ async function queues() {
 /** Waits until the figure with this title shows `text`. */
 const expectFigure = (title, text) => panel.locator('.figures > div', { has: page.getByText(title, { exact: true }) }).locator('dd').getByText(text, { exact: true }).waitFor();
 
-/** Jobs count as waiting, but the events that BullMQ keeps do not. test_console_jobs.py uses the real libraries. */
+/** Jobs count as waiting, but the streams that BullMQ and RQ keep do not. test_console_jobs.py uses the real libraries. */
 async function jobs() {
   const task = JSON.stringify({ properties: { delivery_info: { exchange: '', routing_key: 'celery' }, delivery_tag: 'tag' } });
   await store(two, [
@@ -83,10 +83,13 @@ async function jobs() {
     ['ZADD', `bull:${NAMES.queue}:failed`, 1, 'job'],
     ...range(81, () => ['XADD', `bull:${NAMES.queue}:events`, '*', 'event', 'completed']),
     ['LPUSH', 'celery', ...range(500, () => task)],
+    ['SADD', 'rq:queues', 'rq:queue:idle'],
+    ['XADD', 'rq:results:job', '*', 'type', 1],
   ]);
   await expectRows(page, 'Job queues', [
     [`${NAMES.queue} paused`, 'BullMQ', '3', '0', '0', '0', '1'],
     ['celery', 'Celery', '3', '500', 'not recorded', '-', 'not recorded'],
+    ['idle', 'RQ', '3', '0', '0', '0', '0'],
   ]);
   await shows(NAMES.queue);
   await expectFigure('jobs failed', 'at least 1');
@@ -104,9 +107,9 @@ async function cache() {
   const copies = (node) => panel.getByRole('region', { name: 'Cached copies by node' }).locator('tbody tr', { hasText: node.name }).locator('td').allInnerTexts();
   await until('both copies to be shared', async () => (await copies(one))[7] === '1' && (await copies(two))[7] === '1');
   await until('a hit ratio', async () => (await copies(two))[1].endsWith('%'));
-  await expectRows(page, 'Databases', [['0', '1', '0', true], ['3', '4', '0', true]], (rows) => rows.map(([db, keys, expiring, memory]) => [db, keys, expiring, /^[\d.]+ K?i?B$/.test(memory)]));
+  await expectRows(page, 'Databases', [['0', '1', '0', true], ['3', '6', '0', true]], (rows) => rows.map(([db, keys, expiring, memory]) => [db, keys, expiring, /^[\d.]+ K?i?B$/.test(memory)]));
   await expectRows(page, 'Memory by node', nodes.map(({ name }) => [name, true]), (rows) => rows.map(([name, used]) => [name, /^[\d.]+ KiB of \d+ \wiB$/.test(used)]));
-  await expectFigure('keys', '5');
+  await expectFigure('keys', '7');
 }
 
 async function charts() {

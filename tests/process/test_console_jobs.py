@@ -123,7 +123,7 @@ def test_a_user_sees_only_the_counts_of_readable_keys():
         client.cmd('SELECT', 2)
         pipeline(client, [*bullmq_queue('mail', 3), *bullmq_queue('secret', 5), ('ZADD', 'bull:mail:failed', 1, 'a'),
                           ('RPUSH', 'queue:web', sidekiq_job('web')), ('ZADD', 'dead', 1, sidekiq_job('secret'))])
-        client.cmd('ACL', 'SETUSER', 'ann', 'on', '>pw', '+@read', '~bull:mail:wait', '~bull:mail:p*', '~queue:web')
+        client.cmd('ACL', 'SETUSER', 'ann', 'on', '>pw', '+@read', '+select', '~bull:mail:wait', '~bull:mail:p*', '~queue:web')
         ann = {'Authorization': 'Basic ' + base64.b64encode(b'ann:pw').decode()}
         with Events(cluster.nodes[0], 'jobs') as admin, Events(cluster.nodes[0], headers=ann) as seen:
             admin.view('jobs', lambda view: (view['totals']['waiting'], view['totals']['failed'], view['restricted']) == (9, 2, False))
@@ -145,12 +145,55 @@ def test_a_user_sees_only_the_counts_of_readable_keys():
             assert cluster.nodes[0].request('GET', f'/events?views={name}', headers=ann)[0] == 403
 
 
+def test_a_user_sees_only_the_databases_that_she_can_reach():
+    with started(1) as (cluster, client):
+        pipeline(client, [command for db in (0, 2, 3) for command in (('SELECT', db), *bullmq_queue('mail', db + 1))])
+        for rules, databases in ((('~bull:*', '-select'), [0]), (('~bull:*', '-select', '+select|3'), [0, 3]),
+                                 (('~{db#2}*',), [2]), (('~*', '-select'), [0, 2, 3])):
+            client.cmd('ACL', 'SETUSER', 'ann', 'reset', 'on', '>pw', '+@read', '+@connection', *rules)
+            with Events(cluster.nodes[0], 'jobs', headers={'Authorization': 'Basic ' + base64.b64encode(b'ann:pw').decode()}) as seen:
+                view = seen.view('jobs', lambda view: not view['unseen'] + view['scanning'])
+            assert [(queue['db'], queue['incomplete']) for queue in view['queues']] == [(db, {}) for db in databases], (rules, view)
+            assert view['totals']['waiting'] == sum(db + 1 for db in databases), (rules, view)
+
+
+def test_a_sidekiq_job_with_long_arguments_and_a_long_error():
+    job = {'retry': 0, 'queue': 'web', 'args': ['x' * 20000], 'class': 'Job', 'jid': '1', 'error_message': 'x' * 10000}
+    with started(1) as (cluster, client), Events(cluster.nodes[0], 'jobs') as seen:
+        client.cmd('ZADD', 'dead', 1, json.dumps(job, separators=(',', ':')))
+        expect_counts(seen, 'Sidekiq', {'web': {**dict.fromkeys(COUNTS[:5], 0), 'failed': 1}})
+
+
+def test_a_report_of_long_names_fits_into_a_message():
+    with started() as (cluster, client), contextlib.ExitStack() as stack:
+        client.cmd('SADD', 'p' * 16000 + ':rq:queues', *(f'rq:queue:{number}' for number in range(3000)))
+        for seen in [stack.enter_context(Events(node, 'jobs')) for node in cluster.nodes]:
+            seen.view('jobs', lambda view: view['truncated'] and view['queues'] and not view['unseen'])
+
+
+def test_too_many_queues_hide_neither_jobs_nor_other_groups():
+    with started(1, env={'GROUPS': '6'}) as (cluster, client):
+        pipeline(client, [('SADD', 'rq:queues', *(f'rq:queue:{number}' for number in range(2500))), ('RPUSH', 'rq:queue:2499', 1, 2, 3),
+                          ('SELECT', 1), *(command for number in range(1000) for command in bullmq_queue(number, 2)),
+                          ('SELECT', 2), *bullmq_queue('mail', 7), *bullmq_queue('web', 8)])
+        with Events(cluster.nodes[0], 'jobs') as seen:
+            view = seen.view('jobs', lambda view: view['truncated'] == 2 and not view['scanning'] and counts_in(view, 'RQ') and counts_in(view, 'BullMQ', 1))
+            assert counts_in(view, 'RQ')['2499']['waiting'] == 3, view
+            assert counts_in(view, 'BullMQ', 2) == {'bull:mail': bullmq_counts(7), 'bull:web': bullmq_counts(8)}, view
+            client.cmd('SELECT', 0)
+            client.cmd('FLUSHDB')
+            view = seen.view('jobs', lambda view: view['truncated'] == 1 and not counts_in(view, 'RQ'))
+            # A queue whose counts were cut in the middle would be listed without its jobs.
+            assert view['totals']['waiting'] == 15 + 2 * (len(view['queues']) + view['more'] - 2), view
+
+
 def test_other_keys_are_not_mistaken_for_queues():
     odd = ['', '{', '"', '{"jid"', '{"jid":1,"queue":"', '{"jid":1,"queue":"\\', '{"jid":1,"queue":"\\x"}', '["delivery_tag"', '[\\"delivery_tag"\\""']
     with started(1) as (cluster, client), Events(cluster.nodes[0], 'jobs') as seen:
         pipeline(client, [('HSET', 'page:1:meta', 'title', 'x'), ('RPUSH', 'page:1:wait', 1), ('RPUSH', 'queue:mine', '{"id":1}'),
                           ('SADD', 'queues', 'mine'), ('ZADD', 'retry', 1, 'x'), ('SET', 'rq:queue:text', 'x'), ('RPUSH', '', 1),
                           ('RPUSH', 'celery', 'x'), ('HSET', ':meta', 'opts.maxLenEvents', 1), ('RPUSH', 'rq:queue:', 1),
+                          ('RPUSH', 'torq:queue:mine', 1), ('RPUSH', 'rq:queue:json', '{"id":1}'),
                           ('ZADD', 'dead', 0, '{"jid":0}', *(word for text in odd for word in (1, text))),
                           ('HSET', 'unacked', *(word for n, text in enumerate(odd) for word in (n, '["delivery_tag"' + text))),
                           ('RPUSH', b'rq:queue:\xff', 1)])

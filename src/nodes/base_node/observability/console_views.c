@@ -11,6 +11,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 #include "utils/alloc.h"
+#include "utils/limits.h"
 
 #include <stdlib.h>
 
@@ -129,6 +130,9 @@ static void refresh_own_part(struct node *n, uint32_t i)
     if (part->at_ms == 0 || n->now_ms - part->at_ms >= FRESH_MS) {
         buf_clear(&part->text);
         view_at(i)->put(n, &part->text);
+        if (part->text.len > LIMIT_HTTP_BODY_BYTES) { /* PEER_VIEW cannot carry it, so it counts as not reported. */
+            buf_fini(&part->text);
+        }
         part->at_ms = n->now_ms + (n->now_ms == 0);
     }
 }

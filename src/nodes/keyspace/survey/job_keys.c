@@ -7,15 +7,18 @@
 #include "nodes/keyspace/survey/job_text.h"
 #include "utils/database.h"
 
+#include <ctype.h>
+
 #define KOMBU_SEPARATOR "\x06\x16"
 #define KOMBU_BINDING "_kombu.binding."
 #define CELERY_RESULT "celery-task-meta-"
 
 enum {
     ELEMENT_WORK = 64,     /* the work of visiting an element, in bytes */
-    LOOKUP_WORK = 256,     /* the work of looking up a key */
+    LOOKUP_WORK = 256,     /* the work of looking up a key, besides the length of its name */
     WINDOW_BYTES = 4096,   /* A job is recognised by this much of its beginning and of its end. */
     QUEUES_PER_KEY = 256,  /* The jobs of further queues in a shared key are counted without their queue. */
+    PRIORITY_BYTES = 32,   /* At most this much follows the queue in the name of one of Celery's lists. */
     BINDINGS_SEARCHED = 32 /* of one exchange, for one of Celery's messages */
 };
 
@@ -95,7 +98,7 @@ static bool open_key(struct job_store *store, slice_t stored, enum key_type type
 {
     struct cache_item item;
     struct store_position position;
-    store->work_left -= LOOKUP_WORK;
+    store->work_left -= LOOKUP_WORK + (int64_t)stored.len;
     cache_sm_read(store->m, stored, store->now_ms, &item, &position);
     if (type_of(&item) == type && box != NULL) {
         cache_sm_open_collection(store->m, (enum collection_kind)(type - KEY_LIST), item.value, false, box);
@@ -139,7 +142,7 @@ static void relate(const struct job_key *k, const char *before, slice_t middle, 
 {
     struct buf name = {0};
     put_sibling(&name, k, before, middle, after);
-    k->store->work_left -= LOOKUP_WORK;
+    k->store->work_left -= LOOKUP_WORK + (int64_t)name.len;
     k->store->related(k->store->arg, buf_slice(&name));
     buf_fini(&name);
 }
@@ -167,7 +170,7 @@ static void each_member(struct job_key *k, void (*visit)(struct job_key *k, slic
     struct container_cursor cursor;
     container_seek(&k->box, 0, false, &cursor);
     for (struct element e; container_next(&cursor, &e);) {
-        if (k->store->work_left <= 0) {
+        if (k->store->work_left <= 0 || k->store->is_cut_short) {
             k->store->is_cut_short = true;
             return;
         }
@@ -285,10 +288,11 @@ static bool is_celery_list(struct job_key *k)
     k->queue.len = priority != SIZE_MAX ? priority : k->queue.len;
     if (job_text_after(message, SLICE_LIT("\"exchange\""), &exchange) && exchange.len == 0 &&
         job_text_after(message, SLICE_LIT("\"routing_key\""), &routing_key) && routing_key.len > 0) {
-        size_t at = job_text_find_last(k->queue, buf_slice(&routing_key));
+        size_t longest = routing_key.len + PRIORITY_BYTES, from = k->queue.len > longest ? k->queue.len - longest : 0;
+        size_t at = job_text_find_last(slice_from(k->queue, from), buf_slice(&routing_key));
         if (at != SIZE_MAX) {
-            k->prefix = slice_of(k->queue.ptr, at);
-            k->queue = slice_of(k->queue.ptr + at, routing_key.len);
+            k->prefix = slice_of(k->queue.ptr, from + at);
+            k->queue = slice_of(k->queue.ptr + from + at, routing_key.len);
         }
     }
     buf_fini(&exchange);
@@ -383,6 +387,14 @@ slice_t job_key_celery_results(slice_t key, const struct cache_item *item, bool 
 
 /* --- RQ */
 
+/* RQ's collections hold names and IDs, and no JSON. The letters "rq" must not be the end of a longer word. */
+static bool is_rq_key(struct job_key *k)
+{
+    slice_t first = first_text(k);
+    return (k->prefix.len == 0 || !isalnum(k->prefix.ptr[k->prefix.len - 1])) &&
+           (first.len < 2 || memcmp(first.ptr, "{\"", 2) != 0);
+}
+
 static void visit_rq_queue(struct job_key *k, slice_t key)
 {
     const slice_t before = SLICE_LIT("rq:queue:");
@@ -399,9 +411,12 @@ static void count_rq_queues(struct job_key *k)
 
 /* --- Sidekiq. Its keys have common names, so only their contents identify them. */
 
+/* Long arguments before the job's ID and a long error message after it can hide the ID. The job's options come first.
+ */
 static bool has_sidekiq_job(struct job_key *k)
 {
-    return first_job_has(k, "\"jid\"");
+    return first_job_has(k, "\"jid\"") ||
+           (first_job_has(k, "\"retry\":") && first_job_has(k, "\"queue\":") && first_job_has(k, "\"args\":["));
 }
 
 /* Resque has a set "queues" too, but no set "processes". */
@@ -471,13 +486,14 @@ const struct job_layout JOB_LAYOUTS[] = {
     {LIBRARY_BULLMQ, JOBS_DELAYED, KEY_ZSET, NAMED_BY_QUEUE, "", ":delayed", "ZCARD", NULL, NULL},
     {LIBRARY_BULLMQ, JOBS_DELAYED, KEY_ZSET, NAMED_BY_QUEUE, "", ":waiting-children", "ZCARD", NULL, NULL},
     {LIBRARY_BULLMQ, JOBS_FAILED, KEY_ZSET, NAMED_BY_QUEUE, "", ":failed", "ZCARD", NULL, NULL},
-    {LIBRARY_RQ, JOBS_NONE, KEY_SET, NAMED_SHARED, "", "rq:queues", "SMEMBERS", NULL, count_rq_queues},
-    {LIBRARY_RQ, JOBS_ACTIVE, KEY_LIST, NAMED_BY_QUEUE, "rq:queue:", ":intermediate", "LLEN", NULL, count_elements},
-    {LIBRARY_RQ, JOBS_WAITING, KEY_LIST, NAMED_BY_QUEUE, "rq:queue:", "", "LLEN", NULL, count_elements},
-    {LIBRARY_RQ, JOBS_ACTIVE, KEY_ZSET, NAMED_BY_QUEUE, "rq:wip:", "", "ZCARD", NULL, count_elements},
-    {LIBRARY_RQ, JOBS_DELAYED, KEY_ZSET, NAMED_BY_QUEUE, "rq:scheduled:", "", "ZCARD", NULL, count_elements},
-    {LIBRARY_RQ, JOBS_DELAYED, KEY_ZSET, NAMED_BY_QUEUE, "rq:deferred:", "", "ZCARD", NULL, count_elements},
-    {LIBRARY_RQ, JOBS_FAILED, KEY_ZSET, NAMED_BY_QUEUE, "rq:failed:", "", "ZCARD", NULL, count_elements},
+    {LIBRARY_RQ, JOBS_NONE, KEY_SET, NAMED_SHARED, "", "rq:queues", "SMEMBERS", is_rq_key, count_rq_queues},
+    {LIBRARY_RQ, JOBS_ACTIVE, KEY_LIST, NAMED_BY_QUEUE, "rq:queue:", ":intermediate", "LLEN", is_rq_key,
+     count_elements},
+    {LIBRARY_RQ, JOBS_WAITING, KEY_LIST, NAMED_BY_QUEUE, "rq:queue:", "", "LLEN", is_rq_key, count_elements},
+    {LIBRARY_RQ, JOBS_ACTIVE, KEY_ZSET, NAMED_BY_QUEUE, "rq:wip:", "", "ZCARD", is_rq_key, count_elements},
+    {LIBRARY_RQ, JOBS_DELAYED, KEY_ZSET, NAMED_BY_QUEUE, "rq:scheduled:", "", "ZCARD", is_rq_key, count_elements},
+    {LIBRARY_RQ, JOBS_DELAYED, KEY_ZSET, NAMED_BY_QUEUE, "rq:deferred:", "", "ZCARD", is_rq_key, count_elements},
+    {LIBRARY_RQ, JOBS_FAILED, KEY_ZSET, NAMED_BY_QUEUE, "rq:failed:", "", "ZCARD", is_rq_key, count_elements},
     {LIBRARY_SIDEKIQ, JOBS_NONE, KEY_SET, NAMED_SHARED, "", "queues", "SMEMBERS", is_sidekiq_queues,
      count_sidekiq_queues},
     {LIBRARY_SIDEKIQ, JOBS_WAITING, KEY_LIST, NAMED_BY_QUEUE, "queue:", "", "LLEN", has_sidekiq_job, count_elements},
@@ -555,6 +571,11 @@ bool job_key_count(struct job_store *store, slice_t key, const struct cache_item
         k.layout->count(&k);
     }
     return known;
+}
+
+bool job_key_is_index(const struct cache_item *item)
+{
+    return type_of(item) == KEY_SET;
 }
 
 void job_keys_suggest(struct job_store *store, uint32_t database)

@@ -56,7 +56,8 @@ struct job_store {
     uint64_t now_ms;
     /* The remaining work for reading jobs, in bytes. Jobs that it does not cover are counted without their queue. */
     int64_t work_left;
-    bool is_cut_short; /* Set if the work ran out in a key that names queues or other keys. */
+    /* Set if the work ran out in a key that names queues or other keys. A callback sets it to end such a key early. */
+    bool is_cut_short;
     void (*count)(void *arg, const struct job_count *count);
     void (*related)(void *arg, slice_t key); /* Receives the stored name of a key that probably holds more jobs. */
     void *arg;
@@ -67,6 +68,9 @@ bool job_key_is_known(struct job_store *store, slice_t key, const struct cache_i
 
 /* Passes the key's counts and related keys to the callbacks. Returns false if it is not the key of a job queue. */
 bool job_key_count(struct job_store *store, slice_t key, const struct cache_item *item);
+
+/* Returns true if a key can only name queues or other keys, and holds no jobs itself. */
+bool job_key_is_index(const struct cache_item *item);
 
 /* Passes the keys that the libraries use by default to `related`, so that they are found before a scan reaches them. */
 void job_keys_suggest(struct job_store *store, uint32_t database);

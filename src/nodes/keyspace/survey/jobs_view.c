@@ -10,6 +10,7 @@
 #include "utils/database.h"
 #include "utils/slice_order.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -30,33 +31,58 @@ static const char *const GAP_NAMES[] = {NULL, "unrecorded", "partial", "forbidde
 struct part_writer {
     struct buf *b;
     uint32_t n_counts; /* of the current group */
+    size_t max_len;    /* of the part, at the end of the current group */
+    size_t kept_len;   /* The part is cut back to this length if the next count does not fit. */
 };
 
 static bool put_count(void *arg, const struct job_count *count)
 {
     struct part_writer *w = arg;
+    /* The counts of a BullMQ queue follow that of its metadata, and are kept or dropped together with it. */
+    if (JOB_LAYOUTS[count->layout].library != LIBRARY_BULLMQ || count->layout == LAYOUT_BULLMQ_META) {
+        w->kept_len = w->b->len;
+    }
     buf_printf(w->b, "%s{\"layout\":%u,\"key\":", w->n_counts++ > 0 ? "," : "", count->layout);
     json_put_string(w->b, count->key);
     buf_append_str(w->b, ",\"name\":");
     json_put_string(w->b, count->name);
     buf_printf(w->b, ",\"prefix\":%u,\"jobs\":%llu}", count->prefix_len, (unsigned long long)count->jobs);
-    return w->b->len < PART_BYTES;
+    bool fits = w->b->len <= w->max_len;
+    w->b->len = fits ? w->b->len : w->kept_len;
+    return fits;
+}
+
+/* Lists the covered groups, and returns their number. Those with fewer keys of job queues come first, so that the
+ * room that they do not need is left to the others. */
+static uint32_t list_groups(const struct node *n, uint32_t groups[NODE_GROUPS_MAX])
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        if (key_survey_covers(n, i)) {
+            uint32_t at = count++;
+            for (; at > 0 && key_survey_found(n, groups[at - 1]) > key_survey_found(n, i); at--) {
+                groups[at] = groups[at - 1];
+            }
+            groups[at] = i;
+        }
+    }
+    return count;
 }
 
 static void put_part(struct node *n, struct buf *b)
 {
     struct part_writer w = {.b = b};
     struct job_receiver to = {.count = put_count, .arg = &w, .work_left = PART_WORK};
-    uint32_t groups = 0;
+    uint32_t groups[NODE_GROUPS_MAX];
     key_survey_request(n);
     buf_append_str(b, "{\"groups\":[");
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
-        if (key_survey_covers(n, i)) {
-            buf_printf(b, "%s{\"group\":%u,\"reports\":1,\"counts\":[", groups++ > 0 ? "," : "", i);
-            w.n_counts = 0;
-            bool is_whole = key_survey_count_jobs(n, i, &to);
-            buf_printf(b, "],\"scanning\":%d,\"truncated\":%d}", !key_survey_has_passed(n, i), !is_whole);
-        }
+    for (uint32_t i = 0, count = list_groups(n, groups); i < count; i++) {
+        buf_printf(b, "%s{\"group\":%u,\"reports\":1,\"counts\":[", i > 0 ? "," : "", groups[i]);
+        w.n_counts = 0;
+        /* A group gets an equal share of the remaining room, so that its queues cannot hide those of the others. */
+        w.max_len = b->len + (b->len < PART_BYTES ? PART_BYTES - b->len : 0) / (count - i);
+        bool is_whole = key_survey_count_jobs(n, groups[i], &to);
+        buf_printf(b, "],\"scanning\":%d,\"truncated\":%d}", !key_survey_has_passed(n, groups[i]), !is_whole);
     }
     buf_append_str(b, "]}");
 }
@@ -192,6 +218,7 @@ struct user_view {
     const struct node *n;
     const struct conn *conn;
     const struct job_counts *all;
+    bool may_select[DATABASES];
     struct queue_row *rows;
     uint32_t n_rows, cap_rows;
     struct tally totals;
@@ -216,17 +243,34 @@ static bool is_whole(const struct user_view *u, uint32_t database)
     return true;
 }
 
+static bool may_select(const struct node *n, const struct conn *c, uint32_t database)
+{
+    char number[16];
+    slice_t text = slice_of(number, (size_t)snprintf(number, sizeof number, "%u", database));
+    return database == 0 || access_may(n, c, "SELECT", &text);
+}
+
+/* Returns true if the user may run a layout's command on a key: in the key's database, or by its stored name. */
+static bool may_read(const struct user_view *u, const struct job_layout *layout, slice_t stored)
+{
+    slice_t name = database_name(stored);
+    return (u->may_select[database_of(stored)] && access_may(u->n, u->conn, layout->command, &name)) ||
+           (name.len < stored.len && access_may(u->n, u->conn, layout->command, &stored));
+}
+
 /* Marks the states whose keys the user may not read. It goes by the names that the keys would have, so that the answer
  * does not reveal whether they exist. */
 static void note_forbidden(const struct user_view *u, struct queue_row *row)
 {
     struct buf key = {0};
+    uint8_t database[DATABASE_PREFIX_MAX];
+    size_t database_len = database_prefix(row->first->database, database);
     slice_t name = buf_slice(&row->first->name), prefix = slice_of(name.ptr, row->prefix_len);
     for (const struct job_layout *l = JOB_LAYOUTS; l < JOB_LAYOUTS + N_JOB_LAYOUTS; l++, buf_clear(&key)) {
         if (l->library == row->first->layout->library && l->naming != NAMED_BY_OTHER && l->state != JOBS_NONE) {
+            buf_append(&key, database, database_len);
             job_layout_put_key(&key, l, prefix, slice_of(name.ptr + prefix.len, name.len - prefix.len));
-            slice_t text = buf_slice(&key);
-            note_gap(&row->tally, l->state, access_may(u->n, u->conn, l->command, &text) ? GAP_NONE : GAP_FORBIDDEN);
+            note_gap(&row->tally, l->state, may_read(u, l, buf_slice(&key)) ? GAP_NONE : GAP_FORBIDDEN);
         }
     }
     buf_fini(&key);
@@ -238,8 +282,7 @@ static bool sum_counts(struct user_view *u, const struct received_count *counts,
     bool is_visible = false;
     *row = (struct queue_row){.first = counts};
     for (const struct received_count *c = counts; c < counts + n; c++) {
-        slice_t key = database_name(buf_slice(&c->key));
-        if (!access_may(u->n, u->conn, c->layout->command, &key)) {
+        if (!may_read(u, c->layout, buf_slice(&c->key))) {
             note_gap(&row->tally, c->layout->state, GAP_FORBIDDEN);
             continue;
         }
@@ -377,6 +420,9 @@ static void put_for_user(struct node *n, const struct conn *c, slice_t merged, u
     }
     for (enum job_state s = 0; s < JOB_STATES; s++) {
         note_gap(&u.totals, s, groups[COVERAGE_WHOLE] < span.count ? GAP_PARTIAL : GAP_NONE);
+    }
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        u.may_select[database] = may_select(n, c, database);
     }
     collect_rows(&u);
     uint32_t shown = u.n_rows < VIEW_ROWS ? u.n_rows : VIEW_ROWS;

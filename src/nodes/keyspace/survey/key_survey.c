@@ -20,6 +20,8 @@ enum {
     REQUEST_MS = 10 * 1000,  /* The survey outlasts its last request by this long, so that it survives a reload. */
     ABSENT_MS = 60 * 1000,   /* An empty list does not exist, so a key is remembered for this long after it has gone. */
     FOUND_MAX = 4096,        /* of one group */
+    /* When the work for reading jobs has run out, keys are still counted until they have cost this much more. */
+    EXTRA_WORK = 4 * 1024 * 1024,
 };
 
 /* A key of a job queue, or the common beginning of the names of Celery's results. */
@@ -28,6 +30,7 @@ struct found_key {
     struct list link;
     uint64_t seen_ms;
     bool is_results;
+    bool is_counted;                 /* by the current call of key_survey_count_jobs() */
     uint64_t failed, failed_in_pass; /* the results of failed tasks in the last whole pass and in the current one */
     uint32_t len;
     uint8_t name[];
@@ -57,7 +60,7 @@ struct visit {
     struct group_survey *s;
     struct job_store store;
     struct job_receiver *to;
-    bool is_full; /* The receiver wants no further keys. */
+    bool is_full; /* No further keys are counted, for lack of room or work. */
 };
 
 /* --- The keys that were found */
@@ -133,7 +136,7 @@ static void visit_key(void *arg, slice_t key, const struct cache_item *item, uin
     const struct key_type_info *type = key_type_info(KEY_STRING + item->type);
     bytes += type->counted_bytes != NULL ? type->counted_bytes(v->g, item->value) : 0;
     v->s->bytes_in_pass[database_of(key)] += bytes;
-    v->store.work_left -= KEY_WORK;
+    v->store.work_left -= key.len > KEY_WORK ? (int64_t)key.len : KEY_WORK;
     bool failed = false;
     slice_t results = job_key_celery_results(key, item, &failed);
     struct found_key *f = results.len > 0 ? remember(v, results) : NULL;
@@ -259,10 +262,16 @@ uint64_t key_survey_bytes(const struct node *n, uint32_t group, uint32_t databas
     return engine_node(n)->survey->groups[group]->bytes[database];
 }
 
+uint32_t key_survey_found(const struct node *n, uint32_t group)
+{
+    return engine_node(n)->survey->groups[group]->n_found;
+}
+
 static void pass_count(void *arg, const struct job_count *count)
 {
     struct visit *v = arg;
-    v->is_full |= !v->to->count(v->to->arg, count);
+    v->is_full = v->is_full || !v->to->count(v->to->arg, count);
+    v->store.is_cut_short |= v->is_full;
 }
 
 static void remember_related(void *arg, slice_t key)
@@ -278,18 +287,37 @@ static void remember_related(void *arg, slice_t key)
     }
 }
 
-static void count_key(struct visit *v, struct found_key *f)
+/* Returns false if the key is an index and was skipped. */
+static bool count_key(struct visit *v, struct found_key *f, bool skips_index)
 {
     struct cache_item item;
     struct store_position position;
     if (f->is_results) {
         uint64_t failed = f->failed > f->failed_in_pass ? f->failed : f->failed_in_pass;
         pass_count(v, &(struct job_count){.layout = LAYOUT_CELERY_RESULTS, .key = name_of(f), .jobs = failed});
-        return;
+        return true;
     }
     cache_sm_read(v->store.m, name_of(f), v->store.now_ms, &item, &position);
+    v->store.work_left -= f->len;
+    if (skips_index && job_key_is_index(&item)) {
+        return false;
+    }
     if (job_key_count(&v->store, name_of(f), &item)) {
         f->seen_ms = v->n->now_ms;
+    }
+    return true;
+}
+
+/* Counts the keys that hold jobs in the first round, and all others in the second, so that an index of thousands of
+ * queues cannot take all the room. Related keys are appended to the list, so each round reaches them too. */
+static void count_round(struct visit *v, bool is_first)
+{
+    for (struct list *it = v->s->found.next; it != &v->s->found && !v->is_full; it = it->next) {
+        struct found_key *f = CONTAINER_OF(it, struct found_key, link);
+        if (is_first || !f->is_counted) {
+            v->is_full = v->store.work_left < -EXTRA_WORK;
+            f->is_counted = !v->is_full && count_key(v, f, is_first);
+        }
     }
 }
 
@@ -305,10 +333,8 @@ bool key_survey_count_jobs(struct node *n, uint32_t group, struct job_receiver *
             job_keys_suggest(&v.store, database);
         }
     }
-    /* Related keys are appended to the list, so this loop reaches them too. */
-    for (struct list *it = v.s->found.next; it != &v.s->found && !v.is_full; it = it->next) {
-        count_key(&v, CONTAINER_OF(it, struct found_key, link));
-    }
+    count_round(&v, true);
+    count_round(&v, false);
     to->work_left = v.store.work_left;
     return !v.is_full && !v.store.is_cut_short && !v.s->overflowed && !v.s->overflowed_in_pass;
 }

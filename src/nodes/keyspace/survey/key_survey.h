@@ -26,7 +26,11 @@ bool key_survey_has_passed(const struct node *n, uint32_t group);
 /* Returns the bytes of a database's keys and values in a covered group, as of the last whole pass. */
 uint64_t key_survey_bytes(const struct node *n, uint32_t group, uint32_t database);
 
-/* Receives the counts of job queues. `count` returns false once it wants no further keys. */
+/* Returns how many keys of job queues the survey has found in a covered group. */
+uint32_t key_survey_found(const struct node *n, uint32_t group);
+
+/* Receives the counts of job queues. `count` returns false if it has no room, and is then not called again for the
+ * group. */
 struct job_receiver {
     bool (*count)(void *arg, const struct job_count *count);
     void *arg;
