@@ -396,7 +396,8 @@ void sim_conns_node_gone(struct sim *s, struct sim_node *n)
             k->node_open = false;
             buf_fini(&k->in);
             if (k->client_open) {
-                to_client(s, k, SIM_HANGUP, client_latency(s) + draw_exp(&s->prng, 20000), NULL);
+                uint64_t latency_us = client_latency(s);
+                to_client(s, k, SIM_HANGUP, latency_us + draw_exp(&s->prng, 20000), NULL);
             }
         }
     }

@@ -131,7 +131,8 @@ static void deliver(struct sim *s, struct sim_link *l, uint32_t end, slice_t byt
 
 static void damage(struct sim *s, struct buf *b)
 {
-    b->ptr[prng_below(&s->prng, b->len)] ^= (uint8_t)prng_range(&s->prng, 1, 255);
+    uint8_t bits = (uint8_t)prng_range(&s->prng, 1, 255);
+    b->ptr[prng_below(&s->prng, b->len)] ^= bits;
 }
 
 static void link_down_at(struct sim *s, const struct sim_link *l, uint32_t end, uint64_t at)

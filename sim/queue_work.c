@@ -21,7 +21,8 @@ static void draw_topic(struct sim *s, uint32_t i)
     struct model_topic *t = &q->topics[i];
     snprintf(t->name, sizeof t->name, i == QSIM_SCRATCH ? "scratch" : i == 1 && !s->o.costs ? "{q}%u" : "q%u", i);
     t->checked = i < q->n_topics;
-    t->config = (struct topic_config){.partitions = (uint32_t)prng_range(g, 1, QSIM_DRAWN_PARTITIONS), .ordered = prng_chance(g, 400000)};
+    t->config = (struct topic_config){.partitions = (uint32_t)prng_range(g, 1, QSIM_DRAWN_PARTITIONS)};
+    t->config.ordered = prng_chance(g, 400000);
     if (s->o.partitions > 0 && t->checked) {
         t->config.partitions = s->o.partitions / q->n_topics + (i < s->o.partitions % q->n_topics);
     }
@@ -286,8 +287,8 @@ static void act(struct sim *s, struct sim_client *c)
     } else if (r < produce && q->messages < q->messages_max) {
         publish(s, c, topic);
     } else if (r < 85) {
-        bool block = prng_chance(&c->prng, 600000);
-        consume(s, c, topic, group, (uint32_t)prng_range(&c->prng, 1, 8), block ? prng_range(&c->prng, 20, 2000) : UINT64_MAX);
+        uint64_t block_ms = prng_chance(&c->prng, 600000) ? prng_range(&c->prng, 20, 2000) : UINT64_MAX;
+        consume(s, c, topic, group, (uint32_t)prng_range(&c->prng, 1, 8), block_ms);
     } else if (r < 92) {
         look(s, c, topic, group);
     } else if (r < 97) {

@@ -65,8 +65,9 @@ bool sim_disk_open(struct sim *s, struct sim_node *n)
     struct buf error = {0};
     char name[16];
     snprintf(name, sizeof name, "n%u", n->index + 1);
+    uint64_t uuid_seed = prng_u64(&s->prng);
     struct store_options o = {
-        .node_uuid_seed = prng_u64(&s->prng),
+        .node_uuid_seed = uuid_seed,
         .self = n->opt.self,
         .node_name = slice_str(name),
         .cluster_key = n->opt.cluster_key,

@@ -44,7 +44,8 @@ void sim_node_settings(struct prng *g, struct node_options *o)
     o->num_partitions = (uint32_t)prng_range(g, 1, 4);
     o->max_deliver = (uint32_t)prng_range(g, 2, 5);
     o->ack_timeout_ms = prng_range(g, 500, 3000);
-    o->cache_memory_bytes = prng_chance(g, 500000) ? prng_range(g, 1, 8) << (prng_chance(g, 500000) ? 20 : 10) : 0;
+    o->cache_memory_bytes = prng_chance(g, 500000) ? prng_range(g, 1, 8) : 0;
+    o->cache_memory_bytes <<= o->cache_memory_bytes != 0 && prng_chance(g, 500000) ? 20 : 10;
     o->loose_locks = (uint32_t)prng_range(g, 0, 5);
     o->work_ceiling_ms = o->loose_locks == 5 ? (uint32_t)o->lock_ttl_ms : 0; /* Some leaders change their groups' ceiling. */
 }

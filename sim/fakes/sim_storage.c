@@ -102,5 +102,6 @@ bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g)
         return false;
     }
     uint64_t span = size < FLIP_BYTES ? (uint64_t)size : FLIP_BYTES;
-    return files_mem_flip(m->mem, name, prng_below(g, span), (unsigned)prng_below(g, 8));
+    unsigned bit = (unsigned)prng_below(g, 8);
+    return files_mem_flip(m->mem, name, prng_below(g, span), bit);
 }

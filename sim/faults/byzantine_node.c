@@ -120,7 +120,8 @@ static bool take_corrupted_msg(struct replica *r, struct consensus_msg *out)
             buf_append_slice(&forged_msg.bytes, buf_slice(&sent[at].bytes));
         } else {
             buf_append_slice(&forged_msg.bytes, out->data);
-            forged_msg.bytes.ptr[prng_below(&rng, forged_msg.bytes.len)] ^= (uint8_t)(1u << prng_below(&rng, 8));
+            uint8_t bit = (uint8_t)(1u << prng_below(&rng, 8));
+            forged_msg.bytes.ptr[prng_below(&rng, forged_msg.bytes.len)] ^= bit;
         }
         out->data = buf_slice(&forged_msg.bytes);
         /* A message that the corruption makes malformed is dropped, because the receiving link would refuse it. */

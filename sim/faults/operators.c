@@ -426,9 +426,11 @@ static bool plan_act(struct sim *s, enum sim_act a)
         return plan_old_copy(s, w);
     case SIM_ACT_NAMES:
         return plan_names(w);
-    case SIM_ACT_SUSPEND:
-        plan_add(w, STEP_SUSPEND, random_member(s, &w->prng), prng_range(&w->prng, 1000000, 20000000));
+    case SIM_ACT_SUSPEND: {
+        uint64_t duration_us = prng_range(&w->prng, 1000000, 20000000);
+        plan_add(w, STEP_SUSPEND, random_member(s, &w->prng), duration_us);
         return true;
+    }
     case SIM_ACT_NIGHT:
         plan_add(w, STEP_QUIET, 0, 0);
         plan_add(w, STEP_WAIT, 0, 5000000);

@@ -208,15 +208,21 @@ static enum form random_form(struct sim_client *c)
     return prng_chance(&c->prng, 15000) ? FORM_CLEAR : (enum form)forms[prng_below(&c->prng, sizeof forms)];
 }
 
+static uint64_t random_request(struct sim *s, struct sim_client *c, uint32_t pair)
+{
+    uint32_t key = 2 * pair + (uint32_t)prng_below(&c->prng, 2);
+    return new_request(s, c, random_form(c), key);
+}
+
 /* Sends one random command, or sometimes a pipeline of two or three, whose commands must take effect in order. */
 static void send_random_commands(struct sim *s, struct sim_client *c)
 {
     uint32_t pair = (uint32_t)prng_below(&c->prng, PAIRS),
              n = prng_chance(&c->prng, 150000) ? (uint32_t)prng_range(&c->prng, 2, 3) : 1;
-    uint64_t op = new_request(s, c, random_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
+    uint64_t op = random_request(s, c, pair);
     for (uint32_t i = 1; i < n && c->expect_count < SIM_EXPECT_MAX / 2; i++) {
         op_send(s, c, op);
-        op = new_request(s, c, random_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
+        op = random_request(s, c, pair);
     }
     wait_for(s, c, op);
 }
