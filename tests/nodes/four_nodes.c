@@ -17,7 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { CONNS = 4, LINKS_MAX = 256, TURNS_MAX = 64, REPLY_MS = 3000, WALL_MS = 1700000000 };
+enum { CONNS = 4, LINKS_MAX = 4096, TURNS_MAX = 64, REPLY_MS = 3000, WALL_MS = 1700000000 };
 
 struct four_conn {
     conn_id_t id;
@@ -38,6 +38,7 @@ struct four_node {
     struct pbft_keys keys;
     struct pbft_crypto crypto;
     uint64_t log_seq, log_seq_done;
+    uint64_t wipes; /* Each empty disk gets another ID. */
     struct four_conn conns[CONNS];
 };
 
@@ -51,6 +52,7 @@ struct four_link {
 struct four {
     uint64_t now_ms;
     uint64_t flush_us;
+    bool closes_gracefully;
     conn_id_t last_conn;
     struct four_node nodes[FOUR];
     struct four_link links[LINKS_MAX];
@@ -173,7 +175,9 @@ static void carry_out(struct four *f, int n, struct effect *e)
         break;
     case EF_LINK_CLOSE:
         l->up[end] = false;
-        link_end(f, l, !end);
+        if (!f->closes_gracefully) {
+            link_end(f, l, !end);
+        }
         break;
     case EF_LOG_READ:
         read_log(f, n, e);
@@ -258,6 +262,9 @@ static void deliver(struct four *f, struct four_link *l, int end)
         at += used;
     }
     buf_fini(&all);
+    if (f->closes_gracefully && !l->up[end] && l->sent[end].len == 0) {
+        link_end(f, l, !end);
+    }
 }
 
 /* Advances time by one millisecond. Frames that have been sent arrive, and the responses to them leave in the next
@@ -282,10 +289,11 @@ void four_run(struct four *f, uint64_t ms)
     }
 }
 
-static void begin(struct four *f, int n)
+/* Returns false, with the reason in f->text, if the node refuses its disk. It must then be killed. */
+static bool begin(struct four *f, int n)
 {
     struct four_node *x = &f->nodes[n];
-    struct store_options so = {.node_uuid_seed = (uint64_t)n + 5,
+    struct store_options so = {.node_uuid_seed = (uint64_t)n + 5 + FOUR * x->wipes,
                                .self = (node_id_t)n + 1,
                                .node_name = slice_str(x->options.members[n].name),
                                .groups = 1,
@@ -300,8 +308,10 @@ static void begin(struct four *f, int n)
     x->options.log_blocks = x->recovered.blocks;
     x->log_seq = x->log_seq_done = 0;
     x->node = node_new(&x->options, &x->recovered, f->now_ms, WALL_MS * UINT64_C(1000) + f->now_ms);
-    if (x->disk != FOUR_DISK_LOG_ONLY) {
-        syn_assert(node_restore(x->node, x->store, &x->recovered, &error) == STORE_OK);
+    if (x->disk != FOUR_DISK_LOG_ONLY && node_restore(x->node, x->store, &x->recovered, &error) != STORE_OK) {
+        snprintf(f->text, sizeof f->text, "%.*s", (int)error.len, (const char *)error.ptr);
+        buf_fini(&error);
+        return false;
     }
     x->up = true;
     for (int i = 0; i < CONNS; i++) {
@@ -310,6 +320,7 @@ static void begin(struct four *f, int n)
             f, n,
             &(struct event){.type = EV_CONN_OPENED, .conn = x->conns[i].id, .door = DOOR_RESP, .text = "127.0.0.1:5"});
     }
+    return true;
 }
 
 static void make(struct four *f, int n)
@@ -368,7 +379,7 @@ static struct four *start(const struct protocol *protocol, const struct bounds *
         if (configure != NULL) {
             configure(i, &f->nodes[i].options);
         }
-        begin(f, i);
+        four_restart(f, i);
     }
     for (int i = 0; i < FOUR; i++) {
         const char *reply = "";
@@ -472,6 +483,11 @@ void four_cut(struct four *f, int n, bool off)
     end_links(f, n);
 }
 
+void four_close_links_gracefully(struct four *f)
+{
+    f->closes_gracefully = true;
+}
+
 void four_pause(struct four *f, int n, bool paused)
 {
     f->nodes[n].paused = paused;
@@ -543,9 +559,23 @@ void four_kill(struct four *f, int n)
     }
 }
 
+const char *four_try_restart(struct four *f, int n)
+{
+    if (begin(f, n)) {
+        return NULL;
+    }
+    four_kill(f, n);
+    return f->text;
+}
+
 void four_restart(struct four *f, int n)
 {
-    begin(f, n);
+    syn_assert(four_try_restart(f, n) == NULL);
+}
+
+struct node_options *four_options(struct four *f, int n)
+{
+    return &f->nodes[n].options;
 }
 
 struct files_mem *four_copy_disk(struct four *f, int n)
@@ -565,6 +595,7 @@ void four_replace_disk(struct four *f, int n, struct files_mem *disk)
 void four_wipe_disk(struct four *f, int n)
 {
     four_replace_disk(f, n, files_mem_new());
+    f->nodes[n].wipes++;
 }
 
 void four_forge(struct four *f, int n, slice_t payload)

@@ -63,6 +63,9 @@ void four_half_close(struct four *f, int n, int conn);
 /* Isolates node n from the other nodes if `off` is true, and ends the isolation otherwise. Both close its links. */
 void four_cut(struct four *f, int n, bool off);
 
+/* From now on, the frames that a node has sent before it closes a link still arrive. By default they are lost. */
+void four_close_links_gracefully(struct four *f);
+
 /* While `paused` is true, node n runs no turns and reads no frames, but its links stay open. When it resumes, it
  * first reads the frames that have arrived. */
 void four_pause(struct four *f, int n, bool paused);
@@ -88,6 +91,13 @@ void four_kill(struct four *f, int n);
 
 /* Restarts node n from its disk after four_kill, with new client connections. */
 void four_restart(struct four *f, int n);
+
+/* Restarts node n like four_restart, and returns NULL. If the node refuses its disk, it stays down, and the result is
+ * its reason, which is valid as long as that of four_take. */
+const char *four_try_restart(struct four *f, int n);
+
+/* Returns the options with which node n is restarted. The caller may change them. */
+struct node_options *four_options(struct four *f, int n);
 
 /* Returns a copy of node n's disk, which the caller passes to four_replace_disk. */
 struct files_mem *four_copy_disk(struct four *f, int n);

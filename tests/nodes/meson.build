@@ -62,6 +62,7 @@ test('read_order', executable('test_read_order', 'test_read_order.c', link_with 
 test('lease_reads', executable('test_lease_reads', 'test_lease_reads.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('unlogged_writes', executable('test_unlogged_writes', 'test_unlogged_writes.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), args : files('../transcripts/engine/commands.txt'), suite : 'nodes')
 test('old_copy', executable('test_old_copy', 'test_old_copy.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('processors', executable('test_processors', 'test_processors.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('replica_moves', executable('test_replica_moves', 'test_replica_moves.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('two_voters', executable('test_two_voters', 'test_two_voters.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('stale_links', executable('test_stale_links', 'test_stale_links.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

@@ -140,14 +140,18 @@ void processors_decode(struct node_peer *p, struct reader *r)
 
 /* Returns the processor of the members whose release cannot report it. A node with data of the cluster has been running
  * beside them, so they have its own. An empty node asks the members that have such data, and otherwise assumes the only
- * processor on which those releases were tested. */
+ * processor on which those releases were tested. Under PBFT, the faulty members alone cannot make it assume another
+ * processor than its own, which would keep it out of the cluster. */
 static enum processor unreported_processor(const struct node *n)
 {
     if (!n->bootstrap.started_empty || n->cluster_version > n->faults->first_version) {
         return n->opt.processor;
     }
+    uint32_t n_others = 0, n_faulty = consensus_is_bft(n->opt.protocol) ? (n->opt.n_members - 1) / 3 : 0;
     for (const struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
-        if (p->member.id != 0 && p->processor.is_bound) {
+        bool has_data =
+            p->member.id != 0 && p->processor.kind != PROCESSOR_UNKNOWN && (p->processor.is_bound || !p->fresh);
+        if (has_data && (p->processor.kind == n->opt.processor || ++n_others > n_faulty)) {
             return p->processor.kind;
         }
     }
@@ -215,8 +219,24 @@ static void drop_bound_entries(struct node *n, struct node_group *g)
     }
 }
 
+/* A PBFT replica learns only from its peers which entries follow its stable checkpoint. Until it has reached the
+ * version that it had before the restart, bound entries may be among them. */
+static void adopt_or_refuse_directory(struct node *n)
+{
+    const struct node_group *g = &n->groups[0];
+    processors_check_directory(n);
+    if (!n->version_too_old && (g->checkpoints == NULL || g->cluster_version >= n->cluster_version)) {
+        n->processors.directory = n->opt.processor;
+        cluster_meta_mark_dirty(n);
+    }
+}
+
 void processors_duty(struct node *n)
 {
+    /* A state transfer forgets the checkpoints which show that the bound entries have been replaced. */
+    if (n->groups[0].checkpoints != NULL && !group_is_bound(&n->groups[0])) {
+        n->groups[0].bound_index = 0;
+    }
     for (uint32_t i = 0; i < n->opt.groups && n->now_ms < n->processors.awaited_until_ms; i++) {
         if (n->groups[i].hosted && n->groups[i].checkpoints == NULL) {
             drop_bound_entries(n, &n->groups[i]);
@@ -228,8 +248,7 @@ void processors_duty(struct node *n)
             cluster_version_check_peer(n, &n->peers[i]);
         }
     }
-    if (n->processors.directory != n->opt.processor && !n->version_too_old && !node_is_bound(n)) {
-        n->processors.directory = n->opt.processor;
-        cluster_meta_mark_dirty(n);
+    if (n->processors.directory != n->opt.processor) {
+        adopt_or_refuse_directory(n);
     }
 }
