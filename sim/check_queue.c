@@ -522,7 +522,7 @@ static void note_joined(const struct sim_node *n, uint64_t topic, slice_t group,
     struct topic_row row;
     for (uint32_t i = 0; i < n->sim->queue->n_topics && group_number(group) != QSIM_NONE && topics_find_id(node_topics(n->node), topic, &row); i++) {
         struct model_topic *t = &n->sim->queue->topics[i];
-        uint8_t bit = slice_eq(slice_str(t->name), row.name) ? (uint8_t)(1u << group_number(group)) : 0;
+        uint8_t bit = (uint8_t)(slice_eq(slice_str(t->name), row.name) ? 1u << group_number(group) : 0);
         t->recorded_groups |= has_terms ? bit & ~t->joined_groups : 0;
         t->joined_groups |= bit;
     }
