@@ -518,6 +518,14 @@ class Cluster:
             return None
         return wait_for('a leader of group 0', look, 20)
 
+    def preferred_leader(self):
+        """Waits until group 0 has the leader that it will keep, and returns that node."""
+        def look():
+            leader = self.leader()
+            with leader.client(proto=3) as client:
+                return client.cmd('CLUSTER.GROUPS')[0]['replicas'][0]['id'] == leader.name and leader
+        return wait_for('the preferred leader', look)
+
     def followers(self):
         leader = self.leader()
         return [n for n in self.nodes if n is not leader]

@@ -218,7 +218,7 @@ def test_idle_workers_write_nothing_and_a_push_wakes_one():
 def test_elements_go_back_if_their_clients_have_gone():
     """The node is frozen while its clients close their connections, so that it finds the results and the closes together."""
     needs_raft('a frozen node proposes no pops under PBFT')
-    with started(env=PATIENT) as cluster, cluster.leader().client() as c:
+    with started(env=PATIENT) as cluster, cluster.preferred_leader().client() as c:
         node = cluster.followers()[0]
         waiters = [block(node, *command) for command in (('BLMPOP', 0, 1, 'l', 'RIGHT', 'COUNT', 3), ('BZPOPMIN', 'z', 0),
                                                          ('BLMOVE', 'from', 'to', 'LEFT', 'RIGHT', 0))]
@@ -241,7 +241,7 @@ def test_elements_go_back_or_aside_if_their_node_dies_before_the_reply():
     needs_raft('a frozen node proposes no pops under PBFT')
     aside = {'UNDELIVERED_POPS': 'aside'}
     with started(5, {**PATIENT, 'REPLICATION_FACTOR': '5'}, per_node={'n4': aside, 'n5': aside}) as cluster:
-        leader = cluster.leader()
+        leader = cluster.preferred_leader()
         node = next(n for n in cluster.nodes[:3] if n is not leader)
         careful = next(n for n in cluster.nodes[3:] if n is not leader)
         waiters = [block(node, 'BLPOP', key, 0) for key in ('q', 'q', 'q', 'retyped')]
@@ -263,7 +263,7 @@ def test_elements_go_back_or_aside_if_their_node_dies_before_the_reply():
 
 def test_a_node_that_comes_back_does_not_deliver_what_was_put_back():
     needs_raft('a frozen node proposes no pops under PBFT')
-    with started(env=PATIENT) as cluster, cluster.leader().client(timeout=30) as c:
+    with started(env=PATIENT) as cluster, cluster.preferred_leader().client(timeout=30) as c:
         node = cluster.followers()[0]
         late = block(node, 'BLPOP', 'q', 0, timeout=60)
         node.signal(signal.SIGSTOP)

@@ -89,14 +89,8 @@ def take_snapshot(node):
 def roles(cluster):
     """Returns the leader and a follower, once the preferred leader leads."""
     wait_raised(cluster)
-    leader = cluster.all[0] if PBFT else wait_for('the preferred leader', lambda: preferred_leader(cluster))
+    leader = cluster.all[0] if PBFT else cluster.preferred_leader()
     return leader, next(node for node in reversed(cluster.all) if node is not leader)
-
-
-def preferred_leader(cluster):
-    leader = cluster.leader()
-    with leader.client(proto=3) as client:
-        return client.cmd('CLUSTER.GROUPS')[0]['replicas'][0]['id'] == leader.name and leader
 
 
 def downloaded(node):
