@@ -5,6 +5,7 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 enum { SETTLE_MS = 5000, LIMIT_BYTES = 8 * 1024 * 1024, VALUE_BYTES = 15000, GRACE_MS = 6000 };
 
@@ -162,6 +163,27 @@ static void test_expired_data_causes_neither_oom_nor_eviction(void **state)
     }
 }
 
+/* The fill is executed twice: it finds no room, and is sent again after the expired keys have been removed. */
+static void test_a_fill_that_waits_for_memory_keeps_its_lease(void **state)
+{
+    (void)state;
+    for (int pbft = 0; pbft < 2; pbft++) {
+        wanted.memory_bytes = LIMIT_BYTES;
+        struct four *f = start(pbft);
+        const char *token = strstr(four_ask(f, 0, 0, "CACHE.LEASE big FILL 600000"), "token\r\n:");
+        assert_non_null(token);
+        char fill[200];
+        snprintf(fill, sizeof fill,
+                 "EVAL \"return redis.call('SET', KEYS[1], string.rep('x', 5e6), 'FILL', ARGV[1])\" 1 big %llu",
+                 strtoull(token + strlen("token\r\n:"), NULL, 10));
+        fill_until_expiry(f, KEYS);
+        assert_string_equal(four_ask(f, leader_of(f), 0, fill), "+OK\r\n");
+        assert_string_equal(four_ask(f, 0, 0, "STRLEN big"), ":5000000\r\n");
+        assert_non_null(strstr(four_ask(f, 0, 0, fill), "-STALEFILL"));
+        four_stop(f);
+    }
+}
+
 /* Keys that keep expiring must not turn the refusal of a write that can never fit into a wait. */
 static void test_a_little_expired_data_does_not_delay_oom(void **state)
 {
@@ -285,6 +307,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(test_expiry_keeps_up_with_writes, reset),
         cmocka_unit_test_setup(test_expired_data_causes_neither_oom_nor_eviction, reset),
+        cmocka_unit_test_setup(test_a_fill_that_waits_for_memory_keeps_its_lease, reset),
         cmocka_unit_test_setup(test_a_little_expired_data_does_not_delay_oom, reset),
         cmocka_unit_test_setup(test_a_replaced_value_without_readers_is_freed_at_once, reset),
         cmocka_unit_test_setup(test_a_replaced_value_stays_for_a_node_without_a_replica, reset),

@@ -108,8 +108,12 @@ static inline bool command_is_conditional(const struct command *cmd)
            (cmd->traits & (TRAIT_FREES | TRAIT_EXPIRY_ONLY) && cmd->names[0].kind == NAME_KEY);
 }
 
-/* Returns true if `token` is a valid lease to fill the key (CACHE.LEASE). Otherwise the reply has an error. */
-bool key_may_fill(struct command_context *c, slice_t name, uint64_t token);
+/* Opens a key for writing if `token` is a valid lease to fill it (CACHE.LEASE). The command must then call
+ * key_close_fill(), whether or not it has written. Otherwise it returns false, and the reply has an error. */
+bool key_open_fill(struct command_context *c, slice_t name, uint64_t token, enum key_type expected, struct key *key);
+
+/* Ends the leases to fill the key, unless the command waits for memory and will be sent again. */
+void key_close_fill(struct command_context *c, slice_t name);
 
 /* Ends the newest lease to fill the key, and wakes the clients that wait for it. Returns false after an error. */
 bool key_abandon_fill(struct command_context *c, slice_t name);

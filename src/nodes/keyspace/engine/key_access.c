@@ -1,5 +1,6 @@
 /* Opens and modifies keys for command functions, either in a group's store or in one cached copy. It also keeps the
  * undo log, with which cluster version 8 takes back a transaction or an MSET that runs into a limit. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/execution.h"
 
@@ -244,14 +245,11 @@ bool key_open_read(struct command_context *c, slice_t name, enum key_type expect
     return opened;
 }
 
-bool key_open_write(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
+/* Even a write that finds nothing to do, such as DEL of an absent key, says that the source of the key has changed. It
+ * ends the lease to fill the key, and the clients that wait for that lease must notice. */
+static bool end_fill(struct command_context *c, slice_t name)
 {
     struct execution *x = c->run;
-    if (!open_key(c, name, expected, key)) {
-        return false;
-    }
-    /* Even a write that finds nothing to do, such as DEL of an absent key, says that the source of the key has changed.
-     * It ends the lease to fill the key, and the clients that wait for that lease must notice. */
     if (x->line == NULL && !(c->cmd->traits & TRAIT_EXPIRY_ONLY) && cache_sm_filling(cache_machine(x->g), name)) {
         if (command_lacks_entry(c)) {
             return false;
@@ -260,6 +258,11 @@ bool key_open_write(struct command_context *c, slice_t name, enum key_type expec
         note_write(x, name);
     }
     return true;
+}
+
+bool key_open_write(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
+{
+    return open_key(c, name, expected, key) && end_fill(c, name);
 }
 
 bool key_abandon_fill(struct command_context *c, slice_t name)
@@ -275,10 +278,18 @@ bool key_abandon_fill(struct command_context *c, slice_t name)
     return true;
 }
 
-bool key_may_fill(struct command_context *c, slice_t name, uint64_t token)
+bool key_open_fill(struct command_context *c, slice_t name, uint64_t token, enum key_type expected, struct key *key)
 {
     return command_needs_store(c) && !command_lacks_entry(c) &&
-           cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply);
+           cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply) && open_key(c, name, expected, key) &&
+           (c->run->g->cluster_version >= FEATURE_SLOW_FILLS || end_fill(c, name));
+}
+
+void key_close_fill(struct command_context *c, slice_t name)
+{
+    if (!unit_awaits_memory(&c->run->current)) {
+        end_fill(c, name);
+    }
 }
 
 void key_load_guard(struct command_context *c, struct key *key, slice_t resource)

@@ -164,32 +164,40 @@ static void notify_set(struct command_context *c, const struct key *key, const s
     }
 }
 
-static void set_key(struct command_context *c, struct set_options *o)
+static void set_opened_key(struct command_context *c, struct set_options *o, struct key *key)
 {
-    struct key key;
-    slice_t value = c->argv[o->value_arg];
-    bool needs_string = o->returns_old || o->condition >= IF_EQUAL, guard_raised = false;
-    if ((o->expiry.kind != EXPIRY_OMITTED && !expiry_option_resolve(c, &o->expiry)) ||
-        !command_string_fits(c, value.len) || (o->fill_arg != 0 && !key_may_fill(c, c->argv[1], o->fill_token)) ||
-        !key_open_write(c, c->argv[1], needs_string ? KEY_STRING : KEY_ANY, &key) ||
-        (o->fence_arg != 0 && !apply_fence(c, o, &key, &guard_raised))) {
-        return;
-    }
-    bool done, changes = false;
-    if (!test_condition(c, o, &key, &done) || !reply_set(c, o, &key, done)) {
+    bool done, changes = false, guard_raised = false;
+    if ((o->fence_arg != 0 && !apply_fence(c, o, key, &guard_raised)) || !test_condition(c, o, key, &done) ||
+        !reply_set(c, o, key, done)) {
         return;
     }
     if (done) {
-        key.large = c->large_arg == o->value_arg;
-        key.filled = o->fill_arg != 0;
-        changes = assign(c, &key, value, &o->expiry);
+        key->large = c->large_arg == o->value_arg;
+        key->filled = o->fill_arg != 0;
+        changes = assign(c, key, c->argv[o->value_arg], &o->expiry);
     }
     if (o->condition == ALWAYS && o->fence_arg == 0 && o->expiry.kind <= EXPIRY_PX) {
         key_overwritten(c);
     }
     /* A token counts as seen even if the command's own condition has failed. */
-    if ((guard_raised || changes) && key_modified(c, &key) && changes) {
-        notify_set(c, &key, &o->expiry);
+    if ((guard_raised || changes) && key_modified(c, key) && changes) {
+        notify_set(c, key, &o->expiry);
+    }
+}
+
+static void set_key(struct command_context *c, struct set_options *o)
+{
+    struct key key;
+    enum key_type expected = o->returns_old || o->condition >= IF_EQUAL ? KEY_STRING : KEY_ANY;
+    if ((o->expiry.kind != EXPIRY_OMITTED && !expiry_option_resolve(c, &o->expiry)) ||
+        !command_string_fits(c, c->argv[o->value_arg].len)) {
+        return;
+    }
+    if (o->fill_arg == 0 && key_open_write(c, c->argv[1], expected, &key)) {
+        set_opened_key(c, o, &key);
+    } else if (o->fill_arg != 0 && key_open_fill(c, c->argv[1], o->fill_token, expected, &key)) {
+        set_opened_key(c, o, &key);
+        key_close_fill(c, c->argv[1]);
     }
 }
 
