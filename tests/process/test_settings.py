@@ -17,9 +17,8 @@ def run_server(env, *flags):
     with tempfile.TemporaryFile('w+') as written:
         proc = subprocess.Popen([BINARY, 'server', *flags], env=settings, stdin=subprocess.DEVNULL, stdout=written, stderr=written)
         try:
-            def read():
-                written.seek(0)
-                return written.read()
+            def read():  # The server shares the file's offset, so a seek would make it overwrite its first lines.
+                return os.pread(written.fileno(), 1 << 20, 0).decode()
             wait_for('the server to say something or end', lambda: proc.poll() is not None or 'synaxis 0' in read(), 20)
             return proc.poll(), read()
         finally:
