@@ -40,8 +40,8 @@ add_licences() {
     done
     cat - "$work/versions" >"$1/README" <<END
 The program is linked statically with libraries from the Debian packages below. This directory has their licences.
-Their sources are at https://snapshot.debian.org/. To link with another version of one, use the sources of Synaxis
-and tools/archive.sh.
+Debian keeps the sources of these versions in its snapshot archive. To link with another version of a library, use the
+sources of Synaxis and tools/archive.sh.
 
 END
 }
