@@ -234,7 +234,7 @@ struct node_options {
     void (*entropy)(void *out, size_t bytes); /* that nobody can foresee, for salts and passwords; NULL: they follow from the seed */
     void *(*script_memory)(size_t bytes);  /* see lua/scripts.h; NULL: malloc is searched */
     uint64_t script_fingerprint;      /* scripts_fingerprint; peers with another one are refused */
-    uint64_t portable_fingerprint;    /* The same for scripts_portable_fingerprint, which older releases do not report. */
+    uint64_t portable_fingerprint;    /* Peers that report another scripts_portable_fingerprint are refused too. */
     enum processor processor;         /* The simulator leaves it unknown, which turns off the checks of processors.h. */
     char requirepass[256];            /* empty: no password */
     char requirepass_old[256];        /* as good as that one; empty: none */
