@@ -6,6 +6,8 @@ wrapped = {
     'clock_nanosleep', 'nanosleep', 'usleep', 'fork', 'pthread_create', 'pthread_join', 'pthread_cond_wait'],
   'fast_start' : ['access_catalogue_new'],
   'redis_replies' : ['redisConnectUnixWithTimeout', 'redisSetTimeout', 'redisCommandArgv', 'redisFree', 'nanosleep'],
+  'replication_stream' : ['write_batch_lane', 'write_batch_server', 'lane_add', 'write_batch_count_slow_command', 'write_batch_commit',
+    'write_batch_empty_database', 'import_select', 'import_copy'],
 }
 wraps = {}
 foreach file, functions : wrapped
@@ -39,6 +41,7 @@ fuzz_targets = {
   'raft_messages' : [consensus_dep],
   'rdb_files' : [rdb_dep],
   'redis_replies' : [io_store_dep, wraps['redis_replies']],
+  'replication_stream' : [cli_dep, wraps['replication_stream']],
   'resp_commands' : [communication_dep, utils_dep],
   'resp_replies' : [communication_dep, utils_dep, jansson_dep],
   'scripts' : [fake_host_dep],

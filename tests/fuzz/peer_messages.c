@@ -144,7 +144,7 @@ static void say(uint8_t kind, uint8_t argument, slice_t payload)
         return;
     case PEER_FORWARD_REPLY:
         m.u.forward_reply = (struct peer_forward_reply){.req = last_request(),
-                                                        .status = (uint8_t)(argument % (FORWARD_REFUSED + 1)),
+                                                        .status = (uint8_t)(argument % (FORWARD_WAITING + 1)),
                                                         .payload = payload,
                                                         .number = next_number()};
         break;

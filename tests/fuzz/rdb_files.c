@@ -1,7 +1,10 @@
 /* Fuzzes the RDB reader, with a file after the letter F, or after P with a DUMP payload that lacks its checksum. The
- * size of the pieces in which a file arrives must not matter, and every value must survive re-encoding. */
+ * size of the pieces in which a file arrives must not matter, and every value must survive re-encoding.
+ *
+ * After the letter H comes a HyperLogLog string. One that is accepted must keep its count when it is rewritten. */
 #include "fuzz_input.h"
 
+#include "rdb/hll.h"
 #include "rdb/reader.h"
 #include "rdb/writer.h"
 
@@ -97,8 +100,26 @@ static void check_payload(slice_t input)
     free(payload);
 }
 
+static void check_hyperloglog(slice_t counter)
+{
+    if (hll_check(counter) > HLL_SPARSE) {
+        return;
+    }
+    struct hll_union all = {0};
+    struct buf merged = {0}, added = {0}, again = {0};
+    hll_union_add(&all, counter);
+    hll_union_encode(&all, counter, &merged);
+    syn_assert(hll_check(buf_slice(&merged)) <= HLL_SPARSE && hll_count(buf_slice(&merged)) == hll_union_count(&all));
+    syn_assert(hll_count(counter) >= 0);
+    if (hll_add(counter, &counter, 1, &added)) {
+        syn_assert(hll_check(buf_slice(&added)) <= HLL_SPARSE && !hll_add(buf_slice(&added), &counter, 1, &again));
+    }
+    buf_fini(&merged);
+    buf_fini(&added);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct fuzz_case CASES[] = {{'F', check_file}, {'P', check_payload}};
+    static const struct fuzz_case CASES[] = {{'F', check_file}, {'P', check_payload}, {'H', check_hyperloglog}};
     return run_case(CASES, COUNT(CASES), slice_of(data, size));
 }
