@@ -166,7 +166,11 @@ static void one_log_done(struct one_node *o)
 /* What other threads have done since the last turn. */
 static void one_works(struct one_node *o)
 {
+    if (o->workers_wait) {
+        return;
+    }
     uint32_t n = o->n_works;
+    o->works_done += n;
     struct effect works[sizeof o->works / sizeof o->works[0]];
     memcpy(works, o->works, sizeof works);
     o->n_works = 0;

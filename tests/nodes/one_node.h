@@ -52,6 +52,8 @@ struct one_node {
     uint32_t discards;   /* EF_DISCARD so far */
     struct effect works[16]; /* EF_WORK that the next turn finds done */
     uint32_t n_works;
+    bool workers_wait;   /* While this is set, no EF_WORK is done. */
+    uint32_t works_done;
     struct buf received; /* The content of the snapshot that the node has last received and written. */
     uint64_t unread_ms;  /* of every event from now on */
 };

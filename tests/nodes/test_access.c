@@ -395,6 +395,32 @@ static void test_users_outlive_the_process(void **state)
     one_stop(&o);
 }
 
+static void test_simultaneous_logins_share_one_hash(void **state)
+{
+    (void)state;
+    static const char *const LOGINS[] = {"AUTH alice secret\r\n", "AUTH alice wrong\r\n", "AUTH alice secret\r\n",
+                                         "AUTH bob secret\r\n", "AUTH alice secret\r\n"};
+    enum { COUNT = sizeof LOGINS / sizeof LOGINS[0], FIRST = 2 };
+    static struct one_node o;
+    one_start(&o, 1);
+    one_open(&o, 1, DOOR_RESP);
+    assert_string_equal(one_ask(&o, 1, "ACL SETUSER alice on >secret"), "+OK\r\n");
+    assert_string_equal(one_ask(&o, 1, "ACL SETUSER bob on >other"), "+OK\r\n");
+    o.workers_wait = true;
+    o.works_done = 0;
+    for (conn_id_t i = 0; i < COUNT; i++) {
+        one_open(&o, FIRST + i, DOOR_RESP);
+        one_send(&o, FIRST + i, LOGINS[i]);
+    }
+    o.workers_wait = false;
+    one_run(&o, 2000);
+    for (conn_id_t i = 0; i < COUNT; i++) {
+        assert_non_null(strstr(one_take(&o, FIRST + i), strstr(LOGINS[i], "alice secret") ? "+OK" : "-WRONGPASS"));
+    }
+    assert_int_equal(o.works_done, 3);
+    one_stop(&o);
+}
+
 /* An ACL file that was written before RESTORE existed must not keep its node from starting. */
 static void test_restore_does_not_leave_the_default_user_open(void **state)
 {
@@ -416,6 +442,7 @@ int main(void)
                                        cmocka_unit_test(test_passwords_match_their_hashes),
                                        cmocka_unit_test(test_a_change_needs_the_current_version),
                                        cmocka_unit_test(test_a_full_table_accepts_changes_that_fit),
+                                       cmocka_unit_test(test_simultaneous_logins_share_one_hash),
                                        cmocka_unit_test(test_users_outlive_the_process)};
     catalogue = access_catalogue_new();
     int failed = cmocka_run_group_tests_name("access", tests, NULL, NULL);

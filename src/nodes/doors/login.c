@@ -140,18 +140,45 @@ static void check_password(void *what)
     }
 }
 
+static void login_work_free(void *what)
+{
+    struct login_work *w = what;
+    sodium_memzero(w->password.ptr, w->password.len);
+    buf_fini(&w->user);
+    buf_fini(&w->password);
+    buf_fini(&w->hashes);
+    free(w);
+}
+
+/* Resumes the logins that wait with the same user and password as `verified`. They need no hash any more, which matters
+ * when all clients of an application reconnect at once. */
+static void resume_same_logins(struct node *n, const struct login_work *verified)
+{
+    list_each_safe (it, &n->doors->logins) {
+        struct login_work *w = CONTAINER_OF(it, struct login_work, link);
+        struct conn *c = conn_find(n, w->conn);
+        if (c != NULL && c->login.pending && slice_eq(buf_slice(&w->user), buf_slice(&verified->user)) &&
+            sodium_memcmp(w->mac, verified->mac, sizeof w->mac) == 0) {
+            list_remove(&w->link);
+            login_work_free(w);
+            resume(n, c);
+        }
+    }
+}
+
 static void hash_next(struct node *n);
 
 static void password_checked(struct node *n, void *what)
 {
     struct login_work *w = what;
-    n->doors->hashing = false;
-    hash_next(n);
     struct access_account *a = access_account(n, buf_slice(&w->user));
     struct conn *c = conn_find(n, w->conn);
     if (w->correct && a != NULL && slice_eq(buf_slice(&a->passwords), buf_slice(&w->hashes))) {
         account_mark_verified(a, w->mac);
+        resume_same_logins(n, w);
     }
+    n->doors->hashing = false;
+    hash_next(n);
     if (c == NULL || !c->login.pending) {
         return;
     }
@@ -162,16 +189,6 @@ static void password_checked(struct node *n, void *what)
     } else {
         query_leader(n, c);
     }
-}
-
-static void login_work_free(void *what)
-{
-    struct login_work *w = what;
-    sodium_memzero(w->password.ptr, w->password.len);
-    buf_fini(&w->user);
-    buf_fini(&w->password);
-    buf_fini(&w->hashes);
-    free(w);
 }
 
 /* Returns the waiting check whose client address has the fewest failed logins, or NULL. Checks whose client has gone
