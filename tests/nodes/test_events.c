@@ -199,6 +199,34 @@ static void unreported_groups_are_counted(void **state)
     assert_non_null(strstr(text, "\"more\":0,\"unseen\":2}"));
 }
 
+/* Returns the view "locks" after the peer has reported seven locks of group 0 in `term`. This node is in term 5. */
+static const char *locks_reported_in_term(uint32_t term)
+{
+    char part[128];
+    snprintf(part, sizeof part, "{\"held\":7,\"reported\":[{\"group\":0,\"term\":%u}]}", term);
+    one_stop(&o);
+    one_start(&o, 3);
+    one_open(&o, WATCHER, DOOR_HTTP);
+    one_peer_link(&o, PEER);
+    one_leader_says(&o, (struct raft_msg){.type = MSG_HEARTBEAT, .from = PEER, .term = 5});
+    watch("locks");
+    peer_sends_view("locks", part);
+    one_run(&o, 1200);
+    return one_take(&o, WATCHER);
+}
+
+static void a_deposed_leader_adds_nothing(void **state)
+{
+    (void)state;
+    const char *text = locks_reported_in_term(5);
+    assert_non_null(strstr(text, "\"held\":7"));
+    assert_non_null(strstr(text, "\"unseen\":1}"));
+    assert_null(strstr(text, "reported"));
+    text = locks_reported_in_term(4);
+    assert_null(strstr(text, "\"held\":7"));
+    assert_non_null(strstr(text, "\"unseen\":2}"));
+}
+
 static void a_subscribed_peer_receives_views(void **state)
 {
     (void)state;
@@ -229,6 +257,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(excess_events_are_counted_as_lost, begin, end),
         cmocka_unit_test_setup_teardown(any_input_from_peers_gives_valid_json, begin, end),
         cmocka_unit_test_setup_teardown(unreported_groups_are_counted, begin, end),
+        cmocka_unit_test_setup_teardown(a_deposed_leader_adds_nothing, begin, end),
         cmocka_unit_test_setup_teardown(a_subscribed_peer_receives_views, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

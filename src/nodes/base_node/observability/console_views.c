@@ -74,16 +74,44 @@ slice_t views_part_of(struct node *n, const struct view *v, node_id_t member)
     return part->at_ms != 0 && n->now_ms - part->at_ms <= WATCH_MS ? buf_slice(&part->text) : SLICE_NONE;
 }
 
-void views_put_reported(struct node *n, struct buf *b)
+/* Adds the member "reported" to the JSON object in `part`. It lists the groups that the part covers, with their terms.
+ */
+static void add_reported(struct node *n, struct buf *part)
 {
     uint32_t count = 0;
-    buf_append_str(b, "\"reported\":[");
+    part->len--;
+    buf_append_str(part, ",\"reported\":[");
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (views_reports_group(n, &n->groups[i])) {
-            buf_printf(b, "%s{\"group\":%u}", count++ > 0 ? "," : "", i);
+            buf_printf(part, "%s{\"group\":%u,\"term\":%llu}", count++ > 0 ? "," : "", i,
+                       (unsigned long long)n->groups[i].term);
         }
     }
-    buf_append_str(b, "],");
+    buf_append_str(part, "]}");
+}
+
+struct term_check {
+    const struct node *n;
+    bool is_outdated;
+};
+
+static void check_term(void *arg, slice_t reported)
+{
+    struct term_check *check = arg;
+    uint64_t group = json_number_of(reported, "group"), term = json_number_of(reported, "term");
+    /* Programs before cluster version 9 send no term. */
+    check->is_outdated |= group < check->n->opt.groups && term != 0 && term < check->n->groups[group].term;
+}
+
+/* Returns true if a part of a joined view covers a group in an earlier term than this node knows. Its figures may be
+ * stale, and would be added to those of the group's new leader. */
+static bool is_outdated(const struct node *n, const struct view *v, slice_t part)
+{
+    struct term_check check = {.n = n};
+    if (v->kind == VIEW_JOINED) {
+        json_each(part, "reported", (const char *const[]){NULL}, check_term, &check);
+    }
+    return check.is_outdated;
 }
 
 /* Returns true if the group's leader has sent a part, but runs a program too old to list the groups that it covers. */
@@ -109,7 +137,6 @@ void views_put_unreported(struct node *n, const struct view *v, struct json_merg
     for (uint32_t i = span.first; i < span.first + span.count; i++) {
         unseen += !json_merge_has(all, "reported", "group", i) && !is_reported_by_older_program(n, v, &n->groups[i]);
     }
-    json_merge_remove(all, "reported");
     put_unseen(all, unseen);
 }
 
@@ -127,9 +154,13 @@ static uint32_t views_from_peers(const struct node *n, uint32_t views)
 static void refresh_own_part(struct node *n, uint32_t i)
 {
     struct view_part *part = &n->views.own[i];
-    if (part->at_ms == 0 || n->now_ms - part->at_ms >= FRESH_MS) {
+    const struct view *v = view_at(i);
+    if (part->at_ms == 0 || n->now_ms - part->at_ms >= FRESH_MS || is_outdated(n, v, buf_slice(&part->text))) {
         buf_clear(&part->text);
-        view_at(i)->put(n, &part->text);
+        v->put(n, &part->text);
+        if (v->kind == VIEW_JOINED) {
+            add_reported(n, &part->text);
+        }
         if (part->text.len > LIMIT_HTTP_BODY_BYTES) { /* PEER_VIEW cannot carry it, so it counts as not reported. */
             buf_fini(&part->text);
         }
@@ -153,7 +184,7 @@ static void join(struct node *n, uint32_t i)
     for (uint32_t at = 0; at < n->opt.n_members; at++) { /* Member order keeps the rows stable between updates. */
         const struct node_member *m = &n->opt.members[at];
         slice_t part = views_part_of(n, v, m->id);
-        if (part.len == 0) {
+        if (part.len == 0 || is_outdated(n, v, part)) {
             missing++;
             continue;
         }
@@ -170,6 +201,7 @@ static void join(struct node *n, uint32_t i)
     if (v->after_join != NULL) {
         v->after_join(n, &j);
     }
+    json_merge_remove(&j, "reported");
     json_merge_finish(&j, &all);
     if (!slice_eq(buf_slice(&all), buf_slice(&w->shown[i]))) {
         buf_swap(&all, &w->shown[i]);

@@ -115,11 +115,8 @@ bool views_reports_group(const struct node *n, const struct node_group *g);
 /* Returns a member's part of a watched view, or an empty slice if the member has not sent one recently. */
 slice_t views_part_of(struct node *n, const struct view *v, node_id_t member);
 
-/* Appends the JSON member "reported", which lists the groups that this node's part covers, followed by a comma. */
-void views_put_reported(struct node *n, struct buf *b);
-
 /* Adds the field "unseen" to the merged view `v`. It counts the service's groups that no part covers, because they have
- * no leader or their leader did not answer. Each part must call views_put_reported. */
+ * no leader or their leader did not answer. */
 void views_put_unreported(struct node *n, const struct view *v, struct json_merge *all, uint8_t service);
 
 #endif

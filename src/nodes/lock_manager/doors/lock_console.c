@@ -14,9 +14,7 @@ static void put_locks(struct node *n, struct buf *b)
             lock_sm_summarize(lock_machine(g), group_log_now(n, g), &s);
         }
     }
-    buf_put_u8(b, '{');
-    views_put_reported(n, b);
-    buf_printf(b, "\"held\":%llu,\"waiting\":%llu,\"resources\":[", (unsigned long long)s.held,
+    buf_printf(b, "{\"held\":%llu,\"waiting\":%llu,\"resources\":[", (unsigned long long)s.held,
                (unsigned long long)s.waiting);
     buf_append_slice(b, buf_slice(&s.resources));
     buf_printf(b, "],\"more\":%llu,\"graph\":[", (unsigned long long)s.more);

@@ -167,9 +167,7 @@ static void put_queues(struct node *n, struct buf *b)
     struct topics_writer s = {.n = n, .b = b, .scan_budget = SCAN_MAX};
     const struct node_group *directory = &n->groups[topics_group(n)];
     uint32_t count = queue_largest_topics(n, topics), shown = 0, rows = views_rows(n);
-    buf_put_u8(b, '{');
-    views_put_reported(n, b);
-    buf_append_str(b, "\"topics\":[");
+    buf_append_str(b, "{\"topics\":[");
     for (; shown < count && shown < rows && b->len < VIEW_BYTES; shown++) {
         buf_append_str(b, shown > 0 ? "," : "");
         put_topic(&s, &topics[shown]);
