@@ -62,7 +62,7 @@ static uint32_t cost_of(const uint64_t *sets)
     for (uint32_t i = 0; i < n; i++) {
         uint32_t load = 0;
         for (uint32_t g = 0; g < after.groups; g++) {
-            load += sets[g] >> i & 1;
+            load += (uint32_t)(sets[g] >> i & 1);
             cost += ((sets[g] & ~nodes_of(&before, g)) >> i & 1) != 0;
         }
         cost += load * load * COPY_COSTS_MAX;
