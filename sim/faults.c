@@ -353,6 +353,10 @@ void faults_heal(struct sim *s)
         if (n->up && s->upgraded && n->opt.version_max < CLUSTER_VERSION_NEWEST) { /* it was not a member when the others were raised */
             sim_node_die(s, n, DEATH_PROCESS);
         }
+        /* A program of cluster version 1 cannot report its NODE_TYPE. The real one cannot even join a cluster that is divided by it. */
+        if (n->up && s->has_node_types && n->opt.version_max == CLUSTER_VERSION_FIRST) {
+            sim_node_die(s, n, DEATH_PROCESS);
+        }
         if (leave > 0 && may_stay_dead(s, n) && prng_chance(&s->prng, 500000)) {
             leave--;
             sim_node_die(s, n, DEATH_POWER);
