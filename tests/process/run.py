@@ -35,6 +35,8 @@ RELEASES = ('3d04532', 'a027c02', '68e3423')  # oldest first
 MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30
 # A test waits for most of its time, so a core is busy only with several of them.
 JOBS_PER_CORE, JOBS_MAX = 4, 16
+# Chromium keeps a core busy by itself, so only this many of the jobs may be tests that use it.
+BROWSERS_MAX = 3
 # A test that has timed out gets this long to print its traceback and the logs of its nodes.
 REPORT_SECONDS = 20
 LONG_FACTOR = 5  # multiplies the time limit of the tests in suites.LONG
@@ -181,6 +183,17 @@ def time_limit(name, timeout):
     return timeout * (LONG_FACTOR if listed(name, suites.LONG) else 1)
 
 
+def startable(ready, running, jobs):
+    """Returns the first of the ready tests for which there is room beside the running ones."""
+    chosen = list(running)
+    for name in ready:
+        if len(chosen) >= jobs:
+            break
+        if not listed(name, suites.BROWSER) or sum(listed(other, suites.BROWSER) for other in chosen) < BROWSERS_MAX:
+            chosen.append(name)
+    return chosen[len(running):]
+
+
 def results(names, jobs, timeout, scratch):
     """Runs the tests and yields (name, exit code, output, seconds, CPU seconds) as each ends. A test waits for the releases that it needs."""
     waiting, running = {name: releases_of(name) for name in names}, {}
@@ -189,7 +202,8 @@ def results(names, jobs, timeout, scratch):
         while waiting or running:
             if unbuilt and not builder:
                 builder = spawn(os.devnull, functools.partial(build_release, unbuilt[0]))
-            for name in [name for name, needed in waiting.items() if needed.isdisjoint(unbuilt)][:jobs - len(running)]:
+            ready = [name for name, needed in waiting.items() if needed.isdisjoint(unbuilt)]
+            for name in startable(ready, [test.name for test in running.values()], jobs):
                 del waiting[name]
                 path = os.path.join(scratch, name)
                 running[spawn(path, functools.partial(run_one, name, time_limit(name, timeout)))] = Running(name, path, time.monotonic())
