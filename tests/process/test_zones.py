@@ -1,5 +1,6 @@
 """NODE_ZONE spreads the groups, and `status`, the console and the metrics say how many failures the cluster survives."""
 import json
+import pathlib
 import re
 import shutil
 
@@ -78,6 +79,7 @@ def test_a_running_cluster_is_spread_over_zones_and_survives_the_loss_of_one():
         with Load(nodes, workers=2) as load:
             for node, zone in zip(nodes, 'aabbcc'):
                 restart(cluster, node, NODE_ZONE=f'eu-1{zone}')
+            wait_for('n3 to store every zone', lambda: pathlib.Path(nodes[2].data, 'KNOWN').read_bytes().count(b'eu-1') == len(nodes))
             wait_spread(nodes)
             assert [node['zone'] for node in wait_survives(nodes, 1, 1)['nodes']] == [f'eu-1{zone}' for zone in 'aabbcc']
             assert 'survives 1 node failure and 1 zone failure.' in run(nodes, 'status').stdout
