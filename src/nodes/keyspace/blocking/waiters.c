@@ -202,9 +202,12 @@ static void pop_done(struct node *n, void *arg, struct reply a)
         w->source->claimed -= w->claimed;
     }
     w->source = NULL;
+    /* If a repeated WAIT no longer finds its handover, the client may already have its reply. Its node decides
+     * whether to wait again, because a waiter without a client would pop a second element. */
+    bool must_ask_again = result.outcome == POP_AGAIN && (!executed || w->repeats);
     w->serving = w->repeats = false;
     mark_keys_of(waiters_of(n), w);
-    if (w->dropped || (!executed && result.outcome == POP_AGAIN)) {
+    if (w->dropped || must_ask_again) {
         send_back(n, w);
     } else if (result.outcome != POP_AGAIN) {
         set_result(n, w, &result, 0);
