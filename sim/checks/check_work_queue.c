@@ -4,8 +4,15 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 
-/* Without faults, this is enough for a consumer to join, and for a message to reach it. */
-enum { HANDOVER_US = 1000000 };
+enum { HANDOVER_US = 1000000, PBFT_HANDOVER_DELAYS = 80 };
+
+/* Returns a time that, without faults, is enough for a consumer to join and for a message to reach it. Under PBFT that
+ * takes several rounds of about ten network delays each, which exceeds a second on the slowest networks. */
+static uint64_t handover_us(const struct sim *s)
+{
+    uint64_t rounds_us = consensus_is_bft(s->o.protocol) ? (uint64_t)PBFT_HANDOVER_DELAYS * s->latency_us_mean : 0;
+    return rounds_us > HANDOVER_US ? rounds_us : HANDOVER_US;
+}
 
 /* Returns true if another message of the key comes first. A redriven message takes its turn after a later one. */
 static bool key_is_taken(const struct model_partition *p, struct model_position *pos, uint64_t offset)
@@ -61,7 +68,7 @@ void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, const str
                         const struct model_pend *x)
 {
     bool was_ready = x->delivery == 0 && m->due_ms == 0 && (m->key == 0 || !s->queue->topics[topic].config.ordered);
-    if (!s->queue->polite || !was_ready || s->now_us < m->applied_us + HANDOVER_US || has_reached_limits(s)) {
+    if (!s->queue->polite || !was_ready || s->now_us < m->applied_us + handover_us(s) || has_reached_limits(s)) {
         return;
     }
     for (uint32_t i = 0; i < s->n_clients && !s->failed; i++) {
@@ -69,7 +76,7 @@ void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, const str
         const struct queue_ask *a =
             s->clients[i].state == CLIENT_WAITS && o->kind == OP_QUEUE ? queue_ask_of(s, o) : NULL;
         if (a != NULL && a->kind == ASK_CONSUME && a->topic == topic && a->group == group &&
-            o->sent_version >= FEATURE_SHARED_GROUPS && s->now_us >= o->sent_us + HANDOVER_US) {
+            o->sent_version >= FEATURE_SHARED_GROUPS && s->now_us >= o->sent_us + handover_us(s)) {
             sim_fail(s, "Q16: the message of o%llu has waited while client %u of g%u was idle",
                      (unsigned long long)m->op, i, group);
         }
