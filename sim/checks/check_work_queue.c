@@ -6,8 +6,9 @@
 
 enum { HANDOVER_US = 1000000, PBFT_HANDOVER_DELAYS = 80 };
 
-/* Returns a time that, without faults, is enough for a consumer to join and for a message to reach it. Under PBFT that
- * takes several rounds of about ten network delays each, which exceeds a second on the slowest networks. */
+/* Returns a time that, without faults, is enough for a consumer to join and for a message to reach it. The first
+ * command of a consumer group makes five requests in sequence. Under PBFT each takes up to two rounds of four messages,
+ * and a message on an ordered link takes up to twice the mean delay. That exceeds a second on the slowest networks. */
 static uint64_t handover_us(const struct sim *s)
 {
     uint64_t rounds_us = consensus_is_bft(s->o.protocol) ? (uint64_t)PBFT_HANDOVER_DELAYS * s->latency_us_mean : 0;
