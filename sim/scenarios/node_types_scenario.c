@@ -143,8 +143,8 @@ uint32_t node_types_replicas(const struct sim *s, uint32_t group, uint32_t facto
     struct service_layout served = initial_layout(s);
     uint32_t eligible = 0;
     for (uint32_t i = 0; i < s->n_nodes && leader != NULL; i++) {
-        eligible +=
-            s->nodes[i].member && (layout_group_services(&served, group) & ~node_member_services(leader, i + 1)) == 0;
+        uint32_t has = layout_node_services(&served, node_member_services(leader, i + 1));
+        eligible += s->nodes[i].member && (layout_group_services(&served, group) & ~has) == 0;
     }
     return eligible < factor ? eligible : factor;
 }
