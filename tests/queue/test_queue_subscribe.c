@@ -72,6 +72,31 @@ static void existing_positions_are_unchanged(void **state)
     world_fini(&w);
 }
 
+/* Otherwise a new consumer group would claim at every empty Raft group before it reached those with messages. */
+static void a_new_position_offers_only_its_messages(void **state)
+{
+    (void)state;
+    uint8_t parts[PARTITIONS][12];
+    for (uint32_t partition = 0; partition < PARTITIONS; partition++) {
+        le32_put(parts[partition], partition);
+        le64_put(parts[partition] + 4, 1);
+    }
+    const struct queue_claim claim = {.topic = WORLD_TOPIC,
+                                      .group = slice_str("g"),
+                                      .consumer = slice_str("c"),
+                                      .count = 1,
+                                      .shared = true,
+                                      .n_parts = PARTITIONS,
+                                      .parts = slice_of(parts, sizeof parts)};
+    open_at_version(FEATURE_SHARED_GROUPS);
+    subscribe("g");
+    assert_int_equal(queue_sm_offer(w.sm, &claim).level, 0);
+    world_pub(&w, 1, "m");
+    assert_int_equal(queue_sm_offer(w.sm, &claim).level, 1);
+    assert_int_equal(queue_sm_offer(w.sm, &claim).messages, 1);
+    world_fini(&w);
+}
+
 /* An older release cannot decode the operation, so a newer replica in the same cluster must not apply it. */
 static void an_older_cluster_version_refuses_it(void **state)
 {
@@ -117,6 +142,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(other_groups_do_not_delete_its_messages),
         cmocka_unit_test(existing_positions_are_unchanged),
+        cmocka_unit_test(a_new_position_offers_only_its_messages),
         cmocka_unit_test(an_older_cluster_version_refuses_it),
         cmocka_unit_test(a_late_forget_spares_a_newer_group_of_the_same_name),
         cmocka_unit_test(late_requests_do_not_revive_a_forgotten_group),

@@ -49,9 +49,10 @@ static struct queue_offer position_offer(const struct queue_sm *sm, const struct
 }
 
 /* The offer is not empty when a claim at this position would be answered now, or would make or take over the position.
+ * With `skips_unused`, taking over a position that nobody has claimed at does not count, because it frees no messages.
  */
 static struct queue_offer part_offer(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c,
-                                     uint32_t i)
+                                     uint32_t i, bool skips_unused)
 {
     static const struct queue_offer ANSWERED = {1, 1};
     struct claim_part part = {le32_get(c->parts.ptr + (size_t)i * 12), le64_get(c->parts.ptr + (size_t)i * 12 + 4)};
@@ -64,14 +65,15 @@ static struct queue_offer part_offer(const struct queue_sm *sm, const struct top
     const struct consumer *owner = pos->owner;
     bool other = part.generation > 0 && owner != NULL && !slice_eq(consumer_name(owner), c->consumer);
     struct queue_offer offer = position_offer(sm, pos, c->no_ack);
-    return offer.level == 0 && !t->config.stream && (part.generation != pos->generation || other) ? ANSWERED : offer;
+    bool takes_over = (part.generation != pos->generation || other) && !(skips_unused && pos->generation == 0);
+    return offer.level == 0 && !t->config.stream && takes_over ? ANSWERED : offer;
 }
 
 bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c)
 {
     const struct topic *t = topic_live(sm, c->topic);
     for (uint32_t i = 0; i < c->n_parts; i++) {
-        if (part_offer(sm, t, c, i).level > 0) {
+        if (part_offer(sm, t, c, i, false).level > 0) {
             return true;
         }
     }
@@ -95,7 +97,7 @@ struct queue_offer queue_sm_offer(const struct queue_sm *sm, const struct queue_
     const struct topic *t = topic_live(sm, c->topic);
     struct queue_offer best = {0};
     for (uint32_t i = 0; i < c->n_parts; i++) {
-        struct queue_offer offer = part_offer(sm, t, c, i);
+        struct queue_offer offer = part_offer(sm, t, c, i, true);
         best.messages += offer.level == best.level ? offer.messages : 0;
         best = offer.level > best.level ? offer : best;
     }
