@@ -411,8 +411,8 @@ bool group_clock_inspect(const struct node *n, uint32_t group, struct clock_view
         .log_ms = group_log_now(n, g),
         .key_ms = group_clock_read_ms(n, g) + g->clock.downtime_ms,
         .idle_limit_ms = idle_limit_ms(g),
-        .recorded =
-            g->clock.anchored && entry->index == 0 && entry->retry_ms <= n->now_ms && g->last_time == g->applied_time,
+        .recorded = g->clock.anchored && entry->index == 0 && entry->retry_ms <= n->now_ms &&
+                    g->last_time == g->applied_time && g->clock_duty.unapplied_ms == 0,
         .precise = wall_clock_is_precise(n),
         .in_step = wall_clock_is_precise(n) && g->clock_duty.unapplied_ms == 0 && !needs_origin(n, g, &unused),
         .alone = n->wall.clocks == 1,

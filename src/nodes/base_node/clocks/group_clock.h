@@ -93,7 +93,7 @@ bool group_clock_apply(struct node *n, struct node_group *g, const struct applie
 struct clock_view {
     uint64_t term, log_ms, key_ms;
     uint64_t idle_limit_ms; /* The longest time that the services allow the group to go without an entry. */
-    bool recorded;          /* The group's origin_ms is known, and no entry is in flight or waiting for a retry. */
+    bool recorded;          /* origin_ms is known, and no entry is in flight, awaits a retry or is due for a pause. */
     bool precise;           /* The result of wall_clock_is_precise. */
     bool in_step;           /* Key time agrees with the wall clocks. */
     bool alone;             /* No other node's wall clock is known. */
