@@ -2,6 +2,7 @@
  * clients' sockets (docs/internals/simulator.md, "Blocking pops"). */
 #include "checks/check_keyspace.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/blocking/handover.h"
 #include "nodes/keyspace/machine/handover_table.h"
 #include "utils/array.h"
@@ -41,7 +42,7 @@ static void pop_executed(struct sim *s, const struct executed_unit *x, struct re
         sim_fail(s, "BP-once: entry %llu has a pop that no client sent", (unsigned long long)x->index);
         return;
     }
-    if (q->moves_left > 0) {
+    if (q->moves_left > q->moves_forgotten) {
         if (result.outcome != POP_FAILED) {
             sim_fail(s, "BP-once: op %llu moved a second element", (unsigned long long)q->op);
         }
@@ -115,6 +116,7 @@ static bool end_handover(struct sim *s, const struct executed_unit *x, const str
     }
     if (handover->pop.verb == VERB_BLMOVE && action != HANDOVER_RETURN) {
         q->moves_left++;
+        q->moves_forgotten += action == HANDOVER_EXPIRE && x->version < FEATURE_LATE_REQUESTS;
         check_move(s, q);
         return false;
     }

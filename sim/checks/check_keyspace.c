@@ -237,7 +237,8 @@ void engine_check_applied(struct sim_node *n, uint32_t group, const struct appli
     struct unit_result result;
     struct executed_pop pop;
     bool has_pop = keyspace_on(s) && executed_pop_next(&pops, &pop);
-    struct executed_unit x = {.group = group, .index = e->index, .log_ms = e->time_ms};
+    struct executed_unit x = {
+        .group = group, .index = e->index, .log_ms = e->time_ms, .version = node_group_version(n->node, group)};
     if (keyspace_on(s)) {
         x.call = (struct model_call){.memory = &s->keys->memory,
                                      .now_ms = e->time_ms + n->node->groups[group].clock.downtime_ms,

@@ -42,6 +42,7 @@ struct keyspace_request {
     /* A blocking pop may be executed again after its elements have gone back. */
     uint32_t written_position; /* the execution whose elements were written to the socket, or 0 */
     uint32_t moves_left;       /* the executions of a BLMOVE that were not reversed */
+    uint32_t moves_forgotten;  /* those of them that expired below FEATURE_LATE_REQUESTS, which leaves no record */
     bool was_connected;        /* its client had not closed the connection when the reply was written */
     bool reported_no_pop;
 };
@@ -102,7 +103,7 @@ struct sim_keys {
 
 /* A unit that a group has executed. */
 struct executed_unit {
-    uint32_t group;
+    uint32_t group, version;
     uint64_t index, log_ms;
     slice_t body; /* of its result */
     struct model_call call;
