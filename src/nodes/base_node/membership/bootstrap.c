@@ -254,13 +254,13 @@ void bootstrap_adopt_layout(struct node *n, slice_t settings)
     }
 }
 
-/* Returns true if this node must wait for a reply to its proposal without a time limit. Normally it gives up after
- * JOIN_MS and joins as a new node. If the groups are divided among services, however, it may be the only initial
- * replica of a group, which no other node could create. A reply is certain, because every release that can divide
- * groups answers BOOTSTRAP_PROPOSE. */
+/* Returns true if this node must wait for a reply to its proposal without a time limit. It may be an initial member,
+ * and a group never elects a leader if half of its initial replicas are not created. Only release 0.3 does not answer
+ * BOOTSTRAP_PROPOSE. While the cluster may consist of such nodes, this one joins as a new node after JOIN_MS. */
 static bool expects_reply(const struct node *n)
 {
-    return n->layout.n_classes > 0 && !consensus_is_bft(n->opt.protocol);
+    return (n->layout.n_classes > 0 || n->cluster_version > CLUSTER_VERSION_FIRST) &&
+           !consensus_is_bft(n->opt.protocol);
 }
 
 void bootstrap_start(struct node *n, bool has_state)
@@ -381,19 +381,6 @@ bool bootstrap_expects(const struct node *n, const struct node_peer *p)
            n->bootstrap.sealed_seq != 0 || !layout_is_durable(n);
 }
 
-/* Returns true if a linked peer is bootstrapping, or has bootstrapped, the same cluster as this node, and has not
- * reported that this node was left out. */
-static bool has_bootstrapping_peer(const struct node *n)
-{
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        const struct node_peer *p = &n->peers[i];
-        if (peer_linked(p) && (p->bootstrap.key == bootstrap_key(n) || !layout_is_durable(n))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void bootstrap_duty(struct node *n)
 {
     struct bootstrap *f = &n->bootstrap;
@@ -404,7 +391,7 @@ void bootstrap_duty(struct node *n)
     /* A cluster already exists. Wait for up to JOIN_MS to learn whether this node is one of its initial members. */
     if (f->waiting && n->cluster_id != 0 && !expects_reply(n) && !consensus_is_bft(n->opt.protocol) && !MUTANT("F2")) {
         f->join_deadline_ms = f->join_deadline_ms != 0 ? f->join_deadline_ms : n->now_ms + JOIN_MS;
-        f->waiting = has_bootstrapping_peer(n) && n->now_ms < f->join_deadline_ms;
+        f->waiting = n->now_ms < f->join_deadline_ms;
     }
     if (f->waiting) {
         try_seal(n);

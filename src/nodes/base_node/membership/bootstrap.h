@@ -32,8 +32,8 @@ struct bootstrap {
     uint64_t log_seq; /* The log write that holds the groups' first entries; 0 if none is pending. */
     /* When the proposal is sent again, and when a warning about the wait was last logged. */
     uint64_t retry_ms, warned_ms;
-    /* An empty node that finds an existing cluster may be one of its initial members. At this time it stops waiting for
-     * a peer to confirm that, and joins as a new node. 0 until it has found such a cluster. */
+    /* An empty node that finds an existing cluster may be one of its initial members. If that cluster may be too old
+     * to say so, the node stops waiting at this time, and joins as a new node. 0 until it has found such a cluster. */
     uint64_t join_deadline_ms;
 };
 
