@@ -15,6 +15,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -176,6 +177,17 @@ int clock_gettime(clockid_t id, struct timespec *t)
         t->tv_nsec = (long)(ns % 1000000000);
     }
     return r;
+}
+
+/* The caller computed the deadline from a shifted clock, but the kernel's is not shifted. Without this, a wait would
+ * last longer by the whole shift. Only the size of the deadline shows which clock it belongs to. */
+int pthread_cond_timedwait(pthread_cond_t *restrict cond, pthread_mutex_t *restrict mutex, const struct timespec *restrict until)
+{
+    int is_wall = until->tv_sec > 1000000000;
+    int64_t shift_ms = is_wall ? control->wall_ms : control->monotonic_ms - control->asleep_ms;
+    int64_t ns = (int64_t)until->tv_sec * 1000000000 + until->tv_nsec - shift_ms * 1000000;
+    struct timespec real = {.tv_sec = (time_t)(ns / 1000000000), .tv_nsec = (long)(ns % 1000000000)};
+    return NEXT(pthread_cond_clockwait)(cond, mutex, is_wall ? CLOCK_REALTIME : CLOCK_MONOTONIC, ns > 0 ? &real : &(struct timespec){0});
 }
 
 int gettimeofday(struct timeval *restrict tv, void *restrict zone)
