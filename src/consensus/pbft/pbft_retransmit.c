@@ -102,12 +102,28 @@ static bool has_pending_work(const struct pbft *r)
     return has_work;
 }
 
+/* Requests the decided batches again that are still missing. Retransmitted votes do not cause that, because they change
+ * nothing, and only the primary that proposed a batch retransmits it. The size of the batch is unknown, so the wait
+ * allows for the largest. */
+static void refetch_batches(struct pbft *r)
+{
+    uint64_t wait_ms = r->o.resend_ms + PBFT_BATCH_BYTES_MAX / PBFT_SLOW_BYTES_PER_MS;
+    for (uint64_t i = 0; i < r->window && !r->halted; i++) {
+        struct pbft_slot *s = &r->slots[i];
+        if (s->seq > r->exec.seq && s->decided && !pbft_has_body(s, &s->decided_digest) &&
+            r->now_ms >= s->fetch_sent_ms + wait_ms) {
+            pbft_fetch(r, s, &s->decided_digest, pbft_peers_mask(r));
+        }
+    }
+}
+
 void pbft_retransmit_turn(struct pbft *r)
 {
     if (r->now_ms < r->resend_at_ms) {
         return;
     }
     r->resend_at_ms = r->now_ms + r->o.resend_ms;
+    refetch_batches(r);
     r->idle = has_pending_work(r) ? 0 : r->idle + 1;
     if (r->idle % PBFT_IDLE_RESENDS != 0) {
         return;
