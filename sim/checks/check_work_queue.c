@@ -65,6 +65,24 @@ void queue_check_member(struct sim *s, const struct sim_op *o)
     }
 }
 
+/* Returns true if messages may still be on their way to the consumer, in a reply that travels in tiny pieces. Each few
+ * pieces take a round trip, and the consumer is not idle meanwhile. */
+static bool awaits_pieces(const struct sim *s, const struct queue_ask *a)
+{
+    uint64_t consumer = queue_consumer_hash(a->consumer);
+    const struct model_topic *t = &s->queue->topics[a->topic];
+    for (uint32_t k = 0; k < t->n_parts && s->r->reached[BOUND_WHOLE_REPLY_BYTES] > 0; k++) {
+        struct model_position *pos = &t->parts[k].positions[a->group];
+        for (uint64_t o = 0; pos->exists && o < t->parts[k].count; o++) {
+            const struct model_pend *x = model_pend(pos, o);
+            if (x->state == MODEL_OUT && x->consumer == consumer && !x->seen) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, const struct model_message *m,
                         const struct model_pend *x)
 {
@@ -77,7 +95,8 @@ void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, const str
         const struct queue_ask *a =
             s->clients[i].state == CLIENT_WAITS && o->kind == OP_QUEUE ? queue_ask_of(s, o) : NULL;
         if (a != NULL && a->kind == ASK_CONSUME && a->topic == topic && a->group == group &&
-            o->sent_version >= FEATURE_SHARED_GROUPS && s->now_us >= o->sent_us + handover_us(s)) {
+            o->sent_version >= FEATURE_SHARED_GROUPS && s->now_us >= o->sent_us + handover_us(s) &&
+            !awaits_pieces(s, a)) {
             sim_fail(s, "Q16: the message of o%llu has waited while client %u of g%u was idle",
                      (unsigned long long)m->op, i, group);
         }
