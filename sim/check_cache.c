@@ -203,7 +203,8 @@ void cache_check_applied(void *arg, uint32_t group, uint64_t index, slice_t op, 
     }
     for (uint32_t i = 0; i < out->n_touched && !s->failed; i++) {
         uint32_t k = key_number(s, out->touched[i].key);
-        if (k < CSIM_KEYS) {
+        /* A stream's key may be in a group of the queue nodes, apart from the cached string of the same name. */
+        if (k < CSIM_KEYS && node_cache_group(n->node, out->touched[i].key) == group) {
             TRACE(s, "group %u index %llu: %s has version %llu, entry kind %u%s", group, (unsigned long long)index, s->cache->keys[k].name,
                   (unsigned long long)out->touched[i].version, op.ptr[0], out->touched[i].exists ? "" : ", gone");
             memory_became(s, k);
