@@ -115,10 +115,12 @@ def use_library(machine, folder):
 def is_back(machine):
     machine.wait('the node', 'curl -sf http://127.0.0.1:8000/readyz')
     assert machine.run('redis-cli -p 7379 GET price') == '12'
-    assert 'web' in machine.run('synaxis lock list')
+    holder = machine.run('synaxis lock info web')
+    assert 'alice' in holder, holder
 
 
 def killed(machine):
+    machine.run('redis-cli -p 7379 LOCK.ACQUIRE web EXCLUSIVE OWNER alice TTL 3600000')
     before = machine.run('pgrep -x synaxis')
     machine.run('systemctl kill --signal=KILL synaxis')
     machine.wait('another process', f'pgrep -x synaxis | grep -vx {before}')
