@@ -4,6 +4,7 @@ foreach t : [
   'access',
   'audit',
   'bad_input',
+  'bootstrap',
   'cleanup',
   'consumers',
   'consumer_watches',
