@@ -172,7 +172,8 @@ def test_a_failed_fsync_stops_the_node_and_the_cluster_goes_on():
             faults[victim.name].set(sync_errno=errno.EIO, limit=1)
             code = victim.wait(20)
             assert code > 0, f'it must stop by itself and not with success: {code}'
-            assert 'sync' in victim.log().lower() and 'Input/output error' in victim.log(), victim.log()[-400:]
+            # The call that fails usually flushes the log, but it can also belong to the metadata file or a new segment.
+            assert 'Input/output error; the process must stop' in victim.log(), victim.log()[-400:]
             begun = load.count()
             wait_for('clients to go on', lambda: load.moved_on(begun, 100), 30)
             victim.start()
