@@ -329,7 +329,7 @@ LONG = """
     test_legacy test_install.test_a_clone_is_installed_and_works_without_its_sources
     test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
     test_job_sizes test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths
-    test_upgrade_layouts test_compat_layouts test_compat_data.test_stored_by_a_cluster_whose_members_changed
+    test_upgrade test_upgrade_layouts test_compat_layouts test_compat_data.test_stored_by_a_cluster_whose_members_changed
 """.split()
 
 # These test the storage layer, so under Raft their data is on the real disk. Other tests keep their data in memory if there is room.
