@@ -518,13 +518,20 @@ class Cluster:
             return None
         return wait_for('a leader of group 0', look, 20)
 
+    def settle_leaders(self):
+        """Moves each group's leadership to its preferred leader, and waits until all nodes know that leader.
+
+        A new cluster does the same by itself three seconds after its elections, which can be in the middle of a test.
+        """
+        def transfers(node):
+            with node.client() as client:
+                return client.cmd('CLUSTER.REBALANCE')
+        wait_for('the leaders to settle', lambda: PBFT or all(transfers(node) == 0 for node in self.all))
+
     def preferred_leader(self):
         """Waits until group 0 has the leader that it will keep, and returns that node."""
-        def look():
-            leader = self.leader()
-            with leader.client(proto=3) as client:
-                return client.cmd('CLUSTER.GROUPS')[0]['replicas'][0]['id'] == leader.name and leader
-        return wait_for('the preferred leader', look)
+        self.settle_leaders()
+        return self.leader()
 
     def followers(self):
         leader = self.leader()

@@ -113,6 +113,7 @@ def lines(policy, wanted, noloop=False):
     needs_one_program('it has no events')
     needs_raft('there are no lines')
     with Cluster(3, env={'CACHE_WRITE_POLICY': policy, 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '60000'}) as cluster:
+        cluster.settle_leaders()
         with Events(cluster.nodes[2], 'protocol') as seen, cluster.nodes[0].client(3) as one, cluster.nodes[1].client() as two:
             if noloop:
                 wait_raised(cluster)
@@ -137,6 +138,7 @@ def test_a_line_that_is_flushed_and_written_again():
     needs_one_program('it has no events')
     needs_raft('there are no lines')
     with Cluster(3, env={'CACHE_WRITE_POLICY': 'back', 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '300'}) as cluster:
+        cluster.settle_leaders()
         with Events(cluster.nodes[1], 'protocol') as seen, cluster.nodes[0].client() as client:
             client.cmd('SET', 'k', '1')
             seen.event(kind='line', key='k', node='n1', to='E', bus='Flush')

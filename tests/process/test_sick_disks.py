@@ -28,6 +28,7 @@ def faulty_cluster(count=3, env=PATIENT):
         faults = {node: Faults(node) for node in cluster.all}
         cluster.start()
         wait_raised(cluster)
+        cluster.settle_leaders()
         yield cluster, faults
 
 
@@ -155,6 +156,7 @@ def test_a_leader_whose_redis_hangs_hands_over():
             node.env.update(store.of_node(node.name))
         cluster.start()
         wait_raised(cluster)
+        cluster.settle_leaders()
         sick = leader_of_database_0(cluster)
         stores[sick].proc.send_signal(signal.SIGSTOP)
         with sick.client(timeout=60) as client:
