@@ -99,7 +99,9 @@ enum {
     /* A Raft leader attaches the pops of waiting clients to the batch that may bring their elements. */
     FEATURE_ATTACHED_POPS = 9,
     FEATURE_PORTABLE_SCRIPTS = 9, /* Scripts have the results of x86-64 on arm64 too (processors.h). */
-    CLUSTER_VERSION_NEWEST = 9,
+    /* A pause extends a deadline once, instead of stopping log time (docs/internals/long-commands.md). */
+    FEATURE_BOUNDED_PAUSES = 10,
+    CLUSTER_VERSION_NEWEST = 10,
 };
 
 /* Returns the cluster version for which a leader on this node writes the group's entries. It is never lower than the
