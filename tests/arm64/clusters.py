@@ -5,7 +5,7 @@ import subprocess
 
 import edge_cases
 from harness import BINARY, CALM, Cluster, acquire, cluster_version, released, retry, wait_for
-from programs import RELEASE, arm64, arm64_release
+from programs import NEWEST_VERSION, RELEASE, arm64, arm64_release
 from test_backup import back_up
 from test_divergence import wait_compared
 
@@ -72,7 +72,7 @@ def store_edge_cases(node, share):
 
 def test_a_new_mixed_cluster_under_raft():
     with Cluster(3, env=SETTINGS, sharded=True, start=False) as cluster:
-        start(cluster, (arm64(), BINARY, arm64()), 9)
+        start(cluster, (arm64(), BINARY, arm64()), NEWEST_VERSION)
         say(cluster.all[0], 'QUEUE.CREATE', 'jobs')
         store(cluster.all[0], 'first')
         for _ in range(70):
@@ -92,7 +92,7 @@ def test_a_new_mixed_cluster_under_raft():
 def test_a_new_mixed_cluster_under_pbft():
     """With a node of each kind down in turn, every quorum needs both kinds to agree."""
     with Cluster(4, env=SETTINGS, pbft=True, start=False) as cluster:
-        start(cluster, (arm64(), BINARY, arm64(), BINARY), 9)
+        start(cluster, (arm64(), BINARY, arm64(), BINARY), NEWEST_VERSION)
         say(cluster.all[0], 'QUEUE.CREATE', 'jobs')
         for share, node in enumerate(cluster.all[:2]):
             node.kill()
@@ -116,7 +116,7 @@ def upgrade_and_mix(release, program, other, old_value, pbft=False):
             restart(last, program, empty=True)
             cluster.wait_ready()
             say(first, 'CLUSTER.UPGRADE')
-        wait_version(cluster, 9)
+        wait_version(cluster, NEWEST_VERSION)
         store(first, 'new')
         restart(last, other, empty=True)
         cluster.wait_ready()
@@ -161,7 +161,7 @@ def test_a_backup_moves_but_not_a_directory_with_older_entries():
             store(node, 'old')
             restart(node, program)
             cluster.wait_ready()
-            for refusals in (1, 2):  # The second time, the cluster has version 9 but its log is older.
+            for refusals in (1, 2):  # The second time, the cluster has the newest version but its log is older.
                 restart(node, other)
                 assert node.wait() != 0 and node.log().count(MOVED) == refusals
                 rescue = subprocess.run([other, 'rescue', node.data, '--yes'], env={**os.environ, **target.env}, capture_output=True, text=True, check=False)
@@ -171,5 +171,5 @@ def test_a_backup_moves_but_not_a_directory_with_older_entries():
                 say(node, 'CLUSTER.UPGRADE')
             back_up(cluster, backup)
             subprocess.run([other, 'restore', backup], env={**os.environ, **target.env}, capture_output=True, check=True)
-            start(restored, [other], 9)
+            start(restored, [other], NEWEST_VERSION)
             expect_stored(restored, 'old', value)

@@ -7,7 +7,7 @@ import time
 
 import edge_cases
 from harness import BINARY, SLOW, Cluster, cluster_version, released, retry, wait_for
-from programs import BUILD, RELEASE, arm64, arm64_release, configure, run
+from programs import BUILD, NEWEST_VERSION, RELEASE, arm64, arm64_release, configure, run
 from random_commands import Commands
 from random_geo_counters import GeoAndCounters
 from random_hashes_zsets import HashesAndSortedSets
@@ -76,12 +76,12 @@ def all_scripts():
 
 
 def test_scripts_have_the_results_of_x86_64():
-    with server(BINARY, 9) as x86, server(arm64(), 9) as arm:
+    with server(BINARY, NEWEST_VERSION) as x86, server(arm64(), NEWEST_VERSION) as arm:
         expect_equal(x86, arm, all_scripts())
 
 
 def test_commands_have_the_results_of_x86_64():
-    with server(BINARY, 9) as x86, server(arm64(), 9) as arm:
+    with server(BINARY, NEWEST_VERSION) as x86, server(arm64(), NEWEST_VERSION) as arm:
         expect_equal(x86, arm, list(edge_cases.commands()))
         for seed in range(SEED, SEED + SEQUENCES):
             for generator in (Commands(seed, 1), ListCommands(seed, 1), HashesAndSortedSets(seed, 1, True), GeoAndCounters(seed, 1)):

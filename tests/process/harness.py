@@ -139,7 +139,7 @@ def cluster_version(node):
 
 def _version_of(release):
     """Returns the cluster version of the clusters that a binary of released() creates."""
-    return {'3d04532': 1, 'a027c02': 6, '68e3423': 8}[os.path.basename(release).split('-')[1][:7]]
+    return {'3d04532': 1, 'a027c02': 6, '68e3423': 8, 'f38ca02': 9}[os.path.basename(release).split('-')[1][:7]]
 
 
 def wait_raised(cluster):
