@@ -18,6 +18,6 @@ from ._queue import Queue
 from ._time import Duration
 from ._worker import DeadLetter, Message
 
-__version__ = '0.7.0'
+__version__ = '0.8.0'
 __all__ = ['Cache', 'Client', 'DeadLetter', 'DeniedError', 'Duration', 'Error', 'Lock', 'LockLostError', 'LockedError',
            'Message', 'Queue', 'RefusedError', 'StoppedError', 'UnavailableError', 'UnknownOutcomeError', 'connect']
