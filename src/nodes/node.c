@@ -112,7 +112,7 @@ static void node_log_done(struct node *n, uint64_t seq, uint64_t flush_us)
     n->log_done = seq > n->log_done ? seq : n->log_done;
     uint64_t counted_us = flush_us < 2 * QUICK_FLUSH_US ? flush_us : 2 * QUICK_FLUSH_US; /* One stall does not make a disk slow. */
     n->usual_flush_us = (n->usual_flush_us * 7 + counted_us) / 8;
-    disk_health_on_written(n);
+    disk_health_on_written(n, flush_us / 1000);
     metrics_observe_us(&n->metrics, METRIC_WAL_FSYNC_SECONDS, flush_us);
     while (n->waits_count > 0) {
         struct persist_wait *w = &n->waits[n->waits_head];
@@ -321,7 +321,7 @@ static void node_space(struct node *n, uint64_t level)
     n->disk.low = low;
     if (n->space_low != low) {
         n->space_low = low;
-        n->low_bytes = 0;
+        peer_condition_announce(n);
         node_log(n, low ? LOG_ERROR : LOG_INFO, ABOUT(DISK_SPACE),
                  low ? "disk is full: new writes are refused until there is room" : "disk has room again: writes go on");
     }

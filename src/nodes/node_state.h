@@ -92,7 +92,7 @@ struct node {
      * space_full means that the current segment cannot grow either. */
     bool space_low, space_full;
     enum store_reach store_reach;
-    uint64_t low_bytes;  /* bytes of writes accepted while space_low is set */
+    struct space_ration ration;
     uint64_t held_bytes; /* memory used by log entries and by messages that are still in RAM */
     struct snapshot_disk disk;
     /* The number of log blocks that this data directory has ever made durable. Peers remember it, and so notice if the

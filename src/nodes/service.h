@@ -195,8 +195,15 @@ struct txn_ops {
  * applied. That result requires reads_may_repeat. QUERY_NEEDS_ROUND discards the reply too, because the read has used
  * data that a lease does not cover. It is executed again after a ReadIndex round. */
 enum query_result { QUERY_DONE, QUERY_LATER, QUERY_REPEAT, QUERY_NEEDS_ROUND, QUERY_UNKNOWN };
-/* How a write affects disk space. SPACE_NONE means that the request is not written to the log. */
-enum space_need { SPACE_CONSUMES, SPACE_FREES, SPACE_NONE };
+/* How a write affects disk space. A full disk accepts more of the later kinds (base_node/routing/full_disk.h). */
+enum space_need {
+    SPACE_CONSUMES,
+    SPACE_LITTLE, /* It only reads, or adds a few bytes to an existing key. */
+    SPACE_RENEWS, /* It extends a lock, a session or an expiry. */
+    SPACE_FREES,
+    SPACE_NONE,    /* It is not written to the log. */
+    SPACE_DEPENDS, /* It depends on the state, so intercept_write must call full_disk_admit(). */
+};
 
 /* A service: its description and its hooks. Unless its comment says otherwise, a hook may be NULL, which means that the
  * service has nothing to do. Hooks that concern the node or a group are called for every service, in the order of

@@ -175,7 +175,9 @@
     X(WAL_BYTES_TOTAL, COUNTER, "synaxis_wal_bytes_total", NONE, "Bytes written to the log.")                             \
     X(WAL_SIZE_BYTES, GAUGE, "synaxis_wal_size_bytes", NONE, "Size of the log's segments.")                               \
     X(WAL_SPACE_LOW, GAUGE, "synaxis_wal_space_low", NONE,                                                             \
-      "1 while writes are refused because the disk is nearly full, else 0.")                                           \
+      "1 while the disk is full except for its reserve, else 0.")                                                      \
+    X(DISK_HEADROOM_BYTES, GAUGE, "synaxis_disk_headroom_bytes", NONE,                                                 \
+      "Free space that is left until the disk counts as full. Absent if it is not known.")                             \
     X(WAL_STALLED, GAUGE, "synaxis_wal_stalled", NONE,                                                                 \
       "1 while the disk has completed no write to the log for 2 s although one is waiting, else 0.")                   \
     X(WAL_STALLS_TOTAL, COUNTER, "synaxis_wal_stalls_total", NONE, "Times that synaxis_wal_stalled became 1.")         \

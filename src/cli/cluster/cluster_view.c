@@ -204,6 +204,7 @@ static void attach_report(struct view *view, const struct node_report *r)
     if (status.len > prefix && memcmp(status.ptr, not_ready, prefix) == 0) {
         copy_text(slice_of(status.ptr + prefix, status.len - prefix), m->not_ready, sizeof m->not_ready);
     }
+    copy_text(node_report_info(r, "node_warning"), m->warning, sizeof m->warning);
     m->rows = xcalloc(view->n_groups, sizeof *m->rows);
     struct reader rows = rows_of(buf_slice(&r->groups));
     for (uint32_t g = 0; g < view->n_groups && next_row(&rows, &row); g++) {

@@ -41,6 +41,7 @@ struct member {
      * cluster version that it runs; and how many groups that it leads are moving replicas. Each may be VIEW_UNKNOWN. */
     uint64_t silent_ms, newest_version, cluster_version, groups_moving;
     char not_ready[256]; /* Why its /readyz fails. Empty if it does not, or if the node did not say. */
+    char warning[128];   /* What ails it although it may be ready, as words that follow its name. */
     bool same_members;   /* It answered, and its member list, with the types, is that of the view. */
     bool changing_view;  /* Its PBFT replica waits for a new view, and does not vote meanwhile. */
 };

@@ -54,6 +54,8 @@ bool describe_node_problem(const struct member *m, struct buf *out)
         buf_printf(out, "%s is not ready (%s)", m->id, m->not_ready);
     } else if (m->report == NULL) {
         describe_silence(m, out);
+    } else if (m->warning[0] != '\0') {
+        buf_printf(out, "%s %s", m->id, m->warning);
     } else {
         return false;
     }

@@ -90,6 +90,15 @@ static void info_stats(struct node *n, struct buf *b)
     }
 }
 
+/* Returns what ails this node although it may be ready, as words that follow its name, or "". */
+static const char *node_warning(const struct node *n)
+{
+    if (disk_is_slow(n)) {
+        return "has a slow disk";
+    }
+    return "";
+}
+
 static void info_synaxis(struct node *n, struct buf *b)
 {
     uint32_t led = 0, leaderless = 0, linked = 0, moving = 0;
@@ -111,6 +120,7 @@ static void info_synaxis(struct node *n, struct buf *b)
     char status[320];
     node_status_line(n, status, sizeof status);
     buf_printf(b, "groups_moving:%u\r\nnode_status:%s\r\n", moving, status);
+    buf_printf(b, "node_warning:%s\r\n", node_warning(n));
     members_info_removed(n, b);
 }
 

@@ -12,6 +12,8 @@ enum {
     /* The other replicas count as quicker if they commit a probe in this fraction of the time that this disk has taken.
      * If all disks are equally slow, a probe takes at least as long as any single write. */
     QUICKER_TIMES = 3,
+    /* A write is slow from this duration on. It is also the interval at which probes are checked. */
+    SLOW_MS = 100,
     /* A slow write or a stall counts against the disk for this long. */
     MEMORY_MS = 10 * 1000,
     /* A single write predicts the next one only up to this duration. A longer one may be a hang that has ended. */
@@ -31,9 +33,11 @@ void disk_health_on_write(struct node *n, uint64_t bytes)
     h->given_bytes += bytes;
 }
 
-void disk_health_on_written(struct node *n)
+void disk_health_on_written(struct node *n, uint64_t flush_ms)
 {
     struct disk_health *h = &n->disk_health;
+    h->flush_ms = flush_ms;
+    h->slow_ms = flush_ms < SLOW_MS ? 0 : h->slow_ms + (flush_ms < DISK_STALL_MS / 2 ? flush_ms : DISK_STALL_MS / 2);
     if (disk_is_stalled(n)) {
         h->suspect_until_ms = n->now_ms + MEMORY_MS;
         node_log(n, LOG_INFO, ABOUT(DISK_STALL), "the disk writes again, after a stall of %llu ms",
@@ -65,6 +69,11 @@ bool disk_is_overloaded(const struct node *n)
 bool disk_is_stalled(const struct node *n)
 {
     return n->disk_health.wait_ms >= DISK_STALL_MS;
+}
+
+bool disk_is_slow(const struct node *n)
+{
+    return n->disk_health.slow_ms >= DISK_STALL_MS && n->now_ms < n->disk_health.written_ms + MEMORY_MS;
 }
 
 /* Returns how long the next write is expected to take. */

@@ -33,16 +33,18 @@ struct disk_health {
     uint64_t written_ms;       /* when the last write completed */
     uint64_t checked_ms;       /* when wait_ms was last updated */
     uint64_t suspect_until_ms; /* until when a past stall keeps peers from handing leaderships to this node */
+    /* How long the last write took in the store, and the sum for the slow writes since the last quick one. */
+    uint64_t flush_ms, slow_ms;
 };
 
 /* Records a log write of `bytes` that is given to the disk now, with the sequence number node.log_seq. */
 void disk_health_on_write(struct node *n, uint64_t bytes);
 
-/* Records that the log writes up to node.log_done are durable. */
-void disk_health_on_written(struct node *n);
+/* Records that the log writes up to node.log_done are durable, and that the last one took `flush_ms`. */
+void disk_health_on_written(struct node *n, uint64_t flush_ms);
 
-/* Call several times a second. Notices a stall, and then hands over the leaderships of those groups whose other
- * replicas have quicker disks. */
+/* Call several times a second. Notices a disk that has stalled, stays slow or is full, and then hands over the
+ * leaderships of those groups whose other replicas have better disks. */
 void disk_health_duty(struct node *n);
 
 /* Returns the bytes that wait for the disk. The count may include those of the last completed write. */
@@ -54,8 +56,11 @@ bool disk_is_overloaded(const struct node *n);
 /* Returns true if the disk has completed no log write for DISK_STALL_MS, although it has work and room. */
 bool disk_is_stalled(const struct node *n);
 
-/* Returns true if the node should not be given a leadership: its disk has stalled recently, or a write takes longer
- * than an election may. */
+/* Returns true if all recent writes were slow, for DISK_STALL_MS in total. */
+bool disk_is_slow(const struct node *n);
+
+/* Returns true if the node should not be given a leadership: its disk has stalled recently or stays very slow, or a
+ * write takes longer than an election may. */
 bool disk_is_suspect(const struct node *n);
 
 #endif

@@ -20,13 +20,14 @@ enum { LOW_BYTES_MAX = 6 * 1024 * 1024, LOW_ENTRY_BYTES = 512 };
 static bool is_full(struct node *n, const struct service *s, slice_t payload)
 {
     enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
+    n->ration.log_bytes = n->space_low ? n->ration.log_bytes : 0;
     if (!n->space_low || need == SPACE_NONE) {
         return false;
     }
-    if (n->space_full || need == SPACE_CONSUMES || n->low_bytes > LOW_BYTES_MAX) {
+    if (n->space_full || need == SPACE_CONSUMES || n->ration.log_bytes > LOW_BYTES_MAX) {
         return true;
     }
-    n->low_bytes += payload.len + LOW_ENTRY_BYTES;
+    n->ration.log_bytes += payload.len + LOW_ENTRY_BYTES;
     return false;
 }
 

@@ -23,6 +23,14 @@ struct group_space {
     uint64_t next_check_ms;       /* When dead_bytes is computed next. */
     uint64_t retry_ms;            /* The earliest time for the next snapshot attempt. */
     uint64_t receive_retry_ms;    /* The earliest time for the next snapshot transfer, after a failed one. */
+    uint64_t rationed_from;       /* The first ticket that was admitted while disks are full; 0 if there is none. */
+};
+
+/* What the writes that this node has admitted while disks are full have used (base_node/routing/full_disk.h). */
+struct space_ration {
+    uint64_t log_bytes;   /* of entries that no snapshot covers yet */
+    uint64_t grown_bytes; /* by which scripts have enlarged the data */
+    uint64_t text_bytes;  /* of scripts that their groups did not have */
 };
 
 /* Initializes the node's disk accounting, with the free space unknown. */
@@ -65,6 +73,12 @@ void space_transfer_failed(const struct node *n, struct node_group *g);
 
 /* Returns an estimate of the size of the group's state in memory. */
 uint64_t space_estimate_state(const struct node_group *g);
+
+/* Returns the length of the log from the first entry that no snapshot covers. */
+uint64_t space_pinned_log_bytes(const struct node *n);
+
+/* Returns how many more bytes the disk takes before it counts as full, or UINT64_MAX if that is not known. */
+uint64_t space_headroom_bytes(const struct node *n);
 
 /* Returns true if the log may grow beyond its usual size for the sake of a replica that is catching up. */
 bool space_can_hold_log(const struct node *n);

@@ -97,6 +97,8 @@ struct execution {
     bool is_prediction;  /* The result is discarded, so the execution must leave no trace (predictions.h). */
     bool change_counted; /* The current command has been counted in node_group.changes. */
 
+    struct dry_run *dry_run; /* set while a prediction looks for a script's first write (space_need.h) */
+
     /* A command increments this to get a number that no other command of the batch has, even in another unit. */
     uint32_t serial;
 

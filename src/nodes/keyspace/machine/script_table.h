@@ -25,6 +25,8 @@ struct stored_script {
     char sha[SCRIPT_SHA_BYTES + 1];
     bool mentions_publish;
     enum last_run last_run; /* on this replica; a hint that is not replicated */
+    /* By how much its runs have enlarged the data since this group_space.rationed_from. Neither is replicated. */
+    uint64_t grown_bytes, grown_from;
     slice_t text;
     uint8_t bytes[];
 };

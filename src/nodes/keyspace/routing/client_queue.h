@@ -26,6 +26,7 @@ struct unit_route {
     /* The unit is a write that may change nothing. The queue sends it as a read if predict_no_change() agrees. */
     bool skips_log;
     bool frees;         /* see BATCH_FREES */
+    bool alone;         /* a full disk has refused its batch, but may accept it in one of its own */
     bool service_ops;   /* see BATCH_SERVICE_OPS */
     bool may_hand_back; /* its result may be UNIT_HANDED_BACK */
     bool may_block;     /* its handler would then wait for other clients */
