@@ -95,6 +95,7 @@ enum script_abort_reason {
 /* How a request with a SHA was compiled, and how it ended. Only `from_image` may differ between machines. */
 struct script_outcome {
     bool compiled, from_image;
+    bool drew_random, set_seed; /* The script has called math.random, and math.randomseed. */
     enum script_abort_reason aborted;
     uint64_t compile_work; /* 0 if the script was not even compiled, because it is too long or has no budget */
 };

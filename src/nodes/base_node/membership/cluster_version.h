@@ -101,6 +101,7 @@ enum {
     FEATURE_PORTABLE_SCRIPTS = 9, /* Scripts have the results of x86-64 on arm64 too (processors.h). */
     /* A pause extends a deadline once, instead of stopping log time (docs/internals/long-commands.md). */
     FEATURE_BOUNDED_PAUSES = 10,
+    FEATURE_SCRIPT_SEEDS = 10, /* A unit carries the seed of its scripts' random numbers (SCRIPT_INFO_SEED). */
     CLUSTER_VERSION_NEWEST = 10,
 };
 

@@ -28,6 +28,8 @@ struct script_caller {
     size_t rule_bytes;
     slice_t receiver_counts; /* see receiver_counts.h */
     uint64_t lock_ttl_ms;    /* the LOCK_TTL of the client's node, or 0 for LOCK_TTL_MS_DEFAULT */
+    uint64_t seed;           /* of the unit's random numbers, or 0 if it carries none */
+    uint64_t draws;          /* how many numbers have been derived from the seed */
     bool is_local;           /* The client is connected to this node. This must not influence a result. */
 };
 
@@ -84,6 +86,8 @@ struct execution {
     uint32_t version;
     const struct version_limits *limits;
     uint64_t now_ms, wall_ms;
+    /* Outside the log, the `wall_ms` that the batch would have in an entry, or 0. Tentative units use it. */
+    uint64_t tentative_wall_ms;
     struct attached_pops *attached; /* those of the entry, or NULL */
     /* `checks_expiry` is set for a read outside the log while unapplied entries could prevent an expiry up to `now_ms`.
      * `saw_expiry` then records that the result may depend on such an expiry (reads_may_repeat). */
@@ -167,6 +171,14 @@ const struct command *execution_find_command(const struct execution *x, slice_t 
 
 /* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */
 void execute_command(struct command_context *c);
+
+/* Sets *bits to the next random number of the current unit, which is the same in every run of that unit. Returns false
+ * if the unit carries no seed. The caller then uses another source, and must call execution_note_unseeded_draw(). */
+bool execution_draw(struct execution *x, uint64_t *bits);
+
+/* Notes that another run of the unit would draw other numbers. Its scripts then need an entry whatever they have drawn,
+ * or those that write by chance would have to be lucky twice. */
+void execution_note_unseeded_draw(struct execution *x);
 
 /* Counts the current command as a change in INFO, once however often this is called. */
 static inline void execution_count_change(struct execution *x)

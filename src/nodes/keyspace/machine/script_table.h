@@ -27,6 +27,9 @@ struct stored_script {
     enum last_run last_run; /* on this replica; a hint that is not replicated */
     /* By how much its runs have enlarged the data since this group_space.rationed_from. Neither is replicated. */
     uint64_t grown_bytes, grown_from;
+    /* These two are not replicated either. See note_run() in scripting.c. */
+    uint64_t stopped_attempt;
+    bool is_unrepeatable;
     slice_t text;
     uint8_t bytes[];
 };
