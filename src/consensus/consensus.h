@@ -76,6 +76,7 @@ struct consensus_msg {
     uint32_t group;
     node_id_t from;
     node_id_t to;
+    uint64_t from_disk; /* The sender's data directory, or 0 if it is not known. The receiving node sets it from the link. */
     uint64_t numbers[CONSENSUS_MSG_NUMBERS];
     slice_t data; /* borrowed until the next step of the group */
 };
@@ -83,6 +84,8 @@ struct consensus_msg {
 /* What those want to know of a message who are no replicas of its protocol. */
 struct consensus_msg_facts {
     bool to_member;      /* only the group's leader sends it, and only to those that it counts as members */
+    bool grants_pre_vote; /* Under Raft: the receiver's log is at least as up-to-date as the sender's. */
+    bool votes, recovers; /* Under PBFT: the sender reports that it votes, or that it has lost its disk and does not. */
     bool entries, chunk; /* what data is: a run of entries, a part of a snapshot; else the protocol's own */
     const char *promise; /* what the sender must have on its disk before this leaves, in a word; NULL: nothing */
     uint64_t term;       /* ... a hard state of this term or a later one, ... */
@@ -192,7 +195,7 @@ void consensus_free(struct consensus *c);
 void consensus_restore_entries(struct consensus *c, uint64_t first_index, slice_t run, uint32_t n_entries);
 
 /* False refuses voting and campaigning until it is set: a node that lost its disk (P8). It still receives entries and
- * says how far it is, marked so that the leader counts it for nothing. Default true. */
+ * says how far it is, marked so that the leader counts it for nothing. Default true. A PBFT replica decides for itself when it votes again. */
 void consensus_set_may_vote(struct consensus *c, bool may_vote);
 /* Reports that `voter` has lost its replica, and now has the disk `disk`. If that halts a group of two voters, the other
  * one is elected without it, and makes it a learner. This is safe only if no leader of the group ever removes one of two

@@ -151,6 +151,7 @@ struct node {
     uint64_t members_meta_seq;
     struct placement_record placement;
     struct redundancy_record redundancy;
+    struct link_health link_health;
     /* A ring with the names of the latest nodes that this process saw leave the member list, and how many it has seen.
      * They let `synaxis status` tell a removed node from a mistyped name. */
     char removed_members[16][64];

@@ -200,6 +200,9 @@
     X(PEER_BYTES_OUT_TOTAL, COUNTER, "synaxis_peer_bytes_out_total", NONE, "Bytes sent to peers.")                        \
     X(READY, GAUGE, "synaxis_ready", NONE, "1 while /readyz returns 200, else 0. /readyz?verbose gives the reason.")   \
     X(CLUSTER_NODES, GAUGE, "synaxis_cluster_nodes", NONE, "Members of the cluster.")                                     \
+    X(CLUSTER_VERSION, GAUGE, "synaxis_cluster_version", NONE, "The cluster version.")                                 \
+    X(CLUSTER_VERSION_SUPPORTED, GAUGE, "synaxis_cluster_version_supported", NONE,                                     \
+      "The version that the cluster can be raised to. It is the current one while a member is down.")                  \
     X(CLUSTER_QUORUM, GAUGE, "synaxis_cluster_quorum", NONE,                                                           \
       "Members needed for a quorum: a majority, or all but f under PBFT.")                                             \
     X(CLUSTER_NODES_ALIVE, GAUGE, "synaxis_cluster_nodes_alive", NONE,                                                 \

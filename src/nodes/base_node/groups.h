@@ -48,6 +48,10 @@ struct node_group {
     bool dirty;     /* The group is listed in node.dirty, and is processed at the end of this turn. */
     bool disk_lost; /* PBFT only: this replica was a voter, and has lost its disk. */
     bool amnesiac;  /* The replica is new or has lost its disk, and must not vote until it has rejoined (rejoin.c). */
+    /* Whether the configuration names another data directory for this node, and until when a peer's report of that is
+     * valid (recovery/replaced_disk.h). */
+    bool disk_replaced;
+    uint64_t disk_replaced_until_ms;
     uint64_t rejoin_log_seq; /* The log write that records that the replica may vote again; 0 if none is in flight. */
     struct consensus_recovered recover; /* The recovered state, kept from node_new until the first event. */
     const struct store_group *recover_run;

@@ -9,7 +9,9 @@
 #include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/membership/processors.h"
 #include "nodes/base_node/clocks/wall_clock.h"
+#include "nodes/base_node/peers/link_health.h"
 #include "nodes/base_node/peers/master_choice.h"
+#include "nodes/base_node/recovery/replaced_disk.h"
 #include "nodes/node.h"
 #include "utils/buf.h"
 #include "utils/map.h"
@@ -61,6 +63,8 @@ struct node_peer {
     uint64_t conditions_until_ms;
     struct master_exchange master;
     struct wall_sample wall;
+    struct peer_link_health health;
+    struct peer_disks disks;
     /* When to connect next; UINT64_MAX if no attempt is scheduled, for example because the peer connects to this
      * node. */
     uint64_t dial_at_ms;

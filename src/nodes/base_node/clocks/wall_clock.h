@@ -33,6 +33,7 @@ struct wall_clock {
     uint32_t clocks; /* The number of clocks that `agreed` is derived from, including this node's. */
     /* When the peers are polled next. */
     uint64_t poll_ms;
+    uint64_t outvoted_ms; /* Since when this node's clock has been far outside `agreed`; 0 if it is not. */
 };
 
 /* Asks a connected peer for its wall clock. Does nothing under PBFT, or if either node runs a release without
@@ -44,6 +45,10 @@ bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload);
 
 /* Derives the agreed interval from the current samples, and polls the peers when that is due. */
 void wall_clock_update(struct node *n);
+
+/* Returns by how much this node's clock is ahead of the other nodes' clocks, which is negative if it is behind. Returns
+ * 0 unless it is known to be wrong. This also works under PBFT. */
+int64_t wall_clock_error_ms(const struct node *n);
 
 /* Returns true if another node's clock has contributed to the interval, or the cluster has no other member. */
 bool wall_clock_is_confirmed(const struct node *n);

@@ -102,6 +102,8 @@ enum {
     /* A pause extends a deadline once, instead of stopping log time (docs/internals/long-commands.md). */
     FEATURE_BOUNDED_PAUSES = 10,
     FEATURE_SCRIPT_SEEDS = 10, /* A unit carries the seed of its scripts' random numbers (SCRIPT_INFO_SEED). */
+    /* Adds ADMIN_LINKS and ADMIN_REPLACED_DISK. Two nodes use them as soon as both support this version. */
+    FEATURE_FAULT_REPORTS = 10,
     CLUSTER_VERSION_NEWEST = 10,
 };
 
@@ -149,6 +151,9 @@ const char *cluster_version_refusal(const struct node *n, const struct node_peer
  * version and returns true. Returns false if some member has not reported support, either because it runs an older
  * release or because its report has not arrived yet. */
 bool cluster_version_bootstrap(struct node *n, struct node_group *g);
+
+/* Returns the highest version that all members support, or the current one while a member is not linked. */
+uint32_t cluster_version_supported(struct node *n);
 
 /* Checks a CLUSTER.UPGRADE request before it is forwarded. Returns true, with an error in `reply`, if the leader of
  * group 0 runs an older program than this node. */
