@@ -8,6 +8,7 @@
 #include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
+#include "unwell/probes.h"
 
 #include <stdlib.h>
 
@@ -66,6 +67,11 @@ bool client_connect(struct sim *s, struct sim_client *c, uint32_t node)
     return true;
 }
 
+void client_send(struct sim *s, struct sim_client *c, slice_t bytes)
+{
+    to_node(s, &s->conns[c->conn], SIM_CONN_DATA, bytes_new(bytes));
+}
+
 void client_close(struct sim *s, struct sim_client *c)
 {
     if (c->conn < 0) {
@@ -110,15 +116,14 @@ void op_send(struct sim *s, struct sim_client *c, uint64_t op)
     s->ops[op].sent_version = version_of_all_groups(s);
     op_write(s, op, &out);
     c->expect[(c->expect_at + c->expect_count++) % SIM_EXPECT_MAX] = op;
-    struct sim_conn *k = &s->conns[c->conn];
     slice_t all = buf_slice(&out);
     if (all.len > 2 && chance(s, FAULT_CLIENT_SPLIT)) {
         fire(s, FAULT_CLIENT_SPLIT);
         size_t cut = 1 + prng_below(&s->prng, all.len - 1);
-        to_node(s, k, SIM_CONN_DATA, bytes_new(slice_of(all.ptr, cut)));
+        client_send(s, c, slice_of(all.ptr, cut));
         all = slice_of(all.ptr + cut, all.len - cut);
     }
-    to_node(s, k, SIM_CONN_DATA, bytes_new(all));
+    client_send(s, c, all);
     buf_fini(&out);
 }
 
@@ -189,6 +194,8 @@ void client_lost(struct sim *s, struct sim_client *c)
     buf_clear(&c->in);
     if (c->state == CLIENT_WAITS) {
         client_forget(s, c);
+    } else if (c->state == CLIENT_PROBES) {
+        client_wake(s, c, 0);
     }
 }
 
@@ -235,6 +242,7 @@ void client_step(struct sim *s, const struct sim_event *ev)
             client_forget(s, c);
         }
         break;
+    case CLIENT_PROBES: probe_step(s, c); break;
     case CLIENT_STOPPED: break;
     }
 }
@@ -381,7 +389,9 @@ void sim_conn_to_client(struct sim *s, const struct sim_event *ev)
         }
         return;
     }
-    if (k->client_open) {
+    if (k->client_open && c->state == CLIENT_PROBES) {
+        probe_input(s, c, buf_slice(ev->data));
+    } else if (k->client_open) {
         client_input(s, c, buf_slice(ev->data));
     }
     buf_fini(ev->data);

@@ -7,6 +7,7 @@
  * Invariants: X1 without frame faults, an end sees a prefix of what the other sent, in order. X2 a damaged frame is refused. X3 a
  * frame never reaches another life of a node than the one that its link belongs to. */
 #include "sim_internal.h"
+#include "unwell/unwell.h"
 
 #include "communication/peer_codec.h"
 #include "nodes/base_node/clocks/busy.h"
@@ -145,7 +146,7 @@ static void link_down_at(struct sim *s, const struct sim_link *l, uint32_t end, 
 static uint64_t arrival(struct sim *s, struct sim_link *l, uint32_t end, size_t bytes)
 {
     uint32_t from = l->node[1 - end], to = l->node[end];
-    uint64_t at = s->now_us + net_latency(s);
+    uint64_t at = s->now_us + net_latency(s) + unwell_retransmission_us(s, from, to);
     if (net_is_cut(s, from, to)) {
         if (!s->cut_clogs[from][to]) {
             l->broken[end] = true; /* a stream cannot go on behind a hole */

@@ -108,6 +108,12 @@ enum sim_keyspace { SIM_KEYSPACE_DRAWN, SIM_KEYSPACE_SINGLE, SIM_KEYSPACE_SHARDE
 /* How one node fails at the end of phase one, in a run that measures the resulting pause (failover_scenario.c). */
 enum sim_failover { FAILOVER_NONE, FAILOVER_KILL, FAILOVER_FREEZE, FAILOVER_CUT, FAILOVER_DISK_HANG, FAILOVER_ALL_DISKS_SLOW };
 
+/* The fault of the one node that stays unwell (unwell/unwell.h). With UNWELL_ANY the seed chooses it. */
+enum sim_unwell { UNWELL_NONE, UNWELL_SLOW_CPU, UNWELL_FULL_DISK, UNWELL_SLOW_DISK, UNWELL_LOSSY_LINK, UNWELL_ONE_WAY_LINK, UNWELL_CRASH_LOOP,
+                  UNWELL_WRONG_CLOCK, UNWELL_FORMER_DISK, UNWELL_LIES, UNWELL_ANY };
+/* Returns UNWELL_NONE if no fault has this name. */
+enum sim_unwell sim_unwell_named(const char *name);
+
 enum sim_work { SIM_WORK_LOCKS = 1, SIM_WORK_QUEUES, SIM_WORK_BOTH, SIM_WORK_CACHE, SIM_WORK_ALL, SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS, SIM_WORK_KEYSPACE,
                 SIM_WORK_COLLECTIONS };
 
@@ -149,6 +155,7 @@ struct sim_options {
     enum sim_canary canary;
     enum sim_diverge diverge;
     enum sim_keyspace keyspace;
+    enum sim_unwell unwell;
     enum sim_failover failover;
     bool failover_of_leader; /* The leader of group 0 fails; otherwise a follower does. */
 };

@@ -212,7 +212,7 @@ struct sim_session {
     bool seen;
 };
 
-enum client_state { CLIENT_IDLE, CLIENT_WAITS, CLIENT_HOLDS, CLIENT_STOPPED };
+enum client_state { CLIENT_IDLE, CLIENT_WAITS, CLIENT_HOLDS, CLIENT_STOPPED, CLIENT_PROBES };
 
 struct sim_client {
     uint32_t index;
@@ -321,6 +321,7 @@ struct sim {
     uint64_t wiped_node;       /* index + 1; at most one node loses its disk */
     uint32_t byzantine_node;        /* a node that lies, by its number; 0: none */
     struct long_applies long_applies;
+    struct unwell *unwell;     /* unwell.h; NULL unless one node stays unwell */
     uint64_t failover_terms;   /* The sum of the groups' terms at failover_begin. */
     uint32_t failover_node;    /* The index of the node that failover_begin made fail. */
     uint32_t removed;          /* member taken out by command, 0: none */
@@ -473,6 +474,7 @@ void op_write(struct sim *s, uint64_t op, struct buf *out);
  * been suspended between the two pieces of a split request. `text` has no leading '-'. */
 bool client_was_cut_short(const struct sim *s, slice_t text);
 bool client_connect(struct sim *s, struct sim_client *c, uint32_t node);
+void client_send(struct sim *s, struct sim_client *c, slice_t bytes);
 void client_close(struct sim *s, struct sim_client *c);
 void client_lost(struct sim *s, struct sim_client *c);
 void client_input(struct sim *s, struct sim_client *c, slice_t bytes);

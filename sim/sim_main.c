@@ -98,6 +98,7 @@ static void print_usage(FILE *f)
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...] [--keyspace single|sharded]\n"
           "                   [--diverge leader|follower] [--partitions N] [--costs]\n"
+          "                   [--unwell any|slow-cpu|full-disk|slow-disk|lossy-link|one-way-link|crash-loop|wrong-clock|former-disk|lies]\n"
           "                   [--twice] [--canary sync-lie] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
 }
@@ -233,6 +234,9 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     } else if (strcmp(a, "--diverge") == 0) {
         c->o.diverge = strcmp(v, "leader") == 0 ? DIVERGE_LEADER : strcmp(v, "follower") == 0 ? DIVERGE_FOLLOWER : DIVERGE_NOBODY;
         return c->o.diverge != DIVERGE_NOBODY ? NULL : "--diverge takes leader or follower";
+    } else if (strcmp(a, "--unwell") == 0) {
+        c->o.unwell = sim_unwell_named(v);
+        return c->o.unwell != UNWELL_NONE ? NULL : "--unwell names no such fault";
     } else if (strcmp(a, "--mutant") == 0) {
         c->mutant = v;
     } else if (strcmp(a, "--replay") == 0) {
@@ -265,6 +269,13 @@ static const char *parse(struct command *c, int argc, char **argv)
     }
     if (consensus_is_bft(c->o.protocol) && (c->o.nodes > SIM_SMALL_NODES_MAX || c->o.costs)) {
         return "--consensus pbft has one group on up to 9 nodes, and no --costs";
+    }
+    if (c->o.unwell == UNWELL_LIES && !consensus_is_bft(c->o.protocol)) {
+        return "--unwell lies needs --consensus pbft";
+    }
+    bool too_few = c->o.nodes != 0 && c->o.nodes < (consensus_is_bft(c->o.protocol) ? 4 : 3);
+    if (c->o.unwell != UNWELL_NONE && (too_few || c->o.costs || c->o.types || c->o.acts != 0 || c->o.diverge != DIVERGE_NOBODY || c->o.work > SIM_WORK_ALL)) {
+        return "--unwell needs a cluster that can lose a node, a workload of locks, queues or the cache, and none of --costs, --types, --operators and --diverge";
     }
     if (c->o.costs && (c->o.nodes == 0 || c->o.types || c->o.diverge != DIVERGE_NOBODY)) {
         return "--costs needs --nodes, and takes neither --types nor --diverge";

@@ -8,6 +8,7 @@
 #include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
+#include "unwell/unwell.h"
 
 #include "nodes/node_state.h"
 #include "nodes/base_node/recovery/node_restore.h"
@@ -512,6 +513,7 @@ static void on_applied(void *arg, uint32_t group, uint64_t index, uint64_t term,
 {
     agreement_check_applied(arg, group, index, term, payload, digest);
     long_apply_entry(arg, group, index);
+    unwell_on_applied(arg, group, payload);
 }
 
 void sim_node_start(struct sim *s, struct sim_node *n)

@@ -3,6 +3,7 @@
 #include "faults/operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
+#include "unwell/unwell.h"
 
 #include "utils/hash.h"
 
@@ -139,7 +140,8 @@ uint64_t sim_faults_off(const struct sim_options *o)
     uint64_t members = 1ull << FAULT_OP_TRANSFER | 1ull << FAULT_OP_REMOVE;
     uint64_t older = o->work >= SIM_WORK_KEYSPACE ? 1ull << FAULT_OP_UPGRADE : 0; /* They need the command engine. */
     older |= o->keyspace == SIM_KEYSPACE_SINGLE ? 1ull << FAULT_OP_UPGRADE : 0; /* Older programs are always sharded. */
-    return o->faults_off | older | client_faults_lacking(o->work) | (consensus_is_bft(o->protocol) ? members : 0);
+    uint64_t unasked = o->unwell != UNWELL_NONE ? ~o->faults_on : 0; /* The other nodes are healthy. */
+    return o->faults_off | unasked | older | client_faults_lacking(o->work) | (consensus_is_bft(o->protocol) ? members : 0);
 }
 
 /* Where replicas may lie there is one group, on members that never change. */
@@ -166,6 +168,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     s->now_us = 1000;
     s->first_term = draw_first_term(o->seed);
     draw_shape(s);
+    unwell_open(s);
     divergence_shape(s);
     shape_for_doubts(s);
     s->nodes_max = s->n_nodes <= SIM_SMALL_NODES_MAX ? SIM_SMALL_NODES_MAX : SIM_NODES_MAX;
@@ -177,13 +180,15 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     keyspace_open(s);
     failover_shape(s);
     queue_sim_open(s);
+    unwell_shape(s);
     operators_open(s);
     tiny_limits_draw(s);
     agreement_check_init(s);
     resources_init(s);
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         sim_node_make(s, i);
-        if (consensus_is_bft(s->o.protocol) && s->o.seed % 2 == 0 && i == s->o.seed / 2 % s->n_nodes) {
+        unwell_options(s, &s->nodes[i]);
+        if (consensus_is_bft(s->o.protocol) && s->unwell == NULL && s->o.seed % 2 == 0 && i == s->o.seed / 2 % s->n_nodes) {
             s->nodes[i].opt.protocol = sim_byzantine_protocol(s->o.seed);
             s->byzantine_node = i + 1;
         }
@@ -216,6 +221,7 @@ static void sim_close(struct sim *s)
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         sim_node_unmake(&s->nodes[i]);
     }
+    unwell_close(s);
     clients_fini(s);
     operators_close(s);
     queue_sim_close(s);
@@ -301,7 +307,10 @@ void sim_run(const struct sim_options *o, struct sim_result *out)
     struct sim *s = calloc(1, sizeof *s);
     syn_assert(s != NULL);
     sim_open(s, o, out);
-    if (!s->o.costs) {
+    while (!s->failed && unwell_advance(s)) {
+        run_until(s, s->now_us + UNWELL_TICK_US);
+    }
+    if (!s->o.costs && s->unwell == NULL) {
         run_until(s, s->o.seconds * 1000000ull);
     }
     while (s->o.costs && !s->failed && costs_advance(s)) {
