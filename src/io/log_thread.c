@@ -25,6 +25,8 @@ struct outbox { /* for the loop's thread */
     struct log_job *jobs;
     struct log_job **jobs_end;
     int low; /* as space() says it */
+    uint64_t room_mib;
+    bool space_changed;
     struct store_state state;
 };
 
@@ -66,8 +68,7 @@ struct log_thread {
     uint64_t prepares;         /* how often the upkeep side has looked whether the log needs something */
     bool disk_low;
     struct log_thread_stats stats;
-    int told_low;             /* loop thread only */
-    bool told_failed;
+    bool told_failed;         /* loop thread only */
     void (*closed)(void *arg);
 };
 
@@ -97,8 +98,11 @@ static void meet(struct log_thread *t, enum store_side side)
 static void update_space(struct log_thread *t)
 {
     int low = t->log_full ? 2 : t->disk_low ? 1 : 0;
-    if (low != t->out.low) {
+    uint64_t room_mib = t->out.state.room_bytes >> 20;
+    if (low != t->out.low || room_mib != t->out.room_mib) {
         t->out.low = low;
+        t->out.room_mib = room_mib;
+        t->out.space_changed = true;
         uv_async_send(&t->async);
     }
 }
@@ -310,9 +314,10 @@ static void upkeep_main(void *arg)
         prepare(t);
         uv_mutex_lock(&t->mutex);
         bool idle = t->jobs == NULL && t->reads == NULL && !t->upkeep_stopping;
-        if (idle && (t->disk_low || t->out.state.shared) && !t->dead) {
+        /* Other programs may fill the disk, so an idle thread checks it too. */
+        if (idle && (t->disk_low || t->out.state.shared || !t->out.state.needs_prepare) && !t->dead) {
             uv_cond_timedwait(&t->upkeep_wake, &t->mutex, (t->disk_low ? RETRY_MS : LOOK_MS) * 1000000ull);
-        } else if (idle && (t->dead || !t->out.state.needs_prepare)) {
+        } else if (idle && t->dead) {
             uv_cond_wait(&t->upkeep_wake, &t->mutex);
         }
         meet(t, STORE_UPKEEP);
@@ -336,15 +341,14 @@ static void deliver(struct log_thread *t)
     if (o.jobs == NULL) {
         o.jobs_end = &o.jobs;
     }
-    t->out.done = false;
+    t->out.done = t->out.space_changed = false;
     t->out.jobs = NULL;
     t->out.jobs_end = &t->out.jobs;
     uv_mutex_unlock(&t->mutex);
     if (o.done) {
         t->cb.done(t->cb.arg, o.done_seq, o.sync_us, &o.state);
     }
-    if (o.low != t->told_low) {
-        t->told_low = o.low;
+    if (o.space_changed) {
         t->cb.space(t->cb.arg, o.low, &o.state);
     }
     while (o.jobs != NULL) {

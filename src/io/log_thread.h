@@ -18,7 +18,7 @@ struct log_thread_callbacks {
     void (*done)(void *arg, uint64_t upto_seq, uint64_t sync_us, const struct store_state *state);
     /* The store has failed: nothing more will ever become durable, the process must stop. Once. text lives for the call. */
     void (*failed)(void *arg, enum store_status status, const char *text);
-    /* Once per change. 0: there is room; 1: only for what gives room back (store_prepare); 2: none for what is in flight. */
+    /* Once per change of the level or of the free MiB. 0: there is room; 1: only for what gives room back (store_prepare); 2: none for what is in flight. */
     void (*space)(void *arg, int level, const struct store_state *state);
     /* What flushes are timed by: monotonic, and called by any thread. */
     uint64_t (*clock_ns)(void);

@@ -79,6 +79,7 @@ service_files += files(
   'base_node/replica/settled_index.c',
   'base_node/requests.c',
   'base_node/routing/forward_reply.c',
+  'base_node/routing/full_disk.c',
   'base_node/routing/leader_admission.c',
   'base_node/routing/outbox.c',
   'base_node/routing/reply.c',

@@ -374,6 +374,9 @@ static bool shown(const struct metrics *m, const struct layout *l, uint32_t labe
     if (l == &layouts[METRIC_BACKUP_LAST_SUCCESS]) { /* An unknown time must not be shown as the year 1970. */
         return m->cells[l->at] > 0;
     }
+    if (l == &layouts[METRIC_DISK_HEADROOM_BYTES]) {
+        return m->cells[l->at] != UINT64_MAX;
+    }
     if (l == &layouts[METRIC_NODE_FAILURES_TOLERATED] || l == &layouts[METRIC_ZONE_FAILURES_TOLERATED]) {
         return m->cells[l->at] != UINT32_MAX; /* The node has no figure to report. */
     }

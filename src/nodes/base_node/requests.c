@@ -16,6 +16,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/routing/full_disk.h"
 #include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
@@ -190,9 +191,9 @@ static void route_not_taken(struct node *n, struct request *r, enum forward_stat
     }
     request_set_state(n, r, REQUEST_PROPOSED);
     if (why == FORWARD_FULL) {
-        node_id_t leader = group_leader_hint(n, &n->groups[r->group]);
+        node_id_t full = full_disk_to_name(n, &n->groups[r->group]);
         char text[160];
-        snprintf(text, sizeof text, "the disk of %s is full: nothing was done, make room there and retry", leader != 0 ? node_name_of(n, leader) : "the leader");
+        snprintf(text, sizeof text, "the disk of %s is full: nothing was done, make room there and retry", full != 0 ? node_name_of(n, full) : "the leader");
         request_fail(n, r, REPLY_REFUSED, "FULL", text);
     } else {
         request_fail(n, r, REPLY_REFUSED, "BUSY", "too many bytes wait for the leader's disk: nothing was done, retry later");

@@ -124,6 +124,7 @@ static void fill_node(struct node *n)
     metrics_set(m, METRIC_REQUESTS_PARKED, requests.parked);
     metrics_set(m, METRIC_REPLICA_DISPUTED_GROUPS, n->divergence.disputed);
     metrics_set(m, METRIC_WAL_SPACE_LOW, n->space_low);
+    metrics_set(m, METRIC_DISK_HEADROOM_BYTES, space_headroom_bytes(n));
     metrics_set(m, METRIC_WAL_STALLED, disk_is_stalled(n));
     metrics_set(m, METRIC_WAL_UNWRITTEN_BYTES, disk_unwritten_bytes(n));
     metrics_set(m, METRIC_READY, node_is_ready(n));

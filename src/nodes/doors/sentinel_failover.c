@@ -119,21 +119,20 @@ static uint64_t down_after_ms(const struct node *n)
     return elections_ms > DOWN_AFTER_MIN_MS ? elections_ms : DOWN_AFTER_MIN_MS;
 }
 
-/* Returns true if every other member is known to have room on its disk, and there is one. */
+/* Returns true if another member takes drivers and has room on its disk. Under PBFT, f members may falsely say so. */
 static bool others_have_room(struct node *n)
 {
-    bool room = n->opt.n_members > 1;
-    for (uint32_t i = 0; i < n->opt.n_members && room; i++) {
-        const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
-        room = n->opt.members[i].id == n->opt.self || (p != NULL && peer_linked(p) && peer_reports_conditions(p) &&
-                                                       !peer_has_condition(n, p, CONDITION_DISK_FULL));
+    uint32_t count = 0;
+    for (const struct node_member *m = n->opt.members; m < n->opt.members + n->opt.n_members; m++) {
+        count += m->id != n->opt.self && master_choice_availability(n, m->id) == AVAILABILITY_UP &&
+                 !peer_has_condition(n, node_peer_of(n, m->id), CONDITION_DISK_FULL);
     }
-    return room;
+    return count > (consensus_is_bft(n->opt.protocol) ? faults_tolerated(n->faults, n->opt.n_members) : 0);
 }
 
 bool sentinel_serves(struct node *n)
 {
-    /* A node sends drivers away from its full disk only if no other node can be doing the same. */
+    /* A node sends drivers away from its full disk only if they have somewhere to go. */
     if (!node_can_serve(n) || (n->space_low && others_have_room(n))) {
         return false;
     }

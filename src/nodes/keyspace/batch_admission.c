@@ -3,12 +3,14 @@
 #include "nodes/keyspace/batch_admission.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/routing/full_disk.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/engine_state.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/space_need.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/received_batch.h"
 #include "nodes/queue_node/directory_streams.h"
@@ -49,8 +51,27 @@ enum space_need batch_admission_space_needed(slice_t payload)
     if (is_wait_or_end_request(payload)) {
         return SPACE_NONE;
     }
-    return payload.ptr[0] == SERVICE_ENGINE && batch_flags(batch_operation(payload)) & BATCH_FREES ? SPACE_FREES
-                                                                                                   : SPACE_CONSUMES;
+    if (payload.ptr[0] != SERVICE_ENGINE) {
+        return SPACE_CONSUMES;
+    }
+    uint8_t flags = batch_flags(batch_operation(payload));
+    return flags & BATCH_FREES ? SPACE_FREES : flags & (BATCH_PART | BATCH_UPLOADED) ? SPACE_CONSUMES : SPACE_DEPENDS;
+}
+
+/* Returns true, and sets *st, if full disks keep a batch without BATCH_FREES out of the log. Only a single unit is
+ * examined, and the sender of a larger batch sends those units again that may pass alone. */
+static bool lacks_disk_space(struct node *n, struct node_group *g, const struct batch *b, enum forward_status *st)
+{
+    struct reader units = reader_of(b->units);
+    struct unit u;
+    if (b->flags & BATCH_FREES || !full_disk_rations(n, g)) {
+        return false;
+    }
+    enum forward_status verdict = batch_next_unit(&units, &u) && reader_left(&units) == 0
+                                      ? unit_admit_to_full_disk(n, g, &u, b->units.len)
+                                      : full_disk_admit(n, g, SPACE_CONSUMES, b->units.len);
+    *st = verdict != FORWARD_OK ? verdict : *st;
+    return verdict != FORWARD_OK;
 }
 
 /* Returns true if the batch has an XADD. With `follow`, the consumers that wait for its stream get their messages in
@@ -117,6 +138,7 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     bool waits = lacks_upload || !reply_transfers_have_room(n, a->from) ||
                  (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
                  (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
+    waits = waits || lacks_disk_space(n, g, &b, st);
     if (!waits && node_memory_above(n, 4) && find_appends(n, g, &b, false)) {
         *st = FORWARD_BUSY;
         return true;

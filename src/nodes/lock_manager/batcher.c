@@ -1,7 +1,7 @@
 /* Submits the lock operations of one turn in batches, and passes each reply to its client (batcher.h).
  *
- * Releases form batches of their own, because a leader whose disk is nearly full still accepts them. This may reorder a
- * connection's release and its other lock commands, which are in flight together only if they name different resources
+ * Releases and renewals form batches of their own, because a full disk still accepts them. This may reorder a
+ * connection's lock commands, which are in flight together only if they name different resources
  * (doors/pipeline_order.c). */
 #include "nodes/lock_manager/batcher.h"
 
@@ -16,7 +16,7 @@
 /* A batch takes no further operations once it has this size. */
 enum { BATCH_BYTES = 32 * 1024 };
 
-enum batch_class { BATCH_RELEASES, BATCH_OTHERS, BATCH_CLASSES };
+enum batch_class { BATCH_RELEASES, BATCH_RENEWALS, BATCH_OTHERS, BATCH_CLASSES };
 
 /* The command that receives the reply to one operation. */
 struct recipient {
@@ -141,7 +141,10 @@ bool batcher_accepts(const struct call *c, uint32_t group, const struct lock_op 
 
 void batcher_add(struct call *c, uint32_t group, const struct lock_op *op)
 {
-    struct open_lock_batch *b = batch_of(c->n, group, op->kind == LOCK_OP_RELEASE ? BATCH_RELEASES : BATCH_OTHERS);
+    enum batch_class class = op->kind == LOCK_OP_RELEASE ? BATCH_RELEASES
+                             : op->kind == LOCK_OP_RENEW ? BATCH_RENEWALS
+                                                         : BATCH_OTHERS;
+    struct open_lock_batch *b = batch_of(c->n, group, class);
     if (b->count == LOCK_BATCH_OPS_MAX || b->items.len >= BATCH_BYTES) {
         submit_batch(c->n, b);
     }

@@ -313,15 +313,16 @@ static struct reply_format reply_format(bool is_query, slice_t payload)
     return (struct reply_format){count > 0 ? "[=r]" : NULL, count};
 }
 
-/* Classifies a request for a nearly full disk, which accepts only those that free space. A heartbeat frees none but is
- * accepted too: it takes only a few bytes, and without it the sending node's clients would lose their places in the
+/* Classifies a request for a nearly full disk. A heartbeat frees no space but counts as if it did:
+ * it takes only a few bytes, and without it the sending node's clients would lose their places in the
  * wait queues. */
 static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = kind_of(payload) == LOCK_OP_BATCH ? first_kind_of(batch_items(payload)) : kind_of(payload);
     bool frees = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END ||
                  kind == LOCK_OP_SESSION_DROP || kind == LOCK_OP_SESSION_DETACHED || kind == LOCK_OP_HEARTBEAT;
-    return frees ? SPACE_FREES : SPACE_CONSUMES;
+    bool renews = kind == LOCK_OP_RENEW || kind == LOCK_OP_SESSION_KEEPALIVE;
+    return frees ? SPACE_FREES : renews ? SPACE_RENEWS : SPACE_CONSUMES;
 }
 
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,

@@ -146,6 +146,11 @@ static int make_ready(struct upkeep_side *s, const char *from, struct segment_fi
     }
     int64_t size = f->size(f->ctx, out->fd);
     int err = size < 0 ? (int)size : 0;
+    /* A small spare is reused as it is if it would grow into the reserve. */
+    if (s->have_spare && size >= SEGMENT_BYTES_FIRST && (uint64_t)size < out->bytes && size % BLOCK_ALIGN == 0 &&
+        (s->low || !room_for(f, out->bytes - (uint64_t)size, s->reserve))) {
+        out->bytes = (uint64_t)size;
+    }
     if (err == 0 && (uint64_t)size > out->bytes) {
         err = f->truncate(f->ctx, out->fd, out->bytes);
     }

@@ -21,7 +21,7 @@
 #include <stdlib.h>
 
 /* AWAKE_FOR_CHANGE_MS spans several runs of placement_duty. */
-enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000, AWAKE_FOR_CHANGE_MS = 1000 };
+enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000, ROOM_STABLE_MS = 10 * 1000, AWAKE_FOR_CHANGE_MS = 1000 };
 
 static void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out)
 {
@@ -357,6 +357,10 @@ node_id_t placement_preferred_leader(const struct node *n, const struct node_gro
 static void transfer_to_preferred(struct node *n, struct node_group *g)
 {
     node_id_t preferred = placement_preferred_leader(n, g);
+    /* A disk near its limit may be full again with the next snapshot, so it must have had room for a while. */
+    if (peer_has_condition(n, node_peer_of(n, preferred), CONDITION_DISK_FULL)) {
+        g->transfer_retry_ms = n->now_ms + ROOM_STABLE_MS;
+    }
     if (preferred == 0 || preferred == n->opt.self || n->stopping || n->now_ms - g->led_since_ms < STABLE_MS ||
         n->now_ms < g->transfer_retry_ms ||
         peer_has_condition(n, node_peer_of(n, preferred), CONDITION_UNFIT_TO_LEAD)) {

@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/membership/zones.h"
+#include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/node_state.h"
 
 static uint32_t larger(uint32_t a, uint32_t b)
@@ -49,11 +50,14 @@ static bool is_working(struct node *n, const struct node_group *g, node_id_t id)
     if (id == n->opt.self) {
         struct consensus_status st;
         consensus_status(g->consensus, &st);
-        return !st.lost;
+        return !st.lost && !n->space_low && !disk_is_stalled(n);
     }
     struct consensus_peer_status ps;
     const struct node_peer *p = node_peer_of(n, id);
     if (p == NULL || !peer_linked(p) || !replica_status(g, id, &ps) || ps.amnesiac || ps.lost_acked_entries) {
+        return false;
+    }
+    if (peer_has_condition(n, p, CONDITION_DISK_FULL) || peer_has_condition(n, p, CONDITION_DISK_STALLED)) {
         return false;
     }
     return consensus_is_bft(n->opt.protocol) ? ps.active || ps.match == 0 : strcmp(ps.state, "snapshot") != 0;

@@ -1,6 +1,7 @@
 /* Sends and records the notices of peer_condition.h. */
 #include "nodes/base_node/peers/peer_condition.h"
 
+#include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
@@ -10,8 +11,8 @@ enum { REPEAT_MS = 400, VALID_MS = 2000 };
 static uint8_t own_conditions(const struct node *n)
 {
     return (n->stopping || disk_is_suspect(n) ? CONDITION_UNFIT_TO_LEAD : 0) |
-           (n->space_low ? CONDITION_DISK_FULL : 0) | (disk_is_stalled(n) ? CONDITION_DISK_STALLED : 0) |
-           (n->shutdown.owes_replies ? CONDITION_OWES_REPLIES : 0);
+           (n->space_low ? CONDITION_DISK_FULL | CONDITION_UNFIT_TO_LEAD : 0) |
+           (disk_is_stalled(n) ? CONDITION_DISK_STALLED : 0) | (n->shutdown.owes_replies ? CONDITION_OWES_REPLIES : 0);
 }
 
 void peer_condition_announce(struct node *n)
@@ -31,6 +32,7 @@ void peer_condition_announce(struct node *n)
 void peer_condition_receive(struct node *n, struct node_peer *p, struct reader *r)
 {
     p->conditions = reader_u8(r);
+    p->conditions |= p->conditions & CONDITION_DISK_FULL ? CONDITION_UNFIT_TO_LEAD : 0; /* Release 0.7 omits that. */
     p->conditions_until_ms = n->now_ms + VALID_MS;
 }
 
@@ -73,4 +75,23 @@ node_id_t peer_condition_successor(struct node *n, const struct node_group *g)
         }
     }
     return best;
+}
+
+node_id_t peer_condition_fit_successor(struct node *n, const struct node_group *g)
+{
+    node_id_t to = peer_condition_successor(n, g);
+    const struct node_peer *p = node_peer_of(n, to);
+    return p != NULL && peer_linked(p) && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD) ? to : 0;
+}
+
+bool peer_condition_hand_over(struct node *n, struct node_group *g, const char *reason)
+{
+    node_id_t to = peer_condition_fit_successor(n, g);
+    if (to == 0 || !group_transfer(n, g, to)) {
+        return false;
+    }
+    node_log(n, LOG_WARN, ABOUT_GROUP_PEER(HANDOVER, g->id, to), "group %u: handing leadership to %s, because %s",
+             g->id, node_name_of(n, to), reason);
+    group_touch(n, g);
+    return true;
 }

@@ -1,7 +1,8 @@
 /* Tells the peers of temporary conditions of this node that their decisions depend on. A node repeats its notice while
  * any condition holds, and a notice that is not repeated expires. Releases before cluster version 9 send none.
  *
- * A notice only affects where leaderships and clients go, and how long a shutdown takes. No guarantee depends on it. */
+ * A notice only affects where leaderships and clients go, how long a shutdown takes, and whether writes are refused for
+ * lack of space. No guarantee depends on it. */
 #ifndef SYN_NODES_BASE_NODE_PEERS_PEER_CONDITION_H
 #define SYN_NODES_BASE_NODE_PEERS_PEER_CONDITION_H
 
@@ -17,8 +18,8 @@ enum { CONDITION_FIRST_VERSION = 9 };
 /* These bits are sent to peers. */
 enum peer_condition {
     CONDITION_UNFIT_TO_LEAD = 1, /* It is shutting down, or its disk is suspect (disk_health.h). */
-    CONDITION_DISK_FULL = 2,
-    CONDITION_OWES_REPLIES = 4, /* It is shutting down, and needs a quorum to answer its last commands. */
+    CONDITION_DISK_FULL = 2,     /* It comes with CONDITION_UNFIT_TO_LEAD. */
+    CONDITION_OWES_REPLIES = 4,  /* It is shutting down, and needs a quorum to answer its last commands. */
     CONDITION_DISK_STALLED = 8,
 };
 
@@ -40,5 +41,12 @@ bool any_peer_has_condition(const struct node *n, enum peer_condition condition)
 /* Returns the replica to which this node should hand over its leadership of the group, or 0 if there is none. One that
  * is unfit to lead is chosen only if no other has all committed entries. */
 node_id_t peer_condition_successor(struct node *n, const struct node_group *g);
+
+/* Works like peer_condition_successor, but returns 0 instead of a replica that is unfit to lead. */
+node_id_t peer_condition_fit_successor(struct node *n, const struct node_group *g);
+
+/* Hands this node's leadership of the group to a fit successor, and logs `reason` after "because". Returns false if
+ * there is none, or if a transfer is in progress. */
+bool peer_condition_hand_over(struct node *n, struct node_group *g, const char *reason);
 
 #endif

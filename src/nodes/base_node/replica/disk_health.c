@@ -1,9 +1,10 @@
-/* Bounds the queue of log writes, and moves leaderships away from a disk that has stalled (disk_health.h). */
+/* Bounds the queue of log writes, and moves leaderships away from a stalled, slow or full disk (disk_health.h). */
 #include "nodes/base_node/replica/disk_health.h"
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/routing/full_disk.h"
 #include "nodes/node_state.h"
 
 enum {
@@ -84,9 +85,15 @@ static uint64_t expected_wait_ms(const struct node *n)
     return h->wait_ms > next_ms ? h->wait_ms : next_ms;
 }
 
+/* Returns true if the disk is so slow that a probe can show others to be quicker. */
+static bool is_very_slow(const struct node *n)
+{
+    return disk_is_slow(n) && n->disk_health.flush_ms >= QUICKER_TIMES * SLOW_MS;
+}
+
 bool disk_is_suspect(const struct node *n)
 {
-    return disk_is_stalled(n) || n->now_ms < n->disk_health.suspect_until_ms ||
+    return disk_is_stalled(n) || is_very_slow(n) || n->now_ms < n->disk_health.suspect_until_ms ||
            expected_wait_ms(n) > n->opt.election_ms_max;
 }
 
@@ -150,7 +157,8 @@ static void leave_to_quicker_disks(struct node *n, struct node_group *g)
     if (in_flight && !probe_has_passed(n, g)) {
         return;
     }
-    bool quicker = in_flight && (n->now_ms - probe->sent_ms) * QUICKER_TIMES <= n->disk_health.wait_ms;
+    uint64_t own_ms = disk_is_stalled(n) ? n->disk_health.wait_ms : n->disk_health.flush_ms;
+    bool quicker = in_flight && (n->now_ms - probe->sent_ms) * QUICKER_TIMES <= own_ms;
     node_id_t to = quicker ? peer_condition_successor(n, g) : 0;
     if (to == 0 || !group_transfer(n, g, to)) {
         send_probe(n, g);
@@ -158,7 +166,8 @@ static void leave_to_quicker_disks(struct node *n, struct node_group *g)
     }
     g->disk_probe.index = 0;
     node_log(n, LOG_WARN, ABOUT_GROUP_PEER(HANDOVER, g->id, to),
-             "group %u: handing leadership to %s, because this node's disk has stalled", g->id, node_name_of(n, to));
+             "group %u: handing leadership to %s, because this node's disk %s", g->id, node_name_of(n, to),
+             disk_is_stalled(n) ? "has stalled" : "is slow");
     group_touch(n, g);
 }
 
@@ -170,7 +179,9 @@ static uint64_t allowed_wait_ms(struct node *n, const struct node_group *g)
     uint32_t slow = 0;
     for (uint32_t i = 0; consensus_is_bft(n->opt.protocol) && i < n->opt.n_members; i++) {
         node_id_t id = n->opt.members[i].id;
-        slow += id != g->leader && peer_has_condition(n, node_peer_of(n, id), CONDITION_UNFIT_TO_LEAD);
+        const struct node_peer *p = node_peer_of(n, id);
+        slow += id != g->leader && peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD) &&
+                !peer_has_condition(n, p, CONDITION_DISK_FULL);
     }
     uint64_t others_ms = slow > faults_tolerated(n->faults, n->opt.n_members) ? OTHERS_WAIT_MS : 0;
     return expected_wait_ms(n) > others_ms ? expected_wait_ms(n) : others_ms;
@@ -179,16 +190,20 @@ static uint64_t allowed_wait_ms(struct node *n, const struct node_group *g)
 void disk_health_duty(struct node *n)
 {
     measure_wait(n);
+    full_disk_duty(n);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
         if (g->consensus == NULL) {
             continue;
         }
         consensus_set_disk_delay(g->consensus, allowed_wait_ms(n, g));
-        if (disk_is_stalled(n) && g->is_primary) {
+        if (g->is_primary && (disk_is_stalled(n) || (is_very_slow(n) && peer_condition_fit_successor(n, g) != 0))) {
             leave_to_quicker_disks(n, g);
         } else {
             g->disk_probe.index = 0;
+        }
+        if (g->is_primary && n->space_low) {
+            peer_condition_hand_over(n, g, "this node's disk is full");
         }
     }
 }

@@ -8,28 +8,9 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/recovery/backup_source.h"
+#include "nodes/base_node/routing/full_disk.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
-
-/* When disk space is low, only the rest of the current 16 MiB log segment is left. Writes that free space may use
- * LOW_BYTES_MAX of it in total. Each counts as its payload plus LOW_ENTRY_BYTES. */
-enum { LOW_BYTES_MAX = 6 * 1024 * 1024, LOW_ENTRY_BYTES = 512 };
-
-/* Returns true if the write must be refused for lack of disk space. When only the rest of the current log segment is
- * left, writes that free space are still admitted, and are charged against LOW_BYTES_MAX. */
-static bool is_full(struct node *n, const struct service *s, slice_t payload)
-{
-    enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
-    n->ration.log_bytes = n->space_low ? n->ration.log_bytes : 0;
-    if (!n->space_low || need == SPACE_NONE) {
-        return false;
-    }
-    if (n->space_full || need == SPACE_CONSUMES || n->ration.log_bytes > LOW_BYTES_MAX) {
-        return true;
-    }
-    n->ration.log_bytes += payload.len + LOW_ENTRY_BYTES;
-    return false;
-}
 
 enum forward_status route_take(struct node *n, struct node_group *g, node_id_t from, uint64_t seq, slice_t payload)
 {
@@ -37,8 +18,13 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     const struct service *s = service_by_id(payload.ptr[0]);
     enum forward_status st;
     uint64_t index;
-    if (is_full(n, s, payload)) {
-        return FORWARD_FULL;
+    if (full_disk_rations(n, g)) {
+        enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
+        /* Replacing the full nodes is one way out, so their disks do not prevent a change of members. */
+        st = full_disk_admit(n, g, payload.ptr[0] == SERVICE_META ? SPACE_FREES : need, payload.len);
+        if (st != FORWARD_OK) {
+            return st;
+        }
     }
     if (disk_is_overloaded(n) || group_clock_is_resuming(n, g) ||
         (payload.ptr[0] == SERVICE_META && !members_may_change(n))) {

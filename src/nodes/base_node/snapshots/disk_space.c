@@ -27,6 +27,10 @@ enum {
     /* Unneeded files of queue messages are deleted only once they add up to this many bytes, unless space is low,
      * because deleting them requires a directory scan. */
     RECLAIM_BYTES_MIN = 16 * 1024 * 1024,
+    /* The store counts the disk as full when less than this is free beside its reserve (storage/embedded/free_space.c).
+     */
+    LOW_MARGIN_BYTES = 32 * 1024 * 1024,
+    RATION_SNAPSHOT_BYTES = 1024 * 1024,
 };
 
 uint64_t space_estimate_state(const struct node_group *g)
@@ -165,6 +169,28 @@ static uint64_t pinned_log_bytes(const struct node *n, const struct node_group *
     return g->space.log_from != 0 ? n->log_offset - g->space.log_from + 1 : 0;
 }
 
+uint64_t space_pinned_log_bytes(const struct node *n)
+{
+    uint64_t most = 0;
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        most = g->hosted && pinned_log_bytes(n, g) > most ? pinned_log_bytes(n, g) : most;
+    }
+    return most;
+}
+
+uint64_t space_headroom_bytes(const struct node *n)
+{
+    uint64_t reserve = 0;
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        uint64_t next = g->space.state_bytes + g->space.grown_bytes;
+        reserve = next > reserve ? next : reserve;
+    }
+    if (n->space_low || n->disk.free_bytes < reserve + LOW_MARGIN_BYTES) {
+        return 0;
+    }
+    return n->disk.free_bytes > INT64_MAX ? UINT64_MAX : n->disk.free_bytes - reserve - LOW_MARGIN_BYTES;
+}
+
 bool space_can_hold_log(const struct node *n)
 {
     return snapshot_log_may_grow(&n->disk);
@@ -176,7 +202,9 @@ bool space_wants_snapshot(const struct node *n, const struct node_group *g)
                                  .state = g->space.state_bytes,
                                  .dead = g->space.dead_bytes,
                                  .work = g->space.replay_work};
-    return n->now_ms >= g->space.retry_ms && (snapshot_is_due(&n->disk, &use) || processors_want_snapshot(n, g));
+    bool refills_ration = n->ration.log_bytes >= 2 * RATION_SNAPSHOT_BYTES && use.log >= RATION_SNAPSHOT_BYTES;
+    return n->now_ms >= g->space.retry_ms &&
+           (refills_ration || snapshot_is_due(&n->disk, &use) || processors_want_snapshot(n, g));
 }
 
 static bool is_writing_own_snapshot(const struct node_group *g)

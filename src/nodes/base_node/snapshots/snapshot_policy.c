@@ -16,6 +16,7 @@ enum {
     DEAD_BYTES_MIN = 16 * 1024 * 1024, /* While the disk has space, freeing fewer bytes is not worth a snapshot. */
     LOW_BYTES_MIN = 64 * 1024,         /* Even when space is low, freeing fewer bytes is not worth a snapshot. */
     LOW_SHARE = 64, /* When space is low, a snapshot must also free at least 1 / LOW_SHARE of its own size. */
+    LOW_LOG_MAX = 8 * 1024 * 1024, /* This much log always needs a snapshot then, before the last segment fills up. */
     HELD_LOG_MINIMUMS = 16,
     HELD_DATA_COPIES = LOG_PER_STATE_BYTE + 2,
 };
@@ -64,7 +65,8 @@ bool snapshot_must_wait_for_readers(const struct snapshot_disk *d)
 bool snapshot_is_due(const struct snapshot_disk *d, const struct snapshot_group *g)
 {
     if (d->low) {
-        return !MUTANT("F7") && g->log + g->dead >= max_u64(LOW_BYTES_MIN, g->state / LOW_SHARE);
+        return !MUTANT("F7") &&
+               (g->log >= LOW_LOG_MAX || g->log + g->dead >= max_u64(LOW_BYTES_MIN, g->state / LOW_SHARE));
     }
     if (g->log > 0 && g->work >= REPLAY_WORK_MIN + g->state * WORK_PER_STATE_BYTE) {
         return true;

@@ -5,6 +5,7 @@
 #include "nodes/keyspace/engine/script_calls.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/scripting.h"
+#include "nodes/keyspace/engine/space_need.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/split_script.h"
 #include "nodes/keyspace/routing/stream_fetch.h"
@@ -56,13 +57,25 @@ static bool refused_for_others(const struct open_batch *b, const struct pending_
            (word == ERROR_FULL || word == ERROR_BUSY);
 }
 
+/* Returns true if a full disk has refused the batch without examining this unit, which it may accept. */
+static bool may_pass_alone(struct node *n, const struct open_batch *b, const struct pending_unit *u, struct reply error)
+{
+    enum error_word word;
+    struct unit unit = unit_of(u);
+    return b->n > 1 && !(b->flags & BATCH_FREES) && u->route.followers == 0 && !(unit.flags & UNIT_CONTINUES) &&
+           error.kind == REPLY_REFUSED && error_find(error.bytes, &word) && word == ERROR_FULL &&
+           unit_may_fit_full_disk(n, &unit);
+}
+
 /* Handles a unit whose request has failed. */
 static void fail_unit(struct node *n, const struct open_batch *b, struct pending_unit *u, struct reply error)
 {
     struct buf no_leader = {0};
     struct unit unit = unit_of(u);
     bool uncertain = error.kind == REPLY_UNCERTAIN;
-    if (refused_for_others(b, u, error)) {
+    bool for_others = refused_for_others(b, u, error);
+    if (for_others || may_pass_alone(n, b, u, error)) {
+        u->route.alone = !for_others;
         if (unit.flags & UNIT_LINE) {
             line_write_failed(n, b->group, &unit, false);
         }

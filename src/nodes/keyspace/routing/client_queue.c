@@ -301,7 +301,7 @@ void client_queue_unit_landed(struct client_queue *q)
 
 static bool goes_alone(const struct pending_unit *u)
 {
-    return u->route.service_ops || u->is_large;
+    return u->route.service_ops || u->route.alone || u->is_large;
 }
 
 /* Returns the batch that takes a unit, or NULL if the unit must wait because its client has units in a full batch. */

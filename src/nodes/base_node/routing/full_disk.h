@@ -1,0 +1,22 @@
+/* Decides which writes are proposed while disks are full (docs/internals/disk.md, "Full disk"). The decision belongs to
+ * the node that proposes, and has no influence on how an entry is applied. */
+#ifndef SYN_NODES_BASE_NODE_ROUTING_FULL_DISK_H
+#define SYN_NODES_BASE_NODE_ROUTING_FULL_DISK_H
+
+#include "nodes/service.h"
+
+/* Returns true if the group's writes are rationed here, because of this node's disk or those of the other voters. */
+bool full_disk_rations(struct node *n, const struct node_group *g);
+
+/* Decides on a write of `bytes` bytes to a group whose writes are rationed. Returns FORWARD_OK, having charged it to
+ * the node's ration, or FORWARD_FULL, or FORWARD_NOT_READY if a leader with room is about to take over. */
+enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum space_need need, uint64_t bytes);
+
+/* Returns the node that a FULL error names: the group's leader, unless only another replica is known to be full.
+ * Returns 0 if neither is known. */
+node_id_t full_disk_to_name(struct node *n, const struct node_group *g);
+
+/* Call several times a second. Returns to the ration what snapshots have covered, and all of it once there is room. */
+void full_disk_duty(struct node *n);
+
+#endif

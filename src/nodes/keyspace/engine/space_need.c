@@ -1,0 +1,250 @@
+/* Classifies units for a full disk, and bounds what the admitted scripts add to the data (space_need.h). */
+#include "nodes/keyspace/engine/space_need.h"
+
+#include "lua/scripts.h"
+#include "nodes/base_node/routing/full_disk.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/engine/scripting.h"
+#include "nodes/keyspace/machine/engine_machine.h"
+
+#include <string.h>
+
+enum {
+    SHORT_BYTES = 256,
+    /* By how much one script and all scripts may enlarge the data, and how much new script text is stored. Scripts that
+     * begin with a renewal or a deletion have twice these limits. */
+    SCRIPT_GROWTH_BYTES = 256 * 1024,
+    TOTAL_GROWTH_BYTES = 2 * 1024 * 1024,
+    TEXT_BYTES = 512 * 1024,
+};
+
+static const char *const RELEASES[] = {"LOCK.RELEASE", "QUEUE.ACK", "QUEUE.NACK", "QUEUE.DELETE", NULL};
+static const char *const RENEWALS[] = {"LOCK.RENEW", "QUEUE.EXTEND", "HEXPIRE", "HPEXPIRE",
+                                       "HEXPIREAT",  "HPEXPIREAT",   "HGETEX",  NULL};
+/* Job queues begin a cleanup with these, to mark a job, pause a queue or log an event. Semaphores renew with ZADD. */
+static const char *const BOOKKEEPING[] = {"LSET", "HSET", "XADD", "ZADD", "RENAME", NULL};
+
+static bool is_among(const struct command *cmd, const char *const *names)
+{
+    while (*names != NULL && strcmp(*names, cmd->name) != 0) {
+        names++;
+    }
+    return *names != NULL;
+}
+
+static struct cache_item item_of(const struct node_group *g, slice_t key)
+{
+    struct cache_item item;
+    struct store_position position;
+    cache_sm_read(cache_machine(g), key, g->applied_time, &item, &position);
+    return item;
+}
+
+/* Returns true if the command stores the short value that its key has already, which is how many libraries renew a
+ * lock. If `g` is NULL, the key is assumed to have it. */
+static bool repeats_value(const struct node_group *g, const struct command *cmd, const slice_t *argv, uint32_t argc)
+{
+    static const char *const with_ttl[] = {"SETEX", "PSETEX", NULL};
+    uint32_t at = is_among(cmd, with_ttl) ? 3 : strcmp(cmd->name, "SET") == 0 && argc > 4 ? 2 : 0;
+    if (at == 0 || argv[at].len > SHORT_BYTES) {
+        return false;
+    }
+    if (g == NULL) {
+        return true;
+    }
+    struct cache_item item = item_of(g, argv[1]);
+    return item.exists && item.type == 0 && !item.large && slice_eq(item.value, argv[at]);
+}
+
+/* Classifies a command with a valid arity. It reads at most the first four arguments. */
+static enum space_need command_need(const struct node_group *g, const struct command *cmd, const slice_t *argv,
+                                    uint32_t argc)
+{
+    if (!(cmd->flags & CMD_WRITE) || cmd->traits & TRAIT_RUNS_SCRIPT) {
+        return SPACE_LITTLE;
+    }
+    if (cmd->traits & TRAIT_EXPIRY_ONLY || is_among(cmd, RENEWALS) || repeats_value(g, cmd, argv, argc)) {
+        return SPACE_RENEWS;
+    }
+    return cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS) || is_among(cmd, RELEASES) ? SPACE_FREES : SPACE_CONSUMES;
+}
+
+/* --- Scripts */
+
+enum space_need script_call_space_need(const struct command_context *c)
+{
+    if (!is_among(c->cmd, BOOKKEEPING)) {
+        return command_need(c->run->g, c->cmd, c->argv, c->argc);
+    }
+    uint64_t bytes = 0;
+    for (uint32_t i = 2; i < c->argc; i++) {
+        bytes += c->argv[i].len;
+    }
+    return bytes <= SHORT_BYTES && item_of(c->run->g, c->argv[1]).exists ? SPACE_LITTLE : SPACE_CONSUMES;
+}
+
+static uint64_t growth_of(const struct node_group *g, const struct stored_script *s)
+{
+    return s->grown_from == g->space.rationed_from ? s->grown_bytes : 0;
+}
+
+static uint64_t add_change(uint64_t sum, uint64_t before, uint64_t after)
+{
+    return sum + after > before ? sum + after - before : 0;
+}
+
+void script_note_growth(const struct execution *x, struct stored_script *s, uint64_t before, uint64_t after)
+{
+    s->grown_bytes = add_change(growth_of(x->g, s), before, after);
+    s->grown_from = x->g->space.rationed_from;
+    x->n->ration.grown_bytes = add_change(x->n->ration.grown_bytes, before, after);
+}
+
+static uint64_t limit_for(enum space_need need, uint64_t bytes)
+{
+    return need == SPACE_LITTLE ? bytes : 2 * bytes;
+}
+
+/* Returns the script that EVAL or EVALSHA would run, or NULL. One that the group lacks is described in *unstored. */
+static struct stored_script *find_script(const struct command_context *c, struct stored_script *unstored)
+{
+    struct dry_run *dry = c->run->dry_run;
+    struct script_table *table = &engine_machine(c->run->g)->scripts;
+    if (c->cmd->exec == eval_command) {
+        unstored->text = c->argv[1];
+        script_sha(unstored->text, unstored->sha);
+        struct stored_script *s = script_table_find(table, slice_str(unstored->sha));
+        dry->text_bytes += s == NULL ? unstored->text.len : 0;
+        return s != NULL ? s : unstored;
+    }
+    struct stored_script *s = script_table_find(table, c->argv[1]);
+    for (struct reader r = reader_of(dry->texts); s == NULL && r.ok && reader_left(&r) > 0;) {
+        unstored->text = reader_bytes(&r);
+        script_sha(unstored->text, unstored->sha);
+        s = slice_ieq(c->argv[1], unstored->sha) ? unstored : NULL;
+    }
+    return s;
+}
+
+static enum space_need script_need(struct command_context *c)
+{
+    struct execution *x = c->run;
+    struct stored_script unstored = {0}, *s = find_script(c, &unstored);
+    if (s == NULL || c->cmd->flags & CMD_READ) {
+        return SPACE_LITTLE;
+    }
+    if (s->text.len > x->limits->script_text_bytes) {
+        return SPACE_CONSUMES;
+    }
+    /* A script that runs out of work before its first write keeps this class, and the limits on growth apply. */
+    x->dry_run->need = SPACE_LITTLE;
+    x->current.needs_log = false;
+    x->dry_run->need = SPACE_CONSUMES;
+    enum space_need need = x->dry_run->need;
+    bool may_write = x->current.needs_log || c->nested;
+    bool has_grown = growth_of(x->g, s) > limit_for(need, SCRIPT_GROWTH_BYTES) ||
+                     (may_write && x->n->ration.grown_bytes > limit_for(need, TOTAL_GROWTH_BYTES));
+    return has_grown ? SPACE_CONSUMES : need;
+}
+
+static enum space_need script_step_need(struct execution *x, const struct command *cmd, const struct step *s)
+{
+    struct step_arguments args;
+    struct buf reply = {0};
+    step_arguments_init(&args, s);
+    enum space_need need = script_need(&(struct command_context){.cmd = cmd,
+                                                                 .argv = args.argv,
+                                                                 .argc = s->argc,
+                                                                 .reply = &reply,
+                                                                 .db = s->db,
+                                                                 .proto = 2,
+                                                                 .now_ms = x->now_ms,
+                                                                 .wall_ms = x->wall_ms,
+                                                                 .nested = x->current.unit->flags & UNIT_TRANSACTION,
+                                                                 .run = x});
+    step_arguments_fini(&args);
+    buf_fini(&reply);
+    return need;
+}
+
+/* --- Units */
+
+static enum space_need service_op_need(const struct step *s)
+{
+    const struct service *service = step_service(s);
+    if (service == NULL || service->space_needed == NULL || s->bytes.len == 0) {
+        return SPACE_CONSUMES;
+    }
+    const uint8_t head[] = {s->service, s->bytes.ptr[0]};
+    return s->query ? SPACE_LITTLE : service->space_needed(slice_of(head, sizeof head));
+}
+
+static enum space_need step_need(struct execution *x, const struct step *s)
+{
+    if (s->kind != STEP_COMMAND) {
+        return s->kind == STEP_WATCH ? SPACE_FREES : s->kind == STEP_SERVICE_OP ? service_op_need(s) : SPACE_CONSUMES;
+    }
+    const struct command *cmd = engine_find_command(x->n, s->few[0]);
+    if (cmd == NULL || !command_arity_ok(cmd, s->argc) || s->large_arg != 0) {
+        return SPACE_CONSUMES;
+    }
+    if (x->dry_run != NULL && cmd->traits & TRAIT_RUNS_SCRIPT) {
+        return script_step_need(x, cmd, s);
+    }
+    if (x->dry_run != NULL && cmd->exec == script_command && s->argc == 3 && slice_ieq(s->few[1], "LOAD")) {
+        char sha[SCRIPT_SHA_BYTES + 1];
+        script_sha(s->few[2], sha);
+        bool is_new = script_table_find(&engine_machine(x->g)->scripts, slice_str(sha)) == NULL;
+        x->dry_run->text_bytes += is_new ? s->few[2].len : 0;
+    }
+    return command_need(x->g, cmd, s->few, s->argc);
+}
+
+/* Returns the greatest need among the steps of the current unit. Without x->g it assumes the best state. */
+static enum space_need unit_need(struct execution *x)
+{
+    enum space_need need = SPACE_FREES;
+    struct reader steps = reader_of(x->current.unit->steps);
+    for (struct step s; need != SPACE_CONSUMES && step_next(&steps, &s);) {
+        enum space_need next = step_need(x, &s);
+        need = next < need ? next : need;
+    }
+    return need;
+}
+
+bool unit_may_fit_full_disk(struct node *n, const struct unit *unit)
+{
+    return unit_need(&(struct execution){.n = n, .current.unit = unit}) != SPACE_CONSUMES;
+}
+
+enum forward_status unit_admit_to_full_disk(struct node *n, struct node_group *g, const struct unit *unit,
+                                            uint64_t bytes)
+{
+    bool has_scripts = unit->flags & UNIT_SCRIPTS;
+    if (g->state_released || (has_scripts && bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done))) {
+        return FORWARD_NOT_READY;
+    }
+    struct dry_run dry = {0};
+    struct buf error = {0};
+    struct execution x = {.n = n,
+                          .g = g,
+                          .now_ms = g->may.keep_time ? group_clock_read_ms(n, g) : g->applied_time,
+                          .wall_ms = n->wall_ms,
+                          .is_prediction = true,
+                          .dry_run = &dry,
+                          .must_be_short = true,
+                          .current = {.unit = unit, .work_left = LIMIT_UNIT_WORK}};
+    execution_choose_version(&x);
+    bool valid = !has_scripts || scripts_begin_unit(&x, &(struct batch){0}, &error) == UNIT_DONE;
+    enum space_need need = valid ? unit_need(&x) : SPACE_CONSUMES;
+    scripts_end_unit(&x);
+    costly_add_work(n, (uint64_t)(LIMIT_UNIT_WORK - x.current.work_left));
+    execution_fini(&x);
+    buf_fini(&error);
+
+    uint64_t text_bytes = dry.text_bytes + dry.texts.len;
+    bool texts_fit = text_bytes == 0 || n->ration.text_bytes + text_bytes <= limit_for(need, TEXT_BYTES);
+    enum forward_status st = full_disk_admit(n, g, texts_fit ? need : SPACE_CONSUMES, bytes);
+    n->ration.text_bytes += st == FORWARD_OK ? text_bytes : 0;
+    return st;
+}
