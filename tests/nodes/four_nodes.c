@@ -25,6 +25,7 @@ struct four_conn {
 };
 
 struct four_node {
+    uint64_t write_ms, writing_seq, writing_since_ms; /* see four_slow_log() */
     bool up, cut, paused, log_stalled;
     enum four_disk disk;
     int64_t wall_ahead_ms;
@@ -225,16 +226,33 @@ static void send_event(struct four *f, int n, struct event *ev)
     effects_fini(&fx);
 }
 
+/* Returns true if a log write completes now, and advances log_seq_done to it. */
+static bool complete_log_write(const struct four *f, struct four_node *x)
+{
+    if (x->log_seq == x->log_seq_done || x->log_stalled) {
+        return false;
+    }
+    if (x->writing_seq == 0) {
+        x->writing_seq = x->log_seq;
+        x->writing_since_ms = f->now_ms;
+    }
+    if (f->now_ms < x->writing_since_ms + x->write_ms) {
+        return false;
+    }
+    x->log_seq_done = x->writing_seq;
+    x->writing_seq = 0;
+    return true;
+}
+
 static void settle(struct four *f, int n)
 {
     for (int i = 0; i < TURNS_MAX && f->nodes[n].up && !f->nodes[n].paused; i++) {
         send_event(f, n, &(struct event){.type = EV_TURN_END});
-        if (f->nodes[n].log_seq != f->nodes[n].log_seq_done && !f->nodes[n].log_stalled) {
-            f->nodes[n].log_seq_done = f->nodes[n].log_seq;
+        if (complete_log_write(f, &f->nodes[n])) {
             send_event(f, n,
                        &(struct event){.type = EV_LOG_DONE,
-                                       .seq = f->nodes[n].log_seq,
-                                       .value = f->flush_us != 0 ? f->flush_us : 100,
+                                       .seq = f->nodes[n].log_seq_done,
+                                       .value = f->nodes[n].write_ms * 1000 + (f->flush_us != 0 ? f->flush_us : 100),
                                        .index = UINT64_MAX,
                                        .blocks = store_handoff(f->nodes[n].store, STORE_BOTH)->blocks});
         } else if (node_deadline_ms(f->nodes[n].node) > f->now_ms) {
@@ -538,6 +556,16 @@ void four_set_disk(struct four *f, int n, enum four_disk disk)
 void four_stall_log(struct four *f, int n, bool stalled)
 {
     f->nodes[n].log_stalled = stalled;
+}
+
+void four_slow_log(struct four *f, int n, uint64_t ms)
+{
+    f->nodes[n].write_ms = ms;
+}
+
+void four_set_space(struct four *f, int n, int level)
+{
+    send_event(f, n, &(struct event){.type = EV_LOG_SPACE, .value = (uint64_t)level, .index = UINT64_MAX});
 }
 
 void four_set_flush_us(struct four *f, uint64_t us)

@@ -83,6 +83,12 @@ void four_set_disk(struct four *f, int n, enum four_disk disk);
 /* While `stalled` is true, node n is not notified that its log writes are durable, as if its disk were slow. */
 void four_stall_log(struct four *f, int n, bool stalled);
 
+/* Makes each log write of node n take `ms`, or no time if that is 0. */
+void four_slow_log(struct four *f, int n, uint64_t ms);
+
+/* Tells node n how full its disk is, with a level of EV_LOG_SPACE. */
+void four_set_space(struct four *f, int n, int level);
+
 /* Sets the duration that all nodes are told their log writes have taken, which is 100 µs by default. */
 void four_set_flush_us(struct four *f, uint64_t us);
 

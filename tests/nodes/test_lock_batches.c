@@ -120,6 +120,14 @@ static int leader_of(struct four *f)
     return node;
 }
 
+static void set_space(struct four *f, int level)
+{
+    for (int node = 0; node < FOUR; node++) {
+        four_set_space(f, node, level);
+    }
+    four_run(f, 50);
+}
+
 /* The acquires and the releases of one turn alternate, and only the acquires are refused. */
 static void a_low_disk_accepts_a_batch_of_releases(void **state)
 {
@@ -127,12 +135,12 @@ static void a_low_disk_accepts_a_batch_of_releases(void **state)
     struct four *f = four_start_raft();
     four_run(f, 1000);
     for (int node = 0; node < FOUR; node++) {
-        four_node(f, leader_of(f))->space_low = false;
+        set_space(f, 0);
         four_send(f, node, 0, "LOCK.ACQUIRE a EXCLUSIVE\r\nLOCK.ACQUIRE b EXCLUSIVE");
         four_run(f, 50);
         const char *grants = four_take(f, node, 0);
         unsigned long long a = next_token(&grants), b = next_token(&grants);
-        four_node(f, leader_of(f))->space_low = true;
+        set_space(f, 1);
         char line[64];
         for (int i = 0; i < 2; i++) {
             four_send(f, node, 1, i == 0 ? "LOCK.ACQUIRE c EXCLUSIVE" : "LOCK.ACQUIRE d EXCLUSIVE");

@@ -172,6 +172,7 @@ static void test_low_disk_space_makes_small_gains_worthwhile(void **state)
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 100000, .state = 1000}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.dead = 100000}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = 20 * MB}));
+    assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 9 * MB, .state = 10 * GB}));
     /* Writing a gigabyte to free a hundred kilobytes is not worthwhile. */
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 100000, .state = GB}));
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 1000}));

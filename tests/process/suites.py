@@ -21,7 +21,7 @@ ON_PBFT = """
     test_large_units test_command_sizes test_huge_arguments test_pubsub_sizes test_memory_returns
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
     test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client test_c_worker
-    test_import_file test_import_follow
+    test_import_file test_import_follow test_full_disks
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
 """.split()
 
@@ -52,6 +52,8 @@ EXTENDED = [line for line in pathlib.Path(__file__).with_name('extended.txt').re
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
 # covers its feature. run.py prints both times.
 FULL_ONLY = [
+    'test_unwell_node',
+    'test_full_disks',
     'test_zones.test_a_running_cluster_is_spread_over_zones_and_survives_the_loss_of_one',
     'test_large_units.test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing',
     'test_ceiling.test_ordinary_scripts_wait_for_a_long_one',

@@ -59,7 +59,7 @@ static void on_space(void *arg, int low, const struct store_state *state)
     struct world *w = arg;
     assert_true(state->segments > 0);
     w->low += low;
-    w->enough += !low;
+    w->enough += !low && w->low > 0;
 }
 
 static void on_closed(void *arg)

@@ -267,12 +267,24 @@ groups:
           description: A write to the log took more than 2 s, or still hangs. Check the device or its storage service.
           runbook_url: *runbook
 
+      - alert: SynaxisDiskFillsUp
+        expr: |
+          (synaxis_disk_headroom_bytes < 256 * 1024 * 1024
+            or synaxis_disk_headroom_bytes < (synaxis_disk_headroom_bytes offset 1h - synaxis_disk_headroom_bytes) * 4)
+          unless synaxis_wal_space_low == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: the disk of {{ $labels.instance }} has room for only {{ $value | humanize1024 }}B more
+          description: It is nearly full, or will be within four hours at the rate of the last hour. Delete data or enlarge the volume.
+          runbook_url: *runbook
+
       - alert: SynaxisDiskFull
         expr: synaxis_wal_space_low == 1
         labels: {severity: critical}
         annotations:
           summary: the disk of {{ $labels.instance }} is full
-          description: It refuses writes. Make room; it goes on by itself.
+          description: Writes are refused unless a majority has room. Make room; it goes on by itself.
           runbook_url: *runbook
 
       - alert: SynaxisRequestsFail

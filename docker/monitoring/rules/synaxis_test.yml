@@ -193,6 +193,21 @@ tests:
           - {labels: '{alertname="SynaxisDiskStalled",instance="n2"}', value: 1}
           - {labels: '{alertname="SynaxisDiskVerySlow",instance="n2"}', value: 1}
 
+  - name: disks that fill up
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_disk_headroom_bytes{cluster="a",instance="small"}', values: 100000000+0x70}
+      - {series: 'synaxis_disk_headroom_bytes{cluster="a",instance="quickly"}', values: 9000000000-50000000x70}
+      - {series: 'synaxis_disk_headroom_bytes{cluster="a",instance="slowly"}', values: 9000000000-1000000x70}
+      - {series: 'synaxis_disk_headroom_bytes{cluster="a",instance="full"}', values: 0+0x70}
+      - {series: 'synaxis_wal_space_low{cluster="a",instance="full"}', values: 1+0x70}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="SynaxisDiskFillsUp",alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{instance="small"}', value: 1}
+          - {labels: '{instance="quickly"}', value: 1}
+
   - name: clients
     interval: 1m
     input_series:

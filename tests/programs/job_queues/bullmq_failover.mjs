@@ -13,7 +13,8 @@ const connection = process.env.REDIS_PORT ? { host: '127.0.0.1', port: Number(pr
 
 if (process.argv[2] === 'work') {
   // The short times make the worker recover a job sooner if the reply that handed it over was lost.
-  const options = { connection, concurrency: 5, maxStalledCount: 10, lockDuration: 2000, stalledInterval: 1000, runRetryDelay: 500 };
+  const lockDuration = Number(process.env.LOCK_MS ?? 2000);
+  const options = { connection, concurrency: 5, maxStalledCount: 10, lockDuration, stalledInterval: 1000, runRetryDelay: 500 };
   new Worker('jobs', async (job) => console.log(`ran ${job.data.number}`), options).on('error', console.error);
 } else {
   const queue = new Queue('jobs', { connection }).on('error', console.error);

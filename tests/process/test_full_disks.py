@@ -1,0 +1,87 @@
+"""Real file systems fill up: one of them harms nobody, and with all of them full, holders renew and BullMQ cleans up."""
+import contextlib
+import os
+import shutil
+
+from harness import CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from test_disk import small_tmpfs
+from test_disk_space import send_all
+from test_job_queues import Process, javascript
+from test_programs import leader_of_database_0
+from test_sick_disks import status, wait_until_it_leads_nothing
+
+MIB = 1 << 20
+
+
+def give_small_disks(stack, cluster):
+    for node in cluster.all:
+        node.env['DATA_DIR'] = node.data = os.path.join(stack.enter_context(small_tmpfs('200m')), 'data')
+
+
+@contextlib.contextmanager
+def cluster_on_small_disks():
+    needs_one_program('it keeps leading with a full disk')
+    with contextlib.ExitStack() as stack, Cluster(3, {**CALM, 'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
+        give_small_disks(stack, cluster)
+        cluster.start()
+        wait_raised(cluster)
+        cluster.settle_leaders()
+        yield cluster
+
+
+def ballast_of(node):
+    return os.path.join(os.path.dirname(node.data), 'ballast')
+
+
+def leave_free(node, size):
+    """Takes all but `size` bytes of the node's disk, as another program would."""
+    with open(ballast_of(node), 'ab') as ballast, contextlib.suppress(OSError):
+        os.posix_fallocate(ballast.fileno(), ballast.tell(), shutil.disk_usage(node.data).free - size)
+
+
+def fill(nodes, leaving=3 * MIB):
+    def all_are_full():
+        for node in nodes:
+            leave_free(node, leaving)
+        return all(node.metric('synaxis_wal_space_low') == 1 for node in nodes)
+    wait_for('the full disks to be noticed', all_are_full)
+
+
+def test_one_full_disk_is_announced_and_harms_nobody():
+    with cluster_on_small_disks() as cluster:
+        full = leader_of_database_0(cluster)
+        leave_free(full, 50 * MIB)
+        wait_for('the idle node to warn', lambda: 0 < full.metric('synaxis_disk_headroom_bytes') < 20 * MIB)
+        assert full.ready()
+        fill([full], leaving=0)
+        other = wait_until_it_leads_nothing(cluster, full)
+        wait_for('status to name the disk', lambda: f'{full.name} is not ready (the disk is full' in status(other))
+        wait_for('the loss of redundancy', lambda: any(
+            node.metric('synaxis_consensus_groups_lacking_redundancy') > 0 for node in cluster.all if node is not full))
+        with other.client(timeout=60) as client:
+            for database in range(16):  # This is more than the full node can write or queue.
+                client.cmd('SELECT', database)
+                assert send_all(client, [('SET', 'key', 'v' * 65536)] * 48) == ['OK'] * 48
+        os.remove(ballast_of(full))
+        wait_for('the node to catch up', lambda: status(other).startswith('OK'), 60)
+
+
+def test_renewals_outlast_the_log_segments_of_full_disks():
+    with cluster_on_small_disks() as cluster, cluster.nodes[0].client(timeout=60) as client:
+        token = acquire(client, 'job', 'TTL', 600000)['token']
+        fill(cluster.all)
+        expect_error('FULL', client.cmd, 'SET', 'key', 'value')
+        script = "return redis.call('LOCK.RENEW', KEYS[1], ARGV[1])"
+        for _ in range(3000):  # They write 24 MB, and may have to wait for a snapshot.
+            retry(client.cmd, 'EVAL', script, 1, 'job', token, 'x' * 8000, words=('FULL',))
+        assert retry(client.cmd, 'LOCK.RELEASE', 'job', token, words=('FULL',)) == 1
+
+
+def test_bullmq_counts_and_cleans_when_all_disks_are_full():
+    command = javascript('bullmq_full_disk.mjs')
+    with cluster_on_small_disks() as cluster, Process(command, {'REDIS_PORT': str(cluster.followers()[0].resp)}) as program:
+        wait_for('the jobs', lambda: 'prepared' in program.text() or program.child.poll() is not None, 60)
+        fill(cluster.all)
+        program.child.stdin.close()
+        wait_for('the program to end', lambda: program.child.poll() is not None, 60)
+        assert program.child.poll() == 0 and {'count', 'renew and finish', 'clean'} <= set(program.text().splitlines())
