@@ -43,6 +43,7 @@ struct scripts {
     uint64_t work_done;             /* the work of all runs so far */
     int resp;                       /* the RESP version chosen by redis.setresp */
     uint64_t random;                /* state of math.random */
+    bool drew_random, set_seed;     /* see script_outcome */
     bool has_image;                 /* the run has a script_request.sha, and so follows cluster version 8 */
     struct image_cache images;
     int failed_line; /* the line that raised the error, or 0 if unknown */

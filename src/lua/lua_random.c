@@ -14,6 +14,7 @@ uint64_t random_seeded(int32_t seed)
 static int math_random(lua_State *L)
 {
     struct scripts *s = script_running();
+    s->drew_random = true;
     s->random = (s->random * MULTIPLIER + 11) & MODULO_MASK;
     double fraction = (double)((s->random >> 17) % INT32_MAX) / INT32_MAX;
     int n = lua_gettop(L);
@@ -33,6 +34,7 @@ static int math_random(lua_State *L)
 static int math_randomseed(lua_State *L)
 {
     script_running()->random = random_seeded((int32_t)luaL_checkint(L, 1));
+    script_running()->set_seed = true;
     return 0;
 }
 

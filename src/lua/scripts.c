@@ -438,6 +438,7 @@ struct script_outcome scripts_run(struct scripts *s, const struct script_request
 {
     struct script_outcome outcome = {0};
     s->aborted = SCRIPT_NOT_ABORTED;
+    s->drew_random = s->set_seed = false;
     if (s->memory == NULL) {
         acquire_memory(s);
     }
@@ -458,6 +459,8 @@ struct script_outcome scripts_run(struct scripts *s, const struct script_request
     }
     run_end(s);
     outcome.aborted = s->aborted;
+    outcome.drew_random = s->drew_random;
+    outcome.set_seed = s->set_seed;
     return outcome;
 }
 

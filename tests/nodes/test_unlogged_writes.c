@@ -392,6 +392,72 @@ static void test_an_older_cluster_version_logs_every_write(void **state)
     four_stop(f);
 }
 
+static void stay_at_version_9(int n, struct node_options *options)
+{
+    (void)n;
+    options->version_max = FEATURE_SCRIPT_SEEDS - 1;
+}
+
+/* Calls a script whose `condition` holds in a quarter of its runs, and checks that it writes about that often. */
+static void check_chance(const char *condition)
+{
+    char command[512];
+    struct prng pauses;
+    uint32_t writes = 0;
+    prng_init(&pauses, 1);
+    snprintf(command, sizeof command, "EVAL \"if %s then redis.call('hincrby', 'h', 'a', 1) return 1 end return 0\" 0",
+             condition);
+    for (int i = 0; i < 300; i++) {
+        writes += strcmp(four_ask(f, follower, 0, command), ":1\r\n") == 0;
+        four_run(f, prng_range(&pauses, 1, 4));
+    }
+    if (writes < 45 || writes > 110) {
+        fail_msg("%s: %u writes", condition, writes);
+    }
+}
+
+static void test_a_script_writes_as_often_as_it_draws_the_chance(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        start(i == 0 ? NULL : stay_at_version_9);
+        entries_for(leader, "FLUSHDB\r\nSADD set a b c d\r\nHSET h a 1 b 1 c 1 d 1\r\nZADD z 1 a 1 b 1 c 1 d", "+OK");
+        check_chance("math.random() < 0.25");
+        check_chance("redis.call('srandmember', 'set') == 'a'");
+        check_chance("redis.call('hrandfield', 'h', 1)[1] == 'a'");
+        check_chance("redis.call('zrandmember', 'z', -1)[1] == 'a'");
+        check_chance("redis.sha1hex(redis.call('randomkey') .. redis.call('randomkey') .. redis.call('randomkey') .. "
+                     "redis.call('randomkey') .. redis.call('randomkey') .. redis.call('randomkey')) < '4'");
+        check_chance("math.randomseed(redis.call('time')[2]) or math.random() < 0.25");
+        check_chance("redis.sha1hex(redis.call('time')[2]) < '4'");
+        assert_replicas_agree();
+        four_stop(f);
+    }
+}
+
+static void test_a_seeded_draw_needs_no_entry(void **state)
+{
+    static const char DRAW[] = "EVAL \"math.random() return redis.call('srandmember', 'set')\" 0";
+    (void)state;
+    start(NULL);
+    entries_for(follower, DRAW, "$1\r\nm\r\n");
+    assert_int_equal(entries_for(follower, DRAW, "$1\r\nm\r\n"), 0);
+    four_stop(f);
+}
+
+static void test_a_script_sees_the_same_clock_outside_the_log(void **state)
+{
+    char command[128];
+    (void)state;
+    start(NULL);
+    four_set_clock(f, leader, 3600 * 1000);
+    snprintf(command, sizeof command, "EVAL \"return math.floor((redis.call('time')[1] - %llu) / 60)\" 0",
+             (unsigned long long)four_node(f, follower)->wall_ms / 1000);
+    assert_int_not_equal(entries_for(follower, command, ":0\r\n"), 0);
+    assert_int_equal(entries_for(follower, command, ":0\r\n"), 0);
+    four_stop(f);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -406,6 +472,9 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_script_that_only_reads_is_not_evicted),
         cmocka_unit_test(test_monitor_shows_the_calls_of_a_script_that_only_reads),
         cmocka_unit_test(test_a_poll_makes_no_room_outside_the_log),
+        cmocka_unit_test(test_a_script_writes_as_often_as_it_draws_the_chance),
+        cmocka_unit_test(test_a_seeded_draw_needs_no_entry),
+        cmocka_unit_test(test_a_script_sees_the_same_clock_outside_the_log),
         cmocka_unit_test(test_write_back_asks_the_owner),
         cmocka_unit_test(test_an_older_cluster_version_logs_every_write),
     };

@@ -540,6 +540,11 @@ double score_decode(uint64_t score)
 uint64_t command_random(struct command_context *c, uint64_t bound)
 {
     struct execution *x = c->run;
+    uint64_t bits;
+    if (execution_draw(x, &bits) && !MUTANT("COLLECTION_RANDOM")) {
+        return bits % bound;
+    }
+    execution_note_unseeded_draw(x);
     if (x->entry == NULL || MUTANT("COLLECTION_RANDOM")) {
         return prng_u64(&x->n->prng) % bound;
     }

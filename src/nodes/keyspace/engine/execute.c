@@ -10,6 +10,7 @@
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/scripting.h"
+#include "utils/hash.h"
 #include "utils/mutant.h"
 
 enum {
@@ -41,6 +42,18 @@ bool command_lacks_entry(struct command_context *c)
     return true;
 }
 
+bool execution_draw(struct execution *x, uint64_t *bits)
+{
+    struct script_caller *caller = &x->current.caller;
+    *bits = hash_u64(hash_u64(caller->seed) + caller->draws++);
+    return caller->seed != 0;
+}
+
+void execution_note_unseeded_draw(struct execution *x)
+{
+    x->current.needs_log |= x->current.unit != NULL && x->current.unit->flags & UNIT_SCRIPTS;
+}
+
 /* Returns false if the command must not begin outside the log. */
 static bool may_begin(struct command_context *c)
 {
@@ -67,6 +80,9 @@ void execute_command(struct command_context *c)
     c->wall_ms = c->run->wall_ms;
     c->subcommand = c->cmd->subcommands != NULL ? command_subcommand(c->cmd, c->argv, c->argc, c->reply) : 0;
     if (c->subcommand >= 0 && may_begin(c)) {
+        if (c->run->current.is_tentative && c->run->tentative_wall_ms != 0) {
+            c->wall_ms = c->run->tentative_wall_ms;
+        }
         c->cmd->exec(c);
     }
     if (c->stop != STOP_NONE) {

@@ -145,6 +145,9 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
         caller->lock_ttl_ms = reader_u64(&r);
         r.ok = r.ok && caller->lock_ttl_ms <= LIMIT_TTL_MS;
     }
+    if (flags & SCRIPT_INFO_SEED && x->version >= FEATURE_SCRIPT_SEEDS) {
+        caller->seed = reader_u64(&r);
+    }
     if (flags & SCRIPT_INFO_RECEIVERS && x->version >= FEATURE_REDIS_7_4) {
         caller->receiver_counts = reader_bytes(&r);
         r.ok = r.ok && caller->receiver_counts.len <= RECEIVER_COUNTS_BYTES_MAX;
@@ -410,10 +413,13 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
         budget = TENTATIVE_WORK;
     }
     int64_t left = budget, unused = x->current.work_left - budget;
-    uint64_t moment = x->entry != NULL ? x->entry->index : prng_u64(&x->n->prng);
     request.text = s->text;
     request.sha = s->sha;
-    request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ moment) + x->scripts_run++);
+    bool is_seeded = execution_draw(x, &request.seed);
+    if (!is_seeded) {
+        uint64_t moment = x->entry != NULL ? x->entry->index : prng_u64(&x->n->prng);
+        request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ moment) + x->scripts_run++);
+    }
     request.work = &left;
     if (x->limits->runs_to_end) {
         request.ceiling = group_ceiling(x->g);
@@ -421,6 +427,10 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     request.command_work = &x->current.script_command_work;
     uint64_t commands_before = *request.command_work;
     struct script_outcome outcome = scripts_run(cache_scripts(x->n), &request, host, c->reply);
+    /* A script's own seed usually comes from TIME. */
+    if (outcome.drew_random && (!is_seeded || outcome.set_seed)) {
+        execution_note_unseeded_draw(x);
+    }
     if (outcome.compile_work > 0 && x->entry != NULL) {
         bool loads = host == NULL || s->class == SCRIPTS_LOADED;
         script_table_use(table_of(x), s, !outcome.compiled ? SCRIPTS_INVALID : loads ? SCRIPTS_LOADED : s->class);
@@ -449,6 +459,29 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
     }
 }
 
+/* Returns a nonzero hash of the call's arguments and of the group's number of changes. */
+static uint64_t hash_inputs(const struct command_context *c)
+{
+    uint64_t hash = c->run->g->changes;
+    for (uint32_t i = 2; i < c->argc; i++) {
+        hash = hash_bytes(hash, c->argv[i]);
+    }
+    return hash | 1;
+}
+
+/* Notices a script that wanted to write outside the log, and then does not in its entry although no data has changed.
+ * It uses a clock as a source of chance, and would write too rarely if it were still tried outside the log first. */
+static void note_run(const struct command_context *c, struct stored_script *s)
+{
+    bool needs_log = c->run->current.needs_log;
+    if (c->run->entry != NULL) {
+        s->is_unrepeatable |= !needs_log && s->stopped_attempt != 0 && s->stopped_attempt == hash_inputs(c);
+        s->stopped_attempt = 0;
+    } else if (needs_log) {
+        s->stopped_attempt = hash_inputs(c);
+    }
+}
+
 static void run_script(struct command_context *c, struct stored_script *s)
 {
     struct script_call call;
@@ -457,7 +490,8 @@ static void run_script(struct command_context *c, struct stored_script *s)
         return;
     }
     /* A script that is in use must not be evicted, so it renews its place in the table from time to time. */
-    if (c->run->entry == NULL && !script_table_is_warm(table_of(c->run), s) && command_lacks_entry(c)) {
+    if (c->run->entry == NULL && (s->is_unrepeatable || !script_table_is_warm(table_of(c->run), s)) &&
+        command_lacks_entry(c)) {
         return;
     }
     unsigned flags = shebang_flags(s->text);
@@ -488,6 +522,7 @@ static void run_script(struct command_context *c, struct stored_script *s)
     if (aborted != SCRIPT_NOT_ABORTED) {
         on_abort(c, &call, aborted);
     }
+    note_run(c, s);
     s->last_run = c->run->current.needs_log ? LAST_RUN_NEEDED_LOG : LAST_RUN_READ;
     /* An error that ends the script is counted as the script's reply. */
     slice_t reply = slice_of(c->reply->ptr + c->reply_start, c->reply->len - c->reply_start);

@@ -17,6 +17,7 @@ enum script_info_flags {
     SCRIPT_INFO_FLUSHES = 2, /* The unit has a SCRIPT FLUSH, so the EVALs after it carry their texts. */
     /* The unit comes from the key group. The flags are followed by `bytes` that list names which that group lacked. */
     SCRIPT_INFO_REDIRECTED = 4,
+    SCRIPT_INFO_SEED = 32,      /* A u64 (script_caller.seed) follows the rules and any LOCK_TTL. */
     SCRIPT_INFO_RECEIVERS = 64, /* `bytes` with subscriber counts (receiver_counts.h) precede the texts. */
     /* The LOCK_TTL of the client's node follows the rules. It is left out if it is LOCK_TTL_MS_DEFAULT. */
     SCRIPT_INFO_LOCK_TTL = 128,

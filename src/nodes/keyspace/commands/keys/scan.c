@@ -216,8 +216,13 @@ static void list_command(struct command_context *c)
     bool is_metered = command_limits(c)->runs_to_end; /* Cluster version 8 charges for the worst case. */
     l.page.keys = &page;
     if (l.kind == LIST_RANDOM) {
-        x->serial++;
-        start_at_random(&l, hash_u64(hash_u64(x->entry != NULL ? x->entry->index : c->now_ms) ^ x->serial));
+        uint64_t bits;
+        if (!execution_draw(x, &bits)) {
+            execution_note_unseeded_draw(x);
+            x->serial++;
+            bits = x->entry != NULL ? hash_u64(hash_u64(x->entry->index) ^ x->serial) : prng_u64(&x->n->prng);
+        }
+        start_at_random(&l, bits);
     } else if (l.kind == LIST_COUNT) {
         l.found = cache_sm_database(cache_machine(x->g), c->db).keys;
         l.groups_left = 0;
