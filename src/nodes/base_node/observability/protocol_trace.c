@@ -15,7 +15,7 @@ static void ring_drop_oldest(struct trace *t)
 {
     struct buf *b = &t->ring[t->first++ % TRACE_RING];
     t->ring_bytes -= b->len;
-    buf_clear(b);
+    buf_fini(b); /* Otherwise a peer's long events would leave their capacity in every slot. */
 }
 
 /* Adds an event to the ring, prefixed with its number and node name. `members` is the event's JSON object without its

@@ -9,6 +9,9 @@
 #include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/service_calls.h"
 
+/* A short request can have a long reply, so one frame of a faulty peer could otherwise use up this node's memory. */
+enum { TURN_OUTPUT_BYTES_MAX = 64 * 1024 * 1024 };
+
 static void on_consensus(struct node *n, struct node_peer *p, const struct consensus_msg *m)
 {
     if (m->group >= n->opt.groups || m->from != p->member.id || m->to != n->opt.self) {
@@ -69,16 +72,23 @@ void peer_receive_trusted(struct node *n, struct node_peer *p, const struct peer
     }
 }
 
-/* Returns true if the request only reports on its sender. */
-static bool is_own_report(slice_t op)
+/* Returns true if the request only reports on its sender. This node would propose a forwarded write or read in its own
+ * name, whatever the payload. */
+static bool is_own_report(const struct peer_forward *f)
 {
-    return op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
+    slice_t op = f->payload;
+    return f->kind == FORWARD_ADMIN && op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
            (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE ||
             op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL);
 }
 
 void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct peer_msg *m)
 {
+    if (p->out.len > TURN_OUTPUT_BYTES_MAX) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        links_drop(n, p, "it has requested more replies at once than a link can hold");
+        return;
+    }
     switch (m->kind) {
     case PEER_CONSENSUS:
     case PEER_BLOCKS:
@@ -87,7 +97,7 @@ void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct pe
         peer_receive_trusted(n, p, m);
         break;
     case PEER_FORWARD:
-        if (is_own_report(m->u.forward.payload)) {
+        if (is_own_report(&m->u.forward)) {
             route_on_forward(n, p, &m->u.forward);
         } else {
             metrics_refused(&n->metrics, REFUSED_FORWARD);
