@@ -349,7 +349,7 @@ int cmd_backup(struct cli *c)
     code = code == CLI_OK ? write_all(&b) : code;
     if (code == CLI_OK) {
         show_progress(&b, true);
-        code = backup_target_completed(c, &b.client, &b.directory);
+        code = backup_target_completed(c, &b.client, b.pbft, &b.directory);
     }
     backup_file_close(&b.file);
     quorum_close(b.source.quorum);

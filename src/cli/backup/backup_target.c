@@ -36,7 +36,7 @@ int backup_target_open(struct cli *c, slice_t settings, struct backup_directory 
     return CLI_OK;
 }
 
-static void notify_nodes(struct cli *c, struct resp_client *client)
+static void notify(struct cli *c, struct resp_client *client, const char *whose)
 {
     const slice_t command[] = {SLICE_LIT("CLUSTER.BACKUP"), SLICE_LIT("DONE")};
     slice_t reply = SLICE_NONE;
@@ -44,7 +44,7 @@ static void notify_nodes(struct cli *c, struct resp_client *client)
     if (c->opt.quiet || (answered && resp_error_word(reply).len == 0)) {
         return;
     }
-    fputs("synaxis: backup: the backup is complete, but the nodes' metrics will not show it: ", c->err);
+    fprintf(c->err, "synaxis: backup: the backup is complete, but %s metrics will not show it: ", whose);
     if (!answered) {
         output_text(c->err, slice_str(client->why));
     } else if (slice_eq(resp_error_word(reply), SLICE_LIT("ERR"))) {
@@ -55,9 +55,24 @@ static void notify_nodes(struct cli *c, struct resp_client *client)
     fputc('\n', c->err);
 }
 
-int backup_target_completed(struct cli *c, struct resp_client *client, struct backup_directory *directory)
+/* Under PBFT a node does not believe its peers that a backup was made. */
+static void notify_each(struct cli *c, const struct resp_client *all)
 {
-    notify_nodes(c, client);
+    for (uint32_t i = 0; i < all->n_endpoints; i++) {
+        struct resp_client one;
+        resp_client_init(&one, &all->endpoints[i], 1, all->login);
+        notify(c, &one, "one node's");
+        resp_client_fini(&one);
+    }
+}
+
+int backup_target_completed(struct cli *c, struct resp_client *client, bool pbft, struct backup_directory *directory)
+{
+    if (pbft) {
+        notify_each(c, client);
+    } else {
+        notify(c, client, "the nodes'");
+    }
     if (c->opt.keep == 0) {
         return CLI_OK;
     }

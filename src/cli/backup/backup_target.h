@@ -16,6 +16,6 @@ int backup_target_open(struct cli *c, slice_t settings, struct backup_directory 
 
 /* Reports a complete backup to the cluster, and then applies --keep. Returns an exit code, after printing any error. A
  * failure to report is only a warning, because the backup is good. */
-int backup_target_completed(struct cli *c, struct resp_client *client, struct backup_directory *directory);
+int backup_target_completed(struct cli *c, struct resp_client *client, bool pbft, struct backup_directory *directory);
 
 #endif

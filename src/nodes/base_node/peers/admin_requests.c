@@ -49,7 +49,7 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
     } else if (code == ADMIN_PAUSES) {
         costly_on_peer_pause(n);
     } else if (code == ADMIN_BACKUP_DONE) {
-        backup_notice_record(n);
+        backup_notice_receive(n);
     } else if (code == ADMIN_CONDITION && from != NULL) {
         peer_condition_receive(n, from, r);
     } else if (code == ADMIN_MASTER && from != NULL) {

@@ -8,7 +8,8 @@ struct node;
 /* Records a backup that a client reported (CLUSTER.BACKUP DONE), and notifies all connected peers. */
 void backup_notice_broadcast(struct node *n);
 
-/* Records a backup on this node only. It handles a peer's ADMIN_BACKUP_DONE. */
-void backup_notice_record(struct node *n);
+/* Handles a peer's ADMIN_BACKUP_DONE. Under PBFT it is ignored, because a false one would hide a missing backup, and
+ * `synaxis backup` tells each node itself. */
+void backup_notice_receive(struct node *n);
 
 #endif
