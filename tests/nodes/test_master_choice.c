@@ -103,6 +103,37 @@ static void a_faulty_node_cannot_make_itself_the_master(void **state)
     four_stop(f);
 }
 
+static void a_deposed_primary_does_not_stay_the_master(void **state)
+{
+    (void)state;
+    struct four *f = four_start_with(configure);
+    int old = first_master(f), correct = (old + 1) % FOUR;
+    struct node *faulty = four_node(f, old);
+    four_ask(f, correct, 1, "SUBSCRIBE +switch-master");
+    assert_true(group_transfer(faulty, &faulty->groups[0], four_node(f, correct)->opt.self));
+    group_touch(faulty, &faulty->groups[0]);
+    /* It first claims to be up, and then to be draining, for which the event would wait. */
+    for (int ms = 0; ms < 4800; ms++) {
+        for (int n = 0; n < FOUR; n++) {
+            if (n != old) {
+                node_peer_of(four_node(f, n), faulty->opt.self)->master.received =
+                    (struct master_report){.epoch = 1,
+                                           .master = faulty->opt.self,
+                                           .availability = ms < 700 ? AVAILABILITY_UP : AVAILABILITY_DRAINING};
+            }
+        }
+        node_peer_of(faulty, four_node(f, correct)->opt.self)->version_max =
+            FEATURE_ENGINE; /* It sends no true report. */
+        four_run(f, 1);
+        if (ms == 699) {
+            agreed_master(f, old, 2);
+        }
+    }
+    assert_non_null(strstr(four_take(f, correct, 1), "+switch-master"));
+    agreed_master(f, old, 2);
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -110,6 +141,7 @@ int main(void)
         cmocka_unit_test(the_return_of_an_isolated_node_keeps_the_master),
         cmocka_unit_test(peers_that_have_only_sent_hello_do_not_vote),
         cmocka_unit_test(a_faulty_node_cannot_make_itself_the_master),
+        cmocka_unit_test(a_deposed_primary_does_not_stay_the_master),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

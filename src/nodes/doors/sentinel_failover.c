@@ -29,6 +29,7 @@ enum {
     DOWN_AFTER_ELECTIONS = 3,
     DRAIN_MS_MAX = 2000, /* A node that goes down waits at most this long for the replies that it owes to drivers. */
     DRAIN_STEP_MS = 10,
+    CLAIMED_DRAIN_MS_MAX = 3000, /* Under PBFT, a former master is believed for this long that it is draining. */
     SUBSCRIBER_CHECK_MS = 1000,
     /* A node that recovers waits this long before it publishes +switch-master, so that its subscribers can
      * reconnect. */
@@ -68,6 +69,7 @@ struct sentinel {
     uint64_t had_quorum_ms;   /* When this node last heard from a quorum. */
     uint64_t referrals_ms;    /* When take_referrals last ran. */
     uint64_t master_heard_ms; /* When `announced` was last heard while it had drivers. */
+    uint64_t named_ms;        /* When `announced` was last the master. */
     uint64_t failover_epoch;  /* The epoch of the last +elected-leader event. */
     node_id_t announced;      /* The master that the subscribers know. */
     /* By index in node.peers: a peer of an older release, whose loss will be published as +switch-master, or 0. */
@@ -307,7 +309,10 @@ static void announce_master(struct node *n, struct sentinel *s, node_id_t master
     node_id_t old = s->announced;
     const struct node_peer *from = node_peer_of(n, old);
     enum availability availability = master_choice_availability(n, old);
-    if (old == master || availability == AVAILABILITY_DRAINING ||
+    s->named_ms = old == master ? n->now_ms : s->named_ms;
+    bool may_drain =
+        from == NULL || !consensus_is_bft(n->opt.protocol) || n->now_ms - s->named_ms < CLAIMED_DRAIN_MS_MAX;
+    if (old == master || (availability == AVAILABILITY_DRAINING && may_drain) ||
         (availability == AVAILABILITY_UP && !node_is_member(n, old))) {
         s->master_heard_ms = from != NULL ? from->heard_ms : 0;
         return;
@@ -336,7 +341,7 @@ static void announce_master(struct node *n, struct sentinel *s, node_id_t master
 /* A peer of an older release names itself as the master, so its loss is published as a switch too. */
 static void watch_older_peers(struct node *n, struct sentinel *s, node_id_t master)
 {
-    for (uint32_t i = 0; i < n->n_peers; i++) {
+    for (uint32_t i = 0; i < n->n_peers && n->cluster_version < CONDITION_FIRST_VERSION; i++) {
         const struct node_peer *p = &n->peers[i];
         bool watched = s->watched[i] != 0 && s->watched[i] == p->member.id;
         if (peer_linked(p)) {

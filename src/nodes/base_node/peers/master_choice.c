@@ -39,7 +39,7 @@ static bool abstains(struct node *n, node_id_t id)
 {
     const struct node_peer *p = node_peer_of(n, id);
     return node_is_member(n, id) && p != NULL && peer_linked(p) && p->version_max > CLUSTER_VERSION_FIRST &&
-           !peer_reports_conditions(p);
+           !peer_reports_conditions(p) && n->cluster_version < CONDITION_FIRST_VERSION;
 }
 
 enum availability master_choice_availability(struct node *n, node_id_t id)
@@ -59,15 +59,30 @@ bool master_choice_is_current(struct node *n)
 
 /* --- The order of succession */
 
+/* Under PBFT, returns true for the primaries of the f views before the current one. A quorum has given up on them,
+ * which counts for more than what they report about themselves. */
+static bool is_deposed(const struct node *n, node_id_t id)
+{
+    uint32_t size = n->opt.n_members, rank = 0;
+    if (!consensus_is_bft(n->opt.protocol) || n->groups[0].term == 0) {
+        return false;
+    }
+    for (uint32_t i = 0; i < size; i++) {
+        rank += n->opt.members[i].id < id;
+    }
+    uint64_t view = n->groups[0].term - 1, views_ago = (view + size - rank) % size;
+    return views_ago > 0 && views_ago <= view && views_ago <= faults_tolerated(n->faults, size);
+}
+
 static bool is_up(struct node *n, node_id_t id)
 {
-    return node_is_member(n, id) && master_choice_availability(n, id) == AVAILABILITY_UP;
+    return node_is_member(n, id) && master_choice_availability(n, id) == AVAILABILITY_UP && !is_deposed(n, id);
 }
 
 static bool is_beyond_partition(struct node *n, node_id_t id)
 {
     const struct node_peer *p = node_peer_of(n, id);
-    return node_is_member(n, id) && p != NULL && !peer_linked(p) && p->resp_port != 0;
+    return node_is_member(n, id) && p != NULL && !peer_linked(p) && p->resp_port != 0 && !is_deposed(n, id);
 }
 
 /* Returns the first node from `first` on that `accepts` accepts, or 0. The replicas of database 0 come before the other
