@@ -80,6 +80,8 @@ struct waiters {
     struct list ending;  /* the waiters that have a result or are dropped, and wait for entries */
     uint64_t bytes;
     bool recheck;
+    /* By index in node.peers: no element is left to the foreign waiters of that peer before this time. */
+    uint64_t ignored_until_ms[NODE_PEERS_MAX];
     struct chosen_waiter *chosen;
     uint32_t n_chosen, cap_chosen;
     struct buf scratch; /* the request that waiters_attach() has returned, or the operation of a pop */

@@ -14,8 +14,9 @@
 #include "utils/errors.h"
 #include "utils/mutant.h"
 
-/* Under PBFT, an element is left this long to an older waiter of another node, which may be faulty. */
-enum { DEFER_MS = 500 };
+/* Under PBFT, an element is left this long to an older waiter of another node, which may be faulty. A node that does
+ * not take it is ignored for IGNORE_MS, so that it cannot delay every pop. */
+enum { DEFER_MS = 500, IGNORE_MS = 5000 };
 
 static bool has_waiters(const struct node *n)
 {
@@ -263,6 +264,11 @@ static void claim_elements(struct node *n, struct waiter *w, const struct waited
     }
 }
 
+static uint64_t *ignored_until_ms(struct node *n, const struct waiter *foreign)
+{
+    return &waiters_of(n)->ignored_until_ms[node_peer_of(n, foreign->from) - n->peers];
+}
+
 static void serve_key(struct node *n, struct waited_key *key)
 {
     const struct node_group *g = &n->groups[key->group];
@@ -273,15 +279,21 @@ static void serve_key(struct node *n, struct waited_key *key)
     struct contents contents = contents_of(n, key);
     bool defers = key->deferred_ms == 0 || n->now_ms < key->deferred_ms + DEFER_MS, served = false;
     uint64_t reserved = 0;
+    const struct waiter *overdue = NULL;
     for (struct list *it = key->places.next; it != &key->places && contents.count > key->claimed + reserved;
          it = it->next) {
         struct waiter *w = CONTAINER_OF(it, struct place, link)->waiter;
-        if (w->serving || w->dropped || has_been_served(w) || w->type != contents.type) {
+        if (w->serving || w->dropped || has_been_served(w) || w->type != contents.type ||
+            (w->foreign && n->now_ms < *ignored_until_ms(n, w))) {
             continue;
         }
         if (w->foreign) {
             reserved += !defers ? 0 : w->count < contents.count ? w->count : contents.count;
+            overdue = overdue == NULL && !defers ? w : overdue;
         } else {
+            if (overdue != NULL) {
+                *ignored_until_ms(n, overdue) = n->now_ms + IGNORE_MS;
+            }
             claim_elements(n, w, key, contents);
             queue_pop(n, w, 0);
             served = true;
