@@ -190,6 +190,26 @@ static void test_a_new_home_waits_for_the_longest_limit_of_the_silent_holders(vo
     }
 }
 
+static void test_a_holder_that_only_renews_does_not_block_a_write(void **state)
+{
+    (void)state;
+    grant_full_lease();
+    say(ONE, (struct cache_msg){.kind = CACHE_MSG_GETS, .txn = 1, .key = SLICE_LIT("k")});
+    home_proposed(home, TWO, SLICE_LIT("k"), false);
+    home_applied(home, SLICE_LIT("k"), 9);
+    home_close(home, 9);
+    uint64_t began_ms = now_ms;
+    while (released == 0 && now_ms < began_ms + 2 * LEASE_MS) {
+        ask_for(ONE, 0);
+        pass_time(20);
+    }
+    assert_int_equal(released, 9);
+    assert_true(now_ms >= grant.txn + grant.version);
+    uint64_t number = grant.low;
+    ask_for(ONE, 0);
+    assert_true(grant.low > number);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +219,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_the_wait_for_a_lost_acknowledgement_ends_after_a_slow_round, begin, end),
         cmocka_unit_test_setup_teardown(test_no_lease_is_longer_than_the_recorded_limit, begin, end),
         cmocka_unit_test_setup_teardown(test_a_new_home_waits_for_the_longest_limit_of_the_silent_holders, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_holder_that_only_renews_does_not_block_a_write, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -104,6 +104,8 @@ void tickets_release(struct home *h, struct home_key *k);               /* nothi
 void ticket_waits(struct home *h, struct home_key *k, uint64_t ticket); /* ... something can */
 void holder_listens(struct home *h, struct holder *o, uint64_t seq);
 void notice_answered(struct home *h, uint8_t slot, uint64_t seq);
+/* Returns true if the holder has left a snoop or a NOTE unanswered for about 600 ms. */
+bool holder_is_behind(const struct home *h, uint8_t slot);
 void notices_timers(struct home *h);
 uint64_t notices_deadline(const struct home *h);
 /* home_lease.c */

@@ -112,6 +112,11 @@ static void try_grant(struct home *h, struct holder *o)
     if (!o->waits || !h->active || !o->reported || o->leaves) {
         return;
     }
+    /* A holder that renews but does not acknowledge would block writers for ever. Under write-back it keeps its lease,
+     * whose end could lose its writes. */
+    if (!h->o.back && holder_is_behind(h, (uint8_t)(o - h->holders))) {
+        return;
+    }
     uint64_t lease_ms = o->asked_lease_ms != 0 && o->asked_lease_ms < h->o.lease_ms ? o->asked_lease_ms : h->o.lease_ms;
     if (!o->held || lease_ms > o->limit_ms) {
         propose_limit(h, o, h->o.lease_ms);

@@ -280,6 +280,21 @@ void notices_timers(struct home *h)
     }
 }
 
+bool holder_is_behind(const struct home *h, uint8_t slot)
+{
+    enum { BEHIND_TRIES = 6 };
+    uint64_t behind = 0;
+    list_each(it, (struct list *)&h->snooping) {
+        const struct home_key *k = CONTAINER_OF(it, struct home_key, snooping);
+        behind |= k->tries >= BEHIND_TRIES ? k->waiting : 0;
+    }
+    list_each(it, (struct list *)&h->notices) {
+        const struct notice *x = CONTAINER_OF(it, struct notice, link);
+        behind |= x->tries >= BEHIND_TRIES ? x->waiting : 0;
+    }
+    return behind >> slot & 1;
+}
+
 uint64_t notices_deadline(const struct home *h)
 {
     return list_empty(&h->notices) ? UINT64_MAX : h->notices_ms;
