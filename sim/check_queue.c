@@ -483,7 +483,7 @@ void queue_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t tim
         return;
     }
     if (e.rules == CLUSTER_VERSION_FIRST || h.kind == QUEUE_OP_TICK) {
-        model_due(s, group, time_ms);
+        model_due(s, group, time_ms, horizon_read(&r, e.rules >= FEATURE_BOUNDED_PAUSES, time_ms));
     }
     if (out->n_results > first) {
         check_entry(&e, &h, &r, out, first);

@@ -132,14 +132,14 @@ void model_fail(struct model_topic *t, struct model_position *pos, struct model_
 }
 
 static void position_due(struct model_topic *t, struct model_partition *p, struct model_position *pos, uint64_t now_ms,
-                         uint64_t *next)
+                         uint64_t horizon_ms, uint64_t *next)
 {
     for (uint64_t o = 0; o < p->count && o < pos->cap && pos->out > 0; o++) {
         struct model_pend *x = &pos->pends[o];
         if (x->state != MODEL_OUT) {
             continue;
         }
-        if (x->deadline_ms <= now_ms) {
+        if (x->deadline_ms <= horizon_ms) {
             model_fail(t, pos, x, now_ms, SETTLE_DELAY_DEFAULT);
         } else {
             *next = x->deadline_ms < *next ? x->deadline_ms : *next;
@@ -147,7 +147,7 @@ static void position_due(struct model_topic *t, struct model_partition *p, struc
     }
 }
 
-void model_due(struct sim *s, uint32_t group, uint64_t now_ms)
+void model_due(struct sim *s, uint32_t group, uint64_t now_ms, uint64_t horizon_ms)
 {
     struct sim_queue *q = s->queue;
     q->tick_ms[group] = now_ms;
@@ -160,7 +160,7 @@ void model_due(struct sim *s, uint32_t group, uint64_t now_ms)
         for (uint32_t k = 0; t->checked && t->id != 0 && k < t->config.partitions; k++) {
             struct model_partition *p = &t->parts[k];
             for (uint32_t g = 0; g < QSIM_GROUPS && p->group == group; g++) {
-                position_due(t, p, &p->positions[g], now_ms, &next);
+                position_due(t, p, &p->positions[g], now_ms, horizon_ms, &next);
             }
         }
     }

@@ -1,7 +1,8 @@
 /* Makes some entries take seconds to apply, and plays the part of the server's monitor thread meanwhile.
  *
- * If this is a run's only fault, it must cause no election and no UNCERTAIN. The pauses are then also added to the
- * guaranteed lifetimes of locks and sessions, so that their checkers report an expiry that a pause has caused. */
+ * If this is a run's only fault, it must cause no election and no UNCERTAIN. The guaranteed lifetimes of locks and
+ * sessions then also outlast the pause that covers them, so that their checkers report an expiry that a pause has
+ * caused. */
 #include "sim_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -13,6 +14,7 @@ enum {
     APPLY_US_MIN = 300000,
     APPLY_US_MAX = 6000000,
     NOTICED_US = (BUSY_PAUSE_MS + 100) * 1000,
+    RENEWAL_US = 1000000, /* A holder has at least this long to renew after a pause. */
     CALM_LATENCY_US = 1000,
 };
 
@@ -48,6 +50,8 @@ static void choose_entry(struct sim *s, uint32_t group, uint64_t index)
     uint64_t us = APPLY_US_MIN + draw(s, s->now_us, APPLY_US_MAX - APPLY_US_MIN);
     bool is_local = !consensus_is_bft(s->o.protocol) && draw(s, index, 4) == 0;
     all->elections = all->count == 0 ? s->r->elections : all->elections;
+    all->follows_pause = all->count > 0 && s->now_us < all->paused_us + 2 * RENEWAL_US;
+    all->paused_us = s->now_us;
     all->entries[all->count++] = (struct long_entry){group, index, us, is_local};
     all->next_us = s->now_us + draw(s, s->now_us + 1, 10 * us);
     fire(s, FAULT_LONG_APPLY);
@@ -66,7 +70,7 @@ void long_apply_entry(struct sim_node *n, uint32_t group, uint64_t index)
         if (e->group == group && e->index == index && (n->new_entry || !e->is_local)) {
             /* The engine reports a long entry in the same way. */
             struct applied_op op = {.requester = consensus_is_bft(s->o.protocol)};
-            group_clock_on_long_entry(&n->node->groups[group], &op);
+            group_clock_on_long_entry(&n->node->groups[group], &op, e->us * 1000);
             n->long_step.left_us += s->healed ? 0 : e->us + draw(s, index << 8 | n->index, e->us / 2);
         }
     }
@@ -105,19 +109,33 @@ bool long_apply_holds(struct sim *s, struct sim_node *n)
     return step->running;
 }
 
-/* Adds the time since `from_us` to the guaranteed lifetimes, unless another busy node has done so. Under PBFT log time
- * still runs slowly while the last replicas finish. */
-static void extend_lifetimes(struct sim *s, uint64_t from_us)
+/* Returns true if the current pause must extend the deadlines that it covers. They may have had their one extension if
+ * it directly follows another, and a minority that pauses again may count as slow. */
+static bool must_extend(const struct sim *s)
 {
-    from_us = from_us > s->long_applies.paused_us ? from_us : s->long_applies.paused_us;
-    uint64_t us = (s->now_us - from_us) * (consensus_is_bft(s->o.protocol) ? 7 : 8) / 8;
-    s->long_applies.paused_us = s->now_us;
+    uint32_t n_free = 0;
+    for (uint32_t i = 0; i < s->n_nodes; i++) {
+        n_free += s->nodes[i].up && s->nodes[i].long_step.done_us <= NOTICED_US;
+    }
+    return s->long_applies.count == 1 || (!s->long_applies.follows_pause && n_free <= 1);
+}
+
+static void extend_lifetime(const struct sim *s, uint64_t *safe_until_us)
+{
+    if (*safe_until_us > s->now_us && *safe_until_us < s->now_us + RENEWAL_US) {
+        *safe_until_us = s->now_us + RENEWAL_US;
+    }
+}
+
+static void extend_lifetimes(struct sim *s)
+{
     for (uint64_t i = 1; i < s->n_ops; i++) {
-        struct sim_op *o = &s->ops[i];
-        o->safe_until_us += !o->ended && o->safe_until_us > s->now_us ? us : 0;
+        if (!s->ops[i].ended) {
+            extend_lifetime(s, &s->ops[i].safe_until_us);
+        }
     }
     for (uint32_t i = 0; i < s->n_sessions; i++) {
-        s->sessions[i].safe_until_us += s->sessions[i].safe_until_us > s->now_us ? us : 0;
+        extend_lifetime(s, &s->sessions[i].safe_until_us);
     }
 }
 
@@ -129,8 +147,9 @@ bool long_apply_tick(struct sim *s, struct sim_node *n)
     uint64_t done_ms = step->done_us / 1000 < now_ms ? step->done_us / 1000 : now_ms;
     node_was_busy(n->node, (struct busy_period){now_ms - done_ms, now_ms});
     net_send_busy(s, n, done_ms);
-    if (is_calm(s) && step->done_us > NOTICED_US) {
-        extend_lifetimes(s, s->now_us - us);
+    s->long_applies.paused_us = s->now_us;
+    if (is_calm(s) && step->done_us > NOTICED_US && must_extend(s)) {
+        extend_lifetimes(s);
     }
     if (step->left_us > us && !s->healed) {
         step->left_us -= us;

@@ -20,7 +20,8 @@ struct long_applies {
     struct long_entry entries[LONG_ENTRIES_MAX];
     uint32_t count;
     uint64_t next_us;   /* The first new entry after this time is long. */
-    uint64_t paused_us; /* Until this time, pauses have been added to the lifetimes of locks and sessions. */
+    uint64_t paused_us; /* When a node was last busy. */
+    bool follows_pause; /* The latest long entry began during a pause, or just after one. */
     uint64_t elections; /* The number of elections before the first long entry. */
     bool is_only_fault;
 };

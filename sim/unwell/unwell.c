@@ -339,7 +339,7 @@ void unwell_on_applied(struct sim_node *n, uint32_t group, slice_t payload)
     }
     n->long_step.left_us += u->load_us;
     if (u->load_us * 1000 >= BUSY_LONG_WORK) { /* A unit of work takes about a nanosecond. */
-        group_clock_on_long_entry(&n->node->groups[group], &(struct applied_op){.requester = 1});
+        group_clock_on_long_entry(&n->node->groups[group], &(struct applied_op){.requester = 1}, BUSY_LONG_WORK);
     }
 }
 

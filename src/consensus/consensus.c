@@ -255,10 +255,10 @@ void consensus_set_disk_delay(struct consensus *c, uint64_t ms)
     }
 }
 
-void consensus_on_pause(struct consensus *c, uint64_t ms, uint64_t now_ms)
+void consensus_on_pause(struct consensus *c, uint64_t ms, uint64_t length_ms, uint64_t now_ms)
 {
     if (c->protocol->on_pause != NULL) {
-        c->protocol->on_pause(c->replica, ms, now_ms);
+        c->protocol->on_pause(c->replica, ms, length_ms, now_ms);
     }
 }
 
@@ -388,6 +388,13 @@ void consensus_enable_lazy_verification(struct consensus *c)
 {
     if (c->protocol->enable_lazy_verification != NULL) {
         c->protocol->enable_lazy_verification(c->replica);
+    }
+}
+
+void consensus_enable_run_times(struct consensus *c)
+{
+    if (c->protocol->enable_run_times != NULL) {
+        c->protocol->enable_run_times(c->replica);
     }
 }
 

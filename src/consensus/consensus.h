@@ -206,8 +206,9 @@ void consensus_voter_lost(struct consensus *c, node_id_t voter, uint64_t disk);
 void consensus_read_until(struct consensus *c, uint64_t at_ms);
 /* Something came from that node at at_ms, whatever it was about: if it leads this group, its heartbeats may stand behind other bytes. */
 void consensus_on_node_contact(struct consensus *c, node_id_t node, uint64_t at_ms);
-/* Reports that a long command has held up this replica for `ms`, until now_ms. That time counts against no peer. */
-void consensus_on_pause(struct consensus *c, uint64_t ms, uint64_t now_ms);
+/* Reports that a long command has held up this replica for `ms`, until now_ms. That time counts against no peer.
+ * `length_ms` is how long the command is known to have run in all, or 0. */
+void consensus_on_pause(struct consensus *c, uint64_t ms, uint64_t length_ms, uint64_t now_ms);
 /* Reports how long a write to this node's disk currently takes, for a protocol whose timeouts must cover such writes. */
 void consensus_set_disk_delay(struct consensus *c, uint64_t ms);
 /* Reports a peer's claim that it is alive but blocked, and, unless `index` is 0, that the entry with this index and term is committed.
@@ -329,6 +330,8 @@ void consensus_set_wall_clock(struct consensus *c, uint64_t wall_ms); /* before 
 void consensus_enable_pre_vote(struct consensus *c);
 /* Lets a PBFT replica store certificates whose signatures it has not verified yet. Raft ignores this call. */
 void consensus_enable_lazy_verification(struct consensus *c);
+/* Tells a PBFT replica that all members understand timestamps in runs of requests. Raft ignores this call. */
+void consensus_enable_run_times(struct consensus *c);
 /* What the requests of this node's present life bear as their origin (struct request_id); 0: whatever the node likes. */
 uint64_t consensus_origin(const struct consensus *c);
 /* The state behind ENTRY_CHECKPOINT seq, as a list of digests of 32 bytes, one for each part; any time after it was applied. The parts can be read until a later mark

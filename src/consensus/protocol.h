@@ -70,7 +70,7 @@ struct protocol {
     void (*voter_lost)(struct replica *r, node_id_t voter, uint64_t disk);
     void (*read_until)(struct replica *r, uint64_t at_ms);
     void (*on_node_contact)(struct replica *r, node_id_t node, uint64_t at_ms);
-    void (*on_pause)(struct replica *r, uint64_t ms, uint64_t now_ms);
+    void (*on_pause)(struct replica *r, uint64_t ms, uint64_t length_ms, uint64_t now_ms);
     void (*set_disk_delay)(struct replica *r, uint64_t ms);
     void (*on_peer_busy)(struct replica *r, node_id_t peer, uint64_t index, uint64_t term, uint64_t now_ms);
     void (*peer_lost)(struct replica *r, node_id_t peer, uint64_t now_ms);
@@ -98,6 +98,7 @@ struct protocol {
     void (*set_wall_clock)(struct replica *r, uint64_t wall_ms);
     void (*enable_pre_vote)(struct replica *r);
     void (*enable_lazy_verification)(struct replica *r);
+    void (*enable_run_times)(struct replica *r);
     uint64_t (*origin)(const struct replica *r);
     void (*checkpoint_digests)(struct replica *r, uint64_t seq, slice_t digests);
     bool (*wants_part)(struct replica *r, node_id_t *to, uint64_t *seq, uint32_t *part);

@@ -27,6 +27,8 @@ service_files += files(
   'access/password.c',
   'access/rights.c',
   'base_node/clocks/busy.c',
+  'base_node/clocks/busy_peers.c',
+  'base_node/clocks/grace.c',
   'base_node/clocks/group_clock.c',
   'base_node/clocks/wall_clock.c',
   'base_node/fault_model.c',

@@ -201,6 +201,7 @@ static void node_timers(struct node *n)
         doors_update_watchers(n);
         doors_failover(n);
         disk_health_duty(n);
+        busy_duty(n);
         peer_condition_announce(n);
     }
     shutdown_timers(n);
@@ -432,13 +433,13 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
     syn_assert(ev->now_ms >= n->now_ms);
     uint64_t previous_ms = n->now_ms;
     n->now_ms = ev->now_ms;
+    uint64_t read_ms = ev->now_ms > ev->unread_ms ? ev->now_ms - ev->unread_ms : 0; /* the clock may have begun just now */
+    n->read_ms = read_ms > n->read_ms ? read_ms : n->read_ms;
     if (n->busy.active) {
         busy_advance(n, previous_ms);
     }
     /* Housekeeping runs several times a second, so a long gap that no command explains means that the process was stopped. */
     bool woke = n->now_ms - previous_ms > STOOD_STILL_MS && busy_waited_ms(n, previous_ms) > STOOD_STILL_MS;
-    uint64_t read_ms = ev->now_ms > ev->unread_ms ? ev->now_ms - ev->unread_ms : 0; /* the clock may have begun just now */
-    n->read_ms = read_ms > n->read_ms ? read_ms : n->read_ms;
     n->wall_ms = ev->wall_ms;
     n->fx = fx;
     services_update_clock(n);

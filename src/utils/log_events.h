@@ -31,6 +31,7 @@
     X(CEILING, "ceiling", "A script, command or transaction was stopped at WORK_CEILING or SCRIPT_MEMORY.")            \
     X(DISK_SPACE, "disk_space", "The disk is full, or has free space again.")                                          \
     X(DISK_STALL, "disk_stall", "The disk has stopped completing writes to the log, or completes them again.")         \
+    X(PAUSE, "pause", "Work blocked this node for 200 ms or more, or the node lacks processor time.")                  \
     X(STORE_WAIT, "store_wait", "The Redis server of STATE_STORE=redis stopped responding, or responds again.")        \
     X(CLOCK, "clock", "This node's clock differs from those of the other nodes.")                                      \
     X(CLIENT_CLOSED, "client_closed", "The node closed a client connection, for the reason shown.")                    \

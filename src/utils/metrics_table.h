@@ -198,6 +198,9 @@
     X(PEER_FRAMES_OUT_TOTAL, COUNTER, "synaxis_peer_frames_out_total", NONE, "Frames sent to peers.")                     \
     X(PEER_BYTES_IN_TOTAL, COUNTER, "synaxis_peer_bytes_in_total", NONE, "Bytes received from peers.")                    \
     X(PEER_BYTES_OUT_TOTAL, COUNTER, "synaxis_peer_bytes_out_total", NONE, "Bytes sent to peers.")                        \
+    X(PAUSE_SECONDS, SECONDS, "synaxis_pause_seconds", NONE, "Times for which work blocked this node, from 200 ms up.") \
+    X(CPU_STARVED, GAUGE, "synaxis_cpu_starved", NONE, \
+      "1 if in the last 30 s this node got less than a sixth of the processor time that it needed, else 0.") \
     X(READY, GAUGE, "synaxis_ready", NONE, "1 while /readyz returns 200, else 0. /readyz?verbose gives the reason.")   \
     X(CLUSTER_NODES, GAUGE, "synaxis_cluster_nodes", NONE, "Members of the cluster.")                                     \
     X(CLUSTER_VERSION, GAUGE, "synaxis_cluster_version", NONE, "The cluster version.")                                 \

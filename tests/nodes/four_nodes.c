@@ -29,7 +29,8 @@ struct four_node {
     bool up, cut, paused, log_stalled;
     enum four_disk disk;
     int64_t wall_ahead_ms;
-    uint64_t busy_since_ms; /* 0 if the node is not busy. */
+    uint64_t busy_since_ms;       /* 0 if the node is not busy. */
+    struct busy_period last_busy; /* The node reads the frames of this period only after its next turn. */
     struct node *node;
     struct files_mem *mem;
     struct files files;
@@ -216,6 +217,9 @@ static void send_event(struct four *f, int n, struct event *ev)
     effects_init(&fx);
     ev->now_ms = f->now_ms;
     ev->wall_ms = WALL_MS * UINT64_C(1000) + f->now_ms + (uint64_t)f->nodes[n].wall_ahead_ms;
+    if (f->now_ms == f->nodes[n].last_busy.until_ms) {
+        ev->unread_ms = f->now_ms - f->nodes[n].last_busy.from_ms;
+    }
     node_step(f->nodes[n].node, ev, &fx);
     for (uint32_t i = 0; i < fx.count && f->nodes[n].up; i++) {
         if (f->observer != NULL) {
@@ -538,7 +542,8 @@ void four_run_busy(struct four *f, unsigned nodes, uint64_t ms)
         if (x->paused && x->busy_since_ms == 0) {
             x->busy_since_ms = f->now_ms;
         } else if (!x->paused && x->busy_since_ms != 0) {
-            node_was_busy(x->node, (struct busy_period){x->busy_since_ms, f->now_ms});
+            x->last_busy = (struct busy_period){x->busy_since_ms, f->now_ms};
+            node_was_busy(x->node, x->last_busy);
             x->busy_since_ms = 0;
         }
     }

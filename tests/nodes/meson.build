@@ -80,6 +80,7 @@ test('attached_pops', executable('test_attached_pops', 'test_attached_pops.c', '
 test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('members', executable('test_members', 'test_members.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('state_transfer_bft', executable('test_state_transfer_bft', 'test_state_transfer_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('pauses', executable('test_pauses', 'test_pauses.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('bootstrap_bft', executable('test_bootstrap_bft', 'test_bootstrap_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 
 test('openapi', executable('test_openapi', 'test_openapi.c', dependencies : [nodes_dep, jansson_dep, cmocka_dep]), suite : 'nodes')

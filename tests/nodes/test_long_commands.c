@@ -67,7 +67,8 @@ static void check_pause(struct four *f, unsigned nodes, int n)
     four_run(f, 50);
     for (int i = 0; i < FOUR; i++) {
         group_clock_on_long_entry(group_at(f, i),
-                                  &(struct applied_op){.requester = group_at(f, i)->may.keeps_proposals});
+                                  &(struct applied_op){.requester = group_at(f, i)->may.keeps_proposals},
+                                  UINT64_C(1000000) * LONGER_THAN_ANY_TIMEOUT_MS);
     }
     four_send(f, n, 1, "INCR counter");
     four_run_busy(f, nodes, LONGER_THAN_ANY_TIMEOUT_MS);

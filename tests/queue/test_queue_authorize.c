@@ -227,7 +227,7 @@ static bool topic_op_is_authorized(uint32_t kind, uint64_t origin, bool bare, ui
             &b, &(struct topic_join){
                     .topic = 1, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("d"), .ttl_ms = 100, .node = node});
     }
-    bool yes = topics_authorize(buf_slice(&b), liar(), NODE);
+    bool yes = topics_authorize(buf_slice(&b), liar(), NODE, FEATURE_BOUNDED_PAUSES);
     buf_fini(&b);
     return yes;
 }
@@ -256,7 +256,7 @@ static void authorization_of_every_topic_kind(void **state)
         assert_int_equal(topic_op_is_authorized(kind, 0, true, NODE), m == QUEUE_ALLOW_EMPTY);
         assert_false(topic_op_is_authorized(kind, 0, false, NODE));
     }
-    assert_false(topics_authorize(SLICE_NONE, liar(), NODE));
+    assert_false(topics_authorize(SLICE_NONE, liar(), NODE, FEATURE_BOUNDED_PAUSES));
 }
 
 /* A fake assignment, in which only consumer "c" of group "g" owns partition 0, since generation 3. */

@@ -213,11 +213,17 @@ struct pbft_slot {
     uint64_t clock_skew_view; /* The view of that batch. */
 };
 
+/* The time by which pauses have extended the wait that began at since_ms, and the longest of those pauses. */
+struct pbft_extension {
+    uint64_t since_ms, ms, longest_ms;
+};
+
 /* An encoded run that waits to be executed. */
 struct pbft_queued_run {
     struct pbft_queued_run *next;
     /* The numbers of its first and last request, the time it was queued, and the time of its next retransmission. */
     uint64_t first, last, since_ms, resend_at_ms;
+    bool is_resent;
     size_t len;
     uint8_t bytes[];
 };
@@ -226,6 +232,7 @@ struct pbft_queue {
     struct pbft_queued_run *head, *tail;
     size_t bytes;
     uint64_t served_ms; /* When a run from this queue was last executed. */
+    struct pbft_extension extension;
 };
 
 /* A checkpoint of this replica's own state. `seq` is 0 if the element is unused. */
@@ -303,18 +310,19 @@ struct pbft {
     /* view_since_ms is when the replica requested or entered `view`. change_at_ms is when it stops waiting for NEW-VIEW
      * and asks for the next view, or 0 until a quorum has asked for this one. */
     uint64_t view_since_ms, change_at_ms;
-    /* The view change timer counts from this time at the earliest, because of pauses (pbft_on_pause). */
-    uint64_t timer_since_ms;
+    struct pbft_extension change_extension;
     /* How long a write to this replica's disk currently takes. The view change timers allow for it. */
     uint64_t disk_delay_ms;
-    /* Until late_until_ms, a batch may be late_ms older than slack_ms allows, because it waited during pauses. */
-    uint64_t late_ms, late_until_ms;
+    /* Until late_until_ms, a batch may be lateness.ms older than slack_ms allows, because it waited during pauses. */
+    struct pbft_extension lateness;
+    uint64_t late_until_ms;
     /* The number of times that the view change timeout has doubled. */
     uint32_t attempts;
     bool pre_vote; /* True if SUSPECT precedes VIEW-CHANGE. The node sets it once all replicas support it. */
     /* True if signatures are verified only when they are needed (pbft.md, N10 and N11). The node sets it once no
      * replica can return to a release that cannot read the resulting certificates. */
     bool lazy_verification;
+    bool run_times; /* True if runs carry timestamps. The node sets it once all replicas support them. */
     /* The number of invalid signatures in votes, and in batches, that were found after pbft_step had returned. */
     uint64_t late_bad_votes, late_bad_batches;
     /* True if the replica suspects its view because its own timeout expired, and not only because others do. */
@@ -454,8 +462,9 @@ struct pbft {
 struct pbft *pbft_new(const struct pbft_options *o, slice_t records, bool lost, uint64_t now_ms, uint64_t wall_ms);
 /* Frees the replica and everything that it owns. */
 void pbft_free(struct pbft *r);
-/* Keeps the last `ms`, in which a long command held up the group, out of the timeouts. Call pbft_clock first. */
-void pbft_on_pause(struct pbft *r, uint64_t ms);
+/* Keeps the last `ms`, in which a long command held up the group, out of the timeouts. `length_ms` is as in
+ * consensus_on_pause. Call pbft_clock first. */
+void pbft_on_pause(struct pbft *r, uint64_t ms, uint64_t length_ms);
 
 /* Returns true if this replica's COMMIT for the next batch to execute waits for pbft_take_msg. */
 bool pbft_owes_commit(const struct pbft *r);

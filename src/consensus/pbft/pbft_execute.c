@@ -49,7 +49,8 @@ static bool begin_run(struct pbft *r)
         if (run.origin < r->o.n &&
             (pbft_request_follows(r->exec.last_request[run.origin], run.first) || MUTANT("PB6b"))) {
             r->cursor.in_run = true;
-            r->cursor.requests = reader_of(run.requests);
+            size_t time_bytes = run.time_ms != 0 ? sizeof run.time_ms : 0;
+            r->cursor.requests = reader_of(slice_of(run.requests.ptr, run.requests.len - time_bytes));
             r->cursor.origin = run.origin;
             r->cursor.number = run.first;
             r->exec.last_request[run.origin] = run.first + run.count - 1;

@@ -213,4 +213,11 @@ const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part 
 /* Frees and resets the state of the current transfer, if there is one. */
 void pbft_transfer_end(struct pbft *r);
 
+/* --- pbft_pauses.c */
+
+/* Returns the time from which an active replica's view change timer counts, or UINT64_MAX if no request is waiting. */
+uint64_t pbft_timer_since_ms(const struct pbft *r);
+/* Returns true if the batch's timestamp allows this replica to vote for it (pbft.md, N3). */
+bool pbft_time_is_acceptable(const struct pbft *r, const struct pbft_batch *batch);
+
 #endif

@@ -82,10 +82,12 @@ bool pbft_run_get(slice_t bytes, struct pbft_run *out)
     out->requests = slice_of(r.p, reader_left(&r));
     slice_t one;
     uint32_t n = 0;
-    while (pbft_request_next(&r, &one)) {
+    while (n < out->count && pbft_request_next(&r, &one)) {
         n++;
     }
-    return reader_done(&r) && n == out->count;
+    bool has_time = reader_left(&r) == sizeof(uint64_t);
+    out->time_ms = has_time ? reader_u64(&r) : 0;
+    return reader_done(&r) && n == out->count && has_time == (out->time_ms != 0);
 }
 
 void pbft_batch_put(struct buf *out, uint64_t batch_view, uint64_t time_ms, uint32_t n_runs, slice_t runs)

@@ -88,8 +88,10 @@ struct pbft_run {
     uint32_t origin;
     uint64_t first;
     uint32_t count;
-    slice_t requests; /* Each is preceded by its u32 length. */
+    /* The signed bytes: the requests, each preceded by its u32 length, and then optionally a u64 timestamp. */
+    slice_t requests;
     struct pbft_sig sig;
+    uint64_t time_ms; /* The decoded timestamp, which is the origin's wall time, or 0 if there is none. */
 };
 
 /* A batch: the runs that one sequence number orders. */

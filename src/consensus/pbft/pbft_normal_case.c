@@ -325,13 +325,6 @@ static bool record_prepare(struct pbft *r, struct pbft_slot *s, uint32_t by, con
     return true;
 }
 
-static bool time_is_acceptable(const struct pbft *r, uint64_t time_ms)
-{
-    uint64_t skew_ms = time_ms > r->wall_ms ? time_ms - r->wall_ms : r->wall_ms - time_ms;
-    uint64_t late_ms = time_ms < r->wall_ms && r->now_ms <= r->late_until_ms ? r->late_ms : 0;
-    return skew_ms <= r->o.slack_ms + late_ms || MUTANT("T2");
-}
-
 const char *pbft_on_pre_prepare(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m)
 {
     struct pbft_slot *s = pbft_slot(r, m->seq);
@@ -356,7 +349,7 @@ const char *pbft_on_pre_prepare(struct pbft *r, uint32_t from, const struct pbft
         return "pre_prepare_other"; /* A quorum has voted for another batch. */
     }
     pbft_batch_get(m->batch, &batch); /* pbft_msg_invalid has validated the encoding. */
-    bool in_time = time_is_acceptable(r, batch.time_ms);
+    bool in_time = pbft_time_is_acceptable(r, &batch);
     s->clock_skew_ms = in_time ? 0 : (int64_t)(r->wall_ms - batch.time_ms);
     s->clock_skew_view = r->view;
     if (in_time) {

@@ -128,6 +128,11 @@ static void enable_lazy_verification(struct replica *r)
     r->core->lazy_verification = true;
 }
 
+static void enable_run_times(struct replica *r)
+{
+    r->core->run_times = true;
+}
+
 static void status(const struct replica *r, struct consensus_status *out)
 {
     const struct pbft *c = r->core;
@@ -240,10 +245,10 @@ static void tick(struct replica *r, uint64_t now_ms)
     replica_clock(r, now_ms);
 }
 
-static void on_pause(struct replica *r, uint64_t ms, uint64_t now_ms)
+static void on_pause(struct replica *r, uint64_t ms, uint64_t length_ms, uint64_t now_ms)
 {
     replica_clock(r, now_ms);
-    pbft_on_pause(r->core, ms);
+    pbft_on_pause(r->core, ms, length_ms);
 }
 
 static void set_disk_delay(struct replica *r, uint64_t ms)
@@ -453,6 +458,7 @@ const struct protocol PBFT = {
     .take_part = replica_take_part,
     .enable_pre_vote = enable_pre_vote,
     .enable_lazy_verification = enable_lazy_verification,
+    .enable_run_times = enable_run_times,
     .request_parts = replica_request_parts,
     .append_verified = replica_append_verified,
     .state_transfer_done = replica_state_transfer_done,

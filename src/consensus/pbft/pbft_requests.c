@@ -117,6 +117,9 @@ static uint32_t ordering_primary(const struct pbft *r)
  * request, so all that arrived while the previous run was outstanding share one. */
 static void close_run(struct pbft *r)
 {
+    if (r->run_times && r->wall_ms != 0) {
+        buf_put_u64(&r->open_run, r->wall_ms);
+    }
     struct pbft_run run = {
         .origin = r->o.self, .first = r->next_number, .count = r->n_open_run, .requests = buf_slice(&r->open_run)};
     struct pbft_digest d;
@@ -164,6 +167,9 @@ const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *ru
     if (!pbft_request_follows(last, run->first) || q->bytes + bytes.len > r->o.queue_bytes_max + PBFT_RUN_BYTES_MAX) {
         /* The run is a duplicate, follows a gap, or does not fit. Its origin retransmits it if necessary. */
         return NULL;
+    }
+    if (run->time_ms != 0 && !r->run_times) {
+        return NULL; /* A replica of an older release could not decode a batch with this run. */
     }
     if (!pbft_run_verify(r, run)) {
         return "run_signature";
@@ -360,6 +366,7 @@ void pbft_requests_turn(struct pbft *r)
         for (struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
             if (r->now_ms >= e->resend_at_ms) {
                 e->resend_at_ms = next_resend_ms(r, 2 * e->len);
+                e->is_resent = true;
                 /* A peer's run normally goes only to the primary. Once this replica wants another view it goes to
                  * all peers, because this may be the only replica that has it. */
                 bool to_all = i == r->o.self || !r->active || pbft_suspects(r);

@@ -5,14 +5,6 @@
 /* A batch or a new view needs up to two writes in turn, and each may wait for one that is in progress. */
 enum { WRITES_PER_TIMEOUT = 4 };
 
-/* Returns the time from which an active replica's view change timer counts, or UINT64_MAX if no request is waiting. */
-static uint64_t timer_since_ms(const struct pbft *r)
-{
-    uint64_t since = pbft_waiting_since_ms(r);
-    since = since < r->view_since_ms ? r->view_since_ms : since;
-    return since < r->timer_since_ms ? r->timer_since_ms : since;
-}
-
 uint64_t pbft_view_change_timeout_ms(const struct pbft *r)
 {
     return (uint64_t)r->o.view_ms << (r->attempts < PBFT_DOUBLINGS_MAX ? r->attempts : PBFT_DOUBLINGS_MAX);
@@ -182,7 +174,7 @@ static uint64_t view_timeout_at_ms(const struct pbft *r)
     if (!r->active) {
         return r->change_at_ms != 0 ? r->change_at_ms + disk_ms : UINT64_MAX;
     }
-    uint64_t since = timer_since_ms(r);
+    uint64_t since = pbft_timer_since_ms(r);
     return since == UINT64_MAX ? UINT64_MAX : since + pbft_view_change_timeout_ms(r) + disk_ms;
 }
 
@@ -203,21 +195,6 @@ void pbft_view_turn(struct pbft *r)
     if (r->now_ms >= suspect_deadline_ms(r)) {
         pbft_suspect(r, r->view + 1, true);
         pbft_view_timer_start(r);
-    }
-}
-
-void pbft_on_pause(struct pbft *r, uint64_t ms)
-{
-    uint64_t since = timer_since_ms(r);
-    r->timer_since_ms = since < r->now_ms && ms < r->now_ms - since ? since + ms : r->now_ms;
-    r->change_at_ms += r->change_at_ms != 0 ? ms : 0;
-    r->late_ms = (r->now_ms <= r->late_until_ms + ms ? r->late_ms : 0) + ms;
-    r->late_until_ms = r->now_ms + r->o.slack_ms;
-    /* A busy peer reads nothing, so resent requests would only fill its link. */
-    for (uint32_t i = 0; i < r->o.n; i++) {
-        for (struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
-            e->resend_at_ms += ms;
-        }
     }
 }
 

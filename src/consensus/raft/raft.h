@@ -218,7 +218,7 @@ bool raft_hard_durable(const struct replica *c);
 void raft_read_until(struct replica *c, uint64_t at_ms);
 void raft_on_node_contact(struct replica *c, node_id_t node, uint64_t at_ms);
 void raft_set_disk_delay(struct replica *c, uint64_t ms);
-void raft_on_pause(struct replica *c, uint64_t ms, uint64_t now_ms);
+void raft_on_pause(struct replica *c, uint64_t ms, uint64_t length_ms, uint64_t now_ms);
 void raft_on_peer_busy(struct replica *c, node_id_t peer, uint64_t index, uint64_t term, uint64_t now_ms);
 bool raft_silent_until(const struct replica *c, uint64_t at_ms);         /* whoever was not heard by now is known to have been silent until then */
 uint64_t raft_silence_ms(const struct replica *c, uint64_t heard_ms);    /* of whoever was last heard then */

@@ -60,8 +60,9 @@ uint64_t raft_scaled_timeout_ms(const struct replica *c, uint64_t timeout_ms)
     return timeout_ms * min64(max64(wanted, min_timeout_ms), TIMEOUT_SCALE_MAX * min_timeout_ms) / min_timeout_ms;
 }
 
-void raft_on_pause(struct replica *c, uint64_t ms, uint64_t now_ms)
+void raft_on_pause(struct replica *c, uint64_t ms, uint64_t length_ms, uint64_t now_ms)
 {
+    (void)length_ms;
     c->now_ms = max64(c->now_ms, now_ms);
     if (c->role == ROLE_LEADER) {
         for (uint32_t i = 0; i < c->n_peers; i++) {

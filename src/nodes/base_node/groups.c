@@ -294,6 +294,9 @@ static void group_notice(struct node *n, struct node_group *g)
     if (n->cluster_version >= FEATURE_PBFT_LAZY_VERIFICATION) {
         consensus_enable_lazy_verification(g->consensus);
     }
+    if (n->cluster_version >= FEATURE_BOUNDED_PAUSES) {
+        consensus_enable_run_times(g->consensus);
+    }
     consensus_status(g->consensus, &st);
     bool leads = st.leads, led = g->leads;
     g->may = consensus_capabilities(g->consensus);

@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/membership/processors.h"
+#include "nodes/base_node/clocks/busy.h"
 #include "nodes/base_node/clocks/wall_clock.h"
 #include "nodes/base_node/peers/link_health.h"
 #include "nodes/base_node/peers/master_choice.h"
@@ -57,7 +58,7 @@ struct node_peer {
     struct address_settings addresses;
     /* When data last arrived from the peer. */
     uint64_t heard_ms;
-    uint64_t busy_until_ms; /* Until when the peer's claim of a pause is valid (clocks/busy.h). */
+    struct busy_peer busy;
     /* The peer's last notice (enum peer_condition), and until when it is valid. */
     uint8_t conditions;
     uint64_t conditions_until_ms;

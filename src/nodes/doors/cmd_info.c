@@ -93,6 +93,9 @@ static void info_stats(struct node *n, struct buf *b)
 /* Returns what ails this node although it may be ready, as words that follow its name, or "". */
 static const char *node_warning(const struct node *n)
 {
+    if (busy_is_starved(n)) {
+        return "lacks processor time";
+    }
     if (disk_is_slow(n)) {
         return "has a slow disk";
     }

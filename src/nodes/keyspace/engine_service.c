@@ -91,7 +91,7 @@ static bool execute_entry(struct execution *x, const struct batch *b, struct buf
     costly_add_work(x->n, work + (reply->len > UNIT_REPLY_BYTES ? reply->len : 0));
     work += 4 * (b->units.len + reply->len); /* These bytes are copied and hashed outside the meter. */
     if (work >= BUSY_LONG_WORK) {
-        group_clock_on_long_entry(x->g, e);
+        group_clock_on_long_entry(x->g, e, work);
         space_on_long_entry(x->g, work);
     }
     if (x->uses_cached_state && x->changed_services) {

@@ -86,6 +86,9 @@ void locks_collect_stats(struct node *n, struct node_group *g, bool ours);
  * it at the end of a turn. */
 void locks_propose_due(struct node *n, struct node_group *g);
 
+/* Returns the log time at which locks_propose_due next has something to expire, as grace_due_ms does. */
+uint64_t locks_due_ms(const struct node *n, const struct node_group *g);
+
 /* sessions.c */
 /* Registers (attaches) the session that `r` names with the request's group, and then resends `r`. Sessions live in
  * group 0, and another group must learn of one before it can grant locks to it. Returns false if `r` names no

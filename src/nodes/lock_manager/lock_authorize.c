@@ -7,6 +7,7 @@
  * decision, because it depends only on the operation. */
 #include "nodes/lock_manager/lock_authorize.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/limits.h"
@@ -57,7 +58,8 @@ bool locks_authorize(slice_t bytes, uint64_t origin, uint32_t cluster_version)
     }
     enum lock_authorization rule = locks_authorization_of(op.kind);
     bool own = origin_is(op.req.origin, origin);
-    return rule == LOCK_ALLOW_EMPTY         ? bytes.len == EMPTY_OP_BYTES
+    bool has_horizon = cluster_version >= FEATURE_BOUNDED_PAUSES && op.items.len == sizeof(uint64_t);
+    return rule == LOCK_ALLOW_EMPTY ? bytes.len == EMPTY_OP_BYTES + (has_horizon ? sizeof(uint32_t) + op.items.len : 0)
            : rule == LOCK_ALLOW_CLIENT      ? own && within_door_limits(&op)
            : rule == LOCK_ALLOW_OWN_ORIGIN  ? own && origin_is(op.target.origin, origin)
            : rule == LOCK_ALLOW_PAST_ORIGIN ? own && origin_superseded_by(op.target.origin, origin)

@@ -15,7 +15,7 @@ enum lock_authorization {
     LOCK_ALLOW_CLIENT,      /* any node: a client could request it, or it affects no other node */
     LOCK_ALLOW_OWN_ORIGIN,  /* only about a request of the node's current process */
     LOCK_ALLOW_PAST_ORIGIN, /* only about an earlier process of the same node */
-    LOCK_ALLOW_EMPTY,       /* only without fields: the replicated state determines the effect */
+    LOCK_ALLOW_EMPTY,       /* no field but a horizon: the replicated state determines the effect */
 };
 /* Returns the condition for `kind`, an enum lock_op_kind, or LOCK_ALLOW_UNSET if the kind is unknown. */
 enum lock_authorization locks_authorization_of(uint32_t kind);

@@ -3,6 +3,12 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/group_locks.h"
 
+uint64_t locks_due_ms(const struct node *n, const struct node_group *g)
+{
+    const struct lock_sm *sm = lock_machine(g);
+    return grace_due_ms(n, g, lock_sm_class_due_ms(sm, DEADLINE_FIXED), lock_sm_class_due_ms(sm, DEADLINE_RENEWABLE));
+}
+
 /* Appends the operation that is needed now to `op`: RESTART_TTLS, or DUE, which expires what has timed out. Returns
  * false if neither is needed. Cluster version 1 has no RESTART_TTLS, so there the leader restarts TTLs in its own
  * replica only, and DUE lists the items that expire. */
@@ -18,7 +24,14 @@ static bool due_op(struct node *n, struct node_group *g, struct buf *op)
     if (restart_ttls && first) {
         lock_sm_lead(lock_machine(g), now);
     }
-    return lock_sm_encode_due(lock_machine(g), cluster_version_of(n, g), now, op);
+    if (locks_due_ms(n, g) > now) {
+        return false;
+    }
+    struct buf horizon = {0};
+    grace_put_horizon(n, g, &horizon);
+    bool is_needed = lock_sm_encode_due(lock_machine(g), cluster_version_of(n, g), now, buf_slice(&horizon), op);
+    buf_fini(&horizon);
+    return is_needed;
 }
 
 /* This runs at the end of a turn, so its entry follows all requests that arrived in that turn. A renewal that arrived
@@ -33,8 +46,7 @@ void locks_propose_due(struct node *n, struct node_group *g)
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_LOCKS);
     uint32_t most = restart_ttls || cluster_version_of(n, g) == CLUSTER_VERSION_FIRST ? 1 : LEADER_ENTRY_BURST;
-    if (due_op(n, g, &op) &&
-        !leader_entry_propose_burst(n, g, due, buf_slice(&op), lock_sm_next_due_ms(lock_machine(g)), most)) {
+    if (due_op(n, g, &op) && !leader_entry_propose_burst(n, g, due, buf_slice(&op), locks_due_ms(n, g), most)) {
         group_locks(g)->restart_ttls = restart_ttls;
     }
     buf_fini(&op);

@@ -264,7 +264,7 @@ static uint64_t idle_limit_ms(const struct node_group *g)
 
 static uint64_t leader_wake_ms(const struct node *n, const struct node_group *g)
 {
-    return leader_entry_wake_ms(n, g, &group_locks(g)->due, next_due_ms(g));
+    return leader_entry_wake_ms(n, g, &group_locks(g)->due, locks_due_ms(n, g));
 }
 
 bool locks_token_is_fenced(const struct node_group *g, slice_t resource, uint64_t token, uint64_t *newest)
@@ -325,6 +325,21 @@ static enum space_need space_needed(slice_t payload)
     return frees ? SPACE_FREES : renews ? SPACE_RENEWS : SPACE_CONSUMES;
 }
 
+/* Returns the log time from which a query measures the remaining TTLs. */
+static uint64_t query_time_ms(const struct node *n, const struct node_group *g, const struct lock_query *q)
+{
+    if (g->clock.expects_pause) { /* Only a later entry takes the pause out of log time. */
+        return g->applied_time + busy_waited_ms(n, g->applied_at_ms);
+    }
+    uint64_t now_ms = group_log_now(n, g);
+    if (q->kind == LOCK_Q_VERIFY && g->may.keeps_proposals && g->clock.anchored) {
+        /* After a pause the newest entry may have been old when it was applied, and the next one will catch up. */
+        uint64_t latest_ms = group_clock_applied_wall_ms(g) + (now_ms - g->applied_time) + n->opt.clock_slack_ms;
+        now_ms += n->wall_ms > latest_ms ? n->wall_ms - latest_ms : 0;
+    }
+    return now_ms;
+}
+
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind)
 {
@@ -332,10 +347,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     if (!lock_query_decode(slice_of(rd->query.ptr + 1, rd->query.len - 1), &q)) {
         return QUERY_UNKNOWN;
     }
-    /* Under PBFT the pause after a long entry is taken out of log time only by a later entry. */
-    uint64_t now_ms =
-        g->clock.expects_pause ? g->applied_time + busy_waited_ms(n, g->applied_at_ms) : group_log_now(n, g);
-    lock_sm_query(lock_machine(g), now_ms, &q, reply);
+    lock_sm_query(lock_machine(g), query_time_ms(n, g, &q), &q, reply);
     *kind = reply_from_resp(buf_slice(reply)).kind;
     return QUERY_DONE;
 }

@@ -286,15 +286,17 @@ void queue_propose_due(struct node *n, struct node_group *g)
     uint64_t now = group_duty_now(n, g);
     struct buf op = {0};
     directory_streams_continue(n, g);
-    if (leader_entry_can_propose(n, g, &q->due) && queue_sm_next_due_ms(m->sm) <= now && leader_entry_has_room(n, &q->due)) {
+    if (leader_entry_can_propose(n, g, &q->due) && queue_tick_due_ms(n, g) <= now && leader_entry_has_room(n, &q->due)) {
         buf_put_u8(&op, SERVICE_QUEUE);
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_TICK, .wall_ms = n->wall_ms});
-        leader_entry_propose_burst(n, g, &q->due, buf_slice(&op), queue_sm_next_due_ms(m->sm), LEADER_ENTRY_BURST);
+        grace_put_horizon(n, g, &op);
+        leader_entry_propose_burst(n, g, &q->due, buf_slice(&op), queue_tick_due_ms(n, g), LEADER_ENTRY_BURST);
         buf_clear(&op);
     }
-    if (m->topics != NULL && leader_entry_can_propose(n, g, &q->topics_due) && topics_next_due_ms(m->topics) <= now && leader_entry_has_room(n, &q->topics_due)) {
+    if (m->topics != NULL && leader_entry_can_propose(n, g, &q->topics_due) && topics_tick_due_ms(n, g) <= now && leader_entry_has_room(n, &q->topics_due)) {
         buf_put_u8(&op, SERVICE_TOPICS);
         topic_put_head(&op, &(struct topic_head){.kind = TOPIC_OP_TICK});
+        grace_put_horizon(n, g, &op);
         leader_entry_propose(n, g, &q->topics_due, buf_slice(&op));
     }
     buf_fini(&op);

@@ -148,6 +148,9 @@ void queue_direct_end(struct node *n, struct node_group *g, const struct applied
 extern const struct txn_ops QUEUE_TXN_OPS; /* queue_txn_ops.c */
 struct reply_format queue_reply_format(bool query, slice_t asked); /* service.reply_format */
 void queue_deliver(struct node *n, struct node_group *g);   /* results and wake-ups of what was applied since */
+/* These return the log time at which the messages and the topic directory need a TICK, as grace_due_ms does. */
+uint64_t queue_tick_due_ms(const struct node *n, const struct node_group *g);
+uint64_t topics_tick_due_ms(const struct node *n, const struct node_group *g);
 void queue_propose_due(struct node *n, struct node_group *g);
 uint64_t queue_next_due_ms(const struct node_group *g);     /* log time */
 

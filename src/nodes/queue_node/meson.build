@@ -24,6 +24,7 @@ queue_files = legacy_replay_files['queue'] + files(
   'machine/queue_authorize.c',
   'machine/queue_check.c',
   'machine/queue_claim.c',
+  'machine/queue_deadlines.c',
   'machine/queue_claimable.c',
   'machine/queue_codec.c',
   'machine/queue_fence.c',

@@ -211,13 +211,23 @@ static uint64_t idle_limit_ms(const struct node_group *g)
     return due > g->applied_time ? (due - g->applied_time) / FRACTION : 0;
 }
 
+uint64_t queue_tick_due_ms(const struct node *n, const struct node_group *g)
+{
+    const struct queue_sm *sm = queue_machine(g)->sm;
+    return grace_due_ms(n, g, queue_sm_class_due_ms(sm, DEADLINE_FIXED), queue_sm_class_due_ms(sm, DEADLINE_RENEWABLE));
+}
+
+uint64_t topics_tick_due_ms(const struct node *n, const struct node_group *g)
+{
+    const struct topics *t = queue_machine(g)->topics;
+    return t != NULL ? grace_due_ms(n, g, UINT64_MAX, topics_next_due_ms(t)) : UINT64_MAX;
+}
+
 static uint64_t leader_wake_ms(const struct node *n, const struct node_group *g)
 {
-    const struct queue_machine *m = queue_machine(g);
     const struct group_queue *q = group_queue(g);
-    uint64_t at = leader_entry_wake_ms(n, g, &q->due, queue_sm_next_due_ms(m->sm)), replies_ms = replies_deadline(q);
-    uint64_t topics =
-        m->topics != NULL ? leader_entry_wake_ms(n, g, &q->topics_due, topics_next_due_ms(m->topics)) : UINT64_MAX;
+    uint64_t at = leader_entry_wake_ms(n, g, &q->due, queue_tick_due_ms(n, g)), replies_ms = replies_deadline(q);
+    uint64_t topics = leader_entry_wake_ms(n, g, &q->topics_due, topics_tick_due_ms(n, g));
     at = topics < at ? topics : at;
     return replies_ms < at ? replies_ms : at;
 }
@@ -335,7 +345,7 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     return e->id == SERVICE_QUEUE
                ? directory_streams_own_entry(g, e) || queue_authorize(queue_machine(g)->sm, e->op, e->origin)
-               : e->id == SERVICE_TOPICS && topics_authorize(e->op, e->origin, e->requester);
+               : e->id == SERVICE_TOPICS && topics_authorize(e->op, e->origin, e->requester, g->cluster_version);
 }
 
 const struct service QUEUE_SERVICE = {

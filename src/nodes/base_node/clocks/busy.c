@@ -1,7 +1,8 @@
-/* Records the pauses that long commands cause, and passes them on to consensus and the groups' clocks (busy.h). */
+/* Records the pauses that long commands cause, and passes them on to consensus and the grace periods (busy.h). */
 #include "nodes/base_node/clocks/busy.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 
@@ -11,8 +12,21 @@ enum {
      * was lowered, so the limit has a minimum. */
     CEILING_FACTOR = 60,
     LIMIT_MS_MIN = 300 * 1000,
-    /* Under PBFT a peer may stay busy after this node for this multiple of the node's own pause. */
+    /* A peer may stay busy after this node for this multiple of the node's own pause. */
     CREDIT_FACTOR = 3,
+    /* Pauses extend one timeout by at most this multiple of the longest of them, plus EXTENSION_EXTRA_MS. */
+    EXTENSION_FACTOR = 4,
+    EXTENSION_EXTRA_MS = 10000,
+    /* The part of a pause beyond this length counts as downtime. Otherwise a resent request could wait in a socket
+     * until the reply to its first copy has been forgotten. */
+    OUTAGE_MS = LIMIT_IDEM_MS / 2,
+    LOG_EVERY_MS = 10000,
+    /* A node is starved if, in STARVED_COUNT measurements in a row, it works for at least 1 / WORKING_SHARE of the time
+     * and has a processor for less than 1 / STARVED_SHARE of that. It then counts as starved for STARVED_MS. */
+    STARVED_COUNT = 3,
+    WORKING_SHARE = 3,
+    STARVED_SHARE = 6,
+    STARVED_MS = 30000,
 };
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
@@ -37,24 +51,35 @@ static uint64_t first_pause_after(const struct busy *b, uint64_t at_ms)
     return i;
 }
 
+/* The pauses during one wait, and the most by which they may extend it. */
+struct extension {
+    uint64_t paused_ms, limit_ms;
+};
+
+/* Adds up the pauses between `since_ms` and `until_ms`, which each of them moves. */
+static struct extension extension_of(const struct busy *b, uint64_t since_ms, uint64_t until_ms)
+{
+    struct extension e = {0, EXTENSION_EXTRA_MS};
+    for (uint64_t i = first_pause_after(b, since_ms); i < b->n_pauses; i++) {
+        const struct busy_stretch *p = &b->pauses[i % BUSY_PAUSES_KEPT];
+        if (p->from_ms < until_ms + e.paused_ms) {
+            e.paused_ms += p->until_ms - max_u64(p->from_ms, since_ms);
+            e.limit_ms = max_u64(e.limit_ms, EXTENSION_FACTOR * p->longest_ms + EXTENSION_EXTRA_MS);
+        }
+    }
+    return e;
+}
+
 uint64_t busy_waited_ms(const struct node *n, uint64_t since_ms)
 {
-    uint64_t waited_ms = n->now_ms - min_u64(since_ms, n->now_ms);
-    for (uint64_t i = first_pause_after(&n->busy, since_ms); i < n->busy.n_pauses; i++) {
-        const struct busy_period *p = &n->busy.pauses[i % BUSY_PAUSES_KEPT];
-        waited_ms -= p->until_ms - max_u64(p->from_ms, since_ms);
-    }
-    return waited_ms;
+    struct extension e = extension_of(&n->busy, since_ms, n->now_ms);
+    return n->now_ms - min_u64(since_ms + min_u64(e.paused_ms, e.limit_ms), n->now_ms);
 }
 
 uint64_t busy_deadline_ms(const struct node *n, uint64_t since_ms, uint64_t timeout_ms)
 {
-    uint64_t at_ms = since_ms + timeout_ms;
-    for (uint64_t i = first_pause_after(&n->busy, since_ms); i < n->busy.n_pauses; i++) {
-        const struct busy_period *p = &n->busy.pauses[i % BUSY_PAUSES_KEPT];
-        at_ms += p->from_ms < at_ms ? p->until_ms - max_u64(p->from_ms, since_ms) : 0;
-    }
-    return at_ms;
+    struct extension e = extension_of(&n->busy, since_ms, since_ms + timeout_ms);
+    return since_ms + timeout_ms + min_u64(e.paused_ms, e.limit_ms);
 }
 
 uint64_t busy_extended_ms(const struct node *n, uint64_t until_ms, uint64_t timeout_ms)
@@ -65,7 +90,7 @@ uint64_t busy_extended_ms(const struct node *n, uint64_t until_ms, uint64_t time
 
 uint64_t busy_clock_ms(const struct node *n)
 {
-    return n->now_ms - (n->busy.paused_ms - n->busy.owed_ms);
+    return n->now_ms - n->busy.own_paused_ms;
 }
 
 uint64_t busy_request_extension_ms(const struct node *n, const struct request *r)
@@ -74,110 +99,142 @@ uint64_t busy_request_extension_ms(const struct node *n, const struct request *r
         return 0;
     }
     uint64_t ms = n->busy.paused_ms - r->paused_ms, slowed_ms = n->groups[r->group].clock_duty.slowed_at_ms;
-    if (!r->waits || r->wait_ms == WAIT_FOREVER) {
-        return ms;
+    bool has_wait = r->waits && r->wait_ms != WAIT_FOREVER;
+    if (!has_wait || n->cluster_version >= FEATURE_BOUNDED_PAUSES) {
+        struct extension e = extension_of(&n->busy, r->began_ms + (has_wait ? r->wait_ms : 0), n->now_ms);
+        return min_u64(ms, e.limit_ms - min_u64(e.paused_ms, e.limit_ms));
     }
-    /* The wait ends by the group's log time. A Raft leader may have measured the pauses as longer than this node, and
-     * under PBFT log time also runs slowly after them. */
+    /* The wait ends by the group's log time. An older Raft leader stops that for pauses, which it may have measured as
+     * longer than this node, and under PBFT log time also runs slowly after them. */
     uint64_t until_ms = slowed_ms > r->began_ms ? slowed_ms + r->wait_ms + n->opt.request_timeout_ms : 0;
     return max_u64(2 * ms, until_ms - min_u64(until_ms, n->now_ms));
 }
 
-/* Records the part of a pause that follows all recorded ones, and returns its length. */
-static uint64_t add_pause(struct node *n, uint64_t from_ms, uint64_t until_ms)
+/* Records the part of a pause of `length_ms` that follows all recorded ones, and returns the length of that part. */
+static uint64_t add_pause(struct node *n, uint64_t from_ms, uint64_t until_ms, uint64_t length_ms)
 {
     struct busy *b = &n->busy;
-    struct busy_period *last = &b->pauses[(b->n_pauses + BUSY_PAUSES_KEPT - 1) % BUSY_PAUSES_KEPT];
+    struct busy_stretch *last = &b->pauses[(b->n_pauses + BUSY_PAUSES_KEPT - 1) % BUSY_PAUSES_KEPT];
     from_ms = max_u64(from_ms, last->until_ms);
     if (until_ms <= from_ms) {
         return 0;
     }
     if (b->n_pauses > 0 && from_ms == last->until_ms) {
         last->until_ms = until_ms;
+        last->longest_ms = max_u64(last->longest_ms, length_ms);
     } else {
-        b->pauses[b->n_pauses++ % BUSY_PAUSES_KEPT] = (struct busy_period){from_ms, until_ms};
+        b->pauses[b->n_pauses++ % BUSY_PAUSES_KEPT] = (struct busy_stretch){from_ms, until_ms, length_ms};
     }
     b->paused_ms += until_ms - from_ms;
-    b->owed_ms += until_ms - from_ms;
-    b->active = true;
     return until_ms - from_ms;
 }
 
-static void pause_consensus(struct node *n, uint64_t ms, uint64_t now_ms)
+static void pause_consensus(struct node *n, uint64_t ms, uint64_t length_ms, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < n->opt.groups && ms > 0; i++) {
         if (n->groups[i].hosted && n->groups[i].consensus != NULL) {
-            consensus_on_pause(n->groups[i].consensus, ms, now_ms);
+            consensus_on_pause(n->groups[i].consensus, ms, length_ms, now_ms);
             schedule_mark(n, i);
         }
     }
 }
 
-/* --- Busy peers */
-
-/* Returns until when the peers' claims to be busy are believed, or 0 if none is believed at `at_ms`. Under PBFT a claim
- * needs evidence: either this node has just been busy itself, or so many peers make the claim that one is correct. */
-static uint64_t peers_busy_until_ms(const struct node *n, uint64_t at_ms)
-{
-    uint64_t earliest_ms = UINT64_MAX, latest_ms = 0;
-    uint32_t n_busy = 0;
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        const struct node_peer *p = &n->peers[i];
-        if (peer_linked(p) && p->busy_until_ms > at_ms) {
-            n_busy++;
-            earliest_ms = min_u64(earliest_ms, p->busy_until_ms);
-            latest_ms = max_u64(latest_ms, p->busy_until_ms);
-        }
-    }
-    if (consensus_is_bft(n->opt.protocol)) {
-        uint64_t agreed_ms = n_busy > (n->opt.n_members - 1) / 3 ? earliest_ms : 0;
-        latest_ms = max_u64(agreed_ms, min_u64(latest_ms, n->busy.credit_until_ms));
-    }
-    return latest_ms > at_ms ? latest_ms : 0;
-}
-
 /* Raft judges each peer by itself (consensus_on_peer_busy), whereas PBFT has one timer for all of them. */
 static void add_peer_pause(struct node *n, uint64_t from_ms, uint64_t until_ms)
 {
-    uint64_t added_ms = add_pause(n, from_ms, until_ms);
+    uint64_t added_ms = add_pause(n, from_ms, until_ms, n->busy.peers_length_ms);
     if (consensus_is_bft(n->opt.protocol)) {
-        pause_consensus(n, added_ms, n->now_ms);
+        pause_consensus(n, added_ms, n->busy.peers_length_ms, n->now_ms);
     }
 }
 
-void busy_on_frame(struct node *n, struct node_peer *p, const struct busy_frame *f)
+void busy_wait_for_peers(struct node *n, uint64_t until_ms, uint64_t length_ms)
 {
-    for (uint32_t i = 0; i < n->opt.groups; i++) {
-        struct node_group *g = &n->groups[i];
-        uint64_t index = i == f->group && f->index > g->applied ? f->index : 0;
-        if (g->hosted) {
-            consensus_on_peer_busy(g->consensus, p->member.id, index, f->term, n->now_ms);
-        }
-        if (g->hosted && index != 0) {
-            group_touch(n, g);
-        }
-    }
-    if (f->elapsed_ms >= BUSY_PAUSE_MS) {
-        p->busy_until_ms = n->now_ms + n->opt.election_ms_min;
-        if (peers_busy_until_ms(n, n->now_ms) != 0) {
-            n->busy.active = true;
-            add_peer_pause(n, n->now_ms - min_u64(BUSY_PAUSE_MS, n->now_ms), n->now_ms);
-        }
-    }
+    struct busy *b = &n->busy;
+    b->active = true;
+    b->peers_until_ms = max_u64(b->peers_until_ms, until_ms);
+    b->peers_length_ms = max_u64(b->peers_length_ms, length_ms);
+    add_peer_pause(n, n->now_ms - min_u64(BUSY_PAUSE_MS, n->now_ms), n->now_ms);
 }
 
 void busy_advance(struct node *n, uint64_t previous_ms)
 {
     struct busy *b = &n->busy;
-    uint64_t until_ms = peers_busy_until_ms(n, previous_ms);
-    add_peer_pause(n, previous_ms, min_u64(until_ms, n->now_ms));
-    /* Log time cannot go back, so it makes up later for the part of a pause that it has already counted. */
+    if (n->now_ms > previous_ms) {
+        add_peer_pause(n, previous_ms, min_u64(b->peers_until_ms, n->now_ms));
+        b->peers_length_ms = 0;
+    }
+    /* Log time cannot go back, so it makes up later for the downtime that it has already counted. */
     uint64_t stopped_ms = min_u64(b->owed_ms, n->now_ms - previous_ms);
     for (uint32_t i = 0; i < n->opt.groups && stopped_ms > 0; i++) {
         group_clock_stop(n, &n->groups[i], stopped_ms);
     }
     b->owed_ms -= stopped_ms;
-    b->active = b->owed_ms > 0 || until_ms > n->now_ms;
+    grace_advance(n);
+    b->active = b->owed_ms > 0 || b->peers_until_ms > n->now_ms || b->grace.n_periods > 0;
+}
+
+static void count_own_pause(struct node *n)
+{
+    struct busy *b = &n->busy;
+    uint64_t length_ms = b->own_pause.until_ms - b->own_pause.from_ms;
+    b->is_uncounted = false;
+    b->unlogged_count++;
+    b->unlogged_longest_ms = max_u64(b->unlogged_longest_ms, length_ms);
+    metrics_observe_us(&n->metrics, METRIC_PAUSE_SECONDS, length_ms * 1000);
+}
+
+/* Records a pause of this node, or the continuation of its latest one. */
+static void add_own_pause(struct node *n, struct busy_period period)
+{
+    struct busy *b = &n->busy;
+    uint64_t from_ms = max_u64(period.from_ms, b->own_pause.until_ms), length_ms = period.until_ms - period.from_ms;
+    if (b->is_uncounted && period.from_ms + BUSY_PAUSE_MS / 2 > b->own_pause.until_ms) {
+        count_own_pause(n);
+    }
+    b->own_paused_ms += period.until_ms - min_u64(max_u64(from_ms, n->now_ms), period.until_ms);
+    b->owed_ms += period.until_ms - min_u64(max_u64(from_ms, period.from_ms + OUTAGE_MS), period.until_ms);
+    b->own_pause = period;
+    b->is_uncounted = true;
+    add_pause(n, period.from_ms, period.until_ms, length_ms);
+    grace_cover(n, period.from_ms, period.until_ms);
+}
+
+/* --- Reporting */
+
+bool busy_is_starved(const struct node *n)
+{
+    return n->now_ms < n->busy.starved_until_ms;
+}
+
+void busy_duty(struct node *n)
+{
+    struct busy *b = &n->busy;
+    if (b->is_uncounted && n->now_ms > b->own_pause.until_ms + INTERVAL_MS_MAX) {
+        count_own_pause(n);
+    }
+    if (b->unlogged_count > 0 && n->now_ms >= b->log_at_ms) {
+        node_log(n, LOG_INFO, ABOUT(PAUSE),
+                 "work blocked this node for up to %llu ms (pauses since the last report: %llu); SLOWLOG GET lists "
+                 "long commands",
+                 (unsigned long long)b->unlogged_longest_ms, (unsigned long long)b->unlogged_count);
+        b->unlogged_count = b->unlogged_longest_ms = 0;
+        b->log_at_ms = n->now_ms + LOG_EVERY_MS;
+    }
+    if (b->starved_count >= STARVED_COUNT) {
+        if (!busy_is_starved(n)) {
+            node_log(n, LOG_WARN, ABOUT(PAUSE),
+                     "this node gets less than a sixth of the processor time that it needs, and hands its leaderships "
+                     "to other nodes. Check its CPU limit, and the load and memory of its machine");
+        }
+        b->starved_until_ms = n->now_ms + STARVED_MS;
+    }
+    for (uint32_t i = 0; i < n->opt.groups && busy_is_starved(n); i++) {
+        if (n->groups[i].hosted && n->groups[i].is_primary) {
+            peer_condition_hand_over(n, &n->groups[i], "this node lacks processor time");
+        }
+    }
+    metrics_set(&n->metrics, METRIC_CPU_STARVED, busy_is_starved(n));
 }
 
 /* --- The driver's interface */
@@ -229,9 +286,18 @@ void node_was_busy(struct node *n, struct busy_period period)
         struct node_peer *p = &n->peers[i];
         p->heard_ms = peer_linked(p) ? min_u64(p->heard_ms + ms, now_ms) : p->heard_ms;
     }
-    pause_consensus(n, ms, now_ms);
+    pause_consensus(n, ms, length_ms, now_ms);
     b->credit_until_ms = max_u64(b->credit_until_ms, period.until_ms + CREDIT_FACTOR * length_ms);
     if (length_ms >= BUSY_PAUSE_MS) {
-        add_pause(n, period.from_ms, period.until_ms);
+        add_own_pause(n, period);
     }
+}
+
+void node_usage_measured(struct node *n, struct busy_usage usage)
+{
+    bool lacked_cpu =
+        usage.working_ms * WORKING_SHARE >= usage.elapsed_ms && usage.cpu_ms * STARVED_SHARE < usage.working_ms;
+    /* A long measurement counts twice. It is not enough by itself, because the process may have been stopped once. */
+    uint64_t weight = usage.elapsed_ms >= BUSY_USAGE_MS * 3 / 2 ? 2 : 1;
+    n->busy.starved_count = lacked_cpu ? n->busy.starved_count + weight : 0;
 }

@@ -27,8 +27,11 @@ enum {
     /* Under PBFT, entries follow each other faster than this while a deadline is pending, so a longer gap means that
      * the cluster was down. */
     PBFT_STEP_MS_MAX = 2000,
-    /* After a pause, PBFT's log time runs PBFT_SLOWDOWN times slower for as long again plus PBFT_SLOW_MS_MIN, up to
-       PBFT_SLOW_MS_MAX. */
+    /* An entry explains a longer gap by one millisecond for this much work, which allows for a machine that is eight
+     * times slower than the work meter assumes. */
+    PBFT_WORK_PER_MS = 125000,
+    /* After a pause at cluster version 9, PBFT's log time runs PBFT_SLOWDOWN times slower for as long again plus
+       PBFT_SLOW_MS_MIN, up to PBFT_SLOW_MS_MAX. */
     PBFT_SLOWDOWN = 8,
     PBFT_SLOW_MS_MIN = 500,
     PBFT_SLOW_MS_MAX = 30000,
@@ -53,6 +56,9 @@ void group_clock_save(const struct group_clock *c, uint32_t version, struct buf 
         buf_put_u8(out, c->expects_pause);
         buf_put_u32(out, c->slow_ms);
     }
+    if (version >= FEATURE_BOUNDED_PAUSES) {
+        buf_put_u32(out, c->pause_ms);
+    }
 }
 
 bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r)
@@ -69,6 +75,9 @@ bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r)
     if (version >= FEATURE_LONG_COMMANDS) {
         c->expects_pause = reader_u8(r) != 0;
         c->slow_ms = reader_u32(r);
+    }
+    if (version >= FEATURE_BOUNDED_PAUSES) {
+        c->pause_ms = reader_u32(r);
     }
     return r->ok && c->downtime_ms < (uint64_t)limit && c->origin_ms < limit && c->origin_ms > -limit;
 }
@@ -308,9 +317,14 @@ void group_clock_tick(struct node *n, struct node_group *g)
 
 /* --- Applying entries */
 
-void group_clock_on_long_entry(struct node_group *g, const struct applied_op *e)
+void group_clock_on_long_entry(struct node_group *g, const struct applied_op *e, uint64_t work)
 {
-    g->clock.expects_pause |= e->requester != 0 && g->cluster_version >= FEATURE_LONG_COMMANDS;
+    if (e->requester != 0 && g->cluster_version >= FEATURE_BOUNDED_PAUSES) {
+        uint32_t ms = (uint32_t)min_u64(work / PBFT_WORK_PER_MS, CLOCK_IDLE_MS_MAX);
+        g->clock.pause_ms = ms > g->clock.pause_ms ? ms : g->clock.pause_ms;
+    } else if (e->requester != 0 && g->cluster_version >= FEATURE_LONG_COMMANDS) {
+        g->clock.expects_pause = true;
+    }
 }
 
 /* Returns how much of a step of PBFT's clock counts as log time after a long entry. The batches that directly follow
@@ -344,9 +358,10 @@ uint64_t group_clock_advance(const struct node *n, struct node_group *g, const s
         step = step_after_long_entry(&c, step);
         g->clock_duty.slowed_at_ms = n->now_ms;
     } else if (step > PBFT_STEP_MS_MAX || elapsed > step) {
-        uint64_t idle = min_u64(elapsed, CLOCK_IDLE_MS_MAX);
-        step = idle_limit_ms(g) != UINT64_MAX ? min_u64(step, PBFT_STEP_MS_MAX) : step > idle ? step : idle;
+        uint64_t idle = min_u64(elapsed, CLOCK_IDLE_MS_MAX), longest = (uint64_t)PBFT_STEP_MS_MAX + c.pause_ms;
+        step = idle_limit_ms(g) != UINT64_MAX ? min_u64(step, longest) : step > idle ? step : idle;
     }
+    c.pause_ms -= (uint32_t)min_u64(step, c.pause_ms);
     c.downtime_ms += elapsed > step ? elapsed - step : 0;
     c.origin_ms = origin_at(&c, g->applied_time + step, e->wall_ms);
     c.anchored = true;

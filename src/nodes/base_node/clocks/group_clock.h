@@ -19,8 +19,11 @@ struct group_clock {
     int64_t origin_ms;    /* The clock's origin: the Unix time at which key time was 0. */
     uint64_t batch_ms;    /* PBFT only: the timestamp that consensus gave the newest applied operation. */
     uint64_t term;        /* PBFT only: the term of the newest operation. */
-    bool expects_pause;   /* PBFT only: a long entry was applied, so the next gap between timestamps is a pause. */
-    uint32_t slow_ms; /* PBFT only: how much longer log time runs slowly, while slower replicas finish that entry. */
+    uint32_t pause_ms;    /* PBFT only: the longest gap between timestamps that long entries still explain. */
+    /* PBFT at cluster version 9 only: a long entry was applied, so the next gap between timestamps is a pause. Log time
+     * then runs slowly for another slow_ms, while slower replicas finish that entry. */
+    bool expects_pause;
+    uint32_t slow_ms;
 };
 
 /* What a leader remembers about its own clock entries. It is zeroed at every leader change. */
@@ -65,8 +68,8 @@ void group_clock_duty(struct node *n, struct node_group *g);
  * deadline is pending, a clock entry is in flight, or the disk is full. */
 void group_clock_tick(struct node *n, struct node_group *g);
 
-/* Takes the last `ms` out of a Raft leader's log time, because they were a pause (busy.h). They become downtime, so key
- * time runs on. Does nothing on other replicas. */
+/* Takes the last `ms` out of a Raft leader's log time, because a pause has lasted over a minute (busy.h). They become
+ * downtime, so key time runs on. Does nothing on other replicas. */
 void group_clock_stop(struct node *n, struct node_group *g, uint64_t ms);
 
 /* Proposes the entry that adds clock_duty.unproposed_ms to the downtime. It must precede any other proposal. */
@@ -76,8 +79,9 @@ enum propose_result group_clock_propose_pause(struct node *n, struct node_group 
  * that the state machines do not know yet. */
 uint64_t group_clock_read_ms(const struct node *n, const struct node_group *g);
 
-/* Reports that the entry being applied is long (BUSY_LONG_WORK). All replicas must report the same entries. */
-void group_clock_on_long_entry(struct node_group *g, const struct applied_op *e);
+/* Reports that the entry being applied has done `work`, which is at least BUSY_LONG_WORK. All replicas must report the
+ * same entries. */
+void group_clock_on_long_entry(struct node_group *g, const struct applied_op *e, uint64_t work);
 
 /* Returns the log time of the operation that is applied next, given the time that its entry carries. Under PBFT this
  * also advances the downtime, and notifies the services of a view change. */

@@ -153,7 +153,9 @@ static bool client_has_taken(struct node *n, const struct delivery *d, const str
     if (c->commands != d->commands) {
         return true;
     }
-    bool waited = closed || busy_waited_ms(n, d->at_ms) >= (n->stopping ? TAKE_AT_SHUTDOWN_MS : TAKE_MS);
+    /* A series of pauses extends the lease only once, so it must not postpone the confirmation any further. */
+    bool waited = closed || busy_waited_ms(n, d->at_ms) >= (n->stopping ? TAKE_AT_SHUTDOWN_MS : TAKE_MS) ||
+                  grace_has_expired(n, d->at_ms + TAKE_MS);
     /* A node that stays unready disconnects Sentinel drivers, whatever they are doing with the element. */
     return waited && (!d->by_sentinel || n->stopping || sentinel_serves(n));
 }
@@ -218,7 +220,7 @@ void receipts_expire(struct node *n, struct node_group *g)
     if (!group_leads(g) || !g->ready || list_empty(handovers)) {
         return;
     }
-    uint64_t now_ms = group_duty_now(n, g);
+    uint64_t now_ms = grace_horizon_ms(n, g);
     if (now_ms < first_due_ms(handovers) + GATHER_MS || is_expiring(&receipts_of(n)->unsent, g->id) ||
         is_expiring(&receipts_of(n)->sent, g->id)) {
         return;

@@ -72,6 +72,9 @@ static inline bool runaways_exist(const struct ceiling_state *s, uint64_t now_ms
 /* Records that a call has reached the ceiling. */
 void runaways_add(struct ceiling_state *s, const struct script_call *call, uint64_t now_ms);
 
+/* Lengthens all current restraints by the pause that such a call causes, which would otherwise use them up. */
+void runaways_allow_for_pause(struct ceiling_state *s, uint64_t now_ms);
+
 enum restraint runaways_restraint(const struct ceiling_state *s, const struct script_call *call, uint64_t now_ms);
 
 /* Appends the error for a call that was refused or given up. */

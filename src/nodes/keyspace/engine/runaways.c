@@ -13,6 +13,9 @@ enum { SAME_CALL, SAME_KEYS, SAME_ARGUMENTS, SAME_SCRIPT, SIGNATURES };
  * that were refused run away again soon after the record has expired. */
 enum { RESTRAINT_CEILINGS = 6, RESTRAINT_MS_MIN = 2000, DOUBLINGS_MAX = 3 };
 
+/* A runaway is assumed to block its replicas for this many times WORK_CEILING. */
+enum { PAUSE_CEILINGS = 3 };
+
 /* The number of runaways with a signature from which each restraint applies. */
 static const struct {
     uint32_t trial, refuse;
@@ -75,6 +78,16 @@ void runaways_add(struct ceiling_state *s, const struct script_call *call, uint6
         *record = (struct runaway_record){signatures[i], until_ms, count};
         s->restrains_until_ms = until_ms > s->restrains_until_ms ? until_ms : s->restrains_until_ms;
     }
+    ceiling_state_changed(s);
+}
+
+void runaways_allow_for_pause(struct ceiling_state *s, uint64_t now_ms)
+{
+    uint64_t pause_ms = (uint64_t)ceiling_setting_or_default(s->chosen).work_ms * PAUSE_CEILINGS;
+    for (size_t i = 0; i < sizeof s->runaways / sizeof s->runaways[0]; i++) {
+        s->runaways[i].until_ms += now_ms < s->runaways[i].until_ms ? pause_ms : 0;
+    }
+    s->restrains_until_ms += pause_ms;
     ceiling_state_changed(s);
 }
 

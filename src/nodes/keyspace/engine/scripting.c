@@ -455,6 +455,9 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
     } else if (why != SCRIPT_PANICKED && x->limits->runs_to_end) {
         x->current.exhausted = EXHAUSTED_WORK; /* This ends the script's transaction too. */
         runaways_add(state, call, x->now_ms);
+        if (x->version >= FEATURE_BOUNDED_PAUSES) {
+            runaways_allow_for_pause(state, x->now_ms);
+        }
         ceiling_report(x, why == SCRIPT_OUT_OF_WORK ? "WORK_CEILING" : "SCRIPT_MEMORY", call->sha);
     }
 }

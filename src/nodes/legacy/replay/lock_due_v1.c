@@ -29,7 +29,7 @@ bool lock_sm_due(struct lock_sm *sm, uint64_t now_log_ms, uint32_t max, struct b
     struct buf items = {0};
     uint32_t n = 0;
     max = max < LOCK_DUE_ITEMS_MAX ? max : LOCK_DUE_ITEMS_MAX;
-    while (n < max && (d = due_first(sm, now_log_ms)) != NULL) {
+    while (n < max && (d = due_first(sm, now_log_ms, now_log_ms)) != NULL) {
         uint64_t grace = leader_grace(sm, d);
         if (grace > now_log_ms) {
             due_set(sm, d, grace);

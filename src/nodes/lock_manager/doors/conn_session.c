@@ -113,12 +113,11 @@ void conn_session_timers(struct node *n, struct conn *c)
     if (c->closing || session_of(c)->id == 0) {
         return;
     }
-    /* The session's TTL stands still during a pause, but a node that is cut off cannot rely on that. */
+    /* The session gets a grace period after a pause, but a node that is cut off cannot rely on that. */
     uint64_t until_ms = session_of(c)->valid_until_ms;
-    if (n->now_ms >= until_ms && group_reachable_leader(n, &n->groups[0]) != 0 &&
+    if (n->now_ms >= until_ms && !grace_has_expired(n, until_ms) && group_reachable_leader(n, &n->groups[0]) != 0 &&
         members_linked(n) >= members_quorum(n)) {
-        until_ms = busy_extended_ms(n, until_ms, TTL_MS);
-        doors_wake(n, n->now_ms + n->opt.election_ms_max);
+        until_ms = n->now_ms + n->opt.heartbeat_ms;
     }
     if (n->now_ms >= until_ms) {
         close_on_session_loss(n, c);

@@ -1,4 +1,4 @@
-/* Keeps the deadlines of holders, waiters and sessions in a 4-ary min-heap.
+/* Keeps the deadlines of holders, waiters and sessions in a 4-ary min-heap for each class of deadline.
  *
  * The order is total and depends only on replicated state: by time, then by kind, then by the identity of the holder,
  * waiter or session. An entry can therefore expire a limited number of items, and every replica picks the same ones,
@@ -63,9 +63,14 @@ static void deadline_moved(void *item, uint32_t index)
 
 static const struct heap_type DEADLINE_HEAP = {sizeof(struct deadline), comes_before, deadline_moved};
 
+static struct deadlines *heap_of(struct lock_sm *sm, const struct due_mark *mark)
+{
+    return &sm->deadlines[mark->kind == DUE_WAITER ? DEADLINE_FIXED : DEADLINE_RENEWABLE];
+}
+
 void due_clear(struct lock_sm *sm, struct due *due)
 {
-    struct deadlines *d = &sm->deadlines;
+    struct deadlines *d = heap_of(sm, &due->mark);
     if (due->mark.heap_pos == 0) {
         return;
     }
@@ -82,7 +87,7 @@ void due_clear(struct lock_sm *sm, struct due *due)
 
 void due_set(struct lock_sm *sm, struct due *due, uint64_t at_ms)
 {
-    struct deadlines *d = &sm->deadlines;
+    struct deadlines *d = heap_of(sm, &due->mark);
     snap_due(sm, due);
     due_clear(sm, due);
     due->at_ms = at_ms;
@@ -93,36 +98,51 @@ void due_set(struct lock_sm *sm, struct due *due, uint64_t at_ms)
 void due_moved(struct lock_sm *sm, struct due_mark *mark)
 {
     if (mark->heap_pos != 0) {
-        sm->deadlines.items[mark->heap_pos - 1].mark = mark;
+        heap_of(sm, mark)->items[mark->heap_pos - 1].mark = mark;
     }
 }
 
-struct due *due_first(struct lock_sm *sm, uint64_t now_ms)
+static const struct deadline *first_until(const struct deadlines *d, uint64_t until_ms)
 {
-    const struct deadlines *d = &sm->deadlines;
-    if (d->n == 0 || d->items[0].at_ms > now_ms) {
+    return d->n > 0 && d->items[0].at_ms <= until_ms ? &d->items[0] : NULL;
+}
+
+struct due *due_first(struct lock_sm *sm, uint64_t now_ms, uint64_t horizon_ms)
+{
+    const struct deadline *fixed = first_until(&sm->deadlines[DEADLINE_FIXED], now_ms);
+    const struct deadline *renewable = first_until(&sm->deadlines[DEADLINE_RENEWABLE], horizon_ms);
+    const struct deadline *first =
+        renewable == NULL || (fixed != NULL && comes_before(fixed, renewable)) ? fixed : renewable;
+    if (first == NULL) {
         return NULL;
     }
-    if (d->items[0].mark->packed) {
-        lock_unpack(sm, CONTAINER_OF(d->items[0].mark, struct packed, due));
+    if (first->mark->packed) {
+        lock_unpack(sm, CONTAINER_OF(first->mark, struct packed, due));
     }
-    return CONTAINER_OF(d->items[0].mark, struct due, mark);
+    return CONTAINER_OF(first->mark, struct due, mark);
+}
+
+uint64_t lock_sm_class_due_ms(const struct lock_sm *sm, enum deadline_class which)
+{
+    const struct deadlines *d = &sm->deadlines[which];
+    uint64_t at = d->n > 0 ? d->items[0].at_ms : UINT64_MAX;
+    return which == DEADLINE_FIXED || at < sm->origin_timeout_ms ? at : sm->origin_timeout_ms;
 }
 
 uint64_t lock_sm_next_due_ms(const struct lock_sm *sm)
 {
-    uint64_t at = sm->deadlines.n > 0 ? sm->deadlines.items[0].at_ms : UINT64_MAX;
-    return at < sm->origin_timeout_ms ? at : sm->origin_timeout_ms;
+    uint64_t fixed = lock_sm_class_due_ms(sm, DEADLINE_FIXED), renewable = lock_sm_class_due_ms(sm, DEADLINE_RENEWABLE);
+    return fixed < renewable ? fixed : renewable;
 }
 
 bool lock_sm_has_deadlines(const struct lock_sm *sm)
 {
-    return sm->deadlines.n > 0 || (sm->opt.is_bft && !list_empty(&sm->waiters_all));
+    return sm->deadlines[DEADLINE_FIXED].n > 0 || sm->deadlines[DEADLINE_RENEWABLE].n > 0 ||
+           (sm->opt.is_bft && !list_empty(&sm->waiters_all));
 }
 
-void deadlines_check(const struct lock_sm *sm)
+static void check_heap(const struct deadlines *d)
 {
-    const struct deadlines *d = &sm->deadlines;
     for (uint32_t i = 0; i < d->n; i++) {
         const struct due_mark *m = d->items[i].mark;
         uint64_t at_ms =
@@ -130,4 +150,10 @@ void deadlines_check(const struct lock_sm *sm)
         syn_assert(m->heap_pos == i + 1 && at_ms == d->items[i].at_ms);
         syn_assert(i == 0 || comes_before(&d->items[heap_parent(i)], &d->items[i]));
     }
+}
+
+void deadlines_check(const struct lock_sm *sm)
+{
+    check_heap(&sm->deadlines[DEADLINE_FIXED]);
+    check_heap(&sm->deadlines[DEADLINE_RENEWABLE]);
 }

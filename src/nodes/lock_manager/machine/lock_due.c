@@ -81,7 +81,7 @@ static void end_one(struct lock_sm *sm, struct due *d)
     }
 }
 
-bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms, struct buf *out)
+bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms, slice_t horizon, struct buf *out)
 {
     if (lock_sm_next_due_ms(sm) > now_log_ms) {
         return false;
@@ -89,7 +89,7 @@ bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t n
     if (cluster_version == CLUSTER_VERSION_FIRST) {
         return lock_sm_due(sm, now_log_ms, LOCK_DUE_ITEMS_MAX, out);
     }
-    lock_op_encode(out, &(struct lock_op){.kind = LOCK_OP_DUE});
+    lock_op_encode(out, &(struct lock_op){.kind = LOCK_OP_DUE, .items = horizon});
     return true;
 }
 
@@ -99,17 +99,19 @@ void lock_end_due(struct lock_sm *sm, slice_t items)
         lock_op_due(sm, items);
         return;
     }
+    struct reader r = reader_of(items);
+    uint64_t horizon_ms = horizon_read(&r, sm->cluster_version >= FEATURE_BOUNDED_PAUSES, sm->time_ms);
     struct due *d;
     uint32_t i = 0;
-    for (; i < LIMIT_DUE_PER_ENTRY && (d = due_first(sm, sm->time_ms)) != NULL; i++) {
+    for (; i < LIMIT_DUE_PER_ENTRY && (d = due_first(sm, sm->time_ms, horizon_ms)) != NULL; i++) {
         uint64_t grace = leader_grace(sm, d);
-        if (grace > sm->time_ms) {
+        if (grace > horizon_ms) {
             due_set(sm, d, grace);
         } else {
             end_one(sm, d);
         }
     }
-    origin_timeout_expire(sm, LIMIT_DUE_PER_ENTRY - i);
+    origin_timeout_expire(sm, horizon_ms, LIMIT_DUE_PER_ENTRY - i);
 }
 
 /* Leaders of CLUSTER_VERSION_FIRST put deadlines off for themselves: replicas do not agree on them. What is made of the rest of the state is the same. */

@@ -187,7 +187,7 @@ struct lock_sm {
     uint32_t n_retained;
     uint64_t floor;          /* tokens of forgotten free resources are at most this */
     struct list sessions_all, sessions_ended;
-    struct deadlines deadlines;
+    struct deadlines deadlines[DEADLINE_CLASSES];
     struct spares spare_holders, spare_owners;
     uint64_t origin_timeout_ms;     /* no node that something waits for was silent for LOCK_ORIGIN_TIMEOUT_MS before; no part of the replicated state */
     uint64_t lead_ms;        /* log time of the newest LOCK_OP_RESTART_TTLS (under CLUSTER_VERSION_FIRST: when this replica became leader) */
@@ -338,11 +338,11 @@ void lock_withdraw(struct lock_sm *sm, struct request_id req);
 void lock_op_origin_gone(struct lock_sm *sm, const struct lock_op *op);
 /* lock_origin_timeout.c */
 void origin_timeout_arm(struct lock_sm *sm, const struct origin *o);      /* something waits for o */
-void origin_timeout_expire(struct lock_sm *sm, uint32_t max);             /* at most so many waiters */
+void origin_timeout_expire(struct lock_sm *sm, uint64_t horizon_ms, uint32_t max); /* at most so many waiters */
 /* lock_deadlines.c */
 void due_set(struct lock_sm *sm, struct due *d, uint64_t at_ms); /* armed or not */
 void due_clear(struct lock_sm *sm, struct due *d);
-struct due *due_first(struct lock_sm *sm, uint64_t now_ms);         /* NULL: nothing is due */
+struct due *due_first(struct lock_sm *sm, uint64_t now_ms, uint64_t horizon_ms); /* NULL: nothing is due */
 void due_moved(struct lock_sm *sm, struct due_mark *mark);          /* it is a copy of the one that was armed */
 void deadlines_check(const struct lock_sm *sm);
 /* lock_due.c */

@@ -20,16 +20,16 @@ void origin_timeout_arm(struct lock_sm *sm, const struct origin *o)
     sm->origin_timeout_ms = at < sm->origin_timeout_ms ? at : sm->origin_timeout_ms;
 }
 
-void origin_timeout_expire(struct lock_sm *sm, uint32_t max)
+void origin_timeout_expire(struct lock_sm *sm, uint64_t horizon_ms, uint32_t max)
 {
-    if (sm->time_ms < sm->origin_timeout_ms) {
+    if (horizon_ms < sm->origin_timeout_ms) {
         return;
     }
     sm->origin_timeout_ms = UINT64_MAX;
     list_each (it, &sm->dedup.origins_all) {
         struct origin *o = CONTAINER_OF(it, struct origin, all);
         uint64_t at = list_empty(&o->waiters) ? UINT64_MAX : heard_ms(sm, o) + LOCK_ORIGIN_TIMEOUT_MS;
-        for (; at <= sm->time_ms && max > 0 && !list_empty(&o->waiters); max--) {
+        for (; at <= horizon_ms && max > 0 && !list_empty(&o->waiters); max--) {
             waiter_refuse(sm, CONTAINER_OF(o->waiters.next, struct waiter, in_origin), "UNBLOCKED",
                           "the cluster heard nothing of this node for 15 s, and gave its place away: ask again");
         }

@@ -118,7 +118,8 @@ void lock_sm_free(struct lock_sm *sm)
     map_fini(&sm->sessions);
     map_fini(&sm->waiters);
     map_fini(&sm->waiting_idems);
-    free(sm->deadlines.items);
+    free(sm->deadlines[DEADLINE_FIXED].items);
+    free(sm->deadlines[DEADLINE_RENEWABLE].items);
     buf_fini(&sm->batch_replies);
     spares_fini(&sm->spare_holders);
     spares_fini(&sm->spare_owners);
@@ -365,8 +366,10 @@ uint64_t lock_sm_state_hash(const struct lock_sm *sm)
             sum += hash_session(CONTAINER_OF(it, struct session, all));
         }
     }
-    for (uint32_t i = 0; sm->cluster_version > CLUSTER_VERSION_FIRST && i < sm->deadlines.n; i++) {
-        sum += hash_u64(sm->deadlines.items[i].at_ms ^ (uint64_t)sm->deadlines.items[i].mark->kind << 56);
+    for (const struct deadlines *d = sm->deadlines; d < sm->deadlines + DEADLINE_CLASSES; d++) {
+        for (uint32_t i = 0; sm->cluster_version > CLUSTER_VERSION_FIRST && i < d->n; i++) {
+            sum += hash_u64(d->items[i].at_ms ^ (uint64_t)d->items[i].mark->kind << 56);
+        }
     }
     return sum + dedup_hash(&sm->dedup) + (sm->cluster_version > CLUSTER_VERSION_FIRST ? hash_u64(sm->lead_ms) : 0);
 }

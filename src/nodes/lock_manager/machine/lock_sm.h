@@ -10,6 +10,7 @@
 
 #include "nodes/lock_manager/machine/lock_signature.h"
 #include "nodes/state_machine/dedup.h"
+#include "nodes/state_machine/horizon.h"
 #include "utils/buf.h"
 #include "utils/slice.h"
 
@@ -32,7 +33,7 @@ enum lock_op_kind {
     LOCK_OP_SESSION_ADOPT,    /* session: another group learns of an attached session */
     LOCK_OP_SESSION_DROP,     /* session: another group frees everything of an ended session; idempotent */
     LOCK_OP_SESSION_DETACHED, /* session, group: group 0 records that `group` has confirmed the end */
-    LOCK_OP_DUE,              /* leader, nothing but its log time: lock TTLs, MAXHOLDs, waits and sessions end whose time came, at most
+    LOCK_OP_DUE,              /* leader, with its horizon: lock TTLs, MAXHOLDs, waits and sessions end whose time came, at most
                                * LIMIT_DUE_PER_ENTRY. Under CLUSTER_VERSION_FIRST those in items (lock_sm_due) */
     LOCK_OP_VICTIM,           /* leader: refuse the waiting request `target` as deadlocked across groups; reason = the cycle */
     LOCK_OP_RESTART_TTLS,             /* leader: nobody could renew for a while, every TTL runs in full again; not under CLUSTER_VERSION_FIRST */
@@ -63,7 +64,7 @@ struct lock_op {
     slice_t reason;
     struct request_id target;
     uint32_t group;
-    slice_t items;            /* LOCK_OP_DUE: encoded by lock_sm_due. LOCK_OP_BATCH: by lock_batch_add */
+    slice_t items;            /* LOCK_OP_DUE: its horizon, or encoded by lock_sm_due. LOCK_OP_BATCH: by lock_batch_add */
     slice_t key;              /* of the lock (lock_signature.h), or empty; not before FEATURE_HOLDER_KEYS */
     slice_t signature;            /* with a key: that the sender knows its secret */
     slice_t signed_bytes;           /* decode: what the proof is about */
@@ -159,8 +160,10 @@ void lock_sm_end_txn(struct lock_sm *sm);
 void lock_sm_lead(struct lock_sm *sm, uint64_t now_log_ms);
 enum { LOCK_DUE_ITEMS_MAX = 256 };
 /* Appends the DUE operation that a leader of this cluster version proposes. Returns false if nothing is due. */
-bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms, struct buf *out);
+bool lock_sm_encode_due(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms, slice_t horizon, struct buf *out);
 uint64_t lock_sm_next_due_ms(const struct lock_sm *sm); /* log time; UINT64_MAX: never */
+/* Like lock_sm_next_due_ms, for one class. The deadlines of waiters are fixed, and all others are renewable. */
+uint64_t lock_sm_class_due_ms(const struct lock_sm *sm, enum deadline_class which);
 /* Returns true if anything can expire. All replicas agree on this, whereas lock_sm_next_due_ms may be early on some. */
 bool lock_sm_has_deadlines(const struct lock_sm *sm);
 

@@ -329,10 +329,10 @@ static bool local_member_alive(struct node *n, const struct local_member *m)
         return true;
     }
     /* A member that hangs expires by its TTL. A LEAVE could remove a successor of the same name on another node. */
-    if (m->used_ms == 0 || busy_waited_ms(n, m->polled_ms) >= max_poll_ms(m)) {
+    if (m->used_ms == 0 || grace_has_expired(n, m->polled_ms + max_poll_ms(m))) {
         return false;
     }
-    return (!m->stream && m->conn != 0 && conn_find(n, m->conn) != NULL) || busy_waited_ms(n, m->used_ms) < m->ttl_ms;
+    return (!m->stream && m->conn != 0 && conn_find(n, m->conn) != NULL) || !grace_has_expired(n, m->used_ms + m->ttl_ms);
 }
 
 /* Those that are due are heard of together; those that nobody uses any more are let go, and leave by their TTL. */

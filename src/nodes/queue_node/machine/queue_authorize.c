@@ -100,6 +100,13 @@ static bool may_client(const struct queue_sm *sm, enum queue_op_kind kind, struc
                                      : true;
 }
 
+/* Returns true if the rest of an operation is empty, or is a horizon. */
+static bool is_bare(struct reader r, uint32_t cluster_version)
+{
+    horizon_read(&r, cluster_version >= FEATURE_BOUNDED_PAUSES, 0);
+    return reader_done(&r);
+}
+
 bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
@@ -109,7 +116,8 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
     }
     enum queue_authorization rule = queue_authorization_of(h.kind);
     bool own = origin_is(h.req.origin, origin);
-    return rule == QUEUE_ALLOW_EMPTY    ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
+    return rule == QUEUE_ALLOW_EMPTY
+               ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && is_bare(r, sm->cluster_version)
            : rule == QUEUE_ALLOW_CLIENT ? own && may_client(sm, h.kind, r)
            : rule == QUEUE_ALLOW_STREAM ? own && one_partition(sm, reader_u64(&r))
                                         : false;
@@ -128,7 +136,7 @@ static bool all_consumers_on_node(struct reader r, uint64_t node)
     return true;
 }
 
-bool topics_authorize(slice_t op, uint64_t origin, uint64_t node)
+bool topics_authorize(slice_t op, uint64_t origin, uint64_t node, uint32_t cluster_version)
 {
     struct reader r = reader_of(op);
     struct topic_head h;
@@ -137,7 +145,7 @@ bool topics_authorize(slice_t op, uint64_t origin, uint64_t node)
     }
     enum queue_authorization rule = topics_authorization_of(h.kind);
     bool own = origin_is(h.req.origin, origin);
-    return rule == QUEUE_ALLOW_EMPTY      ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
+    return rule == QUEUE_ALLOW_EMPTY ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && is_bare(r, cluster_version)
            : rule == QUEUE_ALLOW_CLIENT   ? own
            : rule == QUEUE_ALLOW_OWN_NODE ? own && all_consumers_on_node(r, node)
                                           : false;

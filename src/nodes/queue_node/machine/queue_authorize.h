@@ -13,7 +13,7 @@ enum queue_authorization {
     QUEUE_ALLOW_CLIENT,   /* any node, on behalf of its clients */
     QUEUE_ALLOW_STREAM,   /* any node, but only for a topic with one partition */
     QUEUE_ALLOW_OWN_NODE, /* any node, but only for consumers that are connected to it */
-    QUEUE_ALLOW_EMPTY,    /* only without content: the replicated state determines the effect */
+    QUEUE_ALLOW_EMPTY,    /* nothing but a horizon: the replicated state determines the effect */
 };
 /* Returns the condition for `kind`, an enum queue_op_kind, or QUEUE_ALLOW_UNSET if the kind is unknown. */
 enum queue_authorization queue_authorization_of(uint32_t kind);
@@ -25,6 +25,6 @@ enum queue_authorization topics_authorization_of(uint32_t kind);
 bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin);
 /* Returns true if the encoded operation `op` may be applied to the topic directory. `node` is the ID of the node that
  * submitted it, and `origin` identifies that node's current process. */
-bool topics_authorize(slice_t op, uint64_t origin, uint64_t node);
+bool topics_authorize(slice_t op, uint64_t origin, uint64_t node, uint32_t cluster_version);
 
 #endif

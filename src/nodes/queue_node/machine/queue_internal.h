@@ -285,7 +285,7 @@ struct queue_sm {
     struct dedup dedup;
     struct { struct map by_name; struct list in_use; uint32_t n; uint64_t bytes; } fences; /* queue_fence.c */
     struct timer_wheel wheel;
-    struct list overdue;       /* the timers that have left the wheel and wait for a TICK, in the order in which they are done */
+    struct list overdue[DEADLINE_CLASSES]; /* the timers that have left the wheel and wait for a TICK, in the order in which they are done */
     struct queue_due **due;    /* scratch: what is due in this apply */
     uint32_t cap_due;
     uint64_t index, term, time_ms;
@@ -527,7 +527,7 @@ uint64_t position_next_unread(const struct position *pos);
 void queue_op_settle(struct queue_sm *sm, struct reader *r);
 void queue_op_release(struct queue_sm *sm, struct reader *r);
 void queue_op_redrive(struct queue_sm *sm, struct reader *r);
-void queue_end_due(struct queue_sm *sm, uint32_t max);  /* what is due by sm->time_ms, the first max in a fixed order */
+void queue_end_due(struct queue_sm *sm, uint64_t horizon_ms, uint32_t max); /* what is due by sm->time_ms or the horizon, the first max in a fixed order */
 void queue_due_renamed(struct queue_sm *sm, const struct topic *t); /* its ID has changed, and with it the order of its deadlines */
 void consumer_release(struct queue_sm *sm, struct position *pos, struct consumer *c);
 
@@ -602,5 +602,11 @@ void queue_snap_leave_consumer(struct queue_sm *sm, struct position *pos, struct
 void queue_snap_leave_position(struct position *pos);
 void queue_restore_drop(struct queue_sm *sm);
 extern const struct snap_table queue_table_topics, queue_table_fences;
+
+/* queue_deadlines.c */
+/* Returns the partition that a deadline belongs to. */
+struct partition *due_part(const struct queue_due *d);
+/* Disarms the first `max` deadlines that have passed, puts them into sm->due in order, and returns their number. */
+uint32_t due_gather(struct queue_sm *sm, uint64_t horizon_ms, uint32_t max);
 
 #endif

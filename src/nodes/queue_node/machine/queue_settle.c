@@ -222,39 +222,6 @@ void queue_op_redrive(struct queue_sm *sm, struct reader *r)
     }
 }
 
-static struct partition *due_part(const struct queue_due *d)
-{
-    switch (d->kind) {
-    case QDUE_PEND: return CONTAINER_OF(d, struct pend, due)->pos->part;
-    case QDUE_DELAYED: return CONTAINER_OF(d, struct delayed, due)->part;
-    default: return CONTAINER_OF(d, struct partition, age);
-    }
-}
-
-static int cmp_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? -1 : a > b;
-}
-
-static int cmp_due(const void *x, const void *y)
-{
-    const struct queue_due *a = *(struct queue_due *const *)x, *b = *(struct queue_due *const *)y;
-    const struct partition *p = due_part(a), *q = due_part(b);
-    int c = cmp_u64(a->timer.at_ms, b->timer.at_ms);
-    c = c ? c : cmp_u64(p->topic->id, q->topic->id);
-    c = c ? c : cmp_u64(p->number, q->number);
-    c = c ? c : (int)a->kind - (int)b->kind;
-    if (c == 0 && a->kind == QDUE_PEND) {
-        const struct pend *r = CONTAINER_OF(a, struct pend, due), *s = CONTAINER_OF(b, struct pend, due);
-        c = cmp_u64(r->pos->serial, s->pos->serial);
-        return c ? c : cmp_u64(r->offset, s->offset);
-    }
-    if (c == 0 && a->kind == QDUE_DELAYED) {
-        return cmp_u64(CONTAINER_OF(a, struct delayed, due)->offset, CONTAINER_OF(b, struct delayed, due)->offset);
-    }
-    return c;
-}
-
 static void due_one(struct queue_sm *sm, struct queue_due *d)
 {
     struct partition *p = due_part(d);
@@ -274,72 +241,10 @@ static void due_one(struct queue_sm *sm, struct queue_due *d)
     }
 }
 
-static struct queue_due *due_of(const struct list *link)
-{
-    return CONTAINER_OF(link, struct queue_due, timer.link);
-}
-
-void queue_due_renamed(struct queue_sm *sm, const struct topic *t)
-{
-    list_each_safe(it, &sm->overdue) {
-        if (due_part(due_of(it))->topic == t) {
-            wheel_set(&sm->wheel, &due_of(it)->timer, due_of(it)->timer.at_ms);
-        }
-    }
-}
-
-/* Merges the wheel's timers up to `at` into sm->overdue, and returns their number. Each is thus sorted once, however
- * many entries it takes to work through them. */
-static uint32_t overdue_add(struct queue_sm *sm, uint64_t at)
-{
-    struct list due;
-    uint32_t n = 0;
-    list_init(&due);
-    wheel_advance(&sm->wheel, at, &due);
-    for (; !list_empty(&due); list_remove(due.next)) {
-        *array_push(sm->due, n, sm->cap_due) = due_of(due.next);
-    }
-    if (n > 1) {
-        qsort(sm->due, n, sizeof(struct queue_due *), cmp_due);
-    }
-    struct list *before = &sm->overdue;
-    for (uint32_t i = n; i-- > 0; before = before->prev) {
-        while (before->prev != &sm->overdue && cmp_due(&(struct queue_due *){due_of(before->prev)}, &sm->due[i]) > 0) {
-            before = before->prev;
-        }
-        list_push_back(before, &sm->due[i]->timer.link);
-    }
-    return n;
-}
-
-/* The first max of what is due, disarmed and in order in sm->due. */
-static uint32_t due_gather(struct queue_sm *sm, uint32_t max)
-{
-    uint32_t ready = 0, n = 0;
-    overdue_add(sm, sm->wheel.now_ms);
-    for (const struct list *it = sm->overdue.next; it != &sm->overdue && ready < max; it = it->next) {
-        ready++;
-    }
-    for (uint64_t at; ready < max && (at = wheel_next_ms(&sm->wheel)) <= sm->time_ms;) {
-        ready += overdue_add(sm, at);
-    }
-    while (n < max && !list_empty(&sm->overdue)) {
-        struct queue_due *d = due_of(sm->overdue.next);
-        queue_snap_touch(sm, due_part(d)); /* while it is armed: it was, at the cut */
-        if (d->kind == QDUE_PEND) {
-            queue_snap_pend(sm, CONTAINER_OF(d, struct pend, due));
-        }
-        list_remove(&d->timer.link);
-        *array_push(sm->due, n, sm->cap_due) = d;
-    }
-    wheel_pass(&sm->wheel, sm->time_ms);
-    return n;
-}
-
 /* Nothing that is done here frees or cancels what is due after it: a key that becomes free readies a BLOCKED pend, which has no timer. */
-void queue_end_due(struct queue_sm *sm, uint32_t max)
+void queue_end_due(struct queue_sm *sm, uint64_t horizon_ms, uint32_t max)
 {
-    uint32_t n = due_gather(sm, max);
+    uint32_t n = due_gather(sm, horizon_ms, max);
     for (uint32_t i = 0; i < n; i++) {
         due_one(sm, sm->due[i]);
     }

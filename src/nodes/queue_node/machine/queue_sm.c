@@ -89,7 +89,8 @@ struct queue_sm *queue_sm_new(const struct queue_sm_options *o)
     queue_sizes_init(sm);
     queue_fences_init(sm);
     wheel_init(&sm->wheel, 0);
-    list_init(&sm->overdue);
+    list_init(&sm->overdue[DEADLINE_FIXED]);
+    list_init(&sm->overdue[DEADLINE_RENEWABLE]);
     sm->next_serial = 1;
     return sm;
 }
@@ -195,12 +196,13 @@ static bool known(struct queue_sm *sm, struct reader body)
 
 static void op_tick(struct queue_sm *sm, struct reader *r)
 {
+    uint64_t horizon_ms = horizon_read(r, sm->cluster_version >= FEATURE_BOUNDED_PAUSES, sm->time_ms);
     if (!reader_done(r)) {
         sm->stats.refused_malformed++;
         return;
     }
     if (sm->cluster_version > CLUSTER_VERSION_FIRST) {
-        queue_end_due(sm, LIMIT_DUE_PER_ENTRY);
+        queue_end_due(sm, horizon_ms, LIMIT_DUE_PER_ENTRY);
         streams_free_flushed(sm);
     }
     queue_reply(sm, QUEUE_DONE);
@@ -256,7 +258,7 @@ void queue_apply_begin(struct queue_sm *sm, uint64_t index, uint64_t term, uint6
     sm->digest = hash_u64(sm->digest ^ hash_bytes(index, op));
     advance_time(sm, time_ms, wall_ms);
     if (sm->cluster_version == CLUSTER_VERSION_FIRST) {
-        queue_end_due(sm, UINT32_MAX);
+        queue_end_due(sm, time_ms, UINT32_MAX);
     } else {
         wheel_pass(&sm->wheel, time_ms);
     }
@@ -303,12 +305,6 @@ void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t
 bool queue_sm_answered(const struct queue_sm *sm, struct request_id req)
 {
     return dedup_find((struct dedup *)(uintptr_t)&sm->dedup, req) != NULL;
-}
-
-uint64_t queue_sm_next_due_ms(const struct queue_sm *sm)
-{
-    uint64_t at = list_empty(&sm->overdue) ? wheel_next_ms(&sm->wheel) : CONTAINER_OF(sm->overdue.next, struct timer, link)->at_ms;
-    return stream_first_flushed(sm) != NULL ? 0 : at;
 }
 
 bool queue_sm_has_pending(const struct queue_sm *sm)

@@ -10,6 +10,7 @@
 #define SYN_NODES_QUEUE_QUEUE_SM_H
 
 #include "nodes/state_machine/dedup.h"
+#include "nodes/state_machine/horizon.h"
 #include "utils/buf.h"
 #include "utils/slice.h"
 
@@ -53,7 +54,7 @@ enum queue_op_kind {
     QUEUE_OP_CLAIM,       /* up to count messages for a consumer, from the partitions it was assigned */
     QUEUE_OP_SETTLE,      /* acks, nacks and extensions of deliveries of one consumer group */
     QUEUE_OP_RELEASE,     /* a consumer left cleanly: what it has in flight is available at once, uncounted */
-    QUEUE_OP_TICK,        /* nothing but its log time: what is due is done, at most LIMIT_DUE_PER_ENTRY of it */
+    QUEUE_OP_TICK,        /* an optional u64 horizon: what is due is done, at most LIMIT_DUE_PER_ENTRY of it */
     QUEUE_OP_GROUP,       /* make, destroy or move a consumer group at one partition; make or delete a consumer (XGROUP) */
     QUEUE_OP_SEEK,        /* move a consumer group: of what it has not done, what is behind its new place is forgotten, the rest begins anew */
     QUEUE_OP_REDRIVE,     /* dead messages are available again with no deliveries counted */
@@ -333,6 +334,8 @@ void queue_sm_skip(struct queue_sm *sm, uint64_t to, struct queue_out *out);
 bool queue_sm_answered(const struct queue_sm *sm, struct request_id req);
 /* Returns a log time before which a TICK would do nothing, or UINT64_MAX if no timer is armed. The time is a lower bound that may differ between replicas. */
 uint64_t queue_sm_next_due_ms(const struct queue_sm *sm);
+/* Like queue_sm_next_due_ms, for one class. Visibility timeouts are renewable, but count as fixed until a TICK has found them overdue. */
+uint64_t queue_sm_class_due_ms(const struct queue_sm *sm, enum deadline_class which);
 /* Returns true if a consumer holds a message that it has not acknowledged. O(1). */
 bool queue_sm_has_pending(const struct queue_sm *sm);
 /* True when a claim would be answered now, as far as this replica has applied: it would find something, or be refused. Also when it would make

@@ -315,7 +315,7 @@ static void execute(struct topics *t, enum topic_op_kind kind, struct reader *r,
         break;
     case TOPIC_OP_TICK:
         if (t->cluster_version > CLUSTER_VERSION_FIRST) {
-            members_expire(t, LIMIT_DUE_PER_ENTRY);
+            members_expire(t, horizon_read(r, t->cluster_version >= FEATURE_BOUNDED_PAUSES, t->time_ms), LIMIT_DUE_PER_ENTRY);
             if (!t->streams_frozen) {
                 streams_expire(t, LIMIT_DUE_PER_ENTRY);
             }
@@ -357,7 +357,7 @@ void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time
     t->out = out;
     t->digest = hash_u64(t->digest ^ hash_bytes(index, op));
     if (t->cluster_version == CLUSTER_VERSION_FIRST) {
-        members_expire(t, UINT32_MAX);
+        members_expire(t, time_ms, UINT32_MAX);
     }
     wheel_pass(&t->wheel, time_ms);
     wheel_pass(&t->ends, time_ms + t->downtime_ms);

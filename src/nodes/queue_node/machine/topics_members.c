@@ -194,12 +194,14 @@ static int by_time(const void *a, const void *b)
 }
 
 /* The first max by time; the order of their timers at one instant is nothing that a restored table knows. */
-static size_t members_due(struct topics *t, uint32_t max, struct member_row **gone)
+static size_t members_due(struct topics *t, uint64_t horizon_ms, uint32_t max, struct member_row **gone)
 {
     struct list due;
     size_t n = 0;
     list_init(&due);
-    for (uint64_t at; n < max && (at = wheel_next_ms(&t->wheel)) <= t->time_ms;) {
+    /* The wheel may be past the horizon, and then holds overdue timers from both sides of it. */
+    uint64_t until_ms = horizon_ms > t->wheel.now_ms ? horizon_ms : t->wheel.now_ms;
+    for (uint64_t at; n < max && (at = wheel_next_ms(&t->wheel)) <= until_ms;) {
         wheel_advance(&t->wheel, at, &due);
         while (!list_empty(&due)) {
             gone[n++] = CONTAINER_OF(due.next, struct member_row, timer.link);
@@ -207,20 +209,20 @@ static size_t members_due(struct topics *t, uint32_t max, struct member_row **go
         }
     }
     qsort(gone, n, sizeof(void *), by_time);
-    for (; n > max; n--) {
+    for (; n > max || (n > 0 && gone[n - 1]->timer.at_ms > horizon_ms); n--) {
         wheel_set(&t->wheel, &gone[n - 1]->timer, gone[n - 1]->timer.at_ms);
     }
     return n;
 }
 
 /* All that are due leave together, in the order of joining: a consumer group that loses several has one new assignment. */
-void members_expire(struct topics *t, uint32_t max)
+void members_expire(struct topics *t, uint64_t horizon_ms, uint32_t max)
 {
     if (wheel_next_ms(&t->wheel) > t->time_ms) {
         return;
     }
     struct member_row **gone = xmalloc(t->stats.members * sizeof *gone);
-    size_t n = members_due(t, max, gone);
+    size_t n = members_due(t, horizon_ms, max, gone);
     qsort(gone, n, sizeof(void *), by_serial);
     for (size_t i = 0; i < n; i++) {
         gone[i]->group->generation -= list_empty(&gone[i]->group->changing) && MUTANT("S50b");
