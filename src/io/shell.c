@@ -298,7 +298,7 @@ static void shell_flush(struct shell *s)
         return;
     }
     struct log_thread *log = s->log;
-    atomic_store_explicit(&s->monitor.working_since_ms, 0, memory_order_relaxed);
+    monitor_begin_wait(s);
     standby_leave_loop(s);
     log_thread_write_taken(log);
     standby_reclaim_loop(s);
@@ -330,13 +330,13 @@ static void on_prepare(uv_prepare_t *p)
     if (read_first || !list_empty(&s->teardowns)) {
         uv_idle_start(&s->at_once, on_at_once);
     }
-    atomic_store_explicit(&s->monitor.working_since_ms, 0, memory_order_relaxed); /* Waiting for the log is not work. */
+    monitor_begin_wait(s); /* Waiting for the log is not work. */
     if (!read_first) {
         shell_nap(s);
     }
     s->poll_ms = shell_now_ms(s);
     monitor_publish(s, s->poll_ms);
-    atomic_store_explicit(&s->monitor.working_since_ms, 0, memory_order_relaxed);
+    monitor_begin_wait(s);
     s->polls++;
 }
 

@@ -19,14 +19,23 @@ enum {
     NS_PER_MS = 1000 * 1000,
 };
 
-/* Returns true if the loop has consumed processor time lately, but not more than any command can need. */
-static bool is_working(struct busy_monitor *m, const struct busy_frame *f, uint64_t now_ms)
+/* Returns the processor time of the loop's thread, or 0 if that thread has ended. */
+static uint64_t loop_cpu_ns(const struct busy_monitor *m)
 {
     struct timespec ts;
     if (clock_gettime(atomic_load(&m->cpu_clock), &ts) != 0) {
+        return 0;
+    }
+    return (uint64_t)ts.tv_sec * 1000 * NS_PER_MS + (uint64_t)ts.tv_nsec;
+}
+
+/* Returns true if the loop has consumed processor time lately, but not more than any command can need. */
+static bool is_working(struct busy_monitor *m, const struct busy_frame *f, uint64_t now_ms)
+{
+    uint64_t cpu_ns = loop_cpu_ns(m);
+    if (cpu_ns == 0) {
         return false;
     }
-    uint64_t cpu_ns = (uint64_t)ts.tv_sec * 1000 * NS_PER_MS + (uint64_t)ts.tv_nsec;
     m->progressed_ms = cpu_ns != m->cpu_ns ? now_ms : m->progressed_ms;
     m->cpu_ns = cpu_ns;
     if (m->busy_ms == 0 || f->group != m->entry.group || f->index != m->entry.index) {
@@ -100,6 +109,30 @@ void monitor_report(struct shell *s, uint64_t now_ms)
     node_was_busy(s->node, period);
 }
 
+static void begin_measurement(struct busy_monitor *m, uint64_t now_ms)
+{
+    m->usage_since_ms = now_ms;
+    m->usage_cpu_ns = loop_cpu_ns(m);
+    m->usage_working_ms = 0;
+}
+
+void monitor_begin_wait(struct shell *s)
+{
+    struct busy_monitor *m = &s->monitor;
+    uint64_t since_ms = atomic_load_explicit(&m->working_since_ms, memory_order_relaxed);
+    if (since_ms == 0) {
+        return;
+    }
+    atomic_store_explicit(&m->working_since_ms, 0, memory_order_relaxed);
+    uint64_t now_ms = shell_now_ms(s);
+    m->usage_working_ms += now_ms - since_ms;
+    if (now_ms - m->usage_since_ms >= BUSY_USAGE_MS) {
+        uint64_t cpu_ms = (loop_cpu_ns(m) - m->usage_cpu_ns) / NS_PER_MS;
+        node_usage_measured(s->node, (struct busy_usage){now_ms - m->usage_since_ms, m->usage_working_ms, cpu_ms});
+        begin_measurement(m, now_ms);
+    }
+}
+
 void monitor_publish(struct shell *s, uint64_t now_ms)
 {
     struct busy_monitor *m = &s->monitor;
@@ -155,6 +188,7 @@ void monitor_watch_this_thread(struct shell *s)
     int rc = pthread_getcpuclockid(pthread_self(), &clock);
     syn_assert(rc == 0);
     atomic_store(&s->monitor.cpu_clock, clock);
+    begin_measurement(&s->monitor, shell_now_ms(s));
 }
 
 void monitor_exit_after(struct shell *s, uint64_t ms)

@@ -29,6 +29,10 @@ struct busy_monitor {
     uint64_t interval_ms;
     uv_thread_t thread;
 
+    /* The event loop's thread owns these: the start of the current measurement (struct busy_usage), the loop's
+     * processor time at that moment, and how long it has worked since. */
+    uint64_t usage_since_ms, usage_cpu_ns, usage_working_ms;
+
     /* The monitor thread owns the rest while it runs. */
     uv_loop_t loop;
     uv_timer_t timer;
@@ -55,6 +59,9 @@ void monitor_watch_this_thread(struct shell *s);
 
 /* Ends the process with the shell's exit code after `ms`, unless monitor_stop is called first. */
 void monitor_exit_after(struct shell *s, uint64_t ms);
+
+/* Records that the event loop stops working, and begins to wait for input or for the log. */
+void monitor_begin_wait(struct shell *s);
 
 /* Tells the node for how long it was busy. Call it before a step at `now_ms` if `unreported` is set. */
 void monitor_report(struct shell *s, uint64_t now_ms);
