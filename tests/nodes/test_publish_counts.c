@@ -1,4 +1,4 @@
-/* Tests that publications which share a census get the counts of their own channels. */
+/* Tests the counts of subscribers that PUBLISH and PUBSUB return. */
 #include "four_nodes.h"
 
 #include "nodes/keyspace/pubsub/pubsub_state.h"
@@ -49,8 +49,92 @@ static void test_a_batch_shares_one_census(void **state)
     check_counts(four_start());
 }
 
+/* Keeps the feed of node 0 from becoming ready, while it still delivers, as if an unrelated group did not answer. */
+static const char *ask_while_starting(struct four *f, int n, int conn, const char *command)
+{
+    struct feed *feed = &pubsub_of(four_node(f, 0))->feed;
+    uint64_t connected_ms = four_node(f, 0)->now_ms - 1600;
+    feed->connected_ms = connected_ms;
+    four_send(f, n, conn, command);
+    feed->connected_ms = connected_ms;
+    four_run(f, 8);
+    return four_take(f, n, conn);
+}
+
+/* Returns a cluster in which node 0 has just checked its feed, which it next does in 100 ms. */
+static struct four *start_with_feed(void)
+{
+    struct four *f = four_start_raft();
+    four_run(f, 10000);
+    four_ask(f, 0, 3, "SUBSCRIBE other");
+    four_ask(f, 1, 0, "PUBLISH other m");
+    const struct feed *feed = &pubsub_of(four_node(f, 0))->feed;
+    for (uint64_t before = feed->connected_ms; feed->connected_ms == before;) {
+        four_run(f, 1);
+    }
+    return f;
+}
+
+static void test_a_subscription_counts_before_it_is_confirmed(void **state)
+{
+    (void)state;
+    struct four *f = start_with_feed();
+    assert_string_equal(ask_while_starting(f, 0, 1, "SUBSCRIBE a a\r\nPSUBSCRIBE b*"), "");
+    assert_string_equal(ask_while_starting(f, 0, 1, "SSUBSCRIBE c"), "");
+    assert_string_equal(ask_while_starting(f, 0, 0, "PUBSUB NUMSUB a"), "*2\r\n$1\r\na\r\n:1\r\n");
+    assert_string_equal(ask_while_starting(f, 1, 0, "PUBSUB SHARDNUMSUB c"), "*2\r\n$1\r\nc\r\n:1\r\n");
+    assert_string_equal(ask_while_starting(f, 1, 0, "PUBSUB NUMPAT"), ":1\r\n");
+    assert_string_equal(ask_while_starting(f, 1, 0, "PUBSUB CHANNELS a"), "*1\r\n$1\r\na\r\n");
+    assert_string_equal(ask_while_starting(f, 1, 0, "PUBLISH a m"), ":1\r\n");
+    assert_string_equal(ask_while_starting(f, 1, 0, "EVAL \"return redis.call('spublish', 'c', 'n')\" 0"), ":1\r\n");
+    assert_string_equal(four_take(f, 0, 1), "");
+    four_run(f, 200);
+    assert_string_equal(four_take(f, 0, 1), "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n"
+                                            "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n"
+                                            "*3\r\n$10\r\npsubscribe\r\n$2\r\nb*\r\n:2\r\n"
+                                            "*3\r\n$10\r\nssubscribe\r\n$1\r\nc\r\n:1\r\n"
+                                            "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nm\r\n"
+                                            "*3\r\n$8\r\nsmessage\r\n$1\r\nc\r\n$1\r\nn\r\n");
+    assert_string_equal(four_ask(f, 0, 0, "PUBSUB NUMSUB a"), "*2\r\n$1\r\na\r\n:1\r\n");
+    four_stop(f);
+}
+
+static void test_a_closed_or_refused_subscription_no_longer_counts(void **state)
+{
+    (void)state;
+    struct four *f = start_with_feed();
+    ask_while_starting(f, 0, 1, "SUBSCRIBE a");
+    ask_while_starting(f, 0, 2, "SUBSCRIBE a");
+    four_close(f, 0, 2);
+    assert_string_equal(ask_while_starting(f, 1, 0, "PUBLISH a secret"), ":1\r\n");
+    ask_while_starting(f, 0, 0, "ACL SETUSER default resetchannels &other");
+    four_run(f, 500);
+    const char *output = four_take(f, 0, 1);
+    assert_non_null(strstr(output, "-NOPERM"));
+    assert_null(strstr(output, "secret"));
+    assert_string_equal(four_ask(f, 1, 0, "PUBSUB NUMSUB a"), "*2\r\n$1\r\na\r\n:0\r\n");
+    four_stop(f);
+}
+
+static void test_a_subscription_counts_while_earlier_commands_run(void **state)
+{
+    (void)state;
+    struct four *f = start_with_feed();
+    four_send(f, 0, 1, "PUBLISH a m\r\nSUBSCRIBE a");
+    four_send(f, 0, 2, "BLPOP l 0\r\nSUBSCRIBE a");
+    assert_string_equal(four_ask(f, 0, 0, "PUBSUB NUMSUB a"), "*2\r\n$1\r\na\r\n:1\r\n");
+    four_run(f, 50);
+    assert_string_equal(four_take(f, 0, 1), ":0\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
+    four_stop(f);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_batch_shares_one_census)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_batch_shares_one_census),
+        cmocka_unit_test(test_a_subscription_counts_before_it_is_confirmed),
+        cmocka_unit_test(test_a_closed_or_refused_subscription_no_longer_counts),
+        cmocka_unit_test(test_a_subscription_counts_while_earlier_commands_run),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

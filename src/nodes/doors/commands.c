@@ -8,6 +8,7 @@
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/pipeline_order.h"
+#include "nodes/doors/subscriptions.h"
 #include "nodes/doors/multi.h"
 #include "nodes/doors/overload.h"
 #include "nodes/doors/sentinel_port.h"
@@ -393,6 +394,9 @@ bool command_execute(struct call *c)
         if (conn_slot(conn, c->slot)->stats == NULL && c->cmd != NULL && reply.len > 0 && reply.ptr[0] == '-') {
             struct command_stats *stats = &n->doors->stats[conn->last_table_index];
             command_stats_part(stats, command_stats_subcommand(n, stats, c->argv, c->argc))->rejected++;
+        }
+        if (conn->subscriber != NULL && reply.len > 0 && reply.ptr[0] == '-') {
+            subscriptions_drop_pending(n, conn);
         }
         metrics_request(&n->metrics, METRIC_REQUEST_LOCAL, c->cmd != NULL ? command_operation(c->cmd) : METRIC_OPERATION_OTHER, reply, 0);
         conn_reply(n, conn, c->slot, reply);

@@ -18,7 +18,7 @@
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/multi.h"
 #include "nodes/doors/slowlog.h"
-#include "nodes/doors/subscriptions.h"
+#include "nodes/doors/pending_subscriptions.h"
 
 #include "nodes/service_calls.h"
 #include "utils/hash.h"
@@ -225,7 +225,7 @@ static bool waits_alone(const struct conn *c)
  * while, because a client that hangs up must lose its place in the queue of a lock or topic. */
 static void pause_commands(struct node *n, struct conn *c, size_t unread)
 {
-    if (!(c->held_by_pause || (waits_alone(c) && pipeline_is_blocked(c))) || unread >= BLOCKED_READ_BYTES) {
+    if (!(c->held_by_pause || subscriptions_are_pending(c) || (waits_alone(c) && pipeline_is_blocked(c))) || unread >= BLOCKED_READ_BYTES) {
         conn_pause(n, c);
     } else if (!c->paused) {
         c->paused = c->reads_while_paused = true;
@@ -381,6 +381,9 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
         enum long_arg_status word = c->resp.long_at > 0 ? long_arg_ready(&call) : LONG_READY;
         bool again = word == LONG_WAITS || (word == LONG_READY && call.argc > 0 && command_execute(&call));
         throttle_charge_output(n, c, output_before);
+        if (again) {
+            pending_subscriptions_add(&call, slice_of(data.ptr + at + size, data.len - at - size));
+        }
         if (call.large && c->resp.long_at == 0) {
             resp_parser_trim(&c->resp);
         }

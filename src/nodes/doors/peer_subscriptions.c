@@ -7,7 +7,11 @@
 
 #include <stdlib.h>
 
-enum { PEER_BYTES_MAX = 16 * 1024 * 1024 };
+enum {
+    PEER_BYTES_MAX = 16 * 1024 * 1024,
+    /* This node matches its clients' channels against a peer's patterns, which under PBFT may be invented. */
+    UNTRUSTED_PATTERN_WORK = LIMIT_PATTERN_WORK / 32,
+};
 
 struct reported_count {
     struct map_node by_id;
@@ -62,7 +66,8 @@ static uint64_t work_of(const struct subscriber_count *s)
 static void add_count(const struct node *n, struct peer_subscriptions *p, const struct subscriber_count *s)
 {
     size_t bytes = sizeof(struct reported_count) + s->pattern.len;
-    if (p->bytes + bytes > PEER_BYTES_MAX || p->pattern_work + work_of(s) > LIMIT_PATTERN_WORK) {
+    uint64_t work_max = consensus_is_bft(n->opt.protocol) ? UNTRUSTED_PATTERN_WORK : LIMIT_PATTERN_WORK;
+    if (p->bytes + bytes > PEER_BYTES_MAX || p->pattern_work + work_of(s) > work_max) {
         p->overflowed = true;
         return;
     }
@@ -70,6 +75,7 @@ static void add_count(const struct node *n, struct peer_subscriptions *p, const 
     *r = (struct reported_count){.value = *s};
     memcpy(r->pattern, s->pattern.ptr, s->pattern.len);
     r->value.pattern.ptr = r->pattern;
+    r->value.count = peer_count_limited(s->count);
     p->bytes += bytes;
     p->pattern_work += work_of(s);
     map_insert(&p->by_id, &r->by_id, hash_u64(s->id ^ n->hash_key));
@@ -135,26 +141,29 @@ void peer_subscriptions_expire(struct node *n)
     }
 }
 
-static uint64_t count_at(const struct node *n, struct peer_subscriptions *p, enum subscription_kind kind,
-                         slice_t channel)
+uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum subscription_kind kind, slice_t channel,
+                                     bool patterns)
 {
+    struct peer_subscriptions *p = reports_of(n, peer);
+    if (p == NULL) {
+        return 0;
+    }
     const struct reported_count *named = find_count(n, p, subscriber_count_of(kind, channel, 0).id);
     uint64_t count = named != NULL ? named->value.count : 0;
-    if (kind == SUBSCRIPTION_CHANNEL) {
+    if (patterns) {
         list_each (it, &p->patterns) {
             const struct subscriber_count *s = &CONTAINER_OF(it, struct reported_count, link)->value;
             count += glob_match(s->pattern, channel) ? s->count : 0;
         }
     }
-    return count == 0 && p->overflowed ? 1 : count;
+    return count == 0 && p->overflowed ? 1 : peer_count_limited(count);
 }
 
 uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind kind, slice_t channel)
 {
     uint64_t count = 0;
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        struct peer_subscriptions *p = reports_of(n, i);
-        count += p != NULL ? count_at(n, p, kind, channel) : 0;
+        count += peer_subscriptions_count_at(n, i, kind, channel, kind == SUBSCRIPTION_CHANNEL);
     }
     return count;
 }

@@ -3,6 +3,7 @@
 
 #include "nodes/access/accounts.h"
 #include "nodes/doors/admission.h"
+#include "nodes/doors/channel.h"
 #include "nodes/doors/output_chain.h"
 #include "nodes/doors/sentinel.h"
 #include "utils/alloc.h"
@@ -12,23 +13,8 @@
 #include <stdlib.h>
 
 enum {
-    STEP_WORK = 64, /* the work of a lookup, or of visiting one subscriber or pattern */
-    LISTING_STEP_WORK = 16,
+    STEP_WORK = 64,             /* the work of a lookup, or of visiting one subscriber or pattern */
     HELD_BYTES_MAX = 64 * 1024, /* More messages than this do not wait for a reply. */
-};
-
-/* A channel, a shard channel or a pattern that has subscribers. */
-struct channel {
-    struct map_node by_name;
-    struct list link;
-    struct list subscriptions;
-    uint64_t number; /* ascends in the order of creation */
-    enum subscription_kind kind;
-    bool fed;      /* its messages come from the feed */
-    bool sentinel; /* it is, or matches, a channel of Redis Sentinel */
-    uint32_t count;
-    uint32_t len;
-    uint8_t name[];
 };
 
 struct subscription {
@@ -36,6 +22,7 @@ struct subscription {
     struct list of_channel, of_conn;
     struct channel *channel;
     struct conn *conn;
+    bool is_pending;
 };
 
 /* A connection has this from its first SUBSCRIBE until it closes or is reset. */
@@ -44,6 +31,8 @@ struct subscriber {
     struct list waiting;
     struct conn *conn;
     struct list subscriptions[SUBSCRIPTION_KINDS];
+    struct list pending; /* the subscriptions that are in none of those lists yet */
+    bool holds_early;    /* `held` has messages for them, and waits until all are confirmed */
     uint32_t n_fed;
     uint64_t wait_until_ms; /* 0 if no SUBSCRIBE is waiting */
     uint64_t publish_end;   /* the slot after the connection's newest command that may publish */
@@ -92,17 +81,12 @@ bool channel_is_reserved(enum subscription_kind kind, slice_t name)
 
 /* --- Looking up */
 
-static slice_t name_of(const struct channel *ch)
-{
-    return slice_of(ch->name, ch->len);
-}
-
 static bool channel_has_name(const struct map_node *node, const void *name)
 {
-    return slice_eq(name_of(CONTAINER_OF(node, struct channel, by_name)), *(const slice_t *)name);
+    return slice_eq(channel_name(CONTAINER_OF(node, struct channel, by_name)), *(const slice_t *)name);
 }
 
-static struct channel *find_channel(const struct node *n, enum subscription_kind kind, slice_t name)
+struct channel *channel_find(const struct node *n, enum subscription_kind kind, slice_t name)
 {
     struct map_node *node =
         map_find(&table_of(n)->channels[kind], hash_bytes(n->hash_key, name), &name, channel_has_name);
@@ -136,12 +120,12 @@ static struct subscription *find_subscription(const struct node *n, const struct
 
 bool subscriptions_include(struct node *n, const struct conn *c, slice_t channel)
 {
-    return find_subscription(n, c, find_channel(n, SUBSCRIPTION_CHANNEL, channel)) != NULL;
+    return find_subscription(n, c, channel_find(n, SUBSCRIPTION_CHANNEL, channel)) != NULL;
 }
 
 slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind)
 {
-    return name_of(CONTAINER_OF(c->subscriber->subscriptions[kind].next, struct subscription, of_conn)->channel);
+    return channel_name(CONTAINER_OF(c->subscriber->subscriptions[kind].next, struct subscription, of_conn)->channel);
 }
 
 /* --- Subscribing and unsubscribing */
@@ -156,7 +140,7 @@ bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *p
     uint64_t work = table_of(n)->pattern_work;
     for (uint32_t i = 0; i < count; i++) {
         work +=
-            find_channel(n, SUBSCRIPTION_PATTERN, patterns[i]) == NULL ? subscriptions_pattern_work(patterns[i]) : 0;
+            channel_find(n, SUBSCRIPTION_PATTERN, patterns[i]) == NULL ? subscriptions_pattern_work(patterns[i]) : 0;
     }
     return work <= LIMIT_PATTERN_WORK;
 }
@@ -168,6 +152,7 @@ static struct subscriber *subscriber_of(struct node *n, struct conn *c)
         s->conn = c;
         list_init(&s->waiting);
         list_init(&s->holding);
+        list_init(&s->pending);
         for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
             list_init(&s->subscriptions[kind]);
         }
@@ -203,37 +188,67 @@ uint64_t subscriptions_bytes(const slice_t *names, uint32_t count)
     return bytes;
 }
 
-/* Updates all counts for a subscription that is added (1) or removed (-1). */
+/* Updates the channel's count and the client's memory for a subscription that is added (1) or removed (-1). */
 static void count_subscription(struct node *n, const struct subscription *s, int change)
 {
     struct channel *ch = s->channel;
-    struct conn *c = s->conn;
+    slice_t name = channel_name(ch);
     ch->count += (uint32_t)change;
-    c->n_subscriptions[ch->kind] += (uint32_t)change;
-    c->n_sentinel_subscriptions += ch->sentinel ? (uint32_t)change : 0;
-    bool fed = ch->fed && !c->sentinel_only;
-    c->subscriber->n_fed += fed ? (uint32_t)change : 0;
-    table_of(n)->n_fed += fed ? (uint64_t)change : 0;
-    slice_t name = name_of(ch);
-    int64_t bytes = (int64_t)subscriptions_bytes(&name, 1);
-    conn_holds_long(n, c, change > 0 ? bytes : -bytes);
+    conn_holds_long(n, s->conn, change * (int64_t)subscriptions_bytes(&name, 1));
     if (ch->fed) {
         subscriber_count_put(&table_of(n)->changes, subscriber_count_of(ch->kind, name, ch->count));
     }
 }
 
-void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
+/* Updates the counts that leave out pending subscriptions. */
+static void count_confirmed(struct node *n, const struct subscription *s, int change)
 {
-    struct subscriber *subscriber = subscriber_of(n, c);
-    struct channel *ch = find_channel(n, kind, name);
-    subscriber->wait_until_ms = 0;
-    if (find_subscription(n, c, ch) == NULL) {
-        struct subscription *s = xmalloc(sizeof *s);
-        *s = (struct subscription){.channel = ch != NULL ? ch : add_channel(n, kind, name), .conn = c};
+    const struct channel *ch = s->channel;
+    struct conn *c = s->conn;
+    c->n_subscriptions[ch->kind] += (uint32_t)change;
+    c->n_sentinel_subscriptions += ch->sentinel ? (uint32_t)change : 0;
+    bool fed = ch->fed && !c->sentinel_only;
+    c->subscriber->n_fed += fed ? (uint32_t)change : 0;
+    table_of(n)->n_fed += fed ? (uint64_t)change : 0;
+}
+
+/* A subscription that this function adds is pending. */
+static struct subscription *find_or_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
+{
+    struct channel *ch = channel_find(n, kind, name);
+    struct subscription *s = find_subscription(n, c, ch);
+    if (s == NULL) {
+        s = xmalloc(sizeof *s);
+        *s = (struct subscription){
+            .channel = ch != NULL ? ch : add_channel(n, kind, name), .conn = c, .is_pending = true};
         map_insert(&table_of(n)->by_pair, &s->by_pair, pair_hash(c, s->channel));
         list_push_back(&s->channel->subscriptions, &s->of_channel);
-        list_push_back(&subscriber->subscriptions[kind], &s->of_conn);
+        list_push_back(&subscriber_of(n, c)->pending, &s->of_conn);
         count_subscription(n, s, 1);
+    }
+    return s;
+}
+
+void subscriptions_add_pending(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
+{
+    find_or_add(n, c, kind, name);
+}
+
+bool subscriptions_are_pending(const struct conn *c)
+{
+    return c->subscriber != NULL && !list_empty(&c->subscriber->pending);
+}
+
+void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
+{
+    struct subscription *s = find_or_add(n, c, kind, name);
+    c->subscriber->wait_until_ms = 0;
+    if (s->is_pending) {
+        s->is_pending = false;
+        list_remove(&s->of_conn);
+        list_push_back(&c->subscriber->subscriptions[kind], &s->of_conn);
+        count_confirmed(n, s, 1);
+        c->subscriber->holds_early &= subscriptions_are_pending(c);
     }
 }
 
@@ -241,12 +256,14 @@ static void free_subscription(struct node *n, struct subscription *s)
 {
     struct channel *ch = s->channel;
     count_subscription(n, s, -1);
+    count_confirmed(n, s, s->is_pending ? 0 : -1);
     map_remove(&table_of(n)->by_pair, &s->by_pair);
     list_remove(&s->of_channel);
     list_remove(&s->of_conn);
     free(s);
     if (ch->count == 0) {
-        table_of(n)->pattern_work -= ch->kind == SUBSCRIPTION_PATTERN ? subscriptions_pattern_work(name_of(ch)) : 0;
+        table_of(n)->pattern_work -=
+            ch->kind == SUBSCRIPTION_PATTERN ? subscriptions_pattern_work(channel_name(ch)) : 0;
         map_remove(&table_of(n)->channels[ch->kind], &ch->by_name);
         list_remove(&ch->link);
         free(ch);
@@ -255,7 +272,7 @@ static void free_subscription(struct node *n, struct subscription *s)
 
 void subscriptions_remove(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
 {
-    struct subscription *s = find_subscription(n, c, find_channel(n, kind, name));
+    struct subscription *s = find_subscription(n, c, channel_find(n, kind, name));
     if (s != NULL) {
         free_subscription(n, s);
     }
@@ -268,6 +285,23 @@ static void drop_held(struct node *n, struct subscriber *s)
     list_remove(&s->holding);
 }
 
+static void free_all(struct node *n, struct list *subscriptions)
+{
+    list_each_safe (it, subscriptions) {
+        free_subscription(n, CONTAINER_OF(it, struct subscription, of_conn));
+    }
+}
+
+void subscriptions_drop_pending(struct node *n, struct conn *c)
+{
+    struct subscriber *s = c->subscriber;
+    free_all(n, &s->pending);
+    if (s->holds_early) {
+        drop_held(n, s);
+        conn_close(n, c); /* holds_early stays set, so that no message follows the gap. */
+    }
+}
+
 void subscriptions_end(struct node *n, struct conn *c)
 {
     struct subscriber *s = c->subscriber;
@@ -275,10 +309,9 @@ void subscriptions_end(struct node *n, struct conn *c)
         return;
     }
     for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
-        list_each_safe (it, &s->subscriptions[kind]) {
-            free_subscription(n, CONTAINER_OF(it, struct subscription, of_conn));
-        }
+        free_all(n, &s->subscriptions[kind]);
     }
+    free_all(n, &s->pending);
     drop_held(n, s);
     list_remove(&s->link);
     list_remove(&s->waiting);
@@ -317,7 +350,7 @@ void subscriptions_close_fed(struct node *n, const char *why)
     uint64_t closed = 0;
     list_each (it, &table_of(n)->subscribers) {
         const struct subscriber *s = CONTAINER_OF(it, struct subscriber, link);
-        if (s->n_fed > 0 && s->conn->close_ms == 0) {
+        if ((s->n_fed > 0 || s->holds_early) && s->conn->close_ms == 0) {
             conn_end(n, s->conn);
             closed++;
         }
@@ -333,7 +366,7 @@ bool subscriptions_are_allowed(const struct conn *c)
     bool allowed = true;
     for (int kind = 0; c->subscriber != NULL && c->account != NULL && kind < SUBSCRIPTION_KINDS; kind++) {
         list_each (it, &c->subscriber->subscriptions[kind]) {
-            slice_t name = name_of(CONTAINER_OF(it, struct subscription, of_conn)->channel);
+            slice_t name = channel_name(CONTAINER_OF(it, struct subscription, of_conn)->channel);
             allowed = allowed && access_rights_allow_channel(&c->account->rights, name, kind == SUBSCRIPTION_PATTERN);
         }
     }
@@ -375,7 +408,7 @@ static void encode(struct buf *out, const struct channel *ch, const struct messa
     resp_push(out, ch->kind == SUBSCRIPTION_PATTERN ? 4 : 3);
     resp_bulk_str(out, NAMES[ch->kind]);
     if (ch->kind == SUBSCRIPTION_PATTERN) {
-        resp_bulk(out, name_of(ch));
+        resp_bulk(out, channel_name(ch));
     }
     resp_bulk(out, m->channel);
     resp_bulk(out, m->payload);
@@ -400,7 +433,7 @@ void subscriptions_release_held(struct node *n)
 {
     list_each_safe (it, &table_of(n)->holding) {
         struct subscriber *s = CONTAINER_OF(it, struct subscriber, holding);
-        if (s->conn->first_slot >= s->held_until || s->conn->first_slot == s->conn->next_slot) {
+        if (!s->holds_early && (s->conn->first_slot >= s->held_until || s->conn->first_slot == s->conn->next_slot)) {
             send_held(n, s);
         }
     }
@@ -409,10 +442,14 @@ void subscriptions_release_held(struct node *n)
 /* Returns true if the message waits for a reply. Otherwise no earlier message is waiting any more. */
 static bool hold_message(struct node *n, struct subscriber *s, slice_t message)
 {
-    if (s->held.len == 0 && s->publish_end <= s->conn->first_slot) {
+    if (s->holds_early && s->held.len > LIMIT_SUBSCRIBER_BYTES) {
+        conn_end(n, s->conn);
+        return true;
+    }
+    if (!s->holds_early && s->held.len == 0 && s->publish_end <= s->conn->first_slot) {
         return false;
     }
-    if (s->held.len + message.len > HELD_BYTES_MAX) {
+    if (!s->holds_early && s->held.len + message.len > HELD_BYTES_MAX) {
         send_held(n, s);
         return false;
     }
@@ -430,12 +467,19 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
     struct buf *encoded = &table_of(n)->encoded;
     encode(encoded, ch, d->message);
     list_each (it, &ch->subscriptions) {
-        struct conn *c = CONTAINER_OF(it, struct subscription, of_channel)->conn;
+        const struct subscription *s = CONTAINER_OF(it, struct subscription, of_channel);
+        struct conn *c = s->conn;
         d->steps++;
         if (c->close_ms != 0 || !is_in_audience(c, d->audience)) {
             continue;
         }
-        if (d->audience == AUDIENCE_FEED && !(c->authenticated && admission_allows_push(n, c))) {
+        if (s->is_pending) {
+            /* A SUBSCRIBE that still waits for earlier commands must not receive what they publish. */
+            c->subscriber->holds_early |= c->subscriber->wait_until_ms != 0;
+            if (!c->subscriber->holds_early) {
+                continue;
+            }
+        } else if (d->audience == AUDIENCE_FEED && !(c->authenticated && admission_allows_push(n, c))) {
             conn_end(n, c);
             continue;
         }
@@ -456,7 +500,7 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
 static uint64_t deliver(struct node *n, const struct message *m, enum audience audience)
 {
     struct delivery d = {.message = m, .audience = audience, .steps = 1};
-    const struct channel *named = find_channel(n, m->kind, m->channel);
+    const struct channel *named = channel_find(n, m->kind, m->channel);
     uint64_t matching_work = 0;
     if (named != NULL) {
         deliver_to_channel(n, named, &d);
@@ -465,7 +509,7 @@ static uint64_t deliver(struct node *n, const struct message *m, enum audience a
         list_each (it, &table_of(n)->channel_lists[SUBSCRIPTION_PATTERN]) {
             const struct channel *pattern = CONTAINER_OF(it, struct channel, link);
             matching_work += STEP_WORK + (uint64_t)pattern->len * m->channel.len / 4;
-            if (glob_match(name_of(pattern), m->channel)) {
+            if (glob_match(channel_name(pattern), m->channel)) {
                 deliver_to_channel(n, pattern, &d);
             }
         }
@@ -482,72 +526,6 @@ void subscriptions_publish_here(struct node *n, const char *channel, const char 
 {
     deliver(n, &(struct message){SUBSCRIPTION_CHANNEL, slice_str(channel), slice_str(payload), false},
             direct ? AUDIENCE_DIRECT : AUDIENCE_ANNOUNCED);
-}
-
-/* --- Counting */
-
-uint64_t subscriptions_count(struct node *n, enum subscription_kind kind, slice_t name, bool patterns)
-{
-    const struct channel *named = find_channel(n, kind, name);
-    uint64_t count = named != NULL ? named->count : 0;
-    if (patterns) {
-        list_each (it, &table_of(n)->channel_lists[SUBSCRIPTION_PATTERN]) {
-            const struct channel *pattern = CONTAINER_OF(it, struct channel, link);
-            count += glob_match(name_of(pattern), name) ? pattern->count : 0;
-        }
-    }
-    return count;
-}
-
-bool subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out)
-{
-    for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
-        list_each (it, &table_of(n)->channel_lists[kind]) {
-            const struct channel *ch = CONTAINER_OF(it, struct channel, link);
-            if (ch->fed) {
-                subscriber_count_put(out, subscriber_count_of(ch->kind, name_of(ch), ch->count));
-            }
-            if (out->len > max_bytes) {
-                return false;
-            }
-        }
-    }
-    return true;
-}
-
-enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, uint64_t *cursor,
-                                       size_t max_bytes, struct buf *out)
-{
-    struct subscriptions *table = table_of(n);
-    if (table->listing_turn != n->turn_no) {
-        table->listing_turn = n->turn_no;
-        table->listing_work = 0;
-    }
-    if (table->listing_work > LIMIT_LISTING_WORK) {
-        return LISTING_BUSY;
-    }
-    uint64_t work_max = table->listing_work + LIMIT_LISTING_WORK, repeated = glob_repeated_bytes(pattern);
-    list_each (it, &table->channel_lists[kind]) {
-        const struct channel *ch = CONTAINER_OF(it, struct channel, link);
-        slice_t name = name_of(ch);
-        table->listing_work += LISTING_STEP_WORK;
-        if (ch->number <= *cursor) {
-            continue;
-        }
-        table->listing_work += pattern.len + repeated * name.len;
-        if (table->listing_work > work_max) {
-            return LISTING_TOO_LARGE;
-        }
-        if (!glob_match(pattern, name)) {
-            continue;
-        }
-        if (out->len + sizeof(uint32_t) + name.len > max_bytes) {
-            *cursor = ch->number - 1;
-            return LISTING_CONTINUES;
-        }
-        buf_put_bytes(out, name);
-    }
-    return LISTING_COMPLETE;
 }
 
 void subscriptions_info_clients(const struct node *n, struct buf *out)

@@ -23,8 +23,6 @@ struct subscriptions {
     struct list waiting;                           /* those among them that wait for the feed */
     uint64_t n_fed;                                /* the number of subscriptions that depend on the feed */
     uint64_t pattern_work; /* the most work that matching one channel against all patterns can take */
-    uint64_t listing_work; /* the work of subscriptions_list in the turn listing_turn */
-    uint64_t listing_turn;
     uint64_t channels_created;
     struct buf encoded;  /* the message that is being delivered */
     struct list holding; /* the subscribers whose messages wait for a reply (subscriptions_note_publisher) */
@@ -69,6 +67,16 @@ bool subscriptions_have_room_for_patterns(const struct node *n, const slice_t *p
 void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name);
 void subscriptions_remove(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name);
 
+/* Adds a pending subscription, which is counted, but which the client has not been told of. subscriptions_add()
+ * confirms it. The messages that arrive while its command waits for the feed follow that confirmation. */
+void subscriptions_add_pending(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name);
+
+bool subscriptions_are_pending(const struct conn *c);
+
+/* Removes the connection's pending subscriptions, because their command was refused. If messages have been kept for
+ * them, it closes the connection, since those are mixed with the messages of its other subscriptions. */
+void subscriptions_drop_pending(struct node *n, struct conn *c);
+
 /* Returns the name of the connection's oldest subscription of a kind, of which it must have one. The name is valid
  * until that subscription is removed. */
 slice_t subscriptions_oldest(const struct conn *c, enum subscription_kind kind);
@@ -112,9 +120,14 @@ enum listing_status {
     LISTING_CONTINUES, /* There are more names after the cursor. */
 };
 
+/* The work that listings have done in a turn. */
+struct listing_budget {
+    uint64_t turn, work;
+};
+
 /* Appends the names of a kind that have subscribers and match `pattern`, each with a length prefix. It starts after
  * *cursor, which is 0 at first, and advances it. `out` does not grow beyond max_bytes. */
-enum listing_status subscriptions_list(struct node *n, enum subscription_kind kind, slice_t pattern, uint64_t *cursor,
-                                       size_t max_bytes, struct buf *out);
+enum listing_status subscriptions_list(struct node *n, struct listing_budget *budget, enum subscription_kind kind,
+                                       slice_t pattern, uint64_t *cursor, size_t max_bytes, struct buf *out);
 
 #endif

@@ -1,7 +1,9 @@
-/* Implements the census of subscribers (census.h). Under PBFT a faulty node can falsify its own share of the result. */
+/* Implements the census of subscribers (census.h). Under PBFT a faulty node can falsify its own share of the result,
+ * but cannot make the census fail. */
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -13,6 +15,10 @@ enum {
     RECEIVERS_WAIT_MS = 500,   /* PUBLISH does not wait longer than this for a node's count. */
     PAGE_BYTES = 1024 * 1024,  /* the names in one query or answer between nodes */
     RECEIVERS_NAMES_MAX = 256, /* Each channel of such a query is matched against all patterns. */
+    OVERDUE_MS = 5000,         /* PUBLISH waits in vain for one node at most once in this time. */
+    FAULTY_WAIT_MS = 1000,     /* Under PBFT, PUBSUB waits this long for each page of the last f peers. */
+    NAME_OVERHEAD_BYTES = 64,  /* This bounds the number of names that a faulty peer makes this node sort. */
+    SELF = NODE_PEERS_MAX,     /* stands for this node where an index of node.peers is expected */
 };
 
 #define BUSY_ERROR "-BUSY a node is listing channels for too many commands at once: retry\r\n"
@@ -22,6 +28,7 @@ struct page {
     uint32_t first, count; /* the names of the query that the page has */
     size_t end;            /* the offset in census.query after them */
     uint64_t cursor;       /* see subscriptions_list() */
+    uint64_t began_ms;     /* when the page was first requested */
     bool is_last;
 };
 
@@ -51,6 +58,8 @@ struct census {
     struct buf query; /* the channels or the pattern, each with a length prefix */
     struct asked_peer *awaited;
     uint32_t n_awaited, cap_awaited;
+    uint32_t faults_left; /* how many more peers may be left out */
+    uint64_t *shares;     /* its part of each census_peer.bytes, or NULL */
     uint32_t n_counts;
     uint64_t *counts;                 /* the sums for each name of the query */
     struct buf names;                 /* the names from all answers, each with a length prefix */
@@ -72,13 +81,17 @@ static bool asks_for_names(enum census_question question)
 /* --- Answering */
 
 /* Appends a page of matching names. A node of cluster version 8 sends no cursor, and accepts only one page. */
-static void put_listing(struct node *n, enum subscription_kind kind, slice_t pattern, struct reader *query,
-                        size_t max_bytes, struct buf *out)
+static void put_listing(struct node *n, uint32_t asker, enum subscription_kind kind, slice_t pattern,
+                        struct reader *query, struct buf *out)
 {
+    struct censuses *table = &pubsub_of(n)->censuses;
+    struct listing_budget *budget =
+        asker != SELF && consensus_is_bft(n->opt.protocol) ? &table->peers[asker].listings : &table->listings;
+    size_t max_bytes = asker == SELF ? LIMIT_UNIT_BYTES : PAGE_BYTES;
     bool has_cursor = reader_left(query) > 0;
     uint64_t cursor = has_cursor ? reader_u64(query) : 0;
     struct buf names = {0};
-    enum listing_status status = subscriptions_list(n, kind, pattern, &cursor, max_bytes, &names);
+    enum listing_status status = subscriptions_list(n, budget, kind, pattern, &cursor, max_bytes, &names);
     status = status == LISTING_CONTINUES && !has_cursor ? LISTING_TOO_LARGE : status;
     buf_put_u8(out, (uint8_t)status);
     if (status == LISTING_CONTINUES) {
@@ -89,7 +102,7 @@ static void put_listing(struct node *n, enum subscription_kind kind, slice_t pat
 }
 
 /* Appends this node's answer to a query. Returns false if the query is malformed. */
-static bool put_answer(struct node *n, struct reader *query, size_t page_bytes, struct buf *out)
+static bool put_answer(struct node *n, uint32_t asker, struct reader *query, struct buf *out)
 {
     enum census_question question = reader_u8(query);
     enum subscription_kind kind = reader_u8(query);
@@ -108,7 +121,7 @@ static bool put_answer(struct node *n, struct reader *query, size_t page_bytes, 
             return false;
         }
         if (asks_for_names(question)) {
-            put_listing(n, kind, name, query, page_bytes, out);
+            put_listing(n, asker, kind, name, query, out);
         } else {
             bool patterns = question == CENSUS_RECEIVERS && kind == SUBSCRIPTION_CHANNEL;
             buf_put_u32(out, (uint32_t)subscriptions_count(n, kind, name, patterns));
@@ -121,7 +134,7 @@ bool census_on_query(struct node *n, struct node_peer *from, struct reader *r)
 {
     struct buf *out = pubsub_begin(n, PUBSUB_ANSWER);
     buf_put_u64(out, reader_u64(r));
-    bool valid = put_answer(n, r, PAGE_BYTES, out) && out->len <= LIMIT_FRAME_BYTES - PAGE_BYTES;
+    bool valid = put_answer(n, (uint32_t)(from - n->peers), r, out) && out->len <= LIMIT_FRAME_BYTES - PAGE_BYTES;
     if (valid) {
         pubsub_send(n, from);
     }
@@ -168,42 +181,88 @@ static void put_query(const struct node *n, const struct census *s, struct page 
     }
 }
 
-static bool merge_names(struct census *s, struct page *page, enum listing_status status, struct reader *r)
+/* Under PBFT, accounts for the names of a peer. Returns false if they exceed its share of all censuses. */
+static bool reserve_share(const struct node *n, struct census *s, uint32_t slot, uint64_t bytes)
 {
-    uint64_t cursor = status == LISTING_CONTINUES ? reader_u64(r) : 0;
-    slice_t names = slice_of(r->p, reader_left(r));
-    while (r->ok && reader_left(r) > 0) {
-        reader_bytes(r);
-    }
-    if (!r->ok) {
+    if (s->table->peers[slot].bytes + bytes > LIMIT_UNIT_BYTES / n->opt.n_members) {
         return false;
     }
+    s->shares = s->shares != NULL ? s->shares : xcalloc(NODE_PEERS_MAX, sizeof *s->shares);
+    s->shares[slot] += bytes;
+    s->table->peers[slot].bytes += bytes;
+    return true;
+}
+
+/* Goes on without the rest of a node's answer if that node may be faulty, and otherwise fails the census. */
+static void leave_out(struct census *s, uint32_t slot, slice_t error)
+{
+    if (slot != SELF && s->faults_left > 0) {
+        s->faults_left--;
+    } else {
+        gather_fail(&s->g, error);
+    }
+}
+
+static bool merge_names(const struct node *n, struct census *s, uint32_t slot, struct page *page, struct reader *r)
+{
+    enum listing_status status = reader_u8(r);
+    uint64_t cursor = status == LISTING_CONTINUES ? reader_u64(r) : 0, count = 0;
+    slice_t names = slice_of(r->p, reader_left(r));
+    for (; r->ok && reader_left(r) > 0; count++) {
+        reader_bytes(r);
+    }
+    if (!r->ok || (status == LISTING_CONTINUES && names.len < PAGE_BYTES / 2)) {
+        return false;
+    }
+    bool may_lie = slot != SELF && consensus_is_bft(n->opt.protocol);
+    if (status == LISTING_BUSY && may_lie) {
+        page->is_last = false; /* It is asked again until its time is up. A correct peer soon has a new budget. */
+        return true;
+    }
     page->cursor = cursor;
-    page->is_last = status != LISTING_CONTINUES;
+    page->began_ms = n->now_ms;
+    page->is_last = true;
     if (status == LISTING_BUSY) {
         gather_fail(&s->g, SLICE_LIT(BUSY_ERROR));
-    } else if (status != LISTING_COMPLETE && status != LISTING_CONTINUES) {
-        gather_fail(&s->g, SLICE_LIT("-LIMIT a node has too many matching names, or finding them "
-                                     "takes too much work: give PUBSUB CHANNELS a narrower pattern, with less "
-                                     "text after its first *\r\n"));
-    } else if (reserve(s, names.len)) {
+    } else if ((status != LISTING_COMPLETE && status != LISTING_CONTINUES) ||
+               (may_lie && !reserve_share(n, s, slot, names.len + count * NAME_OVERHEAD_BYTES))) {
+        leave_out(s, slot,
+                  SLICE_LIT("-LIMIT a node has too many matching names, or finding them "
+                            "takes too much work: give PUBSUB CHANNELS a narrower pattern, with less "
+                            "text after its first *\r\n"));
+    } else if (may_lie || reserve(s, names.len)) {
         buf_append_slice(&s->names, names);
+        page->is_last = status == LISTING_COMPLETE;
     }
     return true;
 }
 
 /* Adds the answer for a page to the result. Returns false, and adds nothing, if it is malformed. */
-static bool merge_answer(struct census *s, struct page *page, struct reader *r)
+static bool merge_answer(const struct node *n, struct census *s, uint32_t slot, struct page *page, struct reader *r)
 {
-    enum listing_status status = reader_u8(r);
     if (asks_for_names(s->question)) {
-        return merge_names(s, page, status, r);
+        return merge_names(n, s, slot, page, r);
     }
-    bool valid = r->ok && reader_left(r) == page->count * sizeof(uint32_t);
-    for (uint32_t i = 0; valid && i < page->count; i++) {
-        s->counts[page->first + i] += reader_u32(r);
+    reader_u8(r);
+    if (!r->ok || reader_left(r) != page->count * sizeof(uint32_t)) {
+        return false;
     }
-    return valid;
+    for (uint32_t i = 0; i < page->count; i++) {
+        s->counts[page->first + i] += peer_count_limited(reader_u32(r));
+    }
+    page->began_ms = n->now_ms;
+    return true;
+}
+
+/* Uses a peer's last reports in place of its answer, for the names from number `first` on. */
+static void merge_reports(const struct node *n, struct census *s, uint32_t slot, uint32_t first)
+{
+    struct reader r = reader_of(buf_slice(&s->query));
+    bool patterns = s->question == CENSUS_RECEIVERS && s->kind == SUBSCRIPTION_CHANNEL;
+    for (uint32_t i = 0; i < s->n_counts && !asks_for_names(s->question); i++) {
+        slice_t name = reader_bytes(&r);
+        s->counts[i] += i >= first ? peer_subscriptions_count_at(n, slot, s->kind, name, patterns) : 0;
+    }
 }
 
 static int compare_names(const void *left, const void *right)
@@ -266,6 +325,10 @@ static void census_fini(struct gather *g)
         list_remove(&s->link);
     }
     s->table->bytes -= s->bytes;
+    for (uint32_t i = 0; s->shares != NULL && i < NODE_PEERS_MAX; i++) {
+        s->table->peers[i].bytes -= s->shares[i];
+    }
+    free(s->shares);
     buf_fini(&s->query);
     buf_fini(&s->names);
     free(s->awaited);
@@ -291,9 +354,9 @@ static void ask_self(struct node *n, struct census *s)
         put_query(n, s, &page, encoded);
         buf_clear(own);
         struct reader query = reader_of(buf_slice(encoded));
-        bool valid = put_answer(n, &query, LIMIT_UNIT_BYTES, own);
+        bool valid = put_answer(n, SELF, &query, own);
         struct reader answer = reader_of(buf_slice(own));
-        valid = valid && merge_answer(s, &page, &answer);
+        valid = valid && merge_answer(n, s, SELF, &page, &answer);
         syn_assert(valid);
         door_buf_used(encoded);
         door_buf_used(own);
@@ -307,11 +370,17 @@ static void ask_peers(struct node *n, struct census *s)
     s->until_ms = n->now_ms + (hurries ? RECEIVERS_WAIT_MS : n->opt.request_timeout_ms);
     map_insert(&s->table->by_id, &s->by_id, hash_u64(s->id));
     list_push_back(&s->table->all, &s->link);
-    struct page first = {0};
+    if (!hurries && consensus_is_bft(n->opt.protocol) && members_linked(n) > members_quorum(n)) {
+        s->faults_left = members_linked(n) - members_quorum(n);
+    }
+    struct page first = {.began_ms = n->now_ms};
     begin_query(n, s, &first);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
-        if (peer_linked(p) && !(hurries && s->table->overdue[i] == p->link)) {
+        const struct census_peer *known = &s->table->peers[i];
+        if (hurries && (known->overdue == p->link || n->now_ms < known->trusted_from_ms)) {
+            merge_reports(n, s, i, 0);
+        } else if (peer_linked(p)) {
             *array_push(s->awaited, s->n_awaited, s->cap_awaited) = (struct asked_peer){i, p->link, first};
             pubsub_send(n, p);
         }
@@ -434,11 +503,11 @@ bool census_on_answer(struct node *n, const struct node_peer *from, struct reade
     uint64_t id = reader_u64(r);
     struct map_node *node = map_find(&table->by_id, hash_u64(id), &id, census_has_id);
     struct census *s = node != NULL ? CONTAINER_OF(node, struct census, by_id) : NULL;
-    table->overdue[from - n->peers] = 0;
+    table->peers[from - n->peers].overdue = 0;
     for (uint32_t i = 0; s != NULL && i < s->n_awaited; i++) {
         if (s->awaited[i].link == from->link) {
             struct page *page = &s->awaited[i].page;
-            if (!merge_answer(s, page, r)) {
+            if (!merge_answer(n, s, s->awaited[i].slot, page, r)) {
                 return false;
             }
             if (!page->is_last && !has_failed(s)) {
@@ -464,13 +533,18 @@ static uint32_t give_up_on_peers(struct node *n, struct census *s)
     for (uint32_t i = s->n_awaited; i-- > 0;) {
         struct asked_peer asked = s->awaited[i];
         bool linked = n->peers[asked.slot].link == asked.link;
-        if (linked && n->now_ms < until_ms) {
+        bool seems_faulty = s->n_awaited <= s->faults_left && n->now_ms - asked.page.began_ms >= FAULTY_WAIT_MS;
+        if (linked && n->now_ms < until_ms && !seems_faulty) {
             continue;
         }
         if (linked && s->question != CENSUS_RECEIVERS) {
-            gather_fail(&s->g, SLICE_LIT("-BUSY a node did not report its subscribers in time: retry\r\n"));
+            leave_out(s, asked.slot, SLICE_LIT("-BUSY a node did not report its subscribers in time: retry\r\n"));
         }
-        s->table->overdue[asked.slot] = asked.link;
+        if (linked) {
+            merge_reports(n, s, asked.slot, asked.page.first);
+            s->table->peers[asked.slot].overdue = asked.link;
+            s->table->peers[asked.slot].trusted_from_ms = n->now_ms + OVERDUE_MS;
+        }
         s->awaited[i] = s->awaited[--s->n_awaited];
     }
     return before - s->n_awaited;

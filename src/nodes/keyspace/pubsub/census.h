@@ -6,6 +6,16 @@
 
 struct cache_join;
 
+/* What the censuses know about one peer. */
+struct census_peer {
+    /* PUBLISH does not wait for a peer whose answer is overdue on its current link, nor before `trusted_from_ms`. */
+    link_id_t overdue;
+    uint64_t trusted_from_ms;
+    /* Under PBFT each peer has budgets of its own, so that it cannot use up those of the others. */
+    uint64_t bytes;
+    struct listing_budget listings;
+};
+
 struct censuses {
     struct map by_id;
     struct list all;
@@ -13,8 +23,8 @@ struct censuses {
     struct census *filling[SUBSCRIPTION_KINDS]; /* those that censuses_send() will send, or NULL */
     struct buf own_query;                       /* scratch space */
     uint64_t bytes;                             /* the names that all censuses of PUBSUB hold */
-    /* By index in node.peers: the link on which an answer is overdue, or 0. PUBLISH does not wait for such a peer. */
-    link_id_t overdue[NODE_PEERS_MAX];
+    struct listing_budget listings;
+    struct census_peer peers[NODE_PEERS_MAX]; /* by index in node.peers */
 };
 
 /* The question that a census asks, which also determines the client's reply. */

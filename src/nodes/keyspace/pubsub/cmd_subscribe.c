@@ -3,7 +3,7 @@
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/access/freshness.h"
-#include "nodes/doors/overload.h"
+#include "nodes/doors/pending_subscriptions.h"
 #include "nodes/doors/sentinel.h"
 
 static enum subscription_kind kind_of(const struct call *c)
@@ -32,37 +32,6 @@ static void put_count(struct call *c, enum subscription_kind kind)
     const uint32_t *counts = c->conn->n_subscriptions;
     resp_int(c->reply, kind == SUBSCRIPTION_SHARD ? counts[SUBSCRIPTION_SHARD]
                                                   : counts[SUBSCRIPTION_CHANNEL] + counts[SUBSCRIPTION_PATTERN]);
-}
-
-static bool names_are_valid(struct call *c, enum subscription_kind kind)
-{
-    for (uint32_t i = 1; i < c->argc; i++) {
-        if (c->argv[i].len > doors_limits(c->n)->channel_bytes) {
-            call_error(c, "LIMIT", "a channel or pattern has %zu bytes, the most is %u: nothing was subscribed to",
-                       c->argv[i].len, doors_limits(c->n)->channel_bytes);
-            return false;
-        }
-        if (kind == SUBSCRIPTION_CHANNEL && consensus_is_bft(c->n->opt.protocol) &&
-            slice_eq(c->argv[i], SLICE_LIT(TRACK_CHANNEL))) {
-            call_error(c, "ERR",
-                       "there is no CLIENT TRACKING with CONSENSUS_TYPE=pbft, so " TRACK_CHANNEL
-                       " has no messages: read keys when you need them");
-            return false;
-        }
-    }
-    if (subscriptions_bytes(c->argv + 1, c->argc - 1) > client_memory_per_request(c->n)) {
-        call_error(c, "LIMIT",
-                   "the subscriptions need more memory than one client may use (CLIENT_MEMORY): nothing was "
-                   "subscribed to");
-        return false;
-    }
-    if (kind == SUBSCRIPTION_PATTERN && !subscriptions_have_room_for_patterns(c->n, c->argv + 1, c->argc - 1)) {
-        call_error(c, "LIMIT",
-                   "this node's patterns would take too long to match: nothing was subscribed to, use fewer patterns, "
-                   "or ones whose only wildcard is one *");
-        return false;
-    }
-    return true;
 }
 
 /* Returns true if the subscriptions must wait for the feed. Sentinel clients subscribe to patterns such as *, which
@@ -102,7 +71,7 @@ static bool await_feed(struct call *c)
 static void handle_subscribe(struct call *c)
 {
     enum subscription_kind kind = kind_of(c);
-    if (!names_are_valid(c, kind) || (needs_feed(c, kind) && !await_feed(c))) {
+    if (!subscription_names_are_valid(c, kind) || (needs_feed(c, kind) && !await_feed(c))) {
         return;
     }
     for (uint32_t i = 1; i < c->argc; i++) {

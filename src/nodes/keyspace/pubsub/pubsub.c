@@ -41,7 +41,7 @@ static void send_counts(struct node *n, struct node_peer *to, slice_t counts)
 static void report_subscribers(struct node *n)
 {
     struct subscriptions *table = n->doors->subscriptions;
-    if (table->n_fed == 0 && table->changes.len == 0) {
+    if (table->by_pair.count == 0 && table->changes.len == 0) {
         return;
     }
     for (uint32_t i = 0; i < n->n_peers && n->opt.version_max >= FEATURE_REDIS_7_4; i++) {
