@@ -15,6 +15,7 @@
 #include "nodes/keyspace/engine/script_calls.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/script_stand_ins.h"
+#include "nodes/keyspace/engine/space_need.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
@@ -152,6 +153,10 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
         caller->receiver_counts = reader_bytes(&r);
         r.ok = r.ok && caller->receiver_counts.len <= RECEIVER_COUNTS_BYTES_MAX;
     }
+    if (x->dry_run != NULL) {
+        x->dry_run->texts = slice_of(r.p, reader_left(&r));
+        return r.ok && (rules.len == 0 || compile_rules(x, rules)) ? UNIT_DONE : UNIT_REFUSED;
+    }
     if (x->entry == NULL) {
         x->current.is_tentative = true;
         if (reader_left(&r) > 0 || !group_tries_writes(x->n, x->g) || ceiling_vote_is_due(x->n, x->g)) {
@@ -198,6 +203,7 @@ struct invocation {
     struct scripts *lua;
     uint32_t n_keys;
     bool read_only;
+    uint64_t message_bytes;           /* what it has added to streams and topics, if script_is_rationed() */
     enum exhausted last_limit;        /* the limit at which its last command was refused, if any */
     slice_t *sorted_keys;             /* the declared keys with their prefix; NULL until a name is looked up */
     struct buf names, argv, stripped; /* for the database prefix */
@@ -326,6 +332,20 @@ static bool may_call(const struct invocation *v, struct command_context *c)
            command_error(c, "ERR", "Write commands are not allowed from read-only scripts.");
 }
 
+/* Records what a command means for a full disk. Messages are counted here because they are stored outside the state. */
+static void note_space(struct invocation *v, const struct command_context *c)
+{
+    const struct execution *x = c->run;
+    if (x->dry_run != NULL && x->current.needs_log) {
+        x->dry_run->need = c->cmd->flags & CMD_WRITE ? script_call_space_need(c) : x->dry_run->need;
+    } else if (script_is_rationed(x) && c->cmd->names[0].kind == NAME_STREAM && c->cmd->flags & CMD_WRITE &&
+               script_call_space_need(c) < SPACE_RENEWS) {
+        for (uint32_t i = 2; i < c->argc; i++) {
+            v->message_bytes += c->argv[i].len;
+        }
+    }
+}
+
 static void execute_call(struct invocation *v, struct command_context *c)
 {
     if (c->db != 0) {
@@ -334,6 +354,7 @@ static void execute_call(struct invocation *v, struct command_context *c)
     if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
         (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
         execute_command(c);
+        note_space(v, c);
         if (c->run->n->layout.n_classes > 0) {
             script_note_call(c);
         }
@@ -480,12 +501,12 @@ static void note_run(const struct command_context *c, struct stored_script *s)
     if (c->run->entry != NULL) {
         s->is_unrepeatable |= !needs_log && s->stopped_attempt != 0 && s->stopped_attempt == hash_inputs(c);
         s->stopped_attempt = 0;
-    } else if (needs_log) {
+    } else if (needs_log && c->run->dry_run == NULL) {
         s->stopped_attempt = hash_inputs(c);
     }
 }
 
-static void run_script(struct command_context *c, struct stored_script *s)
+void script_run(struct command_context *c, struct stored_script *s)
 {
     struct script_call call;
     if (!parse_call(c->argv, c->argc, s->sha, &call)) {
@@ -493,8 +514,8 @@ static void run_script(struct command_context *c, struct stored_script *s)
         return;
     }
     /* A script that is in use must not be evicted, so it renews its place in the table from time to time. */
-    if (c->run->entry == NULL && (s->is_unrepeatable || !script_table_is_warm(table_of(c->run), s)) &&
-        command_lacks_entry(c)) {
+    if (c->run->entry == NULL && c->run->dry_run == NULL &&
+        (s->is_unrepeatable || !script_table_is_warm(table_of(c->run), s)) && command_lacks_entry(c)) {
         return;
     }
     unsigned flags = shebang_flags(s->text);
@@ -520,8 +541,12 @@ static void run_script(struct command_context *c, struct stored_script *s)
         runaways_restraint(state, &call, c->now_ms) != RESTRAINT_NONE) {
         request.trial_work = group_ceiling(c->run->g).work / TRIAL_SHARE;
     }
+    uint64_t size_before = script_is_rationed(c->run) ? space_estimate_state(c->run->g) : 0;
     enum script_abort_reason aborted =
         run_stored(c, s, request, &(struct script_host){&v, call_command, check_access}).aborted;
+    if (script_is_rationed(c->run)) {
+        script_note_growth(c->run, s, size_before, space_estimate_state(c->run->g) + v.message_bytes);
+    }
     if (aborted != SCRIPT_NOT_ABORTED) {
         on_abort(c, &call, aborted);
     }
@@ -550,7 +575,7 @@ void eval_command(struct command_context *c)
     if (c->run->entry == NULL) {
         command_lacks_entry(c); /* The text has to be stored. */
     } else if (!scripts_is_too_long(c->argv[1], command_limits(c)->script_text_bytes, c->reply)) {
-        run_script(c, script_table_add(table_of(c->run), c->argv[1]));
+        script_run(c, script_table_add(table_of(c->run), c->argv[1]));
     }
 }
 
@@ -558,7 +583,7 @@ void evalsha_command(struct command_context *c)
 {
     struct stored_script *s = script_table_find(table_of(c->run), c->argv[1]);
     if (s != NULL) {
-        run_script(c, s);
+        script_run(c, s);
     } else {
         command_error(c, "NOSCRIPT", "No matching script. Please use EVAL.");
     }
