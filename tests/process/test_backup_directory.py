@@ -7,7 +7,7 @@ import re
 import shutil
 import time
 
-from harness import IN_REDIS, Cluster, Skip, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import IN_REDIS, PBFT, Cluster, Skip, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from test_backup import back_up, restore, tool
 
 LAST_BACKUP = 'synaxis_backup_last_success_timestamp_seconds'
@@ -109,7 +109,9 @@ def test_the_least_user_backs_up_and_all_nodes_export_the_time():
             retry(client.cmd, 'ACL', 'SETUSER', 'backup', '%R~*')
         assert [last_backup(node) for node in cluster.nodes] == [None] * len(cluster.nodes)
         began = int(time.time())
-        assert 'will not show' not in back_up_into(folder, cluster, *login)
+        # Under PBFT a node does not believe its peers, so each must be listed.
+        nodes = ','.join(f'127.0.0.1:{node.resp}' for node in (cluster.nodes if PBFT else cluster.nodes[:1]))
+        assert 'will not show' not in tool('backup', '--dir', folder, '--nodes', nodes, *login)
         for node in cluster.nodes:
             assert began - 1 <= wait_for('the time of the backup', lambda node=node: last_backup(node)) <= time.time() + 1
 

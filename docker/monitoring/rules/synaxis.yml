@@ -28,10 +28,14 @@ groups:
             or (last_over_time(synaxis:cluster:members[1d]) and synaxis:cluster:last_seen_timestamp_seconds)
 
       # Nodes forget the last backup when they restart. A time in the future is ignored, because it would silence the alert.
+      # More than a third of the nodes must know of a backup, because under PBFT the others may be lying.
       - record: synaxis:cluster:last_backup_timestamp_seconds
         expr: |
           max by (cluster, namespace, job) (
-            synaxis_backup_last_success_timestamp_seconds < time() + 3600
+            label_replace(
+              quantile by (cluster, namespace, job) (2 / 3, max by (cluster, namespace, job, instance) (
+                synaxis_backup_last_success_timestamp_seconds < time() + 3600 or 0 * synaxis_ready
+              )) > 0, "source", "nodes", "", "")
               or last_over_time(synaxis:cluster:last_backup_timestamp_seconds[1d])
           ) and synaxis:cluster:last_seen_timestamp_seconds
 

@@ -46,3 +46,23 @@ tests:
           - {labels: '{job="future"}', value: 1}
           - {labels: '{job="never"}', value: 1}
           - {labels: '{job="once"}', value: 1}
+
+  - name: one node of four cannot hide a missing backup
+    interval: 1h
+    input_series:
+      - {series: 'synaxis_ready{job="one",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="one",instance="n2"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="one",instance="n3"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="one",instance="n4"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="two",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="two",instance="n2"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="two",instance="n3"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="two",instance="n4"}', values: 1+0x30}
+      - {series: 'synaxis_backup_last_success_timestamp_seconds{job="one",instance="n1"}', values: 1+3600x30}
+      - {series: 'synaxis_backup_last_success_timestamp_seconds{job="two",instance="n1"}', values: 1+3600x30}
+      - {series: 'synaxis_backup_last_success_timestamp_seconds{job="two",instance="n2"}', values: 1+3600x30}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisBackupMissing"})
+        eval_time: 30h
+        exp_samples:
+          - {labels: '{job="one"}', value: 1}
