@@ -172,8 +172,8 @@ static void note_largest_send(void *largest, int n, const struct effect *e)
 /* Gives the honest node a channel with a long name, and makes the liar ask for `count` listings in one frame. */
 static void request_listings(const char *pattern, int count)
 {
-    buf_printf(&payload, "SUBSCRIBE %015000d%c", 0, 0);
-    four_ask(f, HONEST, 1, (const char *)payload.ptr);
+    buf_printf(&payload, "SUBSCRIBE %04000d%c", 0, 0);
+    assert_non_null(strstr(four_ask(f, HONEST, 1, (const char *)payload.ptr), "subscribe"));
     buf_clear(&payload);
     for (int i = 0; i < count; i++) {
         buf_put_u8(&payload, PUBSUB_QUERY);
@@ -191,7 +191,7 @@ static void test_the_replies_to_one_frame_are_bounded(void **state)
     (void)state;
     link_id_t link = peer_at_honest(LIAR)->link;
     four_observe(f, note_largest_send, &largest);
-    request_listings("*", 6000);
+    request_listings("*", 18000);
     four_run(f, 100);
     assert_in_range(largest, 0, 1 << 20);
     assert_int_not_equal(peer_at_honest(LIAR)->link, link);

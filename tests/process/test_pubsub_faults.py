@@ -26,6 +26,24 @@ def test_subscribers_miss_nothing_when_the_leader_dies():
             assert payloads_until(subscriber, 'end') == [str(i) for i in range(300)]
 
 
+def test_a_subscription_counts_while_no_group_answers():
+    needs_one_program('it counts only confirmed subscriptions')
+    with Cluster(3, {'GROUPS': '1', 'REQUEST_TIMEOUT': '600000'}) as cluster:
+        node = cluster.followers()[0]
+        others = [other for other in cluster.all if other is not node]
+        with node.client(timeout=30 * SLOW) as subscriber, node.client() as client:
+            retry(client.cmd, 'PUBLISH', 'a', 'm')
+            for other in others:
+                other.signal(signal.SIGSTOP)
+            for count, channel in enumerate('ab', 1):
+                subscriber.send(encode('SUBSCRIBE', channel))
+                wait_for('the count', lambda count=count: f'pubsub_channels:{count}' in client.cmd('INFO', 'stats'))
+            for other in others:
+                other.signal(signal.SIGCONT)
+            assert [subscriber.cmd_reply() for _ in 'ab'] == [['subscribe', 'a', 1], ['subscribe', 'b', 2]]
+            assert subscriber.cmd('PING') == ['pong', '']
+
+
 def test_nodes_without_a_replica_follow_the_leader():
     needs_raft('every node has every replica')
     with Cluster(5, {'GROUPS': '1', 'REQUEST_TIMEOUT': '20000'}) as cluster, contextlib.ExitStack() as stack:
