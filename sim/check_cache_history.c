@@ -4,6 +4,7 @@
  * A write whose outcome nobody learned may have been done at any time since, or never; when its value was seen, it was done by then. A time to live may end as early
  * as clocks allow; a node may take a value for expired a little before memory does, so a read may find nothing from then on. */
 #include "sim_cache.h"
+#include "unwell/unwell.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -191,13 +192,15 @@ static void value_of(const struct sim_cache *q, uint64_t event, uint64_t *hash, 
     buf_fini(&v);
 }
 
-static uint64_t earliest_end(const struct sim_op *o, uint64_t ms)
+static uint64_t earliest_end(const struct sim *s, const struct sim_op *o, uint64_t ms)
 {
+    ms -= ms < unwell_slack_us(s) / 1000 ? ms : unwell_slack_us(s) / 1000;
     return o->call_us + ms * 10 * (100 - TTL_MARGIN_PERCENT) - (ms * 10 * (100 - TTL_MARGIN_PERCENT) > 3000 ? 3000 : 0);
 }
 
-static void arguments(const struct sim_cache *q, const struct sim_op *o, uint64_t event, struct wgl_op *w)
+static void arguments(const struct sim *s, const struct sim_op *o, uint64_t event, struct wgl_op *w)
 {
+    const struct sim_cache *q = s->cache;
     const struct csim_event *e = &q->events[event];
     uint64_t len;
     switch (e->kind) {
@@ -205,7 +208,7 @@ static void arguments(const struct sim_cache *q, const struct sim_op *o, uint64_
     case CSIM_IFEQ:
     case CSIM_DELEX: value_of(q, e->arg, &w->arg[2], &len); break;
     case CSIM_SETPX:
-    case CSIM_EXPIRE: w->arg[2] = earliest_end(o, e->arg); break;
+    case CSIM_EXPIRE: w->arg[2] = earliest_end(s, o, e->arg); break;
     case CSIM_FENCE: w->arg[2] = e->arg; break;
     default: break;
     }
@@ -232,7 +235,7 @@ static void add_event(const struct sim *s, struct history *h, uint64_t event)
     if (e->kind == CSIM_CLEAR || (e->kind == CSIM_DEL && e->key >= CSIM_TIMED_AT && e->key < CSIM_FENCED_AT)) {
         w.result = ANY; /* what has expired may or may not have been there */
     }
-    arguments(q, o, event, &w);
+    arguments(s, o, event, &w);
     if (!clocks_trusted(s) && (e->kind == CSIM_SETPX || e->kind == CSIM_EXPIRE)) {
         w.arg[2] = o->call_us;
     }

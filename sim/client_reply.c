@@ -6,6 +6,7 @@
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "workloads/fill_workload.h"
+#include "unwell/unwell.h"
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -339,6 +340,7 @@ static void note_safe(struct sim *s, struct sim_op *o)
     }
     bool restarts = !o->retried || o->sent_version >= FEATURE_CHECKED_REPEATS;
     uint64_t safe = o->sent_us + o->ttl_ms * 1000ull * (100 - TTL_MARGIN_PERCENT) / 100 - 3000;
+    safe = safe > unwell_slack_us(s) ? safe - unwell_slack_us(s) : 0;
     struct sim_op *lock = o->kind == OP_RENEW ? &s->ops[o->owner] : o->kind == OP_ACQUIRE && restarts ? o : NULL;
     if (lock != NULL && safe > lock->safe_until_us) {
         if (lock->ended && lock->expired && lock->end_us < safe) {

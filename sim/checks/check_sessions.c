@@ -5,6 +5,7 @@
  * L2: a new leader gives each session a full TTL, so none expires under a leader that has led for less than that.
  * L3: no group keeps a lock holder whose session has ended. */
 #include "sim_internal.h"
+#include "unwell/unwell.h"
 
 #include "communication/resp.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
@@ -124,7 +125,8 @@ void session_check_reply(struct sim *s, const struct sim_op *o)
     }
     struct sim_session *x = session_of(s, o->session);
     uint64_t safe = o->call_us + x->ttl_ms * 10ull * (100 - TTL_MARGIN_PERCENT);
-    safe = safe > 3000 ? safe - 3000 : 0;
+    uint64_t margin_us = 3000 + unwell_slack_us(s);
+    safe = safe > margin_us ? safe - margin_us : 0;
     if (x->ttl_ms == 0) {
         sim_fail(s, "L1: client %u received session %llu, which no applied entry created", o->client,
                  (unsigned long long)o->session);

@@ -1,12 +1,13 @@
 /* The lies of an unwell node under PBFT. The node also keeps all replicas busy with its own scripts, which makes the
  * lies plausible: the others have real pauses that could excuse a busy peer or an old batch. */
+#include "unwell/probes.h"
 #include "unwell/unwell.h"
 
 #include "consensus/pbft/pbft_msg.h"
 #include "consensus/protocol.h"
 
 enum lie { FALSE_BUSY, LATE_TIMESTAMPS, IGNORES_REQUESTS, FORGERIES };
-enum { PERIOD_MS = 25, SAVING_MS = 12000, SPENDING_MS_PER_PERIOD = 400 };
+enum { PERIOD_MS = 25, SAVED_MS = 3000, SPENDING_MS_PER_PERIOD = 400 };
 
 /* A protocol's functions receive no context of the simulator, so the lies are switched on in its table. */
 static struct protocol protocol;
@@ -26,13 +27,17 @@ static bool step_without_requests(struct replica *r, const struct consensus_msg 
     return msg->type == PBFT_RUN || PBFT.step(r, msg, short_of_memory, now_ms);
 }
 
-/* Holds the clock back while the replicas are busy, and then releases all the saved time within a moment. */
-static void save_up_time(struct sim_node *n, uint64_t elapsed_ms)
+/* Holds the clock back while the replicas are busy, and releases the saved time when a distant deadline has been set.
+ */
+static void save_up_time(struct sim *s, struct unwell *u)
 {
-    if (elapsed_ms < SAVING_MS) {
-        n->wall_offset_ms -= n->long_step.running ? PERIOD_MS : 0;
-    } else if (n->wall_offset_ms < 0) {
+    struct sim_node *n = u->node;
+    if (u->spends_time) {
         n->wall_offset_ms += SPENDING_MS_PER_PERIOD;
+        u->spends_time = n->wall_offset_ms < 0;
+    } else {
+        n->wall_offset_ms -= n->long_step.running ? PERIOD_MS : 0;
+        u->spends_time = n->wall_offset_ms <= -SAVED_MS && probes_wait_until(s, s->now_us + SAVED_MS * 1000);
     }
 }
 
@@ -43,7 +48,7 @@ uint64_t liar_act(struct sim *s, struct unwell *u)
     case FALSE_BUSY:
         break;
     case LATE_TIMESTAMPS:
-        save_up_time(u->node, elapsed_ms);
+        save_up_time(s, u);
         break;
     case IGNORES_REQUESTS:
         protocol.step = step_without_requests;
@@ -53,7 +58,7 @@ uint64_t liar_act(struct sim *s, struct unwell *u)
         break;
     }
     /* The frames claim either one endless command, or a new one every second. */
-    if (u->node->up && (u->variant == FALSE_BUSY || u->strength % 3 != 0)) {
+    if (u->node->up && (u->variant == FALSE_BUSY || u->variant == IGNORES_REQUESTS || u->strength % 3 != 0)) {
         net_send_busy(s, u->node, u->strength % 2 == 0 ? elapsed_ms : elapsed_ms % 1000);
     }
     return PERIOD_MS * 1000;

@@ -17,7 +17,7 @@ enum {
     SERVED_US = 5 * SECOND,
     THINK_US = 100 * MS,
     /* A healthy cluster serves a probe almost SERVED_US / THINK_US = 50 times in a window of SERVED_US. */
-    SERVED_MIN = 25,
+    SERVED_MIN = 35,
     SERVED_MIN_UNDER_LOAD = 10,
     EXTENSION_US = 2 * SECOND,
     ON_TIME_US = 500 * MS,
@@ -100,14 +100,6 @@ static struct deadline deadline_of(const struct probe *p)
     return p->step == TIME_OUT ? (struct deadline){p->sent_us, p->sent_us, p->timer.ms / 4} : p->timer;
 }
 
-/* Returns how far a PBFT primary may move the time (docs/pbft.md, "What a lying node can do"). */
-static uint64_t slack_us(const struct sim *s)
-{
-    const struct unwell *u = s->unwell;
-    bool has_false_time = u->kind == UNWELL_WRONG_CLOCK || u->kind == UNWELL_LIES;
-    return consensus_is_bft(s->o.protocol) && has_false_time ? 2ull * u->node->opt.clock_slack_ms * MS : 0;
-}
-
 /* Returns when a deadline is due, given the elections of one group since it was set. Each of them restarts a TTL, and
  * postpones any other deadline. Only a few are excused, or an unwell node could postpone it for ever. */
 static uint64_t due_after_elections_us(const struct canon_group *g, struct deadline d, bool restarts)
@@ -140,14 +132,14 @@ static void check_not_late(struct sim *s, const struct probe *p)
     }
     /* Under load the majority has pauses too, so any deadline may be extended. */
     due_us += p->step == INHERIT || u->load_us > 0 ? EXTENSION_US + u->load_us : 0;
-    if (s->now_us > max_u64(due_us, p->began_us) + ON_TIME_US + slack_us(s)) {
+    if (s->now_us > max_u64(due_us, p->began_us) + ON_TIME_US + unwell_slack_us(s)) {
         fail(s, p, "U-late: a deadline of %.1f s is %.1f s late", seconds(d.ms * MS), seconds(s->now_us - nominal_us));
     }
 }
 
 static void check_not_early(struct sim *s, const struct probe *p, struct deadline d)
 {
-    if (s->now_us + ROUNDING_US + slack_us(s) < d.from_us + d.ms * MS) {
+    if (s->now_us + ROUNDING_US + unwell_slack_us(s) < d.from_us + d.ms * MS) {
         fail(s, p, "U-early: a deadline of %.3f s passed after %.3f s", seconds(d.ms * MS),
              seconds(s->now_us - d.from_us));
     }
@@ -381,6 +373,17 @@ void probes_check(struct sim *s)
     if (s->now_us >= probes->window_us) {
         end_window(s);
     }
+}
+
+bool probes_wait_until(const struct sim *s, uint64_t at_us)
+{
+    const struct probes *probes = s->unwell->probes;
+    for (const struct probe *p = probes->all; p < probes->all + PROBES; p++) {
+        if (awaits_deadline(p) && p->timer.from_us + p->timer.ms * MS >= at_us) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void probes_stop(struct sim *s)

@@ -10,6 +10,8 @@
 void probes_start(struct sim *s);
 /* Fails the run if a probe has waited too long, or has been served too rarely. */
 void probes_check(struct sim *s);
+/* Returns true if a probe waits for a deadline that must not pass before `at_us`. */
+bool probes_wait_until(const struct sim *s, uint64_t at_us);
 /* Disconnects the probes. It may be called repeatedly. */
 void probes_stop(struct sim *s);
 /* Frees the probes, if they were started. */

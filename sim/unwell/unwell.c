@@ -45,6 +45,17 @@ static void switch_off(struct sim *s, struct sim_node *n, enum death how)
     sim_node_die(s, n, how);
 }
 
+/* Reports, as the server's loop does, that the node has had a processor for a tenth of the time in which it worked. */
+static void measure_usage(const struct sim *s, struct unwell *u)
+{
+    uint64_t elapsed_ms = (s->now_us - u->measured_us) / MS, working_ms = u->working_us / MS;
+    if (elapsed_ms >= BUSY_USAGE_MS && u->node->up) {
+        node_usage_measured(u->node->node, (struct busy_usage){elapsed_ms, working_ms, working_ms / 10});
+        u->measured_us = s->now_us;
+        u->working_us = 0;
+    }
+}
+
 /* --- The faults. Each function acts once, and returns the time until it acts again. */
 
 /* A throttled process is stopped for most of each period. If an iteration of its loop spans several periods, its
@@ -54,8 +65,9 @@ static uint64_t slow_cpu(struct sim *s, struct unwell *u)
     struct sim_node *n = u->node;
     uint64_t period_us = by_strength(u, 50 * MS, 100 * MS);
     if (n->long_step.running || n->long_step.left_us > 0 || n->inbox_count > 0) {
-        return 2 * UNWELL_TICK_US;
+        return UNWELL_TICK_US;
     }
+    measure_usage(s, u);
     switch (u->variant) {
     case 0:
         n->long_step.left_us = prng_range(&u->prng, 250 * MS, by_strength(u, 400 * MS, 1500 * MS));
@@ -66,10 +78,11 @@ static uint64_t slow_cpu(struct sim *s, struct unwell *u)
     case 2: /* Each iteration has to apply what was committed during the previous one. */
         n->long_step.left_us = 250 * MS + (s->now_us - u->onset_us) / 3;
         break;
-    default:
+    default: /* It is stopped while it waits for input, so its own measurements show nothing. */
         sim_node_pause(s, n, period_us * 9 / 10);
         return period_us;
     }
+    u->working_us += n->long_step.left_us;
     return n->long_step.left_us;
 }
 
@@ -268,7 +281,7 @@ void unwell_options(struct sim *s, struct sim_node *n)
     if (u == NULL) {
         return;
     }
-    n->opt.cache_memory_bytes = UINT64_C(1) << 30;
+    n->opt.cache_memory_bytes = 8 << 20;
     n->opt.cache_lease_ms = DEFAULT_LEASE_MS;
     n->opt.cache_short_lease_ms = DEFAULT_SHORT_LEASE_MS;
     /* A node's protocol is fixed at its start. The first node is the first primary. */
@@ -307,6 +320,9 @@ bool unwell_advance(struct sim *s)
     }
     if (s->now_us >= u->end_us) {
         probes_stop(s);
+        if (u->kind == UNWELL_SLOW_CPU && u->node->up) {
+            node_usage_measured(u->node->node, (struct busy_usage){.elapsed_ms = BUSY_USAGE_MS});
+        }
         return u->kind == UNWELL_FORMER_DISK && s->n_nodes == 3 && tempt_former_disk(s, u);
     }
     if (s->now_us >= u->next_us) {
@@ -330,6 +346,15 @@ uint64_t unwell_retransmission_us(struct sim *s, uint32_t from, uint32_t to)
     return us;
 }
 
+uint64_t unwell_slack_us(const struct sim *s)
+{
+    const struct unwell *u = s->unwell;
+    if (u == NULL || !consensus_is_bft(s->o.protocol) || (u->kind != UNWELL_WRONG_CLOCK && u->kind != UNWELL_LIES)) {
+        return 0;
+    }
+    return UINT64_C(2) * s->nodes[0].opt.clock_slack_ms * MS;
+}
+
 void unwell_on_applied(struct sim_node *n, uint32_t group, slice_t payload)
 {
     const struct unwell *u = n->sim->unwell;
@@ -339,7 +364,7 @@ void unwell_on_applied(struct sim_node *n, uint32_t group, slice_t payload)
     }
     n->long_step.left_us += u->load_us;
     if (u->load_us * 1000 >= BUSY_LONG_WORK) { /* A unit of work takes about a nanosecond. */
-        group_clock_on_long_entry(&n->node->groups[group], &(struct applied_op){.requester = 1}, BUSY_LONG_WORK);
+        group_clock_on_long_entry(&n->node->groups[group], &(struct applied_op){.requester = 1}, u->load_us * 1000);
     }
 }
 

@@ -25,6 +25,8 @@ struct unwell {
     uint64_t strength;                /* From 0 to 100. It places the fault's intensity within its range. */
     uint64_t load_us;                 /* How long an entry with UNWELL_LOAD_KEY takes, or 0 if the run has none. */
     uint32_t loss_ppm[SIM_NODES_MAX]; /* On the link to each peer, in both directions. */
+    uint64_t measured_us, working_us; /* When the node last measured its loop, and how long that has worked since. */
+    bool spends_time;                 /* The liar is releasing the time that it has saved. */
     struct sim_storage *former_disk;
     struct probes *probes;
 };
@@ -39,6 +41,9 @@ void unwell_options(struct sim *s, struct sim_node *n);
 bool unwell_advance(struct sim *s);
 /* Returns how much later a frame between two nodes arrives because TCP has to retransmit it. */
 uint64_t unwell_retransmission_us(struct sim *s, uint32_t from, uint32_t to);
+/* Returns how far a PBFT primary with a false clock may move a deadline (docs/pbft.md, "What a lying node can do"),
+ * or 0 if the unwell node has no such clock. */
+uint64_t unwell_slack_us(const struct sim *s);
 /* Called when a node has applied an entry. It may make the current step long. */
 void unwell_on_applied(struct sim_node *n, uint32_t group, slice_t payload);
 /* Frees the state of the mode. */
