@@ -3,6 +3,7 @@
  * A model of each replica's disk is kept from the records that the node hands to its log: `tail` with all of them, `durable` with those
  * whose flush is over. Entries are known by a hash chain H(i) = h(H(i-1), term, type, payload), so that logs are compared without
  * comparing them. One canonical history per group holds what was applied first at each index. */
+#include "checks/check_lost_messages.h"
 #include "sim_cache.h"
 
 #include "communication/peer_codec.h"
@@ -371,6 +372,7 @@ void agreement_check_restored(struct sim *s, struct sim_node *n, uint32_t group)
         return;
     }
     keyspace_count_restore(s, group, index);
+    queue_check_stored(s, n, group);
     if (index > c->count) {
         sim_fail(s, "R13: n%u group %u restored a snapshot at index %llu, nobody applied more than %llu", n->index + 1, group,
                  (unsigned long long)index, (unsigned long long)c->count);

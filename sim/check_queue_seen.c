@@ -1,5 +1,6 @@
 /* What clients of the queue were told, against the canonical log: nothing is told that the log does not hold (R6), and all of it when a run ends
  * (Q1). */
+#include "checks/check_lost_messages.h"
 #include "sim_queue.h"
 
 #include "communication/resp.h"
@@ -217,12 +218,14 @@ static void check_replica(struct sim *s, const struct sim_node *n, uint32_t grou
 
 void queue_check_end(struct sim *s)
 {
+    queue_check_claimed(s);
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *n = &s->nodes[i];
         for (uint32_t g = 0; g < s->n_groups && n->up && !s->failed; g++) {
             if (node_consensus(n->node, g) != NULL && node_applied(n->node, g) == s->canon[g].count) {
                 model_compare(s, n, g);
                 check_replica(s, n, g);
+                queue_check_stored(s, n, g);
             }
         }
     }

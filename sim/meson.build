@@ -18,6 +18,7 @@ sim_files = files(
   'checks/check_clock.c',
   'checks/check_divergence.c',
   'checks/check_keyspace.c',
+  'checks/check_lost_messages.c',
   'checks/check_messages.c',
   'checks/check_placement.c',
   'checks/check_sessions.c',

@@ -1,4 +1,4 @@
-/* Tests what a Raft follower commits while its node restores a snapshot (raft_snapshot.c, raft_commit.c). */
+/* Tests what a Raft follower commits while its node restores a snapshot, or while its leader is busy. */
 #include "consensus/entry_log.h"
 #include "consensus/raft/raft_msg.h"
 
@@ -36,12 +36,17 @@ static void receive_committed_entries(struct consensus *c, uint32_t last, uint64
     buf_fini(&run);
 }
 
-/* Returns a follower with an empty log, whose node has taken the last chunk of a snapshot and is restoring it. */
-static struct consensus *start_restoring(void)
+static struct consensus *start_follower(void)
 {
     struct consensus_options options = {
         .group = 1, .self = SELF, .seed = 5, .election_ms_min = 100, .election_ms_max = 200, .heartbeat_ms = 20};
-    struct consensus *c = consensus_new(&options, &(struct consensus_recovered){.config = CONFIG}, 0);
+    return consensus_new(&options, &(struct consensus_recovered){.config = CONFIG}, 0);
+}
+
+/* Returns a follower with an empty log, whose node has taken the last chunk of a snapshot and is restoring it. */
+static struct consensus *start_restoring(void)
+{
+    struct consensus *c = start_follower();
     struct consensus_install install;
     receive(c, (struct raft_msg){.type = MSG_SNAPSHOT,
                                  .index = SNAPSHOT_INDEX,
@@ -94,11 +99,27 @@ static void test_entries_that_agree_with_the_snapshot_are_committed_and_kept(voi
     consensus_free(c);
 }
 
+static void test_a_busy_frame_commits_no_entry_of_another_term(void **state)
+{
+    (void)state;
+    struct consensus *c = start_follower();
+    struct buf run = {0};
+    entry_encode(&run, OTHER_TERM, ENTRY_NORMAL, SLICE_LIT("x"));
+    receive(c, (struct raft_msg){.type = MSG_APPEND, .n_entries = 1, .data = buf_slice(&run)});
+    consensus_on_peer_busy(c, LEADER, 1, TERM, 0);
+    assert_int_equal(status_of(c).commit, 0);
+    consensus_on_peer_busy(c, LEADER, 1, OTHER_TERM, 0);
+    assert_int_equal(status_of(c).commit, 1);
+    buf_fini(&run);
+    consensus_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_an_entry_that_contradicts_the_snapshot_is_not_committed),
         cmocka_unit_test(test_entries_that_agree_with_the_snapshot_are_committed_and_kept),
+        cmocka_unit_test(test_a_busy_frame_commits_no_entry_of_another_term),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -196,6 +196,11 @@ static void one_settle(struct one_node *o)
     }
 }
 
+void one_shut_down(struct one_node *o)
+{
+    one_event(o, &(struct event){.type = EV_SHUTDOWN});
+}
+
 void one_disk_says(struct one_node *o, uint64_t level)
 {
     one_event(o, &(struct event){.type = EV_LOG_SPACE, .value = level, .index = level == 0 ? UINT64_MAX : 0});

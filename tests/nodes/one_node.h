@@ -69,6 +69,8 @@ extern void (*one_options)(struct node_options *o); /* changes them before the f
 /* No real leader confirms the access rules of a node with made-up peers, so the start does, unless this is set. */
 extern bool one_unconfirmed;
 void one_stop(struct one_node *o);
+/* Asks the node to stop, as SIGTERM does. */
+void one_shut_down(struct one_node *o);
 /* The process ends and begins again with its directory, as after NODE_EXIT_RESTART. */
 void one_begin_again(struct one_node *o);
 /* The process ends and begins again with o->options and nothing but the snapshot of group 0. False: it is refused. */

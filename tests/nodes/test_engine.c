@@ -368,6 +368,24 @@ static void test_newer_lock_and_queue_commands_are_refused(void **state)
     expect_prefix(*state, "EXEC", "-EXECABORT");
 }
 
+static void test_a_stopping_node_lets_a_transaction_finish(void **state)
+{
+    enum { IDLE = 2, PATIENCE_MS = 5000 };
+    struct one_node *o = *state;
+    one_open(o, IDLE, DOOR_RESP);
+    expect_prefix(o, "MULTI", "+OK");
+    expect_prefix(o, "INCR key", "+QUEUED");
+    one_shut_down(o);
+    for (int ms = 0; o->conns[IDLE].open; ms += 20) {
+        assert_true(ms < PATIENCE_MS);
+        one_run(o, 20);
+    }
+    assert_true(o->conns[1].open);
+    expect_prefix(o, "EXEC", "*1\r\n:1");
+    one_run(o, PATIENCE_MS);
+    assert_true(o->stopped);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -387,6 +405,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_command_is_refused_below_the_version_of_its_row, begin_with_undo_log,
                                         end),
         cmocka_unit_test_setup_teardown(test_newer_lock_and_queue_commands_are_refused, begin_at_version_6, end),
+        cmocka_unit_test_setup_teardown(test_a_stopping_node_lets_a_transaction_finish, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

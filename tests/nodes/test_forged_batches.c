@@ -344,6 +344,10 @@ static void an_upload_is_executed_once_and_only_when_complete(void **state)
     forge_upload(f, LIAR, BATCH_PART, (struct upload_part){4, 0, b.units}, false);
     assert_int_equal(uploads->bytes, SPLIT);
 
+    /* A part that would leave a gap is ignored. */
+    forge_upload(f, LIAR, BATCH_PART, (struct upload_part){5, SPLIT + 1, second.bytes}, false);
+    assert_int_equal(uploads->bytes, SPLIT);
+
     forge_upload(f, LIAR, BATCH_UPLOADED, whole, false);
     forge_upload(f, LIAR, BATCH_UPLOADED, (struct upload_part){5, SPLIT, SLICE_NONE}, true);
     assert_int_equal(string_length(f), 0);

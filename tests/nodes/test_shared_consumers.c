@@ -99,12 +99,43 @@ static void an_assigned_consumer_follows_priorities_across_raft_groups(void **st
     assert_priorities_are_exact(ASSIGNED " BLOCK 1000");
 }
 
+/* Publishes two messages, and commits the first while the second is still being flushed. */
+static void publish_overlapping(int first_key, int second_key)
+{
+    char command[80];
+    uint64_t flushes[2];
+    o.slow_disk = true;
+    for (int i = 0; i < 2; i++) {
+        snprintf(command, sizeof command, "QUEUE.PUBLISH t m KEY k%d", i == 0 ? first_key : second_key);
+        one_ask(&o, PRODUCER, command);
+        flushes[i] = o.log_seq;
+    }
+    o.log_seq = flushes[0];
+    one_disk_catches_up(&o);
+    o.log_seq = o.log_seq > flushes[1] ? o.log_seq : flushes[1];
+    one_disk_catches_up(&o);
+    one_run(&o, 20);
+}
+
+/* The claim moves to the Raft group of the first message, although it may already be taking the second. */
+static void a_claim_that_has_moved_strands_no_message(void **state)
+{
+    (void)state;
+    for (int key = 0; key < MESSAGES; key++) {
+        assert_string_equal(one_ask(&o, WORKER, SHARED " BLOCK 0"), "");
+        publish_overlapping(key, key + 1);
+        assert_non_null(strstr(one_take(&o, WORKER), "receipt"));
+        assert_non_null(strstr(one_ask(&o, WORKER, SHARED), "receipt"));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(one_idle_worker_gets_a_message_of_any_raft_group, begin, end),
         cmocka_unit_test_setup_teardown(a_shared_consumer_follows_priorities_across_raft_groups, begin, end),
         cmocka_unit_test_setup_teardown(an_assigned_consumer_follows_priorities_across_raft_groups, begin, end),
+        cmocka_unit_test_setup_teardown(a_claim_that_has_moved_strands_no_message, begin, end),
     };
     return cmocka_run_group_tests_name("shared_consumers", tests, NULL, NULL);
 }

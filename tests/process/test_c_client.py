@@ -143,6 +143,21 @@ def test_a_holder_that_was_frozen_knows_of_its_loss():
         app.result('LOCK_LOST')
 
 
+def test_a_grant_that_has_expired_before_it_is_read_is_not_returned():
+    with single_node() as (node, client), Driver(node) as app:
+        held = acquire(client, 'job', 'TTL', 3600000)
+        app.send('lock job ttl=2000')
+        wait_for('the waiter', lambda: waiters(client, 'job'))
+        freeze(app.process)
+        client.cmd('LOCK.RELEASE', 'job', held['lock_id'])
+        held = acquire(client, 'job', 'TTL', 3600000, 'WAIT', 'FOREVER')
+        app.process.send_signal(signal.SIGCONT)
+        wait_for('a new request, or a result', lambda: waiters(client, 'job') or not app.results.empty())
+        assert app.results.empty(), 'the library returned a lock that another client holds'
+        client.cmd('LOCK.RELEASE', 'job', held['lock_id'])
+        app.result()
+
+
 def lose_reply(node, command, calls, was_executed, status='OK'):
     """Makes the calls. The reply to `command` is withheld, and the library reaches the node again once was_executed()."""
     with PausingRelay(node.resp, [command]) as first, PausingRelay(node.resp, [b'hello']) as second, Driver(first, second) as app:

@@ -119,6 +119,17 @@ static void test_a_damaged_chunk_is_refused(void **state)
     finish(own);
 }
 
+static void test_a_chunk_whose_beginning_is_missing_is_fetched(void **state)
+{
+    (void)state;
+    lead(0, 100);
+    write_backlog(0, 25, 100);
+    struct queue_log *own = begin_merge(900);
+    fetch(SIZE_MAX);
+    assert_readable(0, 0, 100);
+    finish(own);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -126,6 +137,7 @@ int main(void)
         TEST(test_a_second_transfer_keeps_what_the_first_has_fetched),
         TEST(test_messages_beyond_the_snapshot_are_left_out),
         TEST(test_a_damaged_chunk_is_refused),
+        TEST(test_a_chunk_whose_beginning_is_missing_is_fetched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -204,6 +204,23 @@ static void an_older_cluster_version_keeps_its_rules(void **state)
     assert_false(w.answered);
 }
 
+static void a_key_keeps_its_order_after_its_oldest_message_has_gone(void **state)
+{
+    enum { KEY = 7 };
+    (void)state;
+    open_topic(FEATURE_SHARED_GROUPS, (struct topic_config){.ordered = 1}, false);
+    publish(0, KEY, 0);
+    publish(0, KEY + 1, 0);
+    publish(0, KEY, 0);
+    publish(3, KEY + 2, 0); /* The first priority makes the partition index its keys. */
+    finish_next("g", 3);
+    finish_next("g", 0);
+    publish(3, KEY, 0); /* This message must wait for offset 2. */
+    finish_next("g", 1);
+    finish_next("g", 2);
+    finish_next("g", 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -216,6 +233,7 @@ int main(void)
         cmocka_unit_test_teardown(blocked_priorities_do_not_keep_out_their_predecessor, close_topic),
         cmocka_unit_test_teardown(delayed_messages_are_limited_and_block_no_others, close_topic),
         cmocka_unit_test_teardown(an_older_cluster_version_keeps_its_rules, close_topic),
+        cmocka_unit_test_teardown(a_key_keeps_its_order_after_its_oldest_message_has_gone, close_topic),
     };
     return cmocka_run_group_tests_name("queue_priority", tests, NULL, NULL);
 }

@@ -5,6 +5,7 @@
 #include "nodes/doors/drain.h"
 
 #include "nodes/doors/door.h"
+#include "utils/mutant.h"
 
 enum {
     /* For this long a client may finish a transaction or a pipeline that it has partly sent. Libraries cannot resend a
@@ -17,7 +18,7 @@ enum {
 
 static bool is_between_requests(const struct conn *c)
 {
-    return !c->multi && c->seen_bytes == 0 && resp_parser_is_idle(&c->resp);
+    return (!c->multi || MUTANT("DRAIN_MULTI")) && c->seen_bytes == 0 && resp_parser_is_idle(&c->resp);
 }
 
 /* Returns true if the output is probably push messages, whose reader may be slow for as long as it likes. */

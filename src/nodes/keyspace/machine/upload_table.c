@@ -2,6 +2,7 @@
 #include "nodes/keyspace/machine/upload_table.h"
 
 #include "utils/alloc.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 
@@ -105,7 +106,7 @@ uint64_t upload_table_add(struct upload_table *t, uint64_t owner, uint64_t origi
         return 0;
     }
     u = u == NULL && part->offset == 0 ? begin_upload(t, owner, id) : u;
-    if (u != NULL && part->offset == u->bytes.len) {
+    if (u != NULL && (part->offset == u->bytes.len || (MUTANT("UPLOAD_GAP") && part->offset > u->bytes.len))) {
         append(t, u, part->bytes, now_ms + ABANDONED_MS);
     }
     return u != NULL ? u->bytes.len : 0;

@@ -7,6 +7,7 @@
 #include "communication/resp_fields.h"
 #include "utils/array.h"
 #include "utils/hash.h"
+#include "utils/mutant.h"
 
 void consume_withdraw(struct node *n, struct consume *x)
 {
@@ -463,7 +464,7 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
         }
         return;
     }
-    if (is_replaced && count == 0) {
+    if (is_replaced && (count == 0 || MUTANT("Q18"))) {
         return;
     }
     x->busy++;

@@ -5,6 +5,7 @@
 #include "nodes/queue_node/log/queue_log_merge.h"
 
 #include "nodes/queue_node/log/queue_log_internal.h"
+#include "utils/mutant.h"
 
 void queue_log_set_arg(struct queue_log *q, void *arg)
 {
@@ -15,6 +16,12 @@ static bool has_offset(const struct part *p, uint64_t offset)
 {
     uint32_t i = part_search(p, offset);
     return i < p->n && part_chunk(p, i)->base <= offset;
+}
+
+bool queue_log_has(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset)
+{
+    const struct part *p = part_find(q, topic, partition);
+    return p != NULL && has_offset(p, offset);
 }
 
 /* Adds the messages of `d` that `p` lacks, as one new chunk for each gap between the chunks of `p`. */
@@ -76,12 +83,12 @@ static bool covers(const struct part *p, const struct chunk *c)
 {
     uint64_t next = c->base;
     for (uint32_t i = p != NULL ? part_search(p, next) : 0; p != NULL && i < p->n && next <= chunk_last(c); i++) {
-        if (part_chunk(p, i)->base > next) {
+        if (part_chunk(p, i)->base > next && !MUTANT("Q17")) {
             return false;
         }
         next = chunk_last(part_chunk(p, i)) + 1;
     }
-    return next > chunk_last(c);
+    return next > (MUTANT("Q17_END") ? c->base : chunk_last(c));
 }
 
 void queue_log_missing(struct queue_log *q, struct queue_log *wanted, struct buf *locations)

@@ -10,6 +10,9 @@
 
 #include "nodes/queue_node/log/queue_log.h"
 
+/* Returns true if a chunk of `q` covers this offset. It reads no chunk and changes nothing. */
+bool queue_log_has(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset);
+
 /* Adds to `q` the wanted messages that `from` has. A chunk that is already in a file is not copied, so the caller must
  * delete no file that either queue_log lists as needed. */
 void queue_log_merge_own(struct queue_log *q, struct queue_log *wanted, struct queue_log *from);

@@ -2,6 +2,7 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 
 #include "utils/hash.h"
+#include "utils/mutant.h"
 
 static const struct lane_item *item_at(const struct partition *p, uint8_t priority, size_t i)
 {
@@ -105,7 +106,7 @@ static void unindex_below(const struct queue_sm *sm, struct partition *p, uint64
     uint64_t end = to < p->lanes->indexed_end ? to : p->lanes->indexed_end;
     for (uint64_t offset = p->floor; offset < end; offset = part_skip_gap(p, offset + 1)) {
         struct newest *newest = newest_find(sm, p->lanes, name_of(part_key(p, offset), part_priority(p, offset)));
-        if (newest->offset == offset) {
+        if (MUTANT("Q14_TRIM") ? newest != NULL : newest->offset == offset) {
             map_remove(&p->lanes->newest, &newest->node);
             free(newest);
         }
