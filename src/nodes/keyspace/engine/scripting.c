@@ -506,7 +506,7 @@ static void note_run(const struct command_context *c, struct stored_script *s)
     }
 }
 
-void script_run(struct command_context *c, struct stored_script *s)
+void eval_run_script(struct command_context *c, struct stored_script *s)
 {
     struct script_call call;
     if (!parse_call(c->argv, c->argc, s->sha, &call)) {
@@ -575,7 +575,7 @@ void eval_command(struct command_context *c)
     if (c->run->entry == NULL) {
         command_lacks_entry(c); /* The text has to be stored. */
     } else if (!scripts_is_too_long(c->argv[1], command_limits(c)->script_text_bytes, c->reply)) {
-        script_run(c, script_table_add(table_of(c->run), c->argv[1]));
+        eval_run_script(c, script_table_add(table_of(c->run), c->argv[1]));
     }
 }
 
@@ -583,7 +583,7 @@ void evalsha_command(struct command_context *c)
 {
     struct stored_script *s = script_table_find(table_of(c->run), c->argv[1]);
     if (s != NULL) {
-        script_run(c, s);
+        eval_run_script(c, s);
     } else {
         command_error(c, "NOSCRIPT", "No matching script. Please use EVAL.");
     }

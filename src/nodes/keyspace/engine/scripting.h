@@ -32,7 +32,7 @@ void scripts_end_unit(struct execution *x);
 
 /* Runs the script with the keys and arguments of `c`, which is an EVAL or one of its variants. */
 struct stored_script;
-void script_run(struct command_context *c, struct stored_script *s);
+void eval_run_script(struct command_context *c, struct stored_script *s);
 
 /* The `exec` functions of EVAL and EVAL_RO, of EVALSHA and EVALSHA_RO, and of SCRIPT. The last acts on one group. It
  * replies to EXISTS and FLUSH with an array that begins with the group's number, and has the internal subcommand

@@ -139,7 +139,7 @@ static enum space_need script_need(struct command_context *c)
     /* A script that runs out of work before its first write keeps this class, and the limits on growth apply. */
     x->dry_run->need = SPACE_LITTLE;
     x->current.needs_log = false;
-    script_run(c, s);
+    eval_run_script(c, s);
     enum space_need need = x->dry_run->need;
     bool may_write = x->current.needs_log || c->nested;
     bool has_grown = growth_of(x->g, s) > limit_for(need, SCRIPT_GROWTH_BYTES) ||
