@@ -46,6 +46,8 @@ def test_a_long_script_causes_no_election_expiry_or_timeout():
             rounds = int(rounds * min(20, 1.3 * wanted / took))
         assert node.raft()['term'] <= term + 1, 'only a transfer to the preferred leader may raise the term'
         assert node.log().count('lost the link') == lost
+        wait_for('a report of the pause', lambda: any(each.metric('synaxis_pause_seconds_count') and 'work blocked this node' in each.log()
+                                                      for each in cluster.nodes))
 
 
 def test_a_busy_node_answers_probes_and_feeds_the_watchdog():
