@@ -27,11 +27,13 @@ import compat_contents as fill  # noqa: E402
 import compat_engine  # noqa: E402
 import compat_limits  # noqa: E402
 import compat_streams  # noqa: E402
+import compat_version_9  # noqa: E402
 from redis_state import RedisState  # noqa: E402
 from resp import Client, encode  # noqa: E402
 
 # Fixed peer ports for the data sets whose members changed or have different types, because their data contains the addresses.
 PORTS = {'n1': 19381, 'n2': 19382, 'n3': 19383, 'n4': 19384}
+PLAIN_BACKUP_BYTES_MAX = 1 << 20
 NO_SERVICE = {'error': 'NOSERVICE'}
 # A filled cluster: its remaining nodes, hash tags of different groups, and the names of the settings needed to reopen it.
 Made = tuple[harness.Cluster, list[str], list[str]]
@@ -97,7 +99,8 @@ def changed_members() -> Made:
     """Fills a cluster to which a fourth node is added, and from which one of the first three is removed."""
     members = ','.join(f'{name}@127.0.0.1:{port}' for name, port in PORTS.items())
     founders = members.rsplit(',', 1)[0]
-    fixed = {name: {'PEER_PORT': str(port), 'CLUSTER_NODES': members if name == 'n4' else founders} for name, port in PORTS.items()}
+    fixed = {name: {'PEER_PORT': str(port), 'CLUSTER_NODES': members if name == 'n4' else founders, 'NODE_ZONE': f'zone-{name}'}
+             for name, port in PORTS.items()}
     cluster = harness.Cluster(names=list(PORTS), env={'GROUPS': '4', **harness.CALM}, per_node=fixed, start=False, sharded=True)
     for port in PORTS.values():
         harness.take_port(port)
@@ -116,7 +119,7 @@ def changed_members() -> Made:
     compat_data.make_snapshots(say, cluster.nodes, tags[:1])
     fill_all(say, 'late', tags)
     stop(cluster.nodes)
-    return cluster, tags, ['PEER_PORT', 'CLUSTER_NODES', 'GROUPS']
+    return cluster, tags, ['PEER_PORT', 'CLUSTER_NODES', 'GROUPS', 'NODE_ZONE']
 
 
 def with_streams(cluster: harness.Cluster) -> Made:
@@ -164,6 +167,8 @@ def fill_services(cluster: harness.Cluster, say: fill.Say, when: str) -> None:
             compat_engine.collections(say, when)
     if 'NODE_TYPE' not in cluster.nodes[0].env:
         fill.since_version_6(say, when)
+        if has_version(say, 9):
+            compat_version_9.fill(cluster.nodes[0], say, when)
 
 
 def with_all_types(cluster: harness.Cluster) -> Made:
@@ -201,6 +206,20 @@ def with_limits(cluster: harness.Cluster) -> Made:
     for node in cluster.nodes:
         node.kill()
     return cluster, [], list(compat_limits.SETTINGS)
+
+
+def with_pauses(cluster: harness.Cluster) -> Made:
+    """Runs long commands on an unstarted cluster, and kills it. A snapshot follows the first pause, and the log has two more."""
+    say = start_with(cluster, compat_version_9.PAUSE_SETTINGS)
+    say('LOCK.ACQUIRE', 'clock', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', fill.DAY_MS)
+    compat_version_9.pause(say)
+    compat_data.snapshot_each_node(say, cluster.nodes)
+    compat_version_9.pause(say)
+    compat_version_9.pause(say)
+    compat_version_9.outlast_short_lock(say)
+    for node in cluster.nodes:
+        node.kill()
+    return cluster, [], list(compat_version_9.PAUSE_SETTINGS)
 
 
 def in_redis(fill_cluster: Callable[[harness.Cluster], Made]) -> Made:
@@ -267,6 +286,8 @@ def commands_of(name: str, say: fill.Say, tags: list[str], has_locks: bool) -> t
     generic = has_version(say, 6)
     if name.startswith('limits'):
         return compat_limits.questions(), []
+    if name.startswith('pauses'):
+        return compat_version_9.pause_questions(), []
     if name.startswith('streams'):
         return compat_streams.questions(tags, generic), compat_streams.acts(tags, generic)
     reads, acts = fill.questions(say, tags, has_locks=has_locks), (fill.lock_acts(say) if has_locks else []) + fill.acts(tags)
@@ -274,6 +295,8 @@ def commands_of(name: str, say: fill.Say, tags: list[str], has_locks: bool) -> t
         reads += fill.questions_since_version_6()
     if has_version(say, 8):
         reads, acts = reads + compat_engine.questions(), acts + compat_engine.acts()
+    if has_version(say, 9) and name.startswith('engine'):
+        reads, acts = reads + compat_version_9.questions(), acts + compat_version_9.acts()
     return reads, acts
 
 
@@ -322,7 +345,7 @@ def back_up(path: str) -> None:
         cluster.start()
         nodes = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
         subprocess.run([harness.BINARY, 'backup', path + '.backup', '--nodes', nodes], check=True)
-        if 'PEER_KEYS' in cluster.nodes[0].env:  # A PBFT backup is several times as large.
+        if os.path.getsize(path + '.backup') > PLAIN_BACKUP_BYTES_MAX:
             subprocess.run(['xz', '--force', path + '.backup'], check=True)
 
 
@@ -339,6 +362,8 @@ MAKERS: dict[str, Callable[[], Made]] = {
     'engine_redis': lambda: in_redis(with_all_types),
     'limits': lambda: with_limits(unstarted(1)),
     'limits_pbft': lambda: with_limits(unstarted(4, pbft=True)),
+    'pauses': lambda: with_pauses(unstarted(3)),
+    'pauses_pbft': lambda: with_pauses(unstarted(4, pbft=True)),
     **{name: functools.partial(with_layout, layout) for name, layout in compat_engine.LAYOUTS.items()},
 }
 # The data sets of each release, and those of them that it also stores as a backup.
@@ -346,6 +371,7 @@ RELEASES: dict[str, tuple[list[str], list[str]]] = {
     '3d04532': (['one', 'three', 'members', 'streams'], []),
     'a027c02': (['one', 'three', 'members', 'pbft', 'streams', 'streams_pbft', 'streams_redis'], ['three', 'streams']),
     '68e3423': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'limits', 'limits_pbft', *compat_engine.LAYOUTS], ['engine', 'engine_pbft']),
+    'f38ca02': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart'], ['engine', 'engine_pbft']),
 }
 
 

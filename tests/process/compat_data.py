@@ -8,11 +8,14 @@ The expected replies come from the release that wrote the data. "about N ms" and
 between runs. {"error": WORD} matches any error that starts with WORD.
 """
 import json
+import lzma
+import math
 import os
+import shutil
 import signal
 import tarfile
 
-from harness import CALM, ROOT, Cluster, retry, take_port, wait_for
+from harness import CALM, RELEASE_VERSIONS, ROOT, Cluster, retry, take_port, wait_for
 from redis_state import RedisState
 from resp import RespError, encode
 
@@ -172,6 +175,19 @@ def open_stored(path):
     return cluster, list(read_stages(told))
 
 
+def has_backup(path):
+    return any(os.path.exists(path + ending) for ending in ('.backup', '.backup.xz'))
+
+
+def stored_backup(path, folder):
+    """Returns the file with a data set's backup. A compressed one is unpacked into `folder`."""
+    if os.path.exists(path + '.backup'):
+        return path + '.backup'
+    with lzma.open(path + '.backup.xz') as packed, open(os.path.join(folder, 'backup'), 'wb') as unpacked:
+        shutil.copyfileobj(packed, unpacked)
+        return unpacked.name
+
+
 def restart(cluster):
     for node in cluster.nodes:
         node.signal(signal.SIGTERM)
@@ -234,7 +250,7 @@ def converse(path, afterwards=None):
             afterwards(cluster, stages[-1])
 
 
-def data_sets(name):
-    """Returns the path of the named data set in every release that has one."""
-    paths = [os.path.join(FOLDER, release, name) for release in sorted(os.listdir(FOLDER))]
+def data_sets(name, version_max=math.inf):
+    """Returns the path of the named data set in every release that has one, up to a cluster version."""
+    paths = [os.path.join(FOLDER, release, name) for release, version in RELEASE_VERSIONS.items() if version <= version_max]
     return [path for path in paths if os.path.exists(path + '.json')]

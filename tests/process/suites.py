@@ -266,6 +266,12 @@ FULL_ONLY = [
     'test_upgrade.test_upgrade_with_secrets_and_write_back',
     'test_upgrade_replicas.test_upgrade_and_back_with_every_record',
     'test_upgrade_switch.test_clients_do_not_notice_the_switch_with_write_back',
+    # These build release f38ca02. CI checks its stored data and interfaces instead, and simulates upgrades from its version.
+    'test_upgrade.test_upgrade_from_version_9',
+    'test_upgrade.test_upgrade_from_version_9_by_snapshots',
+    'test_upgrade.test_upgrade_from_version_9_under_pbft',
+    'test_upgrade_interfaces.test_upgrade_leaves_the_command_line_of_version_9_useful',
+    'test_upgrade_replicas.test_replicas_of_two_programs_agree_on_pauses',
     # These wait for long timeouts.
     'test_shop.test_a_holder_that_is_cut_off_stops_before_the_next_one_starts',
     'test_shop.test_holders_take_turns_through_a_kill',

@@ -6,7 +6,7 @@ import threading
 
 from harness import BINARY, Cluster, acquire, expect_error, needs_raft, read_terminal, retry, wait_for
 from resp import RespError
-from compat_data import data_sets, differences, open_stored, speaker, upgraded
+from compat_data import data_sets, differences, has_backup, open_stored, speaker, stored_backup, upgraded
 from test_disk import small_tmpfs
 import test_node_types
 from test_redis_state import nodes_in_redis
@@ -181,12 +181,12 @@ def test_what_an_earlier_release_stored_goes_through_a_backup():
 
 def test_a_backup_that_an_earlier_release_wrote():
     needs_raft('test_backup_pbft covers PBFT')
-    paths = [path for path in data_sets('three') + data_sets('streams') + data_sets('engine') if os.path.exists(path + '.backup')]
+    paths = [path for path in data_sets('three') + data_sets('streams') + data_sets('engine') if has_backup(path)]
     assert paths
     for path in paths:
         old, stages = open_stored(path)
         with old, Cluster(2, start=False) as new:
-            restore(path + '.backup', new)
+            restore(stored_backup(path, old.base), new)
             check_restored(path + '.backup', new, stages[0])
 
 

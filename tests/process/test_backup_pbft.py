@@ -1,7 +1,6 @@
 """Tests online backups of a PBFT cluster, also with a node that lies, and their restore on every node."""
 import contextlib
 import hashlib
-import lzma
 import os
 import shutil
 import socket
@@ -11,7 +10,7 @@ import subprocess
 import threading
 import time
 
-from compat_data import data_sets, open_stored, speaker
+from compat_data import data_sets, open_stored, speaker, stored_backup
 from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import encode
 from test_backup import Work, check_restored, consume_all, fill, tool
@@ -65,10 +64,7 @@ def test_a_backup_that_an_earlier_release_wrote():
         cluster, stages = open_stored(path)
         with cluster:
             destroy(cluster.nodes)
-            backup = os.path.join(cluster.base, 'backup')
-            with lzma.open(path + '.backup.xz') as packed, open(backup, 'wb') as unpacked:
-                shutil.copyfileobj(packed, unpacked)
-            restore(backup, cluster.nodes)
+            restore(stored_backup(path, cluster.base), cluster.nodes)
             check_restored(path, cluster, stages[0])
 
 

@@ -108,6 +108,14 @@ def test_a_replay_stops_at_the_limits_of_its_version_under_pbft():
     hold_conversations('limits_pbft')
 
 
+def test_a_replay_keeps_the_pauses_of_its_version():
+    hold_conversations('pauses')
+
+
+def test_a_replay_keeps_the_pauses_of_its_version_under_pbft():
+    hold_conversations('pauses_pbft')
+
+
 def test_streams_are_upgraded():
     upgrade_streams('streams')
 

@@ -34,10 +34,11 @@ def test_clusters_with_several_node_types():
 
 
 def test_backups_of_the_earlier_release_are_restored():
+    binaries = {commit: released(commit) for commit in ('68e3423', 'f38ca02')}
     for path in paths_of(lambda layout: True):
         old, stages = open_stored(path)
         with old, Cluster(1, start=False) as new:
-            start_as(old, released('68e3423'))
+            start_as(old, binaries[os.path.basename(os.path.dirname(path))])
             backup = os.path.join(old.base, 'backup')
             back_up(old, backup)
             restore(backup, new)

@@ -256,7 +256,7 @@ def check_clients_are_refused(node):
 
 
 def test_old_data_is_served_after_the_upgrade_without_the_handlers():
-    for path in data_sets('one') + data_sets('all_apart'):
+    for path in data_sets('one', version_max=8) + data_sets('all_apart', version_max=8):
         cluster, (stage, *_) = open_stored(path)
         with cluster:
             start(cluster, NO_HANDLERS)

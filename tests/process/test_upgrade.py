@@ -92,9 +92,13 @@ def test_upgrade_from_version_6():
     there_and_back({'GROUPS': '2'}, kill, 'a027c02')
 
 
-def test_upgrade_from_version_6_under_pbft():
+def test_upgrade_from_version_9():
+    there_and_back({'GROUPS': '2'}, kill, 'f38ca02')
+
+
+def upgrade_under_pbft(release):
     """Under PBFT the cluster raises its version by itself when the last node is upgraded, so there is no way back."""
-    old = released('a027c02')
+    old = released(release)
     with Cluster(4, start=False, pbft=True) as cluster:
         start_as(cluster, old)
         with Clients(cluster.nodes) as clients:
@@ -103,6 +107,14 @@ def test_upgrade_from_version_6_under_pbft():
             wait_raised(cluster)
             clients.go_on('the new version')
             clients.check()
+
+
+def test_upgrade_from_version_6_under_pbft():
+    upgrade_under_pbft('a027c02')
+
+
+def test_upgrade_from_version_9_under_pbft():
+    upgrade_under_pbft('f38ca02')
 
 
 def replace_disks(cluster, clients, binary, what):
@@ -118,8 +130,7 @@ def replace_disks(cluster, clients, binary, what):
         clients.go_on(f'{what} of {node.name}')
 
 
-def test_upgrade_by_snapshots_from_the_others():
-    old = released()
+def upgrade_by_snapshots(old):
     with Cluster(3, env={'GROUPS': '2'}, start=False) as cluster:
         start_as(cluster, old)
         with Clients(cluster.nodes) as clients:
@@ -127,3 +138,11 @@ def test_upgrade_by_snapshots_from_the_others():
             replace_disks(cluster, clients, BINARY, 'the upgrade')
             replace_disks(cluster, clients, old, 'the way back')
             clients.check()
+
+
+def test_upgrade_by_snapshots_from_the_others():
+    upgrade_by_snapshots(released())
+
+
+def test_upgrade_from_version_9_by_snapshots():
+    upgrade_by_snapshots(released('f38ca02'))

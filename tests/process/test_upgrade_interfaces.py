@@ -1,7 +1,11 @@
 """Every command, route, metric, setting and flag of an earlier release still exists. Additions are allowed."""
+import json
+import lzma
+import pathlib
 import re
 import subprocess
 
+from compat_data import FOLDER
 from harness import BINARY, CALM, SLOW, Cluster, released, retry
 
 WORDS_FOR_PEOPLE = ('summary', 'description', 'example', 'info', 'title')
@@ -100,8 +104,8 @@ def takes_as_many(old, new):
     return new == old or new < 0 and -new <= abs(old)
 
 
-def test_upgrade_keeps_all_that_programs_use():
-    old, new = offered(released()), offered(BINARY)
+def check_is_kept(old):
+    new = offered(BINARY)
     arguments = new.pop('arguments')
     places = [f'{name} takes other numbers of arguments' for name, count in old.pop('arguments').items()
               if name in arguments and not takes_as_many(count, arguments[name])]
@@ -113,9 +117,20 @@ def test_upgrade_keeps_all_that_programs_use():
     assert not places, f'{len(places)} things are gone or changed:\n' + '\n'.join(places[:40])
 
 
-def test_upgrade_leaves_the_older_command_line_useful():
+def test_upgrade_keeps_all_that_programs_use():
+    check_is_kept(offered(released()))
+
+
+def test_upgrade_keeps_the_stored_interfaces():
+    """tests/compat/make_interfaces.py has recorded them, so their releases need not be built."""
+    paths = sorted(pathlib.Path(FOLDER).glob('*/interfaces/server.json.xz'))
+    assert paths
+    for path in paths:
+        check_is_kept(json.loads(lzma.decompress(path.read_bytes())))
+
+
+def check_command_line(old):
     """The CLI of the earlier release, like the current one, works against nodes that run this binary."""
-    old = released()
     with Cluster(3, env=CALM) as cluster:
         nodes = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
         for number, binary in enumerate((old, BINARY)):
@@ -132,3 +147,11 @@ def test_upgrade_leaves_the_older_command_line_useful():
             does('cache', 'set', 'key', f'value {number}')
             does('cache', 'get', 'key', said=f'value {number}')
             does('cache', 'state', 'key')
+
+
+def test_upgrade_leaves_the_older_command_line_useful():
+    check_command_line(released())
+
+
+def test_upgrade_leaves_the_command_line_of_version_9_useful():
+    check_command_line(released('f38ca02'))

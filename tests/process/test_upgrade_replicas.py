@@ -5,7 +5,8 @@ To read a node's own state, the tests make it the leader of every group.
 import json
 
 import compat_contents
-from harness import BINARY, CALM, Cluster, released, retry, wait_for
+import compat_version_9
+from harness import BINARY, CALM, Cluster, released, retry, wait_for, wait_raised
 from resp import encode
 from compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
 
@@ -68,6 +69,25 @@ def test_upgrade_replicas_of_two_programs_agree():
                 write(speaker(asked), when, tags)
             times += (when,)
             replicas_agree(cluster, tags, times)
+
+
+def test_replicas_of_two_programs_agree_on_pauses():
+    """At cluster version 9, each release applies the pauses that the other has recorded."""
+    old = released('f38ca02')
+    with Cluster(2, env={**CALM, **compat_version_9.PAUSE_SETTINGS}, start=False) as cluster:
+        for node, binary in zip(cluster.nodes, (old, BINARY)):
+            node.start(binary)
+        cluster.wait_ready()
+        wait_raised(cluster)
+        say = speaker(cluster.nodes[0])
+        say('LOCK.ACQUIRE', 'clock', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', compat_contents.DAY_MS)
+        for leader in cluster.nodes:
+            lead_all(leader)
+            compat_version_9.run_long_script(say)
+            compat_version_9.outlast_short_lock(say)
+        commands = compat_version_9.pause_questions()
+        wrong = differ(commands, *(ask(node, commands, ['progress']) for node in cluster.nodes), (old, BINARY))
+        assert not wrong, '\n'.join(wrong)
 
 
 def test_upgrade_and_back_with_every_record():

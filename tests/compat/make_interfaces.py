@@ -1,0 +1,49 @@
+#!/usr/bin/env python3
+"""Records the interfaces of a release's server and client libraries in tests/compat/COMMIT/interfaces.
+
+  tests/compat/make_interfaces.py COMMIT
+"""
+import importlib
+import json
+import lzma
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / 'process'))
+
+import harness  # noqa: E402
+from library_interfaces import describe_package  # noqa: E402
+from test_upgrade_interfaces import offered  # noqa: E402
+
+COPIED = {'src/client/synaxis.h': 'synaxis.h.txt', 'debian/libsynaxis0.symbols': 'symbols.txt'}
+
+
+def record_libraries(commit: str, folder: pathlib.Path) -> None:
+    with tempfile.TemporaryDirectory() as source:
+        archive = subprocess.check_output(['git', 'archive', commit, 'clients/python', *COPIED], cwd=harness.ROOT)
+        subprocess.run(['tar', '-x', '-C', source], input=archive, check=True)
+        for path, name in COPIED.items():
+            shutil.copy(f'{source}/{path}', folder / name)
+        sys.path.insert(0, f'{source}/clients/python')
+        sys.path.append('/usr/lib/python3/dist-packages')  # An interpreter without redis-py uses Debian's.
+        described = describe_package(importlib.import_module('synaxis'))
+    lines = ',\n'.join(f'{json.dumps(name)}: {json.dumps(value)}' for name, value in sorted(described.items()))
+    (folder / 'python.json').write_text(f'{{\n{lines}\n}}\n', 'utf-8')
+
+
+def main() -> None:
+    if len(sys.argv) != 2 or sys.argv[1] not in harness.RELEASE_VERSIONS:
+        sys.exit(__doc__)
+    folder = HERE / sys.argv[1] / 'interfaces'
+    folder.mkdir(parents=True, exist_ok=True)
+    record_libraries(sys.argv[1], folder)
+    server = json.dumps(offered(harness.released(sys.argv[1])), indent=1)
+    (folder / 'server.json.xz').write_bytes(lzma.compress(server.encode()))
+
+
+if __name__ == '__main__':
+    main()
