@@ -36,6 +36,7 @@ sim_files = files(
   'faults/operators.c',
   'faults/operators_lost_disk.c',
   'faults/operators_old_copy.c',
+  'faults/recovery_faults.c',
   'faults/tiny_limits.c',
   'network.c',
   'queue_client.c',

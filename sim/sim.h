@@ -144,6 +144,8 @@ struct sim_options {
     uint32_t seconds;      /* of phase one; 0: 30 */
     uint32_t work;         /* enum sim_work; 0: drawn */
     bool types;            /* each node has a NODE_TYPE; without it a share of the seeds has them */
+    bool recovery;         /* Faults also strike during starts and transfers (recovery_faults.h). */
+    uint32_t upgrade_from; /* the cluster version at which a run with op_upgrade starts; 0: drawn */
     bool lite;             /* fewer clients, groups and requests: for many seeds */
     bool trace;            /* keep the last lines */
     bool verbose;          /* print every line as it happens */

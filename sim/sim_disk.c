@@ -5,6 +5,7 @@
  *
  * Invariants: S1 EV_LOG_DONE(seq) is given only after store_sync covered every append up to seq. S2 a store that failed ends its
  * process at once (W5). */
+#include "faults/recovery_faults.h"
 #include "sim_internal.h"
 #include "nodes/disk_job.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
@@ -30,6 +31,7 @@ void job_free(void *data)
 static void faults_before_open(struct sim *s, struct sim_node *n)
 {
     sim_storage_heal(n->disk);
+    recovery_before_open(s, n);
     /* The store must notice, or it hit bytes that nobody needs. */
     if (sim_node_may_lose_disk(s, n) && n->life > 0 && chance(s, FAULT_DISK_FLIP) && sim_storage_flip_bit(n->disk, &s->prng)) {
         s->wiped_node = n->index + 1;
@@ -47,6 +49,9 @@ static void faults_before_open(struct sim *s, struct sim_node *n)
 void sim_disk_corrupt(struct sim *s, struct sim_node *n, const char *why)
 {
     TRACE(s, "n%u does not start: %s", n->index + 1, why);
+    if (n->has_misread) {
+        return; /* The next start shows whether the disk itself is damaged. */
+    }
     if (n->flips == 0) {
         sim_fail(s, "n%u: its directory is refused as corrupt though nothing was damaged: %s", n->index + 1, why);
         return;
@@ -89,6 +94,7 @@ bool sim_disk_open(struct sim *s, struct sim_node *n)
     }
     if (st == STORE_OK) {
         agreement_check_recovered(s, n);
+        recovery_before_restore(s, n);
     } else if (st == STORE_CORRUPT || st == STORE_MISMATCH) {
         buf_put_u8(&error, 0);
         sim_disk_corrupt(s, n, (const char *)error.ptr);
@@ -320,7 +326,9 @@ static void job_done(struct sim *s, struct sim_node *n, struct disk_job *done)
 {
     struct store_job *j = &done->job;
     struct event ev;
+    recovery_before_job(s, n, j);
     store_job_run(n->store, j);
+    recovery_after_job(s, n);
     job_count(s, j);
     TRACE(s, "n%u disk job %u of group %u: %llu at %llu, %zu bytes: %u", n->index + 1, done->type, j->group, (unsigned long long)j->index,
           (unsigned long long)j->offset, j->request_bytes, j->status);

@@ -152,6 +152,7 @@ struct sim_node {
     uint32_t crash_loop;
     uint64_t flips, wipes;
     uint64_t read_fails;
+    bool has_misread; /* A read of this life may have returned wrong bytes, although the disk has the right ones. */
     uint64_t turns;
     struct long_step long_step;
 };

@@ -9,6 +9,7 @@
 #include "utils/assert.h"
 #include "utils/limits.h"
 #include "utils/mutant.h"
+#include "nodes/base_node/membership/cluster_version.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -97,7 +98,7 @@ static void print_usage(FILE *f)
     fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace|collections] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...] [--keyspace single|sharded]\n"
-          "                   [--diverge leader|follower] [--partitions N] [--costs]\n"
+          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--upgrade-from VERSION]\n"
           "                   [--unwell any|slow-cpu|full-disk|slow-disk|lossy-link|one-way-link|crash-loop|wrong-clock|former-disk|lies]\n"
           "                   [--twice] [--canary sync-lie] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
@@ -152,8 +153,8 @@ static bool act_bits(const char *list, uint32_t *bits)
 
 static bool take_flag(struct command *c, const char *a)
 {
-    bool *flags[] = {&c->o.costs, &c->o.types, &c->o.lite, &c->o.ample, &c->o.trace, &c->o.verbose, &c->twice, &c->quiet, &c->list_faults};
-    const char *names[] = {"--costs", "--types", "--lite", "--ample", "--trace", "--verbose", "--twice", "--quiet", "--list-faults"};
+    bool *flags[] = {&c->o.costs, &c->o.types, &c->o.lite, &c->o.recovery, &c->o.ample, &c->o.trace, &c->o.verbose, &c->twice, &c->quiet, &c->list_faults};
+    const char *names[] = {"--costs", "--types", "--lite", "--recovery", "--ample", "--trace", "--verbose", "--twice", "--quiet", "--list-faults"};
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         if (strcmp(a, names[i]) == 0) {
             *flags[i] = true;
@@ -203,6 +204,9 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     } else if (strcmp(a, "--partitions") == 0) {
         c->o.partitions = (uint32_t)strtoul(v, NULL, 10);
         return c->o.partitions <= SIM_PARTITIONS_MAX ? NULL : "--partitions takes up to 100000";
+    } else if (strcmp(a, "--upgrade-from") == 0) {
+        c->o.upgrade_from = (uint32_t)strtoul(v, NULL, 10);
+        return c->o.upgrade_from >= FEATURE_ENGINE && c->o.upgrade_from < CLUSTER_VERSION_NEWEST ? NULL : "--upgrade-from takes an earlier cluster version, from 8 on";
     } else if (strcmp(a, "--work") == 0) {
         return take_work(c, v);
     } else if (strcmp(a, "--consensus") == 0) {
@@ -276,6 +280,9 @@ static const char *parse(struct command *c, int argc, char **argv)
     bool too_few = c->o.nodes != 0 && c->o.nodes < (consensus_is_bft(c->o.protocol) ? 4 : 3);
     if (c->o.unwell != UNWELL_NONE && (too_few || c->o.costs || c->o.types || c->o.acts != 0 || c->o.diverge != DIVERGE_NOBODY || c->o.work > SIM_WORK_ALL)) {
         return "--unwell needs a cluster that can lose a node, a workload of locks, queues or the cache, and none of --costs, --types, --operators and --diverge";
+    }
+    if (c->o.recovery && (c->o.costs || c->o.unwell != UNWELL_NONE || c->o.diverge != DIVERGE_NOBODY)) {
+        return "--recovery takes none of --costs, --unwell and --diverge";
     }
     if (c->o.costs && (c->o.nodes == 0 || c->o.types || c->o.diverge != DIVERGE_NOBODY)) {
         return "--costs needs --nodes, and takes neither --types nor --diverge";

@@ -1,6 +1,7 @@
 /* One seed from start to end: the calendar's loop, phase one, phase two, the verdict (docs/internals/simulator.md, "A run"). */
 #include "checks/check_placement.h"
 #include "faults/operators.h"
+#include "faults/recovery_faults.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "unwell/unwell.h"
@@ -173,6 +174,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     shape_for_doubts(s);
     s->nodes_max = s->n_nodes <= SIM_SMALL_NODES_MAX ? SIM_SMALL_NODES_MAX : SIM_NODES_MAX;
     node_types_shape(s);
+    recovery_shape(s);
     faults_draw(s);
     long_apply_shape(s);
     costs_shape(s);

@@ -6,8 +6,11 @@
 #include "storage/embedded/files_mem.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
+#include "utils/hash.h"
 
 #include <errno.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* Bit flips are limited to this many bytes at the start of a file, where most files have their content. */
@@ -18,10 +21,23 @@ struct sim_storage {
     struct files files;
 };
 
+/* Reads like files_mem, but turns the injected error EILSEQ into a wrong bit. */
+static ssize_t pread_or_misread(void *mem, int fd, void *out, size_t bytes, uint64_t offset)
+{
+    struct files files = files_mem_table(mem);
+    ssize_t got = files.pread(mem, fd, out, bytes, offset);
+    if (got == -EILSEQ && (got = files.pread(mem, fd, out, bytes, offset)) > 0) {
+        uint64_t bit = hash_u64(files_mem_ops(mem, FILES_MEM_OPS)) % (8 * (uint64_t)got);
+        ((uint8_t *)out)[bit / 8] ^= (uint8_t)(1u << bit % 8);
+    }
+    return got;
+}
+
 static struct sim_storage *sim_storage_of(struct files_mem *take_mem)
 {
     struct sim_storage *m = xcalloc(1, sizeof *m);
     *m = (struct sim_storage){take_mem, files_mem_table(take_mem)};
+    m->files.pread = pread_or_misread;
     return m;
 }
 
@@ -70,10 +86,14 @@ void sim_storage_kill(struct sim_storage *m)
 
 void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth)
 {
-    static const enum files_mem_op ops[] = {[SIM_STORAGE_READ] = FILES_MEM_PREAD,
-                                            [SIM_STORAGE_WRITE] = FILES_MEM_PWRITE,
-                                            [SIM_STORAGE_SYNC] = FILES_MEM_SYNC};
-    files_mem_fail(m->mem, ops[what], nth, EIO);
+    static const enum files_mem_op ops[] = {
+        [SIM_STORAGE_READ] = FILES_MEM_PREAD,      [SIM_STORAGE_WRITE] = FILES_MEM_PWRITE,
+        [SIM_STORAGE_SYNC] = FILES_MEM_SYNC,       [SIM_STORAGE_ANY] = FILES_MEM_OPS,
+        [SIM_STORAGE_NO_SPACE] = FILES_MEM_PWRITE, [SIM_STORAGE_MISREAD] = FILES_MEM_PREAD};
+    files_mem_fail(m->mem, ops[what], nth,
+                   what == SIM_STORAGE_MISREAD    ? EILSEQ
+                   : what == SIM_STORAGE_NO_SPACE ? ENOSPC
+                                                  : EIO);
 }
 
 void sim_storage_limit(struct sim_storage *m, uint64_t bytes)
@@ -87,12 +107,46 @@ void sim_storage_heal(struct sim_storage *m)
     files_mem_quota(m->mem, 0);
 }
 
-bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g)
+static size_t count_files(const struct sim_storage *m)
 {
     size_t count = 0;
     while (files_mem_name(m->mem, count) != NULL) {
         count++;
     }
+    return count;
+}
+
+static bool is_segment(const char *name)
+{
+    return name != NULL && strncmp(name, "log-", 4) == 0;
+}
+
+bool sim_storage_damage_file(struct sim_storage *m, struct prng *g)
+{
+    size_t i = prng_below(g, count_files(m) + 1);
+    const char *found = files_mem_name(m->mem, i);
+    /* The last segment may be an empty one that was prepared in advance. */
+    if (found == NULL || (is_segment(found) && !is_segment(files_mem_name(m->mem, i + 2)))) {
+        return false;
+    }
+    char name[NAME_MAX + 1];
+    snprintf(name, sizeof name, "%s", found);
+    const struct files *f = &m->files;
+    if (prng_chance(g, 500000)) {
+        f->unlink(f->ctx, name);
+        f->sync_dir(f->ctx);
+    } else {
+        int fd = f->open(f->ctx, name, false);
+        f->truncate(f->ctx, fd, (uint64_t)f->size(f->ctx, fd) >> prng_range(g, 1, 8));
+        f->sync(f->ctx, fd);
+        f->close(f->ctx, fd);
+    }
+    return true;
+}
+
+bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g)
+{
+    size_t count = count_files(m);
     if (count == 0) {
         return false;
     }

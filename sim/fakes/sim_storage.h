@@ -28,8 +28,15 @@ void sim_storage_crash(struct sim_storage *m, struct prng *g);
 void sim_storage_kill(struct sim_storage *m);
 
 /* The kinds of disk operation that can be made to fail. */
-enum sim_storage_fault { SIM_STORAGE_READ, SIM_STORAGE_WRITE, SIM_STORAGE_SYNC };
-/* Makes the nth following operation of the given kind fail with EIO, once. */
+enum sim_storage_fault {
+    SIM_STORAGE_READ,
+    SIM_STORAGE_WRITE,
+    SIM_STORAGE_SYNC,
+    SIM_STORAGE_ANY,
+    SIM_STORAGE_NO_SPACE, /* A write fails with ENOSPC instead of EIO. */
+    SIM_STORAGE_MISREAD,  /* A read succeeds, but returns one wrong bit. */
+};
+/* Makes the nth following operation of the given kind fail with EIO, once. 0 cancels that. */
 void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth);
 /* Limits the disk's capacity to `bytes`. 0 removes the limit. */
 void sim_storage_limit(struct sim_storage *m, uint64_t bytes);
@@ -37,5 +44,8 @@ void sim_storage_limit(struct sim_storage *m, uint64_t bytes);
 void sim_storage_heal(struct sim_storage *m);
 /* Flips a random bit of synced data in a random file. Returns false if there was nothing to flip. */
 bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g);
+/* Deletes a random file, or cuts it short. Returns false if it has drawn none, or a part of the log whose loss would
+ * look like an old copy of the directory. */
+bool sim_storage_damage_file(struct sim_storage *m, struct prng *g);
 
 #endif

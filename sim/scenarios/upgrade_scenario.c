@@ -17,6 +17,9 @@ static bool is_rolling(const struct sim *s)
 
 uint32_t upgrade_first_version(const struct sim *s)
 {
+    if (s->o.upgrade_from != 0) {
+        return s->o.upgrade_from;
+    }
     uint64_t drawn = hash_u64(~s->o.seed) / 2;
     /* A third of the seeds start at a version that has the command engine, unless their NODE_TYPEs rule it out. */
     if (drawn / 2 % 3 == 0) {

@@ -124,6 +124,7 @@ WHAT = {
     'Q17': 'a follower does not fetch a chunk of which it lacks the beginning or the middle',
     'Q17_END': 'a follower does not fetch a chunk of which it lacks the end',
     'Q18': 'the messages of a claim that has moved to another Raft group are dropped',
+    'BUSY_TERM': 'a BUSY frame commits an entry of another term',
     'DRAIN_MULTI': 'a stopping node closes a connection in the middle of a transaction',
     'UPLOAD_GAP': 'a part of an upload is appended although an earlier one is missing',
     'Q10': 'a new assignment moves everything',

@@ -88,7 +88,8 @@ void raft_on_peer_busy(struct replica *c, node_id_t peer, uint64_t index, uint64
         c->heard_ms = c->now_ms;
         c->election_at_ms = max64(c->election_at_ms, c->now_ms + raft_scaled_timeout_ms(c, c->election_ms));
         /* By the Log Matching Property, a log that has the committed entry also has all entries before it. */
-        if (index > c->commit && index <= entry_log_last(&c->log) && entry_log_term(&c->log, index) == term) {
+        if (index > c->commit && index <= entry_log_last(&c->log) &&
+            (entry_log_term(&c->log, index) == term || MUTANT("BUSY_TERM"))) {
             raft_commit_to(c, index);
         }
     }
