@@ -134,6 +134,20 @@ static void find_problems(const struct view *view, struct problems *p)
     buf_fini(&text);
 }
 
+/* An operator may keep the old version in order to be able to go back, so this is no problem of the cluster. */
+static void add_pending_upgrade(const struct view *view, struct buf *summary)
+{
+    uint64_t current = 0, supported = view->nodes[0].newest_version;
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
+        supported = m->newest_version == supported ? supported : VIEW_UNKNOWN;
+        current = m->cluster_version != VIEW_UNKNOWN && m->cluster_version > current ? m->cluster_version : current;
+    }
+    if (!view->pbft && view->n_led > 0 && supported != VIEW_UNKNOWN && current != 0 && current < supported) {
+        buf_printf(summary, "; cluster version %" PRIu64 " can be raised to %" PRIu64 " (synaxis cluster upgrade)",
+                   current, supported);
+    }
+}
+
 enum health view_health(const struct view *view, struct buf *summary)
 {
     struct problems p = {.unknown = view->worst_lag == VIEW_UNKNOWN};
@@ -156,6 +170,7 @@ enum health view_health(const struct view *view, struct buf *summary)
     if (p.count > PROBLEMS_SHOWN) {
         buf_printf(summary, "; and %u more", p.count - PROBLEMS_SHOWN);
     }
+    add_pending_upgrade(view, summary);
     buf_fini(&p.shown);
     buf_fini(&p.rest);
     if (view->n_led + unknown < view->n_groups) {

@@ -1,5 +1,6 @@
 /* /metrics: the gauges are taken from the node when somebody looks; counters that others keep are mirrored. */
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/service_api.h"
@@ -113,6 +114,8 @@ static void fill_node(struct node *n)
     metrics_set(m, METRIC_PEER_LINKS, linked);
     metrics_set(m, METRIC_CLUSTER_NODES, n->opt.n_members);
     metrics_set(m, METRIC_CLUSTER_NODES_ALIVE, members_linked(n));
+    metrics_set(m, METRIC_CLUSTER_VERSION, n->cluster_version);
+    metrics_set(m, METRIC_CLUSTER_VERSION_SUPPORTED, cluster_version_supported(n));
     metrics_set(m, METRIC_CLUSTER_QUORUM, members_quorum(n));
     metrics_set_at(m, METRIC_CONNECTIONS, METRIC_DOOR_RESP, doors[METRIC_DOOR_RESP]);
     metrics_set_at(m, METRIC_CONNECTIONS, METRIC_DOOR_HTTP, doors[METRIC_DOOR_HTTP]);

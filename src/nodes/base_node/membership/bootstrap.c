@@ -134,18 +134,14 @@ static void broadcast_state(struct node *n)
     }
 }
 
-/* A divided cluster restarts its nodes, so its first leader may not hear from all of them in time to raise the version.
- * They have all just reported what they support, so the cluster starts with that version instead. So does one with
- * several kinds of processor, which could not run at an older version. */
+/* The first leader may not hear from all members in time to raise the version, because one of them may restart. They
+ * have all just reported what they support, so the cluster starts with that version, which is stored with the sealed
+ * set. Under PBFT the version must come from the log. */
 static void start_at_newest_version(struct node *n)
 {
-    bool supported = n->opt.version_max >= FEATURE_ENGINE_EVERYWHERE;
-    for (uint32_t i = 0; i < n->n_peers && supported; i++) {
-        const struct node_peer *p = &n->peers[i];
-        supported = !node_is_member(n, p->member.id) || p->version_max >= n->opt.version_max;
-    }
-    if (supported) {
-        cluster_version_raise(n, n->opt.version_max);
+    uint32_t version = cluster_version_supported(n);
+    if (version >= FEATURE_ENGINE_EVERYWHERE && !consensus_is_bft(n->opt.protocol)) {
+        cluster_version_raise(n, version);
     }
 }
 
@@ -358,12 +354,7 @@ static void try_seal(struct node *n)
         warn_too_few_groups(n);
     } else if (same) {
         seal(n, all, count, replication_factor_of(n));
-        if (n->bootstrap.restart_seq != 0) {
-            start_at_newest_version(n);
-            n->bootstrap.restart_seq = cluster_meta_mark_dirty(n);
-        } else if (processors_are_mixed(n) && !consensus_is_bft(n->opt.protocol)) {
-            start_at_newest_version(n);
-        }
+        start_at_newest_version(n);
     } else {
         warn_missing_members(n, count);
     }

@@ -2,8 +2,8 @@
  *
  * Invariants:
  * - A group's cluster version never decreases.
- * - The cluster version is raised only by an entry of group 0 that every member could apply when it was written. The
- *   leaders of the other groups follow when they learn of it.
+ * - After the bootstrap, the cluster version is raised only by an entry of group 0 that every member could apply when
+ *   it was written. The leaders of the other groups follow when they learn of it.
  * - An entry of a version above 1 has its own type, ENTRY_VERSIONED. A program of cluster version 1 accepts that type
  *   neither from a link nor from a disk, so it can refuse such an entry but never apply it wrongly. */
 #include "nodes/base_node/membership/cluster_version.h"
@@ -238,6 +238,16 @@ static const char *first_member_lacking(struct node *n, uint32_t version, bool *
     return NULL;
 }
 
+uint32_t cluster_version_supported(struct node *n)
+{
+    bool unreachable;
+    uint32_t version = n->opt.version_max;
+    while (version > n->cluster_version && first_member_lacking(n, version, &unreachable) != NULL) {
+        version--;
+    }
+    return version;
+}
+
 static void refuse_older(struct buf *reply, const char *name, uint32_t version)
 {
     resp_error(reply, "ERR", "%s does not yet support cluster version %u: upgrade that node first", name, version);
@@ -269,8 +279,8 @@ static void propose(struct node *n, struct node_group *g, uint32_t version)
 
 bool cluster_version_bootstrap(struct node *n, struct node_group *g)
 {
-    bool unreachable, newest = first_member_lacking(n, n->opt.version_max, &unreachable) == NULL;
-    if (newest && cluster_version_of(n, g) < n->opt.version_max) {
+    bool newest = cluster_version_supported(n) == n->opt.version_max;
+    if (newest && g->cluster_version < n->opt.version_max) {
         propose(n, g, n->opt.version_max);
     } else if (n->keyspace_layout.single && cluster_version_of(n, g) < FEATURE_ENGINE) {
         /* Every member supports this version, and it keeps older releases from restoring the cluster's backups. */

@@ -189,15 +189,6 @@ static bool has_other_processor(const struct node *n, const struct node_peer *p)
     return peer_linked(p) && p->processor.kind != PROCESSOR_UNKNOWN && p->processor.kind != n->opt.processor;
 }
 
-bool processors_are_mixed(const struct node *n)
-{
-    bool mixed = false;
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        mixed = mixed || has_other_processor(n, &n->peers[i]);
-    }
-    return mixed;
-}
-
 /* --- Making way for a peer with another processor */
 
 bool processors_want_snapshot(const struct node *n, const struct node_group *g)

@@ -1,0 +1,93 @@
+/* Tests the cluster version with which a cluster is created, and that only an operator raises it later under Raft. */
+#include "four_nodes.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <cmocka.h>
+
+enum { LAST = FOUR - 1, PREVIOUS = CLUSTER_VERSION_NEWEST - 1, ABSENCE_MS = 4000 };
+
+static void assert_version(struct four *f, uint32_t version)
+{
+    for (int n = 0; n < FOUR; n++) {
+        assert_int_equal(four_node(f, n)->cluster_version, version);
+        assert_int_equal(four_node(f, n)->groups[0].cluster_version, version);
+    }
+}
+
+static void start_over(struct four *f)
+{
+    for (int n = 0; n < FOUR; n++) {
+        four_kill(f, n);
+        four_wipe_disk(f, n);
+    }
+    for (int n = 0; n < FOUR; n++) {
+        four_restart(f, n);
+    }
+}
+
+/* Crashes a node in each of the milliseconds of the bootstrap, and once afterwards. */
+static void check_restarts(struct four *f)
+{
+    bool created = false;
+    for (uint64_t ms = 1; !created; ms++) {
+        start_over(f);
+        four_run(f, ms);
+        created = four_node(f, LAST)->groups[0].hosted;
+        four_kill(f, LAST);
+        four_run(f, ABSENCE_MS);
+        four_restart(f, LAST);
+        four_run(f, 2000);
+        assert_version(f, CLUSTER_VERSION_NEWEST);
+    }
+    four_stop(f);
+}
+
+static void shard(int n, struct node_options *options)
+{
+    (void)n;
+    options->keyspace = KEYSPACE_SHARDED;
+}
+
+static void a_restart_does_not_lower_the_version(void **state)
+{
+    (void)state;
+    check_restarts(four_start_raft());
+    check_restarts(four_start_raft_with(shard));
+    check_restarts(four_start());
+}
+
+static void one_older_node(int n, struct node_options *options)
+{
+    options->version_max = n == LAST ? PREVIOUS : CLUSTER_VERSION_NEWEST;
+}
+
+static void an_upgraded_cluster_waits_for_the_operator(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft_with(one_older_node);
+    four_run(f, ABSENCE_MS);
+    assert_int_equal(cluster_version_supported(four_node(f, 0)), PREVIOUS);
+    four_kill(f, LAST);
+    four_options(f, LAST)->version_max = CLUSTER_VERSION_NEWEST;
+    four_restart(f, LAST);
+    four_run(f, 10000);
+    assert_version(f, PREVIOUS);
+    assert_int_equal(cluster_version_supported(four_node(f, 0)), CLUSTER_VERSION_NEWEST);
+    assert_string_equal(four_ask(f, 0, 0, "CLUSTER.UPGRADE"), "+OK\r\n");
+    four_run(f, 100);
+    assert_version(f, CLUSTER_VERSION_NEWEST);
+    four_stop(f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_restart_does_not_lower_the_version),
+        cmocka_unit_test(an_upgraded_cluster_waits_for_the_operator),
+    };
+    return cmocka_run_group_tests_name("new_cluster", tests, NULL, NULL);
+}
