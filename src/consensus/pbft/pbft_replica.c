@@ -181,8 +181,9 @@ static const char *msg_invalid(const struct consensus_msg *m)
 
 static void msg_facts(const struct consensus_msg *m, struct consensus_msg_facts *out)
 {
-    (void)m;
-    *out = (struct consensus_msg_facts){.to_member = false};
+    struct pbft_status_msg status;
+    bool is_status = m->type == PBFT_STATUS && pbft_status_get(m->data, &status);
+    *out = (struct consensus_msg_facts){.votes = is_status && !status.lost, .recovers = is_status && status.lost};
 }
 
 /* Maps the core's reason for refusing a message to the category that is counted, by the suffix of the reason. */
@@ -249,6 +250,18 @@ static void on_pause(struct replica *r, uint64_t ms, uint64_t length_ms, uint64_
 {
     replica_clock(r, now_ms);
     pbft_on_pause(r->core, ms, length_ms);
+}
+
+/* A replica that has cast votes which its records lack recovers as after the loss of its disk. */
+static void set_may_vote(struct replica *r, bool may_vote)
+{
+    struct pbft *c = r->core;
+    if (!may_vote && !c->lost) {
+        c->lost = true;
+        c->lost_until = 0;
+        c->nonce = prng_u64(&c->prng) | 1;
+        pbft_write_lost(c);
+    }
 }
 
 static void set_disk_delay(struct replica *r, uint64_t ms)
@@ -443,6 +456,7 @@ const struct protocol PBFT = {
     .check = check,
     .on_pause = on_pause,
     .set_disk_delay = set_disk_delay,
+    .set_may_vote = set_may_vote,
     .peer_lost = peer_lost,
     .peers = peers,
     .facts = facts,

@@ -312,7 +312,7 @@ bool raft_step(struct replica *c, const struct consensus_msg *msg, bool short_of
         m.no_answer = true;
     }
     advance_clock(c, now_ms);
-    if (m.from != c->o.self && m.from != 0) {
+    if (m.from != c->o.self && m.from != 0 && raft_check_sender_disk(c, &m, msg->from_disk)) {
         on_msg(c, &m);
     }
     return true;

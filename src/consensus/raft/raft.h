@@ -32,6 +32,7 @@ enum raft_answer { ANSWER_NONE, ANSWER_YES, ANSWER_NO };
 struct raft_peer {
     node_id_t id;
     bool voter;
+    uint64_t disk;         /* The data directory that its last message came from; 0 if it is not known. */
     enum raft_answer vote; /* in the current (pre-)campaign */
 
     enum raft_peer_state state;
@@ -292,6 +293,9 @@ void raft_config_refresh(struct replica *c);
 bool raft_config_needs_repeat(const struct replica *c, uint32_t at);
 
 /* raft_recovery.c */
+/* Checks the data directory `disk` that a message comes from against the configuration, and marks the message if they
+ * differ. Returns false if the message must be dropped. */
+bool raft_check_sender_disk(struct replica *c, struct raft_msg *m, uint64_t disk);
 void raft_voter_lost(struct replica *c, node_id_t voter, uint64_t disk);
 /* Returns the member that an uncommitted entry has removed from a group that now has two voters, or 0. */
 node_id_t raft_witness(const struct replica *c);

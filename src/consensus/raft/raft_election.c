@@ -232,7 +232,7 @@ static bool is_log_new_enough(struct replica *c, const struct raft_msg *m)
     /* The only voter has every committed entry. It asks a learner if it has forgotten that the learner's demotion was
      * committed. The learner cannot stand any more, so its uncommitted entries must not keep it from agreeing. */
     const struct raft_peer *p = raft_peer(c, m->from);
-    if (c->n_voters == 1 && p != NULL && p->voter) {
+    if (c->n_voters == 1 && p != NULL && p->voter && !m->other_disk) {
         return true;
     }
     uint64_t last_term = entry_log_last_term(&c->log);
@@ -309,7 +309,7 @@ void raft_on_vote(struct replica *c, const struct raft_msg *m)
     }
     /* "If votedFor is null or candidateId, and candidate's log is at least as up-to-date" (5.2, 5.4.1). Asked again by
      * the candidate it voted for, a voter says yes again: the first answer may have been lost (S19). */
-    bool again = c->vote == m->from && !MUTANT("S19");
+    bool again = c->vote == m->from && (!m->other_disk || is_log_new_enough(c, m)) && !MUTANT("S19");
     bool grant = again || (c->vote == 0 && c->leader == 0 && is_log_new_enough(c, m));
     if (grant && !again) {
         syn_assert(c->role == ROLE_FOLLOWER || c->role == ROLE_LEARNER || c->role == ROLE_PRE_CANDIDATE);

@@ -150,6 +150,7 @@ void raft_msg_facts(const struct consensus_msg *msg, struct consensus_msg_facts 
     *out = (struct consensus_msg_facts){
         .entries = msg->type == MSG_APPEND, .chunk = msg->type == MSG_SNAPSHOT, .term = n[AT_TERM]};
     out->to_member = out->entries || out->chunk || msg->type == MSG_HEARTBEAT;
+    out->grants_pre_vote = msg->type == MSG_PRE_VOTE_REPLY && granted;
     if (msg->type == MSG_VOTE) {
         out->promise = "its own candidacy";
         out->vote = msg->from;

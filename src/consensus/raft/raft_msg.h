@@ -55,6 +55,8 @@ struct raft_msg {
     /* In the reply to an append, heartbeat or snapshot: the sender has lost its disk and must not count towards a
      * majority (raft.md, P8). */
     bool amnesiac;
+    /* The receiver's configuration names another data directory for the sender. This is not sent. */
+    bool other_disk;
     uint32_t n_entries; /* Append: the number of entries in `data`. */
     slice_t data;       /* The encoded entries, or the snapshot chunk. */
 };

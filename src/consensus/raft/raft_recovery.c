@@ -1,4 +1,5 @@
-/* Elects a leader in a group of two voters after one of them has lost its disk (docs/internals/raft.md, "Two voters").
+/* Keeps a replaced disk out of every quorum, and elects a leader in a group of two voters after one of them has lost
+ * its disk (docs/internals/raft.md, "A replaced disk" and "Two voters").
  *
  * Every quorum of two voters includes both, so the survivor has every entry that they have committed, and nobody can
  * be elected without it. It therefore needs no vote from the lost voter. If the entry that left two voters may be
@@ -17,6 +18,27 @@ static const struct consensus_config *oldest_possible_config(const struct replic
 {
     const struct raft_config_at *last = &c->configs[c->n_configs - 1];
     return last->index > c->commit ? &last[-1].config : &last->config;
+}
+
+bool raft_check_sender_disk(struct replica *c, struct raft_msg *m, uint64_t disk)
+{
+    const struct consensus_member *member = raft_config_find(raft_config_now(c), m->from);
+    member =
+        member != NULL ? member : raft_config_find(oldest_possible_config(c), m->from); /* It may be the witness. */
+    m->other_disk = member != NULL && member->disk != 0 && disk != 0 && member->disk != disk;
+    m->amnesiac |= m->other_disk;
+    struct raft_peer *p = raft_peer(c, m->from);
+    if (p != NULL && p->disk != disk) {
+        /* What one disk has acknowledged must not be credited to another. */
+        if (c->role == ROLE_LEADER && p->disk != 0) {
+            raft_wake(c);
+            raft_peer_reset(c, p);
+            p->amnesiac = m->other_disk;
+        }
+        p->disk = disk;
+    }
+    bool is_vote = (m->type == MSG_PRE_VOTE_REPLY || m->type == MSG_VOTE_REPLY) && !m->reject;
+    return !(is_vote && m->other_disk);
 }
 
 node_id_t raft_witness(const struct replica *c)
