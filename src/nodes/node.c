@@ -175,6 +175,7 @@ static void node_timers(struct node *n)
         schedule_mark_all(n); /* The duties below may change any group. */
         peers_duty(n);
         wall_clock_update(n);
+        link_health_duty(n, HOUSEKEEPING_MS);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             struct node_group *g = &n->groups[i];
             bool fixed = consensus_is_bft(n->opt.protocol); /* members */
@@ -187,6 +188,7 @@ static void node_timers(struct node *n)
             } else if (g->hosted) {
                 members_duty(n, g);
                 old_copy_duty(n, g);
+                replaced_disk_duty(n, g);
                 rejoin_ask(n, g);
                 settled_duty(n, g);
                 services_call(cron, n, g);

@@ -27,6 +27,7 @@ struct four_conn {
 struct four_node {
     uint64_t write_ms, writing_seq, writing_since_ms; /* see four_slow_log() */
     bool up, cut, paused, log_stalled;
+    bool held[FOUR]; /* Its frames to these nodes wait. */
     enum four_disk disk;
     int64_t wall_ahead_ms;
     uint64_t busy_since_ms;       /* 0 if the node is not busy. */
@@ -267,7 +268,7 @@ static void settle(struct four *f, int n)
 
 static void deliver(struct four *f, struct four_link *l, int end)
 {
-    if (f->nodes[l->node[!end]].paused) {
+    if (f->nodes[l->node[!end]].paused || f->nodes[l->node[end]].held[l->node[!end]]) {
         return;
     }
     struct buf all = l->sent[end];
@@ -503,6 +504,11 @@ void four_cut(struct four *f, int n, bool off)
 {
     f->nodes[n].cut = off;
     end_links(f, n);
+}
+
+void four_hold(struct four *f, int from, int to, bool held)
+{
+    f->nodes[from].held[to] = held;
 }
 
 void four_close_links_gracefully(struct four *f)

@@ -63,6 +63,9 @@ void four_half_close(struct four *f, int n, int conn);
 /* Isolates node n from the other nodes if `off` is true, and ends the isolation otherwise. Both close its links. */
 void four_cut(struct four *f, int n, bool off);
 
+/* While `held` is true, the frames from node `from` to node `to` wait, as they do behind a lost packet. */
+void four_hold(struct four *f, int from, int to, bool held);
+
 /* From now on, the frames that a node has sent before it closes a link still arrive. By default they are lost. */
 void four_close_links_gracefully(struct four *f);
 

@@ -288,6 +288,7 @@ static void trace_election(struct node *n, const struct node_group *g, uint64_t 
 static void group_notice(struct node *n, struct node_group *g)
 {
     struct consensus_status st;
+    replaced_disk_check_own(n, g);
     if (n->cluster_version >= FEATURE_PBFT_PRE_VOTE) {
         consensus_enable_pre_vote(g->consensus);
     }

@@ -179,7 +179,8 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
 {
     struct node_peer *p = node_peer_of(n, h->node);
     uint64_t origin = node_origin(h->uuid, h->incarnation);
-    if (p->origin != 0 && p->origin != origin) {
+    bool restarted = p->origin != 0 && p->origin != origin;
+    if (restarted) {
         services_origin_gone(n, p->origin);
         reads_forget(n, h->node);
         services_peer_restarted(n, h->node);
@@ -205,6 +206,8 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     l->hello_seen = true;
     p->dialling = false;
     peer_replace_link(n, p, l);
+    link_health_on_link_up(n, p, restarted);
+    p->disks.suspected_ms = 0;
     p->heard_ms = n->now_ms;
     p->gone_told = false;
     node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with %s%s", node_name_of(n, h->node), h->fresh ? ", which started empty" : "");
@@ -380,7 +383,7 @@ void links_partial_frame(struct node *n, link_id_t id)
     struct link *l = link_find(n, id);
     struct node_peer *p = l != NULL ? node_peer_of(n, l->peer) : NULL;
     if (p != NULL && p->link == id && l->hello_seen && !is_stale(n, l, p)) {
-        p->heard_ms = n->now_ms;
+        link_health_on_data(n, p);
     }
 }
 
@@ -427,7 +430,7 @@ bool links_frame(struct node *n, link_id_t id, slice_t body)
         return false;
     }
     if (p != NULL && l->hello_seen) {
-        p->heard_ms = n->now_ms;
+        link_health_on_data(n, p);
     }
     for (const struct peer_msg *m; (m = frame_take(&frame)) != NULL;) {
         on_message(n, l, m);
@@ -452,6 +455,7 @@ void links_down(struct node *n, link_id_t id)
     struct node_peer *p = node_peer_of(n, l->peer);
     map_remove(&n->links, &l->by_id);
     if (p != NULL && p->link == id) {
+        link_health_on_link_down(n, p);
         p->link = 0;
         p->macs = NULL;
         p->hello_seen = false;
@@ -551,6 +555,7 @@ void links_timers(struct node *n)
         link_timers(n, p);
         if (keepalive && peer_linked(p)) {
             members_keepalive(n, p); /* quiesced groups say nothing; the link must still be heard */
+            link_health_send(n, p);
         }
     }
 }

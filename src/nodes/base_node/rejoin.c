@@ -52,6 +52,11 @@ static void remember(struct node *n, struct node_group *g)
     n->n_rejoin_writes++;
 }
 
+void rejoin_update_vote(struct node_group *g)
+{
+    consensus_set_may_vote(g->consensus, !g->amnesiac && g->rejoin_log_seq == 0 && !g->disk_replaced);
+}
+
 /* Only now it may vote and be counted: were its disk still to say that it forgets, a leader could make a voter of it that the next start takes back. */
 void rejoin_persisted(struct node *n)
 {
@@ -60,7 +65,7 @@ void rejoin_persisted(struct node *n)
         if (g->rejoin_log_seq != 0 && g->rejoin_log_seq <= n->log_done) {
             g->rejoin_log_seq = 0;
             n->n_rejoin_writes--;
-            consensus_set_may_vote(g->consensus, true);
+            rejoin_update_vote(g);
             group_touch(n, g);
         }
     }
@@ -90,7 +95,7 @@ bool group_is_whole(const struct node *n, const struct node_group *g)
     struct consensus_status st;
     consensus_status(g->consensus, &st);
     int at = config_find(c, n->opt.self);
-    return !g->amnesiac && !st.lost && (at < 0 || c->members[at].voter);
+    return !g->amnesiac && !g->disk_replaced && !st.lost && (at < 0 || c->members[at].voter);
 }
 
 bool group_is_awaited(const struct node *n, const struct node_group *g)
@@ -128,7 +133,7 @@ void rejoin_report_no_replica(struct node *n, const struct node_group *g, struct
 
 void rejoin_ask(struct node *n, struct node_group *g)
 {
-    if (!g->amnesiac || n->now_ms < g->rejoin_retry_ms) {
+    if (!(g->amnesiac || g->disk_replaced) || n->now_ms < g->rejoin_retry_ms) {
         return;
     }
     g->rejoin_retry_ms = n->now_ms + REJOIN_EVERY_MS;

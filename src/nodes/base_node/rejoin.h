@@ -34,6 +34,9 @@ bool group_is_awaited(const struct node *n, const struct node_group *g);
  * or not in the configuration at all. Returns false if the group has no consensus object. */
 bool group_is_whole(const struct node *n, const struct node_group *g);
 
+/* Tells consensus whether the replica may vote. Call it when one of the reasons against that has changed. */
+void rejoin_update_vote(struct node_group *g);
+
 /* Allows each rejoined replica to vote, once the log record of its rejoin is durable. Call it after each completed log
  * write. */
 void rejoin_persisted(struct node *n);

@@ -123,7 +123,11 @@ static void info_synaxis(struct node *n, struct buf *b)
     char status[320];
     node_status_line(n, status, sizeof status);
     buf_printf(b, "groups_moving:%u\r\nnode_status:%s\r\n", moving, status);
-    buf_printf(b, "node_warning:%s\r\n", node_warning(n));
+    buf_append_str(b, "node_warning:");
+    if (!link_health_describe(n, b)) {
+        buf_append_str(b, node_warning(n));
+    }
+    buf_append_str(b, "\r\n");
     members_info_removed(n, b);
 }
 

@@ -29,6 +29,10 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
         return false; /* or one that was removed, and ends as soon as its leader says so */
     }
     consensus_status(g->consensus, &st);
+    if (n->now_ms < g->disk_replaced_until_ms && (st.leader == 0 || st.catching_up || !group_is_whole(n, g))) {
+        snprintf(why, size, "group %u: this data directory was replaced by another one; it counts again once the other replicas have brought it up to date", g->id);
+        return true;
+    }
     if (st.leader == 0 && !st.follows) {
         snprintf(why, size, "group %u: %s", g->id, st.why_no_leader != NULL ? st.why_no_leader : "no leader");
         return true;

@@ -135,7 +135,7 @@ static bool others_have_room(struct node *n)
 bool sentinel_serves(struct node *n)
 {
     /* A node sends drivers away from its full disk only if they have somewhere to go. */
-    if (!node_can_serve(n) || (n->space_low && others_have_room(n))) {
+    if (!node_can_serve(n) || n->link_health.shunned || (n->space_low && others_have_room(n))) {
         return false;
     }
     struct sentinel *s = n->doors->sentinel;

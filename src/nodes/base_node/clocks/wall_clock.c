@@ -14,6 +14,9 @@ enum {
     POLL_MS = 2000,
     SAMPLE_TTL_MS = 30000,
     PRECISE_MS = 400,
+    WRONG_MS = 2000, /* A clock is wrong if it is this far outside the agreed interval. */
+    /* When all clocks are set at once, each is outvoted by its samples of the others until the next poll. */
+    OUTVOTED_MS = POLL_MS + PRECISE_MS,
 };
 
 /* A peer's Unix time above this value is refused, so that sums and differences of times cannot overflow. */
@@ -76,6 +79,24 @@ static int compare_offsets(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+/* Returns how far this node's clock is ahead of the agreed interval, or 0 if it is near it. */
+static int64_t distance_ms(const struct node *n)
+{
+    int64_t own = (int64_t)(n->wall_ms - n->now_ms);
+    int64_t ahead_ms = own - n->wall.agreed.high_ms, behind_ms = n->wall.agreed.low_ms - own;
+    return ahead_ms > WRONG_MS ? ahead_ms : behind_ms > WRONG_MS ? -behind_ms : 0;
+}
+
+int64_t wall_clock_error_ms(const struct node *n)
+{
+    if (consensus_is_bft(n->opt.protocol) && n->groups[0].consensus != NULL) {
+        struct consensus_status status;
+        consensus_status(n->groups[0].consensus, &status);
+        return status.clock_off_ms;
+    }
+    return n->wall.outvoted_ms != 0 && n->now_ms >= n->wall.outvoted_ms + OUTVOTED_MS ? distance_ms(n) : 0;
+}
+
 void wall_clock_update(struct node *n)
 {
     int64_t low[NODE_PEERS_MAX + 1], high[NODE_PEERS_MAX + 1];
@@ -98,6 +119,7 @@ void wall_clock_update(struct node *n)
     uint32_t majority = count / 2 + 1;
     n->wall.agreed = (struct wall_offsets){low[count - majority], high[majority - 1]};
     n->wall.clocks = count;
+    n->wall.outvoted_ms = distance_ms(n) == 0 ? 0 : n->wall.outvoted_ms != 0 ? n->wall.outvoted_ms : n->now_ms;
     schedule_mark_all(n);
 }
 

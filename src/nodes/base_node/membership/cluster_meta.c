@@ -95,10 +95,12 @@ static void encode(struct node *n, struct buf *out)
         struct node_peer *p = &n->peers[i];
         if (p->member.id != 0) {
             member_encode(&p->member, out);
-            buf_put_u64(out, p->uuid);
-            buf_put_u64(out, p->incarnation);
-            buf_put_u64(out, p->boot_id);
-            buf_put_u64(out, p->log_blocks);
+            /* Under PBFT, a directory takes the place of the last one only when it votes (replaced_disk.h). */
+            bool is_current = p->disks.voting == 0 || p->disks.voting == p->uuid;
+            buf_put_u64(out, is_current ? p->uuid : p->disks.voting);
+            buf_put_u64(out, is_current ? p->incarnation : 0);
+            buf_put_u64(out, is_current ? p->boot_id : 0);
+            buf_put_u64(out, is_current ? p->log_blocks : 0);
             p->log_blocks_persisted = p->log_blocks;
         }
     }
@@ -170,6 +172,7 @@ static void decode_peers(struct node *n, struct reader *r)
         struct node_peer *p = node_peer_of(n, m.id);
         if (r->ok && p != NULL) {
             p->uuid = uuid;
+            p->disks.voting = consensus_is_bft(n->opt.protocol) && n->meta.bootstrapped ? uuid : 0;
             p->incarnation = incarnation;
             p->boot_id = boot_id;
             p->log_blocks = p->log_blocks_persisted = blocks;

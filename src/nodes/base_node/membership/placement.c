@@ -275,6 +275,16 @@ static bool transfer_to_member(struct node *n, struct node_group *g)
     return false;
 }
 
+/* A learner that was added before its node had connected has no disk ID yet. It needs one before it votes, or any of
+ * that node's disks would count. */
+static void promote(struct node *n, struct node_group *g, struct consensus_config *next, int at)
+{
+    struct consensus_member *m = &next->members[at];
+    m->voter = m->disk != 0;
+    m->disk = m->voter ? m->disk : node_peer_of(n, m->id)->uuid;
+    replicas_change(n, g, next, m->voter ? "promoting" : "recording the disk of", m->id);
+}
+
 /* Makes one change from the current configuration towards `target`. Additions come before removals. */
 static void step_towards(struct node *n, struct node_group *g, const struct consensus_config *target)
 {
@@ -291,8 +301,7 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
         if (at < 0 || !next.members[at].voter) {
             growing = true;
             if (at >= 0 && caught_up(n, g, id)) {
-                next.members[at].voter = true;
-                replicas_change(n, g, &next, "promoting", id);
+                promote(n, g, &next, at);
                 return;
             }
             /* A node that started with an empty disk after this one was removed does not know this one, and refuses its
@@ -362,7 +371,7 @@ static void transfer_to_preferred(struct node *n, struct node_group *g)
         g->transfer_retry_ms = n->now_ms + ROOM_STABLE_MS;
     }
     if (preferred == 0 || preferred == n->opt.self || n->stopping || n->now_ms - g->led_since_ms < STABLE_MS ||
-        n->now_ms < g->transfer_retry_ms ||
+        n->now_ms < g->transfer_retry_ms || link_health_distrusts(n, node_peer_of(n, preferred)) ||
         peer_has_condition(n, node_peer_of(n, preferred), CONDITION_UNFIT_TO_LEAD)) {
         return;
     }

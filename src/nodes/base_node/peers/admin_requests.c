@@ -17,10 +17,11 @@
 bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op)
 {
     static const uint8_t FIRST_VERSION[UINT8_MAX + 1] = {
-        [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,       [ADMIN_DIGESTS] = FEATURE_DIGESTS,
-        [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,      [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
-        [ADMIN_CONDITION] = CONDITION_FIRST_VERSION, [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
-        [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,
+        [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,         [ADMIN_DIGESTS] = FEATURE_DIGESTS,
+        [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,        [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
+        [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,   [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
+        [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,    [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
+        [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS,
     };
     if (to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[op.ptr[1]]) {
         return false;
@@ -36,9 +37,10 @@ bool admin_for_any_node(slice_t op)
                        op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL)) {
         return true;
     }
-    return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
-                          op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY ||
-                          op.ptr[1] == ADMIN_CLIENT_PAUSE);
+    return op.len > 1 &&
+           (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
+            op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY ||
+            op.ptr[1] == ADMIN_CLIENT_PAUSE || op.ptr[1] == ADMIN_LINKS || op.ptr[1] == ADMIN_REPLACED_DISK);
 }
 
 /* Handles a request that only informs this node. Returns false if it is of another kind. `from` may be NULL. */
@@ -54,6 +56,10 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
         peer_condition_receive(n, from, r);
     } else if (code == ADMIN_MASTER && from != NULL) {
         master_choice_receive(n, from, r);
+    } else if (code == ADMIN_LINKS && from != NULL) {
+        link_health_receive(n, from, r);
+    } else if (code == ADMIN_REPLACED_DISK && from != NULL) {
+        replaced_disk_on_notice(n, g, from);
     } else if (code == ADMIN_REFERRAL) {
         master_choice_receive_referral(n, r);
     } else {
@@ -95,6 +101,7 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         if (p != NULL) {
             cluster_version_receive(n, p, &r);
             master_choice_update(n);
+            link_health_send(n, p);
         }
         resp_simple(reply, "OK");
     } else if (receive_notice(n, g, node_peer_of(n, from), code, &r)) {

@@ -56,6 +56,7 @@ void links_flush(struct node *n)
         if (p->out.len == 0 || !peer_linked(p)) {
             continue;
         }
+        link_health_on_send(n, p);
         metrics_add(&n->metrics, METRIC_PEER_FRAMES_OUT_TOTAL, p->frames);
         metrics_add(&n->metrics, METRIC_PEER_BYTES_OUT_TOTAL, p->out.len);
         struct effect *e = effects_add(n->fx, EF_LINK_SEND);

@@ -27,9 +27,14 @@ static void on_consensus(struct node *n, struct node_peer *p, const struct conse
     if (!g->hosted && (bootstrap_expects(n, p) || !facts.to_member || !retire_rehost(n, g))) {
         return; /* as if it had been lost */
     }
+    if (!replaced_disk_admits(n, g, p, &facts)) {
+        return;
+    }
+    struct consensus_msg received = *m;
+    received.from_disk = p->uuid;
     g->leader_msgs += facts.to_member;
     consensus_read_until(g->consensus, n->read_ms);
-    if (!consensus_step(g->consensus, m, node_memory_above(n, 5) || disk_is_overloaded(n), n->now_ms)) {
+    if (!consensus_step(g->consensus, &received, node_memory_above(n, 5) || disk_is_overloaded(n), n->now_ms)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         schedule_mark(n, g->id);
         return;
@@ -79,7 +84,8 @@ static bool is_own_report(const struct peer_forward *f)
     slice_t op = f->payload;
     return f->kind == FORWARD_ADMIN && op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
            (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE ||
-            op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL);
+            op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL ||
+            op.ptr[1] == ADMIN_LINKS || op.ptr[1] == ADMIN_REPLACED_DISK);
 }
 
 void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct peer_msg *m)

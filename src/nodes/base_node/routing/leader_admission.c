@@ -77,7 +77,8 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
             return;
         }
         if (admin_execute(n, g, p->member.id, f->payload, &reply)) {
-            if (peer_linked(p)) { /* Executing the request may have closed the link. */
+            /* Nobody awaits the reply to a notice, and executing a request may have closed the link. */
+            if (f->req != 0 && peer_linked(p)) {
                 reply_send(n, p, f->req, reply_from_resp(buf_slice(&reply)));
             }
             buf_fini(&reply);

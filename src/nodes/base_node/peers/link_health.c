@@ -1,0 +1,412 @@
+/* Counts the stalls, breaks and restarts on each link, exchanges the findings, and ranks the members by them
+ * (link_health.h).
+ *
+ * TCP turns lost packets into stalls. A stall is a time without data for which neither node is responsible: the sender
+ * has reported no such gap between its frames, and the receiver has run its timers on time. */
+#include "nodes/base_node/peers/link_health.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_condition.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/node_state.h"
+
+#include <inttypes.h>
+
+/* These bits are sent to peers. */
+enum link_fault { FAULT_DOWN = 1, FAULT_UNRELIABLE = 2, FAULT_RESTARTS = 4 };
+
+enum {
+    SERIES_MIN = 3, /* This many incidents make a fault. */
+    /* An incident continues a series if it follows the last one within this time. */
+    DISRUPTION_GAP_MS = 10 * 1000,
+    RESTART_GAP_MS = 30 * 1000,
+    RESTART_MARGIN_MS = 3000,
+    /* This is below TCP's shortest retransmission timeout of 200 ms, and above a pause that lag_ms can miss. */
+    STALL_MS_MIN = 125,
+    /* An idle link shows few of its faults. Each relapse therefore keeps leaderships from returning for longer. */
+    PROBATION_STEP_MS = 60 * 1000,
+    RELAPSES_MAX = 5,
+    RECOVERED_MS = 1000,
+    RELAPSE_MEMORY_MS = 10 * 60 * 1000,
+    /* The nodes notice a failure at different times, so a difference in rank must last for this many timeouts. */
+    SETTLE_ELECTIONS = 3,
+};
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* --- This node's findings */
+
+static void add_incident(struct incidents *series, uint64_t now_ms, uint64_t gap_ms_max)
+{
+    uint64_t gap_ms = now_ms - series->last_ms;
+    if (series->count == 0 || gap_ms > gap_ms_max) {
+        *series = (struct incidents){0};
+        gap_ms = 0;
+    }
+    series->count += series->count < SERIES_MIN;
+    series->longest_gap_ms = larger(series->longest_gap_ms, gap_ms);
+    series->last_ms = now_ms;
+}
+
+/* Returns true if the peer has crashed `times` in a row, and its process has not yet clearly outlived those. */
+static bool has_restarted(const struct node *n, const struct node_peer *p, uint32_t times)
+{
+    const struct incidents *restarts = &p->health.restarts;
+    return restarts->count >= times && n->now_ms < restarts->last_ms + restarts->longest_gap_ms + RESTART_MARGIN_MS;
+}
+
+static uint8_t own_findings(const struct node *n, const struct node_peer *p)
+{
+    const struct incidents *disruptions = &p->health.disruptions;
+    bool unreliable = disruptions->count == SERIES_MIN && n->now_ms < disruptions->last_ms + DISRUPTION_GAP_MS;
+    bool loops = has_restarted(n, p, SERIES_MIN);
+    return (peer_linked(p) ? 0 : FAULT_DOWN) | (unreliable ? FAULT_UNRELIABLE : 0) | (loops ? FAULT_RESTARTS : 0);
+}
+
+void link_health_on_link_up(struct node *n, struct node_peer *p, bool restarted)
+{
+    struct peer_link_health *h = &p->health;
+    if (h->broke && restarted) {
+        add_incident(&h->restarts, n->now_ms, RESTART_GAP_MS);
+    } else if (h->broke) {
+        add_incident(&h->disruptions, n->now_ms, DISRUPTION_GAP_MS);
+    }
+    h->gaps = (struct link_gaps){.sent_ms = n->now_ms, .lag_ms = {n->link_health.lag_ms, n->link_health.lag_ms}};
+}
+
+void link_health_on_link_down(struct node *n, struct node_peer *p)
+{
+    /* Nodes also close links while they agree on a new cluster, and when they shut down. */
+    p->health.broke = !n->bootstrap.waiting && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
+    p->health.report = (struct link_report){0};
+    p->health.report_ms = 0;
+}
+
+void link_health_on_data(const struct node *n, struct node_peer *p)
+{
+    p->health.gaps.receive_gap_ms = larger(p->health.gaps.receive_gap_ms, n->now_ms - p->heard_ms);
+    p->heard_ms = n->now_ms;
+}
+
+void link_health_on_send(const struct node *n, struct node_peer *p)
+{
+    struct link_gaps *gaps = &p->health.gaps;
+    gaps->send_gap_ms = larger(gaps->send_gap_ms, n->now_ms - gaps->sent_ms);
+    gaps->sent_ms = n->now_ms;
+}
+
+/* Ends a period, in which the peer's longest gap was `peer_gap_ms`, and judges the one before it. A pause of either
+ * process at the end of a period shows only in the next. */
+static void end_period(struct node *n, struct peer_link_health *h, uint64_t peer_gap_ms)
+{
+    struct link_gaps *gaps = &h->gaps;
+    uint64_t explained_ms = larger(peer_gap_ms, gaps->last_peer_gap_ms) + n->link_health.lag_ms - gaps->lag_ms[0];
+    bool was_paused = n->now_ms - n->link_health.duty_ms > STALL_MS_MIN; /* lag_ms does not include that yet. */
+    if (!was_paused && gaps->last_receive_gap_ms >= explained_ms + larger(STALL_MS_MIN, n->opt.election_ms_min / 2)) {
+        add_incident(&h->disruptions, n->now_ms, DISRUPTION_GAP_MS);
+    }
+    gaps->last_receive_gap_ms = gaps->receive_gap_ms;
+    gaps->last_peer_gap_ms = peer_gap_ms;
+    gaps->receive_gap_ms = 0;
+    gaps->lag_ms[0] = gaps->lag_ms[1];
+    gaps->lag_ms[1] = n->link_health.lag_ms;
+}
+
+/* --- Reports */
+
+static void make_report(const struct node *n, struct link_report *out)
+{
+    *out = (struct link_report){.wrong_clock = wall_clock_error_ms(n) != 0};
+    for (const struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
+        uint8_t faults = own_findings(n, p);
+        if (faults != 0 && node_is_member(n, p->member.id)) {
+            out->peers[out->count] = p->member.id;
+            out->faults[out->count++] = faults;
+        }
+    }
+}
+
+void link_health_send(struct node *n, struct node_peer *p)
+{
+    if (n->opt.version_max < FEATURE_FAULT_REPORTS) {
+        return;
+    }
+    struct link_report report;
+    struct buf op = {0};
+    make_report(n, &report);
+    link_health_on_send(n, p);
+    buf_put_u8(&op, SERVICE_ADMIN);
+    buf_put_u8(&op, ADMIN_LINKS);
+    buf_put_u32(&op, (uint32_t)p->health.gaps.send_gap_ms);
+    buf_put_u8(&op, report.wrong_clock);
+    buf_put_u8(&op, report.count);
+    for (uint32_t i = 0; i < report.count; i++) {
+        buf_put_u32(&op, report.peers[i]);
+        buf_put_u8(&op, report.faults[i]);
+    }
+    if (admin_notify(n, p, 0, buf_slice(&op))) {
+        p->health.gaps.send_gap_ms = 0;
+    }
+    buf_fini(&op);
+}
+
+/* --- Ranking */
+
+/* The findings of all nodes. Each element is a set of members, and both are numbered as in node_options.members. */
+struct findings {
+    uint64_t bad_links[NODE_MEMBERS_MAX], unreliable_links[NODE_MEMBERS_MAX], restart_witnesses[NODE_MEMBERS_MAX];
+    uint64_t wrong_clocks;
+};
+
+static uint64_t bit(ptrdiff_t member)
+{
+    return UINT64_C(1) << member;
+}
+
+static uint32_t size_of(uint64_t set)
+{
+    return (uint32_t)__builtin_popcountll(set);
+}
+
+/* A link is as bad as either end says. One node can thus spoil only its own links, and lowers its own rank by that. */
+static void add_report(struct node *n, struct findings *all, uint32_t from, const struct link_report *report)
+{
+    all->wrong_clocks |= report->wrong_clock ? bit(from) : 0;
+    for (uint32_t i = 0; i < report->count; i++) {
+        const struct node_member *member = node_member_of(n, report->peers[i]);
+        if (member == NULL) {
+            continue;
+        }
+        ptrdiff_t to = member - n->opt.members;
+        if (report->faults[i] & (FAULT_DOWN | FAULT_UNRELIABLE)) {
+            all->bad_links[from] |= bit(to);
+            all->bad_links[to] |= bit(from);
+        }
+        if (report->faults[i] & FAULT_UNRELIABLE) {
+            all->unreliable_links[from] |= bit(to);
+            all->unreliable_links[to] |= bit(from);
+        }
+        all->restart_witnesses[to] |= report->faults[i] & FAULT_RESTARTS ? bit(from) : 0;
+    }
+}
+
+/* Returns how many of the reports may be lies. */
+static uint32_t liars_max(const struct node *n)
+{
+    return consensus_is_bft(n->opt.protocol) ? faults_tolerated(n->faults, n->opt.n_members) : 0;
+}
+
+/* Links weigh more than the clock, because a node cannot serve at all without a link to the leader. */
+static struct standing standing_of(const struct node *n, const struct findings *all, ptrdiff_t member)
+{
+    return (struct standing){.rank = 2 * (NODE_MEMBERS_MAX - size_of(all->bad_links[member])) +
+                                     !(all->wrong_clocks & bit(member)),
+                             .unreliable_links = size_of(all->unreliable_links[member]),
+                             .keeps_restarting = size_of(all->restart_witnesses[member]) > liars_max(n)};
+}
+
+/* Returns true if the node has more unreliable links than the other ends can be blamed for. */
+static bool has_bad_network(const struct node *n, const struct standing *standing)
+{
+    return standing->unreliable_links > larger(1, liars_max(n));
+}
+
+static void set_unreliable(struct node *n, struct node_peer *p, bool unreliable)
+{
+    if (unreliable && !p->health.unreliable) {
+        node_log(n, LOG_WARN, ABOUT_PEER(LINK_LOST, p->member.id),
+                 "the link with %s keeps stalling or breaking: check the network for packet loss", p->member.name);
+    }
+    p->health.unreliable = unreliable;
+}
+
+static void count_relapses(const struct node *n, struct peer_link_health *h)
+{
+    if (h->standing.unreliable_links <= n->link_health.standing.unreliable_links) {
+        return;
+    }
+    if (h->unreliable_ms == 0 || n->now_ms > h->unreliable_ms + RELAPSE_MEMORY_MS) {
+        h->relapses = 0;
+    } else if (n->now_ms > h->unreliable_ms + RECOVERED_MS) {
+        h->relapses += h->relapses < RELAPSES_MAX;
+    }
+    h->unreliable_ms = n->now_ms;
+}
+
+static void rank_members(struct node *n)
+{
+    const struct node_member *member = node_member_of(n, n->opt.self);
+    if (member == NULL) {
+        return;
+    }
+    struct link_health *own = &n->link_health;
+    struct findings all = {0};
+    struct link_report report;
+    make_report(n, &report);
+    ptrdiff_t self = member - n->opt.members;
+    add_report(n, &all, (uint32_t)self, &report);
+    struct node_peer *peers[NODE_MEMBERS_MAX] = {0};
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        peers[i] = node_peer_of(n, n->opt.members[i].id);
+        if (peers[i] != NULL) {
+            add_report(n, &all, i, &peers[i]->health.report);
+        }
+    }
+    own->standing = standing_of(n, &all, self);
+    uint32_t better = 0, fit = 0;
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        if (peers[i] == NULL) {
+            continue;
+        }
+        struct peer_link_health *h = &peers[i]->health;
+        h->standing = standing_of(n, &all, i);
+        bool outranks = h->standing.rank > own->standing.rank;
+        h->outranks_ms = !outranks ? 0 : h->outranks_ms != 0 ? h->outranks_ms : n->now_ms;
+        better += outranks;
+        fit += peer_linked(peers[i]) && !peer_has_condition(n, peers[i], CONDITION_UNFIT_TO_LEAD);
+        count_relapses(n, h);
+        set_unreliable(n, peers[i], (all.unreliable_links[self] & bit(i)) != 0);
+    }
+    bool bad_network = has_bad_network(n, &own->standing);
+    bool starved = busy_is_starved(n) && fit >= members_quorum(n);
+    own->shunned = starved || ((bad_network || report.wrong_clock) && better >= members_quorum(n));
+    own->avoids_cache = starved || (bad_network && own->shunned) || own->standing.keeps_restarting;
+}
+
+void link_health_receive(struct node *n, struct node_peer *p, struct reader *r)
+{
+    struct link_report report = {0};
+    uint32_t gap_ms = reader_u32(r);
+    report.wrong_clock = reader_u8(r) != 0;
+    report.count = reader_u8(r);
+    r->ok = r->ok && report.count <= NODE_MEMBERS_MAX;
+    for (uint32_t i = 0; r->ok && i < report.count; i++) {
+        report.peers[i] = reader_u32(r);
+        report.faults[i] = reader_u8(r);
+    }
+    if (!r->ok) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        return;
+    }
+    bool is_first = p->health.report_ms == 0;
+    p->health.report = report;
+    p->health.report_ms = n->now_ms;
+    end_period(n, &p->health, gap_ms);
+    if (is_first) {
+        rank_members(n); /* A node in a crash loop must know of it before it caches anything. */
+    }
+}
+
+/* --- Leadership */
+
+static bool is_on_probation(const struct node *n, const struct node_peer *p)
+{
+    return n->now_ms < p->health.unreliable_ms + (uint64_t)p->health.relapses * PROBATION_STEP_MS;
+}
+
+/* Every leader change restarts the TTLs of locks, so the second crash is reason enough. */
+static bool may_crash_again(const struct node *n, const struct node_peer *p)
+{
+    return p->health.standing.keeps_restarting || has_restarted(n, p, SERIES_MIN - 1);
+}
+
+bool link_health_distrusts(const struct node *n, const struct node_peer *p)
+{
+    return p != NULL &&
+           (p->health.standing.rank < n->link_health.standing.rank || may_crash_again(n, p) || is_on_probation(n, p));
+}
+
+static bool is_better_leader(const struct node *n, const struct node_peer *p)
+{
+    const struct link_health *own = &n->link_health;
+    uint64_t settle_ms = own->shunned ? 0 : SETTLE_ELECTIONS * (uint64_t)n->opt.election_ms_max;
+    if (p == NULL || p->health.outranks_ms == 0 || p->health.report_ms < p->health.outranks_ms + settle_ms) {
+        return false;
+    }
+    /* A follower's slight loss shows only on its link to the leader, whichever node that is. */
+    bool would_relapse = own->standing.unreliable_links == 1 && is_on_probation(n, p);
+    return !would_relapse && node_is_member(n, p->member.id) && !may_crash_again(n, p) &&
+           !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
+}
+
+/* Returns the replica that should lead instead of this one, or 0. Under PBFT one bad link is no reason, because the
+ * other end may be lying. */
+static node_id_t better_leader(struct node *n, const struct node_group *g)
+{
+    if (consensus_is_bft(n->opt.protocol)) {
+        return n->link_health.shunned ? consensus_transfer_target(g->consensus) : 0;
+    }
+    struct consensus_peer_status replicas[CONSENSUS_MEMBERS_MAX];
+    struct consensus_status status;
+    uint32_t count = consensus_peers(g->consensus, replicas, CONSENSUS_MEMBERS_MAX);
+    consensus_status(g->consensus, &status);
+    for (const struct consensus_peer_status *r = replicas; r < replicas + count; r++) {
+        if (r->voter && r->active && !r->amnesiac && r->match >= status.commit &&
+            is_better_leader(n, node_peer_of(n, r->id))) {
+            return r->id;
+        }
+    }
+    return 0;
+}
+
+static void hand_over(struct node *n)
+{
+    for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        node_id_t to = g->hosted && g->is_primary ? better_leader(n, g) : 0;
+        if (to != 0 && group_transfer(n, g, to)) {
+            /* A transfer that fails blocks writes for one timeout, so the next attempt has to wait. */
+            n->link_health.hand_over_ms = n->now_ms + 2 * (uint64_t)n->opt.election_ms_max;
+            node_log(n, LOG_WARN, ABOUT_GROUP_PEER(HANDOVER, g->id, to),
+                     "group %u: handing leadership to %s, because %s", g->id, node_name_of(n, to),
+                     wall_clock_error_ms(n) != 0 ? "this node's clock is wrong"
+                                                 : "it has better links to the other nodes");
+            group_touch(n, g);
+        }
+    }
+}
+
+void link_health_duty(struct node *n, uint64_t interval_ms)
+{
+    struct link_health *own = &n->link_health;
+    if (own->duty_ms != 0 && n->now_ms > own->duty_ms + interval_ms) {
+        own->lag_ms += n->now_ms - own->duty_ms - interval_ms;
+    }
+    own->duty_ms = n->now_ms;
+    rank_members(n);
+    bool outranked = false;
+    for (struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
+        outranked |= p->health.outranks_ms != 0;
+        /* Which end of a link is at fault shows on their other links, but only if those carry enough frames. */
+        if (peer_linked(p) && own->standing.unreliable_links + p->health.standing.unreliable_links > 0) {
+            link_health_send(n, p);
+        }
+    }
+    if (outranked && !n->stopping && n->now_ms >= own->hand_over_ms) {
+        hand_over(n);
+    }
+}
+
+bool link_health_describe(const struct node *n, struct buf *out)
+{
+    size_t start = out->len;
+    int64_t error_ms = wall_clock_error_ms(n);
+    if (n->link_health.standing.keeps_restarting) {
+        buf_append_str(out, "keeps restarting");
+    } else if (has_bad_network(n, &n->link_health.standing)) {
+        buf_append_str(out, "has unreliable links to the other nodes");
+    } else if (error_ms != 0) {
+        buf_printf(out, "has a wrong clock (%" PRId64 " s %s)", (imaxabs(error_ms) + 500) / 1000,
+                   error_ms > 0 ? "ahead" : "behind");
+    }
+    for (const struct node_peer *p = n->peers; p < n->peers + n->n_peers && out->len == start; p++) {
+        if (p->health.unreliable && node_is_member(n, p->member.id) && !has_bad_network(n, &p->health.standing)) {
+            buf_printf(out, "has an unreliable link to %s", p->member.name);
+        }
+    }
+    return out->len > start;
+}
