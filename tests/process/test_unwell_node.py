@@ -1,13 +1,15 @@
 """Real applications use two healthy nodes while the third is unwell, as leader and as follower.
 
 Nothing may be lost or held twice, work must go on, and `status` must name the node. Each test prints the longest pause of
-each application, which depends on the machine and decides nothing.
+each application, which depends on the machine and decides nothing. To see them, run this file itself, optionally with
+a pattern for the names of the tests.
 """
 import contextlib
 import itertools
 import os
 import re
 import signal
+import sys
 import threading
 import time
 
@@ -280,3 +282,9 @@ def test_a_leader_with_a_former_disk():
 
 def test_a_follower_with_a_former_disk():
     check(former_disk, leads=False)
+
+
+if __name__ == '__main__':
+    for test_name, test in list(globals().items()):
+        if test_name.startswith('test_') and re.search(''.join(sys.argv[1:2]), test_name):
+            test()
