@@ -49,6 +49,32 @@ static void many_deliveries_expire_at_once(void **state)
     assert_true(queue_sm_next_due_ms(w.sm) > w.time_ms);
 }
 
+static uint64_t pending_after_tick(uint64_t horizon_ms)
+{
+    world_begin(&w, QUEUE_OP_TICK);
+    buf_put_u64(&w.op, horizon_ms);
+    world_apply(&w);
+    return world_group(&w, 0, "g").pending;
+}
+
+/* Under PBFT any replica chooses the horizon, so it can go back or lie in the future. */
+static void deliveries_expire_up_to_the_horizon(void **state)
+{
+    (void)state;
+    uint64_t first_ms = w.time_ms + config.visibility_ms;
+    for (int i = 0; i < 4; i++, w.time_ms += 1000) {
+        world_pub(&w, 0, "m");
+        assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+    }
+    w.time_ms = first_ms + 2500;
+    assert_int_equal(pending_after_tick(first_ms - 1), 4);
+    assert_int_equal(pending_after_tick(first_ms), 3);
+    world_restore(&w, 1000);
+    assert_int_equal(pending_after_tick(0), 3);
+    assert_int_equal(queue_sm_class_due_ms(w.sm, DEADLINE_RENEWABLE), first_ms + 1000);
+    assert_int_equal(pending_after_tick(UINT64_MAX), 1);
+}
+
 /* Messages are published by a node whose clock is a day ahead, and then by one whose clock is a year behind. */
 static void wall_clocks_expire_no_message(void **state)
 {
@@ -96,6 +122,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(many_deliveries_expire_at_once, begin, end),
+        cmocka_unit_test_setup_teardown(deliveries_expire_up_to_the_horizon, begin, end),
         cmocka_unit_test_setup_teardown(wall_clocks_expire_no_message, begin, end),
         cmocka_unit_test_setup_teardown(retention_continues_after_an_upgrade, begin, end),
     };
