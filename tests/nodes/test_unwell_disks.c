@@ -186,7 +186,7 @@ static void a_leader_with_room_spares_the_reserve_of_a_full_quorum(void **state)
     four_set_space(f, (leader + 1) % FOUR, RESERVE_LEFT);
     four_set_space(f, (leader + 2) % FOUR, RESERVE_LEFT);
     four_run(f, 200);
-    char own[64];
+    char own[128];
     snprintf(own, sizeof own, "of %s ", four_options(f, leader)->members[leader].name);
     const char *refusal = four_ask(f, leader, 0, "SET other v");
     assert_begins(refusal, "-FULL ");
