@@ -1,5 +1,5 @@
 pbft_files = files('pbft/pbft.c', 'pbft/pbft_cert.c', 'pbft/pbft_checkpoint.c', 'pbft/pbft_persist.c', 'pbft/pbft_execute.c', 'pbft/pbft_log.c', 'pbft/pbft_msg.c',
-        'pbft/pbft_new_view.c', 'pbft/pbft_normal_case.c', 'pbft/pbft_pauses.c', 'pbft/pbft_retransmit.c', 'pbft/pbft_requests.c', 'pbft/pbft_sodium.c', 'pbft/pbft_suspect.c', 'pbft/pbft_state_transfer.c', 'pbft/pbft_view_change.c')
+        'pbft/pbft_new_view.c', 'pbft/pbft_normal_case.c', 'pbft/pbft_pauses.c', 'pbft/pbft_retransmit.c', 'pbft/pbft_requests.c', 'pbft/pbft_slow_primary.c', 'pbft/pbft_sodium.c', 'pbft/pbft_suspect.c', 'pbft/pbft_state_transfer.c', 'pbft/pbft_view_change.c')
 pbft_lib = static_library('pbft',
   pbft_files,
   include_directories : src_inc, dependencies : [sodium_dep, dependency('libcrypto')])

@@ -87,5 +87,6 @@ test('members', executable('test_members', 'test_members.c', link_with : [four_n
 test('state_transfer_bft', executable('test_state_transfer_bft', 'test_state_transfer_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('pauses', executable('test_pauses', 'test_pauses.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('bootstrap_bft', executable('test_bootstrap_bft', 'test_bootstrap_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('slow_primary', executable('test_slow_primary', 'test_slow_primary.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 
 test('openapi', executable('test_openapi', 'test_openapi.c', dependencies : [nodes_dep, jansson_dep, cmocka_dep]), suite : 'nodes')

@@ -187,6 +187,7 @@ void pbft_turn(struct pbft *r)
         return;
     }
     pbft_view_turn(r);
+    pbft_pace_turn(r);
     pbft_try_new_view(r);
     pbft_requests_turn(r);
     pbft_verification_turn(r);

@@ -218,6 +218,15 @@ struct pbft_extension {
     uint64_t since_ms, ms, longest_ms;
 };
 
+/* A backup's measure of how promptly the primary of `view` orders requests (pbft.md, P1). */
+struct pbft_pace {
+    uint64_t view, wasted_ms;
+    uint64_t paused_ms;    /* When the last pause ended. */
+    uint64_t suspected_ms; /* When this replica last found a primary too slow. */
+    uint32_t doublings;    /* How often that has doubled the delay that it allows. */
+    bool too_slow;         /* The next turn suspects the view. */
+};
+
 /* An encoded run that waits to be executed. */
 struct pbft_queued_run {
     struct pbft_queued_run *next;
@@ -273,6 +282,8 @@ struct pbft_peer {
     uint64_t stranded_ms;
     /* How often this process has resigned as primary to let the peer rejoin (pbft.md, V3). */
     uint32_t handovers;
+    /* Until this time, the replica's runs and the decisions on them also travel through the backups (pbft.md, P2). */
+    uint64_t detour_until_ms;
     struct pbft_checkpoint_vote checkpoints[PBFT_CHECKPOINTS_KEPT];
     /* The peer's latest STATUS, and the time at which this replica last replied to one. */
     struct pbft_status_msg status;
@@ -318,6 +329,7 @@ struct pbft {
     uint64_t late_until_ms;
     /* The number of times that the view change timeout has doubled. */
     uint32_t attempts;
+    struct pbft_pace pace;
     bool pre_vote; /* True if SUSPECT precedes VIEW-CHANGE. The node sets it once all replicas support it. */
     /* True if signatures are verified only when they are needed (pbft.md, N10 and N11). The node sets it once no
      * replica can return to a release that cannot read the resulting certificates. */

@@ -62,6 +62,7 @@ static bool begin_run(struct pbft *r)
 
 static void end_batch(struct pbft *r)
 {
+    pbft_pace_on_executed(r, pbft_slot(r, r->cursor.seq));
     r->cursor.in_batch = false;
     r->exec.seq = r->cursor.seq;
     r->progress_ms = r->now_ms;

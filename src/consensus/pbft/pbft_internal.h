@@ -200,6 +200,8 @@ bool pbft_may_vote(const struct pbft *r);
 bool pbft_may_serve(struct pbft *r, uint32_t to, size_t bytes);
 /* Sends STATUS when it is due, and repeats an outstanding SUSPECT or VIEW-CHANGE with it. */
 void pbft_retransmit_turn(struct pbft *r);
+/* Sends DECIDED for a decided slot to the peers in the mask `to`. */
+void pbft_send_decided(struct pbft *r, const struct pbft_slot *s, uint32_t to);
 /* Records a peer's STATUS, and retransmits the messages that the peer lacks. */
 const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_status_msg *m);
 
@@ -219,5 +221,16 @@ void pbft_transfer_end(struct pbft *r);
 uint64_t pbft_timer_since_ms(const struct pbft *r);
 /* Returns true if the batch's timestamp allows this replica to vote for it (pbft.md, N3). */
 bool pbft_time_is_acceptable(const struct pbft *r, const struct pbft_batch *batch);
+
+/* --- pbft_slow_primary.c */
+
+/* Routes the requests of replica `origin`, which may be this one, through the backups for a while (pbft.md, P2). */
+void pbft_detour_begin(struct pbft *r, uint32_t origin);
+/* Returns true if that applies now, to a run or batch of this size. */
+bool pbft_takes_detour(const struct pbft *r, uint32_t origin, size_t bytes);
+/* Times the slot's batch, which has just been executed. Call it before progress_ms and the queues are updated. */
+void pbft_pace_on_executed(struct pbft *r, const struct pbft_slot *s);
+/* Suspects the view if its primary has been found too slow. */
+void pbft_pace_turn(struct pbft *r);
 
 #endif

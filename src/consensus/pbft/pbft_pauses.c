@@ -64,6 +64,7 @@ void pbft_on_pause(struct pbft *r, uint64_t ms, uint64_t length_ms)
         r->change_at_ms += extend(&r->change_extension, r->view_since_ms, ms, length_ms);
     }
     extend(&r->lateness, r->now_ms <= r->late_until_ms + ms ? r->lateness.since_ms : r->now_ms, ms, length_ms);
+    r->pace.paused_ms = r->now_ms;
     r->late_until_ms = r->now_ms + r->o.slack_ms;
 }
 

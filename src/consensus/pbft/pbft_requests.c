@@ -131,7 +131,8 @@ static void close_run(struct pbft *r)
     r->next_number += r->n_open_run;
     r->n_open_run = 0;
     buf_clear(&r->open_run);
-    pbft_send(r, ordering_primary(r), PBFT_RUN, &b, r->epoch_write_no);
+    uint32_t to = pbft_takes_detour(r, r->o.self, b.len) ? pbft_peers_mask(r) : ordering_primary(r);
+    pbft_send(r, to, PBFT_RUN, &b, r->epoch_write_no);
 }
 
 bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number)
@@ -178,6 +179,7 @@ const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *ru
     if (!pbft_is_primary(r) && r->active && from == run->origin) {
         /* Forward the run to the primary, because the origin's own link to it may be broken (pbft.md, Q3). */
         send_run(r, q->tail, 1u << pbft_primary(r, r->view));
+        pbft_detour_begin(r, from);
     }
     return NULL;
 }
@@ -367,6 +369,7 @@ void pbft_requests_turn(struct pbft *r)
             if (r->now_ms >= e->resend_at_ms) {
                 e->resend_at_ms = next_resend_ms(r, 2 * e->len);
                 e->is_resent = true;
+                pbft_detour_begin(r, i);
                 /* A peer's run normally goes only to the primary. Once this replica wants another view it goes to
                  * all peers, because this may be the only replica that has it. */
                 bool to_all = i == r->o.self || !r->active || pbft_suspects(r);

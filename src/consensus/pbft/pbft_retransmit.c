@@ -139,6 +139,14 @@ void pbft_retransmit_turn(struct pbft *r)
     }
 }
 
+void pbft_send_decided(struct pbft *r, const struct pbft_slot *s, uint32_t to)
+{
+    struct buf b = {0};
+    pbft_vote_put(&b, PBFT_DECIDED,
+                  &(struct pbft_vote_msg){.view = s->decided_view, .seq = s->seq, .digest = s->decided_digest});
+    pbft_send(r, to, PBFT_DECIDED, &b, 0);
+}
+
 /* Retransmits this replica's vote, COMMIT and DECIDED for the slot, as far as it has them, to the peers in the mask
  * `to`. */
 static void resend_slot(struct pbft *r, const struct pbft_slot *s, uint32_t to)
@@ -161,10 +169,7 @@ static void resend_slot(struct pbft *r, const struct pbft_slot *s, uint32_t to)
         pbft_send(r, to, PBFT_COMMIT, &b, 0);
     }
     if (s->decided) {
-        struct buf b = {0};
-        pbft_vote_put(&b, PBFT_DECIDED,
-                      &(struct pbft_vote_msg){.view = s->decided_view, .seq = s->seq, .digest = s->decided_digest});
-        pbft_send(r, to, PBFT_DECIDED, &b, 0);
+        pbft_send_decided(r, s, to);
     }
 }
 
@@ -268,6 +273,7 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
         if (s->seq == seq && !is_recent(r, s, from)) {
             s->resent_ms[from] = r->now_ms;
             resend_slot(r, s, to);
+            pbft_detour_begin(r, from);
         }
     }
     return NULL;
