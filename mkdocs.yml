@@ -71,6 +71,7 @@ nav:
   - Internals:
       - docs/internals/architecture.md
       - docs/internals/glossary.md
+      - docs/internals/faulty-nodes.md
       - docs/internals/*.md
   - Contribute:
       - CONTRIBUTING.md
