@@ -78,7 +78,8 @@ static uint64_t slow_cpu(struct sim *s, struct unwell *u)
     case 2: /* Each iteration has to apply what was committed during the previous one. */
         n->long_step.left_us = 250 * MS + (s->now_us - u->onset_us) / 3;
         break;
-    default: /* It is stopped while it waits for input, so its own measurements show nothing. */
+    default: /* It is stopped while it waits for input, which shows only in the late checks of its monitor thread. */
+        u->working_us += n->up ? period_us * 9 / 10 - node_busy_interval_ms(n->node) * MS : 0;
         sim_node_pause(s, n, period_us * 9 / 10);
         return period_us;
     }

@@ -14,6 +14,9 @@ enum {
     WAIT_MS_MAX = 100,
     /* If two checks are further apart, the whole process was stopped, and the time between them does not count. */
     GAP_MS_MAX = 1000,
+    /* A check may be this late on any machine. One check adds so little that a single stop never seems a shortage. */
+    TIMER_SLACK_MS = 2,
+    OVERSLEPT_MS_MAX = BUSY_USAGE_MS / 4,
     PUBLISH_MS = 50,
     STALLED_MS = 5000,
     NS_PER_MS = 1000 * 1000,
@@ -65,6 +68,15 @@ static void exit_without_disk(const struct shell *s)
     _exit(s->exit_code);
 }
 
+/* The loop cannot tell whether it waits for input or for a processor, but this thread knows when it was due. */
+static void count_oversleeping(struct busy_monitor *m, uint64_t now_ms)
+{
+    uint64_t due_ms = m->woke_ms + m->interval_ms + TIMER_SLACK_MS;
+    uint64_t late_ms = m->woke_ms != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
+    atomic_fetch_add(&m->usage_overslept_ms, late_ms < OVERSLEPT_MS_MAX ? late_ms : OVERSLEPT_MS_MAX);
+    m->woke_ms = now_ms;
+}
+
 static void on_check(uv_timer_t *timer)
 {
     struct shell *s = timer->data;
@@ -75,6 +87,7 @@ static void on_check(uv_timer_t *timer)
         exit_without_disk(s);
     }
     standby_check(s, now_ms);
+    count_oversleeping(m, now_ms);
     if (since_ms == 0 || now_ms - since_ms < m->interval_ms) {
         return;
     }
@@ -114,6 +127,7 @@ static void begin_measurement(struct busy_monitor *m, uint64_t now_ms)
     m->usage_since_ms = now_ms;
     m->usage_cpu_ns = loop_cpu_ns(m);
     m->usage_working_ms = 0;
+    atomic_store(&m->usage_overslept_ms, 0);
 }
 
 void monitor_begin_wait(struct shell *s)
@@ -128,7 +142,9 @@ void monitor_begin_wait(struct shell *s)
     m->usage_working_ms += now_ms - since_ms;
     if (now_ms - m->usage_since_ms >= BUSY_USAGE_MS) {
         uint64_t cpu_ms = (loop_cpu_ns(m) - m->usage_cpu_ns) / NS_PER_MS;
-        node_usage_measured(s->node, (struct busy_usage){now_ms - m->usage_since_ms, m->usage_working_ms, cpu_ms});
+        uint64_t overslept_ms = atomic_load(&m->usage_overslept_ms);
+        uint64_t working_ms = m->usage_working_ms > overslept_ms ? m->usage_working_ms : overslept_ms;
+        node_usage_measured(s->node, (struct busy_usage){now_ms - m->usage_since_ms, working_ms, cpu_ms});
         begin_measurement(m, now_ms);
     }
 }

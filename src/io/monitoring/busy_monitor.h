@@ -32,8 +32,10 @@ struct busy_monitor {
     /* The event loop's thread owns these: the start of the current measurement (struct busy_usage), the loop's
      * processor time at that moment, and how long it has worked since. */
     uint64_t usage_since_ms, usage_cpu_ns, usage_working_ms;
+    _Atomic uint64_t usage_overslept_ms; /* How late the monitor thread's checks have been in that measurement. */
 
     /* The monitor thread owns the rest while it runs. */
+    uint64_t woke_ms;
     uv_loop_t loop;
     uv_timer_t timer;
     uv_async_t stop;
