@@ -27,6 +27,9 @@ SEEDS = {
     'simulator-watches':           ('--work queues --nodes 5 --groups 14 --partitions 150', (0, 1, 1, 60, 4, 2500)),
     'simulator-large':             (LARGE_CLUSTER,                       (0, 0, 0, 2, 0, 50)),
     'simulator-steady':            ('--costs --nodes 5 --partitions 1000', (0, 1, 0, 2, 1, 0)),
+    'simulator-unwell':            ('--unwell any --lite --seconds 23', (0, 4, 12, 256, 16, 6400)),
+    'simulator-unwell-pbft':       ('--unwell any --lite --seconds 23 --consensus pbft', (0, 2, 6, 144, 4, 3600)),
+    'simulator-unwell-lies':       ('--unwell lies --consensus pbft',  (0, 1, 4, 32, 2, 800)),
     'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 2, 8, 10, 10, 0)),
     'simulator-diverged-follower': ('--work locks --diverge follower', (0, 2, 8, 10, 10, 0)),
 }
