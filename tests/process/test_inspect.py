@@ -141,6 +141,7 @@ def test_damage_is_named_and_the_rest_is_shown():
         told = damaged(os.path.basename(backlog[0]), lambda: os.remove(backlog[0]))
         assert told['keys'] == whole['keys']
         damaged('KNOWN', lambda: flip(os.path.join(node.data, 'KNOWN'), 20))
+        damaged('KNOWN is missing', lambda: os.remove(os.path.join(node.data, 'KNOWN')))
         flip(os.path.join(node.data, 'IDENTITY'), 20)
         assert 'IDENTITY' in inspect(node.data, code=65)
 

@@ -365,6 +365,11 @@ static enum store_status read_known(struct opening *o)
         buf_printf(o->error, "KNOWN, offset 0: its checksum is wrong" ADVICE);
         return salvaged(o, STORE_CORRUPT);
     }
+    /* The format rises only after KNOWN is durable. Without the file, the node would assume the first release's layout. */
+    if (err == 0 && o->known.len == 0 && o->s->upkeep.identity.format > IDENTITY_FORMAT_FIRST) {
+        buf_printf(o->error, "KNOWN is missing" ADVICE);
+        return salvaged(o, STORE_CORRUPT);
+    }
     return err == 0 ? STORE_OK : io_failed(o, "read", "KNOWN", err);
 }
 
