@@ -108,7 +108,11 @@ bool sim_disk_open(struct sim *s, struct sim_node *n)
 void sim_disk_drop(struct sim_node *n)
 {
     n->unsynced_at_death = n->queue_count > 0;
-    store_abandon(n->store);
+    if (n->sim->o.recovery && n->stopping && n->queue_count == 0) {
+        store_close(n->store); /* The next start finds the mark of a clean shutdown. */
+    } else {
+        store_abandon(n->store);
+    }
     n->store = NULL;
     store_recovered_free(&n->recovered);
     for (uint32_t i = 0; i < n->queue_count; i++) {

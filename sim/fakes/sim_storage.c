@@ -7,6 +7,7 @@
 #include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
+#include "storage/embedded/identity.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -121,12 +122,27 @@ static bool is_segment(const char *name)
     return name != NULL && strncmp(name, "log-", 4) == 0;
 }
 
+/* Without its newest segments, a directory looks like an old copy of itself. The last one may still be empty. Without
+ * KNOWN, a directory of the first format looks like one of the first release. */
+static bool loss_is_detectable(const struct sim_storage *m, size_t file)
+{
+    const char *name = files_mem_name(m->mem, file);
+    if (strcmp(name, "KNOWN") != 0) {
+        return !is_segment(name) || is_segment(files_mem_name(m->mem, file + 2));
+    }
+    struct identity identity;
+    int err;
+    bool is_raised =
+        identity_read(&m->files, &identity, &err) == IDENTITY_OK && identity.format > IDENTITY_FORMAT_FIRST;
+    identity_fini(&identity);
+    return is_raised;
+}
+
 bool sim_storage_damage_file(struct sim_storage *m, struct prng *g)
 {
     size_t i = prng_below(g, count_files(m) + 1);
     const char *found = files_mem_name(m->mem, i);
-    /* The last segment may be an empty one that was prepared in advance. */
-    if (found == NULL || (is_segment(found) && !is_segment(files_mem_name(m->mem, i + 2)))) {
+    if (found == NULL || !loss_is_detectable(m, i)) {
         return false;
     }
     char name[NAME_MAX + 1];

@@ -44,8 +44,7 @@ void sim_storage_limit(struct sim_storage *m, uint64_t bytes);
 void sim_storage_heal(struct sim_storage *m);
 /* Flips a random bit of synced data in a random file. Returns false if there was nothing to flip. */
 bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g);
-/* Deletes a random file, or cuts it short. Returns false if it has drawn none, or a part of the log whose loss would
- * look like an old copy of the directory. */
+/* Deletes a random file, or cuts it short. Returns false if it has drawn none whose loss the store can detect. */
 bool sim_storage_damage_file(struct sim_storage *m, struct prng *g);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "nodes/node_state.h"
 #include "sim_queue.h"
+#include "utils/hash.h"
 
 /* The chances are in millionths, for each start or disk job. */
 enum {
@@ -12,9 +13,9 @@ enum {
     JOB_FAILS_PPM = 2000,
     MISREAD_PPM = 50000,
     FULL_PPM = 5000,
-    TRANSFER_FULL_PPM = 30000,
-    TRANSFER_CUT_PPM = 30000,
-    TRANSFER_CRASH_PPM = 10000,
+    TRANSFER_FULL_PPM = 50000,
+    TRANSFER_CUT_PPM = 100000,
+    TRANSFER_CRASH_PPM = 30000,
 };
 
 /* These are about the numbers of file operations in each activity. */
@@ -24,8 +25,14 @@ enum { CUT_US_MIN = 300000, CUT_US_MAX = 3000000, CRASH_EFFECTS = 8 };
 
 void recovery_shape(struct sim *s)
 {
-    if (s->o.recovery) {
-        s->o.faults_on |= 1ull << FAULT_OP_SNAPSHOT | 1ull << FAULT_CRASH | 1ull << FAULT_NET_ISOLATE;
+    if (!s->o.recovery) {
+        return;
+    }
+    s->o.faults_on |= 1ull << FAULT_OP_SNAPSHOT | 1ull << FAULT_CRASH | 1ull << FAULT_NET_ISOLATE;
+    /* Half of the seeds have few other faults, because only a cluster that makes progress leaves a replica behind. */
+    if (hash_u64(s->o.seed ^ 0x7265636f) % 2 == 0) {
+        s->o.faults_off |= ~(s->o.faults_on | 1ull << FAULT_WIPE | 1ull << FAULT_DISK_FLIP | 1ull << FAULT_SHUTDOWN |
+                             1ull << FAULT_OP_TRANSFER);
     }
 }
 
