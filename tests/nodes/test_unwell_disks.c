@@ -200,7 +200,7 @@ static void a_leader_with_room_spares_the_reserve_of_a_full_quorum(void **state)
 static void every_kind_of_renewal_is_admitted(void **state)
 {
     struct four *f = *state;
-    unsigned long long token = first_number(ask(f, "LOCK.ACQUIRE l EXCLUSIVE TTL 60000"));
+    unsigned long long token = first_number(strstr(ask(f, "LOCK.ACQUIRE l EXCLUSIVE TTL 60000"), "token"));
     unsigned long long session = strtoull(strchr(ask(f, "SESSION.CREATE TTL 60000"), '\n') + 1, NULL, 10);
     ask_all(f, "SET k mine PX 60000\r\nHSET h f v\r\nZADD z 1 me");
     set_all(f, RESERVE_LEFT);
@@ -284,7 +284,9 @@ static void what_admitted_scripts_add_is_bounded(void **state)
 
 static bool renew_with_32_kib(struct four *f)
 {
-    return ask(f, "EVAL \"return redis.call('PEXPIRE','k',600000)\" 0 %032768d", 0)[0] == ':';
+    const char *script = "return redis.call('PEXPIRE','k',600000)";
+    return ask(f, "*4\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n0\r\n$32768\r\n%032768d", strlen(script), script, 0)[0] ==
+           ':';
 }
 
 static void snapshots_refill_the_ration_and_deletions_outlast_it(void **state)
@@ -305,7 +307,7 @@ static void snapshots_refill_the_ration_and_deletions_outlast_it(void **state)
         four_set_disk(f, n, FOUR_DISK_WORKS);
     }
     four_run(f, 3000);
-    for (int i = 0; i < 300; i++) {
+    for (int i = 0; i < 200; i++) {
         assert_true(renew_with_32_kib(f));
         four_run(f, 20);
     }

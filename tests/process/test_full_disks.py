@@ -85,3 +85,11 @@ def test_bullmq_counts_and_cleans_when_all_disks_are_full():
         program.child.stdin.close()
         wait_for('the program to end', lambda: program.child.poll() is not None, 60)
         assert program.child.poll() == 0 and {'count', 'renew and finish', 'clean'} <= set(program.text().splitlines())
+
+
+def test_bullmq_frees_the_disks_that_its_jobs_have_filled():
+    command = javascript('bullmq_fills_disk.mjs')
+    with cluster_on_small_disks() as cluster, Process(command, {'REDIS_PORT': str(cluster.nodes[0].resp)}) as program:
+        wait_for('the program to end', lambda: program.child.poll() is not None, 120)
+        assert program.child.poll() == 0
+        cluster.wait_ready()

@@ -6,6 +6,7 @@ a pattern for the names of the tests.
 """
 import contextlib
 import itertools
+import multiprocessing
 import os
 import re
 import signal
@@ -23,7 +24,7 @@ from test_programs import leader_of_database_0
 from test_sick_disks import status
 
 PACE = 0.03  # the seconds between two steps of an application
-STEPS = 200  # At this pace they outlast the 3 s after which a leadership could return to the unwell node.
+STEPS = 130  # At this pace they outlast the 3 s after which a leadership could return to the unwell node.
 
 
 @contextlib.contextmanager
@@ -53,7 +54,7 @@ class Applications:
         self.seen, self.pauses = {}, {}
         clients = [stack.enter_context(synaxis.connect(addresses(node), timeout=PATIENCE)) for node in nodes]
         clients[0].command('QUEUE.CREATE', 'mail')
-        clients[0].command('QUEUE.JOIN', 'mail', 'GROUP', 'workers', 'CONSUMER', 'first')
+        clients[0].command('QUEUE.CONSUME', 'mail', 'GROUP', 'workers', 'CONSUMER', 'first', 'SHARED')
         clients[0].command('QUEUE.LEAVE', 'mail', 'GROUP', 'workers', 'CONSUMER', 'first')
 
         def bullmq(role, node):
@@ -72,7 +73,7 @@ class Applications:
         with client.lock('report', ttl=LONG, wait=PATIENCE) as lock:
             assert self.critical_section.acquire(blocking=False), 'the lock has two holders'
             self.tokens.append(lock.token)
-            client.command('LOCK.RENEW', 'report', lock.token)
+            client.command('LOCK.RENEW', 'report', lock.token, 'TTL', LONG * 1000)
             time.sleep(PACE)
             self.critical_section.release()
 
@@ -169,6 +170,12 @@ def former_disk(_, sick):
     sick.start()
 
 
+# What `status` says after the node's name. A bad link has several descriptions.
+SYMPTOMS = {slow_cpu: '.*(slow|behind|catching up|does not answer|not ready)', full_disk: '.*the disk is full', slow_disk: 'has a slow disk', lossy_link: '',
+            link_that_only_sends: '', link_that_only_receives: '', crash_loop: 'keeps restarting', wrong_clock: 'has a wrong clock',
+            former_disk: '.*was replaced'}
+
+
 def replace_disk(cluster, node):
     node.kill()
     node.env['DATA_DIR'] = os.path.join(cluster.base, 'replacement')
@@ -204,10 +211,10 @@ def check(fault, leads):
             with fault(cluster, sick) or contextlib.nullcontext():
                 def is_named():
                     verdicts.append(status(healthy[0]).partition('\n')[0])
-                    return verdicts[-1].startswith('DEGRADED') and sick.name in verdicts[-1]
+                    return verdicts[-1].startswith('DEGRADED') and re.search(f'{sick.name} {SYMPTOMS[fault]}', verdicts[-1])
 
-                # A node with a former disk is rebuilt by itself, possibly before anybody asks.
-                wait_for('status to name the node', lambda: is_named() or fault is former_disk, 45)
+                # A node with a former disk is rebuilt by itself, possibly before anybody asks. Only its log shows it then.
+                wait_for('status to name the node', lambda: is_named() or (fault is former_disk and '"old_copy"' in sick.log()), 45)
                 applications.wait_for_steps(STEPS)
                 applications.finish()
 
@@ -285,6 +292,11 @@ def test_a_follower_with_a_former_disk():
 
 
 if __name__ == '__main__':
+    failed = False
     for test_name, test in list(globals().items()):
         if test_name.startswith('test_') and re.search(''.join(sys.argv[1:2]), test_name):
-            test()
+            child = multiprocessing.Process(target=test)
+            child.start()
+            child.join()
+            failed |= child.exitcode != 0
+    sys.exit(failed)

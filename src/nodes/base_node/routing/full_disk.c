@@ -10,7 +10,7 @@
 enum { MIB = 1024 * 1024, ENTRY_OVERHEAD_BYTES = 512 };
 
 /* A write is admitted while less than this much of the ration is in use. Reads therefore cannot crowd out renewals, nor
- * renewals deletions. The whole ration fits into the 16 MiB segment that the log keeps ready. */
+ * renewals deletions. The whole ration fits into one log segment of the usual 16 MiB. */
 static const uint64_t LOG_BYTES_MAX[] = {[SPACE_LITTLE] = 3 * MIB, [SPACE_RENEWS] = 5 * MIB, [SPACE_FREES] = 6 * MIB};
 
 static bool is_full(struct node *n, node_id_t id)
