@@ -1,8 +1,10 @@
 """A node whose data directory was rolled back, as by restoring a VM snapshot, rejoins as if it had lost its disk."""
+import os
 import shutil
 import signal
 
-from harness import Cluster, acquire, expect_error, retry, wait_for
+from harness import Cluster, acquire, expect_error, needs_one_program, retry, wait_for
+from test_status import wait_verdict
 
 KEYS, TOLD = 150, 'DATA_DIR is an old copy'
 
@@ -25,6 +27,25 @@ def put_back(node, copy):
 def write(client, text):
     for i in range(KEYS):
         retry(client.cmd, 'SET', f'key{i}', f'{text}{i}')
+
+
+def test_a_replaced_disk_does_not_vote():
+    needs_one_program('it counts the vote of any disk')
+    with Cluster(3) as cluster:
+        first, second, third = cluster.all
+        third.kill()
+        os.rename(third.data, third.data + '.volume')
+        third.start()
+        cluster.wait_ready()
+        second.kill()
+        retry(first.client(timeout=20).cmd, 'SET', 'key', 'new', words=('LOADING', 'NOQUORUM', 'UNCERTAIN'))
+        first.kill()
+        put_back(third, third.data + '.volume')
+        second.start()
+        wait_verdict([second], f'NOT SERVING: .*{third.name} is not ready .*this data directory was replaced', code=3)
+        first.start()
+        cluster.wait_ready()
+        assert [retry(node.client(timeout=20).cmd, 'GET', 'key') for node in cluster.all] == ['new'] * 3
 
 
 def test_a_rolled_back_node_is_detected_and_rejoins():

@@ -1,6 +1,7 @@
 """CLUSTER.UPGRADE: when it is refused, and what happens to a node that runs an older release afterwards."""
 from harness import BINARY, CALM, Cluster, acquire, cluster_version, expect_error, released, retry, wait_for, wait_raised
 from resp import as_map
+from test_status import wait_verdict
 
 TOO_OLD = 65
 
@@ -36,8 +37,13 @@ def test_upgrade_is_refused_while_a_member_is_older_or_away():
             last.start(old)  # The refused upgrade changed nothing, so the old binary still starts.
             cluster.wait_ready()
             replace(cluster, last, BINARY)
+            wait_verdict([first], r'OK: .*; cluster version 1 can be raised to \d+ ')
+            wait_for('the metric', lambda: first.metric('synaxis_cluster_version_supported') > 1)
+            assert first.metric('synaxis_cluster_version{') == 1
             wait_for('the cluster to be raised', lambda: client.cmd('CLUSTER.UPGRADE') == 'OK')
         wait_raised(cluster)
+        assert 'can be raised' not in wait_verdict([first], 'OK')
+        assert first.metric('synaxis_cluster_version{') == first.metric('synaxis_cluster_version_supported')
 
 
 def test_upgrade_keeps_older_programs_out_and_loses_nothing():
