@@ -442,7 +442,7 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
     }
     /* Housekeeping runs several times a second, so a long gap that no command explains means that the process was stopped. */
     bool woke = n->now_ms - previous_ms > STOOD_STILL_MS && busy_waited_ms(n, previous_ms) > STOOD_STILL_MS;
-    n->wall_ms = ev->wall_ms;
+    wall_clock_set(n, ev->wall_ms);
     n->fx = fx;
     services_update_clock(n);
     if (!n->begun) {

@@ -8,6 +8,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <cmocka.h>
 
 enum { BOUND_MS = 5000, PROMPT_MS = 20, STALL_MS = 230, FLOW_MS = 170, EVERYONE = -1 };
@@ -156,6 +157,8 @@ static void a_node_with_a_wrong_clock_gives_up_its_roles(void **state)
     for (int ahead = 0; ahead < 2; ahead++) {
         start(four_start_raft_with(configure), true);
         four_set_clock(f, sick, ahead ? 60000 : -60000);
+        uint64_t id_ms = strtoull(strchr(four_ask(f, sick, 0, "XADD stream * field value"), '\n'), NULL, 10);
+        assert_in_range(id_ms, four_node(f, healthy)->wall_ms - 100, four_node(f, healthy)->wall_ms + 100);
         for (int i = 0; i < 3; i++) {
             four_run(f, BOUND_MS);
             assert_true(leader() != sick && master() != sick);

@@ -22,13 +22,18 @@ enum {
 /* A peer's Unix time above this value is refused, so that sums and differences of times cannot overflow. */
 static const uint64_t WALL_MS_MAX = UINT64_C(1) << 60;
 
+static uint64_t own_reading_ms(const struct node *n)
+{
+    return n->wall_ms + (uint64_t)n->wall.correction_ms;
+}
+
 static void send_times(struct node *n, struct node_peer *p, uint8_t code, uint64_t requested_ms)
 {
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, code);
     buf_put_u64(&op, requested_ms);
-    buf_put_u64(&op, n->wall_ms);
+    buf_put_u64(&op, own_reading_ms(n));
     admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }
@@ -79,12 +84,13 @@ static int compare_offsets(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Returns how far this node's clock is ahead of the agreed interval, or 0 if it is near it. */
-static int64_t distance_ms(const struct node *n)
+void wall_clock_set(struct node *n, uint64_t reading_ms)
 {
-    int64_t own = (int64_t)(n->wall_ms - n->now_ms);
+    int64_t own = (int64_t)(reading_ms - n->now_ms);
     int64_t ahead_ms = own - n->wall.agreed.high_ms, behind_ms = n->wall.agreed.low_ms - own;
-    return ahead_ms > WRONG_MS ? ahead_ms : behind_ms > WRONG_MS ? -behind_ms : 0;
+    int64_t error_ms = ahead_ms > WRONG_MS ? ahead_ms : behind_ms > WRONG_MS ? -behind_ms : 0;
+    n->wall.correction_ms = n->wall.clocks > 2 ? error_ms : 0;
+    n->wall_ms = reading_ms - (uint64_t)n->wall.correction_ms;
 }
 
 int64_t wall_clock_error_ms(const struct node *n)
@@ -94,16 +100,16 @@ int64_t wall_clock_error_ms(const struct node *n)
         consensus_status(n->groups[0].consensus, &status);
         return status.clock_off_ms;
     }
-    return n->wall.outvoted_ms != 0 && n->now_ms >= n->wall.outvoted_ms + OUTVOTED_MS ? distance_ms(n) : 0;
+    return n->wall.outvoted_ms != 0 && n->now_ms >= n->wall.outvoted_ms + OUTVOTED_MS ? n->wall.correction_ms : 0;
 }
 
 void wall_clock_update(struct node *n)
 {
     int64_t low[NODE_PEERS_MAX + 1], high[NODE_PEERS_MAX + 1];
     uint32_t count = 1;
-    bool poll = n->now_ms >= n->wall.poll_ms;
+    bool poll = n->now_ms >= n->wall.poll_ms || (n->wall.correction_ms != 0 && n->wall.outvoted_ms == 0);
     n->wall.poll_ms = poll ? n->now_ms + POLL_MS : n->wall.poll_ms;
-    low[0] = high[0] = (int64_t)(n->wall_ms - n->now_ms);
+    low[0] = high[0] = (int64_t)(own_reading_ms(n) - n->now_ms);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         if (poll) {
@@ -119,7 +125,8 @@ void wall_clock_update(struct node *n)
     uint32_t majority = count / 2 + 1;
     n->wall.agreed = (struct wall_offsets){low[count - majority], high[majority - 1]};
     n->wall.clocks = count;
-    n->wall.outvoted_ms = distance_ms(n) == 0 ? 0 : n->wall.outvoted_ms != 0 ? n->wall.outvoted_ms : n->now_ms;
+    wall_clock_set(n, own_reading_ms(n));
+    n->wall.outvoted_ms = n->wall.correction_ms == 0 ? 0 : n->wall.outvoted_ms != 0 ? n->wall.outvoted_ms : n->now_ms;
     schedule_mark_all(n);
 }
 

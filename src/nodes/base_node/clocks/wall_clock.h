@@ -33,7 +33,8 @@ struct wall_clock {
     uint32_t clocks; /* The number of clocks that `agreed` is derived from, including this node's. */
     /* When the peers are polled next. */
     uint64_t poll_ms;
-    uint64_t outvoted_ms; /* Since when this node's clock has been far outside `agreed`; 0 if it is not. */
+    int64_t correction_ms; /* The reading of this node's clock minus node.wall_ms. */
+    uint64_t outvoted_ms;  /* Since when this node's clock has been far outside `agreed`; 0 if it is not. */
 };
 
 /* Asks a connected peer for its wall clock. Does nothing under PBFT, or if either node runs a release without
@@ -45,6 +46,10 @@ bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload);
 
 /* Derives the agreed interval from the current samples, and polls the peers when that is due. */
 void wall_clock_update(struct node *n);
+
+/* Sets node.wall_ms to `reading_ms`, the time on this node's clock, or to the agreed time if that clock is far from it.
+ * A wrong time would otherwise reach the clients of other nodes, for example in stream IDs. */
+void wall_clock_set(struct node *n, uint64_t reading_ms);
 
 /* Returns by how much this node's clock is ahead of the other nodes' clocks, which is negative if it is behind. Returns
  * 0 unless it is known to be wrong. This also works under PBFT. */
