@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/node_state.h"
+#include "storage/embedded/files_mem.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -181,6 +182,21 @@ static void two_disks_take_turns(void **state)
     }
 }
 
+/* It would otherwise repeat the request IDs of the process that had the same start count. */
+static void an_old_copy_of_a_replaced_disk_gets_a_new_id(void **state)
+{
+    (void)state;
+    start(3);
+    uint64_t id = four_node(f, sick)->opt.node_uuid;
+    struct files_mem *copy = swap_disk(four_copy_disk(f, sick));
+    assert_string_equal(four_ask(f, sick, 0, "SET key new"), OK);
+    files_mem_free(rebuild());
+    return_to(copy);
+    four_run(f, 1000);
+    assert_int_not_equal(four_node(f, sick)->opt.node_uuid, id);
+    assert_heals();
+}
+
 /* The group had no majority with which to admit the empty disk. */
 static void a_disk_that_was_not_replaced_still_counts(void **state)
 {
@@ -261,6 +277,7 @@ int main(void)
         cmocka_unit_test(a_peer_that_missed_the_replacement_cannot_use_it),
         cmocka_unit_test(it_commits_nothing_and_does_not_campaign),
         cmocka_unit_test(two_disks_take_turns),
+        cmocka_unit_test(an_old_copy_of_a_replaced_disk_gets_a_new_id),
         cmocka_unit_test(a_disk_that_was_not_replaced_still_counts),
         cmocka_unit_test(under_pbft_it_recovers_like_a_lost_disk),
         cmocka_unit_test(under_pbft_one_peer_cannot_silence_a_replica),

@@ -186,6 +186,7 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
         services_peer_restarted(n, h->node);
     }
     p->origin = origin;
+    old_copy_remember_disk(n, p, h);
     p->log_blocks = p->uuid == h->uuid ? p->log_blocks : 0;
     p->log_blocks_sent = 0;
     if (p->uuid != h->uuid || p->incarnation != h->incarnation) {
@@ -298,7 +299,7 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
         creation_settings_send(n, l);
     } else if (!l->hello_seen && old_copy_detect(p, h)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
-        old_copy_refuse(n, l, p); /* the link ends like one without a HELLO */
+        old_copy_refuse(n, l, p, h->uuid); /* the link ends like one without a HELLO */
     } else if (!l->hello_seen) {
         keyspace_layout_on_hello(n, p, h);
         hello_accepted(n, l, h);

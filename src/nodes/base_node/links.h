@@ -33,6 +33,10 @@ struct node_peer {
      * directory, and `boot_id` is the random ID of the process of that start. They are stored on disk
      * (membership/cluster_meta.h), to detect a peer that restarts on an outdated copy of its directory. */
     uint64_t uuid, incarnation, boot_id;
+    /* Under Raft, the same for the directories that the peer has used before, newest first. They are not stored. */
+    struct former_disk {
+        uint64_t uuid, incarnation;
+    } former_disks[4];
     /* Nodes report how many log blocks they have made durable, so that a node that restarts with fewer is noticed
      * (recovery/old_copy.c). These are the peer's count as last reported, the peer's count as stored on this node's
      * disk, and this node's count as last sent to the peer. */

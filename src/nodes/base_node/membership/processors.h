@@ -44,9 +44,6 @@ void processors_decode(struct node_peer *p, struct reader *r);
 /* Returns true, with the reason in `why`, if this node and the peer must not be linked. */
 bool processors_refuse(struct node *n, const struct node_peer *p, char why[static PROCESSOR_REFUSAL_BYTES]);
 
-/* Returns true if a linked peer has reported another processor than this node's. */
-bool processors_are_mixed(const struct node *n);
-
 /* Returns true if the group needs a snapshot, so that a waiting peer can join without its bound entries. */
 bool processors_want_snapshot(const struct node *n, const struct node_group *g);
 

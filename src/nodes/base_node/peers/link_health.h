@@ -48,14 +48,14 @@ struct peer_link_health {
     uint64_t report_ms; /* When `report` arrived; 0 if none has on this connection. */
     struct standing standing;
     bool unreliable;        /* Either end finds this node's link to the peer unreliable. */
-    uint64_t unreliable_ms; /* When that was last so. */
-    uint32_t relapses;      /* How often it has become so again soon after it had recovered. */
+    uint64_t unreliable_ms; /* When the peer last had more unreliable links than this node. */
+    uint32_t relapses;      /* How often that has recurred soon after a recovery. */
     uint64_t outranks_ms;   /* Since when the peer's rank has been above this node's; 0 if it is not. */
 };
 
 struct link_health {
     struct standing standing;
-    bool shunned;      /* This node is at fault, and a quorum of the members outranks it. */
+    bool shunned;      /* This node is at fault, and a quorum of the members is better off. */
     bool avoids_cache; /* Writers should not have to wait for copies on this node. */
     uint64_t lag_ms;   /* The total time by which this node has run its periodic duties late. */
     uint64_t duty_ms, hand_over_ms;

@@ -22,7 +22,23 @@ enum { PERSIST_INTERVAL_MS = 60000 };
 
 bool old_copy_detect(const struct node_peer *p, const struct peer_hello *h)
 {
-    return p->uuid == h->uuid && h->incarnation < p->incarnation;
+    if (p->uuid == h->uuid) {
+        return h->incarnation < p->incarnation;
+    }
+    for (size_t i = 0; i < sizeof p->former_disks / sizeof *p->former_disks && p->former_disks[i].uuid != 0; i++) {
+        if (p->former_disks[i].uuid == h->uuid) {
+            return h->incarnation <= p->former_disks[i].incarnation;
+        }
+    }
+    return false;
+}
+
+void old_copy_remember_disk(const struct node *n, struct node_peer *p, const struct peer_hello *h)
+{
+    if (p->uuid != h->uuid && !consensus_is_bft(n->opt.protocol)) {
+        memmove(p->former_disks + 1, p->former_disks, sizeof p->former_disks - sizeof *p->former_disks);
+        p->former_disks[0] = (struct former_disk){p->uuid, p->incarnation};
+    }
 }
 
 void old_copy_send_blocks(struct node *n, struct node_peer *p)
@@ -66,11 +82,11 @@ void old_copy_persist_blocks(struct node *n)
     }
 }
 
-static void encode_notice(const struct node_peer *p, struct buf *op)
+static void encode_notice(uint64_t disk, struct buf *op)
 {
     buf_put_u8(op, SERVICE_ADMIN);
     buf_put_u8(op, ADMIN_OLD_COPY);
-    buf_put_u64(op, p->uuid);
+    buf_put_u64(op, disk);
 }
 
 static void log_old_copy(struct node *n, const struct node_peer *p)
@@ -81,10 +97,10 @@ static void log_old_copy(struct node *n, const struct node_peer *p)
              p->member.name);
 }
 
-void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p)
+void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p, uint64_t disk)
 {
     struct buf op = {0};
-    encode_notice(p, &op);
+    encode_notice(disk, &op);
     links_send_now(n, l, FORWARD_ADMIN, buf_slice(&op));
     buf_fini(&op);
     log_old_copy(n, p);
@@ -93,7 +109,7 @@ void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p)
 static void send_notice(struct node *n, struct node_peer *p)
 {
     struct buf op = {0};
-    encode_notice(p, &op);
+    encode_notice(p->uuid, &op);
     admin_notify(n, p, 0, buf_slice(&op));
     buf_fini(&op);
 }

@@ -17,6 +17,10 @@ struct reader;
  * directory. */
 bool old_copy_detect(const struct node_peer *p, const struct peer_hello *h);
 
+/* Remembers the peer's present directory if the accepted HELLO names another one. A copy of it that repeated a start
+ * count would also repeat request IDs. */
+void old_copy_remember_disk(const struct node *n, struct node_peer *p, const struct peer_hello *h);
+
 /* Adds this node's count of durable log blocks to the peer's frame, if the count has changed. A node that later starts
  * with fewer blocks than it has reported is an old copy. */
 void old_copy_send_blocks(struct node *n, struct node_peer *p);
@@ -33,7 +37,7 @@ void old_copy_persist_blocks(struct node *n);
 
 /* Notifies the peer that it runs on an old copy, over a link whose HELLO was not accepted. Nothing else is sent on that
  * link. */
-void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p);
+void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p, uint64_t disk);
 
 /* Notifies a linked peer that it runs on an old copy, and logs an error. */
 void old_copy_notify(struct node *n, struct node_peer *p);

@@ -30,9 +30,9 @@ static void note_replaced(struct node *n, struct node_group *g)
 {
     if (n->now_ms >= g->disk_replaced_until_ms) {
         node_log(n, LOG_ERROR, ABOUT_GROUP(OLD_COPY, g->id),
-                 "group %u: this node has used another DATA_DIR since it last used this one, which therefore lacks "
-                 "votes and writes. It counts again once the other replicas have brought it up to date: start them "
-                 "all, and check that the right volume is mounted",
+                 "group %u: DATA_DIR is an old copy, or a volume that this node has replaced since, so it lacks votes "
+                 "and writes. It counts again once the other replicas have brought it up to date: start them all, and "
+                 "check that the right volume is mounted",
                  g->id);
     }
     g->disk_replaced_until_ms = n->now_ms + notice_valid_ms(n);
