@@ -14,8 +14,9 @@ enum {
     DEFAULT_VISIBILITY_MS = 30000,
     VISIBILITY_MS_MIN = 100,
     BLOCK_MS = 20000,
-    LEAVE_MS = 3000,  /* how long a worker that stops keeps trying to leave */
-    EXTEND_MS = 3000, /* how long one extension may hold up the others */
+    LEAVE_MS = 3000,       /* how long a worker that stops keeps trying to leave */
+    EXTEND_MS = 3000,      /* how long one extension may hold up the others */
+    FIRST_EXTEND_MS = 500, /* how long a handler runs before a delivery of unknown age is extended */
     RETRY_PAUSE_MS = 50,
     TICK_MS = 20, /* how often the calling thread checks the stop flag and the deliveries */
     RECEIPT_BYTES = 128,
@@ -27,10 +28,12 @@ struct consumer {
     pthread_t thread;
     struct connection *connection;
     char name[UNIQUE_NAME_BYTES];
+    uint64_t asked_ms; /* when the latest QUEUE.CONSUME was sent */
 
     /* The worker's mutex guards these. */
     char receipt[RECEIPT_BYTES]; /* empty while there is no delivery */
     uint64_t extended_ms;        /* when the delivery arrived, or its latest confirmed extension was sent */
+    uint64_t extend_at_ms;       /* when the next extension is due */
     bool stale;                  /* The server has refused an extension. */
 };
 
@@ -136,6 +139,10 @@ static void set_delivery(struct consumer *c, const char *receipt)
     pthread_mutex_lock(&c->worker->mutex);
     memcpy(c->receipt, receipt, strlen(receipt) + 1);
     c->extended_ms = now_ms();
+    /* A long command can hold up the reply, so the delivery may be as old as the request. */
+    uint64_t third_ms = c->worker->visibility_ms / 3;
+    uint64_t earliest_ms = c->extended_ms + (third_ms < FIRST_EXTEND_MS ? third_ms : FIRST_EXTEND_MS);
+    c->extend_at_ms = c->asked_ms + third_ms > earliest_ms ? c->asked_ms + third_ms : earliest_ms;
     c->stale = false;
     pthread_mutex_unlock(&c->worker->mutex);
 }
@@ -198,6 +205,7 @@ static enum synaxis_status consume(struct consumer *c)
     words_add(&command, "VISIBILITY");
     words_number(&command, w->visibility_ms);
     words_add(&command, "SHARED");
+    c->asked_ms = now_ms();
     c->connection->resp.stop = &w->stopping;
     enum synaxis_status status =
         connection_request(c->connection, REQUEST_ONCE, BLOCK_MS + w->client->timeout_ms, command.v, command.n, &bytes);
@@ -257,7 +265,7 @@ static void extend_if_due(struct consumer *c, struct connection *connection)
     char receipt[RECEIPT_BYTES];
     uint64_t sent_ms = now_ms(), third_ms = w->visibility_ms / 3;
     pthread_mutex_lock(&w->mutex);
-    bool due = c->receipt[0] != '\0' && !c->stale && sent_ms >= c->extended_ms + third_ms;
+    bool due = c->receipt[0] != '\0' && !c->stale && sent_ms >= c->extend_at_ms;
     memcpy(receipt, c->receipt, sizeof receipt);
     pthread_mutex_unlock(&w->mutex);
     if (!due) {
@@ -273,6 +281,7 @@ static void extend_if_due(struct consumer *c, struct connection *connection)
     pthread_mutex_lock(&w->mutex);
     if (strcmp(receipt, c->receipt) == 0) {
         c->extended_ms = status == SYNAXIS_OK ? sent_ms : c->extended_ms;
+        c->extend_at_ms = status == SYNAXIS_OK ? sent_ms + third_ms : c->extend_at_ms;
         c->stale = status != SYNAXIS_OK && client_failed_with("STALERECEIPT");
     }
     pthread_mutex_unlock(&w->mutex);

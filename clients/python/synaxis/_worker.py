@@ -26,6 +26,7 @@ log = logging.getLogger('synaxis')
 BLOCK_TIME = 20.0
 LEAVE_TIMEOUT = 3.0  # how long a worker that stops keeps trying to leave
 EXTEND_TIMEOUT = 3.0  # how long one extension may hold up the others
+FIRST_EXTEND_DELAY = 0.5  # how long a handler runs before a delivery of unknown age is extended
 PAUSE_MAX = 1.0  # the longest pause between errors
 REASON_LENGTH_MAX = 1024
 # A worker continues after these errors. The next QUEUE.CONSUME creates a deleted topic or consumer group again.
@@ -41,6 +42,7 @@ class _Delivery:
     """A worker's claim to a message. After its creation, only the thread that extends it changes it."""
     receipt: bytes = b''
     expires_at: float = math.inf
+    extend_at: float = math.inf
     stale: bool = False
 
 
@@ -153,12 +155,12 @@ class Worker:
 
     def _extend_if_due(self, delivery: _Delivery | None) -> None:
         sent_at, third = now(), self.visibility / 3
-        if delivery is None or delivery.stale or sent_at < delivery.expires_at - 2 * third:
+        if delivery is None or delivery.stale or sent_at < delivery.extend_at:
             return
         command = self.command('QUEUE.EXTEND', delivery.receipt, milliseconds(self.visibility))
         try:
             self._channel.request(Kind.READ, command, min(third, EXTEND_TIMEOUT))
-            delivery.expires_at = sent_at + self.visibility
+            delivery.expires_at, delivery.extend_at = sent_at + self.visibility, sent_at + third
         except Error as error:
             # The receipt is also stale if the handler has just finished. If it has not, its consumer logs the loss.
             delivery.stale = error.code in ('STALERECEIPT', 'NOTOPIC', 'NOGROUP')
@@ -180,8 +182,9 @@ class _Consumer:
         pause = RETRY_PAUSE
         while not self._worker.should_stop():
             try:
+                asked_at = now()
                 for fields in self._receive():
-                    self._process(fields)
+                    self._process(fields, asked_at)
                 pause = RETRY_PAUSE
             except Error as error:
                 self._worker.report(error)
@@ -204,9 +207,12 @@ class _Consumer:
             return []
         return [as_dict(fields) for fields in reply or []]
 
-    def _process(self, fields: dict[str, Any]) -> None:
+    def _process(self, fields: dict[str, Any], asked_at: float) -> None:
         """Runs the handler, and reports its outcome. If the report is lost, the message is delivered again."""
-        delivery = _Delivery(fields['receipt'], now() + self._worker.visibility)
+        # A long command can hold up the reply, so the delivery may be as old as the request.
+        third = self._worker.visibility / 3
+        extend_at = max(asked_at + third, now() + min(third, FIRST_EXTEND_DELAY))
+        delivery = _Delivery(fields['receipt'], now() + self._worker.visibility, extend_at)
         key = decode(fields['key']) if fields['key'] else None
         headers = {name: decode(value) for name, value in as_dict(fields['headers']).items()}
         message = Message(fields['payload'], decode(fields['id']), key, headers, fields['deliveries'], delivery)
