@@ -3,6 +3,9 @@
 
 #include "utils/crc32c.h"
 
+/* This bit of the group field carries is_starved. Older releases then see an unknown group, which they ignore. */
+static const uint32_t STARVED_BIT = UINT32_C(1) << 31;
+
 struct frame_mac busy_frame_mac(const struct frame_mac *ordinary)
 {
     struct frame_mac mac = *ordinary;
@@ -15,7 +18,7 @@ void busy_frame_put(struct buf *out, const struct busy_frame *f, struct frame_ma
     struct buf body = {0};
     buf_put_u8(&body, BUSY_FRAME_MARK);
     buf_put_u64(&body, f->elapsed_ms);
-    buf_put_u32(&body, f->group);
+    buf_put_u32(&body, f->group | (f->is_starved ? STARVED_BIT : 0));
     buf_put_u64(&body, f->index);
     buf_put_u64(&body, f->term);
     if (mac->on) {
@@ -37,7 +40,9 @@ bool busy_frame_get(slice_t body, struct frame_mac *mac, struct busy_frame *out)
     struct reader r = reader_of(body);
     bool marked = reader_u8(&r) == BUSY_FRAME_MARK;
     out->elapsed_ms = reader_u64(&r);
-    out->group = reader_u32(&r);
+    uint32_t group = reader_u32(&r);
+    out->group = group & ~STARVED_BIT;
+    out->is_starved = (group & STARVED_BIT) != 0;
     out->index = reader_u64(&r);
     out->term = reader_u64(&r);
     return marked && reader_done(&r);

@@ -16,6 +16,7 @@ struct busy_frame {
     /* The committed entry that the sender began to apply last. The index is 0 if it is not known. */
     uint32_t group;
     uint64_t index, term;
+    bool is_starved; /* The sender has had a processor for only a small part of elapsed_ms. */
 };
 
 /* Returns the initial MAC state for the BUSY frames of one direction of a link, given that of its ordinary frames. */

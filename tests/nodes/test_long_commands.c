@@ -105,6 +105,9 @@ static void all_but_the_leader_are_busy(void **state)
 static void only_the_clients_node_is_busy(void **state)
 {
     int n = (leader_of(*state) + 1) % FOUR;
+    for (int i = 0; i < FOUR; i++) {
+        four_node(*state, i)->opt.work_ceiling_ms = LONGER_THAN_ANY_TIMEOUT_MS / 2;
+    }
     check_pause(*state, 1u << n, n);
 }
 
@@ -156,11 +159,11 @@ static void a_busy_frame_cannot_be_forged_or_replayed(void **state)
     struct frame_mac ordinary;
     frame_mac_init(&ordinary, SLICE_LIT("secret"), 1, 2, 3, 4);
     struct frame_mac out = busy_frame_mac(&ordinary), in = out, unused = out;
-    struct busy_frame sent = {5, 6, 7, 8}, got;
+    struct busy_frame sent = {5, 6, 7, 8, true}, got;
     struct buf b = {0};
     busy_frame_put(&b, &sent, &out);
     slice_t body = slice_of(b.ptr + PEER_FRAME_HEADER_BYTES, b.len - PEER_FRAME_HEADER_BYTES);
-    assert_true(busy_frame_get(body, &in, &got) && got.index == 7);
+    assert_true(busy_frame_get(body, &in, &got) && got.index == 7 && got.group == 6 && got.is_starved);
     assert_false(busy_frame_get(body, &in, &got));
     assert_false(busy_frame_get(body, &ordinary, &got));
     assert_false(busy_frame_get(slice_of(body.ptr, 9), &(struct frame_mac){0}, &got));

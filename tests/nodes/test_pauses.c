@@ -3,6 +3,7 @@
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -177,6 +178,68 @@ static void a_slow_follower_postpones_an_expiry_by_2_s_at_most(void **state)
     assert_held(false);
 }
 
+static void a_starved_follower_is_slow_from_its_first_pause(void **state)
+{
+    (void)state;
+    hold_for_2_s();
+    four_run_busy(f, 1u << other, 400);
+    struct node *n = four_node(f, leader);
+    busy_on_frame(n, node_peer_of(n, other + 1), &(struct busy_frame){.elapsed_ms = 400, .is_starved = true});
+    four_run_busy(f, 1u << other, 1500 + PROMISED_MS);
+    assert_held(false);
+}
+
+static void no_command_explains_an_endless_pause(void **state)
+{
+    (void)state;
+    hold_for_2_s();
+    four_run_busy(f, 1u << other, 20000 + PROMISED_MS);
+    assert_held(false);
+}
+
+static void a_follower_that_has_recovered_is_waited_for_again(void **state)
+{
+    (void)state;
+    pause_nodes(1u << other, 5000);
+    four_run(f, 10000);
+    pause_nodes(1u << leader, 250);
+    four_run(f, 800);
+    check_one_extension(1u << other);
+}
+
+static void an_earlier_deadline_does_not_end_the_grace_period(void **state)
+{
+    (void)state;
+    hold_for_2_s();
+    assert_true(replies(leader, "LOCK.ACQUIRE abandoned EXCLUSIVE OWNER bob TTL 100", "bob"));
+    pause_nodes(ALL, 300);
+    four_run(f, 500);
+    pause_nodes(ALL, 5000);
+    assert_held(true);
+}
+
+static void stall_logs(bool stalled)
+{
+    for (int n = 0; n < FOUR; n++) {
+        four_stall_log(f, n, stalled);
+    }
+}
+
+static void a_consumer_survives_a_pause_during_its_renewal(void **state)
+{
+    (void)state;
+    char assignment[256];
+    assert_true(replies(leader, "QUEUE.CREATE jobs PARTITIONS 1", "+OK"));
+    snprintf(assignment, sizeof assignment, "%s", four_ask(f, leader, 0, "QUEUE.JOIN jobs GROUP g CONSUMER c"));
+    four_run(f, 3300); /* The node renews after a third of 10 s. */
+    stall_logs(true);
+    four_run(f, 60);
+    four_run_busy(f, ALL, 9000);
+    stall_logs(false);
+    four_run_busy(f, 0, 2200);
+    assert_string_equal(four_ask(f, leader, 0, "QUEUE.JOIN jobs GROUP g CONSUMER c"), assignment);
+}
+
 static void delays_and_waits_ignore_a_busy_follower(void **state)
 {
     (void)state;
@@ -302,6 +365,12 @@ int main(void)
         ON(on_raft, a_renewal_that_has_arrived_precedes_the_expiry),
         ON_BOTH(a_slow_follower_postpones_an_expiry_by_2_s_at_most),
         ON(on_raft_9, a_slow_follower_postpones_an_expiry_by_2_s_at_most),
+        ON(on_raft, a_starved_follower_is_slow_from_its_first_pause),
+        ON(on_raft, no_command_explains_an_endless_pause),
+        ON(on_raft, a_follower_that_has_recovered_is_waited_for_again),
+        ON_BOTH(an_earlier_deadline_does_not_end_the_grace_period),
+        ON(on_raft_9, an_earlier_deadline_does_not_end_the_grace_period),
+        ON(on_raft, a_consumer_survives_a_pause_during_its_renewal),
         ON_BOTH(delays_and_waits_ignore_a_busy_follower),
         ON(on_raft, endless_pauses_do_not_stop_timeouts),
         ON(on_pbft, short_pauses_do_not_protect_a_silent_primary),

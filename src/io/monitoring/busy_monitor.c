@@ -101,7 +101,10 @@ static void on_check(uv_timer_t *timer)
     if (gap_ms > GAP_MS_MAX || !is_working(m, &frame, now_ms)) {
         return;
     }
+    m->first_cpu_ns = m->busy_ms == 0 ? m->cpu_ns : m->first_cpu_ns;
     m->busy_ms += gap_ms;
+    frame.is_starved =
+        (m->cpu_ns - m->first_cpu_ns) / NS_PER_MS * BUSY_STARVED_SHARE + WAIT_MS_MAX < m->busy_ms - gap_ms;
     uv_mutex_lock(&m->mutex);
     m->period = (struct busy_period){now_ms - m->busy_ms, now_ms};
     atomic_store(&m->unreported, true);

@@ -42,6 +42,7 @@ struct busy_monitor {
     uint64_t checked_ms, notified_ms;
     uint64_t iteration_ms;   /* The value of working_since_ms that the fields below refer to. */
     uint64_t busy_ms;        /* How long that iteration has been seen working. */
+    uint64_t first_cpu_ns;   /* The loop's processor time when it was first seen working. */
     uint64_t cpu_ns;         /* The loop's processor time at the last check. */
     uint64_t progressed_ms;  /* When that last increased. */
     struct busy_frame entry; /* The entry that was being applied at the last check. */

@@ -12,7 +12,7 @@ enum {
      * was lowered, so the limit has a minimum. */
     CEILING_FACTOR = 60,
     LIMIT_MS_MIN = 300 * 1000,
-    /* A peer may stay busy after this node for this multiple of the node's own pause. */
+    /* Under PBFT a peer may stay busy after this node for this multiple of the node's own pause. */
     CREDIT_FACTOR = 3,
     /* Pauses extend one timeout by at most this multiple of the longest of them, plus EXTENSION_EXTRA_MS. */
     EXTENSION_FACTOR = 4,
@@ -22,10 +22,9 @@ enum {
     OUTAGE_MS = LIMIT_IDEM_MS / 2,
     LOG_EVERY_MS = 10000,
     /* A node is starved if, in STARVED_COUNT measurements in a row, it works for at least 1 / WORKING_SHARE of the time
-     * and has a processor for less than 1 / STARVED_SHARE of that. It then counts as starved for STARVED_MS. */
+     * and lacks processor time. It then counts as starved for STARVED_MS. */
     STARVED_COUNT = 3,
     WORKING_SHARE = 3,
-    STARVED_SHARE = 6,
     STARVED_MS = 30000,
 };
 
@@ -56,7 +55,7 @@ struct extension {
     uint64_t paused_ms, limit_ms;
 };
 
-/* Adds up the pauses between `since_ms` and `until_ms`, which each of them moves. */
+/* Adds up the pauses during a wait that would last from `since_ms` to `until_ms` without them. */
 static struct extension extension_of(const struct busy *b, uint64_t since_ms, uint64_t until_ms)
 {
     struct extension e = {0, EXTENSION_EXTRA_MS};
@@ -268,7 +267,7 @@ struct busy_frame node_busy_frame(const struct node *n, uint64_t elapsed_ms)
 {
     const struct busy_progress *p = &n->busy.progress;
     uint64_t changes = atomic_load(&p->changes);
-    struct busy_frame f = {elapsed_ms, atomic_load(&p->group), atomic_load(&p->index), atomic_load(&p->term)};
+    struct busy_frame f = {elapsed_ms, atomic_load(&p->group), atomic_load(&p->index), atomic_load(&p->term), false};
     return changes % 2 == 0 && changes == atomic_load(&p->changes) ? f : (struct busy_frame){.elapsed_ms = elapsed_ms};
 }
 
@@ -287,7 +286,10 @@ void node_was_busy(struct node *n, struct busy_period period)
         p->heard_ms = peer_linked(p) ? min_u64(p->heard_ms + ms, now_ms) : p->heard_ms;
     }
     pause_consensus(n, ms, length_ms, now_ms);
-    b->credit_until_ms = max_u64(b->credit_until_ms, period.until_ms + CREDIT_FACTOR * length_ms);
+    if (period.until_ms + CREDIT_FACTOR * length_ms > b->credit_until_ms) {
+        b->credit_until_ms = period.until_ms + CREDIT_FACTOR * length_ms;
+        b->credit_length_ms = length_ms;
+    }
     if (length_ms >= BUSY_PAUSE_MS) {
         add_own_pause(n, period);
     }
@@ -296,7 +298,7 @@ void node_was_busy(struct node *n, struct busy_period period)
 void node_usage_measured(struct node *n, struct busy_usage usage)
 {
     bool lacked_cpu =
-        usage.working_ms * WORKING_SHARE >= usage.elapsed_ms && usage.cpu_ms * STARVED_SHARE < usage.working_ms;
+        usage.working_ms * WORKING_SHARE >= usage.elapsed_ms && usage.cpu_ms * BUSY_STARVED_SHARE < usage.working_ms;
     /* A long measurement counts twice. It is not enough by itself, because the process may have been stopped once. */
     uint64_t weight = usage.elapsed_ms >= BUSY_USAGE_MS * 3 / 2 ? 2 : 1;
     n->busy.starved_count = lacked_cpu ? n->busy.starved_count + weight : 0;

@@ -17,6 +17,9 @@ struct request;
 
 enum { BUSY_PAUSE_MS = 200, BUSY_PAUSES_KEPT = 64 };
 
+/* A node lacks processor time if it has a processor for less than 1 / BUSY_STARVED_SHARE of the time that it works. */
+enum { BUSY_STARVED_SHARE = 6 };
+
 /* An entry is long if its metered work reaches this amount, which takes about 0.1 s. */
 enum { BUSY_LONG_WORK = 100 * 1000 * 1000 };
 
@@ -41,7 +44,7 @@ struct busy_peer {
     uint64_t from_ms, heard_ms; /* When the pause began, and when its last frame arrived. */
     uint64_t elapsed_ms;        /* Its length according to that frame, or 0 once it has ended. */
     uint64_t lateness_ms;       /* How long the peer has lately paused while this node was free. */
-    bool is_slow;               /* The lateness was already high when the pause began. */
+    bool is_slow;               /* The lateness was already high when the pause began, or the peer is starved. */
     bool is_shared;             /* This node paused at the same time, presumably for the same entry. */
 };
 
@@ -56,6 +59,7 @@ struct busy {
     struct busy_period own_pause; /* This node's latest pause. */
     bool is_uncounted;            /* That pause may still continue, so it is not in the metrics yet. */
     uint64_t credit_until_ms;     /* Until this time, the node's own work explains why a peer is still busy. */
+    uint64_t credit_length_ms;    /* How long that work took. */
     /* Until when timeouts wait for busy peers, and the length of their pause so far. */
     uint64_t peers_until_ms, peers_length_ms;
     /* The pauses that have not been logged yet, and the earliest time for the next log line. */

@@ -10,7 +10,10 @@ enum {
      * while this node was free. It fades LATENESS_FADE times slower than it grows. */
     SLOW_MS = 1000,
     LATENESS_MS_MAX = 4000,
-    LATENESS_FADE = 10,
+    LATENESS_FADE = 3,
+    /* One command takes a healthy peer at most this multiple of WORK_CEILING, or of its default. */
+    COMMAND_CEILINGS = 4,
+    DEFAULT_CEILING_MS = 5000,
 };
 
 static uint64_t minus(uint64_t a, uint64_t b)
@@ -52,9 +55,9 @@ static void follow_pause(const struct node *n, struct busy_peer *p, uint64_t ela
     /* Under PBFT a claim is judged again after each of this node's pauses, so that a false one cannot join them. */
     bool continues = p->elapsed_ms >= BUSY_PAUSE_MS && elapsed_ms >= p->elapsed_ms &&
                      (follows_own ? !consensus_is_bft(n->opt.protocol) : gap_ms < GRACE_PERIOD_MS);
-    p->lateness_ms = minus(p->lateness_ms, gap_ms / LATENESS_FADE);
     if (!continues) {
-        p->is_shared = own->until_ms != 0 && n->now_ms < own->until_ms + GRACE_PERIOD_MS;
+        p->lateness_ms = minus(p->lateness_ms, gap_ms / LATENESS_FADE);
+        p->is_shared = own->until_ms != 0 && n->now_ms < own->until_ms + 2 * (uint64_t)BUSY_PAUSE_MS;
         p->is_slow = p->lateness_ms > SLOW_MS;
         /* Frames that waited during this node's pause belong to a pause that began with it. */
         bool has_waited = own->until_ms != 0 && n->now_ms < own->until_ms + BUSY_PAUSE_MS;
@@ -63,6 +66,20 @@ static void follow_pause(const struct node *n, struct busy_peer *p, uint64_t ela
     p->lateness_ms += follows_own ? 0 : gap_ms < BUSY_PAUSE_MS ? gap_ms : BUSY_PAUSE_MS;
     p->lateness_ms = p->lateness_ms < LATENESS_MS_MAX ? p->lateness_ms : LATENESS_MS_MAX;
     p->heard_ms = n->now_ms;
+}
+
+/* Returns true if the pause is what a single long command causes on a healthy peer. */
+static bool is_single_command(const struct node *n, const struct busy_peer *p)
+{
+    const struct busy_period *own = &n->busy.own_pause;
+    if (p->is_slow) {
+        return false;
+    }
+    if (p->is_shared) { /* The peer may take twice as long as this node. */
+        return n->now_ms < own->until_ms + (own->until_ms - own->from_ms);
+    }
+    uint64_t ceiling_ms = n->opt.work_ceiling_ms > DEFAULT_CEILING_MS ? n->opt.work_ceiling_ms : DEFAULT_CEILING_MS;
+    return !consensus_is_bft(n->opt.protocol) && n->now_ms - p->from_ms < COMMAND_CEILINGS * ceiling_ms;
 }
 
 static void honour_pause(struct node *n, const struct node_peer *p)
@@ -76,7 +93,7 @@ static void honour_pause(struct node *n, const struct node_peer *p)
             delays_requests || !g->hosted || group_leader_hint(n, g) == p->member.id || blocks_quorum(n, g, p);
     }
     bool has_credit = n->now_ms < n->busy.credit_until_ms;
-    bool is_one_command = !p->busy.is_slow && (p->busy.is_shared ? has_credit : !is_bft);
+    bool is_one_command = is_single_command(n, &p->busy);
     if (is_needed || is_one_command) {
         grace_cover(n, p->busy.from_ms, n->now_ms);
     } else {
@@ -88,7 +105,7 @@ static void honour_pause(struct node *n, const struct node_peer *p)
         busy_wait_for_peers(n, n->now_ms + n->opt.election_ms_min, n->now_ms - p->busy.from_ms);
     } else if (is_bft && has_credit) {
         uint64_t until_ms = n->now_ms + n->opt.election_ms_min;
-        uint64_t length_ms = p->busy.is_shared ? n->busy.own_pause.until_ms - n->busy.own_pause.from_ms : 0;
+        uint64_t length_ms = n->busy.credit_length_ms;
         busy_wait_for_peers(n, until_ms < n->busy.credit_until_ms ? until_ms : n->busy.credit_until_ms, length_ms);
     }
 }
@@ -111,5 +128,6 @@ void busy_on_frame(struct node *n, struct node_peer *p, const struct busy_frame 
     }
     follow_pause(n, &p->busy, f->elapsed_ms);
     p->busy.elapsed_ms = f->elapsed_ms;
+    p->busy.is_slow |= f->is_starved;
     honour_pause(n, p);
 }

@@ -4,6 +4,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 
+enum { LONG_LAG_MS = GRACE_PERIOD_MS + 1500 };
+
 static void find_oldest(struct node *n)
 {
     struct grace *all = &n->busy.grace;
@@ -84,8 +86,8 @@ uint64_t grace_due_ms(const struct node *n, const struct node_group *g, uint64_t
     }
     if (cluster_version_of(n, g) < FEATURE_BOUNDED_PAUSES) {
         /* Without a horizon the operation expires everything. All deadlines therefore wait, including those that
-         * passed just before the pause. */
-        renewable_ms = first_ms + BUSY_PAUSE_MS;
+         * passed just before the pause, and after a long one those whose own grace period ended during it. */
+        renewable_ms = first_ms + (lag_ms(n) > LONG_LAG_MS ? LONG_LAG_MS : BUSY_PAUSE_MS);
         fixed_ms = UINT64_MAX;
     }
     renewable_ms = renewable_ms <= grace_horizon_ms(n, g) ? renewable_ms + lag_ms(n) : UINT64_MAX;

@@ -85,7 +85,7 @@ static void done_conn_session(struct node *n, struct request *r, struct reply a)
     session_of(c)->id = id;
     session_of(c)->requested = id != 0;
     session_of(c)->failed = id == 0;
-    session_of(c)->renew_ms = n->now_ms + TTL_MS / 3;
+    session_of(c)->renew_ms = r->began_ms + TTL_MS / 3;
     session_of(c)->valid_until_ms = r->began_ms + TTL_MS;
     doors_wake(n, session_of(c)->renew_ms);
     c->retry = false;
@@ -108,15 +108,26 @@ void conn_session_request(struct node *n, struct conn *c)
     request_submit(n, r);
 }
 
+/* Returns true if a pause has extended the session's deadline. A node that is cut off cannot rely on that. */
+static bool is_in_grace_period(struct node *n, uint64_t deadline_ms)
+{
+    node_id_t leader = group_reachable_leader(n, &n->groups[0]);
+    if (leader == 0 || members_linked(n) < members_quorum(n)) {
+        return false;
+    }
+    /* A Raft leader allows for its own pause, even if this node regards it as slow. */
+    const struct node_peer *p = consensus_is_bft(n->opt.protocol) ? NULL : node_peer_of(n, leader);
+    return !grace_has_expired(n, deadline_ms) ||
+           (p != NULL && p->busy.from_ms <= deadline_ms && n->now_ms < p->busy.heard_ms + GRACE_PERIOD_MS);
+}
+
 void conn_session_timers(struct node *n, struct conn *c)
 {
     if (c->closing || session_of(c)->id == 0) {
         return;
     }
-    /* The session gets a grace period after a pause, but a node that is cut off cannot rely on that. */
     uint64_t until_ms = session_of(c)->valid_until_ms;
-    if (n->now_ms >= until_ms && !grace_has_expired(n, until_ms) && group_reachable_leader(n, &n->groups[0]) != 0 &&
-        members_linked(n) >= members_quorum(n)) {
+    if (n->now_ms >= until_ms && is_in_grace_period(n, until_ms)) {
         until_ms = n->now_ms + n->opt.heartbeat_ms;
     }
     if (n->now_ms >= until_ms) {

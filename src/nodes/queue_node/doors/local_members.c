@@ -191,7 +191,9 @@ static void join_answer(struct node *n, struct local_member *m, uint8_t code, ui
 {
     bool was = m->joined;
     m->joining = false;
-    local_member_renew_in(n, m, error.len > 0 ? RENEW_RETRY_MS : UINT64_MAX);
+    /* The TTL may have run since the request was sent, if a long command has held up the reply. */
+    bool is_late = code == TOPIC_DONE && n->now_ms > m->join_sent_ms + m->ttl_ms / 3;
+    local_member_renew_in(n, m, error.len > 0 || is_late ? RENEW_RETRY_MS : UINT64_MAX);
     if (m->used_ms == 0 && list_empty(&m->consumes)) {
         local_member_free(n, m);
         return;
