@@ -25,7 +25,7 @@ SEEDS = {
     'simulator-layouts':           ('--work keyspace --types --lite',  (0, 2, 10, 60, 6, 2500)),
     'simulator-layouts-upgrade':   ('--work streams --types --lite --on op_upgrade', (0, 2, 10, 60, 6, 2500)),
     'simulator-watches':           ('--work queues --nodes 5 --groups 14 --partitions 150', (0, 1, 1, 60, 4, 2500)),
-    'simulator-recovery':          ('--recovery --work queues --lite', (0, 2, 10, 200, 10, 5000)),
+    'simulator-recovery':          ('--recovery --work queues --nodes 3 --on wipe,disk_flip', (0, 2, 8, 200, 10, 5000)),
     'simulator-recovery-pbft':     ('--recovery --work queues --consensus pbft --nodes 4', (0, 1, 4, 100, 5, 2000)),
     'simulator-two-voters':        ('--work locks --lite --operators remove --on wipe --off op_upgrade', (0, 0, 20, 100, 10, 400)),
     'simulator-large':             (LARGE_CLUSTER,                       (0, 0, 0, 2, 0, 50)),
