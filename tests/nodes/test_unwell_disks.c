@@ -163,6 +163,19 @@ static void a_slow_leader_hands_over_and_reports_itself(void **state)
     assert_false(disk_is_slow(four_node(f, slow)));
 }
 
+static void a_full_leader_hands_over_even_to_a_slow_disk(void **state)
+{
+    struct four *f = *state;
+    int full = leader_of(f), other = (full + 2) % FOUR;
+    for (int n = 0; n < FOUR; n++) {
+        four_slow_log(f, n, 400);
+    }
+    keep_writing(f, other, 4000);
+    four_set_space(f, full, RESERVE_LEFT);
+    four_run(f, 5000);
+    assert_int_not_equal(leader_of(f), full);
+}
+
 static void nothing_moves_when_all_disks_are_slow_or_full(void **state)
 {
     struct four *f = *state;
@@ -326,6 +339,7 @@ int main(void)
         UNDER_BOTH(a_leader_that_cannot_write_at_all_hands_over),
         UNDER_BOTH(the_sentinel_master_moves_although_another_disk_is_full_too),
         UNDER_BOTH(a_slow_leader_hands_over_and_reports_itself),
+        UNDER_BOTH(a_full_leader_hands_over_even_to_a_slow_disk),
         UNDER_BOTH(nothing_moves_when_all_disks_are_slow_or_full),
         UNDER_BOTH(a_leader_with_room_spares_the_reserve_of_a_full_quorum),
         UNDER_BOTH(every_kind_of_renewal_is_admitted),

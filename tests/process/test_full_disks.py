@@ -47,6 +47,11 @@ def fill(nodes, leaving=3 * MIB):
     wait_for('the full disks to be noticed', all_are_full)
 
 
+def wait_for_redundancy(cluster):
+    wait_for('all nodes to count again', lambda: all(
+        node.ready() and node.metric('synaxis_consensus_groups_lacking_redundancy') == 0 for node in cluster.all), 60)
+
+
 def test_one_full_disk_is_announced_and_harms_nobody():
     with cluster_on_small_disks() as cluster:
         full = leader_of_database_0(cluster)
@@ -63,7 +68,7 @@ def test_one_full_disk_is_announced_and_harms_nobody():
                 client.cmd('SELECT', database)
                 assert send_all(client, [('SET', 'key', 'v' * 65536)] * 48) == ['OK'] * 48
         os.remove(ballast_of(full))
-        wait_for('the node to catch up', lambda: status(other).startswith('OK'), 60)
+        wait_for_redundancy(cluster)
 
 
 def test_renewals_outlast_the_log_segments_of_full_disks():

@@ -18,7 +18,7 @@ from faults import Faults
 from harness import needs_one_program, needs_raft, wait_for, wait_raised
 from proxy import ProxiedCluster
 from python_client_help import LONG, PATIENCE, addresses, in_background, synaxis, working
-from test_full_disks import fill, give_small_disks
+from test_full_disks import fill, give_small_disks, wait_for_redundancy
 from test_job_queues import Process, javascript
 from test_programs import leader_of_database_0
 from test_sick_disks import status
@@ -171,7 +171,7 @@ def former_disk(_, sick):
 
 
 # What `status` says after the node's name. A bad link has several descriptions.
-SYMPTOMS = {slow_cpu: '.*(slow|behind|catching up|does not answer|not ready)', full_disk: '.*the disk is full', slow_disk: 'has a slow disk', lossy_link: '',
+SYMPTOMS = {slow_cpu: '.*(lacks processor time|catching up|does not answer|not ready)', full_disk: '.*the disk is full', slow_disk: 'has a slow disk', lossy_link: '',
             link_that_only_sends: '', link_that_only_receives: '', crash_loop: 'keeps restarting', wrong_clock: 'has a wrong clock',
             former_disk: '.*was replaced'}
 
@@ -180,7 +180,7 @@ def replace_disk(cluster, node):
     node.kill()
     node.env['DATA_DIR'] = os.path.join(cluster.base, 'replacement')
     cluster.start()
-    wait_for('the node to be rebuilt', lambda: status(node).startswith('OK'), 60)
+    wait_for_redundancy(cluster)
     cluster.settle_leaders()
 
 

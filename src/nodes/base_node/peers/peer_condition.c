@@ -55,11 +55,11 @@ bool any_peer_has_condition(const struct node *n, enum peer_condition condition)
     return found;
 }
 
-node_id_t peer_condition_successor(struct node *n, const struct node_group *g)
+/* Returns the best successor, and if possible one that has none of the `avoided` conditions. */
+static node_id_t choose_successor(struct node *n, const struct node_group *g, enum peer_condition avoided)
 {
     node_id_t best = consensus_transfer_target(g->consensus);
-    if (consensus_is_bft(n->opt.protocol) || best == 0 ||
-        !peer_has_condition(n, node_peer_of(n, best), CONDITION_UNFIT_TO_LEAD)) {
+    if (consensus_is_bft(n->opt.protocol) || best == 0 || !peer_has_condition(n, node_peer_of(n, best), avoided)) {
         return best;
     }
     struct consensus_peer_status replicas[CONSENSUS_MEMBERS_MAX];
@@ -69,7 +69,7 @@ node_id_t peer_condition_successor(struct node *n, const struct node_group *g)
     uint64_t best_match = 0;
     for (const struct consensus_peer_status *r = replicas; r < replicas + count; r++) {
         if (r->voter && r->active && !r->amnesiac && r->match >= status.commit && r->match > best_match &&
-            !peer_has_condition(n, node_peer_of(n, r->id), CONDITION_UNFIT_TO_LEAD)) {
+            !peer_has_condition(n, node_peer_of(n, r->id), avoided)) {
             best = r->id;
             best_match = r->match;
         }
@@ -77,11 +77,22 @@ node_id_t peer_condition_successor(struct node *n, const struct node_group *g)
     return best;
 }
 
+node_id_t peer_condition_successor(struct node *n, const struct node_group *g)
+{
+    return choose_successor(n, g, CONDITION_UNFIT_TO_LEAD);
+}
+
+static node_id_t successor_without(struct node *n, const struct node_group *g, enum peer_condition avoided)
+{
+    node_id_t to = choose_successor(n, g, avoided);
+    const struct node_peer *p = node_peer_of(n, to);
+    return p != NULL && peer_linked(p) && !peer_has_condition(n, p, avoided) ? to : 0;
+}
+
 node_id_t peer_condition_fit_successor(struct node *n, const struct node_group *g)
 {
-    node_id_t to = peer_condition_successor(n, g);
-    const struct node_peer *p = node_peer_of(n, to);
-    return p != NULL && peer_linked(p) && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD) ? to : 0;
+    node_id_t to = successor_without(n, g, CONDITION_UNFIT_TO_LEAD);
+    return to == 0 && n->space_low ? successor_without(n, g, CONDITION_DISK_FULL | CONDITION_DISK_STALLED) : to;
 }
 
 bool peer_condition_hand_over(struct node *n, struct node_group *g, const char *reason)

@@ -42,7 +42,8 @@ bool any_peer_has_condition(const struct node *n, enum peer_condition condition)
  * is unfit to lead is chosen only if no other has all committed entries. */
 node_id_t peer_condition_successor(struct node *n, const struct node_group *g);
 
-/* Works like peer_condition_successor, but returns 0 instead of a replica that is unfit to lead. */
+/* Works like peer_condition_successor, but returns 0 instead of a replica that is unfit to lead. If this node's disk
+ * is full, one that is merely slow will do. */
 node_id_t peer_condition_fit_successor(struct node *n, const struct node_group *g);
 
 /* Hands this node's leadership of the group to a fit successor, and logs `reason` after "because". Returns false if
