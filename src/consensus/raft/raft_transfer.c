@@ -3,6 +3,9 @@
  * Not responsible for when to hand over; the node does it at shutdown and on command.
  * Invariant (S9): transfer_to is cleared by every change of role, by the target leaving, and after one election timeout. */
 #include "consensus/raft/raft.h"
+#include "consensus/step_down.h"
+
+enum { STEP_DOWN_TIMEOUTS = 4 };
 
 void raft_transfer_clear(struct replica *c)
 {
@@ -28,6 +31,12 @@ void raft_transfer_tick(struct replica *c)
 bool raft_transfer(struct replica *c, node_id_t to, uint64_t now_ms)
 {
     raft_time(c, now_ms);
+    if (to == CONSENSUS_STEP_DOWN && c->role == ROLE_LEADER && !c->quiesced) {
+        raft_transfer_away(c);
+        raft_become_follower(c, c->term, 0);
+        c->election_at_ms += STEP_DOWN_TIMEOUTS * (uint64_t)c->o.election_ms_max;
+        return true;
+    }
     struct raft_peer *p = raft_peer(c, to);
     if (c->role != ROLE_LEADER || c->transfer_to != 0 || p == NULL || !p->voter || p->amnesiac) {
         return false;

@@ -5,6 +5,7 @@
  * has reported no such gap between its frames, and the receiver has run its timers on time. */
 #include "nodes/base_node/peers/link_health.h"
 
+#include "consensus/step_down.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
@@ -354,10 +355,35 @@ static node_id_t better_leader(struct node *n, const struct node_group *g)
     return 0;
 }
 
+/* A transfer over links that all stall times out again and again. The leader therefore just steps down, provided that
+ * the voters that outrank it can elect one of themselves. Returns true if it did. */
+static bool step_down(struct node *n, struct node_group *g)
+{
+    const struct link_health *own = &n->link_health;
+    if (consensus_is_bft(n->opt.protocol) || !own->shunned || !has_bad_network(n, &own->standing)) {
+        return false;
+    }
+    struct consensus_peer_status replicas[CONSENSUS_MEMBERS_MAX];
+    uint32_t count = consensus_peers(g->consensus, replicas, CONSENSUS_MEMBERS_MAX), voters = 1, better = 0;
+    for (const struct consensus_peer_status *r = replicas; r < replicas + count; r++) {
+        const struct node_peer *p = node_peer_of(n, r->id);
+        voters += r->voter;
+        better += r->voter && !r->amnesiac && p != NULL && p->health.outranks_ms != 0 &&
+                  !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
+    }
+    if (2 * better <= voters || !group_transfer(n, g, CONSENSUS_STEP_DOWN)) {
+        return false;
+    }
+    node_log(n, LOG_WARN, ABOUT_GROUP(HANDOVER, g->id),
+             "group %u: giving up leadership, because the other nodes have better links", g->id);
+    group_touch(n, g);
+    return true;
+}
+
 static void hand_over(struct node *n)
 {
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
-        node_id_t to = g->hosted && g->is_primary ? better_leader(n, g) : 0;
+        node_id_t to = g->hosted && g->is_primary && !step_down(n, g) ? better_leader(n, g) : 0;
         if (to != 0 && group_transfer(n, g, to)) {
             /* A transfer that fails blocks writes for one timeout, so the next attempt has to wait. */
             n->link_health.hand_over_ms = n->now_ms + 2 * (uint64_t)n->opt.election_ms_max;
