@@ -178,18 +178,24 @@ static const char *take_work(struct command *c, const char *v)
     return "--work takes locks, queues, both, cache, all, transactions, streams, keyspace or collections";
 }
 
-static const char *take_value(struct command *c, const char *a, const char *v)
+static const char *take_seeds(struct command *c, const char *v)
 {
     unsigned long long from, to;
+    if (sscanf(v, "%llu..%llu", &from, &to) != 2 || to < from) {
+        return "--seeds takes A..B";
+    }
+    c->from = from;
+    c->to = to;
+    return NULL;
+}
+
+static const char *take_value(struct command *c, const char *a, const char *v)
+{
     uint64_t bits = 0;
     if (strcmp(a, "--seed") == 0) {
         c->from = c->to = strtoull(v, NULL, 0);
     } else if (strcmp(a, "--seeds") == 0) {
-        if (sscanf(v, "%llu..%llu", &from, &to) != 2 || to < from) {
-            return "--seeds takes A..B";
-        }
-        c->from = from;
-        c->to = to;
+        return take_seeds(c, v);
     } else if (strcmp(a, "--minutes") == 0) {
         c->minutes = strtod(v, NULL);
     } else if (strcmp(a, "--nodes") == 0) {

@@ -9,6 +9,7 @@ import compat_version_9
 from harness import BINARY, CALM, Cluster, released, retry, wait_for, wait_raised
 from resp import encode
 from compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
+from test_upgrade import start_as, stop
 
 
 def lead_all(node):
@@ -75,11 +76,13 @@ def test_replicas_of_two_programs_agree_on_pauses():
     """At cluster version 9, each release applies the pauses that the other has recorded."""
     old = released('f38ca02')
     with Cluster(2, env={**CALM, **compat_version_9.PAUSE_SETTINGS}, start=False) as cluster:
-        for node, binary in zip(cluster.nodes, (old, BINARY)):
-            node.start(binary)
-        cluster.wait_ready()
-        wait_raised(cluster)
+        start_as(cluster, old)
         say = speaker(cluster.nodes[0])
+        wait_for('version 9', lambda: say('CLUSTER.UPGRADE') == 'OK')
+        wait_raised(cluster)
+        stop(cluster.nodes[1])
+        cluster.nodes[1].start(BINARY)
+        cluster.wait_ready()
         say('LOCK.ACQUIRE', 'clock', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', compat_contents.DAY_MS)
         for leader in cluster.nodes:
             lead_all(leader)

@@ -80,6 +80,12 @@ bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g)
     return false;
 }
 
+bool sim_storage_damage_file(struct sim_storage *m, struct prng *g)
+{
+    (void)m, (void)g;
+    return false;
+}
+
 struct sim_storage *sim_storage_copy(const struct sim_storage *m)
 {
     (void)m;
