@@ -194,7 +194,8 @@ static void count_subscription(struct node *n, const struct subscription *s, int
     struct channel *ch = s->channel;
     slice_t name = channel_name(ch);
     ch->count += (uint32_t)change;
-    conn_holds_long(n, s->conn, change * (int64_t)subscriptions_bytes(&name, 1));
+    int64_t bytes = (int64_t)subscriptions_bytes(&name, 1);
+    conn_holds_long(n, s->conn, change > 0 ? bytes : -bytes);
     if (ch->fed) {
         subscriber_count_put(&table_of(n)->changes, subscriber_count_of(ch->kind, name, ch->count));
     }
