@@ -4,7 +4,6 @@
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/node_state.h"
-#include "storage/embedded/files_mem.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -190,7 +189,10 @@ static void an_old_copy_of_a_replaced_disk_gets_a_new_id(void **state)
     uint64_t id = four_node(f, sick)->opt.node_uuid;
     struct files_mem *copy = swap_disk(four_copy_disk(f, sick));
     assert_string_equal(four_ask(f, sick, 0, "SET key new"), OK);
-    files_mem_free(rebuild());
+    four_kill(f, sick);
+    four_wipe_disk(f, sick);
+    four_restart(f, sick);
+    assert_votes_with_its_disk();
     return_to(copy);
     four_run(f, 1000);
     assert_int_not_equal(four_node(f, sick)->opt.node_uuid, id);

@@ -47,7 +47,7 @@ void cache_send(struct node *n, node_id_t to, const struct cache_msg *m)
     struct buf *b = &cache_here(n)->to[p - n->peers];
     struct cache_msg known = *m;
     known.dirty = m->dirty && (m->kind != CACHE_MSG_GRANT || p->version_max > CLUSTER_VERSION_FIRST);
-    if (m->kind == CACHE_MSG_LEASE && m->version != 0 && n->link_health.avoids_cache) {
+    if (m->kind == CACHE_MSG_LEASE && m->version != 0 && n->link_health.avoids_copies) {
         known.version = n->opt.cache_short_lease_ms; /* Writers wait for this lease each time that this node fails. */
     }
     cache_msg_put(b, &known);

@@ -276,7 +276,7 @@ static void rank_members(struct node *n)
     bool bad_network = has_bad_network(n, &own->standing);
     bool starved = busy_is_starved(n) && fit >= members_quorum(n);
     own->shunned = starved || ((bad_network || report.wrong_clock) && better >= members_quorum(n));
-    own->avoids_cache = starved || (bad_network && own->shunned) || own->standing.keeps_restarting;
+    own->avoids_copies = starved || (bad_network && own->shunned) || own->standing.keeps_restarting;
 }
 
 void link_health_receive(struct node *n, struct node_peer *p, struct reader *r)

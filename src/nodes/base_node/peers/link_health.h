@@ -55,9 +55,9 @@ struct peer_link_health {
 
 struct link_health {
     struct standing standing;
-    bool shunned;      /* This node is at fault, and a quorum of the members is better off. */
-    bool avoids_cache; /* Writers should not have to wait for copies on this node. */
-    uint64_t lag_ms;   /* The total time by which this node has run its periodic duties late. */
+    bool shunned;       /* This node is at fault, and a quorum of the members is better off. */
+    bool avoids_copies; /* Writers should not have to wait for copies on this node. */
+    uint64_t lag_ms;    /* The total time by which this node has run its periodic duties late. */
     uint64_t duty_ms, hand_over_ms;
 };
 

@@ -47,8 +47,8 @@ static bool names_other_disk(const struct node_group *g, node_id_t id, uint64_t 
     return at >= 0 && config->members[at].disk != 0 && config->members[at].disk != disk;
 }
 
-static bool raft_admits(struct node *n, struct node_group *g, struct node_peer *p,
-                        const struct consensus_msg_facts *facts)
+static bool check_against_config(struct node *n, struct node_group *g, struct node_peer *p,
+                                 const struct consensus_msg_facts *facts)
 {
     bool campaigns = facts->vote == p->member.id;
     if (!(campaigns || facts->grants_pre_vote) || !names_other_disk(g, p->member.id, p->uuid)) {
@@ -89,8 +89,8 @@ void replaced_disk_duty(struct node *n, struct node_group *g)
 
 /* A directory that votes without having recovered is suspect. This node may only have missed the recovery, however. It
  * assumes so if the peer still votes when the other members have had time to object too. */
-static bool pbft_admits(struct node *n, const struct node_group *g, struct node_peer *p,
-                        const struct consensus_msg_facts *facts)
+static bool check_against_last_voter(struct node *n, const struct node_group *g, struct node_peer *p,
+                                     const struct consensus_msg_facts *facts)
 {
     struct peer_disks *disks = &p->disks;
     if (disks->voting == p->uuid) {
@@ -128,7 +128,8 @@ static bool notice_is_credible(const struct node *n)
 bool replaced_disk_admits(struct node *n, struct node_group *g, struct node_peer *p,
                           const struct consensus_msg_facts *facts)
 {
-    return consensus_is_bft(n->opt.protocol) ? pbft_admits(n, g, p, facts) : raft_admits(n, g, p, facts);
+    return consensus_is_bft(n->opt.protocol) ? check_against_last_voter(n, g, p, facts)
+                                             : check_against_config(n, g, p, facts);
 }
 
 void replaced_disk_on_notice(struct node *n, struct node_group *g, struct node_peer *p)

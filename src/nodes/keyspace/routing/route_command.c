@@ -343,7 +343,7 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
     if (!engine_may_use_line(c) || (e->join != NULL && e->join->kind == JOIN_ENTRY)) {
         return engine_may_use_line(c);
     }
-    if (c->n->link_health.avoids_cache && !cache_conn(c->conn)->tracking) {
+    if (c->n->link_health.avoids_copies && !cache_conn(c->conn)->tracking) {
         return false;
     }
     /* The line of a hash, for example, would only redirect the command. A tracking client needs that line anyway. */
@@ -550,7 +550,7 @@ void engine_handle(struct call *c)
 
 void engine_handle_get(struct call *c)
 {
-    if (!engine_may_use_line(c) || c->n->link_health.avoids_cache || !cache_get_hit(c)) {
+    if (!engine_may_use_line(c) || c->n->link_health.avoids_copies || !cache_get_hit(c)) {
         engine_handle(c);
     }
 }
