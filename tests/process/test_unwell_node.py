@@ -108,13 +108,17 @@ class Applications:
 
 # Each fault begins when it is called. It may return a context manager, which keeps it going.
 
+def throttled(node):
+    def stop_briefly():
+        node.signal(signal.SIGSTOP)
+        time.sleep(0.045)
+        node.signal(signal.SIGCONT)
+
+    return repeating(stop_briefly, pause=0.005)
+
+
 def slow_cpu(cluster, sick):
     """Leaves the node a tenth of the time, while scripts keep each replica busy for a fifth of it."""
-    def throttle():
-        sick.signal(signal.SIGSTOP)
-        time.sleep(0.045)
-        sick.signal(signal.SIGCONT)
-
     def run_script():
         began = time.monotonic()
         client.cmd('EVAL', "for i = 1, 5000000 do end return redis.call('INCR', 'scripts')", 0)
@@ -125,7 +129,7 @@ def slow_cpu(cluster, sick):
     client = stack.enter_context(next(node for node in cluster.all if node is not sick).client(timeout=60))
     run_script()
     stack.enter_context(repeating(run_script, pause=0))
-    stack.enter_context(repeating(throttle, pause=0.005))
+    stack.enter_context(throttled(sick))
     return stack
 
 
@@ -225,6 +229,13 @@ def test_a_leader_with_a_slow_cpu():
 
 def test_a_follower_with_a_slow_cpu():
     check(slow_cpu, leads=False)
+
+
+def test_an_idle_node_with_a_slow_cpu_is_named():
+    needs_one_program('it does not cope with an unwell node')
+    needs_raft('the measurement does not depend on the protocol')
+    with ProxiedCluster(3) as cluster, throttled(cluster.all[0]):
+        wait_for('status to name the node', lambda: f'{cluster.all[0].name} lacks processor time' in status(cluster.all[1]), 45)
 
 
 def test_a_leader_with_a_full_disk():
