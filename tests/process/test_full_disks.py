@@ -77,8 +77,8 @@ def test_renewals_outlast_the_log_segments_of_full_disks():
         fill(cluster.all)
         expect_error('FULL', client.cmd, 'SET', 'key', 'value')
         script = "return redis.call('LOCK.RENEW', KEYS[1], ARGV[1])"
-        for _ in range(3000):  # They write 24 MB, and may have to wait for a snapshot.
-            retry(client.cmd, 'EVAL', script, 1, 'job', token, 'x' * 8000, words=('FULL',))
+        for _ in range(1500):  # They write 24 MB, and may have to wait for a snapshot.
+            retry(client.cmd, 'EVAL', script, 1, 'job', token, 'x' * 16000, words=('FULL',))
         assert retry(client.cmd, 'LOCK.RELEASE', 'job', token, words=('FULL',)) == 1
 
 

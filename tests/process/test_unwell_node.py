@@ -175,8 +175,8 @@ def former_disk(_, sick):
 
 
 # What `status` says after the node's name. A bad link has several descriptions.
-SYMPTOMS = {slow_cpu: '.*(lacks processor time|catching up|does not answer|not ready)', full_disk: '.*the disk is full', slow_disk: 'has a slow disk', lossy_link: '',
-            link_that_only_sends: '', link_that_only_receives: '', crash_loop: 'keeps restarting', wrong_clock: 'has a wrong clock',
+SYMPTOMS = {slow_cpu: '.*(lacks processor time|catching up|does not answer|not ready)', full_disk: '.*the disk is full', slow_disk: 'has a slow disk',
+            lossy_link: '', link_that_only_sends: '', link_that_only_receives: '', crash_loop: 'keeps restarting', wrong_clock: 'has a wrong clock',
             former_disk: '.*was replaced'}
 
 
