@@ -3,11 +3,11 @@
 #include "unwell/probes.h"
 #include "unwell/unwell.h"
 
-#include "consensus/pbft/pbft_msg.h"
 #include "consensus/protocol.h"
 
 enum lie { FALSE_BUSY, LATE_TIMESTAMPS, IGNORES_REQUESTS, FORGERIES };
 enum { PERIOD_MS = 25, SAVED_MS = 3000, SPENDING_MS_PER_PERIOD = 400 };
+enum { WIRE_TYPE_RUN = 1 }; /* The type that the wire format gives to a message with requests. */
 
 /* A protocol's functions receive no context of the simulator, so the lies are switched on in its table. */
 static struct protocol protocol;
@@ -24,7 +24,7 @@ const struct protocol *liar_protocol(uint64_t seed)
 static bool step_without_requests(struct replica *r, const struct consensus_msg *msg, bool short_of_memory,
                                   uint64_t now_ms)
 {
-    return msg->type == PBFT_RUN || PBFT.step(r, msg, short_of_memory, now_ms);
+    return msg->type == WIRE_TYPE_RUN || PBFT.step(r, msg, short_of_memory, now_ms);
 }
 
 /* Holds the clock back while the replicas are busy, and releases the saved time when a distant deadline has been set.
