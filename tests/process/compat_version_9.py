@@ -87,13 +87,13 @@ def acts() -> list[Command]:
 PAUSE_SETTINGS = {'GROUPS': '1', 'WORK_CEILING': '55ms', 'REQUEST_TIMEOUT': '60s'}
 # This script runs until the ceiling, and a replay must stop it at the same point.
 LONG_SCRIPT = "while true do redis.call('INCR', 'progress') for i = 1, 1e5 do end end"
-# This script stores key time, log time (as the age of a lock), and the time that a short lock has left. A replay executes
-# it again, so the list differs if a later release applies a pause differently by even a millisecond.
+# This script stores key time and log time, as the ages of a key and a lock, and the time that a short lock has left.
+# A replay executes it again, so the list differs if a later release applies a pause differently by even a millisecond.
 READ_CLOCKS = """
 redis.setresp(3)
 local function holder(lock) return (redis.call('LOCK.INFO', lock).map.holders[1] or {map = {ttl_ms = -1}}).map end
-local now = redis.call('TIME')
-local clocks = {now[1] * 1000 + math.floor(now[2] / 1000), holder('clock').held_ms, holder('short').ttl_ms}
+redis.call('SET', 'clock', '', 'NX', 'PX', '1000000000000')
+local clocks = {1e12 - redis.call('PTTL', 'clock'), holder('clock').held_ms, holder('short').ttl_ms}
 redis.call('RPUSH', 'clocks', table.concat(clocks, ' '))
 return clocks
 """
