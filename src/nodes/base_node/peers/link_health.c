@@ -271,6 +271,10 @@ static void rank_members(struct node *n)
         better += outranks;
         fit += peer_linked(peers[i]) && !peer_has_condition(n, peers[i], CONDITION_UNFIT_TO_LEAD);
         count_relapses(n, h);
+        if (h->report.wrong_clock && !report.wrong_clock) {
+            /* A clock that jumps is right at times, so the finding lasts as long as that of a stall. */
+            h->unreliable_ms = n->now_ms + DISRUPTION_GAP_MS;
+        }
         set_unreliable(n, peers[i], (all.unreliable_links[self] & bit(i)) != 0);
     }
     bool bad_network = has_bad_network(n, &own->standing);
