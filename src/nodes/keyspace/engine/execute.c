@@ -80,7 +80,8 @@ void execute_command(struct command_context *c)
     c->wall_ms = c->run->wall_ms;
     c->subcommand = c->cmd->subcommands != NULL ? command_subcommand(c->cmd, c->argv, c->argc, c->reply) : 0;
     if (c->subcommand >= 0 && may_begin(c)) {
-        if (c->run->current.is_tentative && c->run->tentative_wall_ms != 0) {
+        /* A read converts stored deadlines to Unix time, for which the two clocks must be from the same moment. */
+        if (c->run->current.is_tentative && c->run->tentative_wall_ms != 0 && !(c->cmd->flags & CMD_READ)) {
             c->wall_ms = c->run->tentative_wall_ms;
         }
         c->cmd->exec(c);
