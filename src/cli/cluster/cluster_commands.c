@@ -101,7 +101,9 @@ static enum step judge_joining(const struct view *view, const struct member *m, 
     }
     size_t len = text->len;
     buf_append_str(text, ", but ");
-    if (describe_node_problem(m, text)) {
+    struct member ready = *m;
+    ready.warning[0] = '\0'; /* A node that is merely unwell has joined all the same. */
+    if (describe_node_problem(&ready, text)) {
         return STEP_ACCEPTED;
     }
     text->len = len;
