@@ -186,6 +186,8 @@ static void nothing_moves_when_all_disks_are_slow_or_full(void **state)
     keep_writing(f, 0, 8000);
     set_all(f, RESERVE_LEFT);
     four_run(f, 8000);
+    four_run_busy(f, (1 << FOUR) - 1, 5000); /* No node can repeat its notice meanwhile. */
+    four_run_busy(f, 0, 3000);
     assert_int_equal(four_node(f, 0)->groups[0].term, term);
 }
 
@@ -276,6 +278,8 @@ static void what_admitted_scripts_add_is_bounded(void **state)
 {
     struct four *f = *state;
     ask(f, "EVAL \"for i=1,200 do redis.call('RPUSH','list',i) end\" 0");
+    const char *renewal = "EVAL \"return redis.call('PEXPIRE','list',600000)\" 0";
+    ask(f, "%s", renewal);
     set_all(f, RESERVE_LEFT);
     int keys = 0, messages = 0, others = 0;
     for (int i = 0; i < 10; i++) {
@@ -288,6 +292,7 @@ static void what_admitted_scripts_add_is_bounded(void **state)
         others += grow(f, "'SET',k", i);
     }
     assert_in_range(others, 20, 33);
+    assert_begins(ask(f, "%s", renewal), ":1");
     assert_int_equal(first_number(ask(f, "EVAL \"return redis.call('LLEN','list')\" 0")),
                      200 - keys - messages - others);
     set_all(f, HAS_ROOM);

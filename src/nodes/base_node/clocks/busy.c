@@ -284,6 +284,7 @@ void node_was_busy(struct node *n, struct busy_period period)
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         p->heard_ms = peer_linked(p) ? min_u64(p->heard_ms + ms, now_ms) : p->heard_ms;
+        p->conditions_until_ms += p->conditions_until_ms > from_ms ? ms : 0; /* Its next notice is still unread. */
     }
     pause_consensus(n, ms, length_ms, now_ms);
     if (period.until_ms + CREDIT_FACTOR * length_ms > b->credit_until_ms) {

@@ -2,6 +2,7 @@
  * (docs/internals/long-commands.md, "Busy peers"). */
 #include "nodes/base_node/clocks/busy.h"
 
+#include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 
@@ -122,6 +123,7 @@ void busy_on_frame(struct node *n, struct node_peer *p, const struct busy_frame 
             group_touch(n, g);
         }
     }
+    peer_condition_on_busy(n, p);
     if (f->elapsed_ms < BUSY_PAUSE_MS) {
         p->busy.elapsed_ms = 0;
         return;

@@ -36,6 +36,13 @@ void peer_condition_receive(struct node *n, struct node_peer *p, struct reader *
     p->conditions_until_ms = n->now_ms + VALID_MS;
 }
 
+void peer_condition_on_busy(const struct node *n, struct node_peer *p)
+{
+    if (n->now_ms < p->conditions_until_ms) {
+        p->conditions_until_ms = n->now_ms + VALID_MS;
+    }
+}
+
 bool peer_reports_conditions(const struct node_peer *p)
 {
     return p->version_max >= CONDITION_FIRST_VERSION;

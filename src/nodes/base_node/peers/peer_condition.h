@@ -29,6 +29,9 @@ void peer_condition_announce(struct node *n);
 /* Handles ADMIN_CONDITION, whose argument is a u8 of enum peer_condition. */
 void peer_condition_receive(struct node *n, struct node_peer *p, struct reader *r);
 
+/* Keeps the notice of a busy peer valid, because that peer cannot repeat it. */
+void peer_condition_on_busy(const struct node *n, struct node_peer *p);
+
 /* Returns true if the peer's release sends notices, so that their absence means something. */
 bool peer_reports_conditions(const struct node_peer *p);
 

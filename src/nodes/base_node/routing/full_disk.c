@@ -57,6 +57,14 @@ enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum s
     return FORWARD_OK;
 }
 
+void full_disk_on_padding(struct node *n, uint64_t bytes)
+{
+    /* The padding of other entries, such as ticks, must not use up the share of deletions. */
+    if (n->ration.log_bytes > 0 && n->ration.log_bytes < LOG_BYTES_MAX[SPACE_RENEWS]) {
+        n->ration.log_bytes += bytes;
+    }
+}
+
 node_id_t full_disk_to_name(struct node *n, const struct node_group *g)
 {
     node_id_t id = group_leader_hint(n, g);

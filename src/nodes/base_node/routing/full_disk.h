@@ -19,4 +19,7 @@ node_id_t full_disk_to_name(struct node *n, const struct node_group *g);
 /* Call several times a second. Returns to the ration what snapshots have covered, and all of it once there is room. */
 void full_disk_duty(struct node *n);
 
+/* Charges the bytes that fill up the last block of a log write. A lone renewal takes a whole block. */
+void full_disk_on_padding(struct node *n, uint64_t bytes);
+
 #endif

@@ -12,6 +12,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/routing/full_disk.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -88,7 +89,9 @@ void space_recovered(struct node_group *g, uint64_t log_bytes)
 
 void space_logged(struct node *n, uint64_t bytes)
 {
-    n->log_offset += (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+    uint64_t padded = (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+    n->log_offset += padded;
+    full_disk_on_padding(n, padded - bytes);
 }
 
 void space_applied(const struct node *n, struct node_group *g)

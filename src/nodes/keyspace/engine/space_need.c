@@ -142,8 +142,10 @@ static enum space_need script_need(struct command_context *c)
     eval_run_script(c, s);
     enum space_need need = x->dry_run->need;
     bool may_write = x->current.needs_log || c->nested;
+    /* What other scripts have added must not stop a known one that has only renewed or deleted. */
+    bool is_blameless = need >= SPACE_RENEWS && s != &unstored && growth_of(x->g, s) == 0;
     bool has_grown = growth_of(x->g, s) > limit_for(need, SCRIPT_GROWTH_BYTES) ||
-                     (may_write && x->n->ration.grown_bytes > limit_for(need, TOTAL_GROWTH_BYTES));
+                     (may_write && !is_blameless && x->n->ration.grown_bytes > limit_for(need, TOTAL_GROWTH_BYTES));
     return has_grown ? SPACE_CONSUMES : need;
 }
 
