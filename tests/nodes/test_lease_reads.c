@@ -20,6 +20,10 @@ static int leader, follower;
 static void start(void (*configure)(int n, struct node_options *options))
 {
     f = configure != NULL ? four_start_raft_with(configure) : four_start_raft();
+    /* Only the replica keeps a longer election timeout. With rare keepalives, its links would count as unreliable. */
+    four_node(f, leader)->opt.election_ms_min = four_node(f, (leader + 1) % FOUR)->opt.election_ms_min;
+    four_node(f, leader)->opt.election_ms_max = four_node(f, (leader + 1) % FOUR)->opt.election_ms_max;
+    four_node(f, leader)->keepalive_ms = 0;
     four_run(f, 10000); /* The first leader hands over to the preferred one. */
     leader = (int)four_node(f, 0)->groups[0].leader - 1;
     follower = (leader + 1) % FOUR;
