@@ -3,10 +3,13 @@
 
 #include "io/monitoring/systemd_notify.h"
 #include "io/shell.h"
+#include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/doors/serving.h"
 #include "utils/assert.h"
 
 #include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 enum {
@@ -17,6 +20,7 @@ enum {
     /* A check may be this late on any machine. One check adds so little that a single stop never seems a shortage. */
     TIMER_SLACK_MS = 2,
     OVERSLEPT_MS_MAX = BUSY_USAGE_MS / 4,
+    CROWDED_THREADS_PER_CPU = 3,
     PUBLISH_MS = 50,
     STALLED_MS = 5000,
     NS_PER_MS = 1000 * 1000,
@@ -47,6 +51,21 @@ static bool is_working(struct busy_monitor *m, const struct busy_frame *f, uint6
     }
     return now_ms - m->progressed_ms <= WAIT_MS_MAX &&
            (cpu_ns - m->entry_cpu_ns) / NS_PER_MS < atomic_load(&m->cpu_limit_ms);
+}
+
+/* Returns true if the whole cluster runs on this machine, and many threads wait for its processors, now or on average.
+ * A lack of processor time is then not this node's fault, and no other node would do better. */
+static bool all_nodes_are_crowded(const struct busy_monitor *m)
+{
+    FILE *file = atomic_load(&m->shares_machine) ? fopen("/proc/loadavg", "re") : NULL;
+    if (file == NULL) {
+        return false;
+    }
+    char average[16], running[16];
+    bool is_read = fscanf(file, "%15s %*s %*s %15s", average, running) == 2;
+    fclose(file);
+    long limit = CROWDED_THREADS_PER_CPU * sysconf(_SC_NPROCESSORS_ONLN);
+    return is_read && (strtol(average, NULL, 10) >= limit || strtol(running, NULL, 10) > limit);
 }
 
 static void feed_watchdog(struct shell *s, uint64_t now_ms)
@@ -104,7 +123,8 @@ static void on_check(uv_timer_t *timer)
     m->first_cpu_ns = m->busy_ms == 0 ? m->cpu_ns : m->first_cpu_ns;
     m->busy_ms += gap_ms;
     frame.is_starved =
-        (m->cpu_ns - m->first_cpu_ns) / NS_PER_MS * BUSY_STARVED_SHARE + WAIT_MS_MAX < m->busy_ms - gap_ms;
+        (m->cpu_ns - m->first_cpu_ns) / NS_PER_MS * BUSY_STARVED_SHARE + WAIT_MS_MAX < m->busy_ms - gap_ms &&
+        !all_nodes_are_crowded(m);
     uv_mutex_lock(&m->mutex);
     m->period = (struct busy_period){now_ms - m->busy_ms, now_ms};
     atomic_store(&m->unreported, true);
@@ -147,6 +167,9 @@ void monitor_begin_wait(struct shell *s)
         uint64_t cpu_ms = (loop_cpu_ns(m) - m->usage_cpu_ns) / NS_PER_MS;
         uint64_t overslept_ms = atomic_load(&m->usage_overslept_ms);
         uint64_t working_ms = m->usage_working_ms > overslept_ms ? m->usage_working_ms : overslept_ms;
+        if (working_ms > WAIT_MS_MAX && working_ms > cpu_ms * BUSY_STARVED_SHARE && all_nodes_are_crowded(m)) {
+            working_ms = cpu_ms;
+        }
         node_usage_measured(s->node, (struct busy_usage){now_ms - m->usage_since_ms, working_ms, cpu_ms});
         begin_measurement(m, now_ms);
     }
@@ -159,6 +182,7 @@ void monitor_publish(struct shell *s, uint64_t now_ms)
         atomic_store(&m->ready, s->serves_probes && node_is_ready(s->node));
         atomic_store(&m->serves, s->serves_probes && node_can_serve(s->node));
         atomic_store(&m->cpu_limit_ms, node_busy_limit_ms(s->node));
+        atomic_store(&m->shares_machine, node_shares_machine_with_all(s->node));
         atomic_store(&m->published_ms, now_ms);
     }
 }

@@ -24,6 +24,7 @@ struct busy_monitor {
     _Atomic uint64_t cpu_limit_ms;     /* A loop that uses this much processor time for one entry counts as hung. */
     _Atomic uint64_t published_ms;     /* When `ready` and `serves` were last updated. */
     atomic_bool ready, serves;         /* The results of /readyz and /servez. */
+    atomic_bool shares_machine;        /* All members run on this machine. */
     _Atomic clockid_t cpu_clock;       /* That of the thread which runs the loop. */
     _Atomic uint64_t exit_at_ms;       /* When the process exits even if its disk has not finished; 0 for never. */
     uint64_t interval_ms;

@@ -113,3 +113,13 @@ bool peer_condition_hand_over(struct node *n, struct node_group *g, const char *
     group_touch(n, g);
     return true;
 }
+
+bool node_shares_machine_with_all(const struct node *n)
+{
+    for (uint32_t i = 1; i < n->opt.n_members; i++) {
+        if (strcmp(n->opt.members[i].host, n->opt.members[0].host) != 0) {
+            return false;
+        }
+    }
+    return true;
+}

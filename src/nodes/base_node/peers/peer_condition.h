@@ -53,4 +53,7 @@ node_id_t peer_condition_fit_successor(struct node *n, const struct node_group *
  * there is none, or if a transfer is in progress. */
 bool peer_condition_hand_over(struct node *n, struct node_group *g, const char *reason);
 
+/* Returns true if all members have the same host, so that the load of that machine affects them alike. */
+bool node_shares_machine_with_all(const struct node *n);
+
 #endif
