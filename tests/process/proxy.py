@@ -188,10 +188,11 @@ class Proxy:
 class ProxiedCluster(Cluster):
     """A cluster whose peer connections all pass through a Proxy, self.proxy."""
 
-    def __init__(self, count=3, env=None, start=True, proxy=Proxy, **options):
+    def __init__(self, count=3, env=None, start=True, proxy=Proxy, hosts=None, **options):
         names = [f'n{i + 1}' for i in range(count)]
         self.proxy = proxy(names)
-        super().__init__(count, env=env, start=False, listed=lambda name, _: f'{name}@127.0.0.1:{self.proxy.ports[name]}', **options)
+        hosts = dict.fromkeys(names, '127.0.0.1') | (hosts or {})
+        super().__init__(count, env=env, start=False, listed=lambda name, _: f'{name}@{hosts[name]}:{self.proxy.ports[name]}', **options)
         self.proxy.start(self)
         if not start:
             return

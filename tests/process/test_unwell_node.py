@@ -174,6 +174,8 @@ def former_disk(_, sick):
     sick.start()
 
 
+# Nodes that seem to share one machine do not count as starved while other tests overload it.
+SEVERAL_HOSTS = {'n1': 'localhost'}
 # What `status` says after the node's name. A bad link has several descriptions.
 SYMPTOMS = {slow_cpu: '.*(lacks processor time|catching up|does not answer|not ready)', full_disk: '.*the disk is full', slow_disk: 'has a slow disk',
             lossy_link: '', link_that_only_sends: '', link_that_only_receives: '', crash_loop: 'keeps restarting', wrong_clock: 'has a wrong clock',
@@ -191,7 +193,8 @@ def replace_disk(cluster, node):
 def check(fault, leads):
     needs_one_program('it does not cope with an unwell node')
     needs_raft('the simulator has these faults under PBFT')
-    with contextlib.ExitStack() as disks, ProxiedCluster(3, {'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
+    hosts = SEVERAL_HOSTS if fault is slow_cpu else None
+    with contextlib.ExitStack() as disks, ProxiedCluster(3, {'REQUEST_TIMEOUT': '60s'}, start=False, hosts=hosts) as cluster:
         if fault is full_disk:
             give_small_disks(disks, cluster)
         for node in cluster.all if fault in (slow_disk, wrong_clock) else ():
@@ -234,7 +237,7 @@ def test_a_follower_with_a_slow_cpu():
 def test_an_idle_node_with_a_slow_cpu_is_named():
     needs_one_program('it does not cope with an unwell node')
     needs_raft('the measurement does not depend on the protocol')
-    with ProxiedCluster(3) as cluster, throttled(cluster.all[0]):
+    with ProxiedCluster(3, hosts=SEVERAL_HOSTS) as cluster, throttled(cluster.all[0]):
         wait_for('status to name the node', lambda: f'{cluster.all[0].name} lacks processor time' in status(cluster.all[1]), 45)
 
 
