@@ -206,8 +206,9 @@ def check_healthy(cluster, monitor):
         for _ in range(MESSAGES):
             publish(client, 'mail', 'x')
     monitor.expect('no backup', ['BackupMissing'], bad={'Cluster health', 'Age of the last backup'}, texts=WAITING)
-    with cluster.all[0].client() as client:
-        client.cmd('CLUSTER.BACKUP', 'DONE')  # synaxis backup sends this when its file is complete.
+    for node in cluster.all if cluster.pbft else cluster.all[:1]:  # Under PBFT, one node's report could be a lie.
+        with node.client() as client:
+            client.cmd('CLUSTER.BACKUP', 'DONE')  # synaxis backup sends this when its file is complete.
     with load(cluster.all[0]):
         before = cluster.all[0].metric('synaxis_consensus_commit_index')
         wait_for('load', lambda: cluster.all[0].metric('synaxis_consensus_commit_index') > before + 500, 60)
