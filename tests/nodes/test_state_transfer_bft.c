@@ -7,6 +7,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <cmocka.h>
 
 enum { LAGGING = 3, STEPS_MAX = 3000, CHECKPOINTS_MAX = 8 };
@@ -136,9 +137,39 @@ static void a_failed_transfer_does_not_skip_a_snapshot(void **state)
     four_stop(f);
 }
 
+/* The node is slow to apply its own log, as after long scripts, and meanwhile fetches the entries of a later view. */
+static void a_transfer_may_overtake_the_replay(void **state)
+{
+    (void)state;
+    struct four *f = four_start();
+    for (int i = 0; i < FOUR; i++) {
+        four_set_disk(f, i, FOUR_DISK_WORKS);
+    }
+    reach_checkpoint(f);
+    four_kill(f, LAGGING);
+    assert_true(group_transfer(four_node(f, 0), group(f, 0), 2));
+    for (int i = 0; i <= REPLICA_CHECKPOINTS; i++) {
+        reach_checkpoint(f);
+    }
+    uint64_t middle = status(f, 0).last;
+    static char large[40000];
+    snprintf(large, sizeof large, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$30000\r\n%030000d", 0);
+    for (int i = 0; i < 100; i++) { /* The transfer then needs several parts. */
+        assert_string_equal(four_ask(f, 0, 0, large), "+OK\r\n");
+    }
+    reach_checkpoint(f);
+    four_restart(f, LAGGING);
+    group(f, LAGGING)->checkpoints->apply_paused = true;
+    RUN_UNTIL(f, status(f, LAGGING).last >= middle);
+    group(f, LAGGING)->checkpoints->apply_paused = false;
+    assert_catches_up(f);
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_restart_does_not_return_to_an_older_snapshot),
+                                       cmocka_unit_test(a_transfer_may_overtake_the_replay),
                                        cmocka_unit_test(a_failed_transfer_does_not_skip_a_snapshot)};
     return cmocka_run_group_tests_name("state_transfer_bft", tests, NULL, NULL);
 }

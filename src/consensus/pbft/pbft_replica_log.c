@@ -244,13 +244,14 @@ bool replica_take_committed(struct replica *r, struct entry *out)
         return false;
     }
     while (r->applied == entry_log_last(&r->log)) {
+        bool is_repeat = r->core->checkpoint_at_start;
         /* The batch may take long, and the peers may need this replica's COMMIT to execute it at the same time. */
         if (pbft_owes_commit(r->core) || !pbft_take_committed(r->core, &a)) {
             return false;
         }
         /* After a restart, the core asks again for the checkpoint that is already in the log. It must not be appended
-         * twice. */
-        if (a.kind == PBFT_OPERATION || replica_find_checkpoint(r, a.seq) == 0) {
+         * twice, even if the checkpoints of a state transfer have displaced it from r->checkpoints meanwhile. */
+        if (a.kind == PBFT_OPERATION || (!is_repeat && replica_find_checkpoint(r, a.seq) == 0)) {
             note_latency(r, a.seq);
             note_position(r, a.seq);
             execute(r, &a);
