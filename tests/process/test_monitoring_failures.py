@@ -206,7 +206,7 @@ def check_healthy(cluster, monitor):
         for _ in range(MESSAGES):
             publish(client, 'mail', 'x')
     monitor.expect('no backup', ['BackupMissing'], bad={'Cluster health', 'Age of the last backup'}, texts=WAITING)
-    for node in cluster.all if cluster.pbft else cluster.all[:1]:  # Under PBFT, one node's report could be a lie.
+    for node in cluster.all if cluster.all[0].env.get('CONSENSUS_TYPE') == 'pbft' else cluster.all[:1]:  # One PBFT node could lie.
         with node.client() as client:
             client.cmd('CLUSTER.BACKUP', 'DONE')  # synaxis backup sends this when its file is complete.
     with load(cluster.all[0]):
