@@ -17,7 +17,7 @@ enum topic_op_kind {
     TOPIC_OP_JOIN,        /* n members: each joins, or is heard of again; replies what each is assigned */
     TOPIC_OP_LEAVE,       /* one member leaves cleanly */
     TOPIC_OP_FORGET,      /* a consumer group without members is forgotten; one of its name goes on above its generations */
-    TOPIC_OP_TICK,        /* an optional u64 horizon: members whose time is over leave; under CLUSTER_VERSION_FIRST with any operation */
+    TOPIC_OP_TICK,        /* an optional u64 horizon: expired members leave; under CLUSTER_VERSION_FIRST with any operation */
     TOPIC_OP_RENEW,       /* as JOIN, of members alone: who is none any more (NO_MEMBER) stays out. From FEATURE_REDELIVERY on */
     TOPIC_OP_END,         /* ids: the streams among them go, as by DELETE. From FEATURE_STREAM_KEYS on, as the next */
     TOPIC_OP_EXPIRE,      /* when a stream goes by itself */

@@ -114,7 +114,7 @@ struct consumer_group *consumer_group_new(struct topics *t, struct topic *x, sli
 void consumer_group_free(struct topics *t, struct consumer_group *g);
 struct member_row *member_row_find(const struct topics *t, const struct consumer_group *g, slice_t name);
 struct member_row *member_row_new(struct topics *t, struct consumer_group *g, slice_t name);
-void members_expire(struct topics *t, uint64_t horizon_ms, uint32_t max); /* the first max of those whose time is over */
+void members_expire(struct topics *t, uint64_t horizon_ms, uint32_t max); /* Removes up to `max` members that expired by the horizon. */
 void members_number(const struct consumer_group *g);          /* place: 0, 1, ... in the order of joining */
 void topic_op_join(struct topics *t, struct reader *r, struct buf *reply, bool renew);
 void topic_op_leave(struct topics *t, struct reader *r, struct buf *reply);
