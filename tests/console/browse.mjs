@@ -78,13 +78,12 @@ async function strings() {
     await page.locator('pre.value', { hasText: value }).waitFor();
   }
   await enter(page, 'Key or pattern', '');
-  await until('the empty key', async () => {
-    await page.locator('.keys').getByText(/read at/).waitFor();
-    const found = (await rowsOf(page, 'Keys')).some(([key]) => key === '(empty)');
-    await press(page, found ? '(empty)' : 'Next keys');
-    await page.evaluate(() => new Promise(requestAnimationFrame));
-    return found;
-  });
+  await expectRows(page, 'Keys', true, (rows) => rows.length > 1);
+  for (let number = 2; !(await rowsOf(page, 'Keys')).some(([key]) => key === '(empty)'); number += 1) {
+    await press(page, 'Next keys');
+    await page.locator('.keys').getByText(`Page ${number}, read at`).waitFor();
+  }
+  await press(page, '(empty)');
   await show('of the empty key');
 }
 
