@@ -172,7 +172,7 @@ enum store_status snapshot_write(struct upkeep_side *s, uint32_t group, uint64_t
     }
     int err = offset == 0 ? writer_begin(s, group, index, term, false) : 0;
     if (err == 0 && (w->fd < 0 || w->raw || w->index != index || w->term != term || w->received != offset)) {
-        return refuse(s, group, index, 0, "a chunk came out of order, or after the snapshot was given up");
+        return refuse(s, group, index, offset, w->fd < 0 ? "an earlier write has failed" : "a chunk came out of order");
     }
     err = err == 0 ? writer_put_chunk(s, group, w, chunk, last) : err;
     w->received += chunk.len;
