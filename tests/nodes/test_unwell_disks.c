@@ -202,7 +202,7 @@ static void a_leader_with_room_spares_the_reserve_of_a_full_quorum(void **state)
     four_set_space(f, (leader + 2) % FOUR, RESERVE_LEFT);
     four_run(f, 200);
     char own[128];
-    snprintf(own, sizeof own, "of %s ", four_options(f, leader)->members[leader].name);
+    snprintf(own, sizeof own, " %s", four_options(f, leader)->members[leader].name);
     const char *refusal = four_ask(f, leader, 0, "SET other v");
     assert_begins(refusal, "-FULL ");
     assert_null(strstr(refusal, own));
@@ -244,7 +244,7 @@ static void every_kind_of_renewal_is_admitted(void **state)
     assert_begins(ask(f, "EXISTS k"), ":1");
 }
 
-static void a_script_is_judged_by_its_first_write_before_it_is_proposed(void **state)
+static void a_script_is_judged_before_it_is_proposed(void **state)
 {
     struct four *f = *state;
     ask_all(f, "SET k v\r\nRPUSH list a b");
@@ -263,6 +263,30 @@ static void a_script_is_judged_by_its_first_write_before_it_is_proposed(void **s
     assert_begins(ask(f, "EVAL \"redis.call('HSET','new','f','v')\" 0"), "-FULL ");
     assert_int_equal(four_node(f, is_raft(f) ? leader_of(f) : 1)->ration.text_bytes, charged);
     assert_begins(ask(f, "EVAL \"return redis.call('DEL','k') + redis.call('INCR','id')\" 0"), ":2");
+}
+
+static void a_script_that_deletes_and_then_adds_much_is_refused(void **state)
+{
+    static const char *const ADDITIONS[] = {
+        "for i=1,40 do redis.call('RPUSH','big',('x'):rep(1000000)) end",
+        "for i=1,3000000 do redis.call('RPUSH','big',i) end",
+        "for i=1,400 do for j=1,1000000 do end redis.call('RPUSH','big',('x'):rep(20000)) end",
+        "redis.call('SETRANGE','big',40000000,'x')",
+        "redis.call('COPY','list','big')",
+        "redis.call('SUNIONSTORE','big','a','b')",
+        "redis.call('LOCK.CHECK','l',1) redis.call('XADD','big','*','f',('x'):rep(600000))",
+    };
+    struct four *f = *state;
+    ask_all(f, "SET k v\r\nRPUSH list a b");
+    set_all(f, RESERVE_LEFT);
+    for (size_t i = 0; i < sizeof ADDITIONS / sizeof *ADDITIONS; i++) {
+        assert_begins(ask(f, "EVAL \"redis.call('DEL','k') %s\" 0", ADDITIONS[i]), "-FULL the disks of ");
+    }
+    assert_begins(ask(f, "EVAL \"for i=1,3000000 do end redis.call('SET','big','v')\" 0"), "-FULL ");
+    assert_begins(ask(f, "EXISTS k big"), ":1");
+    assert_begins(ask(f, "EVAL \"redis.call('DEL','k') return redis.call('APPEND','big',('x'):rep(500000))\" 0"), ":5");
+    /* A dry run never sees the end of this loop. */
+    assert_begins(ask(f, "EVAL \"while redis.call('LPOP','list') do end return 3\" 0"), ":3");
 }
 
 /* Runs variant `number` of a script that deletes an element and then calls `write`. Returns false if it is refused. */
@@ -331,6 +355,48 @@ static void snapshots_refill_the_ration_and_deletions_outlast_it(void **state)
     }
 }
 
+/* Repeats a command with a rising number between `start` and `end`. Returns how often it was admitted. */
+static int count_admitted(struct four *f, const char *start, const char *end)
+{
+    int count = 0;
+    for (int before = -1; count > before; four_run(f, 500)) { /* The node corrects its estimate of the log meanwhile. */
+        before = count;
+        while (count < 10000 && ask(f, "%s%d%s", start, 600000 + count, end)[0] != '-') {
+            count++;
+        }
+    }
+    return count;
+}
+
+static void an_operator_can_free_space_after_applications_have_used_up_the_ration(void **state)
+{
+    struct four *f = *state;
+    char key[2048] = "", command[2200];
+    memset(key, 'k', sizeof key - 1);
+    ask(f, "SET %s v", key);
+    ask(f, "EVAL \"for i=600000,609999 do redis.call('SADD','set',i) end\" 0");
+    ask_all(f, "SET small v\r\nSET other v\r\nSETRANGE large 100000 x\r\nQUEUE.PUBLISH topic message");
+    for (int n = 0; n < FOUR; n++) {
+        four_set_disk(f, n, FOUR_DISK_FAILS_SNAPSHOTS);
+    }
+    set_all(f, RESERVE_LEFT);
+    snprintf(command, sizeof command, "PEXPIRE %s ", key);
+    assert_in_range(count_admitted(f, command, ""), 1000, 2500);
+    snprintf(command, sizeof command, "PEXPIRE %s 900000\r\nDEL small", key);
+    const char *replies = ask_all(f, command);
+    assert_begins(replies, "-FULL ");
+    assert_string_equal(strchr(replies, '\n') + 1, ":1\r\n");
+
+    snprintf(command, sizeof command, " %s", key);
+    assert_in_range(count_admitted(f, "SREM set ", command), 100, 1000);
+    assert_begins(ask(f, "DEL other"), "-FULL ");
+    assert_begins(ask(f, "DEL large"), ":1");
+    assert_begins(ask(f, "UNLINK set"), ":1");
+    assert_int_not_equal(ask(f, "QUEUE.DELETE topic")[0], '-');
+    assert_begins(ask(f, "FLUSHDB"), "+OK");
+    assert_begins(ask(f, "DBSIZE"), ":0");
+}
+
 #define TEST_UNDER(protocol, test)                                                                                     \
     {                                                                                                                  \
 #test " (" #protocol ")", test, start_##protocol, stop, NULL                                                   \
@@ -348,9 +414,11 @@ int main(void)
         UNDER_BOTH(nothing_moves_when_all_disks_are_slow_or_full),
         UNDER_BOTH(a_leader_with_room_spares_the_reserve_of_a_full_quorum),
         UNDER_BOTH(every_kind_of_renewal_is_admitted),
-        UNDER_BOTH(a_script_is_judged_by_its_first_write_before_it_is_proposed),
+        UNDER_BOTH(a_script_is_judged_before_it_is_proposed),
+        UNDER_BOTH(a_script_that_deletes_and_then_adds_much_is_refused),
         UNDER_BOTH(what_admitted_scripts_add_is_bounded),
         UNDER_BOTH(snapshots_refill_the_ration_and_deletions_outlast_it),
+        UNDER_BOTH(an_operator_can_free_space_after_applications_have_used_up_the_ration),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

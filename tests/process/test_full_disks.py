@@ -82,6 +82,21 @@ def test_renewals_outlast_the_log_segments_of_full_disks():
         assert retry(client.cmd, 'LOCK.RELEASE', 'job', token, words=('FULL',)) == 1
 
 
+def test_a_script_that_leaves_no_room_for_a_snapshot_does_not_jam_the_cluster():
+    add = "for i = 1, 20 do local t = {} for j = 1, 25000 do t[j] = redis.sha1hex(i .. j) end redis.call('RPUSH', 'big', table.concat(t)) end"
+    key = 'k' * 1000
+    with cluster_on_small_disks() as cluster, cluster.nodes[0].client(timeout=60) as client:
+        client.cmd('MSET', key, 'v', 'a', 'v', 'b', 'v')
+        fill(cluster.all)
+        expect_error('FULL', client.cmd, 'EVAL', "redis.call('DEL', 'a') for i = 1, 40 do redis.call('RPUSH', 'big', ('x'):rep(1e6)) end", 0)
+        # A dry run takes the other branch, because its deletion has no effect.
+        client.cmd('EVAL', f"redis.call('DEL', 'a') if redis.call('EXISTS', 'a') == 0 then {add} end", 0)
+        expect_error('FULL', lambda: [client.cmd('PEXPIRE', key, ms) for ms in range(600000, 610000)])
+        assert client.cmd('DEL', 'b') == 1
+        assert client.cmd('DEL', 'big') == 1
+        assert retry(client.cmd, 'PEXPIRE', key, 900000, words=('FULL',)) == 1
+
+
 def test_bullmq_counts_and_cleans_when_all_disks_are_full():
     command = javascript('bullmq_full_disk.mjs')
     with cluster_on_small_disks() as cluster, Process(command, {'REDIS_PORT': str(cluster.followers()[0].resp)}) as program:
@@ -89,7 +104,7 @@ def test_bullmq_counts_and_cleans_when_all_disks_are_full():
         fill(cluster.all)
         program.child.stdin.close()
         wait_for('the program to end', lambda: program.child.poll() is not None, 60)
-        assert program.child.poll() == 0 and {'count', 'renew and finish', 'clean'} <= set(program.text().splitlines())
+        assert program.child.poll() == 0 and {'count', 'renew and finish', 'run', 'clean'} <= set(program.text().splitlines())
 
 
 def test_bullmq_frees_the_disks_that_its_jobs_have_filled():

@@ -191,10 +191,12 @@ static void route_not_taken(struct node *n, struct request *r, enum forward_stat
     }
     request_set_state(n, r, REQUEST_PROPOSED);
     if (why == FORWARD_FULL) {
-        node_id_t full = full_disk_to_name(n, &n->groups[r->group]);
-        char text[160];
-        snprintf(text, sizeof text, "the disk of %s is full: nothing was done, make room there and retry", full != 0 ? node_name_of(n, full) : "the leader");
-        request_fail(n, r, REPLY_REFUSED, "FULL", text);
+        struct buf text = {0};
+        full_disk_describe(n, &n->groups[r->group], &text);
+        buf_append_str(&text, ": nothing was done, make room there and retry");
+        buf_put_u8(&text, 0);
+        request_fail(n, r, REPLY_REFUSED, "FULL", (const char *)text.ptr);
+        buf_fini(&text);
     } else {
         request_fail(n, r, REPLY_REFUSED, "BUSY", "too many bytes wait for the leader's disk: nothing was done, retry later");
     }

@@ -55,21 +55,18 @@ enum space_need batch_admission_space_needed(slice_t payload)
         return SPACE_CONSUMES;
     }
     uint8_t flags = batch_flags(batch_operation(payload));
-    return flags & BATCH_FREES ? SPACE_FREES : flags & (BATCH_PART | BATCH_UPLOADED) ? SPACE_CONSUMES : SPACE_DEPENDS;
+    return !(flags & (BATCH_PART | BATCH_UPLOADED)) ? SPACE_DEPENDS
+           : flags & BATCH_FREES                    ? SPACE_FREES
+                                                    : SPACE_CONSUMES;
 }
 
-/* Returns true, and sets *st, if full disks keep a batch without BATCH_FREES out of the log. Only a single unit is
- * examined, and the sender of a larger batch sends those units again that may pass alone. */
+/* Returns true, and sets *st, if full disks keep the batch out of the log. */
 static bool lacks_disk_space(struct node *n, struct node_group *g, const struct batch *b, enum forward_status *st)
 {
-    struct reader units = reader_of(b->units);
-    struct unit u;
-    if (b->flags & BATCH_FREES || !full_disk_rations(n, g)) {
+    if (b->flags & BATCH_UPLOADED || !full_disk_rations(n, g)) {
         return false;
     }
-    enum forward_status verdict = batch_next_unit(&units, &u) && reader_left(&units) == 0
-                                      ? unit_admit_to_full_disk(n, g, &u, b->units.len)
-                                      : full_disk_admit(n, g, SPACE_CONSUMES, b->units.len);
+    enum forward_status verdict = batch_admit_to_full_disk(n, g, b);
     *st = verdict != FORWARD_OK ? verdict : *st;
     return verdict != FORWARD_OK;
 }

@@ -1,5 +1,5 @@
 // Adds and runs jobs, prints "prepared", and waits for the end of its input, by which time all disks must be full.
-// It then checks that BullMQ can still count, renew and clean up, and prints a line for each part.
+// It then checks that BullMQ can still count, renew, run jobs and clean up, and prints a line for each part.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { Queue, Worker } from 'bullmq';
@@ -36,8 +36,13 @@ assert.equal(await active.extendLock('token', 700_000), 1);
 await active.moveToCompleted('done', 'token', false);
 console.log('renew and finish');
 
+for (let i = 0; i < 100; i++) {
+  await (await worker.getNextJob('token')).moveToCompleted('done', 'token', false);
+}
+console.log('run');
+
 assert.equal(await tool.remove(delayed.id), 1);
-assert.equal((await tool.clean(0, 0, 'completed')).length, 21);
+assert.equal((await tool.clean(0, 0, 'completed')).length, 121);
 assert.equal((await tool.clean(0, 0, 'failed')).length, 0);
 assert.equal((await tool.clean(0, 1000, 'wait')).length, 1000);
 await tool.drain();

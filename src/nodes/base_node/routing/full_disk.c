@@ -10,8 +10,9 @@
 enum { MIB = 1024 * 1024, ENTRY_OVERHEAD_BYTES = 512 };
 
 /* A write is admitted while less than this much of the ration is in use. Reads therefore cannot crowd out renewals, nor
- * renewals deletions. The whole ration fits into one log segment of the usual 16 MiB. */
-static const uint64_t LOG_BYTES_MAX[] = {[SPACE_LITTLE] = 3 * MIB, [SPACE_RENEWS] = 5 * MIB, [SPACE_FREES] = 6 * MIB};
+ * renewals deletions. The ration fits into one log segment of the usual 16 MiB, whose rest is left to the operator. */
+static const uint64_t LOG_BYTES_MAX[] = {
+    [SPACE_LITTLE] = 3 * MIB, [SPACE_RENEWS] = 5 * MIB, [SPACE_FREES] = 6 * MIB, [SPACE_RECLAIMS] = UINT64_MAX};
 
 static bool is_full(struct node *n, node_id_t id)
 {
@@ -65,13 +66,21 @@ void full_disk_on_padding(struct node *n, uint64_t bytes)
     }
 }
 
-node_id_t full_disk_to_name(struct node *n, const struct node_group *g)
+void full_disk_describe(struct node *n, const struct node_group *g, struct buf *out)
 {
-    node_id_t id = group_leader_hint(n, g);
-    for (uint32_t i = 0; i < g->placement.count && !is_full(n, id); i++) {
-        id = is_full(n, g->placement.members[i].id) ? g->placement.members[i].id : id;
+    struct buf names = {0};
+    uint32_t count = 0;
+    for (const struct consensus_member *m = g->placement.members; m < g->placement.members + g->placement.count; m++) {
+        if (is_full(n, m->id)) {
+            buf_printf(&names, "%s%s", count++ > 0 ? ", " : "", node_name_of(n, m->id));
+        }
     }
-    return id;
+    if (count == 0) {
+        node_id_t leader = group_leader_hint(n, g);
+        buf_append_str(&names, leader != 0 ? node_name_of(n, leader) : "the leader");
+    }
+    buf_printf(out, count > 1 ? "the disks of %.*s are full" : "the disk of %.*s is full", (int)names.len, names.ptr);
+    buf_fini(&names);
 }
 
 void full_disk_duty(struct node *n)

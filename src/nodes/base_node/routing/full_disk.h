@@ -12,9 +12,8 @@ bool full_disk_rations(struct node *n, const struct node_group *g);
  * the node's ration, or FORWARD_FULL, or FORWARD_NOT_READY if a leader with room is about to take over. */
 enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum space_need need, uint64_t bytes);
 
-/* Returns the node that a FULL error names: the group's leader, unless only another replica is known to be full.
- * Returns 0 if neither is known. */
-node_id_t full_disk_to_name(struct node *n, const struct node_group *g);
+/* Appends the start of a FULL error. It names the group's replicas that are known to be full, or else its leader. */
+void full_disk_describe(struct node *n, const struct node_group *g, struct buf *out);
 
 /* Call several times a second. Returns to the ration what snapshots have covered, and all of it once there is room. */
 void full_disk_duty(struct node *n);

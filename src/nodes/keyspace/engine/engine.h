@@ -205,6 +205,9 @@ struct key_type_info {
 /* Returns the description of a type. Only `name` is set for KEY_ABSENT and KEY_STRING. */
 const struct key_type_info *key_type_info(enum key_type type);
 
+/* Returns the approximate size in bytes of the value of a key that exists. */
+uint64_t key_value_bytes(struct command_context *c, const struct key *key);
+
 /* --- Arguments and errors (arguments.c). The functions that return false have put an error in the reply. */
 
 /* Replaces whatever the command has replied so far with an error. Always returns false. */

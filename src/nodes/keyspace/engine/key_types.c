@@ -2,6 +2,7 @@
 #include "nodes/keyspace/engine/collection.h"
 #include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/engine/stream_key.h"
+#include "nodes/keyspace/engine/string_value.h"
 #include "rdb/reader.h"
 
 static const struct key_type_info ABSENT = {.name = "none"}, STRING = {.name = "string"};
@@ -41,4 +42,9 @@ uint64_t key_types_bytes(void *group)
         bytes += TYPES[type]->total_bytes != NULL ? TYPES[type]->total_bytes(group) : 0;
     }
     return bytes;
+}
+
+uint64_t key_value_bytes(struct command_context *c, const struct key *key)
+{
+    return key->type == KEY_STRING ? string_length(key) : key_type_info(key->type)->bytes(c, key);
 }

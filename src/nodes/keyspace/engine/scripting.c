@@ -22,8 +22,8 @@
 
 #include <stdlib.h>
 
-/* The work of looking up one name, and of compiling one byte of a user's rules. */
-enum { WORK_NAME = 100, WORK_RULE_BYTE = 32 };
+/* The work of looking up one name, of compiling one byte of a user's rules, and of a call that a dry run skips. */
+enum { WORK_NAME = 100, WORK_RULE_BYTE = 32, WORK_SKIPPED_CALL = 500 };
 
 /* The work after which the scripts of a unit give up outside the log. Only an entry can restrain a runaway script. */
 enum { TENTATIVE_WORK = 4 * 1000 * 1000 };
@@ -332,17 +332,18 @@ static bool may_call(const struct invocation *v, struct command_context *c)
            command_error(c, "ERR", "Write commands are not allowed from read-only scripts.");
 }
 
-/* Records what a command means for a full disk. Messages are counted here because they are stored outside the state. */
-static void note_space(struct invocation *v, const struct command_context *c)
+/* Executes a command in a dry run, which skips one that needs an entry as if it had changed one element. */
+static void execute_dry(struct command_context *c)
 {
-    const struct execution *x = c->run;
-    if (x->dry_run != NULL && x->current.needs_log) {
-        x->dry_run->need = c->cmd->flags & CMD_WRITE ? script_call_space_need(c) : x->dry_run->need;
-    } else if (script_is_rationed(x) && c->cmd->names[0].kind == NAME_STREAM && c->cmd->flags & CMD_WRITE &&
-               script_call_space_need(c) < SPACE_RENEWS) {
-        for (uint32_t i = 2; i < c->argc; i++) {
-            v->message_bytes += c->argv[i].len;
-        }
+    struct unit_state *u = &c->run->current;
+    int64_t work_left = u->work_left;
+    u->needs_log = false;
+    execute_command(c);
+    if (u->needs_log && c->stop == STOP_WORK && dry_run_skip_call(c)) {
+        u->exhausted = EXHAUSTED_NOTHING;
+        u->work_left = work_left - WORK_SKIPPED_CALL;
+        c->reply->len = c->reply_start;
+        resp_int(c->reply, 1);
     }
 }
 
@@ -353,8 +354,8 @@ static void execute_call(struct invocation *v, struct command_context *c)
     }
     if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
         (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
-        execute_command(c);
-        note_space(v, c);
+        (c->run->dry_run != NULL ? execute_dry : execute_command)(c);
+        v->message_bytes += script_is_rationed(c->run) ? script_call_message_bytes(c) : 0;
         if (c->run->n->layout.n_classes > 0) {
             script_note_call(c);
         }
@@ -430,7 +431,7 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     struct execution *x = c->run;
     /* The transaction's other commands keep the work that they need to store their own arguments. */
     int64_t reserve = (int64_t)x->current.unit->steps.len / 4, budget = x->current.work_left - reserve;
-    if (x->entry == NULL && budget > TENTATIVE_WORK) {
+    if (x->entry == NULL && x->dry_run == NULL && budget > TENTATIVE_WORK) {
         budget = TENTATIVE_WORK;
     }
     int64_t left = budget, unused = x->current.work_left - budget;
@@ -506,17 +507,17 @@ static void note_run(const struct command_context *c, struct stored_script *s)
     }
 }
 
-void eval_run_script(struct command_context *c, struct stored_script *s)
+bool eval_run_script(struct command_context *c, struct stored_script *s)
 {
     struct script_call call;
     if (!parse_call(c->argv, c->argc, s->sha, &call)) {
         command_syntax_error(c);
-        return;
+        return false;
     }
     /* A script that is in use must not be evicted, so it renews its place in the table from time to time. */
     if (c->run->entry == NULL && c->run->dry_run == NULL &&
         (s->is_unrepeatable || !script_table_is_warm(table_of(c->run), s)) && command_lacks_entry(c)) {
-        return;
+        return false;
     }
     unsigned flags = shebang_flags(s->text);
     uint32_t n_keys = call.n_keys;
@@ -525,7 +526,7 @@ void eval_run_script(struct command_context *c, struct stored_script *s)
                            .n_keys = n_keys,
                            .read_only = c->cmd->flags & CMD_READ || flags & SHEBANG_NO_WRITES};
     if (flags != 0 && !v.read_only && !memory_admits_script(c, flags & SHEBANG_ALLOW_OOM)) {
-        return;
+        return false;
     }
     slice_t *stripped_keys = c->db != 0 ? xmalloc((n_keys + 1) * sizeof *stripped_keys) : NULL;
     for (uint32_t i = 0; i < n_keys && c->db != 0; i++) {
@@ -568,6 +569,7 @@ void eval_run_script(struct command_context *c, struct stored_script *s)
     buf_fini(&v.argv);
     buf_fini(&v.stripped);
     buf_fini(&v.last_error);
+    return aborted == SCRIPT_NOT_ABORTED;
 }
 
 void eval_command(struct command_context *c)

@@ -30,9 +30,10 @@ enum script_info_flags {
 enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, struct buf *out);
 void scripts_end_unit(struct execution *x);
 
-/* Runs the script with the keys and arguments of `c`, which is an EVAL or one of its variants. */
+/* Runs the script with the keys and arguments of `c`, which is an EVAL or one of its variants.
+ * Returns false if the script did not start, or was stopped at a limit. */
 struct stored_script;
-void eval_run_script(struct command_context *c, struct stored_script *s);
+bool eval_run_script(struct command_context *c, struct stored_script *s);
 
 /* The `exec` functions of EVAL and EVAL_RO, of EVALSHA and EVALSHA_RO, and of SCRIPT. The last acts on one group. It
  * replies to EXISTS and FLUSH with an array that begins with the group's number, and has the internal subcommand

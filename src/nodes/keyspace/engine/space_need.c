@@ -16,13 +16,23 @@ enum {
     SCRIPT_GROWTH_BYTES = 256 * 1024,
     TOTAL_GROWTH_BYTES = 2 * 1024 * 1024,
     TEXT_BYTES = 512 * 1024,
+    /* A dry run that ends for lack of work has seen only a part of the script's growth, so it may have seen this much.
+     */
+    UNFINISHED_GROWTH_BYTES = 16 * 1024,
+    ELEMENT_OVERHEAD_BYTES = 8,
+    /* Deleting this much frees far more than its entry takes. */
+    RECLAIMED_BYTES = 64 * 1024,
 };
 
 static const char *const RELEASES[] = {"LOCK.RELEASE", "QUEUE.ACK", "QUEUE.NACK", "QUEUE.DELETE", NULL};
 static const char *const RENEWALS[] = {"LOCK.RENEW", "QUEUE.EXTEND", "HEXPIRE", "HPEXPIRE",
                                        "HEXPIREAT",  "HPEXPIREAT",   "HGETEX",  NULL};
-/* Job queues begin a cleanup with these, to mark a job, pause a queue or log an event. Semaphores renew with ZADD. */
-static const char *const BOOKKEEPING[] = {"LSET", "HSET", "XADD", "ZADD", "RENAME", NULL};
+/* Job queues begin with these to take or mark a job, pause a queue or log an event. Semaphores renew with ZADD. */
+static const char *const BOOKKEEPING[] = {"LSET", "HSET", "XADD", "ZADD", "RENAME", "RPOPLPUSH", "LMOVE", NULL};
+/* These can store far more than their arguments, and so can every command with STORE in its name. */
+static const char *const AMPLIFIERS[] = {"COPY", "SETRANGE", "SETBIT",    "BITFIELD",          "BITOP",
+                                         "SORT", "PFMERGE",  "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
+static const char *const DELETIONS[] = {"DEL", "UNLINK", NULL};
 
 static bool is_among(const struct command *cmd, const char *const *names)
 {
@@ -71,16 +81,50 @@ static enum space_need command_need(const struct node_group *g, const struct com
 
 /* --- Scripts */
 
-enum space_need script_call_space_need(const struct command_context *c)
+static uint64_t limit_for(enum space_need need, uint64_t bytes)
 {
-    if (!is_among(c->cmd, BOOKKEEPING)) {
-        return command_need(c->run->g, c->cmd, c->argv, c->argc);
-    }
+    return need == SPACE_LITTLE ? bytes : 2 * bytes;
+}
+
+/* Returns the size of the arguments after the command's first key. */
+static uint64_t value_bytes(const struct command_context *c)
+{
     uint64_t bytes = 0;
     for (uint32_t i = 2; i < c->argc; i++) {
         bytes += c->argv[i].len;
     }
-    return bytes <= SHORT_BYTES && item_of(c->run->g, c->argv[1]).exists ? SPACE_LITTLE : SPACE_CONSUMES;
+    return bytes;
+}
+
+bool dry_run_skip_call(const struct command_context *c)
+{
+    struct dry_run *dry = c->run->dry_run;
+    if (!(c->cmd->flags & CMD_WRITE)) {
+        return true;
+    }
+    enum space_need need = command_need(c->run->g, c->cmd, c->argv, c->argc);
+    bool adds = need == SPACE_CONSUMES;
+    if (!dry->has_written) {
+        bool is_note =
+            is_among(c->cmd, BOOKKEEPING) && value_bytes(c) <= SHORT_BYTES && item_of(c->run->g, c->argv[1]).exists;
+        dry->need = is_note ? SPACE_LITTLE : need;
+        dry->has_written = true;
+    }
+    if (adds) {
+        dry->added_bytes += c->argv[1].len + value_bytes(c) + (uint64_t)c->argc * ELEMENT_OVERHEAD_BYTES;
+        if (is_among(c->cmd, AMPLIFIERS) || strstr(c->cmd->name, "STORE") != NULL ||
+            dry->added_bytes > limit_for(dry->need, SCRIPT_GROWTH_BYTES)) {
+            dry->need = SPACE_CONSUMES;
+        }
+    }
+    return dry->need != SPACE_CONSUMES;
+}
+
+uint64_t script_call_message_bytes(const struct command_context *c)
+{
+    bool appends = c->cmd->names[0].kind == NAME_STREAM && c->cmd->flags & CMD_WRITE &&
+                   command_need(c->run->g, c->cmd, c->argv, c->argc) == SPACE_CONSUMES;
+    return appends ? value_bytes(c) : 0;
 }
 
 static uint64_t growth_of(const struct node_group *g, const struct stored_script *s)
@@ -98,11 +142,6 @@ void script_note_growth(const struct execution *x, struct stored_script *s, uint
     s->grown_bytes = add_change(growth_of(x->g, s), before, after);
     s->grown_from = x->g->space.rationed_from;
     x->n->ration.grown_bytes = add_change(x->n->ration.grown_bytes, before, after);
-}
-
-static uint64_t limit_for(enum space_need need, uint64_t bytes)
-{
-    return need == SPACE_LITTLE ? bytes : 2 * bytes;
 }
 
 /* Returns the script that EVAL or EVALSHA would run, or NULL. One that the group lacks is described in *unstored. */
@@ -137,11 +176,12 @@ static enum space_need script_need(struct command_context *c)
         return SPACE_CONSUMES;
     }
     /* A script that runs out of work before its first write keeps this class, and the limits on growth apply. */
-    x->dry_run->need = SPACE_LITTLE;
-    x->current.needs_log = false;
-    eval_run_script(c, s);
-    enum space_need need = x->dry_run->need;
-    bool may_write = x->current.needs_log || c->nested;
+    struct dry_run *dry = x->dry_run;
+    dry->need = SPACE_LITTLE;
+    dry->has_written = false;
+    bool finished = eval_run_script(c, s);
+    enum space_need need = finished || dry->added_bytes <= UNFINISHED_GROWTH_BYTES ? dry->need : SPACE_CONSUMES;
+    bool may_write = dry->has_written || !finished || c->nested;
     /* What other scripts have added must not stop a known one that has only renewed or deleted. */
     bool is_blameless = need >= SPACE_RENEWS && s != &unstored && growth_of(x->g, s) == 0;
     bool has_grown = growth_of(x->g, s) > limit_for(need, SCRIPT_GROWTH_BYTES) ||
@@ -149,21 +189,28 @@ static enum space_need script_need(struct command_context *c)
     return has_grown ? SPACE_CONSUMES : need;
 }
 
+static struct command_context step_context(struct execution *x, const struct command *cmd, const struct step *s,
+                                           const struct step_arguments *args, struct buf *reply)
+{
+    return (struct command_context){.cmd = cmd,
+                                    .argv = args->argv,
+                                    .argc = s->argc,
+                                    .reply = reply,
+                                    .db = s->db,
+                                    .proto = 2,
+                                    .now_ms = x->now_ms,
+                                    .wall_ms = x->wall_ms,
+                                    .nested = x->current.unit->flags & UNIT_TRANSACTION,
+                                    .run = x};
+}
+
 static enum space_need script_step_need(struct execution *x, const struct command *cmd, const struct step *s)
 {
     struct step_arguments args;
     struct buf reply = {0};
     step_arguments_init(&args, s);
-    enum space_need need = script_need(&(struct command_context){.cmd = cmd,
-                                                                 .argv = args.argv,
-                                                                 .argc = s->argc,
-                                                                 .reply = &reply,
-                                                                 .db = s->db,
-                                                                 .proto = 2,
-                                                                 .now_ms = x->now_ms,
-                                                                 .wall_ms = x->wall_ms,
-                                                                 .nested = x->current.unit->flags & UNIT_TRANSACTION,
-                                                                 .run = x});
+    struct command_context c = step_context(x, cmd, s, &args, &reply);
+    enum space_need need = script_need(&c);
     step_arguments_fini(&args);
     buf_fini(&reply);
     return need;
@@ -179,6 +226,26 @@ static enum space_need service_op_need(const struct step *s)
     }
     const uint8_t head[] = {s->service, s->bytes.ptr[0]};
     return s->query ? SPACE_LITTLE : service->space_needed(slice_of(head, sizeof head));
+}
+
+/* Returns true if the step flushes a database, or deletes keys that are much larger than its entry. */
+static bool reclaims_space(struct execution *x, const struct command *cmd, const struct step *s)
+{
+    if (!is_among(cmd, DELETIONS)) {
+        return cmd->traits & TRAIT_FREES && cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES);
+    }
+    struct step_arguments args;
+    struct buf reply = {0};
+    uint64_t bytes = 0;
+    step_arguments_init(&args, s);
+    struct command_context c = step_context(x, cmd, s, &args, &reply);
+    struct key key;
+    for (uint32_t i = 1; i < s->argc && key_open_read(&c, args.argv[i], KEY_ANY, &key); i++) {
+        bytes += key.type != KEY_ABSENT ? key_value_bytes(&c, &key) : 0;
+    }
+    step_arguments_fini(&args);
+    buf_fini(&reply);
+    return bytes >= RECLAIMED_BYTES + s->bytes.len;
 }
 
 static enum space_need step_need(struct execution *x, const struct step *s)
@@ -199,13 +266,13 @@ static enum space_need step_need(struct execution *x, const struct step *s)
         bool is_new = script_table_find(&engine_machine(x->g)->scripts, slice_str(sha)) == NULL;
         x->dry_run->text_bytes += is_new ? s->few[2].len : 0;
     }
-    return command_need(x->g, cmd, s->few, s->argc);
+    return x->dry_run != NULL && reclaims_space(x, cmd, s) ? SPACE_RECLAIMS : command_need(x->g, cmd, s->few, s->argc);
 }
 
 /* Returns the greatest need among the steps of the current unit. Without x->g it assumes the best state. */
 static enum space_need unit_need(struct execution *x)
 {
-    enum space_need need = SPACE_FREES;
+    enum space_need need = SPACE_RECLAIMS;
     struct reader steps = reader_of(x->current.unit->steps);
     for (struct step s; need != SPACE_CONSUMES && step_next(&steps, &s);) {
         enum space_need next = step_need(x, &s);
@@ -219,34 +286,50 @@ bool unit_may_fit_full_disk(struct node *n, const struct unit *unit)
     return unit_need(&(struct execution){.n = n, .current.unit = unit}) != SPACE_CONSUMES;
 }
 
-enum forward_status unit_admit_to_full_disk(struct node *n, struct node_group *g, const struct unit *unit,
-                                            uint64_t bytes)
+/* Returns what a unit needs in the group's present state, and adds what its scripts would store to *dry. */
+static enum space_need examine_unit(struct node *n, struct node_group *g, const struct unit *unit, struct dry_run *dry)
 {
-    bool has_scripts = unit->flags & UNIT_SCRIPTS;
-    if (g->state_released || (has_scripts && bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done))) {
-        return FORWARD_NOT_READY;
-    }
-    struct dry_run dry = {0};
     struct buf error = {0};
     struct execution x = {.n = n,
                           .g = g,
                           .now_ms = g->may.keep_time ? group_clock_read_ms(n, g) : g->applied_time,
                           .wall_ms = n->wall_ms,
                           .is_prediction = true,
-                          .dry_run = &dry,
+                          .dry_run = dry,
                           .must_be_short = true,
                           .current = {.unit = unit, .work_left = LIMIT_UNIT_WORK}};
     execution_choose_version(&x);
-    bool valid = !has_scripts || scripts_begin_unit(&x, &(struct batch){0}, &error) == UNIT_DONE;
+    bool valid = !(unit->flags & UNIT_SCRIPTS) || scripts_begin_unit(&x, &(struct batch){0}, &error) == UNIT_DONE;
     enum space_need need = valid ? unit_need(&x) : SPACE_CONSUMES;
     scripts_end_unit(&x);
     costly_add_work(n, (uint64_t)(LIMIT_UNIT_WORK - x.current.work_left));
     execution_fini(&x);
     buf_fini(&error);
+    return need;
+}
 
+enum forward_status batch_admit_to_full_disk(struct node *n, struct node_group *g, const struct batch *b)
+{
+    if (g->state_released ||
+        (b->flags & BATCH_SCRIPTS && bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done))) {
+        return FORWARD_NOT_READY;
+    }
+    struct dry_run dry = {0};
+    struct reader units = reader_of(b->units);
+    enum space_need need = SPACE_RECLAIMS;
+    uint32_t count = 0;
+    for (struct unit u; need != SPACE_CONSUMES && batch_next_unit(&units, &u); count++) {
+        /* Dry runs are costly, and one script cannot see the writes of another, so such units must come alone. */
+        bool frees = b->flags & BATCH_FREES, is_alone = count == 0 && reader_left(&units) == 0;
+        enum space_need next = frees || is_alone ? examine_unit(n, g, &u, &dry) : SPACE_CONSUMES;
+        /* The sender also knows that handovers and evictions free space. */
+        next = frees && next < SPACE_RENEWS ? SPACE_FREES : next;
+        need = next < need ? next : need;
+    }
     uint64_t text_bytes = dry.text_bytes + dry.texts.len;
     bool texts_fit = text_bytes == 0 || n->ration.text_bytes + text_bytes <= limit_for(need, TEXT_BYTES);
-    enum forward_status st = full_disk_admit(n, g, texts_fit ? need : SPACE_CONSUMES, bytes);
+    /* The growth is charged as log until it has been measured, which bounds that of the scripts in flight. */
+    enum forward_status st = full_disk_admit(n, g, texts_fit ? need : SPACE_CONSUMES, b->units.len + dry.added_bytes);
     n->ration.text_bytes += st == FORWARD_OK ? text_bytes : 0;
     return st;
 }

@@ -1,5 +1,5 @@
 /* Judges whether a full disk can accept a command, a transaction or a script (docs/internals/disk.md, "Full disk").
- * A script is judged by its first write, which a dry run finds. Nothing here influences the result of an entry. */
+ * A script is judged by a dry run. Nothing here influences the result of an entry. */
 #ifndef SYN_NODES_KEYSPACE_ENGINE_SPACE_NEED_H
 #define SYN_NODES_KEYSPACE_ENGINE_SPACE_NEED_H
 
@@ -7,22 +7,26 @@
 
 struct stored_script;
 
-/* The state of a unit's dry run, in which each script runs until it needs a log entry. */
+/* The state of a unit's dry run, in which scripts skip the commands that need a log entry. */
 struct dry_run {
     slice_t texts;        /* the scripts that the unit carries, each with a length prefix */
     uint64_t text_bytes;  /* the size of the scripts that the group would have to store */
-    enum space_need need; /* of the command at which the current script has stopped */
+    uint64_t added_bytes; /* the estimated growth by the writes that the unit's scripts have skipped */
+    bool has_written;     /* The current script has skipped a write. */
+    enum space_need need; /* of the current script */
 };
 
-/* Returns false if unit_admit_to_full_disk() would refuse the unit whatever the group's state. */
+/* Returns false if batch_admit_to_full_disk() would refuse the unit whatever the group's state. */
 bool unit_may_fit_full_disk(struct node *n, const struct unit *unit);
 
-/* Works like full_disk_admit() for a batch of `bytes` bytes that consists of this unit. */
-enum forward_status unit_admit_to_full_disk(struct node *n, struct node_group *g, const struct unit *unit,
-                                            uint64_t bytes);
+/* Works like full_disk_admit(). A batch is refused as a whole, and its sender resends the units that may pass alone. */
+enum forward_status batch_admit_to_full_disk(struct node *n, struct node_group *g, const struct batch *b);
 
-/* Returns what a command needs that a script calls. */
-enum space_need script_call_space_need(const struct command_context *c);
+/* Notes a command that a dry run cannot execute. Returns true if the script may still be admitted, and should go on. */
+bool dry_run_skip_call(const struct command_context *c);
+
+/* Returns the estimated size of the messages that a script's command adds, which are stored outside the state. */
+uint64_t script_call_message_bytes(const struct command_context *c);
 
 /* Returns true if the running script's effect on the size of the data must be passed to script_note_growth(). */
 static inline bool script_is_rationed(const struct execution *x)

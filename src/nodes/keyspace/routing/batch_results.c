@@ -57,14 +57,13 @@ static bool refused_for_others(const struct open_batch *b, const struct pending_
            (word == ERROR_FULL || word == ERROR_BUSY);
 }
 
-/* Returns true if a full disk has refused the batch without examining this unit, which it may accept. */
+/* Returns true if a full disk has refused the batch as a whole, and may accept this unit. */
 static bool may_pass_alone(struct node *n, const struct open_batch *b, const struct pending_unit *u, struct reply error)
 {
     enum error_word word;
     struct unit unit = unit_of(u);
-    return b->n > 1 && !(b->flags & BATCH_FREES) && u->route.followers == 0 && !(unit.flags & UNIT_CONTINUES) &&
-           error.kind == REPLY_REFUSED && error_find(error.bytes, &word) && word == ERROR_FULL &&
-           unit_may_fit_full_disk(n, &unit);
+    return b->n > 1 && u->route.followers == 0 && !(unit.flags & UNIT_CONTINUES) && error.kind == REPLY_REFUSED &&
+           error_find(error.bytes, &word) && word == ERROR_FULL && (u->route.frees || unit_may_fit_full_disk(n, &unit));
 }
 
 /* Handles a unit whose request has failed. */

@@ -116,7 +116,7 @@ static void memory_usage(struct command_context *c)
         resp_null(c->reply);
         return;
     }
-    uint64_t bytes = key.type == KEY_STRING ? string_length(&key) : key_type_info(key.type)->bytes(c, &key);
+    uint64_t bytes = key_value_bytes(c, &key);
     resp_int(c->reply, (int64_t)(bytes + key.name.len + (key.expire_ms != 0 ? EXPIRING_KEY_BYTES : KEY_BYTES)));
 }
 
