@@ -26,6 +26,7 @@ struct outbox { /* for the loop's thread */
     struct log_job **jobs_end;
     int low; /* as space() says it */
     uint64_t room_mib;
+    bool log_ends;
     bool space_changed;
     struct store_state state;
 };
@@ -99,7 +100,8 @@ static void update_space(struct log_thread *t)
 {
     int low = t->log_full ? 2 : t->disk_low ? 1 : 0;
     uint64_t room_mib = t->out.state.room_bytes >> 20;
-    if (low != t->out.low || room_mib != t->out.room_mib) {
+    if (low != t->out.low || room_mib != t->out.room_mib || t->out.state.log_ends != t->out.log_ends) {
+        t->out.log_ends = t->out.state.log_ends;
         t->out.low = low;
         t->out.room_mib = room_mib;
         t->out.space_changed = true;

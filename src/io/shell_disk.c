@@ -51,7 +51,8 @@ static void on_log_failed(void *arg, enum store_status status, const char *text)
 static void on_log_space(void *arg, int level, const struct store_state *state)
 {
     struct shell *s = arg;
-    struct event ev = {.type = EV_LOG_SPACE, .value = (uint64_t)level, .offset = state->log_bytes, .index = state->room_bytes};
+    struct event ev = {.type = EV_LOG_SPACE, .value = (uint64_t)level, .offset = state->log_bytes, .index = state->room_bytes,
+                       .last = state->log_ends};
     shell_event(s, &ev);
 }
 

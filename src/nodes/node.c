@@ -395,6 +395,7 @@ static void node_dispatch(struct node *n, struct event *ev)
         break;
     case EV_LOG_SPACE:
         space_on_disk_status(n, ev->offset, ev->index);
+        n->log_ends = ev->last && ev->value > 0;
         node_space(n, ev->value);
         break;
     case EV_STORE_REACH: node_store_reach(n, (enum store_reach)ev->value, ev->text); break;

@@ -89,8 +89,8 @@ struct node {
     struct master_choice master_choice;
     struct disk_health disk_health;
     /* space_low means that the disk has no room for another log segment, so only writes that free space are accepted.
-     * space_full means that the current segment cannot grow either. */
-    bool space_low, space_full;
+     * space_full means that the current segment is used up and cannot grow, and log_ends that it nearly is. */
+    bool space_low, space_full, log_ends;
     enum store_reach store_reach;
     struct space_ration ration;
     uint64_t held_bytes; /* memory used by log entries and by messages that are still in RAM */

@@ -201,10 +201,9 @@ enum space_need {
     SPACE_LITTLE, /* It only reads, or adds a few bytes to an existing key. */
     SPACE_RENEWS, /* It extends a lock, a session or an expiry. */
     SPACE_FREES,
-    SPACE_RECLAIMS, /* It is an operator's way out: it deletes a database, a topic or a large key, or replaces a node.
-                     */
-    SPACE_NONE,     /* It is not written to the log. */
-    SPACE_DEPENDS,  /* It depends on the state, so intercept_write must call full_disk_admit(). */
+    SPACE_BULK_DELETION, /* It deletes a database, a topic or a large key, or changes the cluster's members. */
+    SPACE_NONE,          /* It is not written to the log. */
+    SPACE_DEPENDS,       /* It depends on the state, so intercept_write must call full_disk_admit(). */
 };
 
 /* A service: its description and its hooks. Unless its comment says otherwise, a hook may be NULL, which means that the

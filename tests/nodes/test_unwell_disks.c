@@ -92,6 +92,13 @@ static void set_all(struct four *f, int level)
     four_run(f, 200);
 }
 
+static void set_disks(struct four *f, enum four_disk disk)
+{
+    for (int n = 0; n < FOUR; n++) {
+        four_set_disk(f, n, disk);
+    }
+}
+
 static void keep_writing(struct four *f, int node, uint64_t ms)
 {
     for (uint64_t end_ms = four_node(f, node)->now_ms + ms; four_node(f, node)->now_ms < end_ms;) {
@@ -272,6 +279,7 @@ static void a_script_that_deletes_and_then_adds_much_is_refused(void **state)
         "for i=1,3000000 do redis.call('RPUSH','big',i) end",
         "for i=1,400 do for j=1,1000000 do end redis.call('RPUSH','big',('x'):rep(20000)) end",
         "redis.call('SETRANGE','big',40000000,'x')",
+        "local n = #redis.call('LPOP','list',2) redis.call('RPUSH','big',('x'):rep(1000000))",
         "redis.call('COPY','list','big')",
         "redis.call('SUNIONSTORE','big','a','b')",
         "redis.call('LOCK.CHECK','l',1) redis.call('XADD','big','*','f',('x'):rep(600000))",
@@ -287,6 +295,41 @@ static void a_script_that_deletes_and_then_adds_much_is_refused(void **state)
     assert_begins(ask(f, "EVAL \"redis.call('DEL','k') return redis.call('APPEND','big',('x'):rep(500000))\" 0"), ":5");
     /* A dry run never sees the end of this loop. */
     assert_begins(ask(f, "EVAL \"while redis.call('LPOP','list') do end return 3\" 0"), ":3");
+}
+
+static void what_a_script_deletes_offsets_what_it_adds(void **state)
+{
+    struct four *f = *state;
+    ask(f, "EVAL \"for i=1,12000 do redis.call('RPUSH','wait',i) redis.call('SET',i,('x'):rep(100)) end\" 0");
+    set_all(f, RESERVE_LEFT);
+    const char *clean = "for i=1,12000 do redis.call('LSET','wait',i-1,'a mark for its removal')";
+    assert_begins(ask(f, "EVAL \"%s end\" 0", clean), "-FULL ");
+    assert_begins(ask(f, "EVAL \"%s redis.call('DEL',i) end return redis.call('DBSIZE')\" 0", clean), ":1\r");
+}
+
+static bool records_job(struct four *f, int number)
+{
+    ask(f, "MULTI");
+    ask(f, "ZADD index 1 %d", number);
+    assert_begins(ask(f, "*4\r\n$4\r\nHSET\r\n$7\r\nunacked\r\n$3\r\n%03d\r\n$30000\r\n%030000d", number, 0),
+                  "+QUEUED");
+    const char *reply = ask(f, "EXEC");
+    assert_begins(reply, reply[0] == '*' ? "*2\r\n:1\r\n:1" : "-FULL ");
+    return reply[0] == '*';
+}
+
+static void a_worker_can_record_what_it_has_popped(void **state)
+{
+    struct four *f = *state;
+    ask(f, "EVAL \"for i=1,100 do redis.call('RPUSH','jobs',('x'):rep(30000)) end\" 0");
+    set_disks(f, FOUR_DISK_WORKS);
+    set_all(f, RESERVE_LEFT);
+    int recorded = 0;
+    for (int i = 0; i < 200; i++) {
+        recorded += records_job(f, i);
+        assert_int_not_equal(ask(f, "EVAL \"redis.call('RPOP','jobs')\" 0")[0], '-');
+    }
+    assert_in_range(recorded, 155, 175);
 }
 
 /* Runs variant `number` of a script that deletes an element and then calls `write`. Returns false if it is refused. */
@@ -335,9 +378,7 @@ static void snapshots_refill_the_ration_and_deletions_outlast_it(void **state)
 {
     struct four *f = *state;
     ask_all(f, "SET k v\r\nSET old v");
-    for (int n = 0; n < FOUR; n++) {
-        four_set_disk(f, n, FOUR_DISK_FAILS_SNAPSHOTS);
-    }
+    set_disks(f, FOUR_DISK_FAILS_SNAPSHOTS);
     set_all(f, RESERVE_LEFT);
     int admitted = 0;
     for (int i = 0; i < 200; i++) {
@@ -345,9 +386,7 @@ static void snapshots_refill_the_ration_and_deletions_outlast_it(void **state)
     }
     assert_in_range(admitted, 150, 165);
     assert_begins(ask(f, "DEL old"), ":1");
-    for (int n = 0; n < FOUR; n++) {
-        four_set_disk(f, n, FOUR_DISK_WORKS);
-    }
+    set_disks(f, FOUR_DISK_WORKS);
     four_run(f, 3000);
     for (int i = 0; i < 200; i++) {
         assert_true(renew_with_32_kib(f));
@@ -376,9 +415,7 @@ static void an_operator_can_free_space_after_applications_have_used_up_the_ratio
     ask(f, "SET %s v", key);
     ask(f, "EVAL \"for i=600000,609999 do redis.call('SADD','set',i) end\" 0");
     ask_all(f, "SET small v\r\nSET other v\r\nSETRANGE large 100000 x\r\nQUEUE.PUBLISH topic message");
-    for (int n = 0; n < FOUR; n++) {
-        four_set_disk(f, n, FOUR_DISK_FAILS_SNAPSHOTS);
-    }
+    set_disks(f, FOUR_DISK_FAILS_SNAPSHOTS);
     set_all(f, RESERVE_LEFT);
     snprintf(command, sizeof command, "PEXPIRE %s ", key);
     assert_in_range(count_admitted(f, command, ""), 1000, 2500);
@@ -395,6 +432,7 @@ static void an_operator_can_free_space_after_applications_have_used_up_the_ratio
     assert_int_not_equal(ask(f, "QUEUE.DELETE topic")[0], '-');
     assert_begins(ask(f, "FLUSHDB"), "+OK");
     assert_begins(ask(f, "DBSIZE"), ":0");
+    assert_begins(ask(f, "FLUSHDB"), "-FULL ");
 }
 
 #define TEST_UNDER(protocol, test)                                                                                     \
@@ -416,6 +454,8 @@ int main(void)
         UNDER_BOTH(every_kind_of_renewal_is_admitted),
         UNDER_BOTH(a_script_is_judged_before_it_is_proposed),
         UNDER_BOTH(a_script_that_deletes_and_then_adds_much_is_refused),
+        UNDER_BOTH(what_a_script_deletes_offsets_what_it_adds),
+        UNDER_BOTH(a_worker_can_record_what_it_has_popped),
         UNDER_BOTH(what_admitted_scripts_add_is_bounded),
         UNDER_BOTH(snapshots_refill_the_ration_and_deletions_outlast_it),
         UNDER_BOTH(an_operator_can_free_space_after_applications_have_used_up_the_ration),

@@ -84,15 +84,17 @@ def test_renewals_outlast_the_log_segments_of_full_disks():
 
 def test_a_script_that_leaves_no_room_for_a_snapshot_does_not_jam_the_cluster():
     add = "for i = 1, 20 do local t = {} for j = 1, 25000 do t[j] = redis.sha1hex(i .. j) end redis.call('RPUSH', 'big', table.concat(t)) end"
-    key = 'k' * 1000
+    key = 'k'
     with cluster_on_small_disks() as cluster, cluster.nodes[0].client(timeout=60) as client:
-        client.cmd('MSET', key, 'v', 'a', 'v', 'b', 'v')
+        client.cmd('MSET', key, 'v', 'a', 'v')
+        client.cmd('SADD', 'set', *range(2000))
         fill(cluster.all)
         expect_error('FULL', client.cmd, 'EVAL', "redis.call('DEL', 'a') for i = 1, 40 do redis.call('RPUSH', 'big', ('x'):rep(1e6)) end", 0)
         # A dry run takes the other branch, because its deletion has no effect.
         client.cmd('EVAL', f"redis.call('DEL', 'a') if redis.call('EXISTS', 'a') == 0 then {add} end", 0)
-        expect_error('FULL', lambda: [client.cmd('PEXPIRE', key, ms) for ms in range(600000, 610000)])
-        assert client.cmd('DEL', 'b') == 1
+        expect_error('FULL', lambda: [client.cmd('PEXPIRE', key, ms) for ms in range(600000, 620000)])
+        expect_error('FULL', lambda: [client.cmd('SREM', 'set', number, 'x' * 4000) for number in range(2000)])
+        assert client.cmd('GET', key) == 'v'
         assert client.cmd('DEL', 'big') == 1
         assert retry(client.cmd, 'PEXPIRE', key, 900000, words=('FULL',)) == 1
 

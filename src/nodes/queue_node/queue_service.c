@@ -253,7 +253,7 @@ static enum space_need space_needed(slice_t payload)
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
     /* A nearly full disk accepts only requests that count as freeing space. Requests for messages (SERVICE_CLAIM) do,
      * so that consumers can drain the queue. */
-    bool frees = true, reclaims = false;
+    bool frees = true, deletes_topic = false;
     switch (payload.ptr[0]) {
     case SERVICE_CLAIM_CANCEL:
         return SPACE_NONE;
@@ -263,19 +263,20 @@ static enum space_need space_needed(slice_t payload)
      * change that it carries. Without it, a renamed stream would be unreachable. QUEUE_OP_GROUP is accepted as a whole:
      * it is small, and is needed to forget a consumer group and to subscribe a new consumer. */
     case SERVICE_QUEUE:
-        reclaims = kind == QUEUE_OP_DROP || kind == QUEUE_OP_PURGE || kind == QUEUE_OP_MANAGE_STREAM;
+        deletes_topic = kind == QUEUE_OP_DROP;
         frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_TRIM ||
-                kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN || kind == QUEUE_OP_GROUP || kind == QUEUE_OP_SEEK;
+                kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN || kind == QUEUE_OP_GROUP || kind == QUEUE_OP_SEEK ||
+                kind == QUEUE_OP_PURGE || kind == QUEUE_OP_MANAGE_STREAM;
         break;
     case SERVICE_TOPICS:
-        reclaims = kind == TOPIC_OP_DELETE || kind == TOPIC_OP_CONFIRM || kind == TOPIC_OP_END;
+        deletes_topic = kind == TOPIC_OP_DELETE || kind == TOPIC_OP_CONFIRM || kind == TOPIC_OP_END;
         frees = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_EXPIRE ||
                 kind == TOPIC_OP_FORGET;
         break;
     default:
         break;
     }
-    return reclaims ? SPACE_RECLAIMS : frees ? SPACE_FREES : SPACE_CONSUMES;
+    return deletes_topic ? SPACE_BULK_DELETION : frees ? SPACE_FREES : SPACE_CONSUMES;
 }
 
 static bool is_publish(slice_t payload)

@@ -164,6 +164,7 @@ struct store_handoff { /* handoff.c's: what one side has told and the other has 
     uint64_t reserve;
     uint64_t newest, made;        /* segments, by number */
     struct segment_sum begun, gone;
+    uint64_t segment_left; /* The unused bytes of the current segment. */
     struct store_state state;
 };
 

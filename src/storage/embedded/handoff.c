@@ -32,6 +32,7 @@ static void handoff_log(struct store_handoff *b, struct log_side *s)
     }
     memcpy(b->ended, s->ended, groups * sizeof *b->ended);
     b->synced = s->synced;
+    b->segment_left = s->file.bytes > s->off ? s->file.bytes - s->off : 0;
     b->large_blocks = log_has_large_blocks(s);
     b->begun = s->begun;
     b->newest = s->file.number;
@@ -83,4 +84,7 @@ void embedded_handoff(struct embedded *s, enum store_side side)
     b->state.segments = b->begun.segments - b->gone.segments;
     b->state.shared = s->log.files.shared;
     b->state.needs_prepare = b->made <= b->newest && !b->error.failed;
+    /* Without a next segment, the current one can only grow, in steps of SEGMENT_ZERO_SLICE. */
+    b->state.log_ends = b->state.needs_prepare && b->segment_left < SEGMENT_ZERO_SLICE &&
+                        b->state.room_bytes < b->reserve + SEGMENT_ZERO_SLICE;
 }

@@ -11,7 +11,7 @@ enum { REPEAT_MS = 400, VALID_MS = 2000 };
 static uint8_t own_conditions(const struct node *n)
 {
     return (n->stopping || disk_is_suspect(n) || busy_is_starved(n) ? CONDITION_UNFIT_TO_LEAD : 0) |
-           (n->space_low ? CONDITION_DISK_FULL | CONDITION_UNFIT_TO_LEAD : 0) |
+           (n->space_low ? CONDITION_DISK_FULL | CONDITION_UNFIT_TO_LEAD : 0) | (n->log_ends ? CONDITION_LOG_ENDS : 0) |
            (disk_is_stalled(n) ? CONDITION_DISK_STALLED : 0) | (n->shutdown.owes_replies ? CONDITION_OWES_REPLIES : 0);
 }
 

@@ -21,6 +21,7 @@ enum peer_condition {
     CONDITION_DISK_FULL = 2,     /* It comes with CONDITION_UNFIT_TO_LEAD. */
     CONDITION_OWES_REPLIES = 4,  /* It is shutting down, and needs a quorum to answer its last commands. */
     CONDITION_DISK_STALLED = 8,
+    CONDITION_LOG_ENDS = 16, /* Its disk is full, and its last log segment is nearly used up. */
 };
 
 /* Call several times a second, and when a shutdown makes progress: sends the notice if it has changed or is due. */

@@ -10,35 +10,36 @@
 enum { MIB = 1024 * 1024, ENTRY_OVERHEAD_BYTES = 512 };
 
 /* A write is admitted while less than this much of the ration is in use. Reads therefore cannot crowd out renewals, nor
- * renewals deletions. The ration fits into one log segment of the usual 16 MiB, whose rest is left to the operator. */
-static const uint64_t LOG_BYTES_MAX[] = {
-    [SPACE_LITTLE] = 3 * MIB, [SPACE_RENEWS] = 5 * MIB, [SPACE_FREES] = 6 * MIB, [SPACE_RECLAIMS] = UINT64_MAX};
+ * renewals deletions. Only bulk deletions may use the rest of the log, and its end if that comes first. */
+static const uint64_t LOG_BYTES_MAX[] = {[SPACE_LITTLE] = 3 * MIB, [SPACE_RENEWS] = 5 * MIB, [SPACE_FREES] = 6 * MIB};
 
-static bool is_full(struct node *n, node_id_t id)
+/* `how` is CONDITION_DISK_FULL or CONDITION_LOG_ENDS. */
+static bool is_full(struct node *n, node_id_t id, enum peer_condition how)
 {
-    return id == n->opt.self ? n->space_low : peer_has_condition(n, node_peer_of(n, id), CONDITION_DISK_FULL);
+    bool own = how == CONDITION_DISK_FULL ? n->space_low : n->log_ends;
+    return id == n->opt.self ? own : peer_has_condition(n, node_peer_of(n, id), how);
 }
 
 /* Returns true if full disks leave the group without a quorum of connected voters that have room. */
-static bool blocks_quorum(struct node *n, const struct node_group *g)
+static bool blocks_quorum(struct node *n, const struct node_group *g, enum peer_condition how)
 {
     const struct consensus_config *c = consensus_config_now(g->consensus);
     uint32_t voters = 0, full = 0, absent = 0;
     for (const struct consensus_member *m = c->members; m < c->members + c->count; m++) {
         const struct node_peer *p = node_peer_of(n, m->id);
         voters += m->voter;
-        full += m->voter && is_full(n, m->id);
+        full += m->voter && is_full(n, m->id, how);
         absent += m->voter && m->id != n->opt.self && (p == NULL || !peer_linked(p));
     }
     /* Under PBFT, f reports may be lies. */
     uint32_t faults = faults_tolerated(n->faults, voters);
-    bool is_credible = n->space_low || full > (consensus_is_bft(n->opt.protocol) ? faults : 0);
+    bool is_credible = is_full(n, n->opt.self, how) || full > (consensus_is_bft(n->opt.protocol) ? faults : 0);
     return is_credible && full + absent > faults;
 }
 
 bool full_disk_rations(struct node *n, const struct node_group *g)
 {
-    return n->space_low || (any_peer_has_condition(n, CONDITION_DISK_FULL) && blocks_quorum(n, g));
+    return n->space_low || (any_peer_has_condition(n, CONDITION_DISK_FULL) && blocks_quorum(n, g, CONDITION_DISK_FULL));
 }
 
 enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum space_need need, uint64_t bytes)
@@ -46,14 +47,18 @@ enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum s
     if (need == SPACE_NONE || (need == SPACE_DEPENDS && !n->space_full)) {
         return FORWARD_OK;
     }
-    if (n->space_full || n->ration.log_bytes + (need == SPACE_FREES ? 0 : bytes) >= LOG_BYTES_MAX[need]) {
-        bool hands_over =
-            !consensus_is_bft(n->opt.protocol) && !blocks_quorum(n, g) && peer_condition_fit_successor(n, g) != 0;
+    bool is_used_up = need != SPACE_BULK_DELETION &&
+                      (n->ration.log_bytes + (need == SPACE_FREES ? 0 : bytes) >= LOG_BYTES_MAX[need] || n->log_ends ||
+                       blocks_quorum(n, g, CONDITION_LOG_ENDS));
+    if (n->space_full || is_used_up) {
+        bool hands_over = !consensus_is_bft(n->opt.protocol) && !blocks_quorum(n, g, CONDITION_DISK_FULL) &&
+                          peer_condition_fit_successor(n, g) != 0;
         return hands_over ? FORWARD_NOT_READY : FORWARD_FULL;
     }
     n->ration.log_bytes += bytes + ENTRY_OVERHEAD_BYTES;
     if (g->space.rationed_from == 0) {
         g->space.rationed_from = (g->ticket > g->ticket_proposed ? g->ticket : g->ticket_proposed) + 1;
+        g->space.rationed_estimate = space_estimate_state(g);
     }
     return FORWARD_OK;
 }
@@ -71,7 +76,7 @@ void full_disk_describe(struct node *n, const struct node_group *g, struct buf *
     struct buf names = {0};
     uint32_t count = 0;
     for (const struct consensus_member *m = g->placement.members; m < g->placement.members + g->placement.count; m++) {
-        if (is_full(n, m->id)) {
+        if (is_full(n, m->id, CONDITION_DISK_FULL)) {
             buf_printf(&names, "%s%s", count++ > 0 ? ", " : "", node_name_of(n, m->id));
         }
     }

@@ -21,7 +21,7 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     if (full_disk_rations(n, g)) {
         enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
         /* Replacing the full nodes is one way out, so their disks do not prevent a change of members. */
-        st = full_disk_admit(n, g, payload.ptr[0] == SERVICE_META ? SPACE_RECLAIMS : need, payload.len);
+        st = full_disk_admit(n, g, payload.ptr[0] == SERVICE_META ? SPACE_BULK_DELETION : need, payload.len);
         if (st != FORWARD_OK) {
             return st;
         }

@@ -24,6 +24,7 @@ struct group_space {
     uint64_t retry_ms;            /* The earliest time for the next snapshot attempt. */
     uint64_t receive_retry_ms;    /* The earliest time for the next snapshot transfer, after a failed one. */
     uint64_t rationed_from;       /* The first ticket that was admitted while disks are full; 0 if there is none. */
+    uint64_t rationed_estimate;   /* The estimated size of the state when that ticket was admitted. */
 };
 
 /* What the writes that this node has admitted while disks are full have used (base_node/routing/full_disk.h). */

@@ -21,6 +21,7 @@
 #include "utils/hash.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* The work of looking up one name, of compiling one byte of a user's rules, and of a call that a dry run skips. */
 enum { WORK_NAME = 100, WORK_RULE_BYTE = 32, WORK_SKIPPED_CALL = 500 };
@@ -332,18 +333,21 @@ static bool may_call(const struct invocation *v, struct command_context *c)
            command_error(c, "ERR", "Write commands are not allowed from read-only scripts.");
 }
 
-/* Executes a command in a dry run, which skips one that needs an entry as if it had changed one element. */
+/* Executes a command in a dry run, which skips one that needs an entry. The script then gets an empty list for a pop of
+ * several elements, and otherwise 1. */
 static void execute_dry(struct command_context *c)
 {
     struct unit_state *u = &c->run->current;
     int64_t work_left = u->work_left;
     u->needs_log = false;
     execute_command(c);
-    if (u->needs_log && c->stop == STOP_WORK && dry_run_skip_call(c)) {
-        u->exhausted = EXHAUSTED_NOTHING;
+    if (u->needs_log && c->stop == STOP_WORK) {
         u->work_left = work_left - WORK_SKIPPED_CALL;
+        u->exhausted = dry_run_skip_call(c) ? EXHAUSTED_NOTHING : EXHAUSTED_WORK;
         c->reply->len = c->reply_start;
-        resp_int(c->reply, 1);
+        bool pops_several = strstr(c->cmd->name, "POP") != NULL && c->cmd->traits & TRAIT_FREES &&
+                            (c->argc > 2 || c->cmd->name[0] == 'Z');
+        pops_several ? resp_array(c->reply, 0) : resp_int(c->reply, 1);
     }
 }
 

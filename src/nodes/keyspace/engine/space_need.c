@@ -16,12 +16,11 @@ enum {
     SCRIPT_GROWTH_BYTES = 256 * 1024,
     TOTAL_GROWTH_BYTES = 2 * 1024 * 1024,
     TEXT_BYTES = 512 * 1024,
-    /* A dry run that ends for lack of work has seen only a part of the script's growth, so it may have seen this much.
-     */
+    /* The most growth that a dry run may show and still be admitted, if it ends for lack of work. */
     UNFINISHED_GROWTH_BYTES = 16 * 1024,
     ELEMENT_OVERHEAD_BYTES = 8,
     /* Deleting this much frees far more than its entry takes. */
-    RECLAIMED_BYTES = 64 * 1024,
+    BULK_DELETION_BYTES = 64 * 1024,
 };
 
 static const char *const RELEASES[] = {"LOCK.RELEASE", "QUEUE.ACK", "QUEUE.NACK", "QUEUE.DELETE", NULL};
@@ -30,8 +29,8 @@ static const char *const RENEWALS[] = {"LOCK.RENEW", "QUEUE.EXTEND", "HEXPIRE", 
 /* Job queues begin with these to take or mark a job, pause a queue or log an event. Semaphores renew with ZADD. */
 static const char *const BOOKKEEPING[] = {"LSET", "HSET", "XADD", "ZADD", "RENAME", "RPOPLPUSH", "LMOVE", NULL};
 /* These can store far more than their arguments, and so can every command with STORE in its name. */
-static const char *const AMPLIFIERS[] = {"COPY", "SETRANGE", "SETBIT",    "BITFIELD",          "BITOP",
-                                         "SORT", "PFMERGE",  "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
+static const char *const UNBOUNDED_WRITES[] = {"COPY", "SETRANGE", "SETBIT",    "BITFIELD",          "BITOP",
+                                               "SORT", "PFMERGE",  "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
 static const char *const DELETIONS[] = {"DEL", "UNLINK", NULL};
 
 static bool is_among(const struct command *cmd, const char *const *names)
@@ -96,7 +95,19 @@ static uint64_t value_bytes(const struct command_context *c)
     return bytes;
 }
 
-bool dry_run_skip_call(const struct command_context *c)
+/* Returns the size of the keys that the command deletes, if it is DEL or UNLINK. */
+static uint64_t deleted_bytes(struct command_context *c)
+{
+    uint64_t bytes = 0;
+    struct key key;
+    uint32_t end = is_among(c->cmd, DELETIONS) ? c->argc : 0;
+    for (uint32_t i = 1; i < end && key_open_read(c, c->argv[i], KEY_ANY, &key); i++) {
+        bytes += key.type != KEY_ABSENT ? key.name.len + key_value_bytes(c, &key) : 0;
+    }
+    return bytes;
+}
+
+bool dry_run_skip_call(struct command_context *c)
 {
     struct dry_run *dry = c->run->dry_run;
     if (!(c->cmd->flags & CMD_WRITE)) {
@@ -105,15 +116,16 @@ bool dry_run_skip_call(const struct command_context *c)
     enum space_need need = command_need(c->run->g, c->cmd, c->argv, c->argc);
     bool adds = need == SPACE_CONSUMES;
     if (!dry->has_written) {
-        bool is_note =
+        bool is_bookkeeping =
             is_among(c->cmd, BOOKKEEPING) && value_bytes(c) <= SHORT_BYTES && item_of(c->run->g, c->argv[1]).exists;
-        dry->need = is_note ? SPACE_LITTLE : need;
+        dry->need = is_bookkeeping ? SPACE_LITTLE : need;
         dry->has_written = true;
     }
+    dry->growth_bytes -= (int64_t)deleted_bytes(c);
     if (adds) {
-        dry->added_bytes += c->argv[1].len + value_bytes(c) + (uint64_t)c->argc * ELEMENT_OVERHEAD_BYTES;
-        if (is_among(c->cmd, AMPLIFIERS) || strstr(c->cmd->name, "STORE") != NULL ||
-            dry->added_bytes > limit_for(dry->need, SCRIPT_GROWTH_BYTES)) {
+        dry->growth_bytes += (int64_t)(c->argv[1].len + value_bytes(c) + (uint64_t)c->argc * ELEMENT_OVERHEAD_BYTES);
+        if (is_among(c->cmd, UNBOUNDED_WRITES) || strstr(c->cmd->name, "STORE") != NULL ||
+            dry->growth_bytes > (int64_t)limit_for(dry->need, SCRIPT_GROWTH_BYTES)) {
             dry->need = SPACE_CONSUMES;
         }
     }
@@ -180,7 +192,7 @@ static enum space_need script_need(struct command_context *c)
     dry->need = SPACE_LITTLE;
     dry->has_written = false;
     bool finished = eval_run_script(c, s);
-    enum space_need need = finished || dry->added_bytes <= UNFINISHED_GROWTH_BYTES ? dry->need : SPACE_CONSUMES;
+    enum space_need need = finished || dry->growth_bytes <= UNFINISHED_GROWTH_BYTES ? dry->need : SPACE_CONSUMES;
     bool may_write = dry->has_written || !finished || c->nested;
     /* What other scripts have added must not stop a known one that has only renewed or deleted. */
     bool is_blameless = need >= SPACE_RENEWS && s != &unstored && growth_of(x->g, s) == 0;
@@ -228,24 +240,25 @@ static enum space_need service_op_need(const struct step *s)
     return s->query ? SPACE_LITTLE : service->space_needed(slice_of(head, sizeof head));
 }
 
-/* Returns true if the step flushes a database, or deletes keys that are much larger than its entry. */
-static bool reclaims_space(struct execution *x, const struct command *cmd, const struct step *s)
+/* Returns true if the step flushes a database that has keys, or deletes keys that are much larger than its entry. */
+static bool is_bulk_deletion(struct execution *x, const struct command *cmd, const struct step *s)
 {
     if (!is_among(cmd, DELETIONS)) {
-        return cmd->traits & TRAIT_FREES && cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES);
+        struct cache_sm_stats all;
+        cache_sm_stats(cache_machine(x->g), &all);
+        uint64_t keys = cmd->traits & TRAIT_ALL_DATABASES    ? all.keys
+                        : cmd->traits & TRAIT_WHOLE_DATABASE ? cache_sm_database(cache_machine(x->g), s->db).keys
+                                                             : 0;
+        return cmd->traits & TRAIT_FREES && keys > 0;
     }
     struct step_arguments args;
     struct buf reply = {0};
-    uint64_t bytes = 0;
     step_arguments_init(&args, s);
     struct command_context c = step_context(x, cmd, s, &args, &reply);
-    struct key key;
-    for (uint32_t i = 1; i < s->argc && key_open_read(&c, args.argv[i], KEY_ANY, &key); i++) {
-        bytes += key.type != KEY_ABSENT ? key_value_bytes(&c, &key) : 0;
-    }
+    uint64_t bytes = deleted_bytes(&c);
     step_arguments_fini(&args);
     buf_fini(&reply);
-    return bytes >= RECLAIMED_BYTES + s->bytes.len;
+    return bytes >= BULK_DELETION_BYTES + s->bytes.len;
 }
 
 static enum space_need step_need(struct execution *x, const struct step *s)
@@ -266,13 +279,28 @@ static enum space_need step_need(struct execution *x, const struct step *s)
         bool is_new = script_table_find(&engine_machine(x->g)->scripts, slice_str(sha)) == NULL;
         x->dry_run->text_bytes += is_new ? s->few[2].len : 0;
     }
-    return x->dry_run != NULL && reclaims_space(x, cmd, s) ? SPACE_RECLAIMS : command_need(x->g, cmd, s->few, s->argc);
+    return x->dry_run != NULL && is_bulk_deletion(x, cmd, s) ? SPACE_BULK_DELETION
+                                                             : command_need(x->g, cmd, s->few, s->argc);
+}
+
+/* Returns true if the unit is ZADD and HSET. That is how Celery records a job that it has popped, and would lose. */
+static bool records_popped_job(const struct unit *unit)
+{
+    struct reader steps = reader_of(unit->steps);
+    struct step index, job;
+    return step_next(&steps, &index) && index.kind == STEP_COMMAND && slice_ieq(index.few[0], "ZADD") &&
+           step_next(&steps, &job) && job.kind == STEP_COMMAND && slice_ieq(job.few[0], "HSET") && reader_done(&steps);
 }
 
 /* Returns the greatest need among the steps of the current unit. Without x->g it assumes the best state. */
 static enum space_need unit_need(struct execution *x)
 {
-    enum space_need need = SPACE_RECLAIMS;
+    if (records_popped_job(x->current.unit)) {
+        bool has_grown = x->g != NULL && x->g->space.rationed_from != 0 &&
+                         space_estimate_state(x->g) > x->g->space.rationed_estimate + TOTAL_GROWTH_BYTES;
+        return has_grown ? SPACE_CONSUMES : SPACE_FREES;
+    }
+    enum space_need need = SPACE_BULK_DELETION;
     struct reader steps = reader_of(x->current.unit->steps);
     for (struct step s; need != SPACE_CONSUMES && step_next(&steps, &s);) {
         enum space_need next = step_need(x, &s);
@@ -316,20 +344,21 @@ enum forward_status batch_admit_to_full_disk(struct node *n, struct node_group *
     }
     struct dry_run dry = {0};
     struct reader units = reader_of(b->units);
-    enum space_need need = SPACE_RECLAIMS;
+    enum space_need need = SPACE_BULK_DELETION;
     uint32_t count = 0;
     for (struct unit u; need != SPACE_CONSUMES && batch_next_unit(&units, &u); count++) {
-        /* Dry runs are costly, and one script cannot see the writes of another, so such units must come alone. */
+        /* Dry runs are costly, and one script cannot see the writes of another, so each needs its own batch. */
         bool frees = b->flags & BATCH_FREES, is_alone = count == 0 && reader_left(&units) == 0;
         enum space_need next = frees || is_alone ? examine_unit(n, g, &u, &dry) : SPACE_CONSUMES;
-        /* The sender also knows that handovers and evictions free space. */
+        /* BATCH_FREES is trusted for handovers and evictions, which step_need() does not classify. */
         next = frees && next < SPACE_RENEWS ? SPACE_FREES : next;
         need = next < need ? next : need;
     }
     uint64_t text_bytes = dry.text_bytes + dry.texts.len;
     bool texts_fit = text_bytes == 0 || n->ration.text_bytes + text_bytes <= limit_for(need, TEXT_BYTES);
-    /* The growth is charged as log until it has been measured, which bounds that of the scripts in flight. */
-    enum forward_status st = full_disk_admit(n, g, texts_fit ? need : SPACE_CONSUMES, b->units.len + dry.added_bytes);
+    /* Charging the estimated growth to the log's ration bounds what the scripts in flight can add. */
+    uint64_t bytes = b->units.len + (uint64_t)(dry.growth_bytes > 0 ? dry.growth_bytes : 0);
+    enum forward_status st = full_disk_admit(n, g, texts_fit ? need : SPACE_CONSUMES, bytes);
     n->ration.text_bytes += st == FORWARD_OK ? text_bytes : 0;
     return st;
 }

@@ -11,7 +11,7 @@ struct stored_script;
 struct dry_run {
     slice_t texts;        /* the scripts that the unit carries, each with a length prefix */
     uint64_t text_bytes;  /* the size of the scripts that the group would have to store */
-    uint64_t added_bytes; /* the estimated growth by the writes that the unit's scripts have skipped */
+    int64_t growth_bytes; /* the estimated effect of the writes that the unit's scripts have skipped */
     bool has_written;     /* The current script has skipped a write. */
     enum space_need need; /* of the current script */
 };
@@ -23,7 +23,7 @@ bool unit_may_fit_full_disk(struct node *n, const struct unit *unit);
 enum forward_status batch_admit_to_full_disk(struct node *n, struct node_group *g, const struct batch *b);
 
 /* Notes a command that a dry run cannot execute. Returns true if the script may still be admitted, and should go on. */
-bool dry_run_skip_call(const struct command_context *c);
+bool dry_run_skip_call(struct command_context *c);
 
 /* Returns the estimated size of the messages that a script's command adds, which are stored outside the state. */
 uint64_t script_call_message_bytes(const struct command_context *c);
