@@ -100,9 +100,9 @@ TROUBLE = f'count({" or ".join(PROBLEMS)}) or {ALL_NODES}'
 LAG = 'synaxis_consensus_replica_lag_entries{#}'
 # A cluster without a known backup counts as backed up in 1970, so that another cluster's backup cannot hide it.
 # A single node's report counts only where the recording rules, which need more than a third of the nodes, are not installed.
-BACKUP_AGE = (f'max(clamp_min(time() - (max by ({CLUSTER}) (synaxis:cluster:last_backup_timestamp_seconds{{#}} or '
-              f'(synaxis_backup_last_success_timestamp_seconds{{#}} unless on ({CLUSTER}) synaxis:cluster:last_seen_timestamp_seconds{{#}}))'
-              f' or 0 * max by ({CLUSTER}) ({NODES})), 0))')
+BACKUP_AGE = (f'max(clamp_min(time() - (max by ({CLUSTER}) (synaxis:cluster:last_backup_timestamp_seconds{{#}})'
+              f' or 0 * max by ({CLUSTER}) (synaxis:cluster:last_seen_timestamp_seconds{{#}})'
+              f' or max by ({CLUSTER}) (synaxis_backup_last_success_timestamp_seconds{{#}}) or 0 * max by ({CLUSTER}) ({NODES})), 0))')
 EXPIRING = 'sum((synaxis_tls_chain_expiry_timestamp_seconds{@} - time() < bool 14 * 86400) or 0 * synaxis_build_info{@})'
 COVERAGE = Panel('Metrics coverage',
                  'While a node does not report, the rates below omit it, and figures that depend on it are unknown or marked as partial.',
