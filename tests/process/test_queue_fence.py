@@ -1,5 +1,5 @@
 """QUEUE.PUBLISH with FENCE: who lost the lock publishes nothing any more, as far as docs/internals/queue.md, "Fenced publishes", says."""
-from harness import Cluster, acquire, expect_error, retry
+from harness import Cluster, acquire, expect_error, needs_one_program, retry, wait_raised
 from openapi import Checked, load
 from queue_help import nothing, publish, take
 
@@ -24,6 +24,19 @@ def test_publish_under_a_lock_that_is_lost_is_refused():
         assert refused(c, '{t}topic', '{t}lock', first['token'], 'ID', 'mine') == second['token']
         assert [m['payload'] for m in take(c, '{t}topic', 3)] == ['one', 'two', 'three']
         nothing(c, '{t}topic')
+
+
+def test_a_script_cannot_publish_with_a_stale_token():
+    needs_one_program('its scripts ignore the fence')
+    script = "return redis.call('QUEUE.PUBLISH', KEYS[1], ARGV[1], 'FENCE', KEYS[2], ARGV[2])"
+    with Cluster(3) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        publish(client, '{t}topic', 'one', 'FENCE', '{t}lock', 7)
+        assert "token 6 of '{t}lock' is old, 7 " in expect_error('FENCED', client.cmd, 'EVAL', script, 2, '{t}topic', '{t}lock', 'late', 6)
+        client.cmd('EVAL', script, 2, '{t}topic', '{t}lock', 'two', 8)
+        assert refused(client, '{t}topic', '{t}lock', 7) == 8
+        assert [m['payload'] for m in take(client, '{t}topic', 2)] == ['one', 'two']
+        nothing(client, '{t}topic')
 
 
 def test_publish_with_a_key_is_refused_after_a_newer_token_and_after_faults():

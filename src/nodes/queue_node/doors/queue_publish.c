@@ -283,11 +283,16 @@ void publish_in_script(struct call *c, struct publish_item *it, const slice_t *k
     queue_put_publish(&op, 1);
     size_t item_at = op.len;
     queue_put_item(&op, it);
-    execution_apply_op(x, SERVICE_QUEUE, buf_slice(&op), &result);
+    /* The operation is applied like a step of a transaction, which expects its fence to have been checked. */
+    uint64_t newest = 0;
+    bool fenced = x->version >= FEATURE_SCRIPT_FENCES && it->guard.len > 0 && queue_is_fenced(queue_machine(x->g)->sm, it, &newest);
+    if (!fenced) {
+        execution_apply_op(x, SERVICE_QUEUE, buf_slice(&op), &result);
+    }
     struct reader r = reader_of(buf_slice(&result));
     reader_u8(&r), reader_u32(&r);
-    enum publish_status st = (enum publish_status)reader_u8(&r);
-    uint64_t offset = reader_u64(&r);
+    enum publish_status st = fenced ? PUBLISH_FENCED : (enum publish_status)reader_u8(&r);
+    uint64_t offset = fenced ? newest : reader_u64(&r);
     if (r.ok && (st == PUBLISH_OK || st == PUBLISH_DUPLICATE)) {
         put_message_id(c->reply, c->argv[1], it->partition, offset);
     } else {

@@ -443,7 +443,6 @@ void queue_apply_end(struct queue_sm *sm);
 /* queue_settle.c: the item would settle its delivery now */
 bool queue_settles(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it);
 /* queue_fence.c */
-bool queue_is_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest); /* it would be; nothing is remembered */
 bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest); /* false: its token is remembered as the newest */
 void queue_op_reset_fence(struct queue_sm *sm, struct reader *r);
 void queue_fences_drop(struct queue_sm *sm, uint64_t topic);
