@@ -477,11 +477,6 @@ void http_parser_note_time(struct http_parser *p, uint64_t now_ms)
     p->now_ms = now_ms;
 }
 
-bool http_parser_busy(const struct http_parser *p)
-{
-    return p->begun;
-}
-
 bool http_parser_overdue(const struct http_parser *p, uint64_t now_ms)
 {
     if (!p->begun) {

@@ -58,8 +58,6 @@ void http_parser_note_time(struct http_parser *p, uint64_t now_ms);
 /* A request has begun and takes too long: its head over LIMIT_HTTP_HEADER_MS, its body over LIMIT_HTTP_BODY_MS or slower than
  * LIMIT_HTTP_BODY_RATE (I25, I26). */
 bool http_parser_overdue(const struct http_parser *p, uint64_t now_ms);
-/* A request has begun and is not complete. */
-bool http_parser_busy(const struct http_parser *p);
 
 /* The decoded value of a query parameter; false: not there. Without '=' the value is empty. */
 bool http_query(const struct http_request *r, const char *name, slice_t *out);

@@ -205,11 +205,6 @@ const char *rdb_reader_error(const struct rdb_reader *r)
     return r->error.len > 0 ? (const char *)r->error.ptr : "";
 }
 
-uint64_t rdb_reader_offset(const struct rdb_reader *r)
-{
-    return r->offset;
-}
-
 uint64_t rdb_reader_decoded_bytes(const struct rdb_reader *r)
 {
     return r->decoded_bytes;

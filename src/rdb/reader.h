@@ -48,9 +48,6 @@ enum rdb_status rdb_reader_status(const struct rdb_reader *r);
 /* Describes a failure in printable ASCII, such as: the data is truncated (at byte 512, in key "a" of database 0). */
 const char *rdb_reader_error(const struct rdb_reader *r);
 
-/* Returns the number of bytes consumed. */
-uint64_t rdb_reader_offset(const struct rdb_reader *r);
-
 /* Returns the total size of the strings that the reader has decoded. */
 uint64_t rdb_reader_decoded_bytes(const struct rdb_reader *r);
 

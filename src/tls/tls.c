@@ -251,14 +251,6 @@ const char *tls_why(const struct tls *t)
 
 /* --- Certificates */
 
-bool tls_peer_is_verified(const struct tls *t)
-{
-    X509 *x = SSL_get1_peer_certificate(t->ssl);
-    bool verified = x != NULL && SSL_get_verify_result(t->ssl) == X509_V_OK;
-    X509_free(x);
-    return verified;
-}
-
 /* Appends a name to a space-separated list. A name with spaces or unprintable bytes is skipped, because it could be
  * mistaken for two names. */
 static void put_name(struct buf *out, const uint8_t *name, size_t len)

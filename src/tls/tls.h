@@ -54,8 +54,6 @@ void tls_shutdown(struct tls *t, struct buf *out);
 enum tls_state tls_state(const struct tls *t);
 /* Returns the reason for TLS_FAILED, as text for a log line. The string belongs to `t`. */
 const char *tls_why(const struct tls *t);
-/* Returns true if the other side presented a certificate that one of the context's CAs signed. */
-bool tls_peer_is_verified(const struct tls *t);
 /* Appends the names in the other side's certificate, separated by spaces: its host names and addresses, or its common
  * name if it has neither. */
 void tls_peer_names(const struct tls *t, struct buf *out);

@@ -4,7 +4,6 @@
 #include "utils/assert.h"
 
 #include <stdbool.h>
-#include <string.h>
 
 static void *checked(void *block)
 {
@@ -29,10 +28,4 @@ void *xreallocarray(void *items, size_t count, size_t item_bytes)
     size_t bytes;
     bool overflows = __builtin_mul_overflow(count, item_bytes, &bytes);
     return checked(overflows ? NULL : realloc(items, bytes > 0 ? bytes : 1));
-}
-
-char *xstrdup(const char *text)
-{
-    size_t bytes = strlen(text) + 1;
-    return memcpy(xmalloc(bytes), text, bytes);
 }

@@ -15,7 +15,4 @@ void *xcalloc(size_t count, size_t item_bytes) __attribute__((malloc, returns_no
 /* Resizes an array, which may be NULL, to `count` items and returns its new address. Added items are uninitialised. */
 void *xreallocarray(void *items, size_t count, size_t item_bytes) __attribute__((returns_nonnull, alloc_size(2, 3)));
 
-/* Returns a copy of a string. */
-char *xstrdup(const char *text) __attribute__((malloc, returns_nonnull));
-
 #endif

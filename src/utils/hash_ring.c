@@ -85,19 +85,6 @@ static bool holds(const uint32_t *ids, uint32_t n, uint32_t id)
     return false;
 }
 
-uint32_t ring_replicas(const struct hash_ring *r, slice_t key, uint32_t want, uint32_t *out)
-{
-    uint32_t got = 0, at = ring_at(r, hash_bytes(RING_HASH_KEY, key));
-    want = want < r->nodes ? want : r->nodes;
-    for (uint32_t i = 0; i < r->count && got < want; i++) {
-        uint32_t node = r->points[(at + i) % r->count].node;
-        if (!holds(out, got, node)) {
-            out[got++] = node;
-        }
-    }
-    return got;
-}
-
 /* Nodes are positions in `ids` below; the ring is built over positions' ids and translated back through `ids`. */
 struct placement {
     struct hash_ring ring;
@@ -277,16 +264,6 @@ void ring_place(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, uint32_
         syn_assert(filled == replicas);
     }
     placement_fini(&p);
-}
-
-void ring_place_group(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, uint32_t groups, uint32_t replicas,
-                      uint32_t group, uint32_t *out)
-{
-    syn_assert(group < groups);
-    uint32_t *all = new_array((size_t)groups * replicas, sizeof *all);
-    ring_place(ids, n, virtual_nodes, groups, replicas, all);
-    memcpy(out, &all[(size_t)group * replicas], replicas * sizeof *out);
-    free(all);
 }
 
 uint32_t slot_group(uint16_t slot, uint32_t groups)

@@ -23,8 +23,6 @@ void ring_init(struct hash_ring *r, const uint32_t *ids, uint32_t n, uint32_t vi
 void ring_fini(struct hash_ring *r);
 /* The node that owns key: that of the first point at or after the key's hash, going round. */
 uint32_t ring_owner(const struct hash_ring *r, slice_t key);
-/* The first `want` distinct nodes from the key's place on, its owner first; fewer when the ring has fewer. Returns how many. */
-uint32_t ring_replicas(const struct hash_ring *r, slice_t key, uint32_t want, uint32_t *out);
 
 /* Places groups 0..groups-1 on n nodes (distinct ids, any order), `replicas` nodes each (1 <= replicas <= n), by the ring
  * with bounded loads (Mirrokni, Thorup, Zadimoghaddam 2016): a group goes to the first nodes after its hash that have room.
@@ -34,9 +32,6 @@ uint32_t ring_replicas(const struct hash_ring *r, slice_t key, uint32_t want, ui
  * out: groups x replicas ids, row g being group g's nodes, its preferred leader first. O(groups x replicas) after sorting
  * the ring; callers keep the result until the members change. */
 void ring_place(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, uint32_t groups, uint32_t replicas, uint32_t *out);
-/* Row `group` of ring_place; computes all of it. */
-void ring_place_group(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, uint32_t groups, uint32_t replicas,
-                      uint32_t group, uint32_t *out);
 
 /* The group of a slot (hash.h), 0 <= slot < RING_SLOTS: even, contiguous ranges. Fixed with `groups` for a cluster's life. */
 uint32_t slot_group(uint16_t slot, uint32_t groups);

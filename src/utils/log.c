@@ -93,11 +93,6 @@ static void put_about(struct buf *out, const struct log_about *about, const char
     }
 }
 
-void log_line(struct buf *out, enum log_format format, uint64_t wall_ms, enum log_level level, const char *node, slice_t text)
-{
-    log_line_about(out, format, wall_ms, level, node, NULL, "", text);
-}
-
 void log_line_about(struct buf *out, enum log_format format, uint64_t wall_ms, enum log_level level, const char *node, const struct log_about *about, const char *peer, slice_t text)
 {
     bool cut = text.len > LIMIT_LOG_LINE_BYTES;
@@ -132,11 +127,6 @@ void logger_init(struct logger *l, enum log_level level, enum log_format format,
 void logger_fini(struct logger *l)
 {
     buf_fini(&l->line);
-}
-
-void logger_write(struct logger *l, uint64_t wall_ms, enum log_level level, slice_t text)
-{
-    logger_write_about(l, wall_ms, level, NULL, "", text);
 }
 
 void logger_write_about(struct logger *l, uint64_t wall_ms, enum log_level level, const struct log_about *about, const char *peer, slice_t text)

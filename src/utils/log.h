@@ -26,8 +26,7 @@ struct logger {
 void logger_init(struct logger *l, enum log_level level, enum log_format format, const char *node, struct log_sink sink);
 void logger_fini(struct logger *l);
 /* wall_ms: Unix time in milliseconds. text: any bytes; what could forge or colour a line is escaped. */
-void logger_write(struct logger *l, uint64_t wall_ms, enum log_level level, slice_t text);
-/* The same with what the line is about; peer: the name of about.peer. */
+/* `about` may be NULL, and `peer` is the name of about.peer. */
 void logger_write_about(struct logger *l, uint64_t wall_ms, enum log_level level, const struct log_about *about, const char *peer, slice_t text);
 
 const char *log_level_name(enum log_level level); /* "debug", "info", "warn", "error" */
@@ -37,7 +36,6 @@ const char *log_level_name(enum log_level level); /* "debug", "info", "warn", "e
  *   JSON  {"ts":"2026-01-31T23:59:59.123Z","level":"warn","node":"n1","msg":"peer n2 is gone"}
  *         and with `about` (may be NULL) what that names: "event":"link_lost","group":0,"peer":"n2" before "msg"
  * At most LIMIT_LOG_LINE_BYTES of text, then "..." in its place. */
-void log_line(struct buf *out, enum log_format format, uint64_t wall_ms, enum log_level level, const char *node, slice_t text);
 void log_line_about(struct buf *out, enum log_format format, uint64_t wall_ms, enum log_level level, const char *node, const struct log_about *about, const char *peer, slice_t text);
 /* Appends s with control characters, DEL, C1 controls, backslashes and bytes that are not UTF-8 as \xNN (backslash: \\). */
 void log_escape_text(struct buf *out, slice_t s);

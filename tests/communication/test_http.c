@@ -60,7 +60,7 @@ static void run(slice_t in, size_t first, size_t step, struct buf *log)
             done += used;
         }
     }
-    if (http_parser_busy(p)) {
+    if (http_parser_overdue(p, UINT64_MAX / 2)) {
         buf_append_str(log, log->len == 0 || log->ptr[log->len - 1] == ';' ? "more" : "");
     }
     http_parser_free(p);

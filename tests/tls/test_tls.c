@@ -174,8 +174,12 @@ static void test_two_ends_talk(void **state)
         settle(&p);
         assert_int_equal(p.client.state, TLS_OPEN);
         assert_int_equal(p.server.state, TLS_OPEN);
-        assert_true(tls_peer_is_verified(p.client.tls));
-        assert_false(tls_peer_is_verified(p.server.tls));
+        struct buf names = {0};
+        tls_peer_names(p.server.tls, &names);
+        assert_int_equal(names.len, 0);
+        tls_peer_names(p.client.tls, &names);
+        assert_true(names.len > 0);
+        buf_fini(&names);
         assert_delivers(&p, &p.client, &p.server, "PING\r\n", 1);
         assert_delivers(&p, &p.server, &p.client, "a long answer ", 10000);
         assert_delivers(&p, &p.client, &p.server, "PING\r\n", 20000);

@@ -58,23 +58,6 @@ static void a_new_node_takes_only_its_share(void **state)
     ring_fini(&ten);
 }
 
-static void replicas_are_distinct_and_begin_with_the_owner(void **state)
-{
-    (void)state;
-    uint32_t ids[5], out[8];
-    char text[32];
-    struct hash_ring r;
-    ids_from(ids, 5);
-    ring_init(&r, ids, 5, 64);
-    for (uint32_t i = 0; i < 2000; i++) {
-        assert_int_equal(ring_replicas(&r, key_of(i, text), 3, out), 3);
-        assert_int_equal(out[0], ring_owner(&r, key_of(i, text)));
-        assert_true(out[0] != out[1] && out[1] != out[2] && out[0] != out[2]);
-    }
-    assert_int_equal(ring_replicas(&r, key_of(1, text), 8, out), 5);
-    ring_fini(&r);
-}
-
 static uint32_t ceil_bound(uint32_t total, uint32_t n)
 {
     return (total * 5 + 4 * n - 1) / (4 * n);
@@ -169,11 +152,6 @@ static void the_order_of_ids_does_not_matter(void **state)
     ring_place(up, 5, 128, 10, 3, first);
     ring_place(down, 5, 128, 10, 3, second);
     assert_memory_equal(first, second, 10 * 3 * sizeof first[0]);
-    for (uint32_t g = 0; g < 10; g++) {
-        uint32_t row[3];
-        ring_place_group(up, 5, 128, 10, 3, g, row);
-        assert_memory_equal(row, &first[g * 3], sizeof row);
-    }
 }
 
 /* A placement is on disk in other words (configurations); a change of these rows would move every cluster's data. */
@@ -217,7 +195,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(keys_spread_over_the_nodes),
         cmocka_unit_test(a_new_node_takes_only_its_share),
-        cmocka_unit_test(replicas_are_distinct_and_begin_with_the_owner),
         cmocka_unit_test(no_node_is_loaded_beyond_the_bound),
         cmocka_unit_test(three_nodes_lead_two_groups_each),
         cmocka_unit_test(a_change_of_members_moves_about_one_nth),

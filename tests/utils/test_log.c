@@ -34,11 +34,11 @@ static void a_line_in_both_formats(void **state)
 {
     (void)state;
     struct buf b = {0};
-    log_line(&b, LOG_FORMAT_TEXT, 951782399999, LOG_WARN, "n1", SLICE_LIT("peer n2 is gone"));
+    log_line_about(&b, LOG_FORMAT_TEXT, 951782399999, LOG_WARN, "n1", NULL, "", SLICE_LIT("peer n2 is gone"));
     assert_text(&b, "2000-02-28T23:59:59.999Z warn  n1 peer n2 is gone\n");
-    log_line(&b, LOG_FORMAT_TEXT, 0, LOG_ERROR, "", SLICE_LIT("x"));
+    log_line_about(&b, LOG_FORMAT_TEXT, 0, LOG_ERROR, "", NULL, "", SLICE_LIT("x"));
     assert_text(&b, "1970-01-01T00:00:00.000Z error x\n");
-    log_line(&b, LOG_FORMAT_JSON, 951782399999, LOG_INFO, "n1", SLICE_LIT("say \"hi\""));
+    log_line_about(&b, LOG_FORMAT_JSON, 951782399999, LOG_INFO, "n1", NULL, "", SLICE_LIT("say \"hi\""));
     assert_text(&b, "{\"ts\":\"2000-02-28T23:59:59.999Z\",\"level\":\"info\",\"node\":\"n1\",\"msg\":\"say \\\"hi\\\"\"}\n");
     buf_fini(&b);
 }
@@ -79,7 +79,7 @@ static void long_text_is_cut(void **state)
     static uint8_t text[LIMIT_LOG_LINE_BYTES * 2];
     memset(text, 'a', sizeof text);
     struct buf b = {0};
-    log_line(&b, LOG_FORMAT_TEXT, 0, LOG_INFO, "n1", slice_of(text, sizeof text));
+    log_line_about(&b, LOG_FORMAT_TEXT, 0, LOG_INFO, "n1", NULL, "", slice_of(text, sizeof text));
     assert_true(b.len < LIMIT_LOG_LINE_BYTES + 100);
     assert_memory_equal(b.ptr + b.len - 4, "...\n", 4);
     buf_fini(&b);
@@ -99,11 +99,11 @@ static void levels_below_are_dropped(void **state)
     (void)state;
     struct logger l;
     logger_init(&l, LOG_WARN, LOG_FORMAT_TEXT, "n1", (struct log_sink){&lines_written, count_line});
-    logger_write(&l, 0, LOG_DEBUG, SLICE_LIT("a"));
-    logger_write(&l, 0, LOG_INFO, SLICE_LIT("a"));
+    logger_write_about(&l, 0, LOG_DEBUG, NULL, "", SLICE_LIT("a"));
+    logger_write_about(&l, 0, LOG_INFO, NULL, "", SLICE_LIT("a"));
     assert_int_equal(lines_written, 0);
-    logger_write(&l, 0, LOG_WARN, SLICE_LIT("a"));
-    logger_write(&l, 0, LOG_ERROR, SLICE_LIT("a"));
+    logger_write_about(&l, 0, LOG_WARN, NULL, "", SLICE_LIT("a"));
+    logger_write_about(&l, 0, LOG_ERROR, NULL, "", SLICE_LIT("a"));
     assert_int_equal(lines_written, 2);
     logger_fini(&l);
 }
