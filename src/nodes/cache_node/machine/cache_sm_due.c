@@ -3,12 +3,15 @@
  * H1: no entry comes before its parent. H2: a cell knows its place. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "utils/heap.h"
+
 #include <stdlib.h>
 
-enum { CHILDREN = 4, CAP_MIN = 64 };
+enum { CAP_MIN = 64 };
 
-static bool comes_before(const struct due_entry *a, const struct due_entry *b)
+static bool comes_before(const void *left, const void *right)
 {
+    const struct due_entry *a = left, *b = right;
     if (a->at_ms != b->at_ms) {
         return a->at_ms < b->at_ms;
     }
@@ -18,36 +21,12 @@ static bool comes_before(const struct due_entry *a, const struct due_entry *b)
     return order != 0 ? order < 0 : x.len < y.len;
 }
 
-static void set(struct cache_due *d, uint32_t place, struct due_entry e)
+static void record_place(void *entry, uint32_t place)
 {
-    d->entries[place] = e;
-    cell_set_due_place(e.cell, place);
+    cell_set_due_place(((struct due_entry *)entry)->cell, place);
 }
 
-static void sift_up(struct cache_due *d, uint32_t place, struct due_entry e)
-{
-    while (place > 0 && comes_before(&e, &d->entries[(place - 1) / CHILDREN])) {
-        set(d, place, d->entries[(place - 1) / CHILDREN]);
-        place = (place - 1) / CHILDREN;
-    }
-    set(d, place, e);
-}
-
-static void sift_down(struct cache_due *d, uint32_t place, struct due_entry e)
-{
-    for (;;) {
-        uint64_t child = (uint64_t)place * CHILDREN + 1, end = child + CHILDREN < d->n ? child + CHILDREN : d->n, first = child;
-        for (uint64_t i = child + 1; i < end; i++) {
-            first = comes_before(&d->entries[i], &d->entries[first]) ? i : first;
-        }
-        if (child >= d->n || !comes_before(&d->entries[first], &e)) {
-            break;
-        }
-        set(d, place, d->entries[first]);
-        place = (uint32_t)first;
-    }
-    set(d, place, e);
-}
+static const struct heap_type DUE_HEAP = {sizeof(struct due_entry), comes_before, record_place};
 
 static void set_cap(struct cache_due *d, uint32_t cap)
 {
@@ -62,21 +41,15 @@ void due_add(struct cache_due *d, struct cell *c)
         syn_assert(d->cap < UINT32_MAX / 2);
         set_cap(d, d->cap ? d->cap * 2 : CAP_MIN);
     }
-    sift_up(d, d->n++, (struct due_entry){cell_expire_ms(c), c});
+    d->entries[d->n++] = (struct due_entry){cell_expire_ms(c), c};
+    heap_fix(&DUE_HEAP, d->entries, d->n, d->n - 1);
 }
 
 void due_remove(struct cache_due *d, struct cell *c)
 {
     uint32_t place = cell_due_place(c);
     syn_assert(place < d->n && d->entries[place].cell == c);
-    struct due_entry last = d->entries[--d->n];
-    if (place < d->n) {
-        if (place > 0 && comes_before(&last, &d->entries[(place - 1) / CHILDREN])) {
-            sift_up(d, place, last);
-        } else {
-            sift_down(d, place, last);
-        }
-    }
+    heap_remove(&DUE_HEAP, d->entries, &d->n, place);
     if (d->cap > CAP_MIN && d->n < d->cap / 4) {
         set_cap(d, d->cap / 2);
     }
@@ -86,7 +59,8 @@ void due_replace(struct cache_due *d, const struct cell *old, struct cell *c)
 {
     uint32_t place = cell_due_place(old);
     syn_assert(d->entries[place].cell == old && d->entries[place].at_ms == cell_expire_ms(c));
-    set(d, place, (struct due_entry){cell_expire_ms(c), c});
+    d->entries[place].cell = c;
+    cell_set_due_place(c, place);
 }
 
 void due_check(const struct cache_due *d)
@@ -94,6 +68,6 @@ void due_check(const struct cache_due *d)
     for (uint32_t i = 0; i < d->n; i++) {
         syn_assert(d->entries[i].at_ms == cell_expire_ms(d->entries[i].cell));
         syn_assert(cell_due_place(d->entries[i].cell) == i);                                      /* H2 */
-        syn_assert(i == 0 || !comes_before(&d->entries[i], &d->entries[(i - 1) / CHILDREN]));      /* H1 */
+        syn_assert(i == 0 || !comes_before(&d->entries[i], &d->entries[heap_parent(i)]));      /* H1 */
     }
 }
